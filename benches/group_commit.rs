@@ -21,35 +21,35 @@ struct State {
     appended: u64,
     synced: u64,
     /// Whether an appender is in fdatasync.
-    led: bool,
+    syncing: bool,
 }
 
 struct Journal {
     file: File,
     state: Mutex<State>,
-    moved: Condvar,
+    sync_finished: Condvar,
 }
 
 impl Journal {
     fn commit(&self) {
         let mut state = self.state.lock().expect("no appender panics");
-        let at = state.appended;
+        let index = state.appended;
         state.appended += 1;
         // Write under the lock, as a log does, so that offset order matches file order.
-        self.file.write_at(&RECORD, at * RECORD.len() as u64).expect("the write should succeed");
-        while state.synced <= at {
-            if state.led {
-                state = self.moved.wait(state).expect("no appender panics");
+        self.file.write_at(&RECORD, index * RECORD.len() as u64).expect("the write should succeed");
+        while state.synced <= index {
+            if state.syncing {
+                state = self.sync_finished.wait(state).expect("no appender panics");
                 continue;
             }
-            state.led = true;
+            state.syncing = true;
             let covered = state.appended;
             drop(state);
             self.file.sync_data().expect("the sync should succeed");
             state = self.state.lock().expect("no appender panics");
-            state.led = false;
+            state.syncing = false;
             state.synced = covered;
-            self.moved.notify_all();
+            self.sync_finished.notify_all();
         }
     }
 }
@@ -65,7 +65,7 @@ fn main() {
     let seconds: f64 = seconds.parse().expect("SECONDS is a number");
     let path = std::path::Path::new(directory).join("group-commit.journal");
     let file = File::create(&path).expect("DIR can be written");
-    let journal = Journal { file, state: Mutex::default(), moved: Condvar::new() };
+    let journal = Journal { file, state: Mutex::default(), sync_finished: Condvar::new() };
     let (commits, stop) = (AtomicU64::new(0), AtomicBool::new(false));
     let started = Instant::now();
     std::thread::scope(|scope| {

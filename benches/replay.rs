@@ -15,8 +15,8 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use bytes::Bytes;
-use logbus::broker::api::call::{Answer, Dispatched};
-use logbus::broker::api::gate::Session;
+use logbus::broker::api::call::{Dispatched, Reply};
+use logbus::broker::api::pipeline::Session;
 use logbus::broker::api::response::{Chunk, Response};
 use logbus::broker::format::format_if_new;
 use logbus::broker::server::Server;
@@ -32,7 +32,7 @@ use logbus::wire::messages::produce::{PartitionProduceData, ProduceRequest, Topi
 use logbus::wire::schema::{Message as _, Request};
 
 /// Number of requests in the smaller replay. The larger one has twice as many.
-const FEW: usize = 100;
+const SMALL_REPLAY: usize = 100;
 const VALUE_BYTES: usize = 1000;
 const PARTITIONS: i32 = 16;
 
@@ -59,9 +59,9 @@ async fn run(directory: &Path) {
     ];
     for (kind, frame, check) in kinds {
         // The first replay is a warm-up. It absorbs one-time costs, such as creating the first segment.
-        for count in [10, FEW, 2 * FEW] {
-            let answer = replayed(&mut session, own_copies(&frame, count));
-            check(&answer, kind);
+        for count in [10, SMALL_REPLAY, 2 * SMALL_REPLAY] {
+            let response = replayed(&mut session, copy_frames(&frame, count));
+            check(&response, kind);
             println!("{kind} {count}");
         }
     }
@@ -73,14 +73,14 @@ async fn run(directory: &Path) {
 fn replayed(session: &mut Session, frames: Vec<Bytes>) -> Response {
     let mut last = None;
     for frame in frames {
-        last = Some(black_box(answer_now(session.dispatch(frame))));
+        last = Some(black_box(ready_response(session.dispatch(frame))));
     }
     last.expect("a replay has requests")
 }
 
 /// Returns the response, which must be ready immediately. Waiting would add the instructions of other tasks to the
 /// count.
-fn answer_now(dispatched: Dispatched) -> Response {
+fn ready_response(dispatched: Dispatched) -> Response {
     let answer = match dispatched {
         Dispatched::Now(answer) => answer,
         Dispatched::Later(future) => match pin!(future).poll(&mut Context::from_waker(Waker::noop())) {
@@ -89,20 +89,20 @@ fn answer_now(dispatched: Dispatched) -> Response {
         },
         Dispatched::First(_) => panic!("a replayed request waits for a coordinator"),
     };
-    sent(answer)
+    into_response(answer)
 }
 
-fn sent(answer: Answer) -> Response {
+fn into_response(answer: Reply) -> Response {
     match answer {
-        Answer::Send(response) | Answer::Exempt(response) | Answer::Held(Some(response), _) => response,
-        Answer::Nothing | Answer::Held(None, _) => panic!("a replayed request has no response"),
-        Answer::Close(reason) => panic!("a replayed request was rejected: {reason}"),
-        Answer::Last(_) => panic!("a replayed request was handled as an authentication request"),
+        Reply::Send(response) | Reply::Exempt(response) | Reply::Held(Some(response), _) => response,
+        Reply::Nothing | Reply::Held(None, _) => panic!("a replayed request has no response"),
+        Reply::Close(reason) => panic!("a replayed request was rejected: {reason}"),
+        Reply::Last(_) => panic!("a replayed request was handled as an authentication request"),
     }
 }
 
 /// Copies the frame into separate allocations, as the network layer would deliver it.
-fn own_copies(frame: &Bytes, count: usize) -> Vec<Bytes> {
+fn copy_frames(frame: &Bytes, count: usize) -> Vec<Bytes> {
     (0..count).map(|_| Bytes::copy_from_slice(frame)).collect()
 }
 
@@ -124,12 +124,12 @@ async fn create_topic(session: &mut Session) -> Uuid {
         ..CreatableTopic::default()
     };
     let request = CreateTopicsRequest { topics: vec![topic], ..CreateTopicsRequest::default() };
-    let answer = match session.dispatch(framed(&request)) {
+    let answer = match session.dispatch(encode_request(&request)) {
         Dispatched::Now(answer) => answer,
         Dispatched::Later(future) => future.await,
         Dispatched::First(_) => panic!("only a transaction's first batch waits for a coordinator"),
     };
-    let created = &decoded::<CreateTopicsRequest>(&sent(answer)).topics[0];
+    let created = &decode_response::<CreateTopicsRequest>(&into_response(answer)).topics[0];
     assert_eq!(created.error_code, 0, "{:?}", created.error_message);
     created.topic_id
 }
@@ -147,22 +147,22 @@ fn batch_of(records: usize) -> Bytes {
 fn produce(topic_id: Uuid, batch: Bytes) -> Bytes {
     let partition_data = vec![PartitionProduceData { index: 0, records: Some(batch) }];
     let topic_data = vec![TopicProduceData { name: String::new(), topic_id, partition_data }];
-    framed(&ProduceRequest { acks: 1, timeout_ms: 30_000, topic_data, ..ProduceRequest::default() })
+    encode_request(&ProduceRequest { acks: 1, timeout_ms: 30_000, topic_data, ..ProduceRequest::default() })
 }
 
 fn fetch(topic_id: Uuid) -> Bytes {
     let partition = FetchPartition { partition_max_bytes: 1 << 20, ..FetchPartition::default() };
     let topics = vec![FetchTopic { topic: String::new(), topic_id, partitions: vec![partition] }];
-    framed(&FetchRequest { max_wait_ms: 500, min_bytes: 1, topics, ..FetchRequest::default() })
+    encode_request(&FetchRequest { max_wait_ms: 500, min_bytes: 1, topics, ..FetchRequest::default() })
 }
 
 fn metadata() -> Bytes {
     let topic = MetadataRequestTopic { name: Some("replay".to_owned()), topic_id: Uuid::ZERO };
-    framed(&MetadataRequest { topics: Some(vec![topic]), ..MetadataRequest::default() })
+    encode_request(&MetadataRequest { topics: Some(vec![topic]), ..MetadataRequest::default() })
 }
 
 /// Encodes the request in its latest version, with the header but without the length prefix.
-fn framed<R: Request>(request: &R) -> Bytes {
+fn encode_request<R: Request>(request: &R) -> Bytes {
     let version = *R::VERSIONS.end();
     let mut out = Vec::new();
     let client_id = Some("replay".to_owned());
@@ -171,7 +171,7 @@ fn framed<R: Request>(request: &R) -> Bytes {
     out.into()
 }
 
-fn decoded<R: Request>(response: &Response) -> R::Response {
+fn decode_response<R: Request>(response: &Response) -> R::Response {
     // A cached response has two chunks: its own header and the shared body.
     let bytes = |chunk: &Chunk| match chunk {
         Chunk::Bytes(bytes) => bytes.to_vec(),
@@ -187,8 +187,8 @@ fn decoded<R: Request>(response: &Response) -> R::Response {
 type Check = fn(&Response, &str);
 
 fn no_produce_error(response: &Response, kind: &str) {
-    let answer = &decoded::<ProduceRequest>(response).responses[0].partition_responses[0];
-    assert_eq!(answer.error_code, 0, "{kind}: {:?}", answer.error_message);
+    let partition = &decode_response::<ProduceRequest>(response).responses[0].partition_responses[0];
+    assert_eq!(partition.error_code, 0, "{kind}: {:?}", partition.error_message);
 }
 
 fn has_file_range(response: &Response, kind: &str) {
@@ -197,6 +197,6 @@ fn has_file_range(response: &Response, kind: &str) {
 }
 
 fn is_not_empty(response: &Response, kind: &str) {
-    let answer = decoded::<MetadataRequest>(response);
-    assert_eq!(answer.topics[0].partitions.len(), PARTITIONS as usize, "{kind}: {answer:?}");
+    let metadata = decode_response::<MetadataRequest>(response);
+    assert_eq!(metadata.topics[0].partitions.len(), PARTITIONS as usize, "{kind}: {metadata:?}");
 }

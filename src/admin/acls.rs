@@ -9,9 +9,9 @@ use axum::response::IntoResponse;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
-use super::cluster::{ClusterPath, enter, own};
-use super::error::{Answer, ErrorBody, Problem};
-use super::resource::{Base, Collection, Place, Resource};
+use super::cluster::{ClusterPath, cluster_id_of, resolve_cluster};
+use super::error::{ApiResult, ErrorBody, Problem};
+use super::resource::{Base, Collection, Resource, ResourcePath};
 use super::{AdminState, Caller};
 use logbus_client::Topics;
 use logbus_model::SortRows as _;
@@ -20,7 +20,7 @@ use logbus_ops::acls::{self, Acl, Entry, Filter, Pattern};
 use logbus_ops::cluster::Side;
 
 /// Maximum number of ACLs in one request. Each becomes a metadata record.
-const MOST: usize = 1_000;
+const MAX_ACLS_PER_REQUEST: usize = 1_000;
 
 /// Defines API enums that mirror the model's, so that the OpenAPI document lists their values.
 macro_rules! words {
@@ -142,7 +142,7 @@ pub(super) struct AclNamesQuery {
 }
 
 impl AclNamesQuery {
-    fn within(self, filter: Filter) -> Filter {
+    fn add_to(self, filter: Filter) -> Filter {
         let given = |name: Option<String>| name.filter(|name| !name.is_empty());
         let (name, principal, host) = (given(self.resource_name), given(self.principal), given(self.host));
         Filter { name, principal, host, ..filter }
@@ -175,7 +175,7 @@ impl From<DeleteAclsQuery> for Filter {
 
 impl CreateAclRequest {
     /// Converts the request to an ACL, rejecting values that are only valid in filters.
-    fn into_acl(self) -> Answer<Acl> {
+    fn into_acl(self) -> ApiResult<Acl> {
         let pattern =
             Pattern { kind: self.resource_type.into(), name: self.resource_name, pattern: self.pattern_type.into() };
         let entry = Entry {
@@ -184,14 +184,14 @@ impl CreateAclRequest {
             operation: self.operation.into(),
             permission: self.permission.into(),
         };
-        let wrong = [
+        let checks = [
             ("resource_type", pattern.kind == ResourceType::Any, "ANY"),
             ("pattern_type", pattern.pattern == PatternType::Any, "ANY"),
             ("pattern_type", pattern.pattern == PatternType::Match, "MATCH"),
             ("operation", entry.operation == Operation::Any, "ANY"),
             ("permission", entry.permission == Permission::Any, "ANY"),
         ];
-        if let Some((field, _, word)) = wrong.into_iter().find(|(_, is_wrong, _)| *is_wrong) {
+        if let Some((field, _, word)) = checks.into_iter().find(|(_, is_invalid, _)| *is_invalid) {
             return Err(Problem::bad_request(format!("{field} cannot be {word}, which is only valid in a filter")));
         }
         pattern.kind.check(entry.operation).map_err(Problem::bad_request)?;
@@ -200,8 +200,8 @@ impl CreateAclRequest {
 }
 
 /// Returns a URL whose filter matches only this ACL.
-fn link(cluster: &Place, acl: &Acl) -> String {
-    cluster.only("acls").found_by(&[
+fn link(cluster: &ResourcePath, acl: &Acl) -> String {
+    cluster.join("acls").url_with_query(&[
         ("resource_type", acl.pattern.kind.name()),
         ("resource_name", &acl.pattern.name),
         ("pattern_type", acl.pattern.pattern.name()),
@@ -212,7 +212,7 @@ fn link(cluster: &Place, acl: &Acl) -> String {
     ])
 }
 
-fn resource(cluster: &Place, cluster_id: &str, acl: Acl) -> Resource<AclData> {
+fn resource(cluster: &ResourcePath, cluster_id: &str, acl: Acl) -> Resource<AclData> {
     let link = link(cluster, &acl);
     let data = AclData {
         cluster_id: cluster_id.to_owned(),
@@ -224,11 +224,11 @@ fn resource(cluster: &Place, cluster_id: &str, acl: Acl) -> Resource<AclData> {
         operation: acl.entry.operation,
         permission: acl.entry.permission,
     };
-    Resource::found_at("KafkaAcl", link, data)
+    Resource::with_link("KafkaAcl", link, data)
 }
 
-async fn add(state: &AdminState, wanted: &[Acl]) -> Answer<()> {
-    for (acl, outcome) in acls::add(&state.cluster, Side::Brokers, wanted).await? {
+async fn add(state: &AdminState, requested: &[Acl]) -> ApiResult<()> {
+    for (acl, outcome) in acls::add(&state.cluster, Side::Brokers, requested).await? {
         let about = || format!("cannot create the ACL on {} for {}", acl.pattern, acl.entry.principal);
         outcome.map_err(|refusal| Problem::from(refusal.about(about())))?;
     }
@@ -245,12 +245,12 @@ pub(super) async fn list_acls(
     path: Result<Path<ClusterPath>, PathRejection>,
     query: Result<Query<AclsQuery>, QueryRejection>,
     names: Result<Query<AclNamesQuery>, QueryRejection>,
-) -> Answer<Json<Collection<AclData>>> {
+) -> ApiResult<Json<Collection<AclData>>> {
     let (Path(path), Query(query), Query(names)) = (path?, query?, names?);
-    let (cluster, _) = enter(&state, &base, own(&path), Topics::None).await?;
-    let found = acls::list(&state.cluster, Side::Brokers, &names.within(query.into())).await?;
-    let list = found.into_iter().map(|acl| resource(&cluster, own(&path), acl)).collect();
-    Ok(Json(Collection::new("KafkaAclList", &cluster.only("acls"), list)))
+    let (cluster, _) = resolve_cluster(&state, &base, cluster_id_of(&path), Topics::None).await?;
+    let found = acls::list(&state.cluster, Side::Brokers, &names.add_to(query.into())).await?;
+    let list = found.into_iter().map(|acl| resource(&cluster, cluster_id_of(&path), acl)).collect();
+    Ok(Json(Collection::new("KafkaAclList", &cluster.join("acls"), list)))
 }
 
 /// Creates an ACL.
@@ -263,12 +263,12 @@ pub(super) async fn create_acl(
     base: Base,
     path: Result<Path<ClusterPath>, PathRejection>,
     body: Result<Json<CreateAclRequest>, JsonRejection>,
-) -> Answer<impl IntoResponse> {
+) -> ApiResult<impl IntoResponse> {
     let (Path(path), Json(body)) = (path?, body?);
-    let wanted = body.into_acl()?;
-    let (cluster, _) = enter(&state, &base, own(&path), Topics::None).await?;
-    add(&state, std::slice::from_ref(&wanted)).await?;
-    Ok((StatusCode::CREATED, [(LOCATION, link(&cluster, &wanted))]))
+    let requested = body.into_acl()?;
+    let (cluster, _) = resolve_cluster(&state, &base, cluster_id_of(&path), Topics::None).await?;
+    add(&state, std::slice::from_ref(&requested)).await?;
+    Ok((StatusCode::CREATED, [(LOCATION, link(&cluster, &requested))]))
 }
 
 /// Creates several ACLs. If one is rejected, the others may still be created. The request is safe to retry.
@@ -281,18 +281,18 @@ pub(super) async fn create_acls(
     base: Base,
     path: Result<Path<ClusterPath>, PathRejection>,
     body: Result<Json<CreateAclsRequest>, JsonRejection>,
-) -> Answer<StatusCode> {
+) -> ApiResult<StatusCode> {
     let (Path(path), Json(body)) = (path?, body?);
-    if body.data.len() > MOST {
+    if body.data.len() > MAX_ACLS_PER_REQUEST {
         return Err(Problem::bad_request(format!(
-            "the request has {} ACLs: send at most {MOST} at a time",
+            "the request has {} ACLs: send at most {MAX_ACLS_PER_REQUEST} at a time",
             body.data.len()
         )));
     }
-    let wanted = body.data.into_iter().map(CreateAclRequest::into_acl).collect::<Answer<Vec<_>>>()?;
-    enter(&state, &base, own(&path), Topics::None).await?;
-    if !wanted.is_empty() {
-        add(&state, &wanted).await?;
+    let requested = body.data.into_iter().map(CreateAclRequest::into_acl).collect::<ApiResult<Vec<_>>>()?;
+    resolve_cluster(&state, &base, cluster_id_of(&path), Topics::None).await?;
+    if !requested.is_empty() {
+        add(&state, &requested).await?;
     }
     Ok(StatusCode::CREATED)
 }
@@ -308,23 +308,25 @@ pub(super) async fn delete_acls(
     path: Result<Path<ClusterPath>, PathRejection>,
     query: Result<Query<DeleteAclsQuery>, QueryRejection>,
     names: Result<Query<AclNamesQuery>, QueryRejection>,
-) -> Answer<Json<DeleteAclsResponse>> {
+) -> ApiResult<Json<DeleteAclsResponse>> {
     let (Path(path), Query(query), Query(names)) = (path?, query?, names?);
-    let (cluster, _) = enter(&state, &base, own(&path), Topics::None).await?;
+    let (cluster, _) = resolve_cluster(&state, &base, cluster_id_of(&path), Topics::None).await?;
     let mut data = Vec::new();
-    for taken in acls::remove(&state.cluster, Side::Brokers, &[names.within(query.into())]).await? {
-        let taken = taken.map_err(|refusal| Problem::from(refusal.about("cannot delete ACLs")))?;
-        data.extend(taken);
+    for deleted in acls::remove(&state.cluster, Side::Brokers, &[names.add_to(query.into())]).await? {
+        let deleted = deleted.map_err(|refusal| Problem::from(refusal.about("cannot delete ACLs")))?;
+        data.extend(deleted);
     }
     data.sort_rows();
-    Ok(Json(DeleteAclsResponse { data: data.into_iter().map(|acl| resource(&cluster, own(&path), acl)).collect() }))
+    Ok(Json(DeleteAclsResponse {
+        data: data.into_iter().map(|acl| resource(&cluster, cluster_id_of(&path), acl)).collect(),
+    }))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn read(changed: (&str, &str)) -> Answer<Acl> {
+    fn read(changed: (&str, &str)) -> ApiResult<Acl> {
         let mut body = serde_json::json!({
             "resource_type": "TOPIC", "resource_name": "orders", "pattern_type": "LITERAL", "principal": "User:alice",
             "host": "*", "operation": "READ", "permission": "ALLOW"
@@ -343,10 +345,10 @@ mod tests {
             ("operation", "ANY"),
             ("permission", "ANY"),
         ] {
-            let said = read((field, word)).unwrap_err().into_message();
-            assert_eq!(said, format!("{field} cannot be {word}, which is only valid in a filter"));
+            let message = read((field, word)).unwrap_err().into_message();
+            assert_eq!(message, format!("{field} cannot be {word}, which is only valid in a filter"));
         }
-        let said = read(("resource_type", "CLUSTER")).unwrap_err().into_message();
-        assert!(said.starts_with("a cluster has no operation read; it has all, "), "{said}");
+        let message = read(("resource_type", "CLUSTER")).unwrap_err().into_message();
+        assert!(message.starts_with("a cluster has no operation read; it has all, "), "{message}");
     }
 }

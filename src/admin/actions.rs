@@ -14,20 +14,20 @@ const ACTIONS: [(&str, &str); 4] =
     [("clusters", "elect"), ("brokers", "drain"), ("partitions", "elect"), ("transactions", "abort")];
 
 /// Wraps the routes so that action paths are rewritten before routing.
-pub(super) fn before(routes: Router) -> Router {
-    Router::new().fallback_service(routes).layer(from_fn(place))
+pub(super) fn with_rewriting(routes: Router) -> Router {
+    Router::new().fallback_service(routes).layer(from_fn(rewrite))
 }
 
-async fn place(mut request: Request, next: Next) -> Response {
-    if let Some(uri) = placed(request.method(), request.uri()) {
+async fn rewrite(mut request: Request, next: Next) -> Response {
+    if let Some(uri) = rewritten_uri(request.method(), request.uri()) {
         *request.uri_mut() = uri;
     }
     next.run(request).await
 }
 
-fn placed(method: &Method, uri: &Uri) -> Option<Uri> {
+fn rewritten_uri(method: &Method, uri: &Uri) -> Option<Uri> {
     let (list, last) = uri.path().rsplit_once('/')?;
-    let (name, action) = last.rsplit_once(':').or_else(|| escaped(method, last))?;
+    let (name, action) = last.rsplit_once(':').or_else(|| split_encoded_colon(method, last))?;
     let noun = list.rsplit('/').next()?;
     let known = ACTIONS.iter().find(|known| **known == (noun, action))?.1;
     let query = uri.query().map(|query| format!("?{query}")).unwrap_or_default();
@@ -38,7 +38,7 @@ fn placed(method: &Method, uri: &Uri) -> Option<Uri> {
 
 /// Splits an action off at a percent-encoded colon, which some clients send. Applies only to POST: links also encode a
 /// colon that is part of a name, and those links are only read.
-fn escaped<'a>(method: &Method, segment: &'a str) -> Option<(&'a str, &'a str)> {
+fn split_encoded_colon<'a>(method: &Method, segment: &'a str) -> Option<(&'a str, &'a str)> {
     if method != Method::POST {
         return None;
     }
@@ -49,20 +49,23 @@ fn escaped<'a>(method: &Method, segment: &'a str) -> Option<(&'a str, &'a str)> 
 mod tests {
     use super::*;
 
-    fn at(method: Method, uri: &str) -> String {
+    fn rewritten(method: Method, uri: &str) -> String {
         let uri = uri.parse().unwrap();
-        placed(&method, &uri).unwrap_or(uri).to_string()
+        rewritten_uri(&method, &uri).unwrap_or(uri).to_string()
     }
 
     #[test]
     fn rewrites_actions_for_every_method() {
-        assert_eq!(at(Method::POST, "/v3/clusters/c/brokers/7:drain"), "/v3/clusters/c/brokers/7/~drain");
-        assert_eq!(at(Method::GET, "/v3/clusters/c:elect?x=1"), "/v3/clusters/c/~elect?x=1");
+        assert_eq!(rewritten(Method::POST, "/v3/clusters/c/brokers/7:drain"), "/v3/clusters/c/brokers/7/~drain");
+        assert_eq!(rewritten(Method::GET, "/v3/clusters/c:elect?x=1"), "/v3/clusters/c/~elect?x=1");
         assert_eq!(
-            at(Method::POST, "/v3/clusters/c/transactions/a%3Ab:abort"),
+            rewritten(Method::POST, "/v3/clusters/c/transactions/a%3Ab:abort"),
             "/v3/clusters/c/transactions/a%3Ab/~abort"
         );
-        assert_eq!(at(Method::POST, "/v3/clusters/c/transactions/a%3aabort"), "/v3/clusters/c/transactions/a/~abort");
+        assert_eq!(
+            rewritten(Method::POST, "/v3/clusters/c/transactions/a%3aabort"),
+            "/v3/clusters/c/transactions/a/~abort"
+        );
     }
 
     #[test]
@@ -74,7 +77,7 @@ mod tests {
             (Method::POST, "/v3/clusters/c/brokers/7:elect"),
             (Method::GET, "/"),
         ] {
-            assert_eq!(at(method, uri), uri);
+            assert_eq!(rewritten(method, uri), uri);
         }
     }
 }

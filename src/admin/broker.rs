@@ -7,31 +7,31 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 
-use super::elections_seen::Elections;
-use super::lately::{Lately, Reading};
-use super::page::{MetricsSource, Page};
+use super::election_counts::ElectionCounts;
+use super::prometheus::{MetricsSource, Page};
+use super::window::{Reading, Window};
 use super::{cluster_metrics as cluster, coordinators, exporters, metrics, quotas};
 use logbus_broker::Broker;
 use logbus_broker::api::log_dirs::disk_space;
 use logbus_broker::runtime::controller::Controller;
-use logbus_broker::runtime::durations::Spread;
+use logbus_broker::runtime::durations::DurationsSnapshot;
 use logbus_broker::runtime::metrics::MetricsSnapshot;
 use logbus_broker::runtime::partition::Traffic;
-use logbus_broker::runtime::request_times::RequestSpread;
+use logbus_broker::runtime::request_times::RequestTimesSnapshot;
 use logbus_wire::api::ApiKey;
 
 /// A metrics source for a broker's counters, its partitions and its view of the cluster.
 pub struct BrokerMetrics {
     broker: Arc<Broker>,
-    lately: Mutex<Lately>,
-    elections: Arc<Elections>,
+    window: Mutex<Window>,
+    elections: Arc<ElectionCounts>,
 }
 
 impl BrokerMetrics {
     /// Creates the metrics source for an in-process broker.
     pub fn new(broker: Arc<Broker>) -> BrokerMetrics {
-        let elections = Elections::count(&broker.metadata);
-        BrokerMetrics { broker, lately: Mutex::new(Lately::new()), elections }
+        let elections = ElectionCounts::start(&broker.metadata);
+        BrokerMetrics { broker, window: Mutex::new(Window::new()), elections }
     }
 }
 
@@ -40,7 +40,7 @@ impl MetricsSource for BrokerMetrics {
         let counted = self.broker.metrics.snapshot();
         traffic(&counted, page);
         security(&self.broker, page);
-        times(&self.broker, counted.times, &self.lately, page);
+        times(&self.broker, counted.times, &self.window, page);
         partitions(&self.broker, page);
         cluster::collect(&self.broker, &self.elections, page);
         coordinators::collect(&self.broker, page);
@@ -71,47 +71,47 @@ fn security(broker: &Broker, page: &mut Page) {
     }
 }
 
-fn traffic(counted: &MetricsSnapshot, page: &mut Page) {
+fn traffic(snapshot: &MetricsSnapshot, page: &mut Page) {
     for (metric, value) in [
-        (&metrics::BYTES_IN, counted.bytes_in),
-        (&metrics::BYTES_OUT, counted.bytes_out),
-        (&metrics::MESSAGES_IN, counted.records_in),
-        (&metrics::FAILED_PRODUCE_REQUESTS, counted.failed_produce),
-        (&metrics::FAILED_FETCH_REQUESTS, counted.failed_fetch),
-        (&metrics::NETWORK_IN, counted.network_in),
-        (&metrics::NETWORK_OUT, counted.network_out),
-        (&metrics::CONNECTIONS_ACCEPTED, counted.connections_total),
+        (&metrics::BYTES_IN, snapshot.bytes_in),
+        (&metrics::BYTES_OUT, snapshot.bytes_out),
+        (&metrics::MESSAGES_IN, snapshot.records_in),
+        (&metrics::FAILED_PRODUCE_REQUESTS, snapshot.failed_produce),
+        (&metrics::FAILED_FETCH_REQUESTS, snapshot.failed_fetch),
+        (&metrics::NETWORK_IN, snapshot.network_in),
+        (&metrics::NETWORK_OUT, snapshot.network_out),
+        (&metrics::CONNECTIONS_ACCEPTED, snapshot.connections_total),
     ] {
         page.add(metric, &[], value as f64);
     }
-    page.add(&metrics::CONNECTIONS, &[], counted.connections.iter().map(|(_, open)| *open as f64).sum());
-    for (listener, open) in &counted.connections {
+    page.add(&metrics::CONNECTIONS, &[], snapshot.connections.iter().map(|(_, open)| *open as f64).sum());
+    for (listener, open) in &snapshot.connections {
         page.add(&metrics::LISTENER_CONNECTIONS, &[("listener", listener)], *open as f64);
     }
     for (metric, key) in [(&metrics::PRODUCE_REQUESTS, ApiKey::Produce), (&metrics::FETCH_REQUESTS, ApiKey::Fetch)] {
-        let asked = counted.requests.iter().find(|(api, _)| *api == key).map_or(0, |(_, n)| *n);
-        page.add(metric, &[], asked as f64);
+        let count = snapshot.requests.iter().find(|(api, _)| *api == key).map_or(0, |(_, n)| *n);
+        page.add(metric, &[], count as f64);
     }
-    for (api, n) in &counted.requests {
+    for (api, n) in &snapshot.requests {
         page.add(&metrics::REQUESTS, &[("request", api.name())], *n as f64);
     }
-    for (api, error, n) in &counted.errors {
+    for (api, error, n) in &snapshot.errors {
         page.add(&metrics::ERRORS, &[("request", api.name()), ("error", error.name())], *n as f64);
     }
 }
 
 /// Collects latencies and the idle ratio.
-fn times(broker: &Broker, times: Vec<(ApiKey, RequestSpread)>, lately: &Mutex<Lately>, page: &mut Page) {
-    let mut syncs = Spread::default();
+fn times(broker: &Broker, times: Vec<(ApiKey, RequestTimesSnapshot)>, window: &Mutex<Window>, page: &mut Page) {
+    let mut syncs = DurationsSnapshot::default();
     for dir in broker.replicas.dirs().iter() {
-        let mut of_dir = Spread::default();
-        of_dir.read(dir.syncs());
+        let mut dir_syncs = DurationsSnapshot::default();
+        dir_syncs.read(dir.syncs());
         syncs.read(dir.syncs());
-        page.histogram(&metrics::SYNC_DURATION, &[("dir", &dir.path().display().to_string())], &of_dir);
+        page.histogram(&metrics::SYNC_DURATION, &[("dir", &dir.path().display().to_string())], &dir_syncs);
     }
     let threads = Handle::current().metrics();
     let busy: Duration = (0..threads.num_workers()).map(|thread| threads.worker_total_busy_duration(thread)).sum();
-    let mut controller: [Spread; 3] = Default::default();
+    let mut controller: [DurationsSnapshot; 3] = Default::default();
     // A broker that is not also a controller has none of these timings.
     if let Some(waits) = broker.controller.local().map(Controller::times) {
         for (spread, durations) in controller.iter_mut().zip([&waits.queue, &waits.decision, &waits.commit]) {
@@ -119,10 +119,10 @@ fn times(broker: &Broker, times: Vec<(ApiKey, RequestSpread)>, lately: &Mutex<La
         }
     }
     let now = Reading { at: Instant::now(), times, syncs, controller, busy };
-    let before = lately.lock().step(&now);
+    let before = window.lock().advance(&now);
     for (key, all) in &now.times {
         let labels = [("request", key.name())];
-        let new = all.since(&before.times_of(*key));
+        let new = all.since(&before.request_times(*key));
         page.summary(&metrics::TOTAL_TIME, &labels, &new.total, &all.total);
         page.summary(&metrics::QUEUE_TIME, &labels, &new.queue, &all.queue);
         page.summary(&metrics::LOCAL_TIME, &labels, &new.local, &all.local);
@@ -144,20 +144,20 @@ fn times(broker: &Broker, times: Vec<(ApiKey, RequestSpread)>, lately: &Mutex<La
     page.add(&metrics::NETWORK_IDLE, &[], idle);
 }
 
-fn idle(busy: Duration, passed: Duration, threads: usize) -> f64 {
-    let all = passed.as_secs_f64() * threads as f64;
+fn idle(busy: Duration, elapsed: Duration, threads: usize) -> f64 {
+    let all = elapsed.as_secs_f64() * threads as f64;
     if all > 0.0 { (1.0 - busy.as_secs_f64() / all).clamp(0.0, 1.0) } else { 1.0 }
 }
 
 fn partitions(broker: &Broker, page: &mut Page) {
     let image = broker.metadata.peek();
     let mut sums = [0u64; 5];
-    let [held, led, under_replicated, under_min_isr, uncleanable] = &mut sums;
+    let [partition_count, leader_count, under_replicated, under_min_isr, uncleanable] = &mut sums;
     let exporters = broker.config.metrics_exporters();
     let mut topics: BTreeMap<String, Traffic> = BTreeMap::new();
     for partition in broker.replicas.all() {
-        *held += 1;
-        *uncleanable += u64::from(broker.cleaner.is_set_aside(&partition));
+        *partition_count += 1;
+        *uncleanable += u64::from(broker.cleaner.is_uncleanable(&partition));
         let name = partition.name();
         let index = name.partition.to_string();
         let labels = [("topic", name.topic.as_str()), ("partition", index.as_str())];
@@ -181,22 +181,26 @@ fn partitions(broker: &Broker, page: &mut Page) {
             page.add(&metrics::LOG_SEGMENTS, &labels, segments as f64);
         }
         let min_insync = partition.config().min_insync;
-        let Some(known) = image.partition(name.topic.as_str(), name.partition) else { continue };
-        if known.leader == broker.id {
-            *led += 1;
-            *under_replicated += u64::from(known.isr.len() < known.replicas.len());
-            let least = min_insync.min(known.replicas.len());
-            *under_min_isr += u64::from(known.isr.len() < least);
-            page.add(&metrics::REPLICAS, &labels, known.replicas.len() as f64);
-            page.add(&metrics::IN_SYNC_REPLICAS, &labels, known.isr.len() as f64);
-            page.add(&metrics::AT_MIN_ISR, &labels, f64::from(u8::from(known.isr.len() == least)));
-            page.add(&metrics::PARTITION_UNDER_MIN_ISR, &labels, f64::from(u8::from(known.isr.len() < least)));
+        let Some(partition_image) = image.partition(name.topic.as_str(), name.partition) else { continue };
+        if partition_image.leader == broker.id {
+            *leader_count += 1;
+            *under_replicated += u64::from(partition_image.isr.len() < partition_image.replicas.len());
+            let min_isr = min_insync.min(partition_image.replicas.len());
+            *under_min_isr += u64::from(partition_image.isr.len() < min_isr);
+            page.add(&metrics::REPLICAS, &labels, partition_image.replicas.len() as f64);
+            page.add(&metrics::IN_SYNC_REPLICAS, &labels, partition_image.isr.len() as f64);
+            page.add(&metrics::AT_MIN_ISR, &labels, f64::from(u8::from(partition_image.isr.len() == min_isr)));
+            page.add(
+                &metrics::PARTITION_UNDER_MIN_ISR,
+                &labels,
+                f64::from(u8::from(partition_image.isr.len() < min_isr)),
+            );
             if let Some(readable) = readable {
-                exporters::partition(exporters, name, known, readable, page);
+                exporters::partition(exporters, name, partition_image, readable, page);
             }
             if name.partition == 0 {
                 let partitions = image.topic(name.topic.as_str()).map_or(0, |topic| topic.partitions.len());
-                exporters::topic(exporters, name.topic.as_str(), partitions, known.replicas.len(), page);
+                exporters::topic(exporters, name.topic.as_str(), partitions, partition_image.replicas.len(), page);
             }
         }
     }
@@ -227,8 +231,8 @@ fn partitions(broker: &Broker, page: &mut Page) {
         }
     }
     let offline_dirs = dirs.left_out().len() + dirs.iter().filter(|dir| dir.is_offline()).count();
-    page.add(&metrics::PARTITION_COUNT, &[], *held as f64);
-    page.add(&metrics::LEADER_COUNT, &[], *led as f64);
+    page.add(&metrics::PARTITION_COUNT, &[], *partition_count as f64);
+    page.add(&metrics::LEADER_COUNT, &[], *leader_count as f64);
     page.add(&metrics::UNDER_REPLICATED, &[], *under_replicated as f64);
     page.add(&metrics::UNDER_MIN_ISR, &[], *under_min_isr as f64);
     page.add(&metrics::OFFLINE_LOG_DIRS, &[], offline_dirs as f64);

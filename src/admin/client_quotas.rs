@@ -8,10 +8,10 @@ use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
 use super::Caller;
-use super::cluster::{ClusterPath, enter, own};
+use super::cluster::{ClusterPath, cluster_id_of, resolve_cluster};
 use super::configs::AlterOperation;
-use super::error::{Answer, ErrorBody, Problem};
-use super::resource::{Base, Collection, Place, Resource};
+use super::error::{ApiResult, ErrorBody, Problem};
+use super::resource::{Base, Collection, Resource, ResourcePath};
 use logbus_client::Topics;
 use logbus_ops::quotas::{self, EntityType, Filter, Part, Quotas};
 
@@ -120,7 +120,7 @@ impl QuotasQuery {
 }
 
 impl AlterQuota {
-    fn into_change(self) -> Answer<(String, Option<f64>)> {
+    fn into_change(self) -> ApiResult<(String, Option<f64>)> {
         let bad = |what: &str| Err(Problem::bad_request(format!("{}: {what}", self.name)));
         match (self.operation, self.value) {
             (AlterOperation::Delete, _) => Ok((self.name, None)),
@@ -134,7 +134,7 @@ impl AlterQuota {
 }
 
 /// Rejects a malformed entity. The cluster decides which two types can be combined.
-fn check(entity: &[Part]) -> Answer<()> {
+fn validate_entity(entity: &[Part]) -> ApiResult<()> {
     match entity {
         [] => Err(Problem::bad_request("the entity is empty: specify a user, a client id or an IP address")),
         [one, other] if one.kind == other.kind => {
@@ -149,7 +149,7 @@ fn check(entity: &[Part]) -> Answer<()> {
 }
 
 /// Builds the resource for an entity's quotas, with a URL that filters for the entity.
-fn resource(cluster: &Place, cluster_id: &str, quotas: Quotas) -> Resource<ClientQuotasData> {
+fn resource(cluster: &ResourcePath, cluster_id: &str, quotas: Quotas) -> Resource<ClientQuotasData> {
     let field = |kind| match kind {
         EntityType::User => "user",
         EntityType::ClientId => "client_id",
@@ -157,13 +157,13 @@ fn resource(cluster: &Place, cluster_id: &str, quotas: Quotas) -> Resource<Clien
     };
     let named: Vec<(&str, &str)> =
         quotas.entity.iter().map(|part| (field(part.kind), part.name.as_deref().unwrap_or(DEFAULT))).collect();
-    let link = cluster.only("client-quotas").found_by(&named);
+    let link = cluster.join("client-quotas").url_with_query(&named);
     let data = ClientQuotasData {
         cluster_id: cluster_id.to_owned(),
         entity: quotas.entity.into_iter().map(QuotaEntity::from).collect(),
         quotas: quotas.values.into_iter().map(|quota| QuotaData { name: quota.name, value: quota.value }).collect(),
     };
-    Resource::found_at("KafkaClientQuotas", link, data)
+    Resource::with_link("KafkaClientQuotas", link, data)
 }
 
 /// Lists client quotas by entity.
@@ -175,12 +175,12 @@ pub(super) async fn list_quotas(
     base: Base,
     path: Result<Path<ClusterPath>, PathRejection>,
     query: Result<Query<QuotasQuery>, QueryRejection>,
-) -> Answer<Json<Collection<ClientQuotasData>>> {
+) -> ApiResult<Json<Collection<ClientQuotasData>>> {
     let (Path(path), Query(query)) = (path?, query?);
-    let (cluster, _) = enter(&state, &base, own(&path), Topics::None).await?;
+    let (cluster, _) = resolve_cluster(&state, &base, cluster_id_of(&path), Topics::None).await?;
     let found = quotas::describe(&state.cluster, &query.filters(), false).await?;
-    let list = found.into_iter().map(|quotas| resource(&cluster, own(&path), quotas)).collect();
-    Ok(Json(Collection::new("KafkaClientQuotasList", &cluster.only("client-quotas"), list)))
+    let list = found.into_iter().map(|quotas| resource(&cluster, cluster_id_of(&path), quotas)).collect();
+    Ok(Json(Collection::new("KafkaClientQuotasList", &cluster.join("client-quotas"), list)))
 }
 
 /// Alters the quotas of one entity. With `validate_only`, only validates the changes.
@@ -193,13 +193,13 @@ pub(super) async fn alter_quotas(
     base: Base,
     path: Result<Path<ClusterPath>, PathRejection>,
     body: Result<Json<AlterQuotasRequest>, JsonRejection>,
-) -> Answer<StatusCode> {
+) -> ApiResult<StatusCode> {
     let (Path(path), Json(body)) = (path?, body?);
     let entity: Vec<Part> =
         body.entity.into_iter().map(|part| Part { kind: part.entity_type.into(), name: part.entity_name }).collect();
-    check(&entity)?;
-    let changes = body.data.into_iter().map(AlterQuota::into_change).collect::<Answer<Vec<_>>>()?;
-    enter(&state, &base, own(&path), Topics::None).await?;
+    validate_entity(&entity)?;
+    let changes = body.data.into_iter().map(AlterQuota::into_change).collect::<ApiResult<Vec<_>>>()?;
+    resolve_cluster(&state, &base, cluster_id_of(&path), Topics::None).await?;
     quotas::alter(&state.cluster, &entity, &changes, body.validate_only).await?;
     Ok(StatusCode::NO_CONTENT)
 }
@@ -222,9 +222,12 @@ mod tests {
     fn an_entity_has_one_component_or_two_of_different_types() {
         let part = |kind| Part { kind, name: None };
         let (user, client) = (part(EntityType::User), part(EntityType::ClientId));
-        assert!(check(std::slice::from_ref(&user)).is_ok() && check(&[user.clone(), client.clone()]).is_ok());
+        assert!(
+            validate_entity(std::slice::from_ref(&user)).is_ok()
+                && validate_entity(&[user.clone(), client.clone()]).is_ok()
+        );
         for bad in [vec![], vec![user.clone(), user.clone()], vec![user, client, part(EntityType::Ip)]] {
-            assert!(check(&bad).is_err(), "{bad:?}");
+            assert!(validate_entity(&bad).is_err(), "{bad:?}");
         }
     }
 

@@ -6,8 +6,8 @@ use axum::extract::rejection::PathRejection;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
-use super::error::{Answer, ErrorBody, Problem};
-use super::resource::{Base, Collection, Place, Relationship, Resource};
+use super::error::{ApiResult, ErrorBody, Problem};
+use super::resource::{Base, Collection, Relationship, Resource, ResourcePath};
 use super::{AdminState, Caller};
 use logbus_client::{Broker, Metadata, Topics};
 
@@ -57,43 +57,43 @@ pub(super) struct BrokerData {
 }
 
 /// Fetches metadata and checks the cluster id in the path against it. Every handler below a cluster calls this first.
-pub(super) async fn enter(
+pub(super) async fn resolve_cluster(
     state: &AdminState,
     base: &Base,
     cluster_id: &str,
     topics: Topics<'_>,
-) -> Answer<(Place, Metadata)> {
+) -> ApiResult<(ResourcePath, Metadata)> {
     let metadata = state.cluster.metadata(topics).await?;
-    let own = metadata.cluster_id.as_deref().unwrap_or_default();
-    if own != cluster_id {
+    let actual_id = metadata.cluster_id.as_deref().unwrap_or_default();
+    if actual_id != cluster_id {
         return Err(Problem::not_found(format!(
-            "Cluster {cluster_id} cannot be found. This daemon belongs to cluster {own}."
+            "Cluster {cluster_id} cannot be found. This daemon belongs to cluster {actual_id}."
         )));
     }
-    Ok((Place::cluster(base, cluster_id), metadata))
+    Ok((ResourcePath::cluster(base, cluster_id), metadata))
 }
 
 fn cluster_resource(base: &Base, metadata: &Metadata) -> Resource<ClusterData> {
     let id = metadata.cluster_id.clone().unwrap_or_default();
-    let place = Place::cluster(base, &id);
-    let controller = (metadata.controller >= 0).then(|| broker_place(&place, metadata.controller).related());
+    let place = ResourcePath::cluster(base, &id);
+    let controller = (metadata.controller >= 0).then(|| broker_path(&place, metadata.controller).related());
     let data = ClusterData {
         controller,
-        acls: place.below("acls"),
-        brokers: place.below("brokers"),
-        consumer_groups: place.below("consumer-groups"),
-        topics: place.below("topics"),
+        acls: place.link_to("acls"),
+        brokers: place.link_to("brokers"),
+        consumer_groups: place.link_to("consumer-groups"),
+        topics: place.link_to("topics"),
         cluster_id: id,
     };
     Resource::new("KafkaCluster", &place, data)
 }
 
 /// Returns the resource path of a broker.
-pub(super) fn broker_place(cluster: &Place, id: i32) -> Place {
+pub(super) fn broker_path(cluster: &ResourcePath, id: i32) -> ResourcePath {
     cluster.child("brokers", "broker", &id.to_string())
 }
 
-fn broker_resource(cluster: &Place, cluster_id: &str, broker: &Broker) -> Resource<BrokerData> {
+fn broker_resource(cluster: &ResourcePath, cluster_id: &str, broker: &Broker) -> Resource<BrokerData> {
     let data = BrokerData {
         cluster_id: cluster_id.to_owned(),
         broker_id: broker.id,
@@ -101,13 +101,13 @@ fn broker_resource(cluster: &Place, cluster_id: &str, broker: &Broker) -> Resour
         port: broker.port,
         rack: broker.rack.clone(),
     };
-    Resource::new("KafkaBroker", &broker_place(cluster, broker.id), data)
+    Resource::new("KafkaBroker", &broker_path(cluster, broker.id), data)
 }
 
 /// Lists clusters. The list holds only the cluster that this daemon belongs to.
 #[utoipa::path(get, path = "/v3/clusters", tag = "Cluster",
     responses((status = 200, body = Collection<ClusterData>), (status = 503, body = ErrorBody)))]
-pub(super) async fn list_clusters(Caller(state): Caller, base: Base) -> Answer<Json<Collection<ClusterData>>> {
+pub(super) async fn list_clusters(Caller(state): Caller, base: Base) -> ApiResult<Json<Collection<ClusterData>>> {
     let metadata = state.cluster.metadata(Topics::None).await?;
     Ok(Json(Collection::new("KafkaClusterList", &base.clusters(), vec![cluster_resource(&base, &metadata)])))
 }
@@ -119,9 +119,9 @@ pub(super) async fn get_cluster(
     Caller(state): Caller,
     base: Base,
     path: Result<Path<ClusterPath>, PathRejection>,
-) -> Answer<Json<Resource<ClusterData>>> {
+) -> ApiResult<Json<Resource<ClusterData>>> {
     let Path(path) = path?;
-    let (_, metadata) = enter(&state, &base, &path.cluster_id, Topics::None).await?;
+    let (_, metadata) = resolve_cluster(&state, &base, &path.cluster_id, Topics::None).await?;
     Ok(Json(cluster_resource(&base, &metadata)))
 }
 
@@ -132,11 +132,11 @@ pub(super) async fn list_brokers(
     Caller(state): Caller,
     base: Base,
     path: Result<Path<ClusterPath>, PathRejection>,
-) -> Answer<Json<Collection<BrokerData>>> {
+) -> ApiResult<Json<Collection<BrokerData>>> {
     let Path(path) = path?;
-    let (place, metadata) = enter(&state, &base, &path.cluster_id, Topics::None).await?;
+    let (place, metadata) = resolve_cluster(&state, &base, &path.cluster_id, Topics::None).await?;
     let brokers = metadata.brokers.values().map(|b| broker_resource(&place, &path.cluster_id, b)).collect();
-    Ok(Json(Collection::new("KafkaBrokerList", &place.only("brokers"), brokers)))
+    Ok(Json(Collection::new("KafkaBrokerList", &place.join("brokers"), brokers)))
 }
 
 /// Returns a broker.
@@ -146,15 +146,15 @@ pub(super) async fn get_broker(
     Caller(state): Caller,
     base: Base,
     path: Result<Path<BrokerPath>, PathRejection>,
-) -> Answer<Json<Resource<BrokerData>>> {
+) -> ApiResult<Json<Resource<BrokerData>>> {
     let Path(path) = path?;
-    let (place, metadata) = enter(&state, &base, &path.cluster_id, Topics::None).await?;
+    let (place, metadata) = resolve_cluster(&state, &base, &path.cluster_id, Topics::None).await?;
     let broker = metadata.brokers.get(&path.broker_id);
     let broker = broker.ok_or_else(|| Problem::not_found(format!("Broker {} cannot be found.", path.broker_id)))?;
     Ok(Json(broker_resource(&place, &path.cluster_id, broker)))
 }
 
 /// Returns the cluster id in a path.
-pub(super) fn own(cluster_id: &ClusterPath) -> &str {
-    &cluster_id.cluster_id
+pub(super) fn cluster_id_of(path: &ClusterPath) -> &str {
+    &path.cluster_id
 }

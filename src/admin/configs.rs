@@ -7,9 +7,9 @@ use axum::http::StatusCode;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
-use super::cluster::{BrokerPath, ClusterPath, broker_place, enter, own};
-use super::error::{Answer, ErrorBody, Problem};
-use super::resource::{Base, Collection, Place, Resource};
+use super::cluster::{BrokerPath, ClusterPath, broker_path, cluster_id_of, resolve_cluster};
+use super::error::{ApiResult, ErrorBody, Problem};
+use super::resource::{Base, Collection, Resource, ResourcePath};
 use super::topics::{TopicPath, topic_place};
 use super::{AdminState, Caller};
 use logbus_client::Topics;
@@ -116,7 +116,7 @@ pub(super) enum AlterOperation {
 }
 
 impl AlterConfig {
-    fn into_change(self) -> Answer<(String, Change)> {
+    fn into_change(self) -> ApiResult<(String, Change)> {
         if self.name.is_empty() {
             return Err(Problem::bad_request("the config name is empty"));
         }
@@ -144,7 +144,7 @@ trait Owner {
     fn cluster_id(&self) -> &str;
     fn resource(&self) -> configs::Resource;
     /// Returns the resource path of the named config, or of the list.
-    fn place(&self, cluster: &Place, name: Option<&str>) -> Place;
+    fn place(&self, cluster: &ResourcePath, name: Option<&str>) -> ResourcePath;
     fn data(&self, config: ConfigData) -> Self::Data;
 }
 
@@ -160,9 +160,9 @@ impl Owner for TopicPath {
         configs::Resource::topic(&self.topic_name)
     }
 
-    fn place(&self, cluster: &Place, name: Option<&str>) -> Place {
+    fn place(&self, cluster: &ResourcePath, name: Option<&str>) -> ResourcePath {
         let topic = topic_place(cluster, &self.topic_name);
-        name.map_or_else(|| topic.only("configs"), |name| topic.child("configs", "config", name))
+        name.map_or_else(|| topic.join("configs"), |name| topic.child("configs", "config", name))
     }
 
     fn data(&self, config: ConfigData) -> TopicConfigData {
@@ -182,9 +182,9 @@ impl Owner for BrokerPath {
         configs::Resource::broker(Some(self.broker_id))
     }
 
-    fn place(&self, cluster: &Place, name: Option<&str>) -> Place {
-        let broker = broker_place(cluster, self.broker_id);
-        name.map_or_else(|| broker.only("configs"), |name| broker.child("configs", "config", name))
+    fn place(&self, cluster: &ResourcePath, name: Option<&str>) -> ResourcePath {
+        let broker = broker_path(cluster, self.broker_id);
+        name.map_or_else(|| broker.join("configs"), |name| broker.child("configs", "config", name))
     }
 
     fn data(&self, config: ConfigData) -> BrokerConfigData {
@@ -197,22 +197,22 @@ impl Owner for ClusterPath {
     const KIND: (&'static str, &'static str) = ("KafkaClusterConfig", "KafkaClusterConfigList");
 
     fn cluster_id(&self) -> &str {
-        own(self)
+        cluster_id_of(self)
     }
 
     fn resource(&self) -> configs::Resource {
         configs::Resource::broker(None)
     }
 
-    fn place(&self, cluster: &Place, name: Option<&str>) -> Place {
+    fn place(&self, cluster: &ResourcePath, name: Option<&str>) -> ResourcePath {
         name.map_or_else(
-            || cluster.only("broker-configs"),
+            || cluster.join("broker-configs"),
             |name| cluster.child("broker-configs", "broker-config", name),
         )
     }
 
     fn data(&self, config: ConfigData) -> ClusterConfigData {
-        ClusterConfigData { cluster_id: own(self).to_owned(), config_type: "BROKER", config }
+        ClusterConfigData { cluster_id: cluster_id_of(self).to_owned(), config_type: "BROKER", config }
     }
 }
 
@@ -233,8 +233,8 @@ impl From<ConfigEntry> for ConfigData {
 }
 
 /// Returns the cluster's resource path and the owner's current configs.
-async fn read<O: Owner>(state: &AdminState, base: &Base, owner: &O) -> Answer<(Place, Vec<ConfigEntry>)> {
-    let (cluster, _) = enter(state, base, owner.cluster_id(), Topics::None).await?;
+async fn read<O: Owner>(state: &AdminState, base: &Base, owner: &O) -> ApiResult<(ResourcePath, Vec<ConfigEntry>)> {
+    let (cluster, _) = resolve_cluster(state, base, owner.cluster_id(), Topics::None).await?;
     let resource = owner.resource();
     let mut entries = Vec::new();
     for described in configs::describe(&state.cluster, std::slice::from_ref(&resource), true).await? {
@@ -250,13 +250,13 @@ async fn change<O: Owner>(
     owner: &O,
     changes: &[(String, Change)],
     validate_only: bool,
-) -> Answer<StatusCode> {
-    enter(state, base, owner.cluster_id(), Topics::None).await?;
+) -> ApiResult<StatusCode> {
+    resolve_cluster(state, base, owner.cluster_id(), Topics::None).await?;
     configs::alter(&state.cluster, &owner.resource(), changes, validate_only).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
-fn resource<O: Owner>(cluster: &Place, owner: &O, entry: ConfigEntry) -> Resource<O::Data> {
+fn resource<O: Owner>(cluster: &ResourcePath, owner: &O, entry: ConfigEntry) -> Resource<O::Data> {
     let place = owner.place(cluster, Some(&entry.name));
     Resource::new(O::KIND.0, &place, owner.data(entry.into()))
 }

@@ -7,9 +7,9 @@ use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
 use super::Caller;
-use super::error::{Answer, ErrorBody, Problem};
-use super::groups::{GroupPath, PartitionOfGroup, group_of, group_place, lag_place};
-use super::resource::{Base, Collection, Place, Relationship, Resource};
+use super::error::{ApiResult, ErrorBody, Problem};
+use super::groups::{GroupPath, PartitionOfGroup, group_path, lag_path, resolve_group};
+use super::resource::{Base, Collection, Relationship, Resource, ResourcePath};
 use super::topics::partition_place;
 use logbus_client::At;
 use logbus_ops::groups::{DescribedGroup, Member};
@@ -46,26 +46,26 @@ pub(super) struct ConsumerAssignmentData {
     lag: Relationship,
 }
 
-fn consumer_place(cluster: &Place, group: &str, consumer: &str) -> Place {
-    group_place(cluster, group).child("consumers", "consumer", consumer)
+fn consumer_path(cluster: &ResourcePath, group: &str, consumer: &str) -> ResourcePath {
+    group_path(cluster, group).child("consumers", "consumer", consumer)
 }
 
-fn consumer(cluster: &Place, path: &GroupPath, member: &Member) -> Resource<ConsumerData> {
-    let place = consumer_place(cluster, &path.consumer_group_id, &member.id);
+fn consumer(cluster: &ResourcePath, path: &GroupPath, member: &Member) -> Resource<ConsumerData> {
+    let place = consumer_path(cluster, &path.consumer_group_id, &member.id);
     let data = ConsumerData {
         cluster_id: path.cluster_id.clone(),
         consumer_group_id: path.consumer_group_id.clone(),
         consumer_id: member.id.clone(),
         instance_id: member.instance_id.clone(),
         client_id: member.client_id.clone(),
-        assignments: place.below("assignments"),
+        assignments: place.link_to("assignments"),
     };
     Resource::new("KafkaConsumer", &place, data)
 }
 
-fn assignment(cluster: &Place, path: &GroupPath, member: &Member, at: &At) -> Resource<ConsumerAssignmentData> {
+fn assignment(cluster: &ResourcePath, path: &GroupPath, member: &Member, at: &At) -> Resource<ConsumerAssignmentData> {
     let (topic, partition) = at;
-    let place = consumer_place(cluster, &path.consumer_group_id, &member.id).child("assignments", "assignment", topic);
+    let place = consumer_path(cluster, &path.consumer_group_id, &member.id).child("assignments", "assignment", topic);
     let data = ConsumerAssignmentData {
         cluster_id: path.cluster_id.clone(),
         consumer_group_id: path.consumer_group_id.clone(),
@@ -73,13 +73,13 @@ fn assignment(cluster: &Place, path: &GroupPath, member: &Member, at: &At) -> Re
         topic_name: topic.clone(),
         partition_id: *partition,
         partition: partition_place(cluster, topic, *partition).related(),
-        lag: lag_place(&group_place(cluster, &path.consumer_group_id), topic, *partition).related(),
+        lag: lag_path(&group_path(cluster, &path.consumer_group_id), topic, *partition).related(),
     };
     let place = place.child("partitions", "partition", &partition.to_string());
     Resource::new("KafkaConsumerAssignment", &place, data)
 }
 
-fn member<'a>(group: &'a DescribedGroup, id: &str) -> Answer<&'a Member> {
+fn member<'a>(group: &'a DescribedGroup, id: &str) -> ApiResult<&'a Member> {
     let missing = || Problem::not_found(format!("Group {} has no consumer {id}.", group.group));
     group.members.iter().find(|member| member.id == id).ok_or_else(missing)
 }
@@ -92,11 +92,11 @@ pub(super) async fn list_consumers(
     Caller(state): Caller,
     base: Base,
     path: Result<Path<GroupPath>, PathRejection>,
-) -> Answer<Json<Collection<ConsumerData>>> {
+) -> ApiResult<Json<Collection<ConsumerData>>> {
     let Path(path) = path?;
-    let (cluster, group) = group_of(&state, &base, &path).await?;
+    let (cluster, group) = resolve_group(&state, &base, &path).await?;
     let list = group.members.iter().map(|member| consumer(&cluster, &path, member)).collect();
-    let place = group_place(&cluster, &group.group).only("consumers");
+    let place = group_path(&cluster, &group.group).join("consumers");
     Ok(Json(Collection::new("KafkaConsumerList", &place, list)))
 }
 
@@ -109,9 +109,9 @@ pub(super) async fn get_consumer(
     base: Base,
     path: Result<Path<GroupPath>, PathRejection>,
     id: Result<Path<ConsumerPath>, PathRejection>,
-) -> Answer<Json<Resource<ConsumerData>>> {
+) -> ApiResult<Json<Resource<ConsumerData>>> {
     let (Path(path), Path(ConsumerPath { consumer_id })) = (path?, id?);
-    let (cluster, group) = group_of(&state, &base, &path).await?;
+    let (cluster, group) = resolve_group(&state, &base, &path).await?;
     Ok(Json(consumer(&cluster, &path, member(&group, &consumer_id)?)))
 }
 
@@ -125,12 +125,12 @@ pub(super) async fn list_assignments(
     base: Base,
     path: Result<Path<GroupPath>, PathRejection>,
     id: Result<Path<ConsumerPath>, PathRejection>,
-) -> Answer<Json<Collection<ConsumerAssignmentData>>> {
+) -> ApiResult<Json<Collection<ConsumerAssignmentData>>> {
     let (Path(path), Path(ConsumerPath { consumer_id })) = (path?, id?);
-    let (cluster, group) = group_of(&state, &base, &path).await?;
+    let (cluster, group) = resolve_group(&state, &base, &path).await?;
     let member = member(&group, &consumer_id)?;
     let list = member.assignment.iter().map(|at| assignment(&cluster, &path, member, at)).collect();
-    let place = consumer_place(&cluster, &group.group, &consumer_id).only("assignments");
+    let place = consumer_path(&cluster, &group.group, &consumer_id).join("assignments");
     Ok(Json(Collection::new("KafkaConsumerAssignmentList", &place, list)))
 }
 
@@ -145,9 +145,9 @@ pub(super) async fn get_assignment(
     path: Result<Path<GroupPath>, PathRejection>,
     id: Result<Path<ConsumerPath>, PathRejection>,
     partition: Result<Path<PartitionOfGroup>, PathRejection>,
-) -> Answer<Json<Resource<ConsumerAssignmentData>>> {
+) -> ApiResult<Json<Resource<ConsumerAssignmentData>>> {
     let (Path(path), Path(ConsumerPath { consumer_id }), Path(wanted)) = (path?, id?, partition?);
-    let (cluster, group) = group_of(&state, &base, &path).await?;
+    let (cluster, group) = resolve_group(&state, &base, &path).await?;
     let member = member(&group, &consumer_id)?;
     let (topic, partition) = (wanted.topic_name, wanted.partition_id);
     let missing = || Problem::not_found(format!("{topic}-{partition} is not assigned to consumer {consumer_id}."));

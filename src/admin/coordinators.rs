@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 
 use super::metrics;
-use super::page::Page;
+use super::prometheus::Page;
 use logbus_broker::Broker;
-use logbus_broker::runtime::durations::Spread;
+use logbus_broker::runtime::durations::DurationsSnapshot;
 
 pub(super) fn collect(broker: &Broker, page: &mut Page) {
     // While a shard is loading the counts would be too low, so they are omitted.
     if let Ok(groups) = broker.groups.list() {
-        for (state, n) in counted(groups.iter().map(|group| group.state.name())) {
+        for (state, n) in count_by_state(groups.iter().map(|group| group.state.name())) {
             page.add(&metrics::GROUPS_BY_STATE, &[("protocol", "classic"), ("state", state)], n);
         }
     }
@@ -19,14 +19,14 @@ pub(super) fn collect(broker: &Broker, page: &mut Page) {
         page.add(&metrics::GROUP_REBALANCES, &[("group", &group)], rebalances as f64);
     }
     if let Ok(transactions) = broker.transactions.list() {
-        for (state, n) in counted(transactions.iter().map(|(_, transaction)| transaction.status.name())) {
+        for (state, n) in count_by_state(transactions.iter().map(|(_, transaction)| transaction.status.name())) {
             page.add(&metrics::TRANSACTIONS, &[("state", state)], n);
         }
     }
     cleaner(broker, page);
 }
 
-fn counted(states: impl Iterator<Item = &'static str>) -> BTreeMap<&'static str, f64> {
+fn count_by_state(states: impl Iterator<Item = &'static str>) -> BTreeMap<&'static str, f64> {
     states.fold(BTreeMap::new(), |mut counts, state| {
         *counts.entry(state).or_default() += 1.0;
         counts
@@ -35,7 +35,7 @@ fn counted(states: impl Iterator<Item = &'static str>) -> BTreeMap<&'static str,
 
 fn cleaner(broker: &Broker, page: &mut Page) {
     let work = broker.cleaner.work();
-    let mut runs = Spread::default();
+    let mut runs = DurationsSnapshot::default();
     runs.read(&work.runs);
     page.histogram(&metrics::CLEANER_RUNS, &[], &runs);
     let before = work.bytes_before.load(Ordering::Relaxed) as f64;

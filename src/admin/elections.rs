@@ -6,9 +6,9 @@ use axum::extract::rejection::PathRejection;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::cluster::{ClusterPath, enter, own};
-use super::error::{Answer, ErrorBody, Problem};
-use super::resource::{Base, Body, Collection, Place, Resource};
+use super::cluster::{ClusterPath, cluster_id_of, resolve_cluster};
+use super::error::{ApiResult, ErrorBody, Problem};
+use super::resource::{Base, Body, Collection, Resource, ResourcePath};
 use super::topics::{PartitionPath, partition_place};
 use super::{AdminState, Caller};
 use logbus_client::Topics;
@@ -58,7 +58,7 @@ pub(super) struct ElectionData {
     message: Option<String>,
 }
 
-fn resource(cluster: &Place, cluster_id: &str, election: Election) -> Resource<ElectionData> {
+fn resource(cluster: &ResourcePath, cluster_id: &str, election: Election) -> Resource<ElectionData> {
     let (outcome, message) = match election.outcome {
         ElectionOutcome::Elected => ("ELECTED", None),
         ElectionOutcome::WouldElect => ("WOULD_ELECT", None),
@@ -77,13 +77,13 @@ async fn elect(
     kind: ElectionType,
     partitions: Option<&[(String, i32)]>,
     validate_only: bool,
-) -> Answer<Vec<Election>> {
-    let asked = if validate_only {
-        elections::foresee(&state.cluster, kind, partitions).await
+) -> ApiResult<Vec<Election>> {
+    let result = if validate_only {
+        elections::preview(&state.cluster, kind, partitions).await
     } else {
         elections::elect(&state.cluster, kind, partitions).await
     };
-    Ok(asked?)
+    Ok(result?)
 }
 
 /// Elects the leader of a partition.
@@ -96,18 +96,18 @@ pub(super) async fn elect_leader(
     base: Base,
     path: Result<Path<PartitionPath>, PathRejection>,
     Body(body): Body<ElectLeaderRequest>,
-) -> Answer<Json<Resource<ElectionData>>> {
+) -> ApiResult<Json<Resource<ElectionData>>> {
     let Path(PartitionPath { cluster_id, topic_name: topic, partition_id: index }) = path?;
-    let (cluster, _) = enter(&state, &base, &cluster_id, Topics::None).await?;
+    let (cluster, _) = resolve_cluster(&state, &base, &cluster_id, Topics::None).await?;
     let kind = match body.election_type {
         Candidates::Preferred => ElectionType::Preferred,
         Candidates::Unclean => ElectionType::Unclean,
     };
-    let about = format!("cannot elect a leader for {topic}-{index}");
+    let context = format!("cannot elect a leader for {topic}-{index}");
     let elections = elect(&state, kind, Some(&[(topic, index)]), body.validate_only).await?;
-    let only = elections.into_iter().next();
-    match only.ok_or_else(|| Problem::bad_request("the controller returned no result for the partition"))? {
-        Election { outcome: ElectionOutcome::Refused(refusal), .. } => Err(refusal.about(about).into()),
+    let first = elections.into_iter().next();
+    match first.ok_or_else(|| Problem::bad_request("the controller returned no result for the partition"))? {
+        Election { outcome: ElectionOutcome::Refused(refusal), .. } => Err(refusal.about(context).into()),
         election => Ok(Json(resource(&cluster, &cluster_id, election))),
     }
 }
@@ -124,11 +124,11 @@ pub(super) async fn elect_leaders(
     base: Base,
     path: Result<Path<ClusterPath>, PathRejection>,
     Body(body): Body<ElectLeadersRequest>,
-) -> Answer<Json<Collection<ElectionData>>> {
+) -> ApiResult<Json<Collection<ElectionData>>> {
     let Path(path) = path?;
-    let (cluster, _) = enter(&state, &base, own(&path), Topics::None).await?;
+    let (cluster, _) = resolve_cluster(&state, &base, cluster_id_of(&path), Topics::None).await?;
     let elections = elect(&state, ElectionType::Preferred, None, body.validate_only).await?;
-    let told = elections.into_iter().filter(|election| election.outcome != ElectionOutcome::NotNeeded);
-    let list = told.map(|election| resource(&cluster, own(&path), election)).collect();
+    let needed = elections.into_iter().filter(|election| election.outcome != ElectionOutcome::NotNeeded);
+    let list = needed.map(|election| resource(&cluster, cluster_id_of(&path), election)).collect();
     Ok(Json(Collection::new("KafkaElectionList", &cluster, list)))
 }

@@ -13,7 +13,7 @@ use logbus_model::ErrorCode;
 use logbus_ops::OpsError;
 
 /// The result of a handler.
-pub(super) type Answer<T> = Result<T, Problem>;
+pub(super) type ApiResult<T> = Result<T, Problem>;
 
 /// An HTTP error response.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -101,7 +101,7 @@ impl From<ClientError> for Problem {
         let message = error.to_string();
         match error {
             ClientError::Refused { code, .. } => {
-                let (status, error_code) = of_code(code);
+                let (status, error_code) = map_error_code(code);
                 Problem::new(status, error_code, message)
             }
             // The cluster does not support the request, so a retry cannot help.
@@ -129,7 +129,7 @@ impl From<OpsError> for Problem {
 }
 
 /// Maps a Kafka error code to an HTTP status and a REST error code.
-fn of_code(code: ErrorCode) -> (StatusCode, i32) {
+fn map_error_code(code: ErrorCode) -> (StatusCode, i32) {
     match code {
         ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId => (StatusCode::NOT_FOUND, 40403),
         ErrorCode::GroupIdNotFound => (StatusCode::NOT_FOUND, 40405),
@@ -183,7 +183,7 @@ fn of_code(code: ErrorCode) -> (StatusCode, i32) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::refusals;
+    use crate::error_statuses;
 
     fn problem(code: ErrorCode) -> Problem {
         ClientError::refused("cannot do it", code, None).into()
@@ -200,14 +200,14 @@ mod tests {
     fn every_kafka_error_maps_to_a_documented_code() {
         for &code in ErrorCode::ALL {
             let p = problem(code);
-            let known = refusals::ALL.iter().find(|refusal| refusal.status == p.status().as_u16());
+            let known = error_statuses::ALL.iter().find(|refusal| refusal.status == p.status().as_u16());
             assert!(known.is_some_and(|refusal| refusal.codes.contains(&p.body.error_code)), "{code:?}");
         }
     }
 
     #[test]
     fn error_codes_start_with_their_status() {
-        for refusal in refusals::ALL {
+        for refusal in error_statuses::ALL {
             // Confluent uses 50003 for every retriable error, whatever the status.
             for &code in refusal.codes.iter().filter(|code| **code != 50003) {
                 let first_digits = if code >= 10_000 { code / 100 } else { code };

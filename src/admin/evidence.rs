@@ -13,17 +13,17 @@ use super::{AdminState, Caller};
 use logbus_ops::evidence::Evidence;
 
 /// How long a result is cached for repeated requests.
-const LIVES: Duration = Duration::from_secs(1);
+const CACHE_TTL: Duration = Duration::from_secs(1);
 
 /// The most recent result.
 #[derive(Default)]
-pub(super) struct Recent(Mutex<Option<(Instant, Vec<String>)>>);
+pub(super) struct EvidenceCache(Mutex<Option<(Instant, Vec<String>)>>);
 
-impl Recent {
+impl EvidenceCache {
     /// Returns a description of each node that did not respond.
     pub(super) async fn missing(&self, state: &AdminState) -> Vec<String> {
         let mut last = self.0.lock().await;
-        if let Some((_, missing)) = last.as_ref().filter(|(taken, _)| taken.elapsed() < LIVES) {
+        if let Some((_, missing)) = last.as_ref().filter(|(fetched_at, _)| fetched_at.elapsed() < CACHE_TTL) {
             return missing.clone();
         }
         let missing: Vec<String> = match Evidence::gather(&state.cluster).await {
@@ -35,13 +35,14 @@ impl Recent {
 }
 
 /// Adds the `Warning` headers to responses to GET requests.
-pub(super) async fn warn(Caller(state): Caller, request: Request, next: Next) -> Response {
+pub(super) async fn add_warnings(Caller(state): Caller, request: Request, next: Next) -> Response {
     if request.method() != Method::GET {
         return next.run(request).await;
     }
     let (missing, mut response) = tokio::join!(state.evidence.missing(&state), next.run(request));
-    for who in missing {
-        let text: String = who.chars().map(|c| if c.is_ascii_graphic() || c == ' ' { c } else { '?' }).collect();
+    for description in missing {
+        let text: String =
+            description.chars().map(|c| if c.is_ascii_graphic() || c == ' ' { c } else { '?' }).collect();
         let text = text.replace(['"', '\\'], "'");
         if let Ok(value) = HeaderValue::from_str(&format!("199 logbus \"{text}\"")) {
             response.headers_mut().append(header::WARNING, value);

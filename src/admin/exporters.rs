@@ -1,7 +1,7 @@
 //! Metrics under the names of popular Kafka exporters, so that dashboards built for them work. Each partition is
 //! reported by its leader and each group by its coordinator, so a sum over all nodes gives the cluster total.
 
-use super::page::{Kind, Metric, Page, metrics};
+use super::prometheus::{Kind, Metric, Page, metrics};
 use logbus_model::{BrokerId, TopicPartition};
 use logbus_ops::lag::TopicLag;
 use logbus_state::metadata::{MetadataImage, PartitionImage};
@@ -38,43 +38,43 @@ metrics! {
     KMINION_BROKER_SIZE Gauge "kminion_kafka_broker_log_dir_size_total_bytes" "Total size of the broker's replicas in bytes.";
 }
 
-pub(super) fn has(wanted: &[String], exporter: &str) -> bool {
-    wanted.iter().any(|name| name == exporter)
+pub(super) fn is_enabled(enabled: &[String], exporter: &str) -> bool {
+    enabled.iter().any(|name| name == exporter)
 }
 
 /// Adds the cluster-level metrics, which every node reports.
-pub(super) fn cluster(wanted: &[String], image: &MetadataImage, page: &mut Page) {
-    if has(wanted, KAFKA_EXPORTER) {
+pub(super) fn cluster(enabled: &[String], image: &MetadataImage, page: &mut Page) {
+    if is_enabled(enabled, KAFKA_EXPORTER) {
         page.add(&BROKERS, &[], image.brokers().filter(|broker| !broker.fenced).count() as f64);
     }
 }
 
 /// Adds the metrics of a partition that this broker leads, given its log start offset and high watermark.
 pub(super) fn partition(
-    wanted: &[String],
+    enabled: &[String],
     name: &TopicPartition,
-    known: &PartitionImage,
+    image: &PartitionImage,
     (start, end): (i64, i64),
     page: &mut Page,
 ) {
     let (topic, index) = (name.topic.as_str(), name.partition.to_string());
-    if has(wanted, KAFKA_EXPORTER) {
+    if is_enabled(enabled, KAFKA_EXPORTER) {
         let labels = [("topic", topic), ("partition", index.as_str())];
-        let is_whole = known.isr.len() == known.replicas.len();
-        let is_preferred = known.replicas.first() == Some(&known.leader);
+        let is_fully_replicated = image.isr.len() == image.replicas.len();
+        let is_preferred = image.replicas.first() == Some(&image.leader);
         for (metric, value) in [
             (&CURRENT_OFFSET, end as f64),
             (&OLDEST_OFFSET, start as f64),
-            (&LEADER, f64::from(BrokerId::get(known.leader))),
+            (&LEADER, f64::from(BrokerId::get(image.leader))),
             (&LEADER_IS_PREFERRED, f64::from(u8::from(is_preferred))),
-            (&REPLICAS, known.replicas.len() as f64),
-            (&IN_SYNC_REPLICAS, known.isr.len() as f64),
-            (&UNDER_REPLICATED, f64::from(u8::from(!is_whole))),
+            (&REPLICAS, image.replicas.len() as f64),
+            (&IN_SYNC_REPLICAS, image.isr.len() as f64),
+            (&UNDER_REPLICATED, f64::from(u8::from(!is_fully_replicated))),
         ] {
             page.add(metric, &labels, value);
         }
     }
-    if has(wanted, KMINION) {
+    if is_enabled(enabled, KMINION) {
         let labels = [("topic_name", topic), ("partition_id", index.as_str())];
         page.add(&KMINION_HIGH_WATER_MARK, &labels, end as f64);
         page.add(&KMINION_LOW_WATER_MARK, &labels, start as f64);
@@ -82,11 +82,11 @@ pub(super) fn partition(
 }
 
 /// Adds the metrics of a topic whose first partition this broker leads.
-pub(super) fn topic(wanted: &[String], name: &str, partitions: usize, replicas: usize, page: &mut Page) {
-    if has(wanted, KAFKA_EXPORTER) {
+pub(super) fn topic(enabled: &[String], name: &str, partitions: usize, replicas: usize, page: &mut Page) {
+    if is_enabled(enabled, KAFKA_EXPORTER) {
         page.add(&TOPIC_PARTITIONS, &[("topic", name)], partitions as f64);
     }
-    if has(wanted, KMINION) {
+    if is_enabled(enabled, KMINION) {
         let (partitions, replicas) = (partitions.to_string(), replicas.to_string());
         let labels = [("topic_name", name), ("partition_count", &partitions), ("replication_factor", &replicas)];
         page.add(&KMINION_TOPIC_INFO, &labels, 1.0);
@@ -94,9 +94,9 @@ pub(super) fn topic(wanted: &[String], name: &str, partitions: usize, replicas: 
 }
 
 /// Adds the metrics of the groups that this broker coordinates.
-pub(super) fn groups(wanted: &[String], rows: &[TopicLag], page: &mut Page) {
-    let is_exporter = has(wanted, KAFKA_EXPORTER);
-    let is_kminion = has(wanted, KMINION);
+pub(super) fn groups(enabled: &[String], rows: &[TopicLag], page: &mut Page) {
+    let is_exporter = is_enabled(enabled, KAFKA_EXPORTER);
+    let is_kminion = is_enabled(enabled, KMINION);
     for (at, row) in rows.iter().enumerate() {
         let (group, topic) = (row.group.as_str(), row.topic.as_str());
         let is_first = rows[..at].last().is_none_or(|before| before.group != row.group);

@@ -7,28 +7,28 @@ use std::time::{Duration, Instant};
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 
-use super::page::Page;
+use super::prometheus::Page;
 use super::{AdminState, exporters, metrics};
 use logbus_ops::lag::{Lags, current_lag};
 
 /// How long a result is cached.
-const KEPT_FOR: Duration = Duration::from_secs(5);
+const CACHE_TTL: Duration = Duration::from_secs(5);
 /// Maximum time that a scrape waits. Lag that is not available by then is reported as unknown.
-const ANSWERED_WITHIN: Duration = Duration::from_secs(3);
+const FETCH_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The most recent result. Locked during a fetch, so that concurrent scrapes share it.
 #[derive(Default)]
-pub(super) struct Recent(Mutex<Option<(Instant, Arc<Lags>)>>);
+pub(super) struct LagCache(Mutex<Option<(Instant, Arc<Lags>)>>);
 
-impl Recent {
-    async fn of(&self, state: &AdminState, groups: &[String]) -> Option<Arc<Lags>> {
+impl LagCache {
+    async fn get(&self, state: &AdminState, groups: &[String]) -> Option<Arc<Lags>> {
         let mut last = self.0.lock().await;
         if let Some((at, lags)) = &*last
-            && at.elapsed() < KEPT_FOR
+            && at.elapsed() < CACHE_TTL
         {
             return Some(Arc::clone(lags));
         }
-        let lags = timeout(ANSWERED_WITHIN, current_lag(&state.cluster, groups)).await;
+        let lags = timeout(FETCH_TIMEOUT, current_lag(&state.cluster, groups)).await;
         *last = lags.ok().and_then(Result::ok).map(|lags| (Instant::now(), Arc::new(lags)));
         last.as_ref().map(|(_, lags)| Arc::clone(lags))
     }
@@ -40,7 +40,7 @@ pub(super) async fn collect(state: &AdminState, page: &mut Page) {
     if groups.is_empty() {
         return;
     }
-    let Some(lags) = state.lag.of(state, &groups).await else {
+    let Some(lags) = state.lag.get(state, &groups).await else {
         page.add(&metrics::GROUPS_UNTOLD, &[], groups.len() as f64);
         return;
     };

@@ -8,17 +8,17 @@ use axum::extract::rejection::{JsonRejection, PathRejection};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::cluster::enter;
-use super::error::{Answer, ErrorBody, Problem};
-use super::groups::{GroupPath, group_place};
-use super::resource::{Base, Body, Place, Relationship, Resource, yes};
+use super::cluster::resolve_cluster;
+use super::error::{ApiResult, ErrorBody, Problem};
+use super::groups::{GroupPath, group_path};
+use super::resource::{Base, Body, Relationship, Resource, ResourcePath, yes};
 use super::{AdminState, Caller};
 use logbus_client::Topics;
 use logbus_model::TimestampMs;
 use logbus_model::acl::ResourceType;
-use logbus_ops::groups::reset::{self, Move, Note, ResetTo, Scope};
+use logbus_ops::groups::reset::{self, ClampReason, OffsetReset, ResetTo, Scope};
 use logbus_ops::groups::saved::{self, Restored};
-use logbus_ops::groups::way_back;
+use logbus_ops::groups::undo_file;
 use logbus_ops::workflows::offset_reset::{self, ActiveMembers, OffsetsChanged, OffsetsError};
 use logbus_ops::{OpsError, times};
 
@@ -104,11 +104,11 @@ pub(super) struct OffsetChange {
     timestamp: Option<String>,
     /// `past-end`, `before-start` or `nothing-that-late` if the new offset differs from the requested target.
     #[schema(value_type = Option<String>)]
-    note: Option<Note>,
+    note: Option<ClampReason>,
 }
 
-impl From<&Move> for OffsetChange {
-    fn from(m: &Move) -> OffsetChange {
+impl From<&OffsetReset> for OffsetChange {
+    fn from(m: &OffsetReset) -> OffsetChange {
         OffsetChange {
             topic_name: m.topic.clone(),
             partition_id: m.partition,
@@ -136,7 +136,7 @@ impl From<Restored> for OffsetChange {
 }
 
 impl ResetOffsetsRequest {
-    fn scope(&self) -> Answer<Scope> {
+    fn scope(&self) -> ApiResult<Scope> {
         match (&self.topic, self.all_topics, &self.partitions) {
             (Some(topic), false, partitions) => Ok(Scope::Topics(vec![(topic.clone(), partitions.clone())])),
             (None, true, None) => Ok(Scope::Committed),
@@ -144,14 +144,14 @@ impl ResetOffsetsRequest {
         }
     }
 
-    fn target(&self) -> Answer<ResetTo> {
+    fn target(&self) -> ApiResult<ResetTo> {
         let now = TimestampMs::now().0;
         let time = |ms: i64| ResetTo::Time(TimestampMs(ms));
         let before = |text: &String| {
-            let back = times::parse_back(text)?;
-            Ok(time(now.saturating_sub(i64::try_from(back.as_millis()).unwrap_or(i64::MAX))))
+            let duration = times::parse_lookback(text)?;
+            Ok(time(now.saturating_sub(i64::try_from(duration.as_millis()).unwrap_or(i64::MAX))))
         };
-        let wishes: [Option<Result<ResetTo, String>>; 6] = [
+        let targets: [Option<Result<ResetTo, String>>; 6] = [
             self.to_earliest.then_some(Ok(ResetTo::Earliest)),
             self.to_latest.then_some(Ok(ResetTo::Latest)),
             self.to_offset.map(|offset| Ok(ResetTo::Offset(offset))),
@@ -159,9 +159,9 @@ impl ResetOffsetsRequest {
             self.to_datetime.as_ref().map(|text| times::parse_time(text, now).map(time)),
             self.by_duration.as_ref().map(before),
         ];
-        let mut wishes = wishes.into_iter().flatten();
-        match (wishes.next(), wishes.next()) {
-            (Some(wish), None) => wish.map_err(Problem::bad_request),
+        let mut targets = targets.into_iter().flatten();
+        match (targets.next(), targets.next()) {
+            (Some(target), None) => target.map_err(Problem::bad_request),
             _ => Err(Problem::bad_request(
                 "specify exactly one of to_earliest, to_latest, to_offset, shift_by, to_datetime and by_duration",
             )),
@@ -171,30 +171,30 @@ impl ResetOffsetsRequest {
 
 /// Awaits `apply`, which writes the undo file and commits the offsets, unless this is a preview or nothing would
 /// change.
-async fn carry_out(
+async fn preview_or_apply(
     state: &AdminState,
-    cluster: &Place,
+    cluster: &ResourcePath,
     path: GroupPath,
     validate_only: bool,
     offsets: Vec<OffsetChange>,
     apply: impl Future<Output = Result<OffsetsChanged, OffsetsError>> + Send,
-) -> Answer<Json<Resource<OffsetsResetData>>> {
+) -> ApiResult<Json<Resource<OffsetsResetData>>> {
     let group = &path.consumer_group_id;
     let changes = offsets.iter().any(|offset| offset.current_offset != offset.new_offset);
     let (mut blocked_by, mut undo_file) = (None, None);
     if changes && !validate_only {
         undo_file = Some(apply.await.map_err(|error| error.cause)?.undo_file);
     } else {
-        match reset::movable(&state.cluster, group).await {
+        match reset::check_inactive(&state.cluster, group).await {
             Err(e @ OpsError::Blocked { .. }) if validate_only => blocked_by = Some(Problem::from(e).into_message()),
             other => other?,
         }
     }
-    let place = group_place(cluster, group);
+    let place = group_path(cluster, group);
     let data = OffsetsResetData {
         validate_only,
         blocked_by,
-        undo: undo_file.is_some().then(|| place.below("offsets:undo-reset")),
+        undo: undo_file.is_some().then(|| place.link_to("offsets:undo-reset")),
         undo_file: undo_file.map(|file| file.display().to_string()),
         offsets,
         cluster_id: path.cluster_id,
@@ -215,14 +215,14 @@ pub(super) async fn reset_offsets(
     base: Base,
     path: Result<Path<GroupPath>, PathRejection>,
     body: Result<Json<ResetOffsetsRequest>, JsonRejection>,
-) -> Answer<Json<Resource<OffsetsResetData>>> {
+) -> ApiResult<Json<Resource<OffsetsResetData>>> {
     let (Path(path), Json(body)) = (path?, body?);
     let (scope, to) = (body.scope()?, body.target()?);
-    let (cluster, _) = enter(&state, &base, &path.cluster_id, Topics::None).await?;
+    let (cluster, _) = resolve_cluster(&state, &base, &path.cluster_id, Topics::None).await?;
     let plan = offset_reset::plan(&state.cluster, &path.consumer_group_id, &scope, &to).await?;
     let offsets = plan.moves.iter().map(OffsetChange::from).collect();
     let apply = offset_reset::apply(&state.cluster, &plan, ActiveMembers::Reject, None);
-    carry_out(&state, &cluster, path, body.validate_only, offsets, apply).await
+    preview_or_apply(&state, &cluster, path, body.validate_only, offsets, apply).await
 }
 
 /// Undoes the last offset reset of a consumer group.
@@ -238,26 +238,26 @@ pub(super) async fn undo_reset(
     base: Base,
     path: Result<Path<GroupPath>, PathRejection>,
     Body(body): Body<UndoResetRequest>,
-) -> Answer<Json<Resource<OffsetsResetData>>> {
+) -> ApiResult<Json<Resource<OffsetsResetData>>> {
     let Path(path) = path?;
-    let (cluster, _) = enter(&state, &base, &path.cluster_id, Topics::None).await?;
+    let (cluster, _) = resolve_cluster(&state, &base, &path.cluster_id, Topics::None).await?;
     let group = &path.consumer_group_id;
     // The undo file is shared by all callers, and no broker authorizes reading it.
     state.authorize_describe(ResourceType::Group, group)?;
-    let saved = way_back::last(&state.cluster, group).await?.ok_or_else(|| {
+    let saved = undo_file::last(&state.cluster, group).await?.ok_or_else(|| {
         Problem::not_found(format!("No offset reset of group {group} is recorded on the admin daemon's host."))
     })?;
     saved.offsets.iter().try_for_each(|offset| state.authorize_describe(ResourceType::Topic, &offset.topic))?;
     let offsets = saved::diff(&state.cluster, &saved).await?.into_iter().map(OffsetChange::from).collect();
     let apply = offset_reset::restore(&state.cluster, &saved, None);
-    carry_out(&state, &cluster, path, body.validate_only, offsets, apply).await
+    preview_or_apply(&state, &cluster, path, body.validate_only, offsets, apply).await
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn wish(json: &str) -> Answer<(Scope, ResetTo)> {
+    fn parse_request(json: &str) -> ApiResult<(Scope, ResetTo)> {
         let body: ResetOffsetsRequest = serde_json::from_str(json).unwrap();
         assert!(body.validate_only);
         Ok((body.scope()?, body.target()?))
@@ -266,8 +266,8 @@ mod tests {
     #[test]
     fn reset_requires_partitions_and_exactly_one_target() {
         let topic = Scope::Topics(vec![("t".to_owned(), Some(vec![1]))]);
-        assert_eq!(wish(r#"{"topic":"t","partitions":[1],"shift_by":-5}"#), Ok((topic, ResetTo::ShiftBy(-5))));
-        assert_eq!(wish(r#"{"all_topics":true,"to_latest":true}"#), Ok((Scope::Committed, ResetTo::Latest)));
+        assert_eq!(parse_request(r#"{"topic":"t","partitions":[1],"shift_by":-5}"#), Ok((topic, ResetTo::ShiftBy(-5))));
+        assert_eq!(parse_request(r#"{"all_topics":true,"to_latest":true}"#), Ok((Scope::Committed, ResetTo::Latest)));
         for bad in [
             r#"{"to_latest":true}"#,
             r#"{"topic":"t"}"#,
@@ -276,7 +276,7 @@ mod tests {
             r#"{"topic":"t","to_datetime":"tomorrow"}"#,
             r#"{"topic":"t","by_duration":"P"}"#,
         ] {
-            assert!(wish(bad).is_err(), "{bad}");
+            assert!(parse_request(bad).is_err(), "{bad}");
         }
     }
 

@@ -6,9 +6,9 @@ use axum::extract::rejection::PathRejection;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
-use super::cluster::{ClusterPath, broker_place, enter, own};
-use super::error::{Answer, ErrorBody, Problem};
-use super::resource::{Base, Collection, Place, Relationship, Resource};
+use super::cluster::{ClusterPath, broker_path, cluster_id_of, resolve_cluster};
+use super::error::{ApiResult, ErrorBody, Problem};
+use super::resource::{Base, Collection, Relationship, Resource, ResourcePath};
 use super::topics::partition_place;
 use super::{AdminState, Caller};
 use logbus_client::{ClientError, Topics};
@@ -98,12 +98,12 @@ pub(super) struct LagSummaryData {
 }
 
 /// Returns the resource path of a group.
-pub(super) fn group_place(cluster: &Place, group: &str) -> Place {
+pub(super) fn group_path(cluster: &ResourcePath, group: &str) -> ResourcePath {
     cluster.child("consumer-groups", "consumer-group", group)
 }
 
-fn group_resource(cluster: &Place, cluster_id: &str, group: &DescribedGroup) -> Resource<ConsumerGroupData> {
-    let place = group_place(cluster, &group.group);
+fn group_resource(cluster: &ResourcePath, cluster_id: &str, group: &DescribedGroup) -> Resource<ConsumerGroupData> {
+    let place = group_path(cluster, &group.group);
     let data = ConsumerGroupData {
         cluster_id: cluster_id.to_owned(),
         consumer_group_id: group.group.clone(),
@@ -111,9 +111,9 @@ fn group_resource(cluster: &Place, cluster_id: &str, group: &DescribedGroup) -> 
         partition_assignor: group.assignor.clone(),
         state: constant_case(&group.state),
         kind: constant_case(group.kind),
-        coordinator: broker_place(cluster, group.coordinator).related(),
-        consumers: place.below("consumers"),
-        lag_summary: place.below("lag-summary"),
+        coordinator: broker_path(cluster, group.coordinator).related(),
+        consumers: place.link_to("consumers"),
+        lag_summary: place.link_to("lag-summary"),
     };
     Resource::new("KafkaConsumerGroup", &place, data)
 }
@@ -131,33 +131,37 @@ fn constant_case(name: &str) -> String {
 }
 
 /// Returns the cluster's resource path and the description of the group.
-pub(super) async fn group_of(state: &AdminState, base: &Base, path: &GroupPath) -> Answer<(Place, DescribedGroup)> {
-    let (cluster, _) = enter(state, base, &path.cluster_id, Topics::None).await?;
+pub(super) async fn resolve_group(
+    state: &AdminState,
+    base: &Base,
+    path: &GroupPath,
+) -> ApiResult<(ResourcePath, DescribedGroup)> {
+    let (cluster, _) = resolve_cluster(state, base, &path.cluster_id, Topics::None).await?;
     let group = groups::describe_one(&state.cluster, &path.consumer_group_id).await?;
     // Brokers before KIP-1043 describe an unknown group as dead.
     if group.state == "Dead" {
-        let words = format!("Consumer group {} cannot be found.", path.consumer_group_id);
-        return Err(Problem::new(axum::http::StatusCode::NOT_FOUND, 40405, words));
+        let message = format!("Consumer group {} cannot be found.", path.consumer_group_id);
+        return Err(Problem::new(axum::http::StatusCode::NOT_FOUND, 40405, message));
     }
     Ok((cluster, group))
 }
 
 /// Returns the partitions with known lag that have a committed offset or unconsumed records.
 fn lags(positions: &[PartitionLag]) -> impl Iterator<Item = (&PartitionLag, GroupPosition, i64)> {
-    let told = positions.iter().filter_map(|p| Some((p, p.standing()?, p.lag?)));
-    told.filter(|(_, standing, lag)| standing.committed.is_some() || *lag > 0)
+    let known = positions.iter().filter_map(|p| Some((p, p.position()?, p.lag?)));
+    known.filter(|(_, position, lag)| position.committed.is_some() || *lag > 0)
 }
 
 /// Returns the resource path of a group's lag on a partition.
-pub(super) fn lag_place(group: &Place, topic: &str, partition: i32) -> Place {
+pub(super) fn lag_path(group: &ResourcePath, topic: &str, partition: i32) -> ResourcePath {
     group.child("lags", "lag", topic).child("partitions", "partition", &partition.to_string())
 }
 
 fn lag_resource(
-    cluster: &Place,
+    cluster: &ResourcePath,
     cluster_id: &str,
     group: &DescribedGroup,
-    (p, standing, lag): (&PartitionLag, GroupPosition, i64),
+    (p, position, lag): (&PartitionLag, GroupPosition, i64),
 ) -> Resource<ConsumerLagData> {
     let member = member(group, p);
     let data = ConsumerLagData {
@@ -165,15 +169,15 @@ fn lag_resource(
         consumer_group_id: group.group.clone(),
         topic_name: p.topic.clone(),
         partition_id: p.partition,
-        current_offset: standing.committed.unwrap_or(-1),
-        log_end_offset: standing.end,
+        current_offset: position.committed.unwrap_or(-1),
+        log_end_offset: position.end,
         lag,
-        deleted_unread: standing.deleted_unread(),
+        deleted_unread: position.deleted_unread(),
         consumer_id: member.map(|m| m.id.clone()).unwrap_or_default(),
         instance_id: member.and_then(|m| m.instance_id.clone()),
         client_id: member.map(|m| m.client_id.clone()).unwrap_or_default(),
     };
-    Resource::new("KafkaConsumerLag", &lag_place(&group_place(cluster, &group.group), &p.topic, p.partition), data)
+    Resource::new("KafkaConsumerLag", &lag_path(&group_path(cluster, &group.group), &p.topic, p.partition), data)
 }
 
 fn member<'a>(group: &'a DescribedGroup, position: &PartitionLag) -> Option<&'a Member> {
@@ -187,26 +191,27 @@ pub(super) async fn list_groups(
     Caller(state): Caller,
     base: Base,
     path: Result<Path<ClusterPath>, PathRejection>,
-) -> Answer<Json<Collection<ConsumerGroupData>>> {
+) -> ApiResult<Json<Collection<ConsumerGroupData>>> {
     let Path(path) = path?;
-    let (cluster, _) = enter(&state, &base, own(&path), Topics::None).await?;
-    let (listed, silent) = groups::list(&state.cluster, &[], &[]).await?;
+    let (cluster, _) = resolve_cluster(&state, &base, cluster_id_of(&path), Topics::None).await?;
+    let (listed, failures) = groups::list(&state.cluster, &[], &[]).await?;
     // The response cannot mark a broker's groups as missing, so a partial list would look complete.
-    if let Some((id, why)) = silent.into_iter().next() {
-        return Err(why.about(format!("cannot list the groups of broker {id}")).into());
+    if let Some((id, cause)) = failures.into_iter().next() {
+        return Err(cause.about(format!("cannot list the groups of broker {id}")).into());
     }
-    let of_consumers = |kind: &str| matches!(kind, "consumer" | "");
-    let names: Vec<String> = listed.into_iter().filter(|g| of_consumers(&g.protocol_type)).map(|g| g.group).collect();
+    let is_consumer_group = |kind: &str| matches!(kind, "consumer" | "");
+    let names: Vec<String> =
+        listed.into_iter().filter(|g| is_consumer_group(&g.protocol_type)).map(|g| g.group).collect();
     let mut list = Vec::with_capacity(names.len());
     for (_, described) in groups::describe(&state.cluster, &names).await? {
         match described {
-            Ok(group) => list.push(group_resource(&cluster, own(&path), &group)),
+            Ok(group) => list.push(group_resource(&cluster, cluster_id_of(&path), &group)),
             // The group was deleted after it was listed.
             Err(e) if e.code() == Some(ErrorCode::GroupIdNotFound) => {}
             Err(e) => return Err(e.into()),
         }
     }
-    Ok(Json(Collection::new("KafkaConsumerGroupList", &cluster.only("consumer-groups"), list)))
+    Ok(Json(Collection::new("KafkaConsumerGroupList", &cluster.join("consumer-groups"), list)))
 }
 
 /// Returns a consumer group.
@@ -217,9 +222,9 @@ pub(super) async fn get_group(
     Caller(state): Caller,
     base: Base,
     path: Result<Path<GroupPath>, PathRejection>,
-) -> Answer<Json<Resource<ConsumerGroupData>>> {
+) -> ApiResult<Json<Resource<ConsumerGroupData>>> {
     let Path(path) = path?;
-    let (cluster, group) = group_of(&state, &base, &path).await?;
+    let (cluster, group) = resolve_group(&state, &base, &path).await?;
     Ok(Json(group_resource(&cluster, &path.cluster_id, &group)))
 }
 
@@ -231,13 +236,13 @@ pub(super) async fn list_lags(
     Caller(state): Caller,
     base: Base,
     path: Result<Path<GroupPath>, PathRejection>,
-) -> Answer<Json<Collection<ConsumerLagData>>> {
+) -> ApiResult<Json<Collection<ConsumerLagData>>> {
     let Path(path) = path?;
-    let (cluster, group) = group_of(&state, &base, &path).await?;
-    let place = group_place(&cluster, &group.group);
-    let positions = groups::whole_offsets(&state.cluster, &group).await?;
+    let (cluster, group) = resolve_group(&state, &base, &path).await?;
+    let place = group_path(&cluster, &group.group);
+    let positions = groups::all_partition_offsets(&state.cluster, &group).await?;
     let list = lags(&positions).map(|lag| lag_resource(&cluster, &path.cluster_id, &group, lag));
-    Ok(Json(Collection::new("KafkaConsumerLagList", &place.only("lags"), list.collect())))
+    Ok(Json(Collection::new("KafkaConsumerLagList", &place.join("lags"), list.collect())))
 }
 
 /// Returns a group's lag on one partition.
@@ -250,10 +255,10 @@ pub(super) async fn get_lag(
     base: Base,
     path: Result<Path<GroupPath>, PathRejection>,
     partition: Result<Path<PartitionOfGroup>, PathRejection>,
-) -> Answer<Json<Resource<ConsumerLagData>>> {
+) -> ApiResult<Json<Resource<ConsumerLagData>>> {
     let (Path(path), Path(at)) = (path?, partition?);
-    let (cluster, group) = group_of(&state, &base, &path).await?;
-    let positions = groups::whole_offsets(&state.cluster, &group).await?;
+    let (cluster, group) = resolve_group(&state, &base, &path).await?;
+    let positions = groups::all_partition_offsets(&state.cluster, &group).await?;
     let wanted = positions.iter().find(|p| p.topic == at.topic_name && p.partition == at.partition_id);
     if let Some((p, code)) = wanted.filter(|p| p.is_unknown()).and_then(|p| Some((p, p.error?))) {
         let subject = format!("cannot determine the lag of group {} on {}-{}", group.group, p.topic, p.partition);
@@ -277,19 +282,19 @@ pub(super) async fn lag_summary(
     Caller(state): Caller,
     base: Base,
     path: Result<Path<GroupPath>, PathRejection>,
-) -> Answer<Json<Resource<LagSummaryData>>> {
+) -> ApiResult<Json<Resource<LagSummaryData>>> {
     let Path(path) = path?;
-    let (cluster, group) = group_of(&state, &base, &path).await?;
-    let positions = groups::whole_offsets(&state.cluster, &group).await?;
+    let (cluster, group) = resolve_group(&state, &base, &path).await?;
+    let positions = groups::all_partition_offsets(&state.cluster, &group).await?;
     let total_lag = lags(&positions).map(|(.., lag)| lag).sum();
     let unknown = |p: &&PartitionLag| p.lag.is_none() && p.error != Some(ErrorCode::UnknownTopicOrPartition);
     let (worst, .., max_lag) = lags(&positions).max_by_key(|(.., lag)| *lag).ok_or_else(|| {
-        let silent = positions.iter().filter(unknown).find_map(|p| Some((p, p.error?, p.reason()?)));
-        match silent {
-            Some((p, code, why)) => {
+        let failure = positions.iter().filter(unknown).find_map(|p| Some((p, p.error?, p.reason()?)));
+        match failure {
+            Some((p, code, cause)) => {
                 let subject =
                     format!("cannot determine the lag of group {} on {}-{}", group.group, p.topic, p.partition);
-                ClientError::refused(subject, code, Some(why)).into()
+                ClientError::refused(subject, code, Some(cause)).into()
             }
             None => Problem::not_found(format!("Consumer group {} has committed no offsets.", group.group)),
         }
@@ -306,10 +311,10 @@ pub(super) async fn lag_summary(
         max_lag,
         total_lag,
         unknown_partitions: positions.iter().filter(unknown).count(),
-        partitions_past_end: lags(&positions).filter(|(_, standing, _)| standing.is_past_end()).count(),
+        partitions_past_end: lags(&positions).filter(|(_, position, _)| position.is_past_end()).count(),
         max_lag_partition: partition_place(&cluster, &worst.topic, worst.partition).related(),
     };
-    let place = group_place(&cluster, &group.group).only("lag-summary");
+    let place = group_path(&cluster, &group.group).join("lag-summary");
     Ok(Json(Resource::new("KafkaConsumerGroupLagSummary", &place, data)))
 }
 

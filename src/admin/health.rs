@@ -9,20 +9,20 @@ use axum::http::StatusCode;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
-use super::cluster::{ClusterPath, enter, own};
-use super::error::{Answer, ErrorBody, Problem};
+use super::cluster::{ClusterPath, cluster_id_of, resolve_cluster};
+use super::error::{ApiResult, ErrorBody, Problem};
 use super::resource::{Base, Resource};
 use super::{AdminState, Caller};
 use logbus_client::Topics;
 use logbus_model::acl::Operation;
 use logbus_ops::evidence::Evidence;
-use logbus_ops::health::{self as checks, Check, Level, Limits, Look};
+use logbus_ops::health::{self as checks, Check, Level, Limits, Sampling};
 
 /// Timeout of the readiness check. Orchestrators probe every few seconds and time out after one to five.
-const PATIENCE: Duration = Duration::from_secs(2);
+const READY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How long request latency and ISRs are sampled for a health check.
-const SAMPLE: Duration = Duration::from_millis(500);
+const SAMPLE_DURATION: Duration = Duration::from_millis(500);
 
 /// The response to a successful probe.
 #[derive(Debug, Serialize, ToSchema)]
@@ -42,17 +42,17 @@ pub(super) async fn healthz() -> Json<Health> {
 /// Checks that Kafka clients can be served: the listener responds and there is an active controller.
 #[utoipa::path(get, path = "/readyz", tag = "Health", responses(
     (status = 200, body = Health), (status = 503, body = ErrorBody)))]
-pub(super) async fn readyz(State(state): State<AdminState>) -> Answer<Json<Health>> {
+pub(super) async fn readyz(State(state): State<AdminState>) -> ApiResult<Json<Health>> {
     // Probes do not authenticate, and the reason may reveal broker addresses.
-    let tells = !state.door.authenticates();
-    let unready = |why: &str| {
-        let text = if tells { format!("not ready: {why}") } else { "not ready".to_owned() };
+    let shows_reason = !state.access.authenticates();
+    let unready = |reason: &str| {
+        let text = if shows_reason { format!("not ready: {reason}") } else { "not ready".to_owned() };
         Problem::new(StatusCode::SERVICE_UNAVAILABLE, 503, text)
     };
-    match tokio::time::timeout(PATIENCE, Evidence::leader_now(&state.cluster)).await {
-        Err(_) => Err(unready(&format!("no active controller responded within {} s", PATIENCE.as_secs()))),
+    match tokio::time::timeout(READY_TIMEOUT, Evidence::leader_now(&state.cluster)).await {
+        Err(_) => Err(unready(&format!("no active controller responded within {} s", READY_TIMEOUT.as_secs()))),
         Ok(Err(e)) => Err(unready(&e.to_string())),
-        Ok(Ok(Err(why))) => Err(unready(&why)),
+        Ok(Ok(Err(reason))) => Err(unready(&reason)),
         Ok(Ok(Ok(_))) => Ok(OK),
     }
 }
@@ -87,7 +87,7 @@ impl From<Check> for HealthCheck {
     fn from(check: Check) -> HealthCheck {
         HealthCheck {
             check: check.check,
-            level: word(check.level),
+            level: level_name(check.level),
             value: check.value,
             limit: check.limit,
             detail: check.detail,
@@ -96,7 +96,7 @@ impl From<Check> for HealthCheck {
     }
 }
 
-const fn word(level: Level) -> &'static str {
+const fn level_name(level: Level) -> &'static str {
     match level {
         Level::Fail => "fail",
         Level::Warn => "warn",
@@ -121,17 +121,17 @@ pub(super) struct LimitsQuery {
 }
 
 impl LimitsQuery {
-    fn limits(self) -> Answer<Limits> {
-        let usual = Limits::default();
+    fn limits(self) -> ApiResult<Limits> {
+        let defaults = Limits::default();
         let all = [self.lag, self.p99_ms, self.disk_percent];
         if let Some(limit) = all.into_iter().flatten().find(|limit| *limit < 0) {
             return Err(Problem::bad_request(format!("invalid threshold {limit}: must be 0 or greater")));
         }
         Ok(Limits {
-            lag: self.lag.map_or(usual.lag, |lag| u64::from(lag.unsigned_abs())),
-            p99_ms: self.p99_ms.map_or(usual.p99_ms, f64::from),
-            disk_percent: self.disk_percent.map_or(usual.disk_percent, f64::from),
-            ..usual
+            lag: self.lag.map_or(defaults.lag, |lag| u64::from(lag.unsigned_abs())),
+            p99_ms: self.p99_ms.map_or(defaults.p99_ms, f64::from),
+            disk_percent: self.disk_percent.map_or(defaults.disk_percent, f64::from),
+            ..defaults
         })
     }
 }
@@ -145,18 +145,18 @@ pub(super) async fn check_health(
     base: Base,
     path: Result<Path<ClusterPath>, PathRejection>,
     limits: Result<Query<LimitsQuery>, QueryRejection>,
-) -> Answer<Json<Resource<ClusterHealth>>> {
+) -> ApiResult<Json<Resource<ClusterHealth>>> {
     let (Path(path), Query(limits)) = (path?, limits?);
     let limits = limits.limits()?;
-    let (cluster, _) = enter(&state, &base, own(&path), Topics::None).await?;
-    let look = Look { sample: SAMPLE, network: None };
+    let (cluster, _) = resolve_cluster(&state, &base, cluster_id_of(&path), Topics::None).await?;
+    let look = Sampling { sample: SAMPLE_DURATION, network: None };
     let found = checks::check(&state.cluster, look, &limits).await?;
     let judged = |check: &&Check| check.level != Level::Unknown;
     let level = found.iter().filter(judged).map(|check| check.level).min().unwrap_or(Level::Unknown);
     // ACLs hide problems with resources that the caller cannot describe, so finding none proves nothing.
-    let is_partial_view = state.check_right(Operation::Describe).is_err();
+    let is_partial_view = state.authorize_cluster(Operation::Describe).is_err();
     let level = if level == Level::Ok && is_partial_view { Level::Unknown } else { level };
     let checks = found.into_iter().map(HealthCheck::from).collect();
-    let data = ClusterHealth { cluster_id: own(&path).to_owned(), level: word(level), checks };
-    Ok(Json(Resource::new("KafkaClusterHealth", &cluster.only("health"), data)))
+    let data = ClusterHealth { cluster_id: cluster_id_of(&path).to_owned(), level: level_name(level), checks };
+    Ok(Json(Resource::new("KafkaClusterHealth", &cluster.join("health"), data)))
 }

@@ -11,51 +11,51 @@ use tokio::time::timeout;
 use super::AdminState;
 use super::exporters::{
     KMINION, KMINION_BROKER_INFO, KMINION_BROKER_SIZE, KMINION_CLUSTER_INFO, KMINION_HIGH_WATER_MARK_SUM,
-    KMINION_OFFSET_RECORDS, has,
+    KMINION_OFFSET_RECORDS, is_enabled,
 };
-use super::page::Page;
+use super::prometheus::Page;
 use logbus_client::{At, Isolation, Metadata, OffsetAt, Topics};
 use logbus_ops::cluster::Side;
 use logbus_ops::{features, log_dirs, offsets};
 
 /// Maximum time that a scrape waits. Values that are not available by then are omitted.
-const ANSWERED_WITHIN: Duration = Duration::from_secs(3);
+const FETCH_TIMEOUT: Duration = Duration::from_secs(3);
 /// The topic from which kminion reads committed offsets.
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
 /// The data fetched from the cluster for one scrape.
-pub(super) struct Told {
-    own: i32,
+pub(super) struct ClusterSnapshot {
+    broker_id: i32,
     metadata: Metadata,
     version: Option<String>,
     size: Option<i64>,
-    ends: BTreeMap<String, i64>,
+    end_offsets: BTreeMap<String, i64>,
 }
 
 /// Fetches the data, if kminion's metrics are enabled.
-pub(super) async fn ask(state: &AdminState) -> Option<Told> {
-    let own = state.metrics.broker_id().filter(|_| has(state.metrics.exporters(), KMINION))?;
-    let metadata = timeout(ANSWERED_WITHIN, state.cluster.metadata(Topics::All)).await.ok()?.ok()?;
+pub(super) async fn fetch(state: &AdminState) -> Option<ClusterSnapshot> {
+    let local_id = state.metrics.broker_id().filter(|_| is_enabled(state.metrics.exporters(), KMINION))?;
+    let metadata = timeout(FETCH_TIMEOUT, state.cluster.metadata(Topics::All)).await.ok()?.ok()?;
     let (version, size, ends) = tokio::join!(
-        timeout(ANSWERED_WITHIN, version(state)),
-        timeout(ANSWERED_WITHIN, size(state, own)),
-        timeout(ANSWERED_WITHIN, ends(state, &metadata, own)),
+        timeout(FETCH_TIMEOUT, version(state)),
+        timeout(FETCH_TIMEOUT, size(state, local_id)),
+        timeout(FETCH_TIMEOUT, end_offset_sums(state, &metadata, local_id)),
     );
     let (version, size) = (version.ok().flatten(), size.ok().flatten());
-    Some(Told { own, metadata, version, size, ends: ends.unwrap_or_default() })
+    Some(ClusterSnapshot { broker_id: local_id, metadata, version, size, end_offsets: ends.unwrap_or_default() })
 }
 
-pub(super) fn tell(told: &Told, page: &mut Page) {
-    let metadata = &told.metadata;
+pub(super) fn collect(snapshot: &ClusterSnapshot, page: &mut Page) {
+    let metadata = &snapshot.metadata;
     let labels = [
         ("cluster_id", metadata.cluster_id.as_deref().unwrap_or_default()),
-        ("cluster_version", told.version.as_deref().unwrap_or_default()),
+        ("cluster_version", snapshot.version.as_deref().unwrap_or_default()),
         ("broker_count", &metadata.brokers.len().to_string()),
         ("controller_id", &metadata.controller.to_string()),
     ];
     page.add(&KMINION_CLUSTER_INFO, &labels, 1.0);
-    broker(metadata, told.own, told.size, page);
-    for (topic, end) in &told.ends {
+    broker(metadata, snapshot.broker_id, snapshot.size, page);
+    for (topic, end) in &snapshot.end_offsets {
         page.add(&KMINION_HIGH_WATER_MARK_SUM, &[("topic_name", topic)], *end as f64);
         if topic == OFFSETS_TOPIC {
             page.add(&KMINION_OFFSET_RECORDS, &[], *end as f64);
@@ -63,22 +63,22 @@ pub(super) fn tell(told: &Told, page: &mut Page) {
     }
 }
 
-fn broker(metadata: &Metadata, own: i32, size: Option<i64>, page: &mut Page) {
-    let Some(broker) = metadata.brokers.get(&own) else { return };
-    let (id, port) = (own.to_string(), broker.port.to_string());
+fn broker(metadata: &Metadata, local_id: i32, size: Option<i64>, page: &mut Page) {
+    let Some(broker) = metadata.brokers.get(&local_id) else { return };
+    let (id, port) = (local_id.to_string(), broker.port.to_string());
     let rack = broker.rack.as_deref().unwrap_or_default();
     let labels = [("address", broker.host.as_str()), ("broker_id", &id), ("port", &port), ("rack_id", rack)];
     if let Some(size) = size {
         page.add(&KMINION_BROKER_SIZE, &labels, size as f64);
     }
-    let is_controller = if metadata.controller == own { "true" } else { "false" };
+    let is_controller = if metadata.controller == local_id { "true" } else { "false" };
     page.add(&KMINION_BROKER_INFO, &[&labels[..], &[("is_controller", is_controller)]].concat(), 1.0);
 }
 
 /// Returns the release of the cluster's `metadata.version`, such as `v4.1`.
 async fn version(state: &AdminState) -> Option<String> {
-    let told = features::describe(&state.cluster, Side::Brokers).await.ok()?;
-    let level = told.features.iter().find(|feature| feature.name == features::METADATA_VERSION)?.finalized;
+    let described = features::describe(&state.cluster, Side::Brokers).await.ok()?;
+    let level = described.features.iter().find(|feature| feature.name == features::METADATA_VERSION)?.finalized;
     let name = features::metadata_version_name(level)?;
     Some(format!("v{}", name.split('-').next()?))
 }
@@ -91,9 +91,9 @@ async fn size(state: &AdminState, id: i32) -> Option<i64> {
 
 /// Returns the sum of the end offsets of each topic that this broker reports. A topic is omitted if any partition's
 /// offset is unavailable, because a partial sum would look like lost records.
-async fn ends(state: &AdminState, metadata: &Metadata, own: i32) -> BTreeMap<String, i64> {
-    let is_told = |first: &logbus_client::Partition| first.leader == own;
-    let topics = metadata.topics.values().filter(|topic| topic.partitions.first().is_some_and(is_told));
+async fn end_offset_sums(state: &AdminState, metadata: &Metadata, local_id: i32) -> BTreeMap<String, i64> {
+    let is_led_here = |first: &logbus_client::Partition| first.leader == local_id;
+    let topics = metadata.topics.values().filter(|topic| topic.partitions.first().is_some_and(is_led_here));
     let all: Vec<At> = topics.flat_map(|t| t.partitions.iter().map(|p| (t.name.clone(), p.index))).collect();
     let Ok(found) = offsets::look_up(&state.cluster, &all, OffsetAt::Latest, Isolation::ReadUncommitted).await else {
         return BTreeMap::new();

@@ -7,6 +7,8 @@
 
 mod acls;
 mod actions;
+mod allowed_hosts;
+mod auth;
 mod broker;
 mod callers;
 mod client_quotas;
@@ -16,34 +18,31 @@ mod configs;
 mod connections;
 mod consumers;
 mod coordinators;
-mod door;
+mod election_counts;
 mod elections;
-mod elections_seen;
 mod error;
+mod error_statuses;
 mod evidence;
 mod exporters;
 mod group_lag;
 mod group_offsets;
 mod groups;
-mod habits;
 mod health;
+mod idempotency;
 mod kminion;
-mod lately;
 mod listen;
 mod log_dirs;
 pub mod metrics;
+mod middleware;
 mod openapi;
-mod own;
-mod page;
 mod picture;
 mod process;
 mod produce;
+mod prometheus;
 mod quotas;
 mod reassignments;
 mod records;
-mod refusals;
 mod resource;
-mod retries;
 mod routes;
 mod scrape;
 mod server;
@@ -51,6 +50,7 @@ mod topics;
 mod transactions;
 mod users;
 mod web;
+mod window;
 
 use std::future::Future;
 use std::io;
@@ -61,16 +61,16 @@ use axum::http::StatusCode;
 use axum::routing::get;
 use tokio::net::TcpListener;
 
+pub use allowed_hosts::AllowedHosts;
+pub use auth::check_openness;
 pub use broker::BrokerMetrics;
-pub use door::check_openness;
 pub use error::Problem;
 pub use openapi::document;
-pub use own::Names;
-pub use page::MetricsSource;
+pub use prometheus::MetricsSource;
 
-use door::{Caller, Door};
+use auth::{AccessMode, Caller};
 use logbus_broker::Broker;
-use logbus_broker::net::{Asker, connect_in_process};
+use logbus_broker::net::{ClientIdentity, connect_in_process};
 use logbus_client::{ClientConfig, Cluster, InProcess};
 use logbus_model::TimestampMs;
 use logbus_model::acl::{Operation, ResourceType};
@@ -80,73 +80,73 @@ use logbus_model::acl::{Operation, ResourceType};
 pub struct AdminState {
     cluster: Cluster,
     metrics: Arc<dyn MetricsSource>,
-    evidence: Arc<evidence::Recent>,
-    lag: Arc<group_lag::Recent>,
-    watching: Arc<picture::Watching>,
-    names: Names,
-    door: Arc<Door>,
-    keys: Option<Arc<dyn listen::Keys>>,
+    evidence: Arc<evidence::EvidenceCache>,
+    lag: Arc<group_lag::LagCache>,
+    watcher: Arc<picture::ClusterWatcher>,
+    allowed_hosts: AllowedHosts,
+    access: Arc<AccessMode>,
+    tls: Option<Arc<dyn listen::TlsProvider>>,
     /// The caller, or `None` if requests run with the broker's own permissions.
-    asker: Option<Arc<Asker>>,
+    caller: Option<Arc<ClientIdentity>>,
     /// Expiry time of the caller's credentials.
-    ends: Option<TimestampMs>,
+    expires_at: Option<TimestampMs>,
 }
 
 impl AdminState {
     /// Creates the state from a cluster client and a metrics source.
     pub fn new(cluster: Cluster, metrics: impl MetricsSource + 'static) -> AdminState {
         AdminState {
-            watching: Arc::new(picture::Watching::new(cluster.clone())),
+            watcher: Arc::new(picture::ClusterWatcher::new(cluster.clone())),
             cluster,
             metrics: Arc::new(metrics),
             evidence: Arc::default(),
             lag: Arc::default(),
-            names: Names::default(),
-            door: Arc::default(),
-            keys: None,
-            asker: None,
-            ends: None,
+            allowed_hosts: AllowedHosts::default(),
+            access: Arc::default(),
+            tls: None,
+            caller: None,
+            expires_at: None,
         }
     }
 
     /// Sets the host names that the daemon accepts.
     #[must_use]
-    pub fn with_names(self, names: Names) -> AdminState {
-        AdminState { names, ..self }
+    pub fn with_allowed_hosts(self, names: AllowedHosts) -> AdminState {
+        AdminState { allowed_hosts: names, ..self }
     }
 
     /// Creates the state for an in-process broker, with authentication and TLS taken from its config.
-    pub fn of_broker(broker: Arc<Broker>) -> AdminState {
-        let listener = callers::listener_of(&broker);
-        let address = callers::address_of(&broker, &listener);
-        let (door, keys) = (Arc::new(Door::of(&broker)), door::ListenerKeys::of(&broker));
+    pub fn for_broker(broker: Arc<Broker>) -> AdminState {
+        let listener = callers::inter_broker_listener(&broker);
+        let address = callers::advertised_address(&broker, &listener);
+        let (door, keys) = (Arc::new(AccessMode::from_broker(&broker)), auth::ListenerTls::from_broker(&broker));
         let connect = {
             let broker = Arc::clone(&broker);
             Arc::new(move || connect_in_process(&broker, &listener))
         };
-        let own = ClientConfig::in_process(InProcess { address, connect, reach: None }).impatient();
-        let cluster = Cluster::new(ClientConfig { security: broker.peers.security(), ..own });
-        AdminState { door, keys, ..AdminState::new(cluster, BrokerMetrics::new(broker)) }
+        let client_config = ClientConfig::in_process(InProcess { address, connect, reach: None }).impatient();
+        let cluster = Cluster::new(ClientConfig { security: broker.peers.security(), ..client_config });
+        AdminState { access: door, tls: keys, ..AdminState::new(cluster, BrokerMetrics::new(broker)) }
     }
 
     /// Returns whether the daemon serves HTTPS.
     pub const fn is_secured(&self) -> bool {
-        self.keys.is_some()
+        self.tls.is_some()
     }
 
     /// Checks that the caller is authorized for an operation on the cluster resource.
-    fn check_right(&self, operation: Operation) -> error::Answer<()> {
-        match (&*self.door, &self.asker) {
-            (Door::Guarded(guard), Some(asker)) => guard.check_right(asker, operation),
+    fn authorize_cluster(&self, operation: Operation) -> error::ApiResult<()> {
+        match (&*self.access, &self.caller) {
+            (AccessMode::Guarded(guard), Some(asker)) => guard.authorize_cluster(asker, operation),
             _ => Ok(()),
         }
     }
 
     /// Checks that the caller is authorized to describe a resource. Use this for data that was not fetched with the
     /// caller's own Kafka requests.
-    fn authorize_describe(&self, kind: ResourceType, name: &str) -> error::Answer<()> {
-        match (&*self.door, &self.asker) {
-            (Door::Guarded(guard), Some(asker)) => guard.authorize_describe(asker, kind, name),
+    fn authorize_describe(&self, kind: ResourceType, name: &str) -> error::ApiResult<()> {
+        match (&*self.access, &self.caller) {
+            (AccessMode::Guarded(guard), Some(asker)) => guard.authorize_describe(asker, kind, name),
             _ => Ok(()),
         }
     }
@@ -178,12 +178,15 @@ pub fn router(state: AdminState) -> Router {
         .route("/clusters/{cluster_id}/consumer-groups/{consumer_group_id}/lags", get(groups::list_lags))
         .route("/clusters/{cluster_id}/consumer-groups/{consumer_group_id}/lag-summary", get(groups::lag_summary))
         .merge(routes::router())
-        .layer(axum::middleware::from_fn(evidence::warn))
+        .layer(axum::middleware::from_fn(evidence::add_warnings))
         // These routes report unreachable nodes in their bodies, so they need no `Warning` header.
         .route("/clusters/{cluster_id}/picture", get(picture::get_picture))
         .route("/clusters/{cluster_id}/events", get(picture::follow_events))
-        .layer(axum::middleware::from_fn_with_state(Arc::<retries::Changes>::default(), retries::once))
-        .layer(axum::middleware::from_fn(habits::bound));
+        .layer(axum::middleware::from_fn_with_state(
+            Arc::<idempotency::IdempotencyCache>::default(),
+            idempotency::deduplicate,
+        ))
+        .layer(axum::middleware::from_fn(middleware::enforce_timeout));
     let routes = Router::new()
         .nest("/v3", v3)
         .merge(web::routes())
@@ -196,11 +199,11 @@ pub fn router(state: AdminState) -> Router {
             Problem::new(StatusCode::METHOD_NOT_ALLOWED, 405, "HTTP 405 Method Not Allowed")
         })
         .layer(axum::extract::DefaultBodyLimit::max(BODY_LIMIT))
-        .layer(axum::middleware::from_fn_with_state(state.clone(), door::admit))
-        .layer(axum::middleware::from_fn_with_state(state.clone(), own::check))
-        .layer(axum::middleware::from_fn(habits::identify))
+        .layer(axum::middleware::from_fn_with_state(state.clone(), auth::authenticate))
+        .layer(axum::middleware::from_fn_with_state(state.clone(), allowed_hosts::check))
+        .layer(axum::middleware::from_fn(middleware::add_request_id))
         .with_state(state);
-    actions::before(routes)
+    actions::with_rewriting(routes)
 }
 
 /// Serves until `shutdown` resolves, then waits for in-flight requests to finish.
@@ -212,12 +215,12 @@ pub async fn serve(
     state: AdminState,
     shutdown: impl Future<Output = ()> + Send + 'static,
 ) -> io::Result<()> {
-    let watching = Arc::clone(&state.watching);
+    let watching = Arc::clone(&state.watcher);
     let shutdown = async move {
         shutdown.await;
-        watching.end();
+        watching.shut_down();
     };
-    let keys = state.keys.clone();
+    let keys = state.tls.clone();
     let limits = server::Limits::for_open_files(rustix::process::getrlimit(rustix::process::Resource::Nofile).current);
     server::run(listener, router(state), keys, limits, shutdown).await
 }

@@ -12,15 +12,15 @@ use tokio_rustls::rustls::ServerConfig;
 use tokio_rustls::server::TlsStream;
 
 /// The content type that starts a TLS handshake record.
-const IS_TLS: u8 = 0x16;
+const TLS_HANDSHAKE_BYTE: u8 = 0x16;
 
 /// The connection that a request arrived on.
 #[derive(Clone, Debug)]
-pub(super) struct Reached {
+pub(super) struct ConnectionInfo {
     /// The local address that the client connected to.
-    pub(super) at: Option<SocketAddr>,
+    pub(super) local_addr: Option<SocketAddr>,
     /// The client's address.
-    pub(super) from: SocketAddr,
+    pub(super) peer_addr: SocketAddr,
     /// Whether the daemon listens on a loopback address, so that only local clients can reach it.
     pub(super) is_on_loopback: bool,
     pub(super) is_tls: bool,
@@ -29,24 +29,24 @@ pub(super) struct Reached {
 }
 
 /// Provides the TLS config for new connections, and is notified of failed handshakes.
-pub(super) trait Keys: Send + Sync + 'static {
+pub(super) trait TlsProvider: Send + Sync + 'static {
     /// Returns the current TLS config.
     fn config(&self) -> Option<Arc<ServerConfig>>;
     /// Records a failed TLS handshake.
-    fn refused(&self, peer: SocketAddr, why: &str);
+    fn handshake_failed(&self, peer: SocketAddr, why: &str);
 }
 
 /// Performs the TLS handshake. Returns `None` if the client disconnected first, as TCP probes do.
-pub(super) async fn shake_hands(
+pub(super) async fn accept_tls(
     mut stream: TcpStream,
     config: Option<Arc<ServerConfig>>,
 ) -> Result<Option<TlsStream<TcpStream>>, String> {
     let config = config.ok_or("no TLS certificate is configured")?;
     let mut first = [0];
     match stream.peek(&mut first).await {
-        Ok(1..) if first[0] == IS_TLS => {}
+        Ok(1..) if first[0] == TLS_HANDSHAKE_BYTE => {}
         Ok(1..) => {
-            let _ = tell(&mut stream).await;
+            let _ = reject_plain_http(&mut stream).await;
             return Err("the client sent plain HTTP to a TLS listener: use an https:// URL".to_owned());
         }
         _ => return Ok(None),
@@ -59,7 +59,7 @@ pub(super) async fn shake_hands(
 }
 
 /// Sends an error response to a client that uses plain HTTP.
-async fn tell(stream: &mut TcpStream) -> io::Result<()> {
+async fn reject_plain_http(stream: &mut TcpStream) -> io::Result<()> {
     let body = r#"{"error_code":400,"message":"the admin daemon requires HTTPS: use an https:// URL"}"#;
     let head = "HTTP/1.1 400 Bad Request\r\nconnection: close\r\ncontent-type: application/json\r\ncontent-length: ";
     stream.write_all(format!("{head}{}\r\n\r\n{body}", body.len()).as_bytes()).await?;

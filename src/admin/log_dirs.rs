@@ -7,8 +7,8 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use super::Caller;
-use super::cluster::{BrokerPath, broker_place, enter};
-use super::error::{Answer, ErrorBody, Problem};
+use super::cluster::{BrokerPath, broker_path, resolve_cluster};
+use super::error::{ApiResult, ErrorBody, Problem};
 use super::resource::{Base, Collection, Resource};
 use logbus_client::Topics;
 use logbus_ops::log_dirs::{self, LogDirDescription, Replica};
@@ -59,18 +59,18 @@ pub(super) async fn list_log_dirs(
     Caller(state): Caller,
     base: Base,
     path: Result<Path<BrokerPath>, PathRejection>,
-) -> Answer<Json<Collection<LogDirData>>> {
+) -> ApiResult<Json<Collection<LogDirData>>> {
     let Path(path) = path?;
-    let (cluster, metadata) = enter(&state, &base, &path.cluster_id, Topics::None).await?;
+    let (cluster, metadata) = resolve_cluster(&state, &base, &path.cluster_id, Topics::None).await?;
     let id = path.broker_id;
     if !metadata.brokers.contains_key(&id) {
         return Err(Problem::not_found(format!("Broker {id} cannot be found.")));
     }
-    let broker = broker_place(&cluster, id);
+    let broker = broker_path(&cluster, id);
     let mut list = Vec::new();
     for dirs in log_dirs::describe(&state.cluster, &[id]).await.into_values() {
         list.extend(dirs?.into_iter().map(|dir: LogDirDescription| {
-            let place = broker.only("log-dirs");
+            let place = broker.join("log-dirs");
             let data = LogDirData {
                 cluster_id: path.cluster_id.clone(),
                 broker_id: id,
@@ -83,5 +83,5 @@ pub(super) async fn list_log_dirs(
             Resource::new("KafkaLogDir", &place, data)
         }));
     }
-    Ok(Json(Collection::new("KafkaLogDirList", &broker.only("log-dirs"), list)))
+    Ok(Json(Collection::new("KafkaLogDirList", &broker.join("log-dirs"), list)))
 }

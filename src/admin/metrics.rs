@@ -1,7 +1,7 @@
 //! The metrics at `/metrics`. Names match what the usual JMX exporter rules produce from Kafka's MBeans (lower case
 //! with underscores), so that Kafka dashboards work.
 
-use super::page::{Kind, Metric, metrics};
+use super::prometheus::{Kind, Metric, metrics};
 
 metrics! {
     BYTES_IN Counter "kafka_server_brokertopicmetrics_bytesin_total" "Bytes received from producers.";

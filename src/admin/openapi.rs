@@ -6,7 +6,7 @@ use utoipa::OpenApi;
 use utoipa::openapi::security::{Http, HttpAuthScheme, SecurityRequirement, SecurityScheme};
 use utoipa::openapi::{RefOr, Response};
 
-use super::refusals::{self, Refusal};
+use super::error_statuses::{self, ErrorStatus};
 use super::routes::Routes;
 use super::{cluster, configs, consumers, groups, health, picture, scrape, topics};
 
@@ -53,21 +53,21 @@ pub fn document() -> utoipa::openapi::OpenApi {
     let mut api = Api::openapi().merge_from(Routes::openapi());
     api.info.contact = None;
     let components = api.components.get_or_insert_default();
-    components.responses.extend(refusals::ALL.iter().map(Refusal::response));
+    components.responses.extend(error_statuses::ALL.iter().map(ErrorStatus::response));
     // The empty requirement covers daemons that do not authenticate.
-    let mut logins = vec![SecurityRequirement::default()];
+    let mut requirements = vec![SecurityRequirement::default()];
     for (name, scheme) in [("password", HttpAuthScheme::Basic), ("token", HttpAuthScheme::Bearer)] {
         components.add_security_scheme(name, SecurityScheme::Http(Http::new(scheme)));
-        logins.push(SecurityRequirement::new(name, [] as [&str; 0]));
+        requirements.push(SecurityRequirement::new(name, [] as [&str; 0]));
     }
-    api.security = Some(logins);
+    api.security = Some(requirements);
     for (path, item) in &mut api.paths.paths {
         let methods = [&mut item.get, &mut item.post, &mut item.put, &mut item.patch, &mut item.delete];
-        for (at, operation) in methods.into_iter().enumerate().filter_map(|(at, of)| Some((at, of.as_mut()?))) {
-            refusals::complete(path, operation, at > 0);
+        for (at, operation) in methods.into_iter().enumerate().filter_map(|(at, slot)| Some((at, slot.as_mut()?))) {
+            error_statuses::add_to_operation(path, operation, at > 0);
             for (status, response) in &mut operation.responses.responses {
                 if let RefOr::T(response) = response {
-                    describe(status, response);
+                    set_default_description(status, response);
                 }
             }
         }
@@ -76,7 +76,7 @@ pub fn document() -> utoipa::openapi::OpenApi {
 }
 
 /// Defaults a response's description, which OpenAPI requires, to the reason phrase of its status.
-fn describe(status: &str, response: &mut Response) {
+fn set_default_description(status: &str, response: &mut Response) {
     if response.description.is_empty() {
         let code = status.parse::<u16>().ok().and_then(|code| StatusCode::from_u16(code).ok());
         response.description = code.and_then(|code| code.canonical_reason()).unwrap_or(status).to_owned();

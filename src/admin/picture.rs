@@ -19,67 +19,67 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use super::Caller;
-use super::cluster::{ClusterPath, enter, own};
-use super::error::{Answer, ErrorBody};
+use super::cluster::{ClusterPath, cluster_id_of, resolve_cluster};
+use super::error::{ApiResult, ErrorBody};
 use super::resource::{Base, Resource};
 use logbus_client::{Cluster, Topics};
 use logbus_model::TimestampMs;
 use logbus_watch::document::{self, Document};
-use logbus_watch::looks::{look_forever, now_ms};
 use logbus_watch::parts::Part;
+use logbus_watch::poller::{now_ms, poll_forever};
 use logbus_watch::{ClusterSource, Picture};
 
 /// The poll interval.
 const INTERVAL: Duration = Duration::from_secs(1);
 /// How long polling continues after the last request, so that a reloaded page has rates and verdicts immediately.
-const LINGERS: Duration = Duration::from_secs(300);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(300);
 /// Maximum time that the first request waits for the essential parts of the snapshot.
-const FIRST_LOOK: Duration = Duration::from_secs(2);
+const FIRST_POLL_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Polls the cluster on demand and publishes snapshots.
-pub(super) struct Watching {
+pub(super) struct ClusterWatcher {
     cluster: Cluster,
     picture: watch::Sender<Picture>,
-    pace: watch::Sender<Duration>,
-    asked: Mutex<Instant>,
-    lookers: Mutex<JoinSet<()>>,
+    interval: watch::Sender<Duration>,
+    last_request: Mutex<Instant>,
+    pollers: Mutex<JoinSet<()>>,
     /// Whether the daemon is shutting down, which ends all event streams.
-    ends: Arc<watch::Sender<bool>>,
+    stopping: Arc<watch::Sender<bool>>,
 }
 
-impl Watching {
-    pub(super) fn new(cluster: Cluster) -> Watching {
-        Watching {
+impl ClusterWatcher {
+    pub(super) fn new(cluster: Cluster) -> ClusterWatcher {
+        ClusterWatcher {
             cluster,
             picture: watch::Sender::new(Picture::default()),
-            pace: watch::Sender::new(INTERVAL),
-            asked: Mutex::new(Instant::now()),
-            lookers: Mutex::default(),
-            ends: Arc::new(watch::Sender::new(false)),
+            interval: watch::Sender::new(INTERVAL),
+            last_request: Mutex::new(Instant::now()),
+            pollers: Mutex::default(),
+            stopping: Arc::new(watch::Sender::new(false)),
         }
     }
 
     /// Creates a watcher that polls through another client and shuts down together with this one.
-    pub(super) fn beside(&self, cluster: Cluster) -> Watching {
-        Watching { ends: Arc::clone(&self.ends), ..Watching::new(cluster) }
+    pub(super) fn with_cluster(&self, cluster: Cluster) -> ClusterWatcher {
+        ClusterWatcher { stopping: Arc::clone(&self.stopping), ..ClusterWatcher::new(cluster) }
     }
 
     /// Ends all open event streams.
-    pub(super) fn end(&self) {
-        self.ends.send_replace(true);
+    pub(super) fn shut_down(&self) {
+        self.stopping.send_replace(true);
     }
 
     /// Starts polling if necessary, and returns a receiver of snapshots once the first one has data.
-    async fn see(self: &Arc<Self>) -> watch::Receiver<Picture> {
-        *self.asked.lock() = Instant::now();
-        self.begin();
+    async fn subscribe(self: &Arc<Self>) -> watch::Receiver<Picture> {
+        *self.last_request.lock() = Instant::now();
+        self.start_polling();
         let mut seen = self.picture.subscribe();
         let is_known = |picture: &Picture| {
             let needed = [Part::Brokers, Part::Partitions, Part::Groups];
-            needed.iter().all(|part| picture.seen.last(*part).or(failing(picture, *part)).is_some())
+            needed.iter().all(|part| picture.seen.last(*part).or(failing_since(picture, *part)).is_some())
         };
         // Do not wait indefinitely for unresponsive nodes: the response lists what is missing.
-        let _ = tokio::time::timeout(FIRST_LOOK, seen.wait_for(is_known)).await;
+        let _ = tokio::time::timeout(FIRST_POLL_TIMEOUT, seen.wait_for(is_known)).await;
         self.picture.send_if_modified(|picture| {
             picture.now = picture.now.max(now_ms());
             false
@@ -87,27 +87,27 @@ impl Watching {
         seen
     }
 
-    fn begin(self: &Arc<Self>) {
-        let mut lookers = self.lookers.lock();
-        while lookers.try_join_next().is_some() {}
-        if !lookers.is_empty() {
+    fn start_polling(self: &Arc<Self>) {
+        let mut pollers = self.pollers.lock();
+        while pollers.try_join_next().is_some() {}
+        if !pollers.is_empty() {
             return;
         }
         self.picture.send_replace(Picture { interval: INTERVAL, ..Picture::default() });
         let source = Arc::new(ClusterSource::new(&self.cluster));
         for part in Part::ALL {
             let watching = Arc::downgrade(self);
-            let tell = move |looked| {
+            let publish = move |polled| {
                 let Some(watching) = Weak::upgrade(&watching) else { return false };
-                watching.picture.send_modify(|picture| picture.take(looked));
-                watching.asked.lock().elapsed() < LINGERS
+                watching.picture.send_modify(|picture| picture.take(polled));
+                watching.last_request.lock().elapsed() < IDLE_TIMEOUT
             };
-            lookers.spawn(look_forever(Arc::clone(&source), part, self.pace.subscribe(), tell));
+            pollers.spawn(poll_forever(Arc::clone(&source), part, self.interval.subscribe(), publish));
         }
     }
 }
 
-fn failing(picture: &Picture, part: Part) -> Option<i64> {
+fn failing_since(picture: &Picture, part: Part) -> Option<i64> {
     picture.seen.failing(part).map(|since| since.at)
 }
 
@@ -119,11 +119,11 @@ pub(super) async fn get_picture(
     Caller(state): Caller,
     base: Base,
     path: Result<Path<ClusterPath>, PathRejection>,
-) -> Answer<Json<Resource<Document>>> {
+) -> ApiResult<Json<Resource<Document>>> {
     let Path(path) = path?;
-    let (cluster, _) = enter(&state, &base, own(&path), Topics::None).await?;
-    let document = state.watching.see().await.borrow().document();
-    Ok(Json(Resource::new("KafkaClusterPicture", &cluster.only("picture"), document)))
+    let (cluster, _) = resolve_cluster(&state, &base, cluster_id_of(&path), Topics::None).await?;
+    let document = state.watcher.subscribe().await.borrow().document();
+    Ok(Json(Resource::new("KafkaClusterPicture", &cluster.join("picture"), document)))
 }
 
 /// Streams cluster changes as server-sent events: first the known events, then new ones as they are observed. A client
@@ -135,64 +135,70 @@ pub(super) async fn follow_events(
     base: Base,
     path: Result<Path<ClusterPath>, PathRejection>,
     headers: HeaderMap,
-) -> Answer<Sse<impl Stream<Item = Result<Event, Infallible>>>> {
+) -> ApiResult<Sse<impl Stream<Item = Result<Event, Infallible>>>> {
     let Path(path) = path?;
-    enter(&state, &base, own(&path), Topics::None).await?;
+    resolve_cluster(&state, &base, cluster_id_of(&path), Topics::None).await?;
     let last = headers.get("last-event-id").and_then(|id| id.to_str().ok()?.parse().ok()).unwrap_or(0);
-    let seen = state.watching.see().await;
+    let seen = state.watcher.subscribe().await;
     // End the stream when the credentials expire, so that the client must authenticate again.
-    let until = state.ends.map(|ends| u64::try_from(ends - TimestampMs::now()).unwrap_or(0));
+    let until = state.expires_at.map(|ends| u64::try_from(ends - TimestampMs::now()).unwrap_or(0));
     let until = until.map(|ms| tokio::time::Instant::now() + Duration::from_millis(ms));
-    let follower = Follower { watching: Arc::clone(&state.watching), seen, last, until, waiting: Vec::new() };
-    Ok(Sse::new(stream::unfold(follower, Follower::next)).keep_alive(KeepAlive::default()))
+    let follower = EventStream {
+        watcher: Arc::clone(&state.watcher),
+        snapshots: seen,
+        last,
+        deadline: until,
+        pending: Vec::new(),
+    };
+    Ok(Sse::new(stream::unfold(follower, EventStream::next)).keep_alive(KeepAlive::default()))
 }
 
 /// Sleeps until the deadline, or forever if there is none.
-async fn reach(moment: Option<tokio::time::Instant>) {
-    match moment {
-        Some(moment) => tokio::time::sleep_until(moment).await,
+async fn sleep_until_deadline(deadline: Option<tokio::time::Instant>) {
+    match deadline {
+        Some(deadline) => tokio::time::sleep_until(deadline).await,
         None => std::future::pending().await,
     }
 }
 
 /// The state of one event stream.
-struct Follower {
-    watching: Arc<Watching>,
-    seen: watch::Receiver<Picture>,
+struct EventStream {
+    watcher: Arc<ClusterWatcher>,
+    snapshots: watch::Receiver<Picture>,
     /// Timestamp of the last event sent. Events from the same poll are sent together.
     last: i64,
     /// The deadline of the stream.
-    until: Option<tokio::time::Instant>,
+    deadline: Option<tokio::time::Instant>,
     /// Events not yet sent, newest first.
-    waiting: Vec<Event>,
+    pending: Vec<Event>,
 }
 
-impl Follower {
-    async fn next(mut self) -> Option<(Result<Event, Infallible>, Follower)> {
+impl EventStream {
+    async fn next(mut self) -> Option<(Result<Event, Infallible>, EventStream)> {
         loop {
-            if let Some(event) = self.waiting.pop() {
+            if let Some(event) = self.pending.pop() {
                 return Some((Ok(event), self));
             }
-            *self.watching.asked.lock() = Instant::now();
+            *self.watcher.last_request.lock() = Instant::now();
             self.collect();
-            if self.waiting.is_empty() {
-                let mut ends = self.watching.ends.subscribe();
+            if self.pending.is_empty() {
+                let mut ends = self.watcher.stopping.subscribe();
                 tokio::select! {
-                    changed = self.seen.changed() => changed.ok()?,
+                    changed = self.snapshots.changed() => changed.ok()?,
                     _ = ends.wait_for(|ends| *ends) => return None,
-                    () = reach(self.until) => return None,
+                    () = sleep_until_deadline(self.deadline) => return None,
                 }
             }
         }
     }
 
     fn collect(&mut self) {
-        let picture = self.seen.borrow_and_update();
-        let news = picture.incidents.iter().rev().take_while(|incident| incident.at > self.last);
-        let told = news.filter_map(|incident| {
+        let picture = self.snapshots.borrow_and_update();
+        let new_incidents = picture.incidents.iter().rev().take_while(|incident| incident.at > self.last);
+        let events = new_incidents.filter_map(|incident| {
             Event::default().id(incident.at.to_string()).json_data(document::Event::from(incident)).ok()
         });
-        self.waiting = told.collect();
+        self.pending = events.collect();
         self.last = picture.incidents.back().map_or(self.last, |newest| newest.at.max(self.last));
     }
 }

@@ -3,7 +3,7 @@
 use std::fs;
 
 use super::metrics;
-use super::page::Page;
+use super::prometheus::Page;
 
 pub(super) fn collect(page: &mut Page) {
     if let Ok(entries) = fs::read_dir("/proc/self/fd") {
@@ -20,7 +20,7 @@ pub(super) fn collect(page: &mut Page) {
     }
     let Ok(stat) = fs::read_to_string("/proc/self/stat") else { return };
     let boot = fs::read_to_string("/proc/stat").ok().and_then(|text| boot_time(&text));
-    let Some(numbers) = Numbers::parse(&stat) else { return };
+    let Some(numbers) = ProcStat::parse(&stat) else { return };
     let ticks = rustix::param::clock_ticks_per_second() as f64;
     page.add(&metrics::CPU_SECONDS, &[], numbers.cpu_ticks as f64 / ticks);
     page.add(&metrics::VIRTUAL_MEMORY, &[], numbers.virtual_bytes as f64);
@@ -32,20 +32,20 @@ pub(super) fn collect(page: &mut Page) {
 
 /// The reported fields of `/proc/self/stat` (proc_pid_stat(5)).
 #[derive(Debug, PartialEq, Eq)]
-struct Numbers {
+struct ProcStat {
     cpu_ticks: u64,
     start_ticks: u64,
     virtual_bytes: u64,
     resident_pages: u64,
 }
 
-impl Numbers {
-    fn parse(stat: &str) -> Option<Numbers> {
+impl ProcStat {
+    fn parse(stat: &str) -> Option<ProcStat> {
         // The command name is in parentheses and may itself contain parentheses and spaces.
         let fields: Vec<&str> = stat.rsplit_once(')')?.1.split_ascii_whitespace().collect();
         // The first field after the name is field 3 in the man page.
         let field = |n: usize| fields.get(n - 3)?.parse::<u64>().ok();
-        Some(Numbers {
+        Some(ProcStat {
             cpu_ticks: field(14)? + field(15)?,
             start_ticks: field(22)?,
             virtual_bytes: field(23)?,
@@ -65,9 +65,9 @@ mod tests {
     #[test]
     fn a_command_name_with_brackets_does_not_shift_the_fields() {
         let stat = "7 (a) b) c) S 1 7 7 0 -1 4194304 100 0 0 0 30 12 0 0 20 0 8 0 5000 104857600 2560 184467 1";
-        let numbers = Numbers { cpu_ticks: 42, start_ticks: 5000, virtual_bytes: 104_857_600, resident_pages: 2560 };
-        assert_eq!(Numbers::parse(stat), Some(numbers));
-        assert_eq!(Numbers::parse("garbage"), None);
+        let numbers = ProcStat { cpu_ticks: 42, start_ticks: 5000, virtual_bytes: 104_857_600, resident_pages: 2560 };
+        assert_eq!(ProcStat::parse(stat), Some(numbers));
+        assert_eq!(ProcStat::parse("garbage"), None);
         assert_eq!(boot_time("cpu 1 2\nbtime 1763777347\n"), Some(1_763_777_347));
     }
 }

@@ -13,18 +13,18 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use utoipa::ToSchema;
 
-use super::error::{Answer, ErrorBody, Problem};
+use super::error::{ApiResult, ErrorBody, Problem};
 use super::resource::Base;
-use super::topics::{TopicPath, topic_of};
+use super::topics::{TopicPath, fetch_topic};
 use super::{AdminState, Caller};
 use logbus_client::{Producer, ProducerConfig, ProducerRecord};
 use logbus_model::{TimestampMs, base64_decode};
 use logbus_ops::times::{parse_time, rfc3339};
 
 /// Maximum number of records in a request. Each gets a response line a hundred times as long as the shortest record.
-const MOST: usize = 10_000;
+const MAX_RECORDS: usize = 10_000;
 /// The delivery timeout, including retries.
-const PATIENCE: Duration = Duration::from_secs(10);
+const DELIVERY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A record to produce. A request body may contain several in sequence, and each gets its own result.
 #[derive(Debug, Deserialize, ToSchema)]
@@ -97,7 +97,7 @@ pub(super) struct SentPayload {
 }
 
 /// A decoded record, ready to send.
-struct Ready {
+struct DecodedRecord {
     partition: Option<i32>,
     timestamp: TimestampMs,
     key: Option<(PayloadType, Vec<u8>)>,
@@ -105,12 +105,12 @@ struct Ready {
     headers: Vec<(String, Option<Vec<u8>>)>,
 }
 
-fn from_base64(what: &str, text: &str) -> Answer<Vec<u8>> {
+fn from_base64(what: &str, text: &str) -> ApiResult<Vec<u8>> {
     base64_decode(text).ok_or_else(|| Problem::bad_request(format!("{what} is not valid base64")))
 }
 
 impl Payload {
-    fn into_bytes(self, what: &str) -> Answer<Option<(PayloadType, Vec<u8>)>> {
+    fn into_bytes(self, what: &str) -> ApiResult<Option<(PayloadType, Vec<u8>)>> {
         let Some(data) = self.data else { return Ok(None) };
         let json = data.get();
         let text = || {
@@ -128,29 +128,29 @@ impl Payload {
 }
 
 impl ProduceRequest {
-    fn into_ready(self) -> Answer<Ready> {
+    fn decode(self) -> ApiResult<DecodedRecord> {
         let now = TimestampMs::now();
         let time = self.timestamp.map(|text| parse_time(&text, now.0)).transpose().map_err(Problem::bad_request)?;
         let header = |h: ProduceHeader| {
             let value = h.value.map(|text| from_base64(&format!("header {}", h.name), &text)).transpose()?;
             Ok((h.name, value))
         };
-        Ok(Ready {
+        Ok(DecodedRecord {
             partition: self.partition_id,
             timestamp: time.map_or(now, TimestampMs),
             key: self.key.map(|key| key.into_bytes("key")).transpose()?.flatten(),
             value: self.value.map(|value| value.into_bytes("value")).transpose()?.flatten(),
-            headers: self.headers.into_iter().map(header).collect::<Answer<_>>()?,
+            headers: self.headers.into_iter().map(header).collect::<ApiResult<_>>()?,
         })
     }
 }
 
 /// Parses all records in a body. If any record is invalid, none is sent.
-fn parse(body: &[u8]) -> Answer<Vec<Ready>> {
+fn parse(body: &[u8]) -> ApiResult<Vec<DecodedRecord>> {
     let mut records = Vec::new();
     for record in serde_json::Deserializer::from_slice(body).into_iter::<&RawValue>() {
-        if records.len() == MOST {
-            let text = format!("the request has more than {MOST} records: split it into several requests");
+        if records.len() == MAX_RECORDS {
+            let text = format!("the request has more than {MAX_RECORDS} records: split it into several requests");
             return Err(Problem::new(StatusCode::PAYLOAD_TOO_LARGE, 413, text));
         }
         let bad = |e: String| Problem::bad_request(format!("record {}: {e}", records.len()));
@@ -160,20 +160,20 @@ fn parse(body: &[u8]) -> Answer<Vec<Ready>> {
             return Err(bad("expected a JSON object".to_owned()));
         }
         let record: ProduceRequest = serde_json::from_str(text).map_err(|e| bad(e.to_string()))?;
-        records.push(record.into_ready()?);
+        records.push(record.decode()?);
     }
     if records.is_empty() { Err(Problem::bad_request("the request body contains no records")) } else { Ok(records) }
 }
 
 /// Produces the records, and returns the partition and offset or the error of each.
-async fn send(state: &AdminState, topic: &str, records: &[Ready]) -> Vec<Answer<(i32, i64)>> {
+async fn send(state: &AdminState, topic: &str, records: &[DecodedRecord]) -> Vec<ApiResult<(i32, i64)>> {
     let config = ProducerConfig {
         // A new producer id for each request would stay in the broker's memory for a day.
         idempotent: false,
         // Preserves record order, which is how delivery reports are matched to records.
         max_in_flight: 1,
         linger: Duration::ZERO,
-        delivery_timeout: PATIENCE,
+        delivery_timeout: DELIVERY_TIMEOUT,
         goes_on: true,
         report_deliveries: true,
         ..ProducerConfig::default()
@@ -186,9 +186,9 @@ async fn send(state: &AdminState, topic: &str, records: &[Ready]) -> Vec<Answer<
             "the leader did not acknowledge the record in time; it may have been written",
         )
     };
-    let mut outcomes: Vec<Answer<(i32, i64)>> = records.iter().map(|_| Err(unknown())).collect();
+    let mut outcomes: Vec<ApiResult<(i32, i64)>> = records.iter().map(|_| Err(unknown())).collect();
     let mut waiting: BTreeMap<i32, VecDeque<usize>> = BTreeMap::new();
-    for (at, record) in records.iter().enumerate() {
+    for (index, record) in records.iter().enumerate() {
         let headers: Vec<(&[u8], Option<&[u8]>)> =
             record.headers.iter().map(|(name, value)| (name.as_bytes(), value.as_deref())).collect();
         let record = ProducerRecord {
@@ -200,8 +200,8 @@ async fn send(state: &AdminState, topic: &str, records: &[Ready]) -> Vec<Answer<
             headers: &headers,
         };
         match producer.send(&record).await {
-            Ok(partition) => waiting.entry(partition).or_default().push_back(at),
-            Err(e) => outcomes[at] = Err(e.into()),
+            Ok(partition) => waiting.entry(partition).or_default().push_back(index),
+            Err(e) => outcomes[index] = Err(e.into()),
         }
     }
     // Errors are reported with the deliveries.
@@ -209,9 +209,9 @@ async fn send(state: &AdminState, topic: &str, records: &[Ready]) -> Vec<Answer<
     for delivery in producer.take_deliveries() {
         let queue = waiting.entry(delivery.partition).or_default();
         for nth in 0..i64::from(delivery.count) {
-            let Some(at) = queue.pop_front() else { break };
+            let Some(index) = queue.pop_front() else { break };
             let base = delivery.result.clone().map_err(Problem::from);
-            outcomes[at] = base.map(|base| (delivery.partition, base + nth));
+            outcomes[index] = base.map(|base| (delivery.partition, base + nth));
         }
     }
     outcomes
@@ -227,10 +227,10 @@ pub(super) async fn produce(
     base: Base,
     path: Result<Path<TopicPath>, PathRejection>,
     body: Result<Bytes, BytesRejection>,
-) -> Answer<Response> {
+) -> ApiResult<Response> {
     let (Path(path), body) = (path?, body.map_err(JsonRejection::from)?);
     let records = parse(&body)?;
-    topic_of(&state, &base, &path.cluster_id, &path.topic_name).await?;
+    fetch_topic(&state, &base, &path.cluster_id, &path.topic_name).await?;
     let is_single = records.len() == 1;
     let mut text = Vec::new();
     for (outcome, record) in send(&state, &path.topic_name, &records).await.into_iter().zip(records) {
@@ -259,7 +259,7 @@ pub(super) async fn produce(
 mod tests {
     use super::*;
 
-    fn value(json: &str) -> Answer<Option<Vec<u8>>> {
+    fn value(json: &str) -> ApiResult<Option<Vec<u8>>> {
         let mut records = parse(json.as_bytes())?;
         Ok(records.remove(0).value.map(|(_, bytes)| bytes))
     }
@@ -292,8 +292,8 @@ mod tests {
             assert_eq!(value(body).unwrap_err().status(), StatusCode::BAD_REQUEST, "{body}");
         }
         assert_eq!(parse(b"{}{}").unwrap().len(), 2);
-        assert_eq!(parse("{}".repeat(MOST).as_bytes()).unwrap().len(), MOST);
-        let more = parse("{}".repeat(MOST + 1).as_bytes());
+        assert_eq!(parse("{}".repeat(MAX_RECORDS).as_bytes()).unwrap().len(), MAX_RECORDS);
+        let more = parse("{}".repeat(MAX_RECORDS + 1).as_bytes());
         assert_eq!(more.err().map(|problem| problem.status()), Some(StatusCode::PAYLOAD_TOO_LARGE));
     }
 }

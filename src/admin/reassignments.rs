@@ -10,12 +10,12 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::Caller;
-use super::cluster::{BrokerPath, ClusterPath, broker_place, enter, own};
-use super::error::{Answer, ErrorBody, Problem};
-use super::resource::{Base, Body, Collection, Place, Relationship, Resource, yes};
-use super::topics::{PartitionPath, TopicPath, partition_place, topic_of, topic_place};
+use super::cluster::{BrokerPath, ClusterPath, broker_path, cluster_id_of, resolve_cluster};
+use super::error::{ApiResult, ErrorBody, Problem};
+use super::resource::{Base, Body, Collection, Relationship, Resource, ResourcePath, yes};
+use super::topics::{PartitionPath, TopicPath, fetch_topic, partition_place, topic_place};
 use logbus_client::{At, ClientConfig, Cluster, Topics};
-use logbus_ops::reassign::apply::{self, Order, Throttle};
+use logbus_ops::reassign::apply::{self, StartOptions, Throttle};
 use logbus_ops::reassign::progress::{self, PartitionProgress};
 use logbus_ops::reassign::{Move, Plan, plan};
 use logbus_ops::undo;
@@ -100,7 +100,7 @@ impl From<&Move> for PlannedMove {
     }
 }
 
-fn resource(cluster: &Place, cluster_id: &str, p: PartitionProgress) -> Resource<ReassignmentData> {
+fn resource(cluster: &ResourcePath, cluster_id: &str, p: PartitionProgress) -> Resource<ReassignmentData> {
     let place = partition_place(cluster, &p.topic, p.partition);
     let data = ReassignmentData {
         cluster_id: cluster_id.to_owned(),
@@ -109,10 +109,10 @@ fn resource(cluster: &Place, cluster_id: &str, p: PartitionProgress) -> Resource
         removing_replicas: p.removing,
         done_bytes: p.done_bytes,
         total_bytes: p.total_bytes,
-        replicas: place.below("replicas"),
+        replicas: place.link_to("replicas"),
         topic_name: p.topic,
     };
-    Resource::new("KafkaReassignment", &place.only("reassignment"), data)
+    Resource::new("KafkaReassignment", &place.join("reassignment"), data)
 }
 
 /// Lists all partition reassignments in progress.
@@ -123,12 +123,12 @@ pub(super) async fn list_reassignments(
     Caller(state): Caller,
     base: Base,
     path: Result<Path<ClusterPath>, PathRejection>,
-) -> Answer<Json<Collection<ReassignmentData>>> {
+) -> ApiResult<Json<Collection<ReassignmentData>>> {
     let Path(path) = path?;
-    let (cluster, _) = enter(&state, &base, own(&path), Topics::None).await?;
-    let moving = progress::look(&state.cluster, None).await?.partitions;
-    let list = moving.into_iter().map(|p| resource(&cluster, own(&path), p)).collect();
-    let place = topic_place(&cluster, "-").only("partitions/-/reassignment");
+    let (cluster, _) = resolve_cluster(&state, &base, cluster_id_of(&path), Topics::None).await?;
+    let in_progress = progress::poll(&state.cluster, None).await?.partitions;
+    let list = in_progress.into_iter().map(|p| resource(&cluster, cluster_id_of(&path), p)).collect();
+    let place = topic_place(&cluster, "-").join("partitions/-/reassignment");
     Ok(Json(Collection::new("KafkaReassignmentList", &place, list)))
 }
 
@@ -140,17 +140,17 @@ pub(super) async fn list_topic_reassignments(
     Caller(state): Caller,
     base: Base,
     path: Result<Path<TopicPath>, PathRejection>,
-) -> Answer<Json<Collection<ReassignmentData>>> {
+) -> ApiResult<Json<Collection<ReassignmentData>>> {
     let Path(path) = path?;
-    let (cluster, topic) = topic_of(&state, &base, &path.cluster_id, &path.topic_name).await?;
+    let (cluster, topic) = fetch_topic(&state, &base, &path.cluster_id, &path.topic_name).await?;
     let all: BTreeSet<At> = topic.partitions.iter().map(|p| (topic.name.clone(), p.index)).collect();
-    let moving = progress::look(&state.cluster, Some(&all)).await?.partitions;
-    let list = moving.into_iter().map(|p| resource(&cluster, &path.cluster_id, p)).collect();
-    let place = topic_place(&cluster, &topic.name).only("partitions/-/reassignment");
+    let in_progress = progress::poll(&state.cluster, Some(&all)).await?.partitions;
+    let list = in_progress.into_iter().map(|p| resource(&cluster, &path.cluster_id, p)).collect();
+    let place = topic_place(&cluster, &topic.name).join("partitions/-/reassignment");
     Ok(Json(Collection::new("KafkaReassignmentList", &place, list)))
 }
 
-fn not_moving(path: &PartitionPath) -> Problem {
+fn no_reassignment(path: &PartitionPath) -> Problem {
     Problem::not_found(format!(
         "No reassignment is in progress for partition {}-{}.",
         path.topic_name, path.partition_id
@@ -165,12 +165,12 @@ pub(super) async fn get_reassignment(
     Caller(state): Caller,
     base: Base,
     path: Result<Path<PartitionPath>, PathRejection>,
-) -> Answer<Json<Resource<ReassignmentData>>> {
+) -> ApiResult<Json<Resource<ReassignmentData>>> {
     let Path(path) = path?;
-    let (cluster, _) = enter(&state, &base, &path.cluster_id, Topics::None).await?;
+    let (cluster, _) = resolve_cluster(&state, &base, &path.cluster_id, Topics::None).await?;
     let only = BTreeSet::from([(path.topic_name.clone(), path.partition_id)]);
-    let moving = progress::look(&state.cluster, Some(&only)).await?.partitions;
-    let found = moving.into_iter().next().ok_or_else(|| not_moving(&path))?;
+    let in_progress = progress::poll(&state.cluster, Some(&only)).await?.partitions;
+    let found = in_progress.into_iter().next().ok_or_else(|| no_reassignment(&path))?;
     Ok(Json(resource(&cluster, &path.cluster_id, found)))
 }
 
@@ -182,19 +182,19 @@ pub(super) async fn cancel_reassignment(
     Caller(state): Caller,
     base: Base,
     path: Result<Path<PartitionPath>, PathRejection>,
-) -> Answer<StatusCode> {
+) -> ApiResult<StatusCode> {
     let Path(path) = path?;
-    enter(&state, &base, &path.cluster_id, Topics::None).await?;
+    resolve_cluster(&state, &base, &path.cluster_id, Topics::None).await?;
     let only = BTreeSet::from([(path.topic_name.clone(), path.partition_id)]);
-    let (stopped, _) = apply::cancel(&state.cluster, Some(&only), None).await?;
-    if stopped.is_empty() { Err(not_moving(&path)) } else { Ok(StatusCode::NO_CONTENT) }
+    let (cancelled, _) = apply::cancel(&state.cluster, Some(&only), None).await?;
+    if cancelled.is_empty() { Err(no_reassignment(&path)) } else { Ok(StatusCode::NO_CONTENT) }
 }
 
 /// Adjusts the throttle during a reassignment and removes it at the end.
 ///
 /// Runs on a detached thread, so that the daemon does not wait for it at shutdown. The reassignment itself continues
 /// without it.
-fn watch_over(config: ClientConfig, plan: Plan, throttle: Throttle) {
+fn spawn_throttle_monitor(config: ClientConfig, plan: Plan, throttle: Throttle) {
     let watch = move || {
         let Ok(runtime) = tokio::runtime::Builder::new_current_thread().enable_all().build() else { return };
         // If this fails, `logbus partitions reassign status` removes the leftover throttle.
@@ -215,19 +215,19 @@ pub(super) async fn drain_broker(
     base: Base,
     path: Result<Path<BrokerPath>, PathRejection>,
     Body(body): Body<DrainBrokerRequest>,
-) -> Answer<(StatusCode, Json<Resource<DrainData>>)> {
+) -> ApiResult<(StatusCode, Json<Resource<DrainData>>)> {
     let Path(BrokerPath { cluster_id, broker_id: id }) = path?;
     if body.throttle == Some(0) {
         return Err(Problem::bad_request("throttle must be at least 1: a throttle of 0 would stall the reassignment"));
     }
-    let (cluster, _) = enter(&state, &base, &cluster_id, Topics::None).await?;
+    let (cluster, _) = resolve_cluster(&state, &base, &cluster_id, Topics::None).await?;
     let plan = drain::plan(&state.cluster, id).await.map_err(|e| match e {
         DrainError::Plan(plan::PlanError::NoSuchBroker(_)) => {
             Problem::not_found(format!("Broker {id} cannot be found."))
         }
         other => logbus_ops::OpsError::from(other).into(),
     })?;
-    let place = broker_place(&cluster, id);
+    let place = broker_path(&cluster, id);
     let mut data = DrainData {
         cluster_id,
         broker_id: id,
@@ -235,17 +235,17 @@ pub(super) async fn drain_broker(
         replicas_count: plan.replicas(),
         total_bytes: plan.bytes(),
         undo_file: None,
-        reassignment: topic_place(&cluster, "-").below("partitions/-/reassignment"),
+        reassignment: topic_place(&cluster, "-").link_to("partitions/-/reassignment"),
         partitions: plan.moves.iter().map(PlannedMove::from).collect(),
     };
     if body.validate_only || plan.moves.is_empty() {
         return Ok((StatusCode::OK, Json(Resource::new("KafkaBrokerDrain", &place, data))));
     }
     let file = undo::file("drain");
-    let throttle = apply::start(&state.cluster, &plan, Order { throttle: body.throttle, undo: &file }).await?;
+    let throttle = apply::start(&state.cluster, &plan, StartOptions { throttle: body.throttle, undo: &file }).await?;
     data.undo_file = Some(file.display().to_string());
     if let Some(throttle) = throttle {
-        watch_over(state.cluster.config().clone(), plan, throttle);
+        spawn_throttle_monitor(state.cluster.config().clone(), plan, throttle);
     }
     Ok((StatusCode::ACCEPTED, Json(Resource::new("KafkaBrokerDrain", &place, data))))
 }

@@ -8,9 +8,9 @@ use axum::extract::{Path, Query};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
-use super::error::{Answer, ErrorBody, Problem};
-use super::resource::{Base, Collection, Place, Resource};
-use super::topics::{PartitionPath, only_partition, partition_place, topic_of};
+use super::error::{ApiResult, ErrorBody, Problem};
+use super::resource::{Base, Collection, Resource, ResourcePath};
+use super::topics::{PartitionPath, fetch_topic, find_partition, partition_place};
 use super::{AdminState, Caller};
 use logbus_client::StartAt;
 use logbus_model::{ErrorCode, TimestampMs, base64_encode};
@@ -19,13 +19,13 @@ use logbus_ops::read::{self, Bounds, ReadRecord};
 use logbus_ops::times::rfc3339;
 
 /// Default number of records in a response.
-const LIMIT: usize = 100;
+const DEFAULT_LIMIT: usize = 100;
 /// Maximum number of records in a response.
-const MOST: usize = 1_000;
+const MAX_LIMIT: usize = 1_000;
 /// Soft limit on the bytes in a response. The record that reaches it is the last one.
-const BYTES: usize = 8 << 20;
+const MAX_BYTES: usize = 8 << 20;
 /// Maximum time to wait for the leader.
-const PATIENCE: Duration = Duration::from_secs(5);
+const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The range of records to read.
 #[derive(Debug, Deserialize, IntoParams)]
@@ -90,7 +90,7 @@ impl From<Vec<u8>> for Content {
     }
 }
 
-fn resource(partition: &Place, path: &PartitionPath, record: ReadRecord) -> Resource<RecordData> {
+fn resource(partition: &ResourcePath, path: &PartitionPath, record: ReadRecord) -> Resource<RecordData> {
     let header = |(name, value): (Vec<u8>, Option<Vec<u8>>)| RecordHeader {
         name: String::from_utf8_lossy(&name).into_owned(),
         value: value.map(Content::from),
@@ -114,11 +114,11 @@ async fn read(
     path: &PartitionPath,
     from: StartAt,
     records: usize,
-) -> Answer<(Place, Result<read::Read, OpsError>)> {
-    let (cluster, topic) = topic_of(state, base, &path.cluster_id, &path.topic_name).await?;
-    only_partition(&topic, path.partition_id)?;
+) -> ApiResult<(ResourcePath, Result<read::Read, OpsError>)> {
+    let (cluster, topic) = fetch_topic(state, base, &path.cluster_id, &path.topic_name).await?;
+    find_partition(&topic, path.partition_id)?;
     let at = (path.topic_name.clone(), path.partition_id);
-    let read = read::read(&state.cluster, &at, from, Bounds { records, bytes: BYTES, time: PATIENCE }).await;
+    let read = read::read(&state.cluster, &at, from, Bounds { records, bytes: MAX_BYTES, time: READ_TIMEOUT }).await;
     Ok((partition_place(&cluster, &at.0, at.1), read))
 }
 
@@ -132,20 +132,20 @@ pub(super) async fn list_records(
     base: Base,
     path: Result<Path<PartitionPath>, PathRejection>,
     query: Result<Query<RecordsQuery>, QueryRejection>,
-) -> Answer<Json<Collection<RecordData>>> {
+) -> ApiResult<Json<Collection<RecordData>>> {
     let (Path(path), Query(query)) = (path?, query?);
     let from = query.from.as_deref().filter(|from| !from.is_empty()).unwrap_or("earliest");
     let from = read::parse_start(from, TimestampMs::now().0).map_err(Problem::bad_request)?;
-    let limit = query.limit.unwrap_or(LIMIT);
-    if !(1..=MOST).contains(&limit) {
-        return Err(Problem::bad_request(format!("invalid limit {limit}: must be between 1 and {MOST}")));
+    let limit = query.limit.unwrap_or(DEFAULT_LIMIT);
+    if !(1..=MAX_LIMIT).contains(&limit) {
+        return Err(Problem::bad_request(format!("invalid limit {limit}: must be between 1 and {MAX_LIMIT}")));
     }
     let (partition, read) = read(&state, &base, &path, from, limit).await?;
     let read = read?;
     let list = read.records.into_iter().map(|record| resource(&partition, &path, record)).collect();
-    let records = Collection::new("KafkaRecordList", &partition.only("records"), list);
-    let is_whole = read.next >= read.end;
-    Ok(Json(if is_whole { records } else { records.followed_by(&format!("from={}&limit={limit}", read.next)) }))
+    let records = Collection::new("KafkaRecordList", &partition.join("records"), list);
+    let is_last_page = read.next >= read.end;
+    Ok(Json(if is_last_page { records } else { records.with_next_page(&format!("from={}&limit={limit}", read.next)) }))
 }
 
 /// Returns the record at an offset.
@@ -158,7 +158,7 @@ pub(super) async fn get_record(
     base: Base,
     path: Result<Path<PartitionPath>, PathRejection>,
     record: Result<Path<RecordPath>, PathRejection>,
-) -> Answer<Json<Resource<RecordData>>> {
+) -> ApiResult<Json<Resource<RecordData>>> {
     let (Path(path), Path(RecordPath { offset })) = (path?, record?);
     if offset < 0 {
         return Err(Problem::bad_request(format!("invalid offset {offset}: must be 0 or greater")));

@@ -15,7 +15,7 @@ use serde::de::DeserializeOwned;
 use utoipa::ToSchema;
 
 use super::Problem;
-use super::listen::Reached;
+use super::listen::ConnectionInfo;
 
 /// A resource: its kind and metadata, followed by its own fields.
 #[derive(Clone, Debug, Serialize, ToSchema)]
@@ -68,13 +68,13 @@ pub(super) struct Relationship {
 
 impl<T> Resource<T> {
     /// Creates a resource at a path.
-    pub(super) fn new(kind: &'static str, place: &Place, data: T) -> Resource<T> {
+    pub(super) fn new(kind: &'static str, place: &ResourcePath, data: T) -> Resource<T> {
         let metadata = Metadata { link: place.url(), resource_name: Some(place.name()) };
         Resource { kind, metadata, data }
     }
 
     /// Creates a resource that is addressed by a filter URL and has no resource name.
-    pub(super) fn found_at(kind: &'static str, link: String, data: T) -> Resource<T> {
+    pub(super) fn with_link(kind: &'static str, link: String, data: T) -> Resource<T> {
         Resource { kind, metadata: Metadata { link, resource_name: None }, data }
     }
 
@@ -86,12 +86,12 @@ impl<T> Resource<T> {
 
 impl<T> Collection<T> {
     /// Creates a complete list.
-    pub(super) fn new(kind: &'static str, place: &Place, data: Vec<Resource<T>>) -> Collection<T> {
+    pub(super) fn new(kind: &'static str, place: &ResourcePath, data: Vec<Resource<T>>) -> Collection<T> {
         Collection { kind, metadata: CollectionMetadata { link: place.url(), next: None }, data }
     }
 
     /// Marks the list as one page, given the query string of the next page.
-    pub(super) fn followed_by(mut self, query: &str) -> Collection<T> {
+    pub(super) fn with_next_page(mut self, query: &str) -> Collection<T> {
         self.metadata.next = Some(format!("{}?{query}", self.metadata.link));
         self
     }
@@ -99,33 +99,33 @@ impl<T> Collection<T> {
 
 /// An API path, from which the URL, the resource name and related links are derived.
 #[derive(Clone, Debug)]
-pub(super) struct Place {
+pub(super) struct ResourcePath {
     base: String,
     path: String,
     name: String,
 }
 
-impl Place {
+impl ResourcePath {
     /// Returns the path of a cluster.
-    pub(super) fn cluster(base: &Base, id: &str) -> Place {
-        let root = Place { base: base.0.clone(), path: "/v3".to_owned(), name: "crn:///".to_owned() };
+    pub(super) fn cluster(base: &Base, id: &str) -> ResourcePath {
+        let root = ResourcePath { base: base.0.clone(), path: "/v3".to_owned(), name: "crn:///".to_owned() };
         root.child("clusters", "kafka", id)
     }
 
     /// Returns the path of an item in a child collection. `segment` names the collection in URLs, and `noun` in
     /// resource names.
-    pub(super) fn child(&self, segment: &str, noun: &str, id: &str) -> Place {
+    pub(super) fn child(&self, segment: &str, noun: &str, id: &str) -> ResourcePath {
         let slash = if self.name.ends_with('/') { "" } else { "/" };
-        Place {
+        ResourcePath {
             base: self.base.clone(),
-            path: format!("{}/{segment}/{}", self.path, encoded(id)),
+            path: format!("{}/{segment}/{}", self.path, percent_encode(id)),
             name: format!("{}{slash}{noun}={id}", self.name),
         }
     }
 
     /// Returns the path of a child that has no id.
-    pub(super) fn only(&self, segment: &str) -> Place {
-        Place {
+    pub(super) fn join(&self, segment: &str) -> ResourcePath {
+        ResourcePath {
             base: self.base.clone(),
             path: format!("{}/{segment}", self.path),
             name: format!("{}/{segment}", self.name),
@@ -133,7 +133,7 @@ impl Place {
     }
 
     /// Returns a link to a child.
-    pub(super) fn below(&self, segment: &str) -> Relationship {
+    pub(super) fn link_to(&self, segment: &str) -> Relationship {
         Relationship { related: format!("{}/{segment}", self.url()) }
     }
 
@@ -143,8 +143,9 @@ impl Place {
     }
 
     /// Returns the URL of this path with a query string.
-    pub(super) fn found_by(&self, query: &[(&str, &str)]) -> String {
-        let pairs: Vec<String> = query.iter().map(|(name, value)| format!("{name}={}", encoded(value))).collect();
+    pub(super) fn url_with_query(&self, query: &[(&str, &str)]) -> String {
+        let pairs: Vec<String> =
+            query.iter().map(|(name, value)| format!("{name}={}", percent_encode(value))).collect();
         format!("{}?{}", self.url(), pairs.join("&"))
     }
 
@@ -164,8 +165,8 @@ pub(super) struct Base(String);
 
 impl Base {
     /// Returns the path of the cluster list.
-    pub(super) fn clusters(&self) -> Place {
-        Place { base: self.0.clone(), path: "/v3/clusters".to_owned(), name: String::new() }
+    pub(super) fn clusters(&self) -> ResourcePath {
+        ResourcePath { base: self.0.clone(), path: "/v3/clusters".to_owned(), name: String::new() }
     }
 }
 
@@ -175,10 +176,11 @@ impl<S: Sync> FromRequestParts<S> for Base {
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Base, Infallible> {
         let host = parts.headers.get(HOST).and_then(|host| host.to_str().ok());
         // The header is echoed into links, so accept only the characters of an authority.
-        let sound = |h: &&str| h.len() <= 255 && h.bytes().all(|b| b.is_ascii_alphanumeric() || b"-._:[]".contains(&b));
-        let is_tls = parts.extensions.get::<ConnectInfo<Reached>>().is_some_and(|info| info.0.is_tls);
+        let is_valid =
+            |h: &&str| h.len() <= 255 && h.bytes().all(|b| b.is_ascii_alphanumeric() || b"-._:[]".contains(&b));
+        let is_tls = parts.extensions.get::<ConnectInfo<ConnectionInfo>>().is_some_and(|info| info.0.is_tls);
         let scheme = if is_tls { "https" } else { "http" };
-        Ok(Base(host.filter(sound).map(|host| format!("{scheme}://{host}")).unwrap_or_default()))
+        Ok(Base(host.filter(is_valid).map(|host| format!("{scheme}://{host}")).unwrap_or_default()))
     }
 }
 
@@ -213,7 +215,7 @@ impl<S: Send + Sync, T: Default + DeserializeOwned> FromRequest<S> for Body<T> {
 }
 
 /// Percent-encodes everything in a path segment except the unreserved characters of RFC 3986.
-fn encoded(segment: &str) -> String {
+fn percent_encode(segment: &str) -> String {
     let mut out = String::with_capacity(segment.len());
     // Unescaped, these would mean the current and the parent path.
     let is_dots = matches!(segment, "." | "..");
@@ -234,21 +236,22 @@ mod tests {
 
     #[test]
     fn builds_urls_and_resource_names() {
-        let cluster = Place::cluster(&Base("http://h:8082".into()), "c1");
+        let cluster = ResourcePath::cluster(&Base("http://h:8082".into()), "c1");
         let partition = cluster.child("topics", "topic", "t").child("partitions", "partition", "0");
         assert_eq!(partition.url(), "http://h:8082/v3/clusters/c1/topics/t/partitions/0");
         assert_eq!(partition.name(), "crn:///kafka=c1/topic=t/partition=0");
-        assert_eq!(cluster.below("brokers").related, "http://h:8082/v3/clusters/c1/brokers");
+        assert_eq!(cluster.link_to("brokers").related, "http://h:8082/v3/clusters/c1/brokers");
     }
 
     #[test]
     fn ids_are_escaped_in_urls() {
-        let group = Place::cluster(&Base(String::new()), "c").child("consumer-groups", "consumer-group", "a/b ü");
+        let group =
+            ResourcePath::cluster(&Base(String::new()), "c").child("consumer-groups", "consumer-group", "a/b ü");
         assert_eq!(group.url(), "/v3/clusters/c/consumer-groups/a%2Fb%20%C3%BC");
-        assert_eq!(["..", ".", "...", "a.b"].map(encoded), ["%2E%2E", "%2E", "...", "a.b"]);
-        let search = Place::cluster(&Base(String::new()), "c")
-            .only("acls")
-            .found_by(&[("principal", "User:a&b"), ("host", "*")]);
+        assert_eq!(["..", ".", "...", "a.b"].map(percent_encode), ["%2E%2E", "%2E", "...", "a.b"]);
+        let search = ResourcePath::cluster(&Base(String::new()), "c")
+            .join("acls")
+            .url_with_query(&[("principal", "User:a&b"), ("host", "*")]);
         assert_eq!(search, "/v3/clusters/c/acls?principal=User%3Aa%26b&host=%2A");
     }
 
@@ -256,11 +259,11 @@ mod tests {
     async fn rejects_an_array_even_if_all_fields_are_optional() {
         #[derive(Debug, Default, PartialEq, serde::Deserialize)]
         #[serde(default)]
-        struct Wish {
+        struct Options {
             validate_only: bool,
         }
         let read = async |body: &'static str| {
-            Body::<Wish>::from_request(Request::new(body.into()), &()).await.map(|Body(wish)| wish.validate_only)
+            Body::<Options>::from_request(Request::new(body.into()), &()).await.map(|Body(wish)| wish.validate_only)
         };
         assert_eq!(read(r#"{"validate_only": true}"#).await.ok(), Some(true));
         assert_eq!((read("").await.ok(), read("null").await.ok()), (Some(false), Some(false)));

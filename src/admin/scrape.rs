@@ -5,8 +5,8 @@ use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::IntoResponse;
 
-use super::error::Answer;
-use super::page::{Metric, Page};
+use super::error::ApiResult;
+use super::prometheus::{Metric, Page};
 use super::{AdminState, Caller, Problem, exporters, group_lag, kminion, metrics, process};
 use logbus_model::acl::Operation;
 
@@ -16,27 +16,27 @@ const TABLES: &[&[Metric]] = &[metrics::ALL, exporters::ALL];
 /// Returns metrics in the Prometheus text format.
 #[utoipa::path(get, path = "/metrics", operation_id = "get_metrics", tag = "Metrics",
     responses((status = 200, body = String, content_type = "text/plain; version=0.0.4")))]
-pub(super) async fn serve(State(state): State<AdminState>, Caller(caller): Caller) -> Answer<impl IntoResponse> {
+pub(super) async fn serve(State(state): State<AdminState>, Caller(caller): Caller) -> ApiResult<impl IntoResponse> {
     // The metrics name every topic and group, like the Kafka responses that require Describe on the cluster.
-    caller.check_right(Operation::Describe)?;
+    caller.authorize_cluster(Operation::Describe)?;
     let mut page = Page::default();
     page.add(&metrics::BUILD_INFO, &[("version", env!("CARGO_PKG_VERSION"))], 1.0);
-    let (told, ()) = tokio::join!(kminion::ask(&state), group_lag::collect(&state, &mut page));
-    told.iter().for_each(|told| kminion::tell(told, &mut page));
+    let (told, ()) = tokio::join!(kminion::fetch(&state), group_lag::collect(&state, &mut page));
+    told.iter().for_each(|told| kminion::collect(told, &mut page));
     // This is slow with tens of thousands of partitions, so run it on a blocking thread where it cannot delay requests.
-    let whole = tokio::task::spawn_blocking(move || {
+    let rendered = tokio::task::spawn_blocking(move || {
         state.metrics.collect(&mut page);
         process::collect(&mut page);
         page.text(TABLES)
     });
     let failed = |_| Problem::new(StatusCode::INTERNAL_SERVER_ERROR, 50002, "the metrics could not be collected");
-    Ok(([(CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], whole.await.map_err(failed)?))
+    Ok(([(CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], rendered.await.map_err(failed)?))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::page::Kind;
+    use crate::prometheus::Kind;
 
     #[test]
     fn names_are_unique_and_counters_end_in_total() {

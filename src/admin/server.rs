@@ -28,8 +28,8 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use super::Problem;
 use super::connections::{Connections, Slot};
-use super::habits::REQUEST_ID;
-use super::listen::{Keys, Reached, shake_hands};
+use super::listen::{ConnectionInfo, TlsProvider, accept_tls};
+use super::middleware::REQUEST_ID;
 
 /// How long a client may leave a response unread before the kernel closes the connection (`TCP_USER_TIMEOUT`).
 const SEND_TIMEOUT_MS: u32 = 60_000;
@@ -62,7 +62,7 @@ impl Limits {
 #[derive(Clone)]
 struct Shared {
     router: Router,
-    keys: Option<Arc<dyn Keys>>,
+    tls: Option<Arc<dyn TlsProvider>>,
     limits: Limits,
     stopping: watch::Receiver<bool>,
 }
@@ -71,24 +71,30 @@ struct Shared {
 pub(super) async fn run(
     mut listener: TcpListener,
     router: Router,
-    keys: Option<Arc<dyn Keys>>,
+    keys: Option<Arc<dyn TlsProvider>>,
     limits: Limits,
     shutdown: impl Future<Output = ()>,
 ) -> io::Result<()> {
     let is_on_loopback = listener.local_addr()?.ip().to_canonical().is_loopback();
     let (stop, stopping) = watch::channel(false);
-    let (shared, connections) = (Shared { router, keys, limits, stopping }, Connections::new(limits.max_connections));
+    let (shared, connections) =
+        (Shared { router, tls: keys, limits, stopping }, Connections::new(limits.max_connections));
     let accept = async move {
         loop {
             let (stream, from) = Listener::accept(&mut listener).await;
             let Some(slot) = connections.admit().await else { return };
-            let reached =
-                Reached { at: stream.local_addr().ok(), from, is_on_loopback, is_tls: false, certificate: None };
+            let info = ConnectionInfo {
+                local_addr: stream.local_addr().ok(),
+                peer_addr: from,
+                is_on_loopback,
+                is_tls: false,
+                certificate: None,
+            };
             let shared = shared.clone();
             tokio::spawn(async move {
                 tokio::select! {
                     () = slot.evicted() => {}
-                    () = shared.serve(stream, reached, &slot) => {}
+                    () = shared.serve(stream, info, &slot) => {}
                 }
             });
         }
@@ -103,32 +109,32 @@ pub(super) async fn run(
 }
 
 impl Shared {
-    async fn serve(self, stream: TcpStream, reached: Reached, slot: &Arc<Slot>) {
+    async fn serve(self, stream: TcpStream, info: ConnectionInfo, slot: &Arc<Slot>) {
         // Without the option, only the cap closes a client that stops reading.
         let _ = rustix::net::sockopt::set_tcp_user_timeout(&stream, SEND_TIMEOUT_MS);
-        let Some(keys) = self.keys.clone() else { return self.serve_http(stream, reached, slot).await };
+        let Some(keys) = self.tls.clone() else { return self.serve_http(stream, info, slot).await };
         let limit = self.limits.handshake_timeout;
-        let late = |_| Err(format!("the TLS handshake timed out after {} s", limit.as_secs()));
-        match timeout(limit, shake_hands(stream, keys.config())).await.unwrap_or_else(late) {
+        let timed_out = |_| Err(format!("the TLS handshake timed out after {} s", limit.as_secs()));
+        match timeout(limit, accept_tls(stream, keys.config())).await.unwrap_or_else(timed_out) {
             Ok(Some(stream)) => {
                 let chain = stream.get_ref().1.peer_certificates();
                 let certificate = chain.and_then(|chain| Some(chain.first()?.as_ref().into()));
-                self.serve_http(stream, Reached { is_tls: true, certificate, ..reached }, slot).await;
+                self.serve_http(stream, ConnectionInfo { is_tls: true, certificate, ..info }, slot).await;
             }
             Ok(None) => {}
-            Err(cause) => keys.refused(reached.from, &cause),
+            Err(cause) => keys.handshake_failed(info.peer_addr, &cause),
         }
     }
 
     async fn serve_http(
         self,
         stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
-        reached: Reached,
+        info: ConnectionInfo,
         slot: &Arc<Slot>,
     ) {
         let (Shared { router, limits, mut stopping, .. }, slot) = (self, Arc::clone(slot));
         let service = service_fn(move |mut request: Request<Incoming>| {
-            request.extensions_mut().insert(ConnectInfo(reached.clone()));
+            request.extensions_mut().insert(ConnectInfo(info.clone()));
             let (active, response) = (slot.begin_request(), respond(router.clone(), request, limits.body_timeout));
             async move {
                 // The body owns the guard, so that a streamed response counts as active until it ends.
@@ -219,7 +225,7 @@ mod tests {
     const NO_TIMEOUTS: Limits =
         Limits { max_connections: 8, handshake_timeout: NEVER, head_timeout: NEVER, body_timeout: NEVER };
 
-    async fn start(limits: Limits, keys: Option<Arc<dyn Keys>>) -> SocketAddr {
+    async fn start(limits: Limits, keys: Option<Arc<dyn TlsProvider>>) -> SocketAddr {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let router = Router::new()
@@ -276,13 +282,13 @@ mod tests {
     #[tokio::test]
     async fn a_stalled_tls_handshake_is_closed() {
         struct NoCertificate;
-        impl Keys for NoCertificate {
+        impl TlsProvider for NoCertificate {
             fn config(&self) -> Option<Arc<ServerConfig>> {
                 let builder = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()));
                 let builder = builder.with_safe_default_protocol_versions().unwrap().with_no_client_auth();
                 Some(Arc::new(builder.with_cert_resolver(Arc::new(ResolvesServerCertUsingSni::new()))))
             }
-            fn refused(&self, _: SocketAddr, _: &str) {}
+            fn handshake_failed(&self, _: SocketAddr, _: &str) {}
         }
         let address = start(Limits { handshake_timeout: SOON, ..NO_TIMEOUTS }, Some(Arc::new(NoCertificate))).await;
         for sent in ["", "\x16\x03\x01"] {

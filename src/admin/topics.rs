@@ -11,9 +11,9 @@ use axum::response::IntoResponse;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
-use super::cluster::{ClusterPath, broker_place, enter, own};
-use super::error::{Answer, ErrorBody, Problem};
-use super::resource::{Base, Collection, Place, Relationship, Resource};
+use super::cluster::{ClusterPath, broker_path, cluster_id_of, resolve_cluster};
+use super::error::{ApiResult, ErrorBody, Problem};
+use super::resource::{Base, Collection, Relationship, Resource, ResourcePath};
 use super::{AdminState, Caller};
 use logbus_client::{ClientError, Metadata, Partition, Topic, Topics};
 use logbus_ops::topics::{self, NewPartitions, NewTopic};
@@ -123,26 +123,26 @@ pub(super) struct CreateTopicConfig {
 }
 
 /// Returns the resource location of a topic.
-pub(super) fn topic_place(cluster: &Place, name: &str) -> Place {
+pub(super) fn topic_place(cluster: &ResourcePath, name: &str) -> ResourcePath {
     cluster.child("topics", "topic", name)
 }
 
 /// Returns the resource location of a partition.
-pub(super) fn partition_place(cluster: &Place, topic: &str, index: i32) -> Place {
+pub(super) fn partition_place(cluster: &ResourcePath, topic: &str, index: i32) -> ResourcePath {
     topic_place(cluster, topic).child("partitions", "partition", &index.to_string())
 }
 
-fn replica_place(partition: &Place, broker: i32) -> Place {
+fn replica_place(partition: &ResourcePath, broker: i32) -> ResourcePath {
     partition.child("replicas", "replica", &broker.to_string())
 }
 
-fn topic_resource(cluster: &Place, cluster_id: &str, topic: &Topic) -> Resource<TopicData> {
+fn topic_resource(cluster: &ResourcePath, cluster_id: &str, topic: &Topic) -> Resource<TopicData> {
     let replication_factor = topic.partitions.first().map_or(0, |p| p.replicas.len());
     new_topic_resource(cluster, cluster_id, &topic.name, topic.internal, topic.partitions.len(), replication_factor)
 }
 
 fn new_topic_resource(
-    cluster: &Place,
+    cluster: &ResourcePath,
     cluster_id: &str,
     name: &str,
     is_internal: bool,
@@ -156,26 +156,31 @@ fn new_topic_resource(
         is_internal,
         replication_factor,
         partitions_count,
-        partitions: place.below("partitions"),
-        configs: place.below("configs"),
+        partitions: place.link_to("partitions"),
+        configs: place.link_to("configs"),
     };
     Resource::new("KafkaTopic", &place, data)
 }
 
-fn partition_resource(cluster: &Place, cluster_id: &str, topic: &Topic, p: &Partition) -> Resource<PartitionData> {
+fn partition_resource(
+    cluster: &ResourcePath,
+    cluster_id: &str,
+    topic: &Topic,
+    p: &Partition,
+) -> Resource<PartitionData> {
     let place = partition_place(cluster, &topic.name, p.index);
     let data = PartitionData {
         cluster_id: cluster_id.to_owned(),
         topic_name: topic.name.clone(),
         partition_id: p.index,
         leader: (p.leader >= 0).then(|| replica_place(&place, p.leader).related()),
-        replicas: place.below("replicas"),
+        replicas: place.link_to("replicas"),
     };
     Resource::new("KafkaPartition", &place, data)
 }
 
 /// Extracts the topic from a Metadata response that was requested for that topic only.
-fn only_topic(metadata: Metadata, name: &str) -> Answer<Topic> {
+fn find_topic(metadata: Metadata, name: &str) -> ApiResult<Topic> {
     let missing = || Problem::new(StatusCode::NOT_FOUND, 40403, format!("Topic {name} cannot be found."));
     match metadata.topics.into_values().find(|t| t.name == name) {
         Some(topic) if topic.error.is_ok() => Ok(topic),
@@ -186,17 +191,22 @@ fn only_topic(metadata: Metadata, name: &str) -> Answer<Topic> {
 }
 
 /// Returns a partition of the topic, or a 404 error.
-pub(super) fn only_partition(topic: &Topic, index: i32) -> Answer<&Partition> {
+pub(super) fn find_partition(topic: &Topic, index: i32) -> ApiResult<&Partition> {
     let found = topic.partitions.iter().find(|p| p.index == index);
-    let words = || format!("Partition {index} of topic {} cannot be found.", topic.name);
-    found.ok_or_else(|| Problem::new(StatusCode::NOT_FOUND, 40402, words()))
+    let message = || format!("Partition {index} of topic {} cannot be found.", topic.name);
+    found.ok_or_else(|| Problem::new(StatusCode::NOT_FOUND, 40402, message()))
 }
 
 /// Returns the cluster's resource location and the topic's current metadata.
-pub(super) async fn topic_of(state: &AdminState, base: &Base, cluster_id: &str, name: &str) -> Answer<(Place, Topic)> {
+pub(super) async fn fetch_topic(
+    state: &AdminState,
+    base: &Base,
+    cluster_id: &str,
+    name: &str,
+) -> ApiResult<(ResourcePath, Topic)> {
     let names = [name.to_owned()];
-    let (cluster, metadata) = enter(state, base, cluster_id, Topics::Named(&names)).await?;
-    Ok((cluster, only_topic(metadata, name)?))
+    let (cluster, metadata) = resolve_cluster(state, base, cluster_id, Topics::Named(&names)).await?;
+    Ok((cluster, find_topic(metadata, name)?))
 }
 
 /// Lists all topics, including internal topics.
@@ -206,11 +216,11 @@ pub(super) async fn list_topics(
     Caller(state): Caller,
     base: Base,
     path: Result<Path<ClusterPath>, PathRejection>,
-) -> Answer<Json<Collection<TopicData>>> {
+) -> ApiResult<Json<Collection<TopicData>>> {
     let Path(path) = path?;
-    let (cluster, metadata) = enter(&state, &base, own(&path), Topics::All).await?;
-    let topics = metadata.topics.values().map(|t| topic_resource(&cluster, own(&path), t)).collect();
-    Ok(Json(Collection::new("KafkaTopicList", &cluster.only("topics"), topics)))
+    let (cluster, metadata) = resolve_cluster(&state, &base, cluster_id_of(&path), Topics::All).await?;
+    let topics = metadata.topics.values().map(|t| topic_resource(&cluster, cluster_id_of(&path), t)).collect();
+    Ok(Json(Collection::new("KafkaTopicList", &cluster.join("topics"), topics)))
 }
 
 /// Creates a topic, or only validates the request if `validate_only` is `true`.
@@ -223,30 +233,32 @@ pub(super) async fn create_topic(
     base: Base,
     path: Result<Path<ClusterPath>, PathRejection>,
     body: Result<Json<CreateTopicRequest>, JsonRejection>,
-) -> Answer<impl IntoResponse> {
+) -> ApiResult<impl IntoResponse> {
     let (Path(path), Json(body)) = (path?, body?);
-    let (cluster, _) = enter(&state, &base, own(&path), Topics::None).await?;
+    let (cluster, _) = resolve_cluster(&state, &base, cluster_id_of(&path), Topics::None).await?;
     let validate_only = body.validate_only;
-    let wanted = body.into_topic()?;
-    let outcomes = topics::create(&state.cluster, std::slice::from_ref(&wanted), validate_only).await?;
+    let new_topic = body.into_topic()?;
+    let outcomes = topics::create(&state.cluster, std::slice::from_ref(&new_topic), validate_only).await?;
     let outcome = outcomes.into_iter().next();
     let created =
         outcome.ok_or_else(|| Problem::bad_request("the controller returned no result for the topic"))?.result;
-    let created = created.map_err(|refusal| Problem::from(refusal.about(format!("cannot create {}", wanted.name))))?;
-    let count = |said: i64, asked: Option<usize>| usize::try_from(said).ok().or(asked).unwrap_or(0);
-    let partitions = count(created.partitions.into(), Some(wanted.assignment.len()));
-    let replicas = count(created.replication_factor.into(), wanted.assignment.first().map(Vec::len));
-    let topic = new_topic_resource(&cluster, own(&path), &wanted.name, false, partitions, replicas);
+    let created =
+        created.map_err(|refusal| Problem::from(refusal.about(format!("cannot create {}", new_topic.name))))?;
+    let count = |reported: i64, requested: Option<usize>| usize::try_from(reported).ok().or(requested).unwrap_or(0);
+    let partitions = count(created.partitions.into(), Some(new_topic.assignment.len()));
+    let replicas = count(created.replication_factor.into(), new_topic.assignment.first().map(Vec::len));
+    let topic = new_topic_resource(&cluster, cluster_id_of(&path), &new_topic.name, false, partitions, replicas);
     let status = if validate_only { StatusCode::OK } else { StatusCode::CREATED };
     Ok((status, [(LOCATION, topic.link().to_owned())], Json(topic)))
 }
 
 impl CreateTopicRequest {
-    fn into_topic(self) -> Answer<NewTopic> {
-        let counted = self.partitions_count.is_some() || self.replication_factor.is_some();
-        if counted && !self.replicas_assignments.is_empty() {
-            let words = "specify either partitions_count and replication_factor, or replicas_assignments, but not both";
-            return Err(Problem::bad_request(words));
+    fn into_topic(self) -> ApiResult<NewTopic> {
+        let has_counts = self.partitions_count.is_some() || self.replication_factor.is_some();
+        if has_counts && !self.replicas_assignments.is_empty() {
+            let message =
+                "specify either partitions_count and replication_factor, or replicas_assignments, but not both";
+            return Err(Problem::bad_request(message));
         }
         if let Some(gap) = (0..).zip(self.replicas_assignments.keys()).find(|(i, index)| i != *index) {
             return Err(Problem::bad_request(format!("replicas_assignments has no partition {}", gap.0)));
@@ -268,9 +280,9 @@ pub(super) async fn get_topic(
     Caller(state): Caller,
     base: Base,
     path: Result<Path<TopicPath>, PathRejection>,
-) -> Answer<Json<Resource<TopicData>>> {
+) -> ApiResult<Json<Resource<TopicData>>> {
     let Path(path) = path?;
-    let (cluster, topic) = topic_of(&state, &base, &path.cluster_id, &path.topic_name).await?;
+    let (cluster, topic) = fetch_topic(&state, &base, &path.cluster_id, &path.topic_name).await?;
     Ok(Json(topic_resource(&cluster, &path.cluster_id, &topic)))
 }
 
@@ -284,13 +296,14 @@ pub(super) async fn update_topic(
     base: Base,
     path: Result<Path<TopicPath>, PathRejection>,
     body: Result<Json<UpdateTopicRequest>, JsonRejection>,
-) -> Answer<Json<Resource<TopicData>>> {
+) -> ApiResult<Json<Resource<TopicData>>> {
     let (Path(path), Json(body)) = (path?, body?);
-    let (cluster, topic) = topic_of(&state, &base, &path.cluster_id, &path.topic_name).await?;
-    let wanted = NewPartitions { topic: topic.name.clone(), count: body.partitions_count, assignment: Vec::new() };
-    for outcome in topics::create_partitions(&state.cluster, &[wanted], body.validate_only).await? {
-        let about = format!("cannot add partitions to {}", topic.name);
-        outcome.result.map_err(|refusal| Problem::from(refusal.about(about)))?;
+    let (cluster, topic) = fetch_topic(&state, &base, &path.cluster_id, &path.topic_name).await?;
+    let new_partitions =
+        NewPartitions { topic: topic.name.clone(), count: body.partitions_count, assignment: Vec::new() };
+    for outcome in topics::create_partitions(&state.cluster, &[new_partitions], body.validate_only).await? {
+        let context = format!("cannot add partitions to {}", topic.name);
+        outcome.result.map_err(|refusal| Problem::from(refusal.about(context)))?;
     }
     let replicas = topic.partitions.first().map_or(0, |p| p.replicas.len());
     // Use the requested count, because a broker's metadata may not include the new partitions yet.
@@ -305,9 +318,9 @@ pub(super) async fn delete_topic(
     Caller(state): Caller,
     base: Base,
     path: Result<Path<TopicPath>, PathRejection>,
-) -> Answer<StatusCode> {
+) -> ApiResult<StatusCode> {
     let Path(path) = path?;
-    enter(&state, &base, &path.cluster_id, Topics::None).await?;
+    resolve_cluster(&state, &base, &path.cluster_id, Topics::None).await?;
     for outcome in topics::delete(&state.cluster, std::slice::from_ref(&path.topic_name)).await? {
         outcome.result.map_err(|refusal| Problem::from(refusal.about(format!("cannot delete {}", path.topic_name))))?;
     }
@@ -322,11 +335,11 @@ pub(super) async fn list_partitions(
     Caller(state): Caller,
     base: Base,
     path: Result<Path<TopicPath>, PathRejection>,
-) -> Answer<Json<Collection<PartitionData>>> {
+) -> ApiResult<Json<Collection<PartitionData>>> {
     let Path(path) = path?;
-    let (cluster, topic) = topic_of(&state, &base, &path.cluster_id, &path.topic_name).await?;
+    let (cluster, topic) = fetch_topic(&state, &base, &path.cluster_id, &path.topic_name).await?;
     let partitions = topic.partitions.iter().map(|p| partition_resource(&cluster, &path.cluster_id, &topic, p));
-    let place = topic_place(&cluster, &topic.name).only("partitions");
+    let place = topic_place(&cluster, &topic.name).join("partitions");
     Ok(Json(Collection::new("KafkaPartitionList", &place, partitions.collect())))
 }
 
@@ -338,10 +351,10 @@ pub(super) async fn get_partition(
     Caller(state): Caller,
     base: Base,
     path: Result<Path<PartitionPath>, PathRejection>,
-) -> Answer<Json<Resource<PartitionData>>> {
+) -> ApiResult<Json<Resource<PartitionData>>> {
     let Path(path) = path?;
-    let (cluster, topic) = topic_of(&state, &base, &path.cluster_id, &path.topic_name).await?;
-    let partition = only_partition(&topic, path.partition_id)?;
+    let (cluster, topic) = fetch_topic(&state, &base, &path.cluster_id, &path.topic_name).await?;
+    let partition = find_partition(&topic, path.partition_id)?;
     Ok(Json(partition_resource(&cluster, &path.cluster_id, &topic, partition)))
 }
 
@@ -353,10 +366,10 @@ pub(super) async fn list_replicas(
     Caller(state): Caller,
     base: Base,
     path: Result<Path<PartitionPath>, PathRejection>,
-) -> Answer<Json<Collection<ReplicaData>>> {
+) -> ApiResult<Json<Collection<ReplicaData>>> {
     let Path(path) = path?;
-    let (cluster, topic) = topic_of(&state, &base, &path.cluster_id, &path.topic_name).await?;
-    let partition = only_partition(&topic, path.partition_id)?;
+    let (cluster, topic) = fetch_topic(&state, &base, &path.cluster_id, &path.topic_name).await?;
+    let partition = find_partition(&topic, path.partition_id)?;
     let place = partition_place(&cluster, &topic.name, partition.index);
     let replica = |&broker_id: &i32| {
         let data = ReplicaData {
@@ -366,19 +379,19 @@ pub(super) async fn list_replicas(
             broker_id,
             is_leader: broker_id == partition.leader,
             is_in_sync: partition.isr.contains(&broker_id),
-            broker: broker_place(&cluster, broker_id).related(),
+            broker: broker_path(&cluster, broker_id).related(),
         };
         Resource::new("KafkaReplica", &replica_place(&place, broker_id), data)
     };
     let replicas = partition.replicas.iter().map(replica).collect();
-    Ok(Json(Collection::new("KafkaReplicaList", &place.only("replicas"), replicas)))
+    Ok(Json(Collection::new("KafkaReplicaList", &place.join("replicas"), replicas)))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn wanted(json: &str) -> Answer<NewTopic> {
+    fn wanted(json: &str) -> ApiResult<NewTopic> {
         serde_json::from_str::<CreateTopicRequest>(json).unwrap().into_topic()
     }
 

@@ -8,10 +8,10 @@ use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
 use super::Caller;
-use super::cluster::{ClusterPath, broker_place, enter, own};
-use super::error::{Answer, ErrorBody};
-use super::resource::{Base, Collection, Place, Relationship, Resource};
-use super::topics::{PartitionPath, only_partition, partition_place, topic_of};
+use super::cluster::{ClusterPath, broker_path, cluster_id_of, resolve_cluster};
+use super::error::{ApiResult, ErrorBody};
+use super::resource::{Base, Collection, Relationship, Resource, ResourcePath};
+use super::topics::{PartitionPath, fetch_topic, find_partition, partition_place};
 use logbus_client::{At, Topics};
 use logbus_ops::times::rfc3339;
 use logbus_ops::transactions::{self, Described, HeldBack, ListFilter, Listed};
@@ -82,23 +82,23 @@ pub(super) struct HeldBackData {
     transaction: Option<Relationship>,
 }
 
-fn transaction_place(cluster: &Place, id: &str) -> Place {
+fn transaction_path(cluster: &ResourcePath, id: &str) -> ResourcePath {
     cluster.child("transactions", "transaction", id)
 }
 
-fn resource(cluster: &Place, cluster_id: String, told: Described) -> Resource<TransactionData> {
+fn resource(cluster: &ResourcePath, cluster_id: String, described: Described) -> Resource<TransactionData> {
     let partition = |(topic, index): &At| partition_place(cluster, topic, *index).related();
-    let place = transaction_place(cluster, &told.transactional_id);
+    let place = transaction_path(cluster, &described.transactional_id);
     let data = TransactionData {
         cluster_id,
-        producer_id: told.producer_id,
-        producer_epoch: told.producer_epoch,
-        timeout_ms: told.timeout_ms,
-        started: told.started_ms.map(rfc3339),
-        coordinator: broker_place(cluster, told.coordinator).related(),
-        partitions: told.partitions.iter().map(partition).collect(),
-        state: told.state,
-        transactional_id: told.transactional_id,
+        producer_id: described.producer_id,
+        producer_epoch: described.producer_epoch,
+        timeout_ms: described.timeout_ms,
+        started: described.started_ms.map(rfc3339),
+        coordinator: broker_path(cluster, described.coordinator).related(),
+        partitions: described.partitions.iter().map(partition).collect(),
+        state: described.state,
+        transactional_id: described.transactional_id,
     };
     Resource::new("KafkaTransaction", &place, data)
 }
@@ -110,23 +110,23 @@ pub(super) async fn list_transactions(
     Caller(state): Caller,
     base: Base,
     path: Result<Path<ClusterPath>, PathRejection>,
-) -> Answer<Json<Collection<ListedTransactionData>>> {
+) -> ApiResult<Json<Collection<ListedTransactionData>>> {
     let Path(path) = path?;
-    let (cluster, _) = enter(&state, &base, own(&path), Topics::None).await?;
+    let (cluster, _) = resolve_cluster(&state, &base, cluster_id_of(&path), Topics::None).await?;
     let listed = transactions::list(&state.cluster, &ListFilter::default()).await?.whole()?;
     let resource = |listed: Listed| {
-        let place = transaction_place(&cluster, &listed.transactional_id);
+        let place = transaction_path(&cluster, &listed.transactional_id);
         let data = ListedTransactionData {
-            cluster_id: own(&path).to_owned(),
+            cluster_id: cluster_id_of(&path).to_owned(),
             transactional_id: listed.transactional_id,
             producer_id: listed.producer_id,
             state: listed.state,
-            coordinator: broker_place(&cluster, listed.coordinator).related(),
+            coordinator: broker_path(&cluster, listed.coordinator).related(),
         };
         Resource::new("KafkaTransaction", &place, data)
     };
     let list = listed.into_iter().map(resource).collect();
-    Ok(Json(Collection::new("KafkaTransactionList", &cluster.only("transactions"), list)))
+    Ok(Json(Collection::new("KafkaTransactionList", &cluster.join("transactions"), list)))
 }
 
 /// Returns a transactional id and the partitions in its open transaction.
@@ -137,9 +137,9 @@ pub(super) async fn get_transaction(
     Caller(state): Caller,
     base: Base,
     path: Result<Path<TransactionPath>, PathRejection>,
-) -> Answer<Json<Resource<TransactionData>>> {
+) -> ApiResult<Json<Resource<TransactionData>>> {
     let Path(path) = path?;
-    let (cluster, _) = enter(&state, &base, &path.cluster_id, Topics::None).await?;
+    let (cluster, _) = resolve_cluster(&state, &base, &path.cluster_id, Topics::None).await?;
     let described = transactions::describe(&state.cluster, &path.transactional_id).await?;
     Ok(Json(resource(&cluster, path.cluster_id, described)))
 }
@@ -152,9 +152,9 @@ pub(super) async fn abort_transaction(
     Caller(state): Caller,
     base: Base,
     path: Result<Path<TransactionPath>, PathRejection>,
-) -> Answer<StatusCode> {
+) -> ApiResult<StatusCode> {
     let Path(path) = path?;
-    enter(&state, &base, &path.cluster_id, Topics::None).await?;
+    resolve_cluster(&state, &base, &path.cluster_id, Topics::None).await?;
     // Check that the id exists, because terminating an unknown id would create it.
     transactions::describe(&state.cluster, &path.transactional_id).await?;
     transactions::terminate(&state.cluster, &path.transactional_id).await?;
@@ -170,10 +170,10 @@ pub(super) async fn last_stable_offset(
     Caller(state): Caller,
     base: Base,
     path: Result<Path<PartitionPath>, PathRejection>,
-) -> Answer<Json<Resource<LastStableOffsetData>>> {
+) -> ApiResult<Json<Resource<LastStableOffsetData>>> {
     let Path(path) = path?;
-    let (cluster, topic) = topic_of(&state, &base, &path.cluster_id, &path.topic_name).await?;
-    only_partition(&topic, path.partition_id)?;
+    let (cluster, topic) = fetch_topic(&state, &base, &path.cluster_id, &path.topic_name).await?;
+    find_partition(&topic, path.partition_id)?;
     let at = (path.topic_name.clone(), path.partition_id);
     let answer = transactions::held_back(&state.cluster, std::slice::from_ref(&at)).await?;
     if let Some(((topic, partition), refusal)) = answer.untold.into_iter().next() {
@@ -184,7 +184,7 @@ pub(super) async fn last_stable_offset(
         high_watermark: held.end_offset,
         producer_id: held.producer.as_ref().map(|producer| producer.producer_id),
         started: held.began_ms().map(rfc3339),
-        transaction: held.transaction.as_ref().map(|t| transaction_place(&cluster, &t.transactional_id).related()),
+        transaction: held.transaction.as_ref().map(|t| transaction_path(&cluster, &t.transactional_id).related()),
         transactional_id: held.transaction.map(|t| t.transactional_id),
     };
     let data = LastStableOffsetData {
@@ -193,6 +193,6 @@ pub(super) async fn last_stable_offset(
         partition_id: path.partition_id,
         held_back: answer.held_back.into_iter().next().map(held),
     };
-    let place = partition_place(&cluster, &at.0, at.1).only("last-stable-offset");
+    let place = partition_place(&cluster, &at.0, at.1).join("last-stable-offset");
     Ok(Json(Resource::new("KafkaLastStableOffset", &place, data)))
 }

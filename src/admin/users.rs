@@ -10,9 +10,9 @@ use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
 use super::Caller;
-use super::cluster::{ClusterPath, enter, own};
-use super::error::{Answer, ErrorBody, Problem};
-use super::resource::{Base, Collection, Place, Resource};
+use super::cluster::{ClusterPath, cluster_id_of, resolve_cluster};
+use super::error::{ApiResult, ErrorBody, Problem};
+use super::resource::{Base, Collection, Resource, ResourcePath};
 use logbus_client::Topics;
 use logbus_model::{ErrorCode, ScramMechanism};
 use logbus_ops::scram::{self, Change, User};
@@ -91,12 +91,12 @@ impl fmt::Debug for SetPasswordRequest {
     }
 }
 
-fn place(cluster: &Place, name: &str) -> Place {
+fn user_path(cluster: &ResourcePath, name: &str) -> ResourcePath {
     cluster.child("users", "user", name)
 }
 
-fn resource(cluster: &Place, cluster_id: &str, user: User) -> Answer<Resource<UserData>> {
-    let place = place(cluster, &user.name);
+fn resource(cluster: &ResourcePath, cluster_id: &str, user: User) -> ApiResult<Resource<UserData>> {
+    let place = user_path(cluster, &user.name);
     let about = format!("cannot describe user {}", user.name);
     let known = user.credentials.map_err(|refusal| Problem::from(refusal.about(about)))?;
     let credential =
@@ -109,7 +109,7 @@ fn resource(cluster: &Place, cluster_id: &str, user: User) -> Answer<Resource<Us
     Ok(Resource::new("KafkaUser", &place, data))
 }
 
-fn missing(name: &str) -> Problem {
+fn user_not_found(name: &str) -> Problem {
     Problem::not_found(format!("User {name} cannot be found."))
 }
 
@@ -120,12 +120,13 @@ pub(super) async fn list_users(
     Caller(state): Caller,
     base: Base,
     path: Result<Path<ClusterPath>, PathRejection>,
-) -> Answer<Json<Collection<UserData>>> {
+) -> ApiResult<Json<Collection<UserData>>> {
     let Path(path) = path?;
-    let (cluster, _) = enter(&state, &base, own(&path), Topics::None).await?;
+    let (cluster, _) = resolve_cluster(&state, &base, cluster_id_of(&path), Topics::None).await?;
     let users = scram::describe(&state.cluster, &[]).await?;
-    let list = users.into_iter().map(|user| resource(&cluster, own(&path), user)).collect::<Answer<_>>()?;
-    Ok(Json(Collection::new("KafkaUserList", &cluster.only("users"), list)))
+    let list =
+        users.into_iter().map(|user| resource(&cluster, cluster_id_of(&path), user)).collect::<ApiResult<_>>()?;
+    Ok(Json(Collection::new("KafkaUserList", &cluster.join("users"), list)))
 }
 
 /// Returns a user.
@@ -135,11 +136,11 @@ pub(super) async fn get_user(
     Caller(state): Caller,
     base: Base,
     path: Result<Path<UserPath>, PathRejection>,
-) -> Answer<Json<Resource<UserData>>> {
+) -> ApiResult<Json<Resource<UserData>>> {
     let Path(path) = path?;
-    let (cluster, _) = enter(&state, &base, &path.cluster_id, Topics::None).await?;
+    let (cluster, _) = resolve_cluster(&state, &base, &path.cluster_id, Topics::None).await?;
     let users = scram::describe(&state.cluster, std::slice::from_ref(&path.user_name)).await?;
-    let user = users.into_iter().next().ok_or_else(|| missing(&path.user_name))?;
+    let user = users.into_iter().next().ok_or_else(|| user_not_found(&path.user_name))?;
     Ok(Json(resource(&cluster, &path.cluster_id, user)?))
 }
 
@@ -150,11 +151,11 @@ pub(super) async fn delete_user(
     Caller(state): Caller,
     base: Base,
     path: Result<Path<UserPath>, PathRejection>,
-) -> Answer<StatusCode> {
+) -> ApiResult<StatusCode> {
     let Path(path) = path?;
-    enter(&state, &base, &path.cluster_id, Topics::None).await?;
+    resolve_cluster(&state, &base, &path.cluster_id, Topics::None).await?;
     let users = scram::describe(&state.cluster, std::slice::from_ref(&path.user_name)).await?;
-    let user = users.into_iter().next().ok_or_else(|| missing(&path.user_name))?;
+    let user = users.into_iter().next().ok_or_else(|| user_not_found(&path.user_name))?;
     let about = format!("cannot describe user {}", path.user_name);
     let known = user.credentials.map_err(|refusal| Problem::from(refusal.about(about)))?;
     let changes: Vec<Change> =
@@ -174,7 +175,7 @@ pub(super) async fn set_password(
     path: Result<Path<UserPath>, PathRejection>,
     mechanism: Result<Path<MechanismPath>, PathRejection>,
     body: Result<Json<SetPasswordRequest>, JsonRejection>,
-) -> Answer<StatusCode> {
+) -> ApiResult<StatusCode> {
     let (Path(path), Path(MechanismPath { mechanism }), Json(body)) = (path?, mechanism?, body?);
     if body.password.is_empty() {
         return Err(Problem::bad_request("the password is empty"));
@@ -185,7 +186,7 @@ pub(super) async fn set_password(
         let least = ScramMechanism::MIN_ITERATIONS;
         return Err(Problem::bad_request(format!("iterations must be between {least} and {most}, not {iterations}")));
     }
-    enter(&state, &base, &path.cluster_id, Topics::None).await?;
+    resolve_cluster(&state, &base, &path.cluster_id, Topics::None).await?;
     let change = Change::Set { mechanism: mechanism.into(), iterations, password: body.password.into_bytes() };
     scram::alter(&state.cluster, &path.user_name, &[change]).await?;
     Ok(StatusCode::NO_CONTENT)
@@ -201,9 +202,9 @@ pub(super) async fn delete_password(
     base: Base,
     path: Result<Path<UserPath>, PathRejection>,
     mechanism: Result<Path<MechanismPath>, PathRejection>,
-) -> Answer<StatusCode> {
+) -> ApiResult<StatusCode> {
     let (Path(path), Path(MechanismPath { mechanism })) = (path?, mechanism?);
-    enter(&state, &base, &path.cluster_id, Topics::None).await?;
+    resolve_cluster(&state, &base, &path.cluster_id, Topics::None).await?;
     let mechanism = ScramMechanism::from(mechanism);
     match scram::alter(&state.cluster, &path.user_name, &[Change::Delete(mechanism)]).await {
         Err(logbus_ops::OpsError::Client(e)) if e.code() == Some(ErrorCode::ResourceNotFound) => {

@@ -13,14 +13,14 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; c
                       base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
 pub(super) fn routes() -> Router<AdminState> {
-    let file = |kind: &'static str, text: &'static str| get(move || async move { served(kind, text) });
+    let file = |kind: &'static str, text: &'static str| get(move || async move { static_file(kind, text) });
     Router::new()
         .route("/", file("text/html; charset=utf-8", include_str!("web/index.html")))
         .route("/web/page.js", file("text/javascript; charset=utf-8", include_str!("web/page.js")))
         .route("/web/page.css", file("text/css; charset=utf-8", include_str!("web/page.css")))
 }
 
-fn served(kind: &'static str, text: &'static str) -> impl IntoResponse {
+fn static_file(kind: &'static str, text: &'static str) -> impl IntoResponse {
     let headers = [
         (CONTENT_TYPE, kind),
         (CONTENT_SECURITY_POLICY, POLICY),

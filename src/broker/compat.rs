@@ -13,7 +13,7 @@ pub(crate) mod outbound {
     use crate::runtime::controller_link::ControllerLink;
     use crate::runtime::metadata::MetadataCache;
     use crate::runtime::peers::Peers;
-    use crate::runtime::peers::security::{Outbound, Toward};
+    use crate::runtime::peers::security::{Outbound, PeerKind};
     use crate::runtime::quorum::{
         self, AdaptiveQuorum, ObserverQuorum, Quorum, QuorumError, QuorumSettings, RaftQuorum,
     };
@@ -27,11 +27,11 @@ pub(crate) mod outbound {
 
     static CONFIGURED: RwLock<[Option<Outbound>; 2]> = RwLock::new([None, None]);
 
-    fn configured(kind: Toward) -> Outbound {
+    fn configured(kind: PeerKind) -> Outbound {
         CONFIGURED.read()[kind as usize].clone().unwrap_or_default()
     }
 
-    impl Toward {
+    impl PeerKind {
         #[deprecated(note = "use `Outbound::new`")]
         pub fn secure(self, config: &BrokerConfig, own: Option<&ListenerTls>) -> Result<(), String> {
             CONFIGURED.write()[self as usize] = Some(Outbound::new(self, config, own)?);
@@ -57,7 +57,7 @@ pub(crate) mod outbound {
     impl Peers {
         #[deprecated(note = "use `with_security`")]
         pub fn new(config: &BrokerConfig, metadata: Arc<MetadataCache>) -> Peers {
-            Peers::with_security(config, configured(Toward::Brokers).security, metadata)
+            Peers::with_security(config, configured(PeerKind::Brokers).security, metadata)
         }
     }
 
@@ -68,7 +68,7 @@ pub(crate) mod outbound {
             replicas: Arc<Replicas>,
             metadata: Arc<MetadataCache>,
         ) -> Arc<Replication> {
-            Replication::with_security(settings, configured(Toward::Brokers).security, replicas, metadata)
+            Replication::with_security(settings, configured(PeerKind::Brokers).security, replicas, metadata)
         }
     }
 
@@ -80,7 +80,7 @@ pub(crate) mod outbound {
             node_id: BrokerId,
             timeout: Duration,
         ) -> ControllerLink {
-            ControllerLink::open(local, quorum, &configured(Toward::Controllers), node_id, timeout)
+            ControllerLink::open(local, quorum, &configured(PeerKind::Controllers), node_id, timeout)
         }
     }
 
@@ -89,7 +89,7 @@ pub(crate) mod outbound {
         settings: &QuorumSettings,
         publish: impl Fn(MetadataUpdate) + Send + Sync + 'static,
     ) -> Result<(Arc<RaftQuorum>, MetadataImage), QuorumError> {
-        quorum::start_voter(settings, &configured(Toward::Controllers), publish).await
+        quorum::start_voter(settings, &configured(PeerKind::Controllers), publish).await
     }
 
     #[deprecated(note = "use `start_controller`")]
@@ -98,7 +98,7 @@ pub(crate) mod outbound {
         bootstrap: Vec<String>,
         publish: impl Fn(MetadataUpdate) + Send + Sync + 'static,
     ) -> Result<(Arc<AdaptiveQuorum>, MetadataImage), QuorumError> {
-        quorum::start_controller(settings, &configured(Toward::Controllers), bootstrap, publish).await
+        quorum::start_controller(settings, &configured(PeerKind::Controllers), bootstrap, publish).await
     }
 
     #[deprecated(note = "use `start_observer`")]
@@ -107,6 +107,6 @@ pub(crate) mod outbound {
         bootstrap: Vec<String>,
         publish: impl Fn(MetadataUpdate) + Send + Sync + 'static,
     ) -> Result<(Arc<ObserverQuorum>, MetadataImage), QuorumError> {
-        quorum::start_observer(settings, &configured(Toward::Controllers), bootstrap, publish)
+        quorum::start_observer(settings, &configured(PeerKind::Controllers), bootstrap, publish)
     }
 }

@@ -4,18 +4,18 @@
 mod buffers;
 mod cold_reads;
 mod connection;
+mod connection_rate;
+mod connection_slots;
+mod failure_log;
 mod frames;
 mod in_process;
 mod listener;
 mod outbox;
-mod pace;
-mod places;
-mod refusals;
 mod stopwatch;
 mod tls;
 mod transport;
 
 pub use buffers::BufferPool;
-pub use in_process::{Asker, connect as connect_in_process, connect_for, reach_for};
+pub use in_process::{ClientIdentity, connect as connect_in_process, connect_for, connect_remote_for};
 pub use listener::{ConnectionLimits, Listener, ListenerLimits, NetContext};
 pub use tls::KernelTls;

@@ -3,6 +3,7 @@
 
 pub mod access;
 pub mod audit;
+pub mod authentication;
 pub mod broker;
 pub mod cleaner;
 pub mod config_rules;
@@ -19,7 +20,7 @@ pub mod internal_topics;
 mod isr_proposals;
 pub mod lifecycle;
 pub mod log_dirs;
-pub mod logins;
+pub(crate) mod log_rate_limiter;
 pub mod metadata;
 pub mod metrics;
 pub mod moves;
@@ -32,7 +33,6 @@ pub mod pending_maintenance;
 pub mod producer_ids;
 pub mod quorum;
 pub mod quotas;
-pub(crate) mod ration;
 pub mod replicas;
 pub mod replication;
 pub mod request_times;

@@ -20,19 +20,20 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tracing::{info, warn};
 
-use self::authorizer::refuse_unserved;
+use self::authorizer::validate_authorizer;
 use self::certificates::Certificates;
 use self::control_plane::ControlPlane;
 pub use self::registration::host_name;
 use self::registration::{advertised, broker_registration};
 use self::settings::{
-    connection_limits, controller_settings, file_limit, follow_connection_limits, named_by_files, own_vote,
-    page_cache_bound, quorum_settings,
+    connection_limits, controller_settings, file_limit, follow_connection_limits, own_vote, page_cache_bound,
+    quorum_settings, static_voter_entry,
 };
 use self::sockets::{Bound, addresses_of, bind};
 use super::net::{KernelTls, Listener, NetContext};
 use super::runtime::access::Access;
 use super::runtime::audit::Audit;
+use super::runtime::authentication::Authenticator;
 use super::runtime::broker::{Broker, RACK_AWARE_SELECTOR, Settings};
 use super::runtime::cleaner::{self, Cleaner};
 use super::runtime::config_rules::{TableRules, with_dynamic};
@@ -44,23 +45,22 @@ use super::runtime::groups::{CoordinatorSettings, GroupCoordinator};
 use super::runtime::housekeeping;
 use super::runtime::lifecycle::{BrokerState, Lifecycle, LifecycleSettings};
 use super::runtime::log_dirs::{LogDirError, LogDirs, refuse_tiered_topics};
-use super::runtime::logins::Logins;
 use super::runtime::metadata::MetadataCache;
 use super::runtime::metrics::Metrics;
 use super::runtime::moves::mover::Mover;
 use super::runtime::peers::Peers;
-use super::runtime::producer_ids::ProducerIdStock;
+use super::runtime::producer_ids::ProducerIdManager;
 use super::runtime::quorum::{self, Quorum, QuorumError};
 use super::runtime::quotas::Quotas;
 use super::runtime::replicas::Replicas;
 use super::runtime::replication::{Replication, ReplicationSettings, isr};
 use super::runtime::response_cache::ResponseCache;
 use super::runtime::transactions::{TransactionCoordinator, end_decided};
-use crate::runtime::peers::security::Toward;
+use crate::runtime::peers::security::PeerKind;
 use logbus_config::{BrokerConfig, Role};
-use logbus_log::keep_open_at_most;
+use logbus_log::set_max_open_files;
 use logbus_model::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC, TimestampMs, Uuid, address};
-use logbus_state::fetch_session::{FetchSessions, look_at_all_ms};
+use logbus_state::fetch_session::{FetchSessions, full_scan_interval_ms};
 use logbus_state::metadata::{MetadataChanges, MetadataImage, MetadataUpdate};
 
 /// How long controlled shutdown may take before the broker stops without having moved its leaderships.
@@ -127,7 +127,7 @@ impl Server {
     /// Fails if a directory, the quorum or a listener is unavailable.
     pub async fn start(config: BrokerConfig) -> Result<Server, StartError> {
         let config = Arc::new(config);
-        leave_files_to_connections();
+        limit_open_log_files();
         let metadata_dir = config.metadata_log_dir();
         let meta = logbus_log::files::MetaProperties::read(&metadata_dir)
             .map_err(LogDirError::from)?
@@ -135,14 +135,14 @@ impl Server {
         refuse_tiered_topics(&config).map_err(StartError::Unsupported)?;
         let dirs = LogDirs::open(&config.log_dirs(), &metadata_dir, config.node_id(), &meta.cluster_id)?;
         // The metadata directory may be separate from the log directories.
-        logbus_log::files::make_room_to_start(&metadata_dir);
-        refuse_unserved(&config)?;
+        logbus_log::files::free_space_for_startup(&metadata_dir);
+        validate_authorizer(&config)?;
         for warning in config.security_warnings() {
             warn!("{warning}");
         }
         let mut certificates = Certificates::open(&config)?;
-        let to_controllers = certificates.outbound(Toward::Controllers);
-        let to_brokers = certificates.outbound(Toward::Brokers);
+        let to_controllers = certificates.outbound(PeerKind::Controllers);
+        let to_brokers = certificates.outbound(PeerKind::Brokers);
         let audit = Audit::begin(&config).map_err(StartError::Unsupported)?;
         let (controller_sockets, sockets) = bind(&config).await?;
         let (controller_addresses, mut addresses) = (addresses_of(&controller_sockets)?, addresses_of(&sockets)?);
@@ -157,11 +157,11 @@ impl Server {
         let servers = config.controller_quorum_bootstrap_servers().to_vec();
         let mut registration = None;
         let (quorum, local): (Arc<dyn Quorum>, _) = if config.has_role(Role::Controller) {
-            let (part, image) = control_plane
+            let (adaptive, image) = control_plane
                 .enter_async(quorum::start_controller(&settings, &to_controllers, servers, publish))
                 .await?;
             metadata.seed(image);
-            let quorum: Arc<dyn Quorum> = part;
+            let quorum: Arc<dyn Quorum> = adaptive;
             let rules = TableRules::new((*config).clone());
             let settings = controller_settings(&config, &meta.cluster_id, metadata_dir, &controller_addresses);
             registration = Some(settings.registration.clone());
@@ -175,9 +175,11 @@ impl Server {
             let quorum: Arc<dyn Quorum> = observer;
             (quorum, None)
         };
-        let patience = Duration::from_millis(u64::try_from(config.broker_session_timeout_ms() / 2).unwrap_or(4500));
-        let controller = ControllerLink::open(local, Arc::clone(&quorum), &to_controllers, config.node_id(), patience);
-        tokio::spawn(controller.clone().mind_absence());
+        let request_timeout =
+            Duration::from_millis(u64::try_from(config.broker_session_timeout_ms() / 2).unwrap_or(4500));
+        let controller =
+            ControllerLink::open(local, Arc::clone(&quorum), &to_controllers, config.node_id(), request_timeout);
+        tokio::spawn(controller.clone().monitor_outages());
 
         let replicas = Replicas::new(config.node_id(), dirs, page_cache_bound(&config));
         let replication = Replication::with_security(
@@ -186,12 +188,12 @@ impl Server {
             Arc::clone(&replicas),
             Arc::clone(&metadata),
         );
-        let news = Arc::<DirectoryReports>::default();
+        let reports = Arc::<DirectoryReports>::default();
         let mover = Mover {
             me: config.node_id(),
             replicas: Arc::clone(&replicas),
             metadata: Arc::clone(&metadata),
-            news: Arc::clone(&news),
+            news: Arc::clone(&reports),
         };
         let offsets_log = PartitionLog::new(Arc::clone(&replicas), OFFSETS_TOPIC, config.offsets_load_buffer_size());
         let groups = GroupCoordinator::new(Arc::new(offsets_log), CoordinatorSettings::from_config(&config));
@@ -200,7 +202,7 @@ impl Server {
         let transactions = TransactionCoordinator::new(Arc::new(transactions_log), &config);
         let slots = usize::try_from(config.max_fetch_sessions()).unwrap_or(1000);
         let fetch_wait = i64::from(config.replica_fetch_wait_max_ms());
-        let look_at_all = look_at_all_ms(config.replica_lag_time_max_ms(), fetch_wait);
+        let full_scan_ms = full_scan_interval_ms(config.replica_lag_time_max_ms(), fetch_wait);
         let broker = Arc::new(Broker {
             id: config.node_id(),
             cluster_id: meta.cluster_id,
@@ -212,18 +214,18 @@ impl Server {
             replication,
             metadata: Arc::clone(&metadata),
             controller: controller.clone(),
-            directories: news,
+            directories: reports,
             mover,
             cleaner: Cleaner::default(),
             groups,
             transactions,
             peers: Peers::with_security(&config, to_brokers.security, Arc::clone(&metadata)),
-            producer_ids: ProducerIdStock::new(config.node_id()),
-            fetch_sessions: Mutex::new(FetchSessions::new(slots, FETCH_SESSION_EVICTION_MS, look_at_all)),
+            producer_ids: ProducerIdManager::new(config.node_id()),
+            fetch_sessions: Mutex::new(FetchSessions::new(slots, FETCH_SESSION_EVICTION_MS, full_scan_ms)),
             access: Access::new(&config, Arc::clone(&audit)),
             audit,
             quotas: Quotas::new(&config),
-            logins: Logins::begin(&config).await.map_err(StartError::Unsupported)?,
+            logins: Authenticator::begin(&config).await.map_err(StartError::Unsupported)?,
             metrics: Arc::new(Metrics::default()),
             response_cache: ResponseCache::default(),
             started: TimestampMs::now(),
@@ -231,8 +233,11 @@ impl Server {
             config: Arc::clone(&config),
         });
         broker.configure_directories(&broker.metadata.peek());
-        let ending = Arc::downgrade(&broker);
-        broker.transactions.engine().on_served(move |shard| drop(tokio::spawn(end_decided(ending.clone(), shard))));
+        let weak_broker = Arc::downgrade(&broker);
+        broker
+            .transactions
+            .engine()
+            .on_served(move |shard| drop(tokio::spawn(end_decided(weak_broker.clone(), shard))));
         follow_metadata(&broker)?;
 
         let (stop, stopped) = watch::channel(false);
@@ -243,10 +248,10 @@ impl Server {
         ));
         tokio::spawn(follow_connection_limits(Arc::clone(&broker), Arc::clone(&context)));
         // Apply dynamic TLS configs before the first connection, because they override the properties file.
-        certificates.look(&with_dynamic(&config, &broker.metadata.peek(), broker.id), false);
-        broker.peers.show(certificates.all());
+        certificates.reload_if_changed(&with_dynamic(&config, &broker.metadata.peek(), broker.id), false);
+        broker.peers.set_listener_tls(certificates.all());
         let listeners_tls = certificates.all();
-        tokio::spawn(certificates.follow(Arc::clone(&broker)));
+        tokio::spawn(certificates.watch(Arc::clone(&broker)));
         let kernel_tls = if config.ssl_ktls_enable() && !listeners_tls.is_empty() { KernelTls::probe() } else { None };
         if kernel_tls.is_some() {
             info!("using kernel TLS (kTLS) for outgoing TLS 1.3 data");
@@ -268,11 +273,11 @@ impl Server {
         let mut listeners = control_plane.enter(|| listen(controller_sockets));
         if let Some(own) = registration {
             tokio::spawn(controller.clone().keep_vote(own_vote(&config, &settings, &own)));
-            if let Some(voter) = named_by_files(&settings) {
+            if let Some(voter) = static_voter_entry(&settings) {
                 let id = broker.cluster_id.clone();
-                tokio::spawn(controller.clone().tell_directory(voter, id, Arc::clone(&metadata)));
+                tokio::spawn(controller.clone().report_directory_id(voter, id, Arc::clone(&metadata)));
             }
-            tokio::spawn(controller.clone().stay_enrolled(own, Arc::clone(&metadata)));
+            tokio::spawn(controller.clone().keep_registered(own, Arc::clone(&metadata)));
         }
         let lifecycle = if is_broker {
             let registration = broker_registration(&broker, &addresses);
@@ -286,9 +291,9 @@ impl Server {
             broker.metadata.wait_unfenced(broker.id).await;
             broker.replicas.started();
             broker.replication.start();
-            let news = Arc::clone(&broker.directories);
+            let reports = Arc::clone(&broker.directories);
             let (id, link) = (broker.id, broker.controller.clone());
-            tokio::spawn(directory_reports::run(news, id, Arc::clone(&broker.metadata), link));
+            tokio::spawn(directory_reports::run(reports, id, Arc::clone(&broker.metadata), link));
             tokio::spawn(isr::run(broker.isr_context(), Arc::new(broker.controller.clone())));
             listeners.extend(listen(sockets));
             Some(lifecycle)
@@ -298,7 +303,7 @@ impl Server {
             let _ = leadership.wait_for(|now| now.leader.is_some()).await;
             None
         };
-        let mut threads = vec![start_chores(&broker)?];
+        let mut threads = vec![start_housekeeping(&broker)?];
         threads.push(start_cleaner(&broker)?);
         threads.extend(start_movers(&broker)?);
         Ok(Server {
@@ -368,17 +373,17 @@ impl Server {
             let _ = tokio::task::spawn_blocking(move || thread.join()).await;
         }
         let broker = Arc::clone(&self.broker);
-        let last = move || {
+        let close_logs = move || {
             housekeeping::close(&broker);
             broker.audit.stop();
         };
-        let _ = tokio::task::spawn_blocking(last).await;
+        let _ = tokio::task::spawn_blocking(close_logs).await;
         self.quorum.shutdown().await;
         info!("stopped");
     }
 }
 
-fn between(old: &MetadataImage, new: MetadataImage) -> MetadataUpdate {
+fn metadata_update(old: &MetadataImage, new: MetadataImage) -> MetadataUpdate {
     let changes = MetadataChanges::between(old, &new);
     MetadataUpdate { old: Arc::new(old.clone()), new: Arc::new(new), changes }
 }
@@ -391,7 +396,7 @@ fn follow_metadata(broker: &Arc<Broker>) -> io::Result<()> {
     std::thread::Builder::new().name("metadata".to_owned()).spawn(move || {
         let _runtime = runtime.enter();
         let offset = image.offset();
-        broker.apply(&between(&MetadataImage::default(), (*image).clone()));
+        broker.apply(&metadata_update(&MetadataImage::default(), (*image).clone()));
         broker.metadata.served_up_to(offset);
         while let Some(update) = updates.blocking_recv() {
             broker.apply(&update);
@@ -401,7 +406,7 @@ fn follow_metadata(broker: &Arc<Broker>) -> io::Result<()> {
     Ok(())
 }
 
-fn start_chores(broker: &Arc<Broker>) -> io::Result<ThreadHandle<()>> {
+fn start_housekeeping(broker: &Arc<Broker>) -> io::Result<ThreadHandle<()>> {
     let (broker, runtime) = (Arc::clone(broker), tokio::runtime::Handle::current());
     std::thread::Builder::new().name("housekeeping".to_owned()).spawn(move || housekeeping::run(&broker, &runtime))
 }
@@ -414,8 +419,8 @@ fn start_cleaner(broker: &Arc<Broker>) -> io::Result<ThreadHandle<()>> {
 /// Starts the threads that move replicas between log directories: one per directory unless configured otherwise
 /// (`ReplicaManager.getNumAlterLogDirsThreads`), and none if there is only one directory.
 fn start_movers(broker: &Arc<Broker>) -> io::Result<Vec<ThreadHandle<()>>> {
-    let has_choice = broker.replicas.dirs().iter().nth(1).is_some();
-    let threads = if has_choice { broker.config.num_replica_alter_log_dirs_threads() } else { 0 };
+    let has_multiple_dirs = broker.replicas.dirs().iter().nth(1).is_some();
+    let threads = if has_multiple_dirs { broker.config.num_replica_alter_log_dirs_threads() } else { 0 };
     let start = |_| {
         let mover = broker.mover.clone();
         std::thread::Builder::new().name("mover".to_owned()).spawn(move || mover.run())
@@ -424,6 +429,6 @@ fn start_movers(broker: &Arc<Broker>) -> io::Result<Vec<ThreadHandle<()>>> {
 }
 
 /// Limits idle log files to half of the process's open file limit, leaving the rest for connections.
-fn leave_files_to_connections() {
-    keep_open_at_most(file_limit() / 2);
+fn limit_open_log_files() {
+    set_max_open_files(file_limit() / 2);
 }

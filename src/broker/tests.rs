@@ -16,6 +16,7 @@ use self::cluster::Cluster;
 use super::net::{ConnectionLimits, Listener, NetContext};
 use super::runtime::access::Access;
 use super::runtime::audit::Audit;
+use super::runtime::authentication::Authenticator;
 use super::runtime::broker::{Broker, RACK_AWARE_SELECTOR, Settings};
 use super::runtime::cleaner::Cleaner;
 use super::runtime::config_rules::TableRules;
@@ -24,13 +25,12 @@ use super::runtime::controller_link::ControllerLink;
 use super::runtime::coordinator::PartitionLog;
 use super::runtime::groups::{CoordinatorSettings, GroupCoordinator};
 use super::runtime::log_dirs::LogDirs;
-use super::runtime::logins::Logins;
 use super::runtime::metadata::MetadataCache;
 use super::runtime::metrics::Metrics;
 use super::runtime::moves::mover::Mover;
 use super::runtime::partition::{Partition, Produced};
 use super::runtime::peers::Peers;
-use super::runtime::producer_ids::ProducerIdStock;
+use super::runtime::producer_ids::ProducerIdManager;
 use super::runtime::quorum::{self, Quorum, QuorumSettings};
 use super::runtime::quotas::Quotas;
 use super::runtime::replicas::Replicas;
@@ -65,9 +65,9 @@ const CLUSTER: &str = "MkU3OEVBNTcwNTJENDM2Qg";
 const TOPIC: Uuid = Uuid(0x70);
 const MAX_LAG_MS: u64 = 800;
 /// Longer than any test waits, so a test fails if it is blocked by a fetch that waits for records.
-const FOR_EVER_MS: u64 = 600_000;
+const FOREVER_MS: u64 = 600_000;
 /// Timeout for a hung test. A passing test never reaches it.
-const PATIENCE: Duration = Duration::from_secs(120);
+const TEST_TIMEOUT: Duration = Duration::from_secs(120);
 
 fn batch(value: &[u8]) -> Bytes {
     let mut builder = BatchBuilder::new(BuilderOptions::default());
@@ -77,7 +77,7 @@ fn batch(value: &[u8]) -> Bytes {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn acks_all_completes_once_replicated_and_followers_get_the_high_watermark_promptly() {
-    let cluster = Cluster::start_with(2, PATIENCE, FOR_EVER_MS).await;
+    let cluster = Cluster::start_with(2, TEST_TIMEOUT, FOREVER_MS).await;
     for n in 0..50u8 {
         assert_eq!(cluster.produce(1, &[n; 10]).await, Ok(Offset(i64::from(n))));
     }
@@ -91,11 +91,11 @@ async fn stalled_follower_leaves_the_isr_and_rejoins() {
     let cluster = Cluster::start(2).await;
     let began = Instant::now();
     cluster.produce(1, b"with all").await.unwrap();
-    cluster.part(3);
+    cluster.isolate(3);
     cluster.produce(1, b"waits for the third to leave").await.unwrap();
     assert!(began.elapsed() >= Duration::from_millis(MAX_LAG_MS / 2), "the follower stays in the ISR until it lags");
     assert_eq!(cluster.isr(), [1, 2]);
-    cluster.part(2);
+    cluster.isolate(2);
     let late = cluster.produce(1, b"of one replica").await;
     assert!(matches!(late, Err(ErrorCode::RequestTimedOut)), "{late:?}: too few replicas are in sync");
     cluster.wait_for_isr(&[1]).await;
@@ -110,10 +110,10 @@ async fn stalled_follower_leaves_the_isr_and_rejoins() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn old_leader_truncates_uncommitted_records_after_an_election() {
-    let cluster = Cluster::start_with(1, PATIENCE, FOR_EVER_MS).await;
+    let cluster = Cluster::start_with(1, TEST_TIMEOUT, FOREVER_MS).await;
     cluster.produce(1, b"committed").await.unwrap();
     // A new leader is elected and no longer fetches from the old one, which does not know that yet.
-    cluster.part(1);
+    cluster.isolate(1);
     cluster.elect(2, &[2, 3]);
     let old = cluster.partition(1);
     let Ok(Produced::Now(lost)) = old.produce(batch(b"lost"), Acks::All, 9, TimestampMs::now()) else { panic!() };
@@ -150,7 +150,7 @@ fn set(kind: i8, name: &str, value: &str) -> MetadataRecord {
 async fn throttled_replica_catches_up_no_faster_than_the_throttle() {
     for side in ["leader", "follower"] {
         let cluster = Cluster::start(1).await;
-        cluster.part(3);
+        cluster.isolate(3);
         // A replica that has every record stays in the ISR even when isolated, so it must miss one first.
         cluster.produce(1, b"missed by the third").await.unwrap();
         cluster.wait_for_isr(&[1, 2]).await;
@@ -176,7 +176,7 @@ async fn throttled_replica_catches_up_no_faster_than_the_throttle() {
 }
 
 /// Returns a random number below `n`.
-fn below(random: &mut u64, n: usize) -> usize {
+fn random_below(random: &mut u64, n: usize) -> usize {
     *random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
     (*random >> 33) as usize % n
 }
@@ -191,7 +191,7 @@ async fn write_until(cluster: Arc<Cluster>, writer: u64, until: Instant) -> Vec<
         let value = format!("<{writer}.{n}>");
         // Sometimes produce to a random broker, which may be a stale leader.
         let leader = cluster.metadata.lock().partition().leader.get();
-        let id = if below(&mut random, 4) == 0 { below(&mut random, 3) as i32 + 1 } else { leader };
+        let id = if random_below(&mut random, 4) == 0 { random_below(&mut random, 3) as i32 + 1 } else { leader };
         match cluster.produce(id, value.as_bytes()).await {
             Ok(offset) => acknowledged.push((offset.get(), value)),
             Err(_) => tokio::time::sleep(Duration::from_millis(5)).await,
@@ -217,12 +217,12 @@ async fn acknowledged_records_survive_elections_and_isolated_brokers() {
     let writers: Vec<_> = (1..=2).map(|n| tokio::spawn(write_until(Arc::clone(&cluster), n, until))).collect();
     let mut random = 42;
     while Instant::now() < until {
-        tokio::time::sleep(Duration::from_millis(100 + below(&mut random, 250) as u64)).await;
-        let (state, deaf) = (cluster.metadata.lock().partition(), cluster.deaf.lock().clone());
-        let id = below(&mut random, 3) as i32 + 1;
-        match below(&mut random, 3) {
-            0 if deaf.is_empty() => cluster.part(id),
-            1 => deaf.iter().for_each(|id| cluster.heal(*id)),
+        tokio::time::sleep(Duration::from_millis(100 + random_below(&mut random, 250) as u64)).await;
+        let (state, isolated) = (cluster.metadata.lock().partition(), cluster.isolated.lock().clone());
+        let id = random_below(&mut random, 3) as i32 + 1;
+        match random_below(&mut random, 3) {
+            0 if isolated.is_empty() => cluster.isolate(id),
+            1 => isolated.iter().for_each(|id| cluster.heal(*id)),
             _ if state.isr.contains(&BrokerId(id)) && state.leader.get() != id => {
                 let isr: Vec<i32> = state.isr.iter().map(|id| id.get()).collect();
                 cluster.elect(id, &isr);
@@ -230,8 +230,8 @@ async fn acknowledged_records_survive_elections_and_isolated_brokers() {
             _ => {}
         }
     }
-    let deaf = cluster.deaf.lock().clone();
-    deaf.iter().for_each(|id| cluster.heal(*id));
+    let isolated = cluster.isolated.lock().clone();
+    isolated.iter().for_each(|id| cluster.heal(*id));
     let mut acknowledged = Vec::new();
     for writer in writers {
         acknowledged.append(&mut writer.await.unwrap());
@@ -274,7 +274,7 @@ async fn consumer_is_redirected_to_the_replica_in_its_rack() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_leader_hint_for_a_partition_without_a_leader() {
     let cluster = Cluster::start(1).await;
-    let named = || cluster.broker(3).leader_to_name("t", Uuid::ZERO, 0).map(|(leader, _)| leader);
+    let named = || cluster.broker(3).leader_hint("t", Uuid::ZERO, 0).map(|(leader, _)| leader);
     cluster.elect(2, &[1, 2, 3]);
     assert_eq!(named(), Some(BrokerId(2)));
     cluster.elect(-1, &[2]);
@@ -295,6 +295,6 @@ async fn fetch(cluster: &Cluster, id: i32, rack: &str, version: i16) -> Partitio
         rack_id: rack.to_owned(),
         ..Default::default()
     };
-    let mut answer = connection.send_in(&request, version, PATIENCE).await.unwrap();
-    answer.responses.remove(0).partitions.remove(0)
+    let mut response = connection.send_in(&request, version, TEST_TIMEOUT).await.unwrap();
+    response.responses.remove(0).partitions.remove(0)
 }

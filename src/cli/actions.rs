@@ -34,7 +34,7 @@ pub struct Actions<'a> {
     /// The resource type, such as `topic`.
     resource: &'static str,
     dry_run: bool,
-    told: Vec<Action>,
+    actions: Vec<Action>,
 }
 
 impl<'a> Actions<'a> {
@@ -47,16 +47,16 @@ impl<'a> Actions<'a> {
     ) -> Result<Actions<'a>, CliError> {
         output.validate(&[(); 0], |_, _| table(&[]))?;
         let action = if dry_run { format!("{action} (dry run)") } else { action.to_owned() };
-        Ok(Actions { output, action, resource, dry_run, told: Vec::new() })
+        Ok(Actions { output, action, resource, dry_run, actions: Vec::new() })
     }
 
-    fn is_for_a_person(&self) -> bool {
+    fn is_human_readable(&self) -> bool {
         self.output.is_table() && !self.output.is_arranged()
     }
 
-    fn tell(&mut self, name: &str, expires_ms: Option<i64>, error: Option<String>) {
+    fn record(&mut self, name: &str, expires_ms: Option<i64>, error: Option<String>) {
         let (action, resource, name) = (self.action.clone(), self.resource, name.to_owned());
-        self.told.push(Action {
+        self.actions.push(Action {
             action,
             resource,
             name,
@@ -68,77 +68,77 @@ impl<'a> Actions<'a> {
     }
 
     /// Prints a sentence, unless the output is meant for a program.
-    pub fn say(&self, sentence: &str) -> Result<(), CliError> {
-        if self.is_for_a_person() { say(&format!("{}\n", cell(sentence))) } else { Ok(()) }
+    pub fn print(&self, sentence: &str) -> Result<(), CliError> {
+        if self.is_human_readable() { say(&format!("{}\n", cell(sentence))) } else { Ok(()) }
     }
 
     /// Records that the action succeeded (or would, in a dry run) and prints `sentence`.
-    pub fn did(&mut self, name: &str, sentence: &str) -> Result<(), CliError> {
-        self.tell(name, None, None);
-        self.say(sentence)
+    pub fn succeeded(&mut self, name: &str, sentence: &str) -> Result<(), CliError> {
+        self.record(name, None, None);
+        self.print(sentence)
     }
 
     /// Adds a field to the last action in the document.
     pub fn detail(&mut self, name: &str, value: serde_json::Value) {
-        if let Some(action) = self.told.last_mut() {
+        if let Some(action) = self.actions.last_mut() {
             action.details.insert(name.to_owned(), value);
         }
     }
 
     /// Like [`Self::succeeded`], for a result that expires at `expires_ms`.
-    pub fn did_until(&mut self, name: &str, expires_ms: i64, sentence: &str) -> Result<(), CliError> {
-        self.tell(name, Some(expires_ms), None);
-        self.say(sentence)
+    pub fn succeeded_until(&mut self, name: &str, expires_ms: i64, sentence: &str) -> Result<(), CliError> {
+        self.record(name, Some(expires_ms), None);
+        self.print(sentence)
     }
 
     /// Records success for several resources without printing anything.
-    pub fn did_all(&mut self, resource: &'static str, names: impl IntoIterator<Item = String>) {
-        let usual = std::mem::replace(&mut self.resource, resource);
-        names.into_iter().for_each(|name| self.tell(&name, None, None));
-        self.resource = usual;
+    pub fn all_succeeded(&mut self, resource: &'static str, names: impl IntoIterator<Item = String>) {
+        let previous = std::mem::replace(&mut self.resource, resource);
+        names.into_iter().for_each(|name| self.record(&name, None, None));
+        self.resource = previous;
     }
 
     /// Marks the following actions as started rather than finished: they continue in the background.
-    pub fn only_begun(&mut self) {
+    pub fn mark_in_progress(&mut self) {
         self.action = format!("begin to {}", self.action);
     }
 
     /// Records that the action failed (or would, in a dry run) and prints the error.
-    pub fn refused(&mut self, name: &str, error: &CliError) {
-        self.tell(name, None, Some(error.to_string()));
+    pub fn failed(&mut self, name: &str, error: &CliError) {
+        self.record(name, None, Some(error.to_string()));
         error.print();
     }
 
     /// Completes the output. `apply_hint` explains how to turn a dry run into a real one, such as `add --yes to
     /// delete`.
-    pub fn finish(self, way: &str) -> Result<Exit, CliError> {
-        let refused = self.told.iter().filter(|told| !told.done).count();
+    pub fn finish(self, apply_hint: &str) -> Result<Exit, CliError> {
+        let refused = self.actions.iter().filter(|action| !action.done).count();
         let exit = match refused {
             0 => Exit::Done,
-            n if n == self.told.len() => Exit::Failed,
+            n if n == self.actions.len() => Exit::Failed,
             _ => Exit::Partly,
         };
-        if !self.is_for_a_person() {
-            let done = self.told.iter().filter(|told| told.done);
+        if !self.is_human_readable() {
+            let done = self.actions.iter().filter(|action| action.done);
             self.output.show(
                 "actions",
-                &self.told,
-                || done.map(|told| told.name.clone()).collect(),
-                |_, _| table(&self.told),
+                &self.actions,
+                || done.map(|action| action.name.clone()).collect(),
+                |_, _| table(&self.actions),
             )?;
         } else if self.dry_run && exit != Exit::Failed {
-            say(&format!("Nothing was changed: {way}.\n"))?;
+            say(&format!("Nothing was changed: {apply_hint}.\n"))?;
         }
         Ok(exit)
     }
 }
 
-fn table(told: &[Action]) -> Table {
+fn table(actions: &[Action]) -> Table {
     let mut table = Table::new(&["ACTION", "RESOURCE", "NAME", "DONE", "ERROR"]);
-    for told in told {
-        let done = if told.done { "yes" } else { "no" };
-        let error = told.error.clone().unwrap_or_default();
-        table.row([told.action.clone(), told.resource.to_owned(), told.name.clone(), done.to_owned(), error]);
+    for actions in actions {
+        let done = if actions.done { "yes" } else { "no" };
+        let error = actions.error.clone().unwrap_or_default();
+        table.row([actions.action.clone(), actions.resource.to_owned(), actions.name.clone(), done.to_owned(), error]);
     }
     table
 }

@@ -17,7 +17,7 @@ use super::{
     users, wait, watch,
 };
 
-const START: &str = "\
+const WELCOME: &str = "\
 logbus: a Kafka-compatible broker and the operator's toolbox, in one binary
 
   logbus broker                          start a broker on 127.0.0.1:9092
@@ -202,7 +202,7 @@ impl Command {
 
 /// Returns the full command definition, for completions and man pages.
 pub fn command() -> clap::Command {
-    overview::with_grouped_commands(examples::give(Cli::command()))
+    overview::with_grouped_commands(examples::add_to(Cli::command()))
 }
 
 /// Runs the command line and returns the exit code. The program name or the first argument may name a Kafka tool.
@@ -220,17 +220,17 @@ pub fn main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
     let parsed = command().try_get_matches_from(&args).and_then(|m| Ok((Cli::from_arg_matches(&m)?, m)));
     let (cli, matches) = match parsed {
         Ok(parsed) => parsed,
-        Err(e) => return wrong_words(&args, &e),
+        Err(e) => return report_parse_error(&args, &e),
     };
     let Some(command) = cli.command else {
-        print!("{START}");
+        print!("{WELCOME}");
         return ExitCode::SUCCESS;
     };
-    if let Some(every) = interval(&matches) {
+    if let Some(period) = watch_interval(&matches) {
         let title: Vec<_> = args.iter().skip(1).map(|word| word.to_string_lossy()).collect();
         let mut next = Some(command);
-        return watch::repeat(every, &format!("logbus {}", title.join(" ")), || match next.take() {
-            Some(command) => command.run().map_err(|e| e.or_help_of(&command_of(&args))),
+        return watch::repeat(period, &format!("logbus {}", title.join(" ")), || match next.take() {
+            Some(command) => command.run().map_err(|e| e.or_help_of(&command_path(&args))),
             // The arguments parsed once, so they parse again.
             None => match Cli::from_arg_matches(&matches).ok().and_then(|cli| cli.command) {
                 Some(command) => command.run(),
@@ -240,30 +240,30 @@ pub fn main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
     }
     match command.run() {
         Ok(exit) => exit.into(),
-        Err(e) => e.or_help_of(&command_of(&args)).report(),
+        Err(e) => e.or_help_of(&command_path(&args)).report(),
     }
 }
 
 /// Returns the `--watch` interval, at any subcommand level.
-fn interval(matches: &ArgMatches) -> Option<Duration> {
+fn watch_interval(matches: &ArgMatches) -> Option<Duration> {
     let own = matches.try_get_one::<Duration>(watch::OPTION).ok().flatten().copied();
-    own.or_else(|| interval(matches.subcommand()?.1))
+    own.or_else(|| watch_interval(matches.subcommand()?.1))
 }
 
 /// Reports a usage error as one line and a hint, or prints the requested help.
-fn wrong_words(args: &[OsString], error: &clap::Error) -> ExitCode {
+fn report_parse_error(args: &[OsString], error: &clap::Error) -> ExitCode {
     let is_help = error.kind() == ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand || !error.use_stderr();
     if is_help {
         let _ = error.print();
         return ExitCode::from(if error.use_stderr() { 2 } else { 0 });
     }
-    let (message, tip) = in_one_line(&error.render().to_string());
+    let (message, tip) = condense_clap_error(&error.render().to_string());
     let error = CliError::usage(message);
-    tip.into_iter().fold(error, CliError::with_hint).or_help_of(&command_of(args)).report()
+    tip.into_iter().fold(error, CliError::with_hint).or_help_of(&command_path(args)).report()
 }
 
 /// Extracts clap's message and optional tip as one line each. Drops the usage line, which `--help` also shows.
-fn in_one_line(rendered: &str) -> (String, Option<String>) {
+fn condense_clap_error(rendered: &str) -> (String, Option<String>) {
     let joined = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
     let message = rendered.split("\n\n").next().unwrap_or_default();
     let tip = rendered.lines().find_map(|line| line.trim().strip_prefix("tip: "));
@@ -271,7 +271,7 @@ fn in_one_line(rendered: &str) -> (String, Option<String>) {
 }
 
 /// Returns the longest command path that the arguments name, such as `logbus topics list`.
-fn command_of(args: &[OsString]) -> String {
+fn command_path(args: &[OsString]) -> String {
     let (mut command, mut path) = (command(), "logbus".to_owned());
     for word in args.iter().skip(1) {
         let Some(sub) = word.to_str().and_then(|word| command.find_subcommand(word)).cloned() else { break };
@@ -287,7 +287,7 @@ mod tests {
 
     #[test]
     fn yes_and_execute_are_accepted_together_everywhere() {
-        fn judge(command: &clap::Command, checked: &mut usize) {
+        fn check(command: &clap::Command, checked: &mut usize) {
             let names = command.get_arguments().flat_map(|arg| {
                 let aliases = arg.get_all_aliases().unwrap_or_default();
                 arg.get_long().into_iter().chain(aliases).map(str::to_owned).collect::<Vec<_>>()
@@ -297,10 +297,10 @@ mod tests {
             assert_eq!(yes, execute, "{}", command.get_name());
             *checked += usize::from(yes);
             // The Kafka-named tools accept only Kafka's options.
-            command.get_subcommands().filter(|c| !c.get_name().starts_with("kafka-")).for_each(|c| judge(c, checked));
+            command.get_subcommands().filter(|c| !c.get_name().starts_with("kafka-")).for_each(|c| check(c, checked));
         }
         let mut checked = 0;
-        judge(&command(), &mut checked);
+        check(&command(), &mut checked);
         assert!(checked > 10, "{checked}");
     }
 
@@ -311,27 +311,28 @@ mod tests {
 
     #[test]
     fn usage_errors_are_one_line() {
-        let told =
-            |words: &[&str]| in_one_line(&Cli::command().try_get_matches_from(words).unwrap_err().render().to_string());
-        let (message, tip) = told(&["logbus", "topics", "list", "-o", "jso"]);
+        let parse_error = |words: &[&str]| {
+            condense_clap_error(&Cli::command().try_get_matches_from(words).unwrap_err().render().to_string())
+        };
+        let (message, tip) = parse_error(&["logbus", "topics", "list", "-o", "jso"]);
         assert_eq!(
             message,
             "invalid value 'jso' for '--output <FORMAT>' [possible values: table, wide, json, yaml, csv, name]"
         );
         assert_eq!(tip.as_deref(), Some("a similar value exists: 'json'"));
-        let (message, tip) = told(&["logbus", "consume"]);
+        let (message, tip) = parse_error(&["logbus", "consume"]);
         assert_eq!((message.as_str(), tip), ("the following required arguments were not provided: <TOPIC>", None));
     }
 
     #[test]
     fn hint_names_the_intended_command() {
-        let of = |words: &[&str]| command_of(&words.iter().map(OsString::from).collect::<Vec<_>>());
+        let of = |words: &[&str]| command_path(&words.iter().map(OsString::from).collect::<Vec<_>>());
         assert_eq!(of(&["logbus", "topics", "list", "--frob"]), "logbus topics list");
         assert_eq!(of(&["/usr/bin/logbus", "frob"]), "logbus");
     }
 
     #[test]
     fn the_first_screen_shows_six_commands() {
-        assert_eq!(START.lines().filter(|line| line.starts_with("  logbus ")).count(), 6);
+        assert_eq!(WELCOME.lines().filter(|line| line.starts_with("  logbus ")).count(), 6);
     }
 }

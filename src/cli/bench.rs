@@ -19,9 +19,9 @@ use indicatif::{ProgressBar, ProgressStyle};
 use super::connect::Connect;
 use super::error::{CliError, Exit};
 use crate::style::Style;
-use logbus_cli_common::terminal::takes_bars;
+use logbus_cli_common::terminal::supports_progress_bar;
 use logbus_client::Cluster;
-use logbus_ops::bench::{Percentiles, Progress, Spent};
+use logbus_ops::bench::{Percentiles, Progress, ResourceUsage};
 use logbus_wire::compression::{Codec, Compression};
 
 /// Subcommands of `logbus bench`.
@@ -75,7 +75,7 @@ fn parse_acks(text: &str) -> Result<i16, String> {
     }
 }
 
-fn parse_answered_acks(text: &str) -> Result<i16, String> {
+fn parse_nonzero_acks(text: &str) -> Result<i16, String> {
     match parse_acks(text) {
         Ok(0) | Err(_) => Err("expected all or 1: latency cannot be measured without acknowledgements".into()),
         acks => acks,
@@ -99,9 +99,9 @@ fn millis(ms: f64) -> String {
     }
 }
 
-const LATENCY: [&str; 6] = [">P50 MS", ">P90 MS", ">P99 MS", ">P99.9 MS", ">MAX MS", ">MEAN MS"];
+const LATENCY_COLUMNS: [&str; 6] = [">P50 MS", ">P90 MS", ">P99 MS", ">P99.9 MS", ">MAX MS", ">MEAN MS"];
 
-fn latencies(p: &Percentiles) -> impl Iterator<Item = String> {
+fn latency_cells(p: &Percentiles) -> impl Iterator<Item = String> {
     [p.p50_ms, p.p90_ms, p.p99_ms, p.p999_ms, p.max_ms, p.mean_ms].map(millis).into_iter()
 }
 
@@ -109,9 +109,9 @@ fn per_second(bytes: f64, style: Style) -> String {
     format!("{}/s", style.size(bytes as i64))
 }
 
-const SPENT: [&str; 3] = [">BROKER CPU S/GB", ">CPU S/M RECORDS", ">RSS"];
+const USAGE_COLUMNS: [&str; 3] = [">BROKER CPU S/GB", ">CPU S/M RECORDS", ">RSS"];
 
-fn spent(broker: Option<&Spent>, style: Style) -> [String; 3] {
+fn usage_cells(broker: Option<&ResourceUsage>, style: Style) -> [String; 3] {
     broker.map_or_else(Default::default, |s| {
         let cpu = |seconds: f64| format!("{seconds:.3}");
         [cpu(s.cpu_seconds_per_gb), cpu(s.cpu_seconds_per_million), style.size(s.rss_bytes as i64)]
@@ -119,7 +119,7 @@ fn spent(broker: Option<&Spent>, style: Style) -> [String; 3] {
 }
 
 /// Runs a cluster operation, with a progress bar if stderr is a terminal.
-fn with_bar<T, E, F>(
+fn run_with_progress<T, E, F>(
     connect: &Connect,
     total: Option<u64>,
     unit: &str,
@@ -129,13 +129,13 @@ where
     F: Future<Output = Result<T, E>>,
     CliError: From<E>,
 {
-    watched(total, unit, |progress| connect.run(|cluster| operation(cluster, progress)))
+    with_progress(total, unit, |progress| connect.run(|cluster| operation(cluster, progress)))
 }
 
 /// Runs a closure while another thread draws its progress.
-fn watched<T>(total: Option<u64>, unit: &str, run: impl FnOnce(Arc<Progress>) -> T) -> T {
+fn with_progress<T>(total: Option<u64>, unit: &str, run: impl FnOnce(Arc<Progress>) -> T) -> T {
     let progress = Arc::new(Progress::default());
-    if !takes_bars() {
+    if !supports_progress_bar() {
         return run(progress);
     }
     let template = if total.is_some() {
@@ -145,15 +145,15 @@ fn watched<T>(total: Option<u64>, unit: &str, run: impl FnOnce(Arc<Progress>) ->
     };
     let bar = total.map_or_else(ProgressBar::new_spinner, ProgressBar::new);
     bar.set_style(ProgressStyle::with_template(&template).unwrap_or_else(|_| ProgressStyle::default_bar()));
-    let (done, over) = std::sync::mpsc::channel::<()>();
+    let (done, finished) = std::sync::mpsc::channel::<()>();
     std::thread::scope(|scope| {
-        let (watching, shown) = (Arc::clone(&progress), bar.clone());
+        let (counter, thread_bar) = (Arc::clone(&progress), bar.clone());
         scope.spawn(move || {
             // Ten redraws per second are too cheap to affect the measurement.
-            while over.recv_timeout(Duration::from_millis(100)) == Err(std::sync::mpsc::RecvTimeoutError::Timeout) {
-                shown.set_position(watching.done());
+            while finished.recv_timeout(Duration::from_millis(100)) == Err(std::sync::mpsc::RecvTimeoutError::Timeout) {
+                thread_bar.set_position(counter.done());
             }
-            shown.finish_and_clear();
+            thread_bar.finish_and_clear();
         });
         let result = run(progress);
         drop(done);
@@ -167,8 +167,8 @@ mod tests {
 
     #[test]
     fn rejects_acks_0_for_latency_and_non_positive_rates() {
-        assert_eq!((parse_answered_acks("all"), parse_answered_acks("1")), (Ok(-1), Ok(1)));
-        assert!(parse_answered_acks("0").is_err());
+        assert_eq!((parse_nonzero_acks("all"), parse_nonzero_acks("1")), (Ok(-1), Ok(1)));
+        assert!(parse_nonzero_acks("0").is_err());
         assert_eq!(parse_acks("0"), Ok(0));
         assert!(parse_rate("0").is_err() && parse_rate("inf").is_err() && parse_rate("2.5") == Ok(2.5));
     }

@@ -15,7 +15,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::oneshot;
 
 use super::error::{CliError, Exit};
-use logbus_admin::{self as admin, AdminState, Names};
+use logbus_admin::{self as admin, AdminState, AllowedHosts};
 use logbus_broker::server::{Server, StartError, host_name};
 use logbus_config::{BrokerConfig, Role};
 use logbus_model::address;
@@ -72,7 +72,7 @@ impl Broker {
     /// Fails if the configuration is invalid, or if the broker cannot start or hits a fatal error.
     pub fn run(self) -> Result<Exit, CliError> {
         log::start(self.log_format);
-        raise_open_files();
+        raise_open_file_limit();
         let config = settings::load(&self)?;
         if self.config.is_none() {
             settings::format_if_new(&config)?;
@@ -86,7 +86,7 @@ impl Broker {
 }
 
 /// Raises the soft limit on open files to the hard limit, as the JVM does (`MaxFDLimit`).
-fn raise_open_files() {
+fn raise_open_file_limit() {
     use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
     let limit = getrlimit(Resource::Nofile);
     if limit.current != limit.maximum
@@ -97,9 +97,9 @@ fn raise_open_files() {
 }
 
 async fn serve(config: BrokerConfig) -> Result<Exit, CliError> {
-    let stopped = |e: std::io::Error| CliError::failed(format!("cannot install signal handlers: {e}"));
-    let mut terminate = signal(SignalKind::terminate()).map_err(stopped)?;
-    let mut interrupt = signal(SignalKind::interrupt()).map_err(stopped)?;
+    let signal_error = |e: std::io::Error| CliError::failed(format!("cannot install signal handlers: {e}"));
+    let mut terminate = signal(SignalKind::terminate()).map_err(signal_error)?;
+    let mut interrupt = signal(SignalKind::interrupt()).map_err(signal_error)?;
     let data = config.log_dirs().iter().map(|dir| dir.display().to_string()).collect::<Vec<_>>().join(",");
     // An empty host means all interfaces, as it does for `listeners`.
     let admin_listener =
@@ -107,11 +107,11 @@ async fn serve(config: BrokerConfig) -> Result<Exit, CliError> {
     if config.has_role(Role::Broker) {
         admin::check_openness(&config).await.map_err(|(what, hint)| CliError::failed(what).with_hint(hint))?;
     }
-    let names = admin_names(&config);
+    let names = admin_allowed_hosts(&config);
     // Startup may have to wait for other voters. It is safe to abort at any time, because nothing has been acknowledged
     // yet.
     let server = tokio::select! {
-        server = Server::start(config) => server.map_err(refused)?,
+        server = Server::start(config) => server.map_err(start_error)?,
         _ = terminate.recv() => return Ok(Exit::Done),
         _ = interrupt.recv() => return Ok(Exit::Done),
     };
@@ -126,16 +126,16 @@ async fn serve(config: BrokerConfig) -> Result<Exit, CliError> {
         [] => ("controller", server.controller_addresses()),
         kafka => ("kafka", kafka),
     };
-    let mut serves = format!("{what} {}", bound.iter().map(|(_, at)| at.to_string()).collect::<Vec<_>>().join(","));
+    let mut endpoints = format!("{what} {}", bound.iter().map(|(_, at)| at.to_string()).collect::<Vec<_>>().join(","));
     // Clients connect to the advertised addresses, so show them if they differ from the bound ones.
     if bound.iter().map(|(_, at)| at.to_string()).ne(server.advertised().iter().cloned()) {
-        serves.push_str(&format!(" advertised as {}", server.advertised().join(",")));
+        endpoints.push_str(&format!(" advertised as {}", server.advertised().join(",")));
     }
     let admin = admin.unwrap_or_else(|| "off".to_owned());
-    let ready = format!("logbus ready: node {}, {serves}, admin {admin}, data {data}", server.broker().id);
+    let ready = format!("logbus ready: node {}, {endpoints}, admin {admin}, data {data}", server.broker().id);
     // Ignore write errors: the broker must keep running even if stdout is closed.
     let _ = writeln!(std::io::stdout(), "{ready}");
-    tell_service_manager(&[NotifyState::Ready, NotifyState::Status(&ready)]);
+    notify_service_manager(&[NotifyState::Ready, NotifyState::Status(&ready)]);
     let failure = tokio::select! {
         _ = terminate.recv() => None,
         _ = interrupt.recv() => None,
@@ -144,7 +144,7 @@ async fn serve(config: BrokerConfig) -> Result<Exit, CliError> {
     match failure {
         Some(reason) => Err(CliError::failed(format!("the broker stopped after a fatal error: {reason}"))),
         None => {
-            tell_service_manager(&[NotifyState::Stopping]);
+            notify_service_manager(&[NotifyState::Stopping]);
             drop(stop_admin);
             server.stop().await;
             Ok(Exit::Done)
@@ -153,14 +153,14 @@ async fn serve(config: BrokerConfig) -> Result<Exit, CliError> {
 }
 
 /// Sends a state change to systemd, for units with `Type=notify`. Does nothing outside systemd.
-fn tell_service_manager(news: &[NotifyState<'_>]) {
-    if let Err(error) = sd_notify::notify(news) {
+fn notify_service_manager(states: &[NotifyState<'_>]) {
+    if let Err(error) = sd_notify::notify(states) {
         tracing::warn!(%error, "cannot notify the service manager");
     }
 }
 
 /// Returns the admin daemon's URL. A browser cannot open a wildcard address, so the host name replaces it.
-fn admin_link(bound: SocketAddr, is_secured: bool) -> String {
+fn admin_url(bound: SocketAddr, is_secured: bool) -> String {
     let scheme = if is_secured { "https" } else { "http" };
     if bound.ip().is_unspecified() {
         format!("{scheme}://{}:{}", host_name(), bound.port())
@@ -170,23 +170,27 @@ fn admin_link(bound: SocketAddr, is_secured: bool) -> String {
 }
 
 /// Returns the host names that the admin daemon accepts, based on the node's configuration.
-fn admin_names(config: &BrokerConfig) -> Names {
+fn admin_allowed_hosts(config: &BrokerConfig) -> AllowedHosts {
     let advertised = config.advertised_listeners().iter().map(|listener| listener.host.clone());
     let bound = config.admin_listener().map(|(host, _)| host.to_owned());
-    Names::new(advertised.chain(bound).chain([host_name()]), config.admin_allowed_hosts().iter().cloned())
+    AllowedHosts::new(advertised.chain(bound).chain([host_name()]), config.admin_allowed_hosts().iter().cloned())
 }
 
 /// Starts the admin daemon and returns its URL. The daemon stops when the returned sender is dropped.
-async fn start_admin(server: &Server, address: &str, names: Names) -> Result<(oneshot::Sender<()>, String), CliError> {
-    let cannot = |e: std::io::Error| {
+async fn start_admin(
+    server: &Server,
+    address: &str,
+    names: AllowedHosts,
+) -> Result<(oneshot::Sender<()>, String), CliError> {
+    let bind_error = |e: std::io::Error| {
         CliError::failed(format!("cannot listen on {address} for the admin daemon: {e}")).with_hint(
             "choose another address with --admin-listener, or disable the daemon with `--admin-listener none`",
         )
     };
-    let listener = TcpListener::bind(address).await.map_err(cannot)?;
-    let bound = listener.local_addr().map_err(cannot)?;
-    let state = AdminState::of_broker(Arc::clone(server.broker())).with_names(names);
-    let link = admin_link(bound, state.is_secured());
+    let listener = TcpListener::bind(address).await.map_err(bind_error)?;
+    let bound = listener.local_addr().map_err(bind_error)?;
+    let state = AdminState::for_broker(Arc::clone(server.broker())).with_allowed_hosts(names);
+    let url = admin_url(bound, state.is_secured());
     let (stop, stopped) = oneshot::channel::<()>();
     tokio::spawn(async move {
         let stopped = async move {
@@ -196,10 +200,10 @@ async fn start_admin(server: &Server, address: &str, names: Names) -> Result<(on
             tracing::error!(error = %e, "the admin daemon failed");
         }
     });
-    Ok((stop, link))
+    Ok((stop, url))
 }
 
-fn refused(error: StartError) -> CliError {
+fn start_error(error: StartError) -> CliError {
     let hint = match &error {
         StartError::Bind { .. } => {
             Some("choose another address with --listener, or stop the process that is using this one")

@@ -63,20 +63,20 @@ impl Verb {
 
 /// Location of a local cluster.
 #[derive(Debug, clap::Args)]
-struct Home {
+struct ClusterDir {
     /// Directory of the local cluster
     #[arg(short, long, value_name = "DIR", default_value = "./logbus-cluster")]
     dir: PathBuf,
 }
 
-impl Home {
+impl ClusterDir {
     /// Returns the nodes with the given IDs, or all nodes if `ids` is empty.
     fn nodes(&self, ids: &[i32]) -> Result<Vec<Node>, CliError> {
         Ok(pick(&self.dir, nodes(&self.dir)?, ids)?)
     }
 
     /// Returns the `--dir` flag for hints, or an empty string for the default directory.
-    fn option(&self) -> String {
+    fn dir_flag(&self) -> String {
         if self.dir.as_os_str() == "./logbus-cluster" {
             String::new()
         } else {
@@ -86,12 +86,12 @@ impl Home {
 }
 
 /// Prints the result for each node and returns the overall exit code.
-fn sum_up(results: Vec<(String, Result<(), LocalError>)>) -> Result<Exit, CliError> {
-    let all = results.len();
+fn summarize(results: Vec<(String, Result<(), LocalError>)>) -> Result<Exit, CliError> {
+    let total = results.len();
     let mut failed = 0;
-    for (done, result) in results {
+    for (message, result) in results {
         match result {
-            Ok(()) => super::output::say(&format!("{done}\n"))?,
+            Ok(()) => super::output::say(&format!("{message}\n"))?,
             Err(e) => {
                 failed += 1;
                 CliError::from(e).print();
@@ -100,7 +100,7 @@ fn sum_up(results: Vec<(String, Result<(), LocalError>)>) -> Result<Exit, CliErr
     }
     Ok(match failed {
         0 => Exit::Done,
-        n if n == all => Exit::Failed,
+        n if n == total => Exit::Failed,
         _ => Exit::Partly,
     })
 }

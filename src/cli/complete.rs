@@ -14,7 +14,7 @@ use std::ffi::OsString;
 use std::io::Write as _;
 use std::process::ExitCode;
 
-use line::{Asked, Values};
+use line::{CompletionContext, Values};
 use logbus_kafka_tools::{self as kafka, Grammar};
 
 /// The name of the hidden command.
@@ -26,13 +26,13 @@ const FILES: &str = ":files";
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Candidate {
     value: String,
-    about: String,
+    description: String,
 }
 
 impl Candidate {
-    fn new(value: impl Into<String>, about: &str) -> Candidate {
-        let about = about.lines().next().unwrap_or_default().trim();
-        Candidate { value: value.into(), about: about.to_owned() }
+    fn new(value: impl Into<String>, description: &str) -> Candidate {
+        let description = description.lines().next().unwrap_or_default().trim();
+        Candidate { value: value.into(), description: description.to_owned() }
     }
 }
 
@@ -49,56 +49,56 @@ pub fn run(args: &[OsString]) -> ExitCode {
         }
         _ => (rest, String::new()),
     };
-    let Some(asked) = asked(&words) else { return ExitCode::SUCCESS };
-    let found = candidates(&asked);
+    let Some(context) = parse_context(&words) else { return ExitCode::SUCCESS };
+    let found = candidates(&context);
     let mut out = std::io::stdout().lock();
-    if found.is_empty() && asked.values == Values::Files {
+    if found.is_empty() && context.values == Values::Files {
         let _ = writeln!(out, "{FILES}");
     }
     for candidate in found {
         let _ = match shell.as_str() {
-            "bash" => writeln!(out, "{}", behind_break(&candidate.value, &asked.word, &breaks)),
-            _ if candidate.about.is_empty() => writeln!(out, "{}", candidate.value),
-            _ => writeln!(out, "{}\t{}", candidate.value, candidate.about),
+            "bash" => writeln!(out, "{}", after_word_break(&candidate.value, &context.word, &breaks)),
+            _ if candidate.description.is_empty() => writeln!(out, "{}", candidate.value),
+            _ => writeln!(out, "{}\t{}", candidate.value, candidate.description),
         };
     }
     ExitCode::SUCCESS
 }
 
 /// Works out what to complete at the end of a command line. Returns `None` while the program name is still being typed.
-fn asked(words: &[String]) -> Option<Asked> {
+fn parse_context(words: &[String]) -> Option<CompletionContext> {
     let tool = |at: usize| words.get(at).filter(|name| at + 1 < words.len() && kafka::is_tool(name));
     if let Some(at) = (0..2).find(|at| tool(*at).is_some()) {
         let words = &words[at..];
         return Some(match kafka::find(&words[0]).map(|tool| tool.grammar) {
-            Some(Grammar::Options(parser)) => argparse::asked(parser, &[], words),
-            Some(Grammar::Commands(tool)) => argparse::asked(&tool.parser, tool.commands, words),
-            Some(Grammar::Jopt(options)) => tools::asked(options, words),
-            Some(Grammar::None) | None => tools::asked(&[], words),
+            Some(Grammar::Options(parser)) => argparse::parse_context(parser, &[], words),
+            Some(Grammar::Commands(tool)) => argparse::parse_context(&tool.parser, tool.commands, words),
+            Some(Grammar::Jopt(options)) => tools::parse_context(options, words),
+            Some(Grammar::None) | None => tools::parse_context(&[], words),
         });
     }
-    (words.len() > 1).then(|| line::asked(&super::app::command(), words))
+    (words.len() > 1).then(|| line::parse_context(&super::app::command(), words))
 }
 
 /// Returns the candidates that match the partial word, in order.
-fn candidates(asked: &Asked) -> Vec<Candidate> {
-    let mut all = asked.fixed.clone();
-    if let Values::Live(kind) = &asked.values {
-        let named = |candidate: Candidate| Candidate { value: candidate.value + asked.after, ..candidate };
-        all.extend(live::candidates(*kind, asked).into_iter().map(named));
+fn candidates(context: &CompletionContext) -> Vec<Candidate> {
+    let mut all = context.fixed.clone();
+    if let Values::Live(kind) = &context.values {
+        let named = |candidate: Candidate| Candidate { value: candidate.value + context.suffix, ..candidate };
+        all.extend(live::candidates(*kind, context).into_iter().map(named));
     }
     // Candidates must include any prefix in the same word, such as `--topic=`.
-    let mut fitting: Vec<Candidate> = all
+    let mut matching: Vec<Candidate> = all
         .into_iter()
-        .map(|candidate| Candidate { value: format!("{}{}", asked.before, candidate.value), ..candidate })
-        .filter(|candidate| candidate.value.starts_with(&asked.word))
+        .map(|candidate| Candidate { value: format!("{}{}", context.prefix, candidate.value), ..candidate })
+        .filter(|candidate| candidate.value.starts_with(&context.word))
         .collect();
-    fitting.dedup_by(|a, b| a.value == b.value);
-    fitting
+    matching.dedup_by(|a, b| a.value == b.value);
+    matching
 }
 
 /// Returns the escaped part of a candidate that bash inserts. Bash treats `=` and `:` as word breaks.
-fn behind_break(value: &str, word: &str, breaks: &str) -> String {
+fn after_word_break(value: &str, word: &str, breaks: &str) -> String {
     let kept = word.rfind(|c: char| breaks.contains(c) && matches!(c, '=' | ':')).map_or(0, |at| at + 1);
     let mut out = String::new();
     for c in value.get(kept..).unwrap_or_default().chars() {
@@ -115,8 +115,8 @@ mod tests {
     use super::*;
 
     fn values(line: &str) -> Vec<String> {
-        let asked = asked(&line::split(line)).unwrap();
-        candidates(&asked).into_iter().map(|candidate| candidate.value).collect()
+        let context = parse_context(&line::split(line)).unwrap();
+        candidates(&context).into_iter().map(|candidate| candidate.value).collect()
     }
 
     #[test]
@@ -127,7 +127,7 @@ mod tests {
         assert_eq!(values("logbus topics list -o js"), ["json"]);
         assert_eq!(values("logbus topics list --output=js"), ["--output=json"]);
         assert!(values("logbus topics list -b here:9092 --col").contains(&"--columns".to_owned()));
-        assert!(asked(&line::split("logbus")).is_none() && asked(&[]).is_none());
+        assert!(parse_context(&line::split("logbus")).is_none() && parse_context(&[]).is_none());
     }
 
     #[test]
@@ -147,8 +147,8 @@ mod tests {
 
     #[test]
     fn bash_gets_only_the_part_after_a_word_break() {
-        assert_eq!(behind_break("--topic=clicks", "--topic=cl", " \t=:"), "clicks");
-        assert_eq!(behind_break("--topic=clicks", "--topic=cl", " \t"), "--topic=clicks");
-        assert_eq!(behind_break("a group", "a", "=:"), "a\\ group");
+        assert_eq!(after_word_break("--topic=clicks", "--topic=cl", " \t=:"), "clicks");
+        assert_eq!(after_word_break("--topic=clicks", "--topic=cl", " \t"), "--topic=clicks");
+        assert_eq!(after_word_break("a group", "a", "=:"), "a\\ group");
     }
 }

@@ -35,7 +35,7 @@ impl Verb {
 /// Flags that select the config resource.
 #[derive(Clone, Debug, Default, Args)]
 #[group(required = true, multiple = false)]
-pub struct Subject {
+pub struct ConfigResourceArgs {
     /// Configs of a topic
     #[arg(long, value_name = "NAME")]
     topic: Option<String>,
@@ -56,19 +56,19 @@ pub struct Subject {
     client_metrics: Option<String>,
 }
 
-impl Subject {
+impl ConfigResourceArgs {
     /// Selects the configs of a topic.
-    pub fn topic(name: String) -> Subject {
-        Subject { topic: Some(name), ..Subject::default() }
+    pub fn topic(name: String) -> ConfigResourceArgs {
+        ConfigResourceArgs { topic: Some(name), ..ConfigResourceArgs::default() }
     }
 
     fn resource(&self) -> Resource {
         match self {
-            Subject { topic: Some(name), .. } => Resource::topic(name),
-            Subject { group: Some(name), .. } => Resource::group(name),
-            Subject { client_metrics: Some(name), .. } => Resource::client_metrics(name),
-            Subject { broker_logger: Some(id), .. } => Resource::broker_logger(*id),
-            Subject { broker, .. } => Resource::broker(*broker),
+            ConfigResourceArgs { topic: Some(name), .. } => Resource::topic(name),
+            ConfigResourceArgs { group: Some(name), .. } => Resource::group(name),
+            ConfigResourceArgs { client_metrics: Some(name), .. } => Resource::client_metrics(name),
+            ConfigResourceArgs { broker_logger: Some(id), .. } => Resource::broker_logger(*id),
+            ConfigResourceArgs { broker, .. } => Resource::broker(*broker),
         }
     }
 
@@ -76,12 +76,12 @@ impl Subject {
     fn describe_command(&self) -> SuggestedCommand {
         let command = SuggestedCommand::new("configs describe");
         let command = match self {
-            Subject { topic: Some(name), .. } => command.option("--topic", name),
-            Subject { group: Some(name), .. } => command.option("--group", name),
-            Subject { client_metrics: Some(name), .. } => command.option("--client-metrics", name),
-            Subject { broker_logger: Some(id), .. } => command.option("--broker-logger", id),
-            Subject { broker: Some(id), .. } => command.option("--broker", id),
-            Subject { .. } => command.flag("--all-brokers"),
+            ConfigResourceArgs { topic: Some(name), .. } => command.option("--topic", name),
+            ConfigResourceArgs { group: Some(name), .. } => command.option("--group", name),
+            ConfigResourceArgs { client_metrics: Some(name), .. } => command.option("--client-metrics", name),
+            ConfigResourceArgs { broker_logger: Some(id), .. } => command.option("--broker-logger", id),
+            ConfigResourceArgs { broker: Some(id), .. } => command.option("--broker", id),
+            ConfigResourceArgs { .. } => command.flag("--all-brokers"),
         };
         command.flag("--all")
     }

@@ -9,7 +9,7 @@ use clap::Args;
 use parking_lot::Mutex;
 
 use super::error::{CliError, Exit};
-use super::partial_answer::PartialAnswer;
+use super::partial_result::PartialResult;
 use super::{display, note, progress};
 use logbus_cli_common::run_future::run_future;
 use logbus_client::{ClientConfig, Cluster, Properties, parse_bootstrap};
@@ -42,9 +42,9 @@ pub struct Connect {
 }
 
 /// Loads a client properties file and warns about properties that have no effect.
-pub fn properties_in(path: &Path) -> Result<Properties, CliError> {
+pub fn load_properties(path: &Path) -> Result<Properties, CliError> {
     let properties = Properties::load(path).map_err(|e| CliError::file("read", path, &e))?;
-    note::remarks(&path.display().to_string(), &properties);
+    note::warn_about_properties(&path.display().to_string(), &properties);
     Ok(properties)
 }
 
@@ -55,15 +55,15 @@ impl Connect {
     /// Returns the client config and the effective properties. In order of precedence, the sources are the command
     /// line, an explicitly named profile, LOGBUS_BOOTSTRAP_SERVER and the current profile.
     pub fn settings(&self) -> Result<(ClientConfig, Properties), CliError> {
-        let mut properties = self.file()?;
+        let mut properties = self.file_properties()?;
         if let Some(name) = self.profile_name(&properties)? {
             let profile = Profiles::of_user()?.load(&name)?;
-            note::remarks(&format!("profile {name}"), &profile);
+            note::warn_about_properties(&format!("profile {name}"), &profile);
             properties = properties.over(&profile);
         }
         let properties = properties.resolved()?;
         let known = properties.get("bootstrap.servers").map(str::to_owned);
-        let list = self.bootstrap.clone().or(known).or_else(|| variable("LOGBUS_BOOTSTRAP_SERVER"));
+        let list = self.bootstrap.clone().or(known).or_else(|| env_var("LOGBUS_BOOTSTRAP_SERVER"));
         let list = list.unwrap_or_else(|| DEFAULT_BOOTSTRAP.into());
         let mut config = ClientConfig::from_properties(Some(&list), &properties)?;
         match self.timeout {
@@ -78,15 +78,15 @@ impl Connect {
         self.timeout.unwrap_or(DEFAULT_TIMEOUT)
     }
 
-    fn file(&self) -> Result<Properties, CliError> {
-        self.command_config.as_deref().map_or_else(|| Ok(Properties::default()), properties_in)
+    fn file_properties(&self) -> Result<Properties, CliError> {
+        self.command_config.as_deref().map_or_else(|| Ok(Properties::default()), load_properties)
     }
 
     /// Returns options that select this cluster in a script, which may run with a different current profile.
-    pub fn words(&self) -> Result<String, CliError> {
+    pub fn script_options(&self) -> Result<String, CliError> {
         let (config, _) = self.settings()?;
         let mut words = format!(" -b {}", shell_quoted(&config.bootstrap.join(",")));
-        if let Some(name) = self.profile_name(&self.file()?)? {
+        if let Some(name) = self.profile_name(&self.file_properties()?)? {
             words.push_str(&format!(" -C {}", shell_quoted(&name)));
         }
         if let Some(path) = &self.command_config {
@@ -97,7 +97,7 @@ impl Connect {
     }
 
     /// Returns the connection options as the user typed them, for use in a suggested command.
-    pub fn typed(&self) -> String {
+    pub fn typed_options(&self) -> String {
         let file = self.command_config.as_ref().map(|path| path.display().to_string());
         let options = [("-b", &self.bootstrap), ("-C", &self.profile), ("--command-config", &file)];
         let given = options.iter().filter_map(|(name, value)| Some(format!(" {name} {}", shell_word(value.as_ref()?))));
@@ -107,12 +107,12 @@ impl Connect {
     /// Returns the name of the effective profile. The current profile applies only if no cluster is given in another
     /// way, so that its credentials are never sent to a different cluster.
     fn profile_name(&self, file: &Properties) -> Result<Option<String>, CliError> {
-        if let Some(name) = self.profile.clone().or_else(|| variable("LOGBUS_PROFILE")) {
+        if let Some(name) = self.profile.clone().or_else(|| env_var("LOGBUS_PROFILE")) {
             return Ok(Some(name));
         }
         let is_named = self.bootstrap.is_some()
             || file.get("bootstrap.servers").is_some()
-            || variable("LOGBUS_BOOTSTRAP_SERVER").is_some();
+            || env_var("LOGBUS_BOOTSTRAP_SERVER").is_some();
         // Without a home directory there are no profiles, which is not an error.
         let (false, Ok(profiles)) = (is_named, Profiles::of_user()) else { return Ok(None) };
         Ok(profiles.current()?)
@@ -149,21 +149,21 @@ impl Connect {
     fn verify(&self) -> Result<Exit, CliError> {
         let Some(config) = self.unverified.lock().take() else { return Ok(Exit::Done) };
         let evidence = block_on(Evidence::gather(&Cluster::new(config)))??;
-        Ok(PartialAnswer::of(&evidence).end(true))
+        Ok(PartialResult::from_evidence(&evidence).finish(true))
     }
 
     /// Like [`Connect::run_with_spinner`], for output that describes the cluster's state. Also returns the evidence of
     /// which nodes responded.
-    pub fn run_proven<T, E, F>(
+    pub fn run_with_evidence<T, E, F>(
         &self,
-        doing: &str,
+        activity: &str,
         operation: impl FnOnce(Cluster) -> F,
     ) -> Result<(T, Evidence), CliError>
     where
         F: Future<Output = Result<T, E>>,
         CliError: From<E>,
     {
-        self.run_shown::<_, CliError, _>(doing, |cluster| async move {
+        self.run_with_spinner::<_, CliError, _>(activity, |cluster| async move {
             *self.unverified.lock() = None;
             let evidence = Evidence::gather(&cluster).await?;
             Ok((operation(cluster).await?, evidence))
@@ -171,17 +171,17 @@ impl Connect {
     }
 
     /// Like [`Connect::run`], but shows `activity` next to a spinner if the operation is slow.
-    pub fn run_shown<T, E, F>(&self, doing: &str, operation: impl FnOnce(Cluster) -> F) -> Result<T, CliError>
+    pub fn run_with_spinner<T, E, F>(&self, activity: &str, operation: impl FnOnce(Cluster) -> F) -> Result<T, CliError>
     where
         F: Future<Output = Result<T, E>>,
         CliError: From<E>,
     {
-        self.run(|cluster| progress::shown(doing, operation(cluster)))
+        self.run(|cluster| progress::with_spinner(activity, operation(cluster)))
     }
 }
 
 /// Returns an environment variable, unless it is unset or empty.
-fn variable(name: &str) -> Option<String> {
+fn env_var(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|value| !value.is_empty())
 }
 
@@ -195,7 +195,7 @@ pub struct Controllers {
 
 impl Connect {
     /// Returns a cluster handle, and whether it connects to brokers or controllers.
-    pub fn cluster_or(&self, controllers: &Controllers) -> Result<(Cluster, Side), CliError> {
+    pub fn cluster_or_controllers(&self, controllers: &Controllers) -> Result<(Cluster, Side), CliError> {
         let (mut config, _) = self.settings()?;
         match &controllers.bootstrap_controller {
             None => {

@@ -79,7 +79,7 @@ fn parse_until(text: &str) -> Result<Until, String> {
 }
 
 #[derive(Default)]
-struct Seen {
+struct Totals {
     records: u64,
     bytes: u64,
 }
@@ -91,7 +91,7 @@ impl Args {
         for (key, value) in &self.properties {
             properties.set(key.as_str(), value.as_str());
         }
-        note::remarks("-X", &self.properties.iter().cloned().collect());
+        note::warn_about_properties("-X", &self.properties.iter().cloned().collect());
         let mut config = ConsumerConfig::from_properties(&properties)?;
         if self.read_committed {
             config.isolation = Isolation::ReadCommitted;
@@ -103,21 +103,21 @@ impl Args {
             config.group.clone_from(&self.group);
         }
         let started = Instant::now();
-        let mut seen = Seen::default();
-        let result = block_on(self.read(Cluster::new(client), config, &mut seen))?;
+        let mut totals = Totals::default();
+        let result = block_on(self.read(Cluster::new(client), config, &mut totals))?;
         // Skip the summary if the command failed before reading anything.
-        if !self.quiet && (result.is_ok() || seen.records > 0) {
+        if !self.quiet && (result.is_ok() || totals.records > 0) {
             note!(
                 "read {} ({}) in {}",
-                plural(display::grouped(seen.records as i64), "record"),
-                display::size(seen.bytes as i64),
+                plural(display::grouped(totals.records as i64), "record"),
+                display::size(totals.bytes as i64),
                 display::duration(started.elapsed()),
             );
         }
         result.map(|()| Exit::Done)
     }
 
-    async fn read(&self, cluster: Cluster, config: ConsumerConfig, seen: &mut Seen) -> Result<(), CliError> {
+    async fn read(&self, cluster: Cluster, config: ConsumerConfig, totals: &mut Totals) -> Result<(), CliError> {
         let known = cluster.topic(&self.topic, true).await?;
         let mut ends = BTreeMap::new();
         let mut consumer = if config.group.is_some() && self.partitions.is_empty() && self.from.is_none() {
@@ -138,17 +138,17 @@ impl Args {
                     StartAt::Latest
                 }
             };
-            ends = self.ends(&cluster, &chosen, config.isolation).await?;
+            ends = self.end_offsets(&cluster, &chosen, config.isolation).await?;
             let wanted = chosen.iter().map(|p| ((self.topic.clone(), *p), from)).collect();
             Consumer::assign(cluster, config, wanted).await?
         };
-        let mut open = self.partitions_to_end(&mut consumer, &ends);
+        let mut open = self.unfinished_partitions(&mut consumer, &ends);
         let stdout = std::io::stdout();
         let mut out = BufWriter::with_capacity(64 << 10, stdout.lock());
         let mut last = Instant::now();
         let mut stop = std::pin::pin!(interrupted());
         let outcome = loop {
-            if self.max_messages.is_some_and(|max| seen.records >= max) || (self.until.is_some() && open.is_empty()) {
+            if self.max_messages.is_some_and(|max| totals.records >= max) || (self.until.is_some() && open.is_empty()) {
                 break Ok(());
             }
             let wait = self.idle.map_or(Duration::from_secs(1), |idle| idle.saturating_sub(last.elapsed()));
@@ -163,7 +163,7 @@ impl Args {
             if !batches.is_empty() {
                 last = Instant::now();
             }
-            if let Err(e) = self.write(&batches, &mut consumer, &ends, &mut open, seen, &mut out) {
+            if let Err(e) = self.write(&batches, &mut consumer, &ends, &mut open, totals, &mut out) {
                 break e;
             }
             if self.idle.is_some_and(|idle| last.elapsed() >= idle) {
@@ -173,12 +173,12 @@ impl Args {
         let flushed = out.flush();
         let closed = consumer.close().await;
         outcome?;
-        quiet_pipe(flushed)?;
+        ignore_broken_pipe(flushed)?;
         Ok(closed?)
     }
 
     /// Returns the offset to stop at in each partition, if `--until` is set.
-    async fn ends(
+    async fn end_offsets(
         &self,
         cluster: &Cluster,
         chosen: &[i32],
@@ -189,10 +189,11 @@ impl Args {
         if let Until::Offset(offset) = until {
             return Ok(all.into_iter().map(|at| (at, offset)).collect());
         }
-        let ask = |spec| cluster.list_offsets(all.iter().map(|at| (at.clone(), spec)).collect::<Vec<_>>(), isolation);
-        let latest = ask(OffsetAt::Latest).await?;
+        let list_offsets =
+            |spec| cluster.list_offsets(all.iter().map(|at| (at.clone(), spec)).collect::<Vec<_>>(), isolation);
+        let latest = list_offsets(OffsetAt::Latest).await?;
         let timed = match until {
-            Until::Time(ms) => ask(OffsetAt::Time(TimestampMs(ms))).await?,
+            Until::Time(ms) => list_offsets(OffsetAt::Time(TimestampMs(ms))).await?,
             _ => BTreeMap::new(),
         };
         let mut ends = BTreeMap::new();
@@ -210,7 +211,7 @@ impl Args {
         Ok(ends)
     }
 
-    fn partitions_to_end(&self, consumer: &mut Consumer, ends: &BTreeMap<At, i64>) -> BTreeSet<At> {
+    fn unfinished_partitions(&self, consumer: &mut Consumer, ends: &BTreeMap<At, i64>) -> BTreeSet<At> {
         let positions: Vec<(At, i64)> = consumer.positions().map(|(at, next)| (at.clone(), next)).collect();
         let mut open = BTreeSet::new();
         for (at, next) in positions {
@@ -230,7 +231,7 @@ impl Args {
         consumer: &mut Consumer,
         ends: &BTreeMap<At, i64>,
         open: &mut BTreeSet<At>,
-        seen: &mut Seen,
+        totals: &mut Totals,
         out: &mut impl Write,
     ) -> Result<(), Result<(), CliError>> {
         for records in batches {
@@ -239,7 +240,7 @@ impl Args {
             if end.is_some() && !open.contains(&at) {
                 continue;
             }
-            if self.max_messages.is_some_and(|max| seen.records >= max) {
+            if self.max_messages.is_some_and(|max| totals.records >= max) {
                 consumer.used_until(&at.0, at.1, records.start());
                 continue;
             }
@@ -250,15 +251,15 @@ impl Args {
                     finished = true;
                     return false;
                 }
-                seen.records += 1;
-                seen.bytes += record.size_in_bytes as u64;
+                totals.records += 1;
+                totals.bytes += record.size_in_bytes as u64;
                 failed = self.format.write(&records.topic, records.partition, record, out);
-                failed.is_ok() && self.max_messages.is_none_or(|max| seen.records < max)
+                failed.is_ok() && self.max_messages.is_none_or(|max| totals.records < max)
             });
             let next = next.map_err(|e| Err(e.into()))?;
             consumer.used_until(&at.0, at.1, next);
             if let Err(e) = failed {
-                return Err(quiet_pipe(Err(e)).map_err(CliError::from));
+                return Err(ignore_broken_pipe(Err(e)).map_err(CliError::from));
             }
             if finished || end.is_some_and(|end| next >= end) {
                 open.remove(&at);
@@ -266,12 +267,12 @@ impl Args {
             }
         }
         // Flush so that the user, or the next command in a pipe, sees records as they arrive.
-        quiet_pipe(out.flush()).map_err(|e| Err(e.into()))
+        ignore_broken_pipe(out.flush()).map_err(|e| Err(e.into()))
     }
 }
 
 /// Ignores a broken pipe, which only means that the reader has exited.
-fn quiet_pipe(result: std::io::Result<()>) -> std::io::Result<()> {
+fn ignore_broken_pipe(result: std::io::Result<()>) -> std::io::Result<()> {
     match result {
         Err(e) if e.kind() == std::io::ErrorKind::BrokenPipe => Ok(()),
         other => other,

@@ -13,17 +13,18 @@ use super::error::{CliError, Exit};
 use super::output::Output;
 use super::table::Table;
 use crate::style::Style;
-use logbus_cli_common::terminal::takes_bars;
+use logbus_cli_common::terminal::supports_progress_bar;
 use logbus_client::{
     ClientConfig, ClientError, Cluster, Guard, ProducerConfig, Properties, StartAt, Topics, parse_bootstrap,
 };
 use logbus_java_regex::JavaRegex;
 use logbus_machine::profiles::Profiles;
 use logbus_model::{SuggestedCommand, TimestampMs, plural};
-use logbus_ops::copy::{self, Filter, Job, Partitioning, Report, Resume, Route, Seen, Until};
+use logbus_ops::copy::{self, CopyProgress, Filter, Job, Partitioning, Report, Resume, Route, Until};
 
 /// Headers in which common frameworks store the original topic of a dead-letter record.
-const ORIGINS: [&str; 4] = ["kafka_dlt-original-topic", "__connect.errors.topic", "x-original-topic", "original-topic"];
+const ORIGIN_HEADERS: [&str; 4] =
+    ["kafka_dlt-original-topic", "__connect.errors.topic", "x-original-topic", "original-topic"];
 
 /// Copy records to another topic or cluster
 #[derive(Debug, clap::Args)]
@@ -118,7 +119,7 @@ struct Common {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     rate: Option<u64>,
     /// Maximum bytes per second, such as 10MB
-    #[arg(long, value_name = "RATE", value_parser = crate::partitions::carry_out::rate)]
+    #[arg(long, value_name = "RATE", value_parser = crate::partitions::execute::parse_rate)]
     byte_rate: Option<u64>,
     /// Save progress in this file and resume from it
     #[arg(long, value_name = "FILE", conflicts_with = "group")]
@@ -150,7 +151,7 @@ impl CopyArgs {
         let resume = self.common.resume().unwrap_or(Resume::No);
         let start = self.common.since.map_or(StartAt::Earliest, |ms| StartAt::Time(TimestampMs(ms)));
         let job = self.common.job(self.from.clone(), Route::Topic(self.to.clone()), resume)?;
-        self.common.carry_out(&Job { partitioning, until, start, ..job })
+        self.common.execute(&Job { partitioning, until, start, ..job })
     }
 }
 
@@ -158,15 +159,15 @@ impl RedriveArgs {
     /// Runs the command.
     pub fn run(self) -> Result<Exit, CliError> {
         let partitioning = if self.keep_partition { Partitioning::Keep } else { Partitioning::ByKey };
-        let origins = ORIGINS.map(str::to_owned).to_vec();
+        let origins = ORIGIN_HEADERS.map(str::to_owned).to_vec();
         let route = match &self.to {
             Some(topic) => Route::Topic(topic.clone()),
             None => Route::Header(if self.origins.is_empty() { origins } else { self.origins.clone() }),
         };
-        let own = || Resume::Group(format!("logbus-redrive-{}", self.from));
-        let resume = self.common.resume().unwrap_or_else(own);
+        let default_group = || Resume::Group(format!("logbus-redrive-{}", self.from));
+        let resume = self.common.resume().unwrap_or_else(default_group);
         let job = self.common.job(self.from.clone(), route, resume)?;
-        self.common.carry_out(&Job { partitioning, keeps_rest: true, ..job })
+        self.common.execute(&Job { partitioning, keeps_rest: true, ..job })
     }
 }
 
@@ -208,7 +209,7 @@ impl Common {
             (Some(file), Some(profile)) => Some(file.over(&profile)),
             (file, profile) => file.or(profile),
         };
-        let (mut config, mut own) = match (&self.to_bootstrap_server, named) {
+        let (mut config, mut producer_properties) = match (&self.to_bootstrap_server, named) {
             (None, None) => (source.clone(), properties.clone()),
             (Some(list), None) => {
                 let mut config = source.clone();
@@ -220,25 +221,25 @@ impl Common {
                 }
                 (config, Properties::default())
             }
-            (list, Some(own)) => {
-                let own = own.resolved()?;
-                let list = list.as_deref().or(own.get("bootstrap.servers")).ok_or_else(|| {
+            (list, Some(producer_properties)) => {
+                let producer_properties = producer_properties.resolved()?;
+                let list = list.as_deref().or(producer_properties.get("bootstrap.servers")).ok_or_else(|| {
                     CliError::usage(
                         "the destination has no bootstrap.servers: set it in --to-command-config, or add \
                          --to-bootstrap-server",
                     )
                 })?;
-                (ClientConfig::from_properties(Some(list), &own)?, own)
+                (ClientConfig::from_properties(Some(list), &producer_properties)?, producer_properties)
             }
         };
         config.set_timeout(self.connect.timeout());
-        if own.get("batch.size").is_none() {
-            own.set("batch.size", "262144");
+        if producer_properties.get("batch.size").is_none() {
+            producer_properties.set("batch.size", "262144");
         }
         if let Some(codec) = &self.compression {
-            own.set("compression.type", codec.as_str());
+            producer_properties.set("compression.type", codec.as_str());
         }
-        let mut producer = ProducerConfig::from_properties(&own)?;
+        let mut producer = ProducerConfig::from_properties(&producer_properties)?;
         // Let the destination broker decide whether a record is too large.
         producer.max_request_size = producer.max_request_size.max(64 << 20);
         Ok((Cluster::new(config), producer))
@@ -272,7 +273,7 @@ impl Common {
         })
     }
 
-    fn carry_out(&self, job: &Job) -> Result<Exit, CliError> {
+    fn execute(&self, job: &Job) -> Result<Exit, CliError> {
         self.output.validate(&(), |_, style| table(&Report::default(), style))?;
         let stop = Arc::new(AtomicBool::new(false));
         let bar = Bar::new();
@@ -282,7 +283,7 @@ impl Common {
                 super::consume::interrupted().await;
                 flag.store(true, Ordering::Release);
             });
-            copy::run(job, &stop, |seen| bar.show(&seen)).await
+            copy::run(job, &stop, |progress| bar.show(&progress)).await
         })?;
         bar.finish();
         self.report(job, &report?)
@@ -293,7 +294,7 @@ impl Common {
             "copy",
             report,
             || vec![report.from.clone()],
-            |_| text(report, self.dry_run),
+            |_| summary(report, self.dry_run),
             |_, style| table(report, style),
         )?;
         if report.interrupted {
@@ -344,7 +345,7 @@ fn is_same_cluster(one: &ClientConfig, other: &ClientConfig) -> Result<bool, Cli
     Ok(one.is_some() && one == other)
 }
 
-fn text(report: &Report, dry_run: bool) -> String {
+fn summary(report: &Report, dry_run: bool) -> String {
     let counts = &report.counts;
     let n = |n: u64| display::grouped(i64::try_from(n).unwrap_or(i64::MAX));
     let verb = if dry_run { "would copy" } else { "copied" };
@@ -387,17 +388,20 @@ struct Bar(Option<ProgressBar>);
 
 impl Bar {
     fn new() -> Bar {
-        Bar(takes_bars().then(|| {
+        Bar(supports_progress_bar().then(|| {
             let style = ProgressStyle::with_template("{bar:40} {msg}  {per_sec}  {eta} left");
             ProgressBar::new(0).with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()))
         }))
     }
 
-    fn show(&self, seen: &Seen) {
+    fn show(&self, progress: &CopyProgress) {
         let Some(bar) = &self.0 else { return };
-        bar.set_length(seen.counts.read + seen.left.unwrap_or(0));
-        bar.set_position(seen.counts.read);
-        bar.set_message(format!("{} copied", display::grouped(i64::try_from(seen.counts.copied).unwrap_or(i64::MAX))));
+        bar.set_length(progress.counts.read + progress.left.unwrap_or(0));
+        bar.set_position(progress.counts.read);
+        bar.set_message(format!(
+            "{} copied",
+            display::grouped(i64::try_from(progress.counts.copied).unwrap_or(i64::MAX))
+        ));
     }
 
     fn finish(&self) {

@@ -4,7 +4,7 @@ use jiff::Timestamp;
 
 use logbus_model::format;
 pub use logbus_model::format::{duration, millis};
-use logbus_ops::times::far;
+use logbus_ops::times::format_expanded_year;
 pub use logbus_ops::times::{parse_duration, parse_time, rfc3339};
 
 /// The placeholder for a missing value.
@@ -37,20 +37,20 @@ pub fn size(bytes: i64) -> String {
 /// Formats a timestamp for a table: `2026-11-22 02:14:07Z`.
 pub fn time(ms: i64) -> String {
     Timestamp::from_millisecond(ms)
-        .map_or_else(|_| far(ms, ' ', false), |t| t.strftime("%Y-%m-%d %H:%M:%SZ").to_string())
+        .map_or_else(|_| format_expanded_year(ms, ' ', false), |t| t.strftime("%Y-%m-%d %H:%M:%SZ").to_string())
 }
 
 /// Formats a timestamp with milliseconds for a table.
 pub fn time_millis(ms: i64) -> String {
     Timestamp::from_millisecond(ms)
-        .map_or_else(|_| far(ms, ' ', true), |t| t.strftime("%Y-%m-%d %H:%M:%S.%3fZ").to_string())
+        .map_or_else(|_| format_expanded_year(ms, ' ', true), |t| t.strftime("%Y-%m-%d %H:%M:%S.%3fZ").to_string())
 }
 
 /// Formats a timestamp relative to `now`: `now`, `4m ago`, `in 3h`. Ignores a few seconds of clock skew.
 pub fn ago(ms: i64, now: i64) -> String {
     match now.saturating_sub(ms) {
         -10_000..2_000 => "now".into(),
-        gone @ 2_000.. => format!("{} ago", roughly(gone)),
+        elapsed @ 2_000.. => format!("{} ago", roughly(elapsed)),
         left => format!("in {}", roughly(left.saturating_neg())),
     }
 }
@@ -58,7 +58,7 @@ pub fn ago(ms: i64, now: i64) -> String {
 /// Formats the time elapsed since `ms`, or `in 3h` if `ms` is in the future.
 pub fn since(ms: i64, now: i64) -> String {
     match now.saturating_sub(ms) {
-        gone @ -10_000.. => millis(gone),
+        elapsed @ -10_000.. => millis(elapsed),
         left => format!("in {}", roughly(left.saturating_neg())),
     }
 }
@@ -131,7 +131,7 @@ mod tests {
         assert_eq!(time(micros), "+58861-03-23 03:16:40Z");
         assert_eq!(rfc3339(micros), "+58861-03-23T03:16:40.000Z");
         assert_eq!(
-            [far(0, ' ', true), far(951_782_400_000, 'T', false)],
+            [format_expanded_year(0, ' ', true), format_expanded_year(951_782_400_000, 'T', false)],
             ["+1970-01-01 00:00:00.000Z", "+2000-02-29T00:00:00Z"]
         );
         assert_eq!(ago(micros, 1_795_313_647_000), "in 56,834y");

@@ -13,7 +13,7 @@ use logbus_client::ClientConfig;
 use logbus_ops::doctor::{Checkup, Health, Report, Step, check, node as nodes};
 
 /// Timeout for each step.
-const STEP: Duration = Duration::from_secs(5);
+const STEP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Diagnose connection and configuration problems
 #[derive(Debug, clap::Args)]
@@ -43,7 +43,7 @@ impl Args {
             Some(_) => ClientConfig::new(Vec::new()).impatient(),
             None => self.connect.settings()?.0,
         };
-        let step = STEP.min(self.connect.timeout());
+        let step = STEP_TIMEOUT.min(self.connect.timeout());
         config.connect_timeout = config.connect_timeout.min(step);
         config.request_timeout = config.request_timeout.min(step);
         let (is_table, mut written) = (self.output.is_table() && !self.output.is_arranged(), Ok(()));
@@ -54,8 +54,8 @@ impl Args {
         };
         let report = match &self.node {
             Some(path) => {
-                let ways = node::ways(&node::read(path)?, &config)?;
-                block_on(nodes::check(&ways, &mut show))?
+                let links = node::peer_links(&node::read(path)?, &config)?;
+                block_on(nodes::check(&links, &mut show))?
             }
             None => {
                 let checkup = Checkup { topic: self.topic, write: self.write, group: self.group };
@@ -82,8 +82,8 @@ fn verdict(report: &Report) -> Result<Exit, CliError> {
             CliError::failed("no node responded: the configuration is readable, but no connection could be checked");
         return Err(error.with_exit(Exit::Unreachable).with_hint("start the node and try again"));
     };
-    let beyond = matches!(failure.step, "tls" | "sasl");
-    let exit = if report.reached || beyond { Exit::ConditionFails } else { Exit::Unreachable };
+    let is_connected = matches!(failure.step, "tls" | "sasl");
+    let exit = if report.reached || is_connected { Exit::ConditionFails } else { Exit::Unreachable };
     let text = match failure.step {
         "advertised" if failure.detail.starts_with("reachable") => format!("{} is {}", failure.subject, failure.detail),
         "advertised" => format!("{} is unreachable: {}", failure.subject, failure.detail),
@@ -96,12 +96,12 @@ fn verdict(report: &Report) -> Result<Exit, CliError> {
 fn table(steps: &[Step]) -> Table {
     let mut table = Table::new(&["STATE", "STEP", "SUBJECT", "DETAIL"]);
     for step in steps {
-        table.row([word(step.health), step.step, &step.subject, &step.detail].map(str::to_owned));
+        table.row([health_label(step.health), step.step, &step.subject, &step.detail].map(str::to_owned));
     }
     table
 }
 
-const fn word(health: Health) -> &'static str {
+const fn health_label(health: Health) -> &'static str {
     match health {
         Health::Ok => "ok",
         Health::Warning => "WARN",
@@ -110,7 +110,7 @@ const fn word(health: Health) -> &'static str {
 }
 
 fn line(step: &Step) -> String {
-    let health = word(step.health);
+    let health = health_label(step.health);
     let mut line = format!("{health:<4}  {:<16}  {}  {}\n", step.step, step.subject, step.detail);
     // A failure's hint is printed with the error instead.
     if let (Health::Warning, Some(hint)) = (step.health, &step.hint) {

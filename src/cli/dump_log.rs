@@ -3,9 +3,9 @@
 //! Files are printed as `kafka-dump-log` prints them, and directories as a table of segments, unless `-o` selects
 //! another format. The command also summarizes producers and transactions, and rebuilds indexes.
 
+mod chunks;
 mod error;
 mod lines;
-mod pieces;
 mod progress;
 mod rebuild;
 mod segments;
@@ -14,16 +14,16 @@ mod summary;
 use std::io::{self, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 
+use chunks::{Chunk, ChunkedOutput};
 use clap::{Args, ValueEnum};
-use pieces::{Piece, Pieces};
-use progress::{InFile, Progress};
+use progress::{FileProgress, Progress};
 use summary::Summary;
 
-use self::error::{ShowError, plain_words, tell};
+use self::error::{ShowError, exception_message, print_error};
 use super::display;
 use super::error::{CliError, Exit};
 use super::output::Output;
-use logbus_cli_common::terminal::Shown;
+use logbus_cli_common::terminal::EscapingWriter;
 use logbus_java_regex::JavaRegex;
 use logbus_kafka_tools::grammar::jopt;
 use logbus_kafka_tools::grammar::usage::{Stop, Streams};
@@ -119,7 +119,7 @@ enum Decode {
 }
 
 /// Consecutive paths that are printed in the same way.
-enum Work {
+enum PathGroup {
     /// Directories to print as one table of segments.
     Table(Vec<PathBuf>),
     /// Files whose contents are printed.
@@ -139,13 +139,13 @@ impl DumpLog {
         for path in &self.paths {
             match expand(path) {
                 Ok(found) => paths.extend(found),
-                Err(error) => code = tell(path, ShowError::Io(error), &mut io::stderr()),
+                Err(error) => code = print_error(path, ShowError::Io(error), &mut io::stderr()),
             }
         }
-        let progress = Progress::over(paths.iter().map(|path| all_bytes(path)).sum());
-        let beside = progress.beside(stdout.lock(), stdout.is_terminal());
-        let mut out = io::BufWriter::with_capacity(64 << 10, Shown::new(beside, stdout.is_terminal()));
-        let done = self.dump(&paths, &filter, &progress, &mut out, &mut progress.beside(io::stderr(), true))?;
+        let progress = Progress::new(paths.iter().map(|path| total_bytes(path)).sum());
+        let beside = progress.wrap(stdout.lock(), stdout.is_terminal());
+        let mut out = io::BufWriter::with_capacity(64 << 10, EscapingWriter::new(beside, stdout.is_terminal()));
+        let done = self.dump(&paths, &filter, &progress, &mut out, &mut progress.wrap(io::stderr(), true))?;
         progress.finish();
         let code = if code == Exit::Done { done } else { code };
         match out.flush() {
@@ -200,23 +200,23 @@ impl DumpLog {
                 Ok(()) => Ok(code),
                 Err(ShowError::Io(error)) if error.kind() == io::ErrorKind::BrokenPipe => Ok(code),
                 Err(ShowError::Cli(error)) => Err(error),
-                Err(ShowError::Said(text)) if self.rebuild_indexes => Err(CliError::failed(text)
+                Err(ShowError::Message(text)) if self.rebuild_indexes => Err(CliError::failed(text)
                     .with_hint("stop the broker first: a running broker maintains its own indexes")),
-                Err(trouble) => Err(CliError::failed(trouble.to_string())),
+                Err(failure) => Err(CliError::failed(failure.to_string())),
             };
         }
-        for work in self.work(paths, &mut code, err) {
+        for work in self.group_paths(paths, &mut code, err) {
             let done = match work {
-                Work::Table(directories) => segments::table(&directories, &self.output, progress, out, err),
-                Work::Files(files) => self.files(&files, filter, progress, &mut code, out, err),
+                PathGroup::Table(directories) => segments::table(&directories, &self.output, progress, out, err),
+                PathGroup::Files(files) => self.dump_files(&files, filter, progress, &mut code, out, err),
             };
             match done {
                 Ok(()) => {}
                 Err(ShowError::Cli(error)) => return Err(error),
                 Err(ShowError::Io(error)) if error.kind() == io::ErrorKind::BrokenPipe => return Ok(code),
-                Err(trouble) => {
+                Err(failure) => {
                     let _ = out.flush();
-                    code = tell(paths.first().map_or(Path::new(""), PathBuf::as_path), trouble, err);
+                    code = print_error(paths.first().map_or(Path::new(""), PathBuf::as_path), failure, err);
                 }
             }
         }
@@ -232,8 +232,8 @@ impl DumpLog {
                 let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
                 Ok(vec![(parent.to_path_buf(), vec![path.clone()])])
             } else {
-                directories_of(path).map(|all| {
-                    let logs = |dir: &PathBuf| logs_of(dir).unwrap_or_default();
+                partition_dirs(path).map(|all| {
+                    let logs = |dir: &PathBuf| segment_files(dir).unwrap_or_default();
                     all.into_iter().map(|dir| (dir.clone(), logs(&dir))).collect()
                 })
             };
@@ -248,7 +248,7 @@ impl DumpLog {
                         }
                     }
                 }
-                Err(trouble) => *code = tell(path, trouble, err),
+                Err(failure) => *code = print_error(path, failure, err),
             }
         }
         found
@@ -256,31 +256,34 @@ impl DumpLog {
 
     /// Groups consecutive paths into directories and files, keeping their order. Prints an error for a directory that
     /// cannot be used.
-    fn work(&self, paths: &[PathBuf], code: &mut Exit, err: &mut dyn Write) -> Vec<Work> {
+    fn group_paths(&self, paths: &[PathBuf], code: &mut Exit, err: &mut dyn Write) -> Vec<PathGroup> {
         let mut all = Vec::new();
         for path in paths {
             if !path.is_dir() {
                 push_file(&mut all, path.clone());
                 continue;
             }
-            match directories_of(path) {
+            match partition_dirs(path) {
                 Ok(directories) if self.wants_records() => {
                     for directory in directories {
-                        logs_of(&directory).unwrap_or_default().into_iter().for_each(|log| push_file(&mut all, log));
+                        segment_files(&directory)
+                            .unwrap_or_default()
+                            .into_iter()
+                            .for_each(|log| push_file(&mut all, log));
                     }
                 }
                 Ok(directories) => match all.last_mut() {
-                    Some(Work::Table(run)) => run.extend(directories),
-                    _ => all.push(Work::Table(directories)),
+                    Some(PathGroup::Table(run)) => run.extend(directories),
+                    _ => all.push(PathGroup::Table(directories)),
                 },
-                Err(trouble) => *code = tell(path, trouble, err),
+                Err(failure) => *code = print_error(path, failure, err),
             }
         }
         all
     }
 
     /// Dumps files in parallel and prints their output in the original order.
-    fn files(
+    fn dump_files(
         &self,
         files: &[PathBuf],
         filter: &Filter,
@@ -293,38 +296,38 @@ impl DumpLog {
         if !self.output.is_table() {
             out.write_all(lines::header(&self.output)?.as_bytes())?;
         }
-        let mut broken = Ok(());
+        let mut result = Ok(());
         in_order(
             files,
             cores(),
-            |path, put| {
-                let pieces = Pieces::new(put);
-                let mut heard = progress.file(bytes_to_read(path));
-                let done = self.file(path, filter, &mut heard, &mut pieces.answer(), &mut pieces.talk());
-                pieces.end(done);
+            |path, emit| {
+                let pieces = ChunkedOutput::new(emit);
+                let mut file_progress = progress.file(bytes_to_read(path));
+                let done = self.dump_file(path, filter, &mut file_progress, &mut pieces.stdout(), &mut pieces.stderr());
+                pieces.finish(done);
             },
             |path, piece| {
-                let told = match piece {
-                    Piece::Answer(bytes) => out.write_all(&bytes),
-                    Piece::Talk(bytes) => out.flush().and_then(|()| err.write_all(&bytes)),
-                    Piece::ShowError(ShowError::Cli(error)) => {
-                        broken = Err(ShowError::Cli(error));
+                let written = match piece {
+                    Chunk::Stdout(bytes) => out.write_all(&bytes),
+                    Chunk::Stderr(bytes) => out.flush().and_then(|()| err.write_all(&bytes)),
+                    Chunk::ShowError(ShowError::Cli(error)) => {
+                        result = Err(ShowError::Cli(error));
                         return false;
                     }
-                    Piece::ShowError(trouble) => {
+                    Chunk::ShowError(failure) => {
                         let flushed = out.flush();
-                        *code = tell(path, trouble, err);
+                        *code = print_error(path, failure, err);
                         flushed
                     }
                 };
-                if let Err(error) = told {
-                    broken = Err(ShowError::Io(error));
+                if let Err(error) = written {
+                    result = Err(ShowError::Io(error));
                     return false;
                 }
                 true
             },
         );
-        broken
+        result
     }
 
     const fn wants_contents(&self) -> bool {
@@ -364,57 +367,58 @@ impl DumpLog {
         }
     }
 
-    fn file(
+    fn dump_file(
         &self,
         path: &Path,
         filter: &Filter,
-        progress: &mut InFile<'_>,
+        progress: &mut FileProgress<'_>,
         out: &mut dyn Write,
         err: &mut dyn Write,
     ) -> Result<(), ShowError> {
         // Kafka's tool ignores a name with an unknown suffix without checking that the file exists.
         if !path.try_exists()? {
-            return Err(ShowError::Said("no such file or directory".to_owned()));
+            return Err(ShowError::Message("no such file or directory".to_owned()));
         }
         let decode = self.decode(path);
         let extension = path.extension().and_then(|extension| extension.to_str());
         if !self.output.is_table() {
-            return self.lines(path, extension, decode, filter, progress, out);
+            return self.dump_structured(path, extension, decode, filter, progress, out);
         }
-        let mut words = Vec::new();
-        let mut word = |on: bool, name: &str| {
+        let mut args = Vec::new();
+        let mut add_flag = |on: bool, name: &str| {
             if on {
-                words.push(format!("--{name}"));
+                args.push(format!("--{name}"));
             }
         };
         let contents = self.wants_contents();
-        word(contents, "print-data-log");
-        word(self.wants_records(), "deep-iteration");
-        word(contents && decode == Decode::Offsets, "offsets-decoder");
-        word(contents && decode == Decode::Transactions, "transaction-log-decoder");
-        word(contents && decode == Decode::ShareState, "share-group-state-decoder");
-        word(contents && decode == Decode::RemoteLog, "remote-log-metadata-decoder");
-        word(contents && decode == Decode::Metadata, "cluster-metadata-decoder");
-        word(self.verify_index_only, "verify-index-only");
-        word(self.index_sanity_check, "index-sanity-check");
-        let options = jopt::parse(OPTIONS, &words).map_err(|error| ShowError::Said(error.to_string()))?;
+        add_flag(contents, "print-data-log");
+        add_flag(self.wants_records(), "deep-iteration");
+        add_flag(contents && decode == Decode::Offsets, "offsets-decoder");
+        add_flag(contents && decode == Decode::Transactions, "transaction-log-decoder");
+        add_flag(contents && decode == Decode::ShareState, "share-group-state-decoder");
+        add_flag(contents && decode == Decode::RemoteLog, "remote-log-metadata-decoder");
+        add_flag(contents && decode == Decode::Metadata, "cluster-metadata-decoder");
+        add_flag(self.verify_index_only, "verify-index-only");
+        add_flag(self.index_sanity_check, "index-sanity-check");
+        let options = jopt::parse(OPTIONS, &args).map_err(|error| ShowError::Message(error.to_string()))?;
         let file = path.to_string_lossy();
         let mut streams = Streams { out, err };
-        let mut heard = |position| progress.at(position);
-        dump_files(std::iter::once(&*file), &options, filter, &mut heard, &mut streams).map_err(|stop| match stop {
+        let mut on_progress = |position| progress.set_position(position);
+        dump_files(std::iter::once(&*file), &options, filter, &mut on_progress, &mut streams).map_err(|stop| match stop
+        {
             Stop::Io(error) => ShowError::Io(error),
-            Stop::Usage(text) | Stop::Failure(text) => ShowError::Said(plain_words(&text)),
-            Stop::Exit(_) => ShowError::Said("the dump ended unexpectedly".to_owned()),
+            Stop::Usage(text) | Stop::Failure(text) => ShowError::Message(exception_message(&text)),
+            Stop::Exit(_) => ShowError::Message("the dump ended unexpectedly".to_owned()),
         })
     }
 
-    fn lines(
+    fn dump_structured(
         &self,
         path: &Path,
         extension: Option<&str>,
         decode: Decode,
         filter: &Filter,
-        progress: &mut InFile<'_>,
+        progress: &mut FileProgress<'_>,
         out: &mut dyn Write,
     ) -> Result<(), ShowError> {
         if self.verify_index_only || self.index_sanity_check {
@@ -433,48 +437,48 @@ impl DumpLog {
                 Decode::Metadata => Decoder::ClusterMetadata,
             };
             let decoder = self.wants_contents().then_some(decoder);
-            let wanted = lines::Wanted { deep: self.wants_records(), decoder, filter, output: &self.output };
-            return lines::log(path, &wanted, progress, out);
+            let options = lines::DumpOptions { deep: self.wants_records(), decoder, filter, output: &self.output };
+            return lines::log(path, &options, progress, out);
         }
         if !matches!(self.output.format, super::output::Format::Json | super::output::Format::Yaml) {
-            return Err(ShowError::Said(
+            return Err(ShowError::Message(
                 "-o csv and -o name only apply to records: use -o json or -o yaml for indexes and snapshots".to_owned(),
             ));
         }
         match lines::entries(path, &self.output, out)? {
             true => Ok(()),
-            false => Err(ShowError::Said("not a log segment, index or snapshot".to_owned())),
+            false => Err(ShowError::Message("not a log segment, index or snapshot".to_owned())),
         }
     }
 }
 
-fn push_file(all: &mut Vec<Work>, file: PathBuf) {
+fn push_file(all: &mut Vec<PathGroup>, file: PathBuf) {
     match all.last_mut() {
-        Some(Work::Files(run)) => run.push(file),
-        _ => all.push(Work::Files(vec![file])),
+        Some(PathGroup::Files(run)) => run.push(file),
+        _ => all.push(PathGroup::Files(vec![file])),
     }
 }
 
 /// Returns the partition directories at or under `path`.
-fn directories_of(path: &Path) -> Result<Vec<PathBuf>, ShowError> {
+fn partition_dirs(path: &Path) -> Result<Vec<PathBuf>, ShowError> {
     let found = partitions(path)?;
     if found.is_empty() {
-        return Err(ShowError::Said("no log segments in this directory".to_owned()));
+        return Err(ShowError::Message("no log segments in this directory".to_owned()));
     }
     Ok(found)
 }
 
-fn logs_of(directory: &Path) -> io::Result<Vec<PathBuf>> {
+fn segment_files(directory: &Path) -> io::Result<Vec<PathBuf>> {
     Ok(logbus_offline::dump::segments(directory)?.into_iter().map(|(log, _)| log).collect())
 }
 
 /// Returns the total size of the log segments at or under `path`, for the progress bar.
-fn all_bytes(path: &Path) -> u64 {
+fn total_bytes(path: &Path) -> u64 {
     if !path.is_dir() {
         return bytes_to_read(path);
     }
     let directories = partitions(path).unwrap_or_default();
-    directories.iter().flat_map(|dir| logs_of(dir).unwrap_or_default()).map(|log| bytes_to_read(&log)).sum()
+    directories.iter().flat_map(|dir| segment_files(dir).unwrap_or_default()).map(|log| bytes_to_read(&log)).sum()
 }
 
 /// Returns the size of a log segment or metadata snapshot. Indexes and producer snapshots are small and count as 0.

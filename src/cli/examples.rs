@@ -202,18 +202,18 @@ pub const EXAMPLES: &[(&str, &str)] = &[
 ];
 
 /// Adds the examples from [`EXAMPLES`] to every command that has none of its own.
-pub fn give(command: clap::Command) -> clap::Command {
-    of(command, "")
+pub fn add_to(command: clap::Command) -> clap::Command {
+    add_recursively(command, "")
 }
 
-fn of(mut command: clap::Command, path: &str) -> clap::Command {
+fn add_recursively(mut command: clap::Command, path: &str) -> clap::Command {
     let names: Vec<String> = command.get_subcommands().map(|sub| sub.get_name().to_owned()).collect();
     for name in names {
-        let below = if path.is_empty() { name.clone() } else { format!("{path} {name}") };
-        command = command.mut_subcommand(&name, |sub| of(sub, &below));
+        let sub_path = if path.is_empty() { name.clone() } else { format!("{path} {name}") };
+        command = command.mut_subcommand(&name, |sub| add_recursively(sub, &sub_path));
     }
-    let own = EXAMPLES.iter().find(|(of, _)| *of == path).filter(|_| command.get_after_help().is_none());
-    match own {
+    let entry = EXAMPLES.iter().find(|(of, _)| *of == path).filter(|_| command.get_after_help().is_none());
+    match entry {
         Some((_, lines)) => {
             let lines: String = lines.lines().map(|line| format!("\n  {line}")).collect();
             command.after_help(format!("Examples:{lines}"))
@@ -228,7 +228,7 @@ mod tests {
 
     #[test]
     fn every_entry_is_shown_in_help_and_fits_the_width() {
-        let root = give(<crate::Cli as clap::CommandFactory>::command());
+        let root = add_to(<crate::Cli as clap::CommandFactory>::command());
         for (path, lines) in EXAMPLES {
             let mut command = &root;
             for name in path.split(' ') {

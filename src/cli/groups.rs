@@ -3,8 +3,8 @@
 pub(super) mod delete;
 mod describe;
 mod list;
-pub(super) mod put_back;
 pub(super) mod reset_offsets;
+pub(super) mod restore;
 
 use clap::Subcommand;
 
@@ -24,9 +24,9 @@ pub enum Verb {
     /// Reset a group's offsets; shows the plan unless --execute is given
     ResetOffsets(reset_offsets::Args),
     /// Restore a group's offsets from before a reset; shows the plan unless --execute is given
-    UndoReset(put_back::UndoArgs),
+    UndoReset(restore::UndoArgs),
     /// Copy committed offsets to another group; shows the plan unless --execute is given
-    Clone(put_back::CloneArgs),
+    Clone(restore::CloneArgs),
     /// Delete groups that have no members
     Delete(delete::Args),
     /// Delete a group's committed offsets for some topics

@@ -8,7 +8,7 @@ use super::error::{CliError, Exit};
 use super::output::Listing;
 use super::table::Table;
 use crate::style::Style;
-use logbus_ops::health::{self, Check, Level, Limits, Look, Unit};
+use logbus_ops::health::{self, Check, Level, Limits, Sampling, Unit};
 
 /// Check cluster health; exit code 5 if a check fails
 #[derive(Debug, clap::Args)]
@@ -59,7 +59,7 @@ pub struct Args {
     #[arg(long, value_name = "TIME", default_value = "14d", value_parser = display::parse_duration, help_heading = "Limits")]
     certificate: Duration,
     /// Network capacity of each broker in bytes per second, such as 125MB
-    #[arg(long, value_name = "RATE", value_parser = crate::partitions::carry_out::rate)]
+    #[arg(long, value_name = "RATE", value_parser = crate::partitions::execute::parse_rate)]
     network: Option<u64>,
     /// How long to sample ISRs, latency and traffic; 0 skips the checks that need a sample
     #[arg(long, value_name = "TIME", default_value = "1s", value_parser = display::parse_duration)]
@@ -97,12 +97,13 @@ impl Args {
     }
 
     fn report(self) -> Result<Exit, CliError> {
-        let (limits, look) = (self.limits(), Look { sample: self.sample, network: self.network });
-        let doing = format!("sampling the cluster for {}", display::duration(self.sample));
-        let checks =
-            self.connect.run_shown(&doing, |cluster| async move { health::check(&cluster, look, &limits).await })?;
-        let bad = |check: &&Check| check.level == Level::Fail || self.strict && check.level == Level::Warn;
-        let names = || checks.iter().filter(bad).map(|check| check.check.to_owned()).collect();
+        let (limits, sampling) = (self.limits(), Sampling { sample: self.sample, network: self.network });
+        let activity = format!("sampling the cluster for {}", display::duration(self.sample));
+        let checks = self
+            .connect
+            .run_with_spinner(&activity, |cluster| async move { health::check(&cluster, sampling, &limits).await })?;
+        let is_failure = |check: &&Check| check.level == Level::Fail || self.strict && check.level == Level::Warn;
+        let names = || checks.iter().filter(is_failure).map(|check| check.check.to_owned()).collect();
         self.output.show_pages(
             "health",
             &checks,
@@ -110,7 +111,7 @@ impl Args {
             |_| table(&checks, Style::Human).render_with(false),
             |_, style| table(&checks, style),
         )?;
-        let failed: Vec<&Check> = checks.iter().filter(bad).collect();
+        let failed: Vec<&Check> = checks.iter().filter(is_failure).collect();
         if failed.is_empty() {
             return Ok(Exit::Done);
         }
@@ -127,7 +128,7 @@ impl Args {
 fn table(checks: &[Check], style: Style) -> Table {
     let mut table = Table::new(&["LEVEL", "CHECK", ">VALUE", ">LIMIT", "DETAIL"]);
     for check in checks {
-        let limit = value(check.limit, check.unit, style);
+        let limit = format_value(check.limit, check.unit, style);
         table.row([
             match check.level {
                 Level::Fail => "FAIL",
@@ -137,7 +138,7 @@ fn table(checks: &[Check], style: Style) -> Table {
             }
             .to_owned(),
             check.check.to_owned(),
-            display::or_empty(check.value, |found| value(found, check.unit, style)),
+            display::or_empty(check.value, |found| format_value(found, check.unit, style)),
             if style.is_exact() { limit } else { format!("({limit})") },
             check.detail.clone(),
         ]);
@@ -145,7 +146,7 @@ fn table(checks: &[Check], style: Style) -> Table {
     table
 }
 
-fn value(value: f64, unit: Unit, style: Style) -> String {
+fn format_value(value: f64, unit: Unit, style: Style) -> String {
     let exact = style.is_exact();
     match unit {
         Unit::Count => style.count(value as i64),

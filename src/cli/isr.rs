@@ -4,11 +4,11 @@ use super::connect::Connect;
 use super::display;
 use super::error::{CliError, Exit};
 use super::output::Listing;
-use super::partial_answer::PartialAnswer;
+use super::partial_result::PartialResult;
 use super::table::Table;
 use crate::style::Style;
 use logbus_model::TimestampMs;
-use logbus_ops::isr::{self, OutOfSync, Why};
+use logbus_ops::isr::{self, OutOfSync, OutOfSyncReason};
 
 /// Show out-of-sync replicas, their lag and the cause
 #[derive(Debug, clap::Args)]
@@ -31,13 +31,13 @@ impl Args {
     fn report(self) -> Result<Exit, CliError> {
         let names = (!self.topics.is_empty()).then_some(self.topics);
         let operation = |cluster| async move { isr::out_of_sync(&cluster, names.as_deref()).await };
-        let (found, evidence) = self.connect.run_proven("querying all brokers", operation)?;
-        let untold = PartialAnswer::of(&evidence);
+        let (found, evidence) = self.connect.run_with_evidence("querying all brokers", operation)?;
+        let missing = PartialResult::from_evidence(&evidence);
         if found.is_empty() && self.output.is_table() {
-            if untold.is_empty() {
+            if missing.is_empty() {
                 note!("all replicas are in sync");
             }
-            return Ok(untold.end(false));
+            return Ok(missing.finish(false));
         }
         let names = || found.iter().map(|f| format!("{}:{}", f.topic, f.partition)).collect();
         self.output.show("isr", &found, names, |_, style| table(&found, style))?;
@@ -52,7 +52,7 @@ impl Args {
             }
             note!("next: {}", next.join("   "));
         }
-        Ok(untold.end(true))
+        Ok(missing.finish(true))
     }
 }
 
@@ -71,20 +71,22 @@ fn table(found: &[OutOfSync], style: Style) -> Table {
             display::or_empty(f.since_ms, |since| style.millis((now - since).max(0))),
             display::or_empty(f.behind_records, |records| records.to_string()),
             display::or_empty(f.behind_bytes, |bytes| style.size(bytes)),
-            why(f, style),
+            reason(f, style),
         ]);
     }
     table
 }
 
-fn why(f: &OutOfSync, style: Style) -> String {
+fn reason(f: &OutOfSync, style: Style) -> String {
     let id = f.replica;
     let silent = f.silent_ms.map_or_else(String::new, |ms| format!("; no heartbeat for {}", style.millis(ms)));
     match f.why {
-        Why::NotRegistered => format!("broker {id} is down or not registered{silent}"),
-        Why::Fenced => format!("broker {id} is fenced: it is starting, stopping or not sending heartbeats{silent}"),
-        Why::OfflineDir => format!("a log directory of broker {id} is offline"),
-        Why::Lagging => {
+        OutOfSyncReason::NotRegistered => format!("broker {id} is down or not registered{silent}"),
+        OutOfSyncReason::Fenced => {
+            format!("broker {id} is fenced: it is starting, stopping or not sending heartbeats{silent}")
+        }
+        OutOfSyncReason::OfflineDir => format!("a log directory of broker {id} is offline"),
+        OutOfSyncReason::Lagging => {
             let disk = f.full_disk.map_or_else(String::new, |percent| format!("; its disk is {percent} % full"));
             format!("broker {id} is up but lagging{disk}")
         }

@@ -8,7 +8,7 @@ use super::connect::Connect;
 use super::display;
 use super::error::{CliError, Exit};
 use super::output::Listing;
-use super::partial_answer::PartialAnswer;
+use super::partial_result::PartialResult;
 use super::table::Table;
 use crate::style::Style;
 use logbus_cli_common::terminal::cell;
@@ -46,7 +46,7 @@ const ALL_SAMPLE: Duration = Duration::from_secs(1);
 
 /// A row of the JSON output.
 #[derive(Serialize)]
-struct Shown<'a> {
+struct LagRow<'a> {
     #[serde(flatten)]
     row: &'a TopicLag,
     /// The records that are known to be unread. `--max` applies to this.
@@ -54,9 +54,9 @@ struct Shown<'a> {
     unknown_partitions: usize,
 }
 
-impl<'a> Shown<'a> {
-    fn new(row: &'a TopicLag) -> Shown<'a> {
-        Shown { row, min_unread: row.min_unread(), unknown_partitions: row.unknown_partitions() }
+impl<'a> LagRow<'a> {
+    fn new(row: &'a TopicLag) -> LagRow<'a> {
+        LagRow { row, min_unread: row.min_unread(), unknown_partitions: row.unknown_partitions() }
     }
 }
 
@@ -70,35 +70,36 @@ impl Args {
         let groups = (!self.groups.is_empty()).then(|| self.groups.clone());
         // A user who names a group wants its consumption rate. A user who lists all groups wants a quick overview.
         let sample = self.sample.unwrap_or(if groups.is_some() { NAMED_SAMPLE } else { ALL_SAMPLE });
-        let doing = format!("measuring consumption for {}", display::duration(sample));
+        let activity = format!("measuring consumption for {}", display::duration(sample));
         let operation = |cluster| async move { lag::lag(&cluster, groups.as_deref(), sample).await };
-        let (Lags { mut rows, untold: silent }, evidence) = self.connect.run_proven(&doing, operation)?;
-        let mut untold = PartialAnswer::of(&evidence);
-        silent.into_iter().for_each(|(subject, error)| untold.add(&subject, error));
+        let (Lags { mut rows, untold: silent }, evidence) = self.connect.run_with_evidence(&activity, operation)?;
+        let mut missing = PartialResult::from_evidence(&evidence);
+        silent.into_iter().for_each(|(subject, error)| missing.add(&subject, error));
         for group in rows.chunk_by(|a, b| a.group == b.group) {
-            untold.add_partitions(&group[0].group, group.iter().flat_map(|row| &row.partitions).map(|p| &p.standing));
+            missing.add_partitions(&group[0].group, group.iter().flat_map(|row| &row.partitions).map(|p| &p.standing));
         }
         rows.sort_rows_by_key(|row| {
             std::cmp::Reverse((row.unknown_partitions() > 0, min_lag_ms(row), row.min_unread()))
         });
         if !rows.is_empty() || !self.output.is_table() {
             let names = || rows.iter().map(|r| r.group.clone()).collect();
-            let shown: Vec<Shown<'_>> = rows.iter().map(Shown::new).collect();
+            let shown: Vec<LagRow<'_>> = rows.iter().map(LagRow::new).collect();
             self.output.show("lag", &shown, names, |_, style| table(&rows, style))?;
         }
-        if untold.is_empty() && self.output.is_table() {
+        if missing.is_empty() && self.output.is_table() {
             self.print_hints(&rows);
         }
-        let exit = untold.end(!rows.is_empty());
+        let exit = missing.finish(!rows.is_empty());
         if self.max.is_none() && self.max_time.is_none() {
             return Ok(exit);
         }
         let hint = "`logbus groups describe GROUP` shows the lag of each partition";
         let fails = |what: String| Err(CliError::failed(what).with_exit(Exit::ConditionFails).with_hint(hint));
-        let (over, unproven) = (|row: &&TopicLag| self.is_over(row), |row: &&TopicLag| self.is_unproven(row));
-        let worst = rows.iter().filter(over).count();
-        if worst > 0 {
-            return fails(format!("lag is above the limit in {worst} of {}", plural(rows.len(), "row")));
+        let (over, unproven) =
+            (|row: &&TopicLag| self.exceeds_limit(row), |row: &&TopicLag| self.is_indeterminate(row));
+        let over_limit = rows.iter().filter(over).count();
+        if over_limit > 0 {
+            return fails(format!("lag is above the limit in {over_limit} of {}", plural(rows.len(), "row")));
         }
         if let Some(row) = rows.iter().find(unproven) {
             return fails(format!(
@@ -123,21 +124,21 @@ impl Args {
         if let Some(row) = rows.iter().find(|row| matches!(row.verdict, Verdict::Rebalancing { .. })) {
             note!("hint: consumers of {} may exceed max.poll.interval.ms, or keep restarting", cell(&row.group));
         }
-        let is_open = |row: &&TopicLag| row.verdict.is_standstill() && row.verdict != Verdict::Stalled;
-        if let Some(row) = rows.iter().find(is_open).filter(|_| self.sample.is_none()) {
+        let needs_longer_sample = |row: &&TopicLag| row.verdict.is_standstill() && row.verdict != Verdict::Stalled;
+        if let Some(row) = rows.iter().find(needs_longer_sample).filter(|_| self.sample.is_none()) {
             note!("next: {}", SuggestedCommand::new("lag").arg(&row.group).flag("--sample 1m"));
         }
     }
 
     /// Returns whether the lag is known to exceed a limit.
-    fn is_over(&self, row: &TopicLag) -> bool {
+    fn exceeds_limit(&self, row: &TopicLag) -> bool {
         let records = self.max.is_some_and(|max| row.min_unread() > max);
         let time = self.max_time.is_some_and(|max| min_lag_ms(row).is_some_and(|ms| ms as u128 > max.as_millis()));
         records || time
     }
 
     /// Returns whether the lag cannot be compared with the limits. Unavailable partitions are reported separately.
-    fn is_unproven(&self, row: &TopicLag) -> bool {
+    fn is_indeterminate(&self, row: &TopicLag) -> bool {
         let has_no_time = |p: &lag::JudgedPartition| p.lag_ms.is_none() && p.lag.is_some_and(|lag| lag > 0);
         row.is_past_end() || self.max_time.is_some() && row.partitions.iter().any(has_no_time)
     }

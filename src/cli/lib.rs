@@ -40,7 +40,7 @@ mod metrics;
 mod offsets;
 mod output;
 mod overview;
-mod partial_answer;
+mod partial_result;
 mod partitions;
 mod produce;
 mod producers;

@@ -59,29 +59,29 @@ fn program() -> Result<PathBuf, CliError> {
     Ok(fs::canonicalize(std::env::current_exe()?)?)
 }
 
-fn look(folder: &Path, program: &Path) -> Result<Vec<Link>, CliError> {
+fn inspect(folder: &Path, program: &Path) -> Result<Vec<Link>, CliError> {
     if let Err(error) = fs::read_dir(folder) {
         return Err(CliError::file("read", folder, &error));
     }
     let names: Vec<String> = kafka::programs().flat_map(|name| [name.to_owned(), format!("{name}.sh")]).collect();
-    links::look(folder, &names, program).map_err(|error| CliError::file("read", folder, &error))
+    links::inspect(folder, &names, program).map_err(|error| CliError::file("read", folder, &error))
 }
 
 impl ChangeArgs {
     fn install(self) -> Result<Exit, CliError> {
         let program = program()?;
-        let (mut made, mut there, mut foreign) = (0, 0, 0);
-        for link in look(&self.folder, &program)? {
+        let (mut created, mut existing, mut foreign) = (0, 0, 0);
+        for link in inspect(&self.folder, &program)? {
             match link.state {
                 LinkState::Missing => {
                     if !self.dry_run {
                         links::make(&link, &program).map_err(|error| CliError::file("create", &link.path, &error))?;
                     }
-                    made += 1;
+                    created += 1;
                     let verb = if self.dry_run { "would link" } else { "linked" };
                     say(&format!("{verb} {}\n", link.path.display()))?;
                 }
-                LinkState::Ours => there += 1,
+                LinkState::Ours => existing += 1,
                 LinkState::Foreign => {
                     foreign += 1;
                     CliError::failed(format!(
@@ -94,8 +94,8 @@ impl ChangeArgs {
             }
         }
         let verb = if self.dry_run { "to create" } else { "created" };
-        note!("{} {verb}, {there} already present, {foreign} skipped", plural(made, "link"));
-        Ok(match (foreign, made + there) {
+        note!("{} {verb}, {existing} already present, {foreign} skipped", plural(created, "link"));
+        Ok(match (foreign, created + existing) {
             (0, _) => Exit::Done,
             (_, 0) => Exit::Failed,
             _ => Exit::Partly,
@@ -104,7 +104,7 @@ impl ChangeArgs {
 
     fn remove(self) -> Result<Exit, CliError> {
         let mut removed = 0;
-        for link in look(&self.folder, &program()?)?.iter().filter(|link| link.state == LinkState::Ours) {
+        for link in inspect(&self.folder, &program()?)?.iter().filter(|link| link.state == LinkState::Ours) {
             if !self.dry_run {
                 links::remove(link).map_err(|error| CliError::file("remove", &link.path, &error))?;
             }
@@ -118,7 +118,7 @@ impl ChangeArgs {
 
 impl ListArgs {
     fn run(self) -> Result<Exit, CliError> {
-        let found = look(&self.folder, &program()?)?;
+        let found = inspect(&self.folder, &program()?)?;
         let names =
             || found.iter().filter(|l| l.state == LinkState::Ours).map(|l| l.path.display().to_string()).collect();
         self.output.show("links", &found, names, |_, _| {

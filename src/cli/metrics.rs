@@ -42,7 +42,7 @@ impl Verb {
 
 /// Options for connecting to a broker's admin daemon.
 #[derive(Clone, Debug, Args)]
-struct Admin {
+struct AdminOptions {
     /// URL of the broker's admin daemon
     #[arg(
         short,
@@ -61,10 +61,10 @@ struct Admin {
     timeout: Duration,
 }
 
-impl Admin {
-    fn ask(&self) -> Result<Vec<Family>, CliError> {
+impl AdminOptions {
+    fn scrape(&self) -> Result<Vec<Family>, CliError> {
         let settings =
-            self.command_config.as_deref().map(connect::properties_in).transpose()?.unwrap_or_default().resolved()?;
+            self.command_config.as_deref().map(connect::load_properties).transpose()?.unwrap_or_default().resolved()?;
         Ok(block_on(metrics::get(&self.admin, &settings, self.timeout))??)
     }
 }
@@ -91,7 +91,7 @@ impl From<MetricsError> for CliError {
 
 /// Selects metrics by name, or by a prefix that ends in `*`, and by label.
 #[derive(Clone, Debug, Args)]
-struct Wanted {
+struct MetricFilter {
     /// Metric names; end a name with * to match a prefix, as in `kafka_log_*`
     #[arg(required = true, value_name = "METRIC")]
     names: Vec<String>,
@@ -100,26 +100,26 @@ struct Wanted {
     labels: Vec<(String, String)>,
 }
 
-impl Wanted {
+impl MetricFilter {
     /// Returns the matching samples. Fails if a name matches no metric.
-    fn of(&self, families: Vec<Family>) -> Result<Vec<Sample>, CliError> {
+    fn select(&self, families: Vec<Family>) -> Result<Vec<Sample>, CliError> {
         for name in &self.names {
-            if !families.iter().any(|family| fits(&family.name, name)) {
+            if !families.iter().any(|family| name_matches(&family.name, name)) {
                 return Err(CliError::failed(format!("metric {name} does not exist"))
                     .with_hint("run `logbus metrics list` to see the available metrics"));
             }
         }
-        let meant = |family: &Family| self.names.iter().any(|name| fits(&family.name, name));
+        let is_selected = |family: &Family| self.names.iter().any(|name| name_matches(&family.name, name));
         let labelled = |sample: &Sample| self.labels.iter().all(|(name, value)| sample.labels.get(name) == Some(value));
-        Ok(families.into_iter().filter(meant).flat_map(|family| family.samples).filter(labelled).collect())
+        Ok(families.into_iter().filter(is_selected).flat_map(|family| family.samples).filter(labelled).collect())
     }
 }
 
-fn fits(name: &str, wanted: &str) -> bool {
-    wanted.strip_suffix('*').map_or(name == wanted, |begin| name.starts_with(begin))
+fn name_matches(name: &str, pattern: &str) -> bool {
+    pattern.strip_suffix('*').map_or(name == pattern, |prefix| name.starts_with(prefix))
 }
 
 /// Formats a value, without a fraction if it is a whole number.
-fn number(value: f64) -> String {
+fn format_value(value: f64) -> String {
     if value.fract() == 0.0 && value.abs() < 1e15 { format!("{value:.0}") } else { format!("{value}") }
 }

@@ -16,21 +16,21 @@ macro_rules! note {
 }
 
 /// Implements `note!`.
-pub fn line(words: Arguments<'_>) {
-    let words = format!("{words}\n");
-    let words = terminal::for_err(&words);
-    if !super::watch::keep_note(&words) {
-        let _ = std::io::stderr().write_all(words.as_bytes());
+pub fn line(message: Arguments<'_>) {
+    let message = format!("{message}\n");
+    let message = terminal::for_err(&message);
+    if !super::watch::capture_stderr(&message) {
+        let _ = std::io::stderr().write_all(message.as_bytes());
     }
 }
 
 /// Warns about client properties that will not have the intended effect. Each warning is printed once, because a
 /// command may load the same file several times.
-pub fn remarks(place: &str, properties: &Properties) {
-    static TOLD: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+pub fn warn_about_properties(source: &str, properties: &Properties) {
+    static PRINTED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
     for remark in properties.remarks() {
-        let remark = format!("warning: {place}: {remark}");
-        if TOLD.lock().insert(remark.clone()) {
+        let remark = format!("warning: {source}: {remark}");
+        if PRINTED.lock().insert(remark.clone()) {
             note!("{remark}");
         }
     }

@@ -178,11 +178,11 @@ impl Output {
         table: impl Fn(bool, Style) -> Table,
     ) -> Result<String, CliError> {
         let mut names = Some(names);
-        self.text_of(kind, &|| to_value(data), &mut || names.take().map_or_else(Vec::new, |names| names()), &table)
+        self.render_dyn(kind, &|| to_value(data), &mut || names.take().map_or_else(Vec::new, |names| names()), &table)
     }
 
     /// The non-generic part of `render`, compiled once rather than for each of about a hundred document types.
-    fn text_of(
+    fn render_dyn(
         &self,
         kind: &'static str,
         data: &dyn Fn() -> Result<Value, CliError>,
@@ -192,15 +192,15 @@ impl Output {
         match self.format {
             Format::Table | Format::Wide => {
                 let wide = self.is_wide() || !self.columns.is_empty();
-                Ok(self.arranged(table(wide, Style::Human), table)?.render_with(!self.no_headers))
+                Ok(self.arrange(table(wide, Style::Human), table)?.render_with(!self.no_headers))
             }
             Format::Csv => {
                 let exact = table(true, Style::Exact);
-                Ok(self.arranged(exact, table)?.csv(!self.no_headers))
+                Ok(self.arrange(exact, table)?.csv(!self.no_headers))
             }
             Format::Name => {
                 let mut names = names();
-                if let Some(order) = self.order_of(table, names.len())? {
+                if let Some(order) = self.item_order(table, names.len())? {
                     names = order.into_iter().map(|i| names[i].clone()).collect();
                 }
                 Ok(names.iter().map(|name| format!("{}\n", terminal::cell(name))).collect())
@@ -208,7 +208,7 @@ impl Output {
             Format::Json | Format::Yaml => {
                 let mut data = data()?;
                 let rows = data.as_array().map_or(usize::MAX, Vec::len);
-                if let Some(order) = self.order_of(table, rows)?
+                if let Some(order) = self.item_order(table, rows)?
                     && let Some(all) = data.as_array_mut()
                 {
                     *all = order.into_iter().map(|i| all[i].clone()).collect();
@@ -224,7 +224,7 @@ impl Output {
         if self.columns.is_empty() {
             return Ok(rows.csv(headers));
         }
-        let chosen = self.columns.iter().map(|name| find(rows, name)).collect::<Result<Vec<_>, _>>()?;
+        let chosen = self.columns.iter().map(|name| find_column(rows, name)).collect::<Result<Vec<_>, _>>()?;
         Ok(rows.with_columns(&chosen).csv(headers))
     }
 
@@ -270,22 +270,22 @@ impl Output {
     }
 
     /// Applies `--sort` and `--columns` to a table.
-    fn arranged(&self, mut shown: Table, table: &dyn Fn(bool, Style) -> Table) -> Result<Table, CliError> {
-        if let Some(order) = self.order(table)? {
+    fn arrange(&self, mut shown: Table, table: &dyn Fn(bool, Style) -> Table) -> Result<Table, CliError> {
+        if let Some(order) = self.row_order(table)? {
             shown.reorder(&order);
         }
         if self.columns.is_empty() {
             return Ok(shown);
         }
-        let chosen = self.columns.iter().map(|name| find(&shown, name)).collect::<Result<Vec<_>, _>>()?;
+        let chosen = self.columns.iter().map(|name| find_column(&shown, name)).collect::<Result<Vec<_>, _>>()?;
         Ok(shown.with_columns(&chosen))
     }
 
     /// Returns the row order for `--sort`. Compares exact values, because `1.2 GiB` does not sort correctly as text.
-    fn order(&self, table: &dyn Fn(bool, Style) -> Table) -> Result<Option<Vec<usize>>, CliError> {
+    fn row_order(&self, table: &dyn Fn(bool, Style) -> Table) -> Result<Option<Vec<usize>>, CliError> {
         let Some(sort) = &self.sort else { return Ok(None) };
         let exact = table(true, Style::Exact);
-        let column = find(&exact, &sort.column)?;
+        let column = find_column(&exact, &sort.column)?;
         let keys: Vec<&str> = exact.column(column).map(|cell| if cell == display::EMPTY { "" } else { cell }).collect();
         let mut order: Vec<usize> = (0..keys.len()).collect();
         order.sort_rows_by(|&a, &b| compare(keys[a], keys[b], sort.descending));
@@ -293,13 +293,17 @@ impl Output {
     }
 
     /// Returns the sort order for a list of names or document items, which must have one item per table row.
-    fn order_of(&self, table: &dyn Fn(bool, Style) -> Table, things: usize) -> Result<Option<Vec<usize>>, CliError> {
+    fn item_order(
+        &self,
+        table: &dyn Fn(bool, Style) -> Table,
+        item_count: usize,
+    ) -> Result<Option<Vec<usize>>, CliError> {
         if !self.columns.is_empty() {
             return Err(CliError::usage("--columns requires table, wide or csv output")
                 .with_hint("use `jq` to select fields from -o json"));
         }
-        match self.order(table)? {
-            Some(order) if order.len() != things => Err(CliError::usage(
+        match self.row_order(table)? {
+            Some(order) if order.len() != item_count => Err(CliError::usage(
                 "--sort is not supported with this output format, whose items differ from the table's rows",
             )
             .with_hint("use -o csv")),
@@ -310,22 +314,22 @@ impl Output {
 
 /// Compares numbers numerically and text lexically. Empty cells always sort last.
 fn compare(a: &str, b: &str, descending: bool) -> Ordering {
-    let turned = |order: Ordering| if descending { order.reverse() } else { order };
+    let directed = |order: Ordering| if descending { order.reverse() } else { order };
     match (a.is_empty(), b.is_empty()) {
         (true, true) => Ordering::Equal,
         (true, false) => Ordering::Greater,
         (false, true) => Ordering::Less,
         (false, false) => match (a.parse::<f64>(), b.parse::<f64>()) {
-            (Ok(x), Ok(y)) => turned(x.total_cmp(&y)),
-            (Ok(_), Err(_)) => turned(Ordering::Less),
-            (Err(_), Ok(_)) => turned(Ordering::Greater),
-            (Err(_), Err(_)) => turned(a.cmp(b)),
+            (Ok(x), Ok(y)) => directed(x.total_cmp(&y)),
+            (Ok(_), Err(_)) => directed(Ordering::Less),
+            (Err(_), Ok(_)) => directed(Ordering::Greater),
+            (Err(_), Err(_)) => directed(a.cmp(b)),
         },
     }
 }
 
 /// Finds a column by name, ignoring case and treating `-` and `_` as spaces.
-fn find(table: &Table, name: &str) -> Result<usize, CliError> {
+fn find_column(table: &Table, name: &str) -> Result<usize, CliError> {
     let plain = |text: &str| text.trim().to_lowercase().replace(['-', '_'], " ");
     let wanted = plain(name);
     table.headers().position(|header| plain(header) == wanted).ok_or_else(|| {
@@ -348,11 +352,11 @@ fn json_text<T: Serialize + ?Sized>(kind: &'static str, data: &T) -> Result<Stri
     let document = Document { schema: SCHEMA, kind, data };
     let text = serde_json::to_string_pretty(&document)
         .map_err(|e| CliError::failed(format!("cannot serialize the output as JSON: {e}")))?;
-    Ok(format!("{}\n", escaped(&text)))
+    Ok(format!("{}\n", escape_controls(&text)))
 }
 
 /// Escapes DEL and the C1 control characters, which JSON allows but a terminal would interpret.
-fn escaped(json: &str) -> Cow<'_, str> {
+fn escape_controls(json: &str) -> Cow<'_, str> {
     let is_control = |c: char| matches!(c, '\u{7f}'..='\u{9f}');
     if !json.contains(is_control) {
         return Cow::Borrowed(json);
@@ -364,7 +368,7 @@ fn escaped(json: &str) -> Cow<'_, str> {
 /// Writes to stdout. Exits quietly if the reader has closed the pipe, as `head` does.
 pub fn say(text: &str) -> Result<(), CliError> {
     let text = terminal::for_out(text);
-    if watch::keep(&text) {
+    if watch::capture_stdout(&text) {
         return Ok(());
     }
     watch::write_out(&text)
@@ -396,7 +400,7 @@ mod tests {
     }
 
     fn first_column(output: &Output) -> Vec<String> {
-        let arranged = output.arranged(table(true, Style::Human), &table).unwrap();
+        let arranged = output.arrange(table(true, Style::Human), &table).unwrap();
         arranged.column(0).map(str::to_owned).collect()
     }
 
@@ -408,16 +412,16 @@ mod tests {
 
     #[test]
     fn selects_columns_in_order_and_by_any_spelling() {
-        let shown = output(&["last-record", "ID", "topic"], None).arranged(table(true, Style::Human), &table).unwrap();
+        let shown = output(&["last-record", "ID", "topic"], None).arrange(table(true, Style::Human), &table).unwrap();
         assert_eq!(shown.headers().collect::<Vec<_>>(), ["LAST RECORD", "ID", "TOPIC"]);
-        assert!(output(&["colour"], None).arranged(table(true, Style::Human), &table).is_err());
+        assert!(output(&["colour"], None).arrange(table(true, Style::Human), &table).is_err());
     }
 
     #[test]
     fn sorts_documents_only_if_items_match_rows() {
-        assert_eq!(output(&[], Some("topic")).order_of(&table, 4).unwrap(), Some(vec![2, 3, 1, 0]));
-        assert!(output(&[], Some("topic")).order_of(&table, 3).is_err());
-        assert!(output(&["topic"], None).order_of(&table, 4).is_err());
+        assert_eq!(output(&[], Some("topic")).item_order(&table, 4).unwrap(), Some(vec![2, 3, 1, 0]));
+        assert!(output(&[], Some("topic")).item_order(&table, 3).is_err());
+        assert!(output(&["topic"], None).item_order(&table, 4).is_err());
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! `logbus partitions`.
 
-pub(super) mod carry_out;
 pub(super) mod elect;
+pub(super) mod execute;
 mod move_dir;
 mod reassign;
 

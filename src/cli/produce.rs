@@ -81,7 +81,7 @@ impl Args {
         {
             properties.set(key, value);
         }
-        note::remarks("-X", &self.properties.iter().cloned().collect());
+        note::warn_about_properties("-X", &self.properties.iter().cloned().collect());
         let config = ProducerConfig::from_properties(&properties)?;
         let max_request_size = config.max_request_size;
         let producer = Producer::new(Cluster::new(client), config);
@@ -95,18 +95,18 @@ impl Args {
                 display::duration(started.elapsed()),
             );
         }
-        Ok(if sent.cut > 0 { Exit::Partly } else { Exit::Done })
+        Ok(if sent.truncated > 0 { Exit::Partly } else { Exit::Done })
     }
 
-    async fn send_all(&self, mut producer: Producer, max_request_size: usize) -> Result<Sent, CliError> {
+    async fn send_all(&self, mut producer: Producer, max_request_size: usize) -> Result<Totals, CliError> {
         // Report a missing topic before the user types anything.
         producer.prepare(&self.topic).await?;
-        let mut sent = Sent::default();
+        let mut sent = Totals::default();
         let read = self.send_lines(&mut producer, max_request_size, &mut sent).await;
         // If a line cannot be sent, still deliver the lines before it.
         let flushed = producer.flush().await;
         if let Some(failure) = flushed.err().or_else(|| producer.failure().cloned()) {
-            return Err(undelivered(failure, &producer));
+            return Err(delivery_error(failure, &producer));
         }
         match read {
             Ok(()) => Ok(sent),
@@ -129,7 +129,7 @@ impl Args {
         &self,
         producer: &mut Producer,
         max_request_size: usize,
-        sent: &mut Sent,
+        sent: &mut Totals,
     ) -> Result<(), CliError> {
         let file = self.file.as_deref();
         let mut input = lines::read(file, max_request_size)
@@ -159,10 +159,10 @@ impl Args {
             for line in lines::lines(&chunk) {
                 sent.lines += 1;
                 let line_number = sent.lines;
-                if lines::is_cut(line, file) {
-                    note!("line {line_number} was not sent: {}", lines::CUT);
+                if lines::is_truncated(line, file) {
+                    note!("line {line_number} was not sent: {}", lines::TRUNCATED_BY_TERMINAL);
                     note!("hint: use -f FILE or a pipe for longer lines");
-                    sent.cut += 1;
+                    sent.truncated += 1;
                     continue;
                 }
                 if all_text && !is_text && std::str::from_utf8(line).is_err() {
@@ -206,16 +206,16 @@ impl Args {
 }
 
 #[derive(Default)]
-struct Sent {
+struct Totals {
     /// Number of lines read.
     lines: u64,
     records: u64,
     /// Number of lines that the terminal truncated, which are not sent.
-    cut: u64,
+    truncated: u64,
     bytes: u64,
 }
 
-fn undelivered(error: logbus_client::ClientError, producer: &Producer) -> CliError {
+fn delivery_error(error: logbus_client::ClientError, producer: &Producer) -> CliError {
     let done = producer.delivered();
     let error = CliError::from(error);
     if done > 0 {

@@ -61,11 +61,11 @@ impl Args {
         let (topic, wanted, broker) = (self.topic, self.partitions, self.broker);
         let found = self.connect.run(|cluster| async move {
             let all = transactions::partitions_to_search(&cluster, std::slice::from_ref(&topic), broker).await?;
-            let asked: Vec<At> = match wanted[..] {
+            let requested: Vec<At> = match wanted[..] {
                 [] => all,
                 _ => wanted.into_iter().map(|partition| (topic.clone(), partition)).collect(),
             };
-            transactions::describe_producers(&cluster, &asked, broker).await
+            transactions::describe_producers(&cluster, &requested, broker).await
         })?;
         let partitions = found.len();
         let (mut rows, mut refused) = (Vec::new(), 0);

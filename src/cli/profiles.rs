@@ -75,17 +75,17 @@ impl UseArgs {
 impl DeleteArgs {
     fn run(self) -> Result<Exit, CliError> {
         let profiles = Profiles::of_user()?;
-        let mut refused = 0;
+        let mut failed = 0;
         for name in &self.names {
             match profiles.delete(name) {
                 Ok(()) => say(&format!("deleted profile {name}\n"))?,
                 Err(error) => {
-                    refused += 1;
+                    failed += 1;
                     CliError::from(error).print();
                 }
             }
         }
-        Ok(match refused {
+        Ok(match failed {
             0 => Exit::Done,
             n if n == self.names.len() => Exit::Failed,
             _ => Exit::Partly,

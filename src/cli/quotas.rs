@@ -77,12 +77,12 @@ impl Entity {
 }
 
 /// Formats an entity as `user alice, client (default)`.
-fn shown(parts: &[Part]) -> String {
-    let part = |part: &Part| format!("{} {}", word(part.kind), part.name.as_deref().unwrap_or("(default)"));
+fn entity_text(parts: &[Part]) -> String {
+    let part = |part: &Part| format!("{} {}", entity_type_name(part.kind), part.name.as_deref().unwrap_or("(default)"));
     parts.iter().map(part).collect::<Vec<_>>().join(", ")
 }
 
-const fn word(kind: EntityType) -> &'static str {
+const fn entity_type_name(kind: EntityType) -> &'static str {
     match kind {
         EntityType::User => "user",
         EntityType::ClientId => "client",

@@ -15,7 +15,7 @@ use report::Totals;
 
 /// Output format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum Form {
+enum OutputFormat {
     /// Human-readable text
     Text,
     /// One JSON document
@@ -57,8 +57,8 @@ pub struct Args {
     #[arg(long)]
     trace: bool,
     /// Output format
-    #[arg(short = 'o', long, value_enum, default_value_t = Form::Text, value_name = "FORMAT", help_heading = "Output")]
-    output: Form,
+    #[arg(short = 'o', long, value_enum, default_value_t = OutputFormat::Text, value_name = "FORMAT", help_heading = "Output")]
+    output: OutputFormat,
 }
 
 impl Args {
@@ -76,7 +76,7 @@ impl Args {
             let (report, history) = run_seed(options);
             totals.add(&report);
             if !report.holds() {
-                if self.output == Form::Text {
+                if self.output == OutputFormat::Text {
                     say(&report::failure(&report))?;
                 }
                 failed.push(report);
@@ -89,8 +89,10 @@ impl Args {
             written.map_err(|e| CliError::file("write", file, &e))?;
         }
         match self.output {
-            Form::Json => print_json("simulation", &report::Answer { totals: &totals, failed: &failed })?,
-            Form::Text => say(&totals.in_words())?,
+            OutputFormat::Json => {
+                print_json("simulation", &report::SimulationReport { totals: &totals, failed: &failed })?
+            }
+            OutputFormat::Text => say(&totals.to_text())?,
         }
         if let Some(first) = failed.first() {
             let error =
@@ -99,7 +101,7 @@ impl Args {
             return Err(error.with_exit(Exit::ConditionFails).with_hint(hint));
         }
         let missed = totals.missed();
-        if missed.is_empty() || totals.steps < ENOUGH_STEPS {
+        if missed.is_empty() || totals.steps < MIN_STEPS_FOR_COVERAGE {
             return Ok(Exit::Done);
         }
         let error = CliError::failed(format!("these faults never occurred during the run: {}", missed.join(", ")));
@@ -109,4 +111,4 @@ impl Args {
 }
 
 /// Number of steps from which every kind of fault must have occurred at least once.
-const ENOUGH_STEPS: u64 = 20_000;
+const MIN_STEPS_FOR_COVERAGE: u64 = 20_000;

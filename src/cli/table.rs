@@ -87,7 +87,7 @@ impl Table {
             let cells = row.iter().zip(&self.columns).map(|(text, (_, side))| match side {
                 _ if text == EMPTY => Cow::Borrowed(""),
                 Side::Right if text.starts_with(['+', '-']) => Cow::Borrowed(text.as_str()),
-                _ => csv::inert(text),
+                _ => csv::escape_formula(text),
             });
             let cells: Vec<Cow<'_, str>> = cells.collect();
             csv::line(cells.iter().map(AsRef::as_ref), Quotes::Needed)
@@ -107,7 +107,7 @@ impl Table {
     }
 
     /// Renders the table after passing each cell through `escape`, so that column widths match the escaped text.
-    fn grid(&self, headers: bool, shown: impl Fn(&str) -> Cow<'_, str>) -> String {
+    fn grid(&self, headers: bool, escape: impl Fn(&str) -> Cow<'_, str>) -> String {
         if !headers && self.rows.is_empty() {
             return String::new();
         }
@@ -124,7 +124,7 @@ impl Table {
             grid.set_header(line(self.headers().collect()));
         }
         for row in &self.rows {
-            let cells: Vec<Cow<'_, str>> = row.iter().map(|text| shown(text)).collect();
+            let cells: Vec<Cow<'_, str>> = row.iter().map(|text| escape(text)).collect();
             grid.add_row(line(cells.iter().map(AsRef::as_ref).collect()));
         }
         for column in grid.column_iter_mut() {

@@ -1,6 +1,6 @@
 //! `logbus top`.
 
-mod acts;
+mod actions;
 mod drain;
 
 use std::io::{ErrorKind, IsTerminal as _};
@@ -14,7 +14,7 @@ use crate::connect::Connect;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
-use crate::partitions::carry_out;
+use crate::partitions::execute;
 use crate::table::Table;
 use logbus_cli_common::terminal;
 use logbus_client::{ClientError, Cluster};
@@ -23,7 +23,7 @@ use logbus_ops::quorum::Quorum;
 use logbus_ops::reassign::progress::PartitionProgress;
 use logbus_ops::transactions::Described;
 use logbus_tui::{self as tui, Options, Screen, TopError};
-use logbus_watch::findings::Lack;
+use logbus_watch::findings::MissingData;
 use logbus_watch::recording::{Player, Recording};
 use logbus_watch::{ClusterSource, Document, Picture};
 
@@ -46,7 +46,7 @@ pub struct Args {
     once: bool,
     /// Output format for --once
     #[arg(short = 'o', long = "output", value_enum, value_name = "FORMAT", default_value = "table", requires = "once")]
-    output: Form,
+    output: OutputFormat,
     /// Frame size for --once [default: the terminal size, or 80x24]
     #[arg(long, value_name = "WIDTHxHEIGHT", value_parser = parse_size, requires = "once")]
     size: Option<(u16, u16)>,
@@ -61,12 +61,12 @@ pub struct Args {
     #[arg(long, value_name = "TIME", requires = "replay", allow_hyphen_values = true)]
     at: Option<String>,
     /// Replication throttle per broker, in bytes per second, for a drain that is started from top
-    #[arg(long, value_name = "RATE", default_value = "50MB", value_parser = carry_out::rate)]
+    #[arg(long, value_name = "RATE", default_value = "50MB", value_parser = execute::parse_rate)]
     throttle: u64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum Form {
+enum OutputFormat {
     /// One frame as text
     Table,
     /// All tabs as one JSON document with a schema version
@@ -113,7 +113,7 @@ struct Tabs<'a> {
 }
 
 impl Tabs<'_> {
-    fn of(picture: &Picture) -> Tabs<'_> {
+    fn new(picture: &Picture) -> Tabs<'_> {
         let snapshot = &picture.snapshot;
         Tabs {
             picture: picture.document(),
@@ -156,15 +156,15 @@ impl Args {
         // Use two threads, so that a slow cluster does not delay key presses.
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
         let cluster = Cluster::new(config);
-        let hands = acts::Hands::new(cluster.clone(), self.connect.typed(), self.throttle);
-        let drains = hands.drains();
+        let runner = actions::ActionRunner::new(cluster.clone(), self.connect.typed_options(), self.throttle);
+        let drains = runner.drains();
         let source = ClusterSource::new(&cluster);
         let result = match self.output {
-            Form::Table => runtime.block_on(tui::run(source, hands, options)),
-            Form::Json => match runtime.block_on(tui::look(source, options)) {
-                Ok((picture, lacks)) => {
-                    Output::json().show("top", &Tabs::of(&picture), Vec::new, |_, _| Table::new(&[]))?;
-                    Ok(lacks)
+            OutputFormat::Table => runtime.block_on(tui::run(source, runner, options)),
+            OutputFormat::Json => match runtime.block_on(tui::poll_once(source, options)) {
+                Ok((picture, missing)) => {
+                    Output::json().show("top", &Tabs::new(&picture), Vec::new, |_, _| Table::new(&[]))?;
+                    Ok(missing)
                 }
                 Err(error) => Err(error),
             },
@@ -173,13 +173,13 @@ impl Args {
         if let Some(undo) = drains.running() {
             let status = SuggestedCommand::new("partitions reassign status").arg(undo.display());
             note!("The drain is still running. When it finishes, remove its throttle with:");
-            note!("  {}", acts::on_cluster(&status, &self.connect.typed()));
+            note!("  {}", actions::with_connection_options(&status, &self.connect.typed_options()));
         }
         match result {
-            Ok(lacks) if lacks.is_empty() => Ok(Exit::Done),
+            Ok(missing) if missing.is_empty() => Ok(Exit::Done),
             // The frame was printed, but some data is missing from it.
-            Ok(lacks) => {
-                for Lack { text, next } in lacks {
+            Ok(missing) => {
+                for MissingData { text, next } in missing {
                     CliError::failed(text).with_hint(format!("run `{next}` for details")).print();
                 }
                 Ok(Exit::Partly)
@@ -188,28 +188,28 @@ impl Args {
                 let error = CliError::failed(e.to_string()).with_exit(Exit::Unreachable);
                 Err(ClientError::Unreachable { tried: Vec::new() }.hint().into_iter().fold(error, CliError::with_hint))
             }
-            Err(e) => Err(refused(&e)),
+            Err(e) => Err(top_error(&e)),
         }
     }
 }
 
 /// Replays a recording.
-fn replay(path: &Path, at: Option<&str>, output: Form, options: Options) -> Result<Exit, CliError> {
+fn replay(path: &Path, at: Option<&str>, output: OutputFormat, options: Options) -> Result<Exit, CliError> {
     let recording = Recording::open(path)
         .map_err(|e| CliError::failed(e.to_string()).with_hint("create a recording with `logbus top --record FILE`"))?;
     let at = at.map(|text| tui::moment_of(&recording, text)).transpose().map_err(CliError::usage)?;
-    if output == Form::Json {
+    if output == OutputFormat::Json {
         let (mut picture, (_, until)) = (Picture::default(), recording.span());
         Player::new(recording).seek(&mut picture, at.unwrap_or(until)).map_err(CliError::failed)?;
-        Output::json().show("top", &Tabs::of(&picture), Vec::new, |_, _| Table::new(&[]))?;
+        Output::json().show("top", &Tabs::new(&picture), Vec::new, |_, _| Table::new(&[]))?;
         return Ok(Exit::Done);
     }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    runtime.block_on(tui::replay(recording, at, options)).map_err(|e| refused(&e))?;
+    runtime.block_on(tui::replay(recording, at, options)).map_err(|e| top_error(&e))?;
     Ok(Exit::Done)
 }
 
-fn refused(error: &TopError) -> CliError {
+fn top_error(error: &TopError) -> CliError {
     match error {
         TopError::NotATerminal => CliError::usage("top requires a terminal")
             .with_hint("use `logbus top --once` to print one frame to a pipe or file"),

@@ -49,12 +49,12 @@ impl Verb {
 }
 
 /// Prints the failures and returns the exit code for all, some or none having succeeded.
-fn sum_up<T>(verb: &str, outcomes: &[Outcome<T>]) -> Exit {
+fn report_failures<T>(verb: &str, outcomes: &[Outcome<T>]) -> Exit {
     let mut refused = 0;
     for outcome in outcomes {
         if let Err(refusal) = &outcome.result {
             refused += 1;
-            refusal_of(verb, &outcome.name, refusal).print();
+            topic_error(verb, &outcome.name, refusal).print();
         }
     }
     match refused {
@@ -65,7 +65,7 @@ fn sum_up<T>(verb: &str, outcomes: &[Outcome<T>]) -> Exit {
 }
 
 /// Converts a broker's error into a command error with a hint.
-pub(super) fn refusal_of(verb: &str, name: &str, refusal: &Refusal) -> CliError {
+pub(super) fn topic_error(verb: &str, name: &str, refusal: &Refusal) -> CliError {
     let error = CliError::failed(format!("cannot {verb} topic {name}: {}", first_line(refusal.text())));
     match hint(refusal, name) {
         Some(hint) => error.with_hint(hint),

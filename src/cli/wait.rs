@@ -8,7 +8,7 @@ use super::connect::{Connect, block_on};
 use super::display;
 use super::error::{CliError, Exit};
 use super::output::say;
-use logbus_cli_common::terminal::{line_for_err, takes_bars};
+use logbus_cli_common::terminal::{line_for_err, supports_progress_bar};
 use logbus_client::Cluster;
 use logbus_ops::OpsError;
 use logbus_ops::wait::{self, Condition};
@@ -51,7 +51,7 @@ pub struct Args {
 }
 
 /// Minimum timeout for the last poll.
-const LAST_LOOK: Duration = Duration::from_millis(200);
+const LAST_POLL_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// Parses a condition and its names.
 fn parse(until: &str, names: &[String]) -> Result<Condition, CliError> {
@@ -59,7 +59,7 @@ fn parse(until: &str, names: &[String]) -> Result<Condition, CliError> {
         Some((word, number)) => (word, Some(number)),
         None => (until, None),
     };
-    let of = |make: fn(Vec<String>) -> Condition, what: &str| {
+    let with_names = |make: fn(Vec<String>) -> Condition, what: &str| {
         if names.is_empty() {
             Err(CliError::usage(format!("condition {word} requires {what} name")))
         } else {
@@ -73,14 +73,14 @@ fn parse(until: &str, names: &[String]) -> Result<Condition, CliError> {
     let small = || n().and_then(|n| i32::try_from(n).map_err(|_| CliError::usage(format!("{n} is too large"))));
     let condition = match word {
         "healthy" => Condition::Healthy,
-        "topic-ready" => of(Condition::TopicReady, "a topic")?,
-        "topic-gone" => of(Condition::TopicGone, "a topic")?,
+        "topic-ready" => with_names(Condition::TopicReady, "a topic")?,
+        "topic-gone" => with_names(Condition::TopicGone, "a topic")?,
         "in-sync" => Condition::InSync(names.to_vec()),
-        "group-empty" => of(Condition::GroupEmpty, "a group")?,
-        "group-stable" => of(Condition::GroupStable, "a group")?,
+        "group-empty" => with_names(Condition::GroupEmpty, "a group")?,
+        "group-stable" => with_names(Condition::GroupStable, "a group")?,
         "lag-below" => {
             let limit = n()?;
-            of(|names| Condition::LagBelow(names, 0), "a group")?;
+            with_names(|names| Condition::LagBelow(names, 0), "a group")?;
             Condition::LagBelow(names.to_vec(), limit)
         }
         "brokers" => Condition::Brokers(usize::try_from(n()?).unwrap_or(usize::MAX)),
@@ -109,7 +109,7 @@ fn parse(until: &str, names: &[String]) -> Result<Condition, CliError> {
 }
 
 /// Returns the hint to show when a condition is not met in time.
-fn next(condition: &Condition) -> &'static str {
+fn timeout_hint(condition: &Condition) -> &'static str {
     match condition {
         Condition::Healthy => "`logbus health` shows all checks",
         Condition::TopicReady(_) | Condition::TopicGone(_) => "`logbus topics list` shows the existing topics",
@@ -128,22 +128,22 @@ fn next(condition: &Condition) -> &'static str {
 }
 
 /// A status line that is drawn only on a terminal.
-struct Line(Option<ProgressBar>);
+struct StatusLine(Option<ProgressBar>);
 
-impl Line {
-    fn show(&self, begun: Instant, why: &str) {
+impl StatusLine {
+    fn show(&self, started: Instant, reason: &str) {
         if let Some(bar) = &self.0 {
             bar.set_message(format!(
                 "{}  {}",
-                display::duration(Duration::from_secs(begun.elapsed().as_secs())),
-                line_for_err(why)
+                display::duration(Duration::from_secs(started.elapsed().as_secs())),
+                line_for_err(reason)
             ));
             bar.tick();
         }
     }
 }
 
-impl Drop for Line {
+impl Drop for StatusLine {
     fn drop(&mut self) {
         if let Some(bar) = &self.0 {
             bar.finish_and_clear();
@@ -156,9 +156,9 @@ impl Args {
     pub fn run(self) -> Result<Exit, CliError> {
         let condition = parse(&self.until, &self.names)?;
         let cluster = self.connect.cluster()?;
-        let begun = Instant::now();
-        let outcome = block_on(self.wait(&cluster, &condition, begun))?;
-        let waited = display::duration(begun.elapsed());
+        let started = Instant::now();
+        let outcome = block_on(self.wait(&cluster, &condition, started))?;
+        let waited = display::duration(started.elapsed());
         match outcome {
             Ok(()) => {
                 if !self.quiet {
@@ -166,54 +166,54 @@ impl Args {
                 }
                 Ok(Exit::Done)
             }
-            Err(Ended::Not(why)) => {
-                let error = CliError::failed(format!("timed out waiting for {} after {waited}: {why}", self.until));
-                Err(error.with_exit(Exit::ConditionFails).with_hint(next(&condition)))
+            Err(WaitError::NotMet(reason)) => {
+                let error = CliError::failed(format!("timed out waiting for {} after {waited}: {reason}", self.until));
+                Err(error.with_exit(Exit::ConditionFails).with_hint(timeout_hint(&condition)))
             }
-            Err(Ended::Error(e)) => Err(e.into()),
+            Err(WaitError::Error(e)) => Err(e.into()),
         }
     }
 
     /// Polls until the condition is met or the timeout expires. An unreachable cluster may still be starting, so that
     /// is an error only at the deadline.
-    async fn wait(&self, cluster: &Cluster, condition: &Condition, begun: Instant) -> Result<(), Ended> {
-        let bar = takes_bars().then(ProgressBar::new_spinner);
-        let line = Line(bar);
-        let deadline = begun + self.connect.timeout();
-        let mut last: Option<Ended> = None;
+    async fn wait(&self, cluster: &Cluster, condition: &Condition, started: Instant) -> Result<(), WaitError> {
+        let bar = supports_progress_bar().then(ProgressBar::new_spinner);
+        let line = StatusLine(bar);
+        let deadline = started + self.connect.timeout();
+        let mut last: Option<WaitError> = None;
         loop {
             // Give the last poll, at the deadline, some time to complete.
-            let left = deadline.saturating_duration_since(Instant::now()).max(LAST_LOOK);
-            let asked = tokio::time::timeout(left, wait::holds(cluster, condition)).await;
-            match asked {
+            let left = deadline.saturating_duration_since(Instant::now()).max(LAST_POLL_TIMEOUT);
+            let polled = tokio::time::timeout(left, wait::holds(cluster, condition)).await;
+            match polled {
                 Ok(Ok(Ok(()))) => return Ok(()),
-                Ok(Ok(Err(why))) => {
-                    line.show(begun, &why);
-                    last = Some(Ended::Not(why));
+                Ok(Ok(Err(reason))) => {
+                    line.show(started, &reason);
+                    last = Some(WaitError::NotMet(reason));
                 }
-                Ok(Err(e)) if e.may_pass() => {
-                    line.show(begun, &e.to_string());
-                    last = Some(Ended::Error(e));
+                Ok(Err(e)) if e.is_retriable() => {
+                    line.show(started, &e.to_string());
+                    last = Some(WaitError::Error(e));
                 }
-                Ok(Err(e)) => return Err(Ended::Error(e)),
-                Err(_) => return Err(last.unwrap_or_else(|| Ended::Error(self.silent(cluster)))),
+                Ok(Err(e)) => return Err(WaitError::Error(e)),
+                Err(_) => return Err(last.unwrap_or_else(|| WaitError::Error(self.timeout_error(cluster)))),
             }
             let left = deadline.saturating_duration_since(Instant::now());
             if left.is_zero() {
-                return Err(last.unwrap_or_else(|| Ended::Error(self.silent(cluster))));
+                return Err(last.unwrap_or_else(|| WaitError::Error(self.timeout_error(cluster))));
             }
             tokio::time::sleep(self.interval.max(Duration::from_millis(50)).min(left)).await;
         }
     }
 
-    fn silent(&self, cluster: &Cluster) -> OpsError {
+    fn timeout_error(&self, cluster: &Cluster) -> OpsError {
         let broker = cluster.config().bootstrap.join(",");
         logbus_client::ClientError::TimedOut { what: "the status check", broker, after: self.connect.timeout() }.into()
     }
 }
 
-enum Ended {
-    Not(String),
+enum WaitError {
+    NotMet(String),
     Error(OpsError),
 }
 

@@ -16,7 +16,7 @@ use logbus_model::TimestampMs;
 pub const OPTION: &str = "watch";
 
 /// Minimum interval. With a shorter one, each run would start before the previous one's responses arrive.
-const SHORTEST: Duration = Duration::from_millis(100);
+const MIN_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(Default)]
 struct Frame {
@@ -28,7 +28,7 @@ static FRAME: Mutex<Option<Frame>> = Mutex::new(None);
 
 /// Parses an interval, raising it to the minimum.
 pub fn parse_interval(text: &str) -> Result<Duration, String> {
-    display::parse_duration(text).map(|interval| interval.max(SHORTEST))
+    display::parse_duration(text).map(|interval| interval.max(MIN_INTERVAL))
 }
 
 /// Returns whether output is being captured into a frame.
@@ -37,12 +37,12 @@ pub fn is_on() -> bool {
 }
 
 /// Appends stdout text to the current frame. Returns `false` if there is no frame.
-pub fn keep(text: &str) -> bool {
+pub fn capture_stdout(text: &str) -> bool {
     FRAME.lock().as_mut().map(|frame| frame.out.push_str(text)).is_some()
 }
 
 /// Appends a stderr line to the current frame. Returns `false` if there is no frame.
-pub fn keep_note(line: &str) -> bool {
+pub fn capture_stderr(line: &str) -> bool {
     FRAME.lock().as_mut().map(|frame| frame.err.push_str(line)).is_some()
 }
 
@@ -56,12 +56,12 @@ pub fn write_out(text: &str) -> Result<(), CliError> {
 }
 
 /// Runs a command repeatedly until Ctrl-C. An error in the first run is fatal. Later errors are shown and retried.
-pub fn repeat(every: Duration, title: &str, mut run: impl FnMut() -> Result<Exit, CliError>) -> ExitCode {
-    end_with_ctrl_c();
+pub fn repeat(interval: Duration, title: &str, mut run: impl FnMut() -> Result<Exit, CliError>) -> ExitCode {
+    exit_on_ctrl_c();
     let screen = terminal::can_draw();
     let mut first = true;
     loop {
-        let begun = Instant::now();
+        let started = Instant::now();
         *FRAME.lock() = Some(Frame::default());
         let result = run();
         let failed = match &result {
@@ -81,7 +81,11 @@ pub fn repeat(every: Duration, title: &str, mut run: impl FnMut() -> Result<Exit
         {
             return e.report();
         }
-        let drawn = if screen { drawing(&heading(every, title), &frame, first) } else { between(&frame, first) };
+        let drawn = if screen {
+            render_for_terminal(&heading(interval, title), &frame, first)
+        } else {
+            render_for_pipe(&frame, first)
+        };
         if let Err(e) = write_out(&drawn) {
             return e.report();
         }
@@ -89,17 +93,22 @@ pub fn repeat(every: Duration, title: &str, mut run: impl FnMut() -> Result<Exit
             let _ = std::io::stderr().write_all(frame.err.as_bytes());
         }
         first = false;
-        std::thread::sleep(every.saturating_sub(begun.elapsed()));
+        std::thread::sleep(interval.saturating_sub(started.elapsed()));
     }
 }
 
-fn heading(every: Duration, title: &str) -> String {
-    format!("every {}   {}   {}", display::duration(every), terminal::cell(title), display::time(TimestampMs::now().0))
+fn heading(interval: Duration, title: &str) -> String {
+    format!(
+        "every {}   {}   {}",
+        display::duration(interval),
+        terminal::cell(title),
+        display::time(TimestampMs::now().0)
+    )
 }
 
 /// Returns the text that overwrites the previous frame: move to the top left, clear the end of each line, then clear
 /// the rest of the screen.
-fn drawing(heading: &str, frame: &Frame, first: bool) -> String {
+fn render_for_terminal(heading: &str, frame: &Frame, first: bool) -> String {
     let mut text = String::from(if first { "\x1b[2J\x1b[H" } else { "\x1b[H" });
     for line in std::iter::once(heading).chain([""]).chain(frame.out.lines()).chain(frame.err.lines()) {
         text.push_str(line);
@@ -110,14 +119,14 @@ fn drawing(heading: &str, frame: &Frame, first: bool) -> String {
 }
 
 /// Returns a frame for non-terminal output. Frames are separated by an empty line, except JSON and YAML documents.
-fn between(frame: &Frame, first: bool) -> String {
+fn render_for_pipe(frame: &Frame, first: bool) -> String {
     let is_document = frame.out.starts_with(['{', '[']) || frame.out.starts_with("---");
     let gap = if first || is_document { "" } else { "\n" };
     format!("{gap}{}", frame.out)
 }
 
 /// Exits with code 0 on Ctrl-C, which is the normal way to stop watching.
-fn end_with_ctrl_c() {
+fn exit_on_ctrl_c() {
     std::thread::spawn(|| {
         let ended = super::connect::block_on(tokio::signal::ctrl_c());
         if ended.is_ok_and(|signal| signal.is_ok()) {
@@ -133,13 +142,13 @@ mod tests {
     #[test]
     fn frame_overwrites_the_previous_one() {
         let frame = Frame { out: "A\nB\n".into(), err: "note\n".into() };
-        let drawn = drawing("every 2s", &frame, false);
+        let drawn = render_for_terminal("every 2s", &frame, false);
         assert_eq!(drawn, "\x1b[Hevery 2s\x1b[K\r\n\x1b[K\r\nA\x1b[K\r\nB\x1b[K\r\nnote\x1b[K\r\n\x1b[J");
     }
 
     #[test]
     fn raises_short_intervals_to_the_minimum() {
-        assert_eq!(parse_interval("0"), Ok(SHORTEST));
+        assert_eq!(parse_interval("0"), Ok(MIN_INTERVAL));
         assert_eq!(parse_interval("5s"), Ok(Duration::from_secs(5)));
     }
 }

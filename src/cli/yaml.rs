@@ -33,9 +33,9 @@ fn block(text: &mut String, value: &Value, depth: usize) {
                 if i > 0 || !text.ends_with("- ") {
                     text.push_str(&indent);
                 }
-                word(text, key);
+                string(text, key);
                 text.push(':');
-                below(text, value, depth + 1);
+                map_value(text, value, depth + 1);
             }
         }
         Value::Array(all) => {
@@ -57,7 +57,7 @@ fn block(text: &mut String, value: &Value, depth: usize) {
 }
 
 /// Writes a key's value, on the same line or as a nested block.
-fn below(text: &mut String, value: &Value, depth: usize) {
+fn map_value(text: &mut String, value: &Value, depth: usize) {
     if is_leaf(value) {
         text.push(' ');
         scalar(text, value);
@@ -70,14 +70,14 @@ fn below(text: &mut String, value: &Value, depth: usize) {
 
 fn scalar(text: &mut String, value: &Value) {
     match value {
-        Value::String(s) => word(text, s),
+        Value::String(s) => string(text, s),
         Value::Object(_) => text.push_str("{}"),
         Value::Array(_) => text.push_str("[]"),
         other => text.push_str(&other.to_string()),
     }
 }
 
-fn word(text: &mut String, s: &str) {
+fn string(text: &mut String, s: &str) {
     if is_plain(s) {
         text.push_str(s);
     } else {
@@ -98,9 +98,9 @@ fn word(text: &mut String, s: &str) {
 fn is_plain(s: &str) -> bool {
     const WORDS: [&str; 13] = ["y", "n", "yes", "no", "on", "off", "true", "false", "null", "nan", "inf", "~", "none"];
     let begins = |c: char| c.is_ascii_alphabetic() || c == '_' || c == '/';
-    let goes_on = |c: char| c.is_ascii_alphanumeric() || "_-./ +@:".contains(c);
+    let continues = |c: char| c.is_ascii_alphanumeric() || "_-./ +@:".contains(c);
     s.starts_with(begins)
-        && s.chars().all(goes_on)
+        && s.chars().all(continues)
         && !s.ends_with([' ', ':'])
         // A colon ends a key only if a space follows it.
         && !s.contains(": ")

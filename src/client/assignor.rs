@@ -42,33 +42,37 @@ impl Assignor {
         members: &BTreeMap<String, Vec<String>>,
         partitions: &BTreeMap<String, i32>,
     ) -> BTreeMap<String, Vec<At>> {
-        let mut shares: BTreeMap<String, Vec<At>> = members.keys().map(|m| (m.clone(), Vec::new())).collect();
+        let mut assignments: BTreeMap<String, Vec<At>> = members.keys().map(|m| (m.clone(), Vec::new())).collect();
         match self {
-            Assignor::Range => range(members, partitions, &mut shares),
-            Assignor::RoundRobin => round_robin(members, partitions, &mut shares),
+            Assignor::Range => range(members, partitions, &mut assignments),
+            Assignor::RoundRobin => round_robin(members, partitions, &mut assignments),
         }
-        shares
+        assignments
     }
 }
 
-type Shares = BTreeMap<String, Vec<At>>;
+type Assignments = BTreeMap<String, Vec<At>>;
 
-fn range(members: &BTreeMap<String, Vec<String>>, partitions: &BTreeMap<String, i32>, shares: &mut Shares) {
+fn range(members: &BTreeMap<String, Vec<String>>, partitions: &BTreeMap<String, i32>, assignments: &mut Assignments) {
     for (topic, &count) in partitions {
-        let takers: Vec<&String> = members.iter().filter(|(_, t)| t.contains(topic)).map(|(m, _)| m).collect();
-        let n = takers.len() as i32;
+        let subscribers: Vec<&String> = members.iter().filter(|(_, t)| t.contains(topic)).map(|(m, _)| m).collect();
+        let n = subscribers.len() as i32;
         let mut next = 0;
-        for (i, member) in (0..).zip(takers) {
-            let share = count / n + i32::from(i < count % n);
-            if let Some(own) = shares.get_mut(member) {
-                own.extend((next..next + share).map(|p| (topic.clone(), p)));
+        for (i, member) in (0..).zip(subscribers) {
+            let size = count / n + i32::from(i < count % n);
+            if let Some(assigned) = assignments.get_mut(member) {
+                assigned.extend((next..next + size).map(|p| (topic.clone(), p)));
             }
-            next += share;
+            next += size;
         }
     }
 }
 
-fn round_robin(members: &BTreeMap<String, Vec<String>>, partitions: &BTreeMap<String, i32>, shares: &mut Shares) {
+fn round_robin(
+    members: &BTreeMap<String, Vec<String>>,
+    partitions: &BTreeMap<String, i32>,
+    assignments: &mut Assignments,
+) {
     let order: Vec<&String> = members.keys().collect();
     let mut turn = 0;
     for (topic, &count) in partitions {
@@ -79,8 +83,8 @@ fn round_robin(members: &BTreeMap<String, Vec<String>>, partitions: &BTreeMap<St
             while !members[order[turn % order.len()]].contains(topic) {
                 turn += 1;
             }
-            if let Some(own) = shares.get_mut(order[turn % order.len()]) {
-                own.push((topic.clone(), partition));
+            if let Some(assigned) = assignments.get_mut(order[turn % order.len()]) {
+                assigned.push((topic.clone(), partition));
             }
             turn += 1;
         }
@@ -109,7 +113,7 @@ pub fn decode_subscription(bytes: Bytes) -> Result<Vec<String>, DecodeError> {
     let count = reader.array_len(false)?.unwrap_or(0);
     let mut topics = Vec::with_capacity(count.min(1024));
     for _ in 0..count {
-        topics.push(text(&mut reader)?);
+        topics.push(read_string(&mut reader)?);
     }
     Ok(topics)
 }
@@ -147,7 +151,7 @@ pub fn decode_assignment(bytes: Bytes) -> Result<Vec<At>, DecodeError> {
     reader.i16()?;
     let mut found = BTreeSet::new();
     for _ in 0..reader.array_len(false)?.unwrap_or(0) {
-        let topic = text(&mut reader)?;
+        let topic = read_string(&mut reader)?;
         for _ in 0..reader.array_len(false)?.unwrap_or(0) {
             found.insert((topic.clone(), reader.i32()?));
         }
@@ -155,7 +159,7 @@ pub fn decode_assignment(bytes: Bytes) -> Result<Vec<At>, DecodeError> {
     Ok(found.into_iter().collect())
 }
 
-fn text(reader: &mut Reader) -> Result<String, DecodeError> {
+fn read_string(reader: &mut Reader) -> Result<String, DecodeError> {
     let at = reader.position();
     let len = reader.text_len(false, false)?.ok_or(DecodeError::Length { len: -1, left: 0, at })?;
     reader.text(len)
@@ -173,25 +177,25 @@ mod tests {
         list.iter().map(|(t, n)| ((*t).to_owned(), *n)).collect()
     }
 
-    fn show(shares: &BTreeMap<String, Vec<At>>) -> Vec<String> {
+    fn show(assignments: &BTreeMap<String, Vec<At>>) -> Vec<String> {
         let one = |(m, p): (&String, &Vec<At>)| {
             format!("{m}: {}", p.iter().map(|(t, p)| format!("{t}-{p}")).collect::<Vec<_>>().join(" "))
         };
-        shares.iter().map(one).collect()
+        assignments.iter().map(one).collect()
     }
 
     #[test]
     fn range_assigns_extra_partitions_to_the_first_members() {
-        let shares =
+        let assignments =
             Assignor::Range.assign(&members(&[("a", &["t", "u"]), ("b", &["t"])]), &counts(&[("t", 3), ("u", 1)]));
-        assert_eq!(show(&shares), ["a: t-0 t-1 u-0", "b: t-2"]);
+        assert_eq!(show(&assignments), ["a: t-0 t-1 u-0", "b: t-2"]);
     }
 
     #[test]
     fn round_robin_continues_across_topics_and_skips_unsubscribed_members() {
-        let shares = Assignor::RoundRobin
+        let assignments = Assignor::RoundRobin
             .assign(&members(&[("a", &["t", "u"]), ("b", &["t"])]), &counts(&[("t", 3), ("u", 2), ("x", 9)]));
-        assert_eq!(show(&shares), ["a: t-0 t-2 u-0 u-1", "b: t-1"]);
+        assert_eq!(show(&assignments), ["a: t-0 t-2 u-0 u-1", "b: t-1"]);
     }
 
     #[test]

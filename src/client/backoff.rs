@@ -10,7 +10,7 @@ pub struct Backoff {
     next: Duration,
     max: Duration,
     deadline: Instant,
-    dice: u64,
+    rng_state: u64,
 }
 
 impl Backoff {
@@ -25,7 +25,7 @@ impl Backoff {
             next: config.retry_backoff,
             max: config.retry_backoff_max,
             deadline: Instant::now() + time,
-            dice: seed(),
+            rng_state: seed(),
         }
     }
 
@@ -36,7 +36,7 @@ impl Backoff {
 
     /// Sleeps until the next attempt. Returns `false` without sleeping if the deadline would pass first.
     pub async fn pause(&mut self) -> bool {
-        let wait = self.step();
+        let wait = self.next_delay();
         if wait >= self.left() {
             return false;
         }
@@ -44,8 +44,8 @@ impl Backoff {
         true
     }
 
-    fn step(&mut self) -> Duration {
-        let percent = 80 + (roll(&mut self.dice) % 41) as u32;
+    fn next_delay(&mut self) -> Duration {
+        let percent = 80 + (next_random(&mut self.rng_state) % 41) as u32;
         let wait = self.next * percent / 100;
         self.next = (self.next * 2).min(self.max);
         wait
@@ -59,7 +59,7 @@ pub(super) fn seed() -> u64 {
 }
 
 /// Returns the next number of a xorshift sequence.
-pub(super) fn roll(state: &mut u64) -> u64 {
+pub(super) fn next_random(state: &mut u64) -> u64 {
     *state ^= *state << 13;
     *state ^= *state >> 7;
     *state ^= *state << 17;
@@ -74,7 +74,7 @@ mod tests {
     fn delays_double_up_to_the_maximum_with_jitter() {
         let mut backoff = Backoff::new(&ClientConfig::new(vec![]));
         for expected in [100u128, 200, 400, 800, 1000, 1000] {
-            let step = backoff.step().as_millis();
+            let step = backoff.next_delay().as_millis();
             assert!(step * 10 >= expected * 8 && step * 10 <= expected * 12, "{step} for {expected}");
         }
     }

@@ -10,9 +10,9 @@ use std::time::Duration;
 use parking_lot::Mutex;
 
 use super::metadata::{Broker, Metadata, Topic, Topics};
-use super::routing::{Routed, found_no_controller, is_leadership};
-use super::silence::{ALONE, Silent, is_metadata_change, who_leads};
-use super::{Backoff, ClientConfig, ClientError, Connection, Guard, Result, Work};
+use super::routing::{Routed, found_no_controller, is_leader_error};
+use super::unresponsive::{NO_FALLBACK_FACTOR, UnresponsiveBrokers, describe_quorum_request, is_metadata_change};
+use super::{Backoff, BoxFuture, ClientConfig, ClientError, Connection, Guard, Result};
 use logbus_model::ErrorCode;
 use logbus_wire::messages::describe_quorum::DescribeQuorumResponse;
 use logbus_wire::messages::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
@@ -21,7 +21,7 @@ use logbus_wire::schema::Request;
 
 /// Maximum number of times that a request is resent on a new connection. A broker that disconnects on every attempt is
 /// rejecting the request, and more retries would only hide that.
-const RECONNECTS: usize = 3;
+const MAX_RECONNECTS: usize = 3;
 
 /// The destination of a request.
 #[derive(Clone, Copy, Debug)]
@@ -39,7 +39,7 @@ pub enum Target<'a> {
 }
 
 /// A `FindCoordinatorRequest.KeyType` and the group id or transactional id.
-type Coordinated = (i8, String);
+type CoordinatorKey = (i8, String);
 
 const GROUP: i8 = 0;
 const TRANSACTION: i8 = 1;
@@ -47,22 +47,22 @@ const TRANSACTION: i8 = 1;
 type Slot = Arc<tokio::sync::Mutex<Option<Connection>>>;
 
 #[derive(Default)]
-struct View {
+struct MetadataCache {
     brokers: BTreeMap<i32, Broker>,
     controller: i32,
     topics: HashMap<String, Topic>,
-    coordinators: HashMap<Coordinated, i32>,
-    entry: Option<String>,
+    coordinators: HashMap<CoordinatorKey, i32>,
+    preferred_address: Option<String>,
 }
 
 struct Inner {
     config: ClientConfig,
     slots: Mutex<HashMap<String, Slot>>,
     /// Dedicated connections for requests whose responses the broker may delay.
-    asides: Mutex<HashMap<String, Connection>>,
-    view: Mutex<View>,
-    silent: Silent,
-    is_stuck: AtomicBool,
+    dedicated: Mutex<HashMap<String, Connection>>,
+    cache: Mutex<MetadataCache>,
+    unresponsive: UnresponsiveBrokers,
+    expects_no_elections: AtomicBool,
 }
 
 /// A handle to a cluster. Clones share connections and cached metadata. Creating one does no I/O.
@@ -80,15 +80,15 @@ impl std::fmt::Debug for Cluster {
 impl Cluster {
     /// Creates a handle that connects on first use.
     pub fn new(config: ClientConfig) -> Cluster {
-        let view = Mutex::new(View { controller: -1, ..View::default() });
+        let cache = Mutex::new(MetadataCache { controller: -1, ..MetadataCache::default() });
         Cluster {
             inner: Arc::new(Inner {
                 config,
                 slots: Mutex::default(),
-                asides: Mutex::default(),
-                view,
-                silent: Silent::default(),
-                is_stuck: AtomicBool::new(false),
+                dedicated: Mutex::default(),
+                cache,
+                unresponsive: UnresponsiveBrokers::default(),
+                expects_no_elections: AtomicBool::new(false),
             }),
         }
     }
@@ -113,25 +113,25 @@ impl Cluster {
     /// # Errors
     /// See [`Cluster::request`].
     pub async fn request_up_to<R: Routed>(&self, target: Target<'_>, request: &R, cap: i16) -> Result<R::Response> {
-        self.try_until_answered(target, request, request, cap).await
+        self.send_with_retries(target, request, request, cap).await
     }
 
     /// Like [`Cluster::request`], but sends `retry_request` on retries. This is for incremental requests, where it is
     /// unknown whether the broker processed the failed attempt.
-    pub(super) async fn request_anew<R: Routed>(
+    pub(super) async fn request_with_retry_body<R: Routed>(
         &self,
         target: Target<'_>,
         request: &R,
-        again: &R,
+        retry_request: &R,
     ) -> Result<R::Response> {
-        self.try_until_answered(target, request, again, i16::MAX).await
+        self.send_with_retries(target, request, retry_request, i16::MAX).await
     }
 
-    async fn try_until_answered<R: Routed>(
+    async fn send_with_retries<R: Routed>(
         &self,
         target: Target<'_>,
         mut request: &R,
-        again: &R,
+        retry_request: &R,
         cap: i16,
     ) -> Result<R::Response> {
         let config = &self.inner.config;
@@ -140,28 +140,30 @@ impl Cluster {
             if awaits_election { Backoff::within(config, config.election_timeout()) } else { self.backoff() };
         let mut reconnects = 0;
         loop {
-            let reached = self.connection(target).await;
-            let answer = match &reached {
+            let connected = self.connection(target).await;
+            let result = match &connected {
                 Ok(connection) => match connection.version_of::<R>() {
-                    Ok(version) => connection.ask(request, version.min(cap), self.inner.config.request_timeout).await,
+                    Ok(version) => {
+                        connection.send_with_probe(request, version.min(cap), self.inner.config.request_timeout).await
+                    }
                     Err(e) => Err(e),
                 },
                 Err(e) => Err(e.clone()),
             };
-            match answer {
+            match result {
                 Ok(response) => {
                     if R::retriable(&response).is_none() && !(awaits_election && found_no_controller::<R>(&response)) {
                         return Ok(response);
                     }
-                    self.forget(target);
+                    self.invalidate(target);
                     if !backoff.pause().await {
                         return Ok(response);
                     }
                 }
-                Err(e) if reached.is_ok() && e.is_transport() => {
-                    self.forget(target);
+                Err(e) if connected.is_ok() && e.is_transport() => {
+                    self.invalidate(target);
                     reconnects += 1;
-                    if reconnects > RECONNECTS || !backoff.pause().await {
+                    if reconnects > MAX_RECONNECTS || !backoff.pause().await {
                         return Err(e);
                     }
                 }
@@ -169,29 +171,29 @@ impl Cluster {
                 Err(ClientError::TimedOut { .. })
                     if matches!(target, Target::Any)
                         && self.inner.config.patience.is_some()
-                        && Guard::is_reading(R::KEY)
-                        && reconnects < RECONNECTS =>
+                        && Guard::is_read_only_api(R::KEY)
+                        && reconnects < MAX_RECONNECTS =>
                 {
                     reconnects += 1;
                 }
                 Err(e @ ClientError::NoController { .. }) => return Err(e),
                 // Wait for a coordinator that is not ready yet.
                 Err(e) if e.code().is_some_and(super::routing::is_transient) => {
-                    self.forget(target);
+                    self.invalidate(target);
                     if !backoff.pause().await {
                         return Err(e);
                     }
                 }
                 // Wait for failover from a broker that is down, as long as some other broker responds.
                 Err(e) if e.is_unreachable() && !matches!(target, Target::Any | Target::Broker(_)) => {
-                    self.forget(target);
+                    self.invalidate(target);
                     if self.any().await.is_err() || !backoff.pause().await {
                         return Err(e);
                     }
                 }
                 Err(e) => return Err(e),
             }
-            request = again;
+            request = retry_request;
         }
     }
 
@@ -199,25 +201,25 @@ impl Cluster {
     /// longest time that an election takes.
     pub(super) fn backoff(&self) -> Backoff {
         let config = &self.inner.config;
-        let alone = if self.inner.is_stuck.load(Ordering::Relaxed) { 1 } else { ALONE };
-        let settled = config.patience.map_or(config.api_timeout, |patience| patience * alone);
-        Backoff::within(config, settled.min(config.api_timeout))
+        let factor = if self.inner.expects_no_elections.load(Ordering::Relaxed) { 1 } else { NO_FALLBACK_FACTOR };
+        let timeout = config.patience.map_or(config.api_timeout, |threshold| threshold * factor);
+        Backoff::within(config, timeout.min(config.api_timeout))
     }
 
     /// Invalidates the cached broker for `target`.
-    fn forget(&self, target: Target<'_>) {
-        let mut view = self.inner.view.lock();
+    fn invalidate(&self, target: Target<'_>) {
+        let mut cache = self.inner.cache.lock();
         match target {
-            Target::Group(group) => drop(view.coordinators.remove(&(GROUP, group.to_owned()))),
-            Target::Transaction(id) => drop(view.coordinators.remove(&(TRANSACTION, id.to_owned()))),
-            Target::Controller => view.controller = -1,
+            Target::Group(group) => drop(cache.coordinators.remove(&(GROUP, group.to_owned()))),
+            Target::Transaction(id) => drop(cache.coordinators.remove(&(TRANSACTION, id.to_owned()))),
+            Target::Controller => cache.controller = -1,
             Target::Any | Target::Broker(_) => {}
         }
     }
 
     /// Invalidates the cached coordinator, so that the next request looks it up again.
-    pub(super) fn forget_coordinator(&self, group: &str) {
-        self.forget(Target::Group(group));
+    pub(super) fn invalidate_coordinator(&self, group: &str) {
+        self.invalidate(Target::Group(group));
     }
 
     /// Sends DescribeQuorum on a dedicated connection. While the quorum has no leader, the broker delays the response,
@@ -225,8 +227,8 @@ impl Cluster {
     ///
     /// # Errors
     /// [`ClientError`] if the broker is unreachable or does not support the request.
-    pub async fn ask_who_leads(&self, target: Target<'_>) -> Result<DescribeQuorumResponse> {
-        self.aside(target).await?.send(&who_leads()).await
+    pub async fn describe_quorum(&self, target: Target<'_>) -> Result<DescribeQuorumResponse> {
+        self.dedicated_connection(target).await?.send(&describe_quorum_request()).await
     }
 
     /// Opens the connection for [`Cluster::describe_quorum`] ahead of time, so that the request's latency excludes it.
@@ -234,18 +236,18 @@ impl Cluster {
     ///
     /// # Errors
     /// [`ClientError`] if the broker is unreachable.
-    pub async fn prepare_to_ask(&self, target: Target<'_>) -> Result<()> {
-        self.aside(target).await.map(drop)
+    pub async fn prepare_describe_quorum(&self, target: Target<'_>) -> Result<()> {
+        self.dedicated_connection(target).await.map(drop)
     }
 
     /// Records that no leaders or coordinators can be elected right now, which shortens retries.
     pub fn expect_no_elections(&self) {
-        self.inner.is_stuck.store(true, Ordering::Relaxed);
+        self.inner.expects_no_elections.store(true, Ordering::Relaxed);
     }
 
     /// Uses this broker from now on for requests that any broker can serve.
-    pub fn begin_with(&self, broker: &Broker) {
-        self.inner.view.lock().entry = Some(broker.address());
+    pub fn prefer_broker(&self, broker: &Broker) {
+        self.inner.cache.lock().preferred_address = Some(broker.address());
     }
 
     /// Returns the id of a group's coordinator. Waits until there is one, because the first lookup of any group makes
@@ -254,7 +256,7 @@ impl Cluster {
     /// # Errors
     /// [`ClientError::Refused`] with COORDINATOR_NOT_AVAILABLE if there is none within `default.api.timeout.ms`.
     pub async fn coordinator(&self, group: &str) -> Result<i32> {
-        self.settled_coordinator(GROUP, group).await
+        self.wait_for_coordinator(GROUP, group).await
     }
 
     /// Returns the id of the coordinator for a transactional id.
@@ -262,10 +264,10 @@ impl Cluster {
     /// # Errors
     /// See [`Cluster::coordinator`].
     pub async fn transaction_coordinator(&self, transactional_id: &str) -> Result<i32> {
-        self.settled_coordinator(TRANSACTION, transactional_id).await
+        self.wait_for_coordinator(TRANSACTION, transactional_id).await
     }
 
-    async fn settled_coordinator(&self, kind: i8, name: &str) -> Result<i32> {
+    async fn wait_for_coordinator(&self, kind: i8, name: &str) -> Result<i32> {
         let mut backoff = self.backoff();
         loop {
             match self.find_coordinator(kind, name).await {
@@ -277,7 +279,7 @@ impl Cluster {
 
     async fn find_coordinator(&self, kind: i8, name: &str) -> Result<i32> {
         let key = (kind, name.to_owned());
-        if let Some(&id) = self.inner.view.lock().coordinators.get(&key) {
+        if let Some(&id) = self.inner.cache.lock().coordinators.get(&key) {
             return Ok(id);
         }
         let connection = self.any().await?;
@@ -303,41 +305,41 @@ impl Cluster {
         let what = if kind == GROUP { "group" } else { "transactional id" };
         ClientError::check(code, message.as_deref(), || format!("cannot find the coordinator of {what} {name}"))?;
         let id = broker.id;
-        let mut view = self.inner.view.lock();
-        view.brokers.entry(id).or_insert(broker);
-        view.coordinators.insert(key, id);
+        let mut cache = self.inner.cache.lock();
+        cache.brokers.entry(id).or_insert(broker);
+        cache.coordinators.insert(key, id);
         Ok(id)
     }
 
     /// Fetches broker and topic metadata, and caches the partition leaders.
-    pub fn metadata<'a>(&'a self, topics: Topics<'a>) -> Work<'a, Result<Metadata>> {
-        Box::pin(self.ask_for_metadata(topics))
+    pub fn metadata<'a>(&'a self, topics: Topics<'a>) -> BoxFuture<'a, Result<Metadata>> {
+        Box::pin(self.fetch_metadata(topics))
     }
 
-    async fn ask_for_metadata(&self, topics: Topics<'_>) -> Result<Metadata> {
+    async fn fetch_metadata(&self, topics: Topics<'_>) -> Result<Metadata> {
         let created = matches!(topics, Topics::NamedOrCreated(_));
         let mut backoff = Backoff::new(&self.inner.config);
         loop {
-            let metadata = self.look_anywhere(topics, &mut backoff).await?;
+            let metadata = self.fetch_metadata_from_any(topics, &mut backoff).await?;
             // A topic that this request just created briefly has no leader.
-            let settling = |t: &Topic| {
+            let is_pending = |t: &Topic| {
                 t.error == ErrorCode::LeaderNotAvailable || (created && t.error == ErrorCode::UnknownTopicOrPartition)
             };
-            if !created || !metadata.topics.values().any(settling) || !backoff.pause().await {
+            if !created || !metadata.topics.values().any(is_pending) || !backoff.pause().await {
                 return Ok(metadata);
             }
         }
     }
 
     /// Sends one Metadata request to any broker, and reconnects if the connection fails.
-    async fn look_anywhere(&self, topics: Topics<'_>, backoff: &mut Backoff) -> Result<Metadata> {
+    async fn fetch_metadata_from_any(&self, topics: Topics<'_>, backoff: &mut Backoff) -> Result<Metadata> {
         let mut reconnects = 0;
         loop {
-            let asked = self.any().await?;
-            match self.look(&asked, topics).await {
+            let connection = self.any().await?;
+            match self.fetch_metadata_from(&connection, topics).await {
                 Err(e)
                     if (e.is_transport() || e.is_unreachable() && self.inner.config.patience.is_some())
-                        && reconnects < RECONNECTS
+                        && reconnects < MAX_RECONNECTS
                         && backoff.pause().await =>
                 {
                     reconnects += 1;
@@ -348,15 +350,15 @@ impl Cluster {
     }
 
     /// Sends one Metadata request on `connection` and caches the result.
-    async fn look(&self, connection: &Connection, topics: Topics<'_>) -> Result<Metadata> {
+    async fn fetch_metadata_from(&self, connection: &Connection, topics: Topics<'_>) -> Result<Metadata> {
         let request: MetadataRequest = Metadata::request(topics);
-        let metadata = Metadata::of(connection.send(&request).await?);
-        let mut view = self.inner.view.lock();
+        let metadata = Metadata::from_response(connection.send(&request).await?);
+        let mut cache = self.inner.cache.lock();
         if !metadata.brokers.is_empty() {
-            view.brokers.clone_from(&metadata.brokers);
+            cache.brokers.clone_from(&metadata.brokers);
         }
-        view.controller = metadata.controller;
-        view.topics.extend(metadata.topics.iter().map(|(name, topic)| (name.clone(), topic.clone())));
+        cache.controller = metadata.controller;
+        cache.topics.extend(metadata.topics.iter().map(|(name, topic)| (name.clone(), topic.clone())));
         Ok(metadata)
     }
 
@@ -365,7 +367,7 @@ impl Cluster {
     /// # Errors
     /// [`ClientError::Refused`] if the topic does not exist.
     pub async fn topic(&self, name: &str, fresh: bool) -> Result<Topic> {
-        let known = self.inner.view.lock().topics.get(name).filter(|t| t.error.is_ok()).cloned();
+        let known = self.inner.cache.lock().topics.get(name).filter(|t| t.error.is_ok()).cloned();
         if let Some(topic) = known.filter(|_| !fresh) {
             return Ok(topic);
         }
@@ -383,8 +385,8 @@ impl Cluster {
 
     /// Returns the cached leader of a partition, or `None` if the partition is unknown or has no leader.
     pub fn leader(&self, topic: &str, partition: i32) -> Option<i32> {
-        let view = self.inner.view.lock();
-        let topic = view.topics.get(topic)?;
+        let cache = self.inner.cache.lock();
+        let topic = cache.topics.get(topic)?;
         // Partitions are sorted and nearly always contiguous, so try direct indexing first. A producer calls this
         // repeatedly for thousands of partitions.
         let at = usize::try_from(partition).ok()?;
@@ -411,7 +413,7 @@ impl Cluster {
     /// [`ClientError`] if no broker responds.
     pub async fn refresh_or_create(&self, topics: &[String]) -> Result<()> {
         let mut backoff = Backoff::new(&self.inner.config);
-        self.look_anywhere(Topics::NamedOrCreated(topics), &mut backoff).await.map(drop)
+        self.fetch_metadata_from_any(Topics::NamedOrCreated(topics), &mut backoff).await.map(drop)
     }
 
     /// Groups items by the leader of their partition. The second value has the items without a known leader.
@@ -420,21 +422,21 @@ impl Cluster {
         items: impl IntoIterator<Item = T>,
         at: impl Fn(&T) -> (&str, i32),
     ) -> (BTreeMap<i32, Vec<T>>, Vec<T>) {
-        let mut led: BTreeMap<i32, Vec<T>> = BTreeMap::new();
+        let mut by_leader: BTreeMap<i32, Vec<T>> = BTreeMap::new();
         let mut leaderless = Vec::new();
         for item in items {
             let (topic, partition) = at(&item);
             match self.leader(topic, partition) {
-                Some(leader) => led.entry(leader).or_default().push(item),
+                Some(leader) => by_leader.entry(leader).or_default().push(item),
                 None => leaderless.push(item),
             }
         }
-        (led, leaderless)
+        (by_leader, leaderless)
     }
 
     /// Returns whether a partition error calls for a metadata refresh.
     pub fn is_leadership_error(code: ErrorCode) -> bool {
-        is_leadership(code)
+        is_leader_error(code)
     }
 
     /// Sends a request to a broker with a custom timeout, for requests that the broker may delay.

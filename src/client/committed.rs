@@ -77,7 +77,7 @@ pub(super) async fn fetch(cluster: &Cluster, group: &str, wanted: Option<&[At]>)
     let response = cluster.request(Target::Group(group), &request).await?;
     let code = response.groups.first().map_or(response.error_code, |g| g.error_code);
     ClientError::check(code, None, || format!("cannot read the offsets of group {group}"))?;
-    let mut found: Committed = response.groups.into_iter().flat_map(|g| of_topics(g.topics)).collect();
+    let mut found: Committed = response.groups.into_iter().flat_map(|g| flatten_topics(g.topics)).collect();
     for topic in response.topics {
         for p in topic.partitions {
             let value = committed(p.error_code, p.committed_offset, p.committed_leader_epoch, p.metadata);
@@ -87,7 +87,9 @@ pub(super) async fn fetch(cluster: &Cluster, group: &str, wanted: Option<&[At]>)
     Ok(found)
 }
 
-fn of_topics(topics: Vec<OffsetFetchResponseTopics>) -> impl Iterator<Item = (At, Result<CommittedOffset, ErrorCode>)> {
+fn flatten_topics(
+    topics: Vec<OffsetFetchResponseTopics>,
+) -> impl Iterator<Item = (At, Result<CommittedOffset, ErrorCode>)> {
     topics.into_iter().flat_map(|topic| {
         let name = topic.name;
         topic.partitions.into_iter().map(move |p| {
@@ -137,10 +139,10 @@ pub(super) async fn commit(
         ..Default::default()
     };
     let response = cluster.request(Target::Group(group), &request).await?;
-    let answers = response.topics.into_iter().flat_map(|t| {
+    let codes = response.topics.into_iter().flat_map(|t| {
         t.partitions.into_iter().map(move |p| ((t.name.clone(), p.partition_index), ErrorCode::from_code(p.error_code)))
     });
-    Ok(answers.collect())
+    Ok(codes.collect())
 }
 
 impl Cluster {
@@ -155,30 +157,30 @@ impl Cluster {
         groups: &[String],
     ) -> Result<Vec<(String, Result<Committed>)>> {
         let connection = self.connection(Target::Broker(coordinator)).await?;
-        let mut told = Vec::with_capacity(groups.len());
-        let mut alone: Vec<String> = Vec::new();
+        let mut results = Vec::with_capacity(groups.len());
+        let mut one_by_one: Vec<String> = Vec::new();
         if connection.version_of::<OffsetFetchRequest>()? >= 8 {
             let group =
                 |id: &String| OffsetFetchRequestGroup { group_id: id.clone(), topics: None, ..Default::default() };
             let request = OffsetFetchRequest { groups: groups.iter().map(group).collect(), ..Default::default() };
             for group in connection.send(&request).await?.groups {
                 match ErrorCode::from_code(group.error_code) {
-                    ErrorCode::None => told.push((group.group_id, Ok(of_topics(group.topics).collect()))),
-                    code if is_transient(code) => alone.push(group.group_id),
+                    ErrorCode::None => results.push((group.group_id, Ok(flatten_topics(group.topics).collect()))),
+                    code if is_transient(code) => one_by_one.push(group.group_id),
                     code => {
                         let what = format!("cannot read the offsets of group {}", group.group_id);
-                        told.push((group.group_id, Err(ClientError::refused(what, code, None))));
+                        results.push((group.group_id, Err(ClientError::refused(what, code, None))));
                     }
                 }
             }
         } else {
-            alone = groups.to_vec();
+            one_by_one = groups.to_vec();
         }
-        for group in alone {
-            let answer = fetch(self, &group, None).await;
-            told.push((group, answer));
+        for group in one_by_one {
+            let result = fetch(self, &group, None).await;
+            results.push((group, result));
         }
-        Ok(told)
+        Ok(results)
     }
 
     /// Fetches a group's committed offsets for the given partitions, or for all.

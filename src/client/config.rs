@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use tokio::io::DuplexStream;
 
-use super::silence::{LONGEST_PATIENCE, PATIENCE};
-use super::{ClientError, Guard, Properties, Result, Security, Work};
+use super::unresponsive::{DEFAULT_RESPONSE_TIMEOUT, MAX_RESPONSE_TIMEOUT};
+use super::{BoxFuture, ClientError, Guard, Properties, Result, Security};
 use logbus_config::is_provider_setting;
 
 /// Default time that a metadata change waits for an active controller. An election takes about three seconds.
@@ -72,11 +72,11 @@ pub struct InProcess {
     /// Opens a stream to the broker.
     pub connect: Arc<dyn Fn() -> DuplexStream + Send + Sync>,
     /// Opens streams to other brokers, if the broker connects to them on behalf of this client.
-    pub reach: Option<Reach>,
+    pub reach: Option<BrokerConnector>,
 }
 
 /// A function that opens a stream to the broker at an address.
-pub type Reach = Arc<dyn Fn(String) -> Work<'static, Result<DuplexStream>> + Send + Sync>;
+pub type BrokerConnector = Arc<dyn Fn(String) -> BoxFuture<'static, Result<DuplexStream>> + Send + Sync>;
 
 impl std::fmt::Debug for InProcess {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -105,8 +105,8 @@ impl ClientConfig {
     }
 
     /// Creates a config for a broker in this process and the cluster that it belongs to.
-    pub fn in_process(own: InProcess) -> ClientConfig {
-        ClientConfig { in_process: Some(own.clone()), ..ClientConfig::new(vec![own.address]) }
+    pub fn in_process(broker: InProcess) -> ClientConfig {
+        ClientConfig { in_process: Some(broker.clone()), ..ClientConfig::new(vec![broker.address]) }
     }
 
     /// Creates a config from a comma-separated bootstrap list and Java client properties.
@@ -141,7 +141,7 @@ impl ClientConfig {
     /// Enables detection of unresponsive brokers, so that interactive commands do not wait for them.
     #[must_use]
     pub fn impatient(self) -> ClientConfig {
-        ClientConfig { patience: Some(PATIENCE), ..self }
+        ClientConfig { patience: Some(DEFAULT_RESPONSE_TIMEOUT), ..self }
     }
 
     /// Disables detection of unresponsive brokers. The client then waits for a stalled broker, as Java's producers and
@@ -155,12 +155,12 @@ impl ClientConfig {
     /// count as unresponsive.
     pub fn wait_for(&mut self, timeout: Duration) {
         self.set_timeout(timeout);
-        self.patience = Some((timeout / 4).clamp(PATIENCE, LONGEST_PATIENCE).min(timeout));
+        self.patience = Some((timeout / 4).clamp(DEFAULT_RESPONSE_TIMEOUT, MAX_RESPONSE_TIMEOUT).min(timeout));
     }
 
     /// Returns how long a change waits for an active controller: the whole timeout if [`ClientConfig::wait_for`] set it.
     pub(super) fn election_timeout(&self) -> Duration {
-        let was_raised = self.patience.is_some_and(|patience| patience > PATIENCE);
+        let was_raised = self.patience.is_some_and(|patience| patience > DEFAULT_RESPONSE_TIMEOUT);
         if was_raised { self.api_timeout } else { self.api_timeout.min(DEFAULT_ELECTION_TIMEOUT) }
     }
 

@@ -16,11 +16,11 @@ use tokio::io::DuplexStream;
 use tokio::net::TcpStream;
 use tokio::sync::{mpsc, oneshot};
 
-use self::frames::{IsTls, run};
+use self::frames::{UnexpectedTls, spawn_tasks};
 pub use self::versions::BrokerVersions;
-use self::versions::newest_by_name;
+use self::versions::max_version_with_topic_names;
 use super::security::{Carrier, TlsFailure, speaks_plain};
-use super::{ClientConfig, ClientError, Guard, Result, Work};
+use super::{BoxFuture, ClientConfig, ClientError, Guard, Result};
 use logbus_model::ErrorCode;
 use logbus_wire::api::ApiKey;
 use logbus_wire::codec::Reader;
@@ -65,20 +65,20 @@ struct Shared {
     /// The time at which the client must re-authenticate (KIP-368).
     expires: OnceLock<Instant>,
     /// The config for probing the broker when a response is late. `None` disables probing.
-    watch: Option<Box<ClientConfig>>,
+    probe_config: Option<Box<ClientConfig>>,
     /// The time at which the broker stopped responding, set when the connection is abandoned.
-    silent: OnceLock<Instant>,
+    unresponsive_since: OnceLock<Instant>,
 }
 
 impl Shared {
-    fn close_for(&self, error: &std::io::Error) {
+    fn close_with_error(&self, error: &std::io::Error) {
         let failure = match error.get_ref() {
-            Some(inner) if inner.is::<IsTls>() => Some(TlsFailure::IsTls),
+            Some(inner) if inner.is::<UnexpectedTls>() => Some(TlsFailure::IsTls),
             Some(inner) if inner.is::<rustls::Error>() => Some(TlsFailure::of(error)),
             _ => None,
         };
         self.queue.lock().tls = failure;
-        self.close(&plain_io(error));
+        self.close(&io_error_text(error));
     }
 
     fn close(&self, reason: &str) {
@@ -89,19 +89,19 @@ impl Shared {
 }
 
 /// Connects to the first resolved address that accepts the connection, or returns the reason for the failure.
-async fn connect(address: &str, resolve: Duration, step: Duration) -> Result<TcpStream, String> {
-    let late = |what: &str, time| format!("{what} timed out after {}", humantime::format_duration(time));
-    let found = tokio::time::timeout(resolve, tokio::net::lookup_host(address)).await;
-    let found = found.map_err(|_| late("DNS lookup", resolve))?.map_err(|e| plain_io(&e))?;
-    let mut why = "the host name resolves to no address".to_owned();
-    for at in found {
-        match tokio::time::timeout(step, TcpStream::connect(at)).await {
+async fn connect(address: &str, resolve_timeout: Duration, step_timeout: Duration) -> Result<TcpStream, String> {
+    let timed_out = |what: &str, time| format!("{what} timed out after {}", humantime::format_duration(time));
+    let found = tokio::time::timeout(resolve_timeout, tokio::net::lookup_host(address)).await;
+    let found = found.map_err(|_| timed_out("DNS lookup", resolve_timeout))?.map_err(|e| io_error_text(&e))?;
+    let mut reason = "the host name resolves to no address".to_owned();
+    for socket_address in found {
+        match tokio::time::timeout(step_timeout, TcpStream::connect(socket_address)).await {
             Ok(Ok(stream)) => return Ok(stream),
-            Ok(Err(e)) => why = plain_io(&e),
-            Err(_) => why = late("connection", step),
+            Ok(Err(e)) => reason = io_error_text(&e),
+            Err(_) => reason = timed_out("connection", step_timeout),
         }
     }
-    Err(why)
+    Err(reason)
 }
 
 /// The transport to a broker.
@@ -138,22 +138,23 @@ impl Connection {
     ///
     /// # Errors
     /// [`ClientError::Unreachable`] if the connection fails, or any error of [`Connection::send`].
-    pub fn open<'a>(address: &'a str, config: &'a ClientConfig) -> Work<'a, Result<Connection>> {
+    pub fn open<'a>(address: &'a str, config: &'a ClientConfig) -> BoxFuture<'a, Result<Connection>> {
         Box::pin(Connection::establish(address, config))
     }
 
     async fn establish(address: &str, config: &ClientConfig) -> Result<Connection> {
         // The timeout of each step except DNS resolution, where the resolver may have to try a second server.
-        let step = config.patience.map_or(config.connect_timeout, |patience| patience.min(config.connect_timeout));
+        let step_timeout =
+            config.patience.map_or(config.connect_timeout, |patience| patience.min(config.connect_timeout));
         let own = config.in_process.as_ref().filter(|own| own.address == address);
-        let reach = config.in_process.as_ref().and_then(|own| own.reach.as_ref());
-        let stream = match (own, reach) {
+        let connector = config.in_process.as_ref().and_then(|own| own.reach.as_ref());
+        let stream = match (own, connector) {
             (Some(own), _) => Stream::InProcess((own.connect)()),
-            (None, Some(reach)) => Stream::InProcess(reach(address.to_owned()).await?),
+            (None, Some(connector)) => Stream::InProcess(connector(address.to_owned()).await?),
             (None, None) => {
-                let stream = connect(address, config.connect_timeout, step)
+                let stream = connect(address, config.connect_timeout, step_timeout)
                     .await
-                    .map_err(|why| ClientError::Unreachable { tried: vec![(address.to_owned(), why)] })?;
+                    .map_err(|reason| ClientError::Unreachable { tried: vec![(address.to_owned(), reason)] })?;
                 // Requests are written whole, so waiting to fill a packet only adds latency.
                 let _ = stream.set_nodelay(true);
                 Stream::Tcp(stream)
@@ -169,37 +170,39 @@ impl Connection {
             request_timeout: config.request_timeout,
             guard: config.guard.clone(),
             expires: OnceLock::new(),
-            watch: config.patience.map(|_| Box::new(config.clone())),
-            silent: OnceLock::new(),
+            probe_config: config.patience.map(|_| Box::new(config.clone())),
+            unresponsive_since: OnceLock::new(),
         });
         let reader = match (stream, &config.security.tls) {
             (Stream::InProcess(stream), _) => {
                 let (read, write) = tokio::io::split(stream);
-                run(read, write, outgoing, &shared, config.max_frame)
+                spawn_tasks(read, write, outgoing, &shared, config.max_frame)
             }
             (Stream::Tcp(stream), None) => {
                 let (read, write) = stream.into_split();
-                run(read, write, outgoing, &shared, config.max_frame)
+                spawn_tasks(read, write, outgoing, &shared, config.max_frame)
             }
             (Stream::Tcp(stream), Some(tls)) => {
-                let shaken = tokio::time::timeout(step, tls.connect(address, stream)).await;
-                let failure = match shaken {
+                let handshake = tokio::time::timeout(step_timeout, tls.connect(address, stream)).await;
+                let failure = match handshake {
                     Ok(Ok(stream)) => Ok(stream),
-                    Ok(Err(TlsFailure::Closed)) if speaks_plain(address, PROBE).await => Err(TlsFailure::NotTls),
+                    Ok(Err(TlsFailure::Closed)) if speaks_plain(address, PROBE_TIMEOUT).await => {
+                        Err(TlsFailure::NotTls)
+                    }
                     Ok(Err(failure)) => Err(failure),
                     Err(_) => {
-                        let time = humantime::format_duration(step);
+                        let time = humantime::format_duration(step_timeout);
                         Err(TlsFailure::Other(format!("no response within {time}")))
                     }
                 };
                 let stream = failure.map_err(|failure| ClientError::Tls { broker: address.to_owned(), failure })?;
                 let (read, write) = tokio::io::split(stream);
-                run(read, write, outgoing, &shared, config.max_frame)
+                spawn_tasks(read, write, outgoing, &shared, config.max_frame)
             }
         };
         let mut connection = Connection { shared, versions: Arc::default(), _reader: Arc::new(reader) };
-        let versions = connection.negotiate(step).await.map_err(|error| connection.with_reason(error))?;
-        connection.versions = Arc::new(BrokerVersions::of(versions));
+        let versions = connection.negotiate(step_timeout).await.map_err(|error| connection.with_tls_cause(error))?;
+        connection.versions = Arc::new(BrokerVersions::from_response(versions));
         if own.is_none()
             && let Some(sasl) = &config.security.sasl
             && let Some(lifetime) = sasl.authenticate_within(&connection, config.api_timeout).await?
@@ -211,7 +214,7 @@ impl Connection {
     }
 
     /// Replaces an error of the first request with the TLS failure that caused it, if there is one.
-    fn with_reason(&self, error: ClientError) -> ClientError {
+    fn with_tls_cause(&self, error: ClientError) -> ClientError {
         match self.shared.queue.lock().tls.take() {
             Some(failure) => ClientError::Tls { broker: self.address().to_owned(), failure },
             None => error,
@@ -221,7 +224,7 @@ impl Connection {
     /// Sends ApiVersions in the client's latest version. A broker that does not support it responds in version 0 with
     /// its own range (KIP-511).
     async fn negotiate(&self, within: Duration) -> Result<ApiVersionsResponse> {
-        let within = if self.shared.watch.is_some() { within } else { self.shared.request_timeout };
+        let within = if self.shared.probe_config.is_some() { within } else { self.shared.request_timeout };
         let request = ApiVersionsRequest {
             client_software_name: "logbus".into(),
             client_software_version: env!("CARGO_PKG_VERSION").into(),
@@ -230,9 +233,9 @@ impl Connection {
         let mut version = *ApiVersionsRequest::VERSIONS.end();
         loop {
             let frame = self.exchange(&request, version, within)?.await?;
-            let answer = self.decode::<ApiVersionsRequest>(frame.clone(), version);
+            let decoded = self.decode::<ApiVersionsRequest>(frame.clone(), version);
             let unsupported = ErrorCode::UnsupportedVersion.code();
-            match answer {
+            match decoded {
                 Ok(response) if response.error_code == 0 => return Ok(response),
                 Ok(response) if response.error_code != unsupported => {
                     let subject = format!("{} rejected ApiVersions", self.address());
@@ -243,9 +246,9 @@ impl Connection {
                     return Err(ClientError::refused(subject, ErrorCode::UnsupportedVersion, None));
                 }
                 _ => {
-                    let own = ApiKey::ApiVersions.code();
+                    let api_key = ApiKey::ApiVersions.code();
                     let fallback = self.decode::<ApiVersionsRequest>(frame, 0).ok();
-                    let range = fallback.and_then(|r| r.api_keys.into_iter().find(|a| a.api_key == own));
+                    let range = fallback.and_then(|r| r.api_keys.into_iter().find(|a| a.api_key == api_key));
                     version = range.map_or(0, |r| r.max_version.clamp(0, version - 1));
                 }
             }
@@ -269,7 +272,7 @@ impl Connection {
     }
 
     /// Returns whether an abandoned request is still in flight. New requests would queue behind it.
-    pub(super) fn is_held_up(&self) -> bool {
+    pub(super) fn has_abandoned_request(&self) -> bool {
         self.shared.queue.lock().pending.iter().any(|pending| pending.reply.is_closed())
     }
 
@@ -278,15 +281,21 @@ impl Connection {
     /// # Errors
     /// [`ClientError::Unsupported`] if the client and the broker have no version in common.
     pub fn version_of<R: Request>(&self) -> Result<i16> {
-        self.versions.pick::<R>(newest_by_name(R::KEY)).ok_or_else(|| self.unsupported(R::KEY, &R::VERSIONS))
+        self.versions
+            .pick::<R>(max_version_with_topic_names(R::KEY))
+            .ok_or_else(|| self.unsupported(R::KEY, &R::VERSIONS))
     }
 
     #[cold]
-    fn unsupported(&self, api: ApiKey, ours: &RangeInclusive<i16>) -> ClientError {
+    fn unsupported(&self, api: ApiKey, client_range: &RangeInclusive<i16>) -> ClientError {
         let span = |versions: &RangeInclusive<i16>| format!("{} to {}", versions.start(), versions.end());
         let detail = match self.versions.ranges.get(&api.code()) {
-            Some(theirs) => {
-                format!("the broker supports versions {}, and this client supports {}", span(theirs), span(ours))
+            Some(broker_range) => {
+                format!(
+                    "the broker supports versions {}, and this client supports {}",
+                    span(broker_range),
+                    span(client_range)
+                )
             }
             None => ClientError::REQUEST_UNKNOWN.into(),
         };
@@ -298,7 +307,7 @@ impl Connection {
     /// # Errors
     /// [`ClientError`] if the request fails. Error codes in the response are left to the caller.
     pub async fn send<R: Request>(&self, request: &R) -> Result<R::Response> {
-        self.ask(request, self.version_of::<R>()?, self.shared.request_timeout).await
+        self.send_with_probe(request, self.version_of::<R>()?, self.shared.request_timeout).await
     }
 
     /// Like [`Connection::send`], with a custom timeout for requests that the broker may delay.
@@ -319,26 +328,26 @@ impl Connection {
     /// [`ClientError`] if the connection is closed.
     pub async fn send_unanswered<R: Request>(&self, request: &R) -> Result<()> {
         let version = self.version_of::<R>()?;
-        let (told, written) = oneshot::channel();
-        self.enqueue(request, version, Reply::Written(told))?;
+        let (notify, written) = oneshot::channel();
+        self.enqueue(request, version, Reply::Written(notify))?;
         written.await.map_err(|_| self.disconnected(R::KEY.name()))
     }
 
     /// Returns the config for probing the broker when a response is late, and the delay before the probe.
-    pub(super) fn watch(&self) -> Option<(&ClientConfig, Duration)> {
-        let config = self.shared.watch.as_deref()?;
+    pub(super) fn probe_settings(&self) -> Option<(&ClientConfig, Duration)> {
+        let config = self.shared.probe_config.as_deref()?;
         Some((config, config.patience?))
     }
 
     /// Closes the connection to a broker that has been unresponsive since `since`.
-    pub(super) fn give_up(&self, since: Instant) {
-        let _ = self.shared.silent.set(since);
+    pub(super) fn abandon(&self, since: Instant) {
+        let _ = self.shared.unresponsive_since.set(since);
         self.shared.close("the broker stopped responding");
     }
 
     /// Returns when the broker stopped responding, if the connection was abandoned.
-    pub(super) fn silent_since(&self) -> Option<Instant> {
-        self.shared.silent.get().copied()
+    pub(super) fn unresponsive_since(&self) -> Option<Instant> {
+        self.shared.unresponsive_since.get().copied()
     }
 
     pub(super) fn decode<R: Request>(&self, frame: Bytes, version: i16) -> Result<R::Response> {
@@ -363,10 +372,10 @@ impl Connection {
     /// # Errors
     /// [`ClientError`] if no response arrives within `timeout`, which also closes the connection.
     pub async fn exchange_raw(&self, api_key: i16, version: i16, body: &[u8], timeout: Duration) -> Result<Bytes> {
-        let (reply, answer) = oneshot::channel();
+        let (reply, response) = oneshot::channel();
         let write = |out: &mut Vec<u8>| out.extend_from_slice(body);
         self.enqueue_frame(api_key, "a quorum request", version, &write, Reply::Frame(reply))?;
-        let frame = self.answer_within("a quorum request", answer, timeout).await?;
+        let frame = self.await_response("a quorum request", response, timeout).await?;
         // The correlation id was checked when the frame arrived.
         Ok(frame.slice(4.min(frame.len())..))
     }
@@ -377,21 +386,21 @@ impl Connection {
         request: &R,
         version: i16,
         timeout: Duration,
-    ) -> Result<Work<'_, Result<Bytes>>> {
-        let (reply, answer) = oneshot::channel();
+    ) -> Result<BoxFuture<'_, Result<Bytes>>> {
+        let (reply, response) = oneshot::channel();
         self.enqueue(request, version, Reply::Frame(reply))?;
-        Ok(self.answer_within(R::KEY.name(), answer, timeout))
+        Ok(self.await_response(R::KEY.name(), response, timeout))
     }
 
     /// Waits for a response. The future is boxed so that it is compiled once, not once per request type.
-    fn answer_within(
+    fn await_response(
         &self,
         what: &'static str,
-        answer: oneshot::Receiver<Bytes>,
+        response: oneshot::Receiver<Bytes>,
         timeout: Duration,
-    ) -> Work<'_, Result<Bytes>> {
+    ) -> BoxFuture<'_, Result<Bytes>> {
         Box::pin(async move {
-            match tokio::time::timeout(timeout, answer).await {
+            match tokio::time::timeout(timeout, response).await {
                 Ok(Ok(frame)) => Ok(frame),
                 Ok(Err(_)) => Err(self.disconnected(what)),
                 Err(_) => {
@@ -440,7 +449,7 @@ impl Connection {
                 queue.pending.push_back(Pending { correlation_id, reply });
                 None
             }
-            Reply::Written(told) => Some(told),
+            Reply::Written(notify) => Some(notify),
         };
         let sent = queue.frames.send(Frame { bytes: body.into(), written });
         drop(queue);
@@ -459,7 +468,7 @@ impl Carrier for Connection {
 }
 
 /// Returns the OS error message without its error number.
-fn plain_io(error: &std::io::Error) -> String {
+fn io_error_text(error: &std::io::Error) -> String {
     match error.kind() {
         std::io::ErrorKind::ConnectionRefused => "connection refused".into(),
         std::io::ErrorKind::ConnectionReset => "connection reset".into(),
@@ -474,4 +483,4 @@ fn plain_io(error: &std::io::Error) -> String {
 }
 
 /// Timeout for probing the protocol of a listener that closed the connection.
-const PROBE: Duration = Duration::from_secs(2);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);

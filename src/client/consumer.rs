@@ -115,8 +115,8 @@ pub struct Consumer {
     /// An error to return after the records that were fetched with it have been delivered.
     failed: Option<ClientError>,
     /// The time at which to retry the start offset lookup for partitions that had no leader.
-    next_look: Option<Instant>,
-    joining: Duration,
+    next_offset_lookup: Option<Instant>,
+    time_rebalancing: Duration,
     rebalances: Vec<Rebalance>,
 }
 
@@ -171,15 +171,15 @@ impl Consumer {
             stale: false,
             pause_until: None,
             failed: None,
-            next_look: None,
-            joining: Duration::ZERO,
+            next_offset_lookup: None,
+            time_rebalancing: Duration::ZERO,
             rebalances: Vec::new(),
         }
     }
 
     /// Returns the total time spent in rebalances.
     pub const fn rebalance_time(&self) -> Duration {
-        self.joining
+        self.time_rebalancing
     }
 
     /// Takes the assignment changes since the last call, in order. They are recorded only if `report_rebalances` is
@@ -214,10 +214,10 @@ impl Consumer {
         }
         let deadline = Instant::now() + timeout;
         loop {
-            let tried = self.keep_fetching().await;
+            let result = self.prepare_poll().await;
             if self.member.is_none() {
-                tried?;
-            } else if self.outage.goes_on(tried, Instant::now())? {
+                result?;
+            } else if self.outage.should_retry(result, Instant::now())? {
                 tokio::time::sleep(self.cluster.config().retry_backoff).await;
                 return Ok(Vec::new());
             }
@@ -230,7 +230,7 @@ impl Consumer {
                 () = tokio::time::sleep(wake.saturating_duration_since(Instant::now())) => None,
             };
             if let Some(Ok(fetched)) = done {
-                let records = self.take_answer(fetched).await?;
+                let records = self.handle_fetch_response(fetched).await?;
                 if !records.is_empty() {
                     // Prefetch while the caller processes these records. They already count as consumed, so an error
                     // must not replace them. The next poll hits the error again.
@@ -245,10 +245,10 @@ impl Consumer {
     }
 
     /// Does any due group maintenance, then sends fetches unless a rebalance must be reported first.
-    async fn keep_fetching(&mut self) -> Result<()> {
-        self.keep_membership().await?;
+    async fn prepare_poll(&mut self) -> Result<()> {
+        self.maintain_membership().await?;
         if self.rebalances.is_empty() {
-            self.find_starts().await?;
+            self.resolve_start_offsets().await?;
             self.send_fetches().await?;
         }
         Ok(())
@@ -259,18 +259,18 @@ impl Consumer {
             Member::Classic(member) => member.next_heartbeat,
             Member::Consumer(member) => member.next_heartbeat,
         });
-        let others = [heartbeat, self.next_commit, self.pause_until, self.next_look];
+        let others = [heartbeat, self.next_commit, self.pause_until, self.next_offset_lookup];
         others.into_iter().flatten().fold(deadline, Instant::min)
     }
 
-    async fn keep_membership(&mut self) -> Result<()> {
+    async fn maintain_membership(&mut self) -> Result<()> {
         let now = Instant::now();
         let member = match &mut self.member {
             None => return Ok(()),
             Some(Member::Classic(member)) => member,
             Some(Member::Consumer(_)) => {
-                self.follow_assignment().await?;
-                return self.commit_in_time(now).await;
+                self.reconcile().await?;
+                return self.maybe_auto_commit(now).await;
             }
         };
         if !member.must_join && member.next_heartbeat <= now {
@@ -282,19 +282,19 @@ impl Consumer {
                 let _ = self.commit().await;
             }
             if self.config.report_rebalances && !self.positions.is_empty() {
-                let gone = std::mem::take(&mut self.positions).into_keys().collect();
-                self.rebalances.push(Rebalance::Revoked(gone));
+                let revoked = std::mem::take(&mut self.positions).into_keys().collect();
+                self.rebalances.push(Rebalance::Revoked(revoked));
                 return Ok(());
             }
             let since = Instant::now();
             let joined = self.join().await;
-            self.joining += since.elapsed();
+            self.time_rebalancing += since.elapsed();
             return joined;
         }
-        self.commit_in_time(now).await
+        self.maybe_auto_commit(now).await
     }
 
-    async fn commit_in_time(&mut self, now: Instant) -> Result<()> {
+    async fn maybe_auto_commit(&mut self, now: Instant) -> Result<()> {
         if self.next_commit.is_some_and(|at| at <= now) {
             if self.dirty {
                 self.commit().await?;
@@ -316,18 +316,18 @@ impl Consumer {
         self.positions.clear();
         self.stop_fetches();
         let Some(Member::Classic(member)) = &mut self.member else { return Ok(()) };
-        let share = member.join().await?;
+        let assignment = member.join().await?;
         let group = member.group.clone();
         if self.config.report_rebalances {
             self.rebalances
-                .push(Rebalance::Assigned(share.iter().cloned().collect::<BTreeSet<At>>().into_iter().collect()));
+                .push(Rebalance::Assigned(assignment.iter().cloned().collect::<BTreeSet<At>>().into_iter().collect()));
         }
-        let begun = self.begin(&group, &share).await;
+        let initialized = self.init_positions(&group, &assignment).await;
         // Without positions, the member would keep its assignment and consume nothing.
-        if let (Err(_), Some(Member::Classic(member))) = (&begun, &mut self.member) {
+        if let (Err(_), Some(Member::Classic(member))) = (&initialized, &mut self.member) {
             member.must_join = true;
         }
-        begun?;
+        initialized?;
         self.next_commit = self.config.auto_commit.map(|every| Instant::now() + every);
         self.dirty = false;
         Ok(())
@@ -340,8 +340,8 @@ impl Consumer {
     /// rejoins.
     pub async fn commit(&mut self) -> Result<()> {
         let known = self.positions.iter().filter(|(_, position)| position.start.is_none());
-        let here = known.map(|(at, position)| (at.clone(), position.consumed)).collect::<Vec<_>>();
-        match self.commit_at(&here).await {
+        let offsets = known.map(|(at, position)| (at.clone(), position.consumed)).collect::<Vec<_>>();
+        match self.commit_at(&offsets).await {
             // The next poll rejoins the group.
             Err(e) if e.code().is_some_and(is_rebalance) => Ok(()),
             Ok(()) => {
@@ -364,7 +364,7 @@ impl Consumer {
         let offsets: Vec<(At, CommittedOffset)> =
             offsets.iter().map(|(at, offset)| (at.clone(), CommittedOffset::at(*offset))).collect();
         let mut tries = 3;
-        let answers = loop {
+        let codes = loop {
             let (group, identity) = match &*member {
                 Member::Classic(member) => (
                     &member.group,
@@ -383,24 +383,24 @@ impl Consumer {
                     },
                 ),
             };
-            let answers = super::committed::commit(&self.cluster, group, Some(identity), &offsets).await?;
+            let codes = super::committed::commit(&self.cluster, group, Some(identity), &offsets).await?;
             tries -= 1;
             match member {
                 // The member is still in the group, but its epoch is stale. A heartbeat returns the current epoch.
                 Member::Consumer(member)
                     if tries > 0
                         && member.has_joined()
-                        && answers.values().any(|c| *c == ErrorCode::StaleMemberEpoch) =>
+                        && codes.values().any(|c| *c == ErrorCode::StaleMemberEpoch) =>
                 {
                     member.heartbeat().await?;
                 }
-                _ => break answers,
+                _ => break codes,
             }
         };
-        for (at, code) in answers {
+        for (at, code) in codes {
             if code != ErrorCode::None {
                 match member {
-                    Member::Classic(member) if is_rebalance(code) => member.note(code)?,
+                    Member::Classic(member) if is_rebalance(code) => member.handle_error(code)?,
                     Member::Consumer(member)
                         if matches!(code, ErrorCode::UnknownMemberId | ErrorCode::FencedMemberEpoch) =>
                     {

@@ -73,26 +73,26 @@ impl GroupMember {
                         self.member_id.clear();
                     }
                     if !backoff.pause().await {
-                        return Err(self.refused(code));
+                        return Err(self.join_error(code));
                     }
                     continue;
                 }
-                code => return Err(self.refused(code)),
+                code => return Err(self.join_error(code)),
             }
             self.member_id.clone_from(&joined.member_id);
             self.generation = joined.generation_id;
-            if let Some(share) = self.sync(joined).await? {
+            if let Some(assignment) = self.sync(joined).await? {
                 self.must_join = false;
                 self.next_heartbeat = Instant::now() + self.timing.heartbeat;
-                return Ok(share);
+                return Ok(assignment);
             }
             if !backoff.pause().await {
-                return Err(self.refused(ErrorCode::RebalanceInProgress));
+                return Err(self.join_error(ErrorCode::RebalanceInProgress));
             }
         }
     }
 
-    fn refused(&self, code: ErrorCode) -> ClientError {
+    fn join_error(&self, code: ErrorCode) -> ClientError {
         ClientError::refused(format!("cannot join group {}", self.group), code, None)
     }
 
@@ -114,20 +114,20 @@ impl GroupMember {
         let wait = self.timing.rebalance + Duration::from_secs(5);
         let mut backoff = Backoff::new(self.cluster.config());
         loop {
-            let answer = match self.cluster.connection(Target::Group(&self.group)).await {
+            let result = match self.cluster.connection(Target::Group(&self.group)).await {
                 Ok(connection) => connection.send_within(&request, wait).await,
                 Err(e) => Err(e),
             };
-            let transient = match &answer {
+            let transient = match &result {
                 Ok(r) => super::routing::is_transient(ErrorCode::from_code(r.error_code)),
                 Err(e) => e.is_transport() || e.code().is_some_and(super::routing::is_transient),
             };
             if !transient {
-                return answer;
+                return result;
             }
-            self.cluster.forget_coordinator(&self.group);
+            self.cluster.invalidate_coordinator(&self.group);
             if !backoff.pause().await {
-                return answer;
+                return result;
             }
         }
     }
@@ -146,22 +146,22 @@ impl GroupMember {
         if joined.leader == joined.member_id && !joined.skip_assignment {
             request.assignments = self.assign(&joined).await?;
         }
-        let answer = self.cluster.request(Target::Group(&self.group), &request).await?;
-        match ErrorCode::from_code(answer.error_code) {
+        let response = self.cluster.request(Target::Group(&self.group), &request).await?;
+        match ErrorCode::from_code(response.error_code) {
             ErrorCode::None => {
-                let broken = |source| ClientError::Malformed {
+                let malformed = |source| ClientError::Malformed {
                     broker: format!("the leader of group {}", self.group),
                     during: "SyncGroup",
                     source,
                 };
-                assignor::decode_assignment(answer.assignment).map(Some).map_err(broken)
+                assignor::decode_assignment(response.assignment).map(Some).map_err(malformed)
             }
             ErrorCode::RebalanceInProgress | ErrorCode::IllegalGeneration => Ok(None),
             ErrorCode::UnknownMemberId => {
                 self.member_id.clear();
                 Ok(None)
             }
-            code => Err(self.refused(code)),
+            code => Err(self.join_error(code)),
         }
     }
 
@@ -178,12 +178,12 @@ impl GroupMember {
         topics.dedup();
         let metadata = self.cluster.metadata(Topics::Named(&topics)).await?;
         let counts = metadata.topics.into_iter().map(|(name, t)| (name, t.partitions.len() as i32)).collect();
-        let shares = assignor.assign(&members, &counts);
-        let share = |(member_id, partitions): (String, Vec<At>)| SyncGroupRequestAssignment {
+        let assignments = assignor.assign(&members, &counts);
+        let to_assignment = |(member_id, partitions): (String, Vec<At>)| SyncGroupRequestAssignment {
             member_id,
             assignment: assignor::encode_assignment(&partitions),
         };
-        Ok(shares.into_iter().map(share).collect())
+        Ok(assignments.into_iter().map(to_assignment).collect())
     }
 
     /// Sends a heartbeat, and marks the member to rejoin if the group is rebalancing.
@@ -195,15 +195,15 @@ impl GroupMember {
             member_id: self.member_id.clone(),
             group_instance_id: self.instance_id.clone(),
         };
-        let answer = self.cluster.request(Target::Group(&self.group), &request).await?;
-        self.note(ErrorCode::from_code(answer.error_code))?;
+        let response = self.cluster.request(Target::Group(&self.group), &request).await?;
+        self.handle_error(ErrorCode::from_code(response.error_code))?;
         // A failed heartbeat stays due.
         self.next_heartbeat = next;
         Ok(())
     }
 
     /// Handles an error code that affects the membership.
-    pub(super) fn note(&mut self, code: ErrorCode) -> Result<()> {
+    pub(super) fn handle_error(&mut self, code: ErrorCode) -> Result<()> {
         match code {
             ErrorCode::None => Ok(()),
             ErrorCode::RebalanceInProgress | ErrorCode::IllegalGeneration => {

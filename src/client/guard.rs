@@ -1,17 +1,17 @@
 //! Profile restrictions. Every client request is checked here, so individual commands do not have to.
 
-mod losing;
+mod data_loss;
 
 use std::any::Any;
 
-use self::losing::losing;
+use self::data_loss::possible_losses;
 use super::{ClientError, Properties, Result};
 use logbus_wire::api::ApiKey;
 use logbus_wire::messages as m;
 use logbus_wire::schema::Request;
 
 /// Requests that do not modify the cluster.
-const READING: &[ApiKey] = &[
+const READ_ONLY_APIS: &[ApiKey] = &[
     ApiKey::ApiVersions,
     ApiKey::SaslHandshake,
     ApiKey::SaslAuthenticate,
@@ -72,22 +72,22 @@ impl Guard {
     }
 
     /// Returns whether requests with this API key are read-only.
-    pub(super) fn is_reading(key: ApiKey) -> bool {
-        READING.contains(&key)
+    pub(super) fn is_read_only_api(key: ApiKey) -> bool {
+        READ_ONLY_APIS.contains(&key)
     }
 
     /// Returns an error if the profile forbids the request.
     pub fn check<R: Request>(&self, request: &R) -> Result<()> {
         let request: &dyn Any = request;
-        if self.read_only && !READING.contains(&R::KEY) && !is_trial(request) {
-            return Err(self.refuse_change(R::KEY));
+        if self.read_only && !READ_ONLY_APIS.contains(&R::KEY) && !is_validate_only(request) {
+            return Err(self.read_only_error(R::KEY));
         }
         if self.protected.is_empty() {
             return Ok(());
         }
-        let found = losing(request).into_iter().find_map(|loss| {
-            let glob = loss.name.map_or(self.protected.first().map(String::as_str), |name| self.protection_of(name))?;
-            Some(match (loss.name, loss.by) {
+        let found = possible_losses(request).into_iter().find_map(|loss| {
+            let glob = loss.name.map_or(self.protected.first().map(String::as_str), |name| self.matching_glob(name))?;
+            Some(match (loss.name, loss.cause) {
                 (Some(name), None) => format!("{} {name} is protected by {glob}", loss.kind),
                 (Some(name), Some(by)) => {
                     format!("{} {name} is protected by {glob}, and {by} can cause data loss", loss.kind)
@@ -100,7 +100,7 @@ impl Guard {
 
     /// Like [`Guard::check`], for a connection that sends `key` without going through this client.
     pub fn check_key(&self, key: ApiKey) -> Result<()> {
-        if self.read_only && !READING.contains(&key) { Err(self.refuse_change(key)) } else { Ok(()) }
+        if self.read_only && !READ_ONLY_APIS.contains(&key) { Err(self.read_only_error(key)) } else { Ok(()) }
     }
 
     /// Returns an error if the profile forbids a non-member to commit a group's offsets for a topic.
@@ -114,14 +114,14 @@ impl Guard {
         })
     }
 
-    fn refuse_change(&self, key: ApiKey) -> ClientError {
+    fn read_only_error(&self, key: ApiKey) -> ClientError {
         ClientError::Guarded {
             profile: self.profile.clone(),
             what: format!("the profile is read-only, and {key} modifies the cluster"),
         }
     }
 
-    fn protection_of(&self, name: &str) -> Option<&str> {
+    fn matching_glob(&self, name: &str) -> Option<&str> {
         self.protected.iter().map(String::as_str).find(|glob| glob_matches(glob, name))
     }
 }
@@ -145,7 +145,7 @@ fn protected_globs(list: &str) -> Vec<String> {
 }
 
 /// Returns whether a request has `validate_only` set.
-fn is_trial(request: &dyn Any) -> bool {
+fn is_validate_only(request: &dyn Any) -> bool {
     macro_rules! trial {
         ($($module:ident :: $request:ident),*) => {
             false $(|| request.downcast_ref::<m::$module::$request>().is_some_and(|r| r.validate_only))*
@@ -209,7 +209,7 @@ mod tests {
 
     #[test]
     fn protected_globs_work_with_quotes_brackets_and_other_separators() {
-        let protects = |list: &str, name: &str| guard(&[(Guard::PROTECT, list)]).protection_of(name).is_some();
+        let protects = |list: &str, name: &str| guard(&[(Guard::PROTECT, list)]).matching_glob(name).is_some();
         for list in [
             "\"fresh*\"",
             "'fresh*'",

@@ -18,7 +18,7 @@ mod consumer;
 mod error;
 mod group_member;
 mod guard;
-mod known;
+mod known_configs;
 mod metadata;
 mod offsets;
 mod outage;
@@ -30,13 +30,13 @@ mod routing;
 pub mod scripted;
 pub mod security;
 mod share;
-mod silence;
 pub mod text_file;
+mod unresponsive;
 
 pub use backoff::Backoff;
 pub use cluster::{Cluster, Target};
 pub use committed::{Committed, CommittedOffset};
-pub use config::{ClientConfig, InProcess, Reach, parse_bootstrap, set_base};
+pub use config::{BrokerConnector, ClientConfig, InProcess, parse_bootstrap, set_base};
 pub use connection::{BrokerVersions, Connection};
 pub use consumer::{Consumer, ConsumerConfig, GroupProtocol, PartitionRecords, Rebalance, StartAt};
 pub use error::{ClientError, Result};
@@ -50,8 +50,8 @@ pub use records::{AbortedTransactions, for_each_record};
 pub use routing::Routed;
 pub use security::Security;
 pub use share::{Acknowledge, Acknowledged, ShareConfig, ShareConsumer, ShareRecord, ShareRecords};
-pub use silence::who_leads;
 pub use text_file::read_text;
+pub use unresponsive::describe_quorum_request;
 
 /// A boxed future. Its code is compiled once, whereas an `async fn` is compiled again wherever it is awaited.
-pub type Work<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;

@@ -102,7 +102,7 @@ impl Metadata {
         }
     }
 
-    pub(super) fn of(response: MetadataResponse) -> Metadata {
+    pub(super) fn from_response(response: MetadataResponse) -> Metadata {
         let broker = |b: logbus_wire::messages::metadata::MetadataResponseBroker| {
             (b.node_id, Broker { id: b.node_id, host: b.host, port: b.port, rack: b.rack })
         };

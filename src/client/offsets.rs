@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use super::routing::is_leadership;
+use super::routing::is_leader_error;
 use super::{Cluster, Result, Target};
 use logbus_model::{ErrorCode, TimestampMs};
 use logbus_wire::messages::list_offsets::{
@@ -90,29 +90,29 @@ impl Cluster {
         wanted: impl IntoIterator<Item = (At, OffsetAt)>,
         isolation: Isolation,
     ) -> Result<BTreeMap<At, Result<FoundOffset, ErrorCode>>> {
-        let mut open: BTreeMap<At, OffsetAt> = wanted.into_iter().collect();
+        let mut pending: BTreeMap<At, OffsetAt> = wanted.into_iter().collect();
         // Sort once at the end, which is cheaper than tens of thousands of map insertions.
-        let mut found = Vec::with_capacity(open.len());
+        let mut found = Vec::with_capacity(pending.len());
         let mut backoff = self.backoff();
         let unknown: BTreeSet<String> =
-            open.keys().filter(|(t, p)| self.leader(t, *p).is_none()).map(|(t, _)| t.clone()).collect();
+            pending.keys().filter(|(t, p)| self.leader(t, *p).is_none()).map(|(t, _)| t.clone()).collect();
         self.refresh_leaders(&unknown.into_iter().collect::<Vec<_>>()).await?;
         for attempt in 0.. {
-            let (led, leaderless) = self.by_leader(std::mem::take(&mut open), |((topic, p), _)| (topic, *p));
+            let (by_leader, leaderless) = self.by_leader(std::mem::take(&mut pending), |((topic, p), _)| (topic, *p));
             let mut retry: Vec<((At, OffsetAt), ErrorCode)> =
                 leaderless.into_iter().map(|item| (item, ErrorCode::LeaderNotAvailable)).collect();
-            let mut answers = tokio::task::JoinSet::new();
-            for (leader, items) in led {
+            let mut requests = tokio::task::JoinSet::new();
+            for (leader, items) in by_leader {
                 let cluster = self.clone();
-                answers.spawn(async move {
-                    let answer = cluster.ask_leader(leader, &items, isolation).await;
-                    (items, answer)
+                requests.spawn(async move {
+                    let result = cluster.list_offsets_from(leader, &items, isolation).await;
+                    (items, result)
                 });
             }
-            while let Some(done) = answers.join_next().await {
-                let Ok((items, answer)) = done else { continue };
-                match answer {
-                    Ok(response) => sort_answers(items, &response, &mut found, &mut retry),
+            while let Some(done) = requests.join_next().await {
+                let Ok((items, result)) = done else { continue };
+                match result {
+                    Ok(response) => collect_results(items, &response, &mut found, &mut retry),
                     Err(e) if e.is_unreachable() => {
                         retry.extend(items.into_iter().map(|item| (item, ErrorCode::BrokerNotAvailable)));
                     }
@@ -125,14 +125,14 @@ impl Cluster {
                 found.extend(retry.into_iter().map(|((at, _), code)| (at, Err(code))));
                 break;
             }
-            open.extend(retry.into_iter().map(|(item, _)| item));
-            let topics: BTreeSet<&String> = open.keys().map(|(topic, _)| topic).collect();
+            pending.extend(retry.into_iter().map(|(item, _)| item));
+            let topics: BTreeSet<&String> = pending.keys().map(|(topic, _)| topic).collect();
             self.refresh_leaders(&topics.into_iter().cloned().collect::<Vec<_>>()).await?;
         }
         Ok(found.into_iter().collect())
     }
 
-    async fn ask_leader(
+    async fn list_offsets_from(
         &self,
         leader: i32,
         items: &[(At, OffsetAt)],
@@ -174,31 +174,31 @@ fn request(items: &[(At, OffsetAt)], isolation: Isolation, timeout_ms: i32) -> L
     }
 }
 
-fn sort_answers(
+fn collect_results(
     items: Vec<(At, OffsetAt)>,
     response: &ListOffsetsResponse,
     found: &mut Vec<(At, Result<FoundOffset, ErrorCode>)>,
     retry: &mut Vec<((At, OffsetAt), ErrorCode)>,
 ) {
-    let told = || response.topics.iter().flat_map(|t| t.partitions.iter().map(|p| (t.name.as_str(), p)));
+    let partitions = || response.topics.iter().flat_map(|t| t.partitions.iter().map(|p| (t.name.as_str(), p)));
     // Brokers respond in request order, which avoids a lookup for each of tens of thousands of partitions.
-    let mut in_order = told().peekable();
+    let mut in_order = partitions().peekable();
     let mut by_name: HashMap<(&str, i32), &ListOffsetsPartitionResponse> = HashMap::new();
     for item in items {
         let (topic, index) = &item.0;
         let next = in_order.next_if(|(name, p)| name == topic && p.partition_index == *index).map(|(_, p)| p);
-        let answer = next.or_else(|| {
+        let result = next.or_else(|| {
             if by_name.is_empty() {
-                by_name = told().map(|(name, p)| ((name, p.partition_index), p)).collect();
+                by_name = partitions().map(|(name, p)| ((name, p.partition_index), p)).collect();
             }
             by_name.get(&(topic.as_str(), *index)).copied()
         });
-        match answer.map(|a| (ErrorCode::from_code(a.error_code), a)) {
+        match result.map(|a| (ErrorCode::from_code(a.error_code), a)) {
             Some((ErrorCode::None, a)) => {
                 let offset = FoundOffset { offset: a.offset, timestamp: a.timestamp, leader_epoch: a.leader_epoch };
                 found.push((item.0, Ok(offset)));
             }
-            Some((code, _)) if is_leadership(code) => retry.push((item, code)),
+            Some((code, _)) if is_leader_error(code) => retry.push((item, code)),
             Some((code, _)) => found.push((item.0, Err(code))),
             None => found.push((item.0, Err(ErrorCode::UnknownServerError))),
         }

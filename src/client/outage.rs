@@ -12,24 +12,28 @@ pub(super) struct Outage {
     /// Maximum duration of an outage. `None` means unlimited, as in Java's consumers.
     limit: Option<Duration>,
     /// Whether the group was ever reached. If not, the address is probably wrong, and the error is returned at once.
-    was_heard: bool,
+    was_reached: bool,
     since: Option<Instant>,
 }
 
 impl Outage {
     pub(super) fn new(config: &ClientConfig) -> Outage {
-        Outage { limit: config.patience.map(|_| config.api_timeout), was_heard: false, since: None }
+        Outage { limit: config.patience.map(|_| config.api_timeout), was_reached: false, since: None }
     }
 
     /// Records the result of an attempt that ended at `now`, and returns whether to retry.
-    pub(super) fn goes_on(&mut self, tried: Result<()>, now: Instant) -> Result<bool> {
-        let Err(error) = tried else {
-            (self.was_heard, self.since) = (true, None);
+    pub(super) fn should_retry(&mut self, result: Result<()>, now: Instant) -> Result<bool> {
+        let Err(error) = result else {
+            (self.was_reached, self.since) = (true, None);
             return Ok(false);
         };
-        let may_pass = error.is_unreachable() || error.code().is_some_and(is_transient);
+        let is_retriable = error.is_unreachable() || error.code().is_some_and(is_transient);
         let lasted = now - *self.since.get_or_insert(now);
-        if self.was_heard && may_pass && self.limit.is_none_or(|limit| lasted < limit) { Ok(true) } else { Err(error) }
+        if self.was_reached && is_retriable && self.limit.is_none_or(|limit| lasted < limit) {
+            Ok(true)
+        } else {
+            Err(error)
+        }
     }
 }
 
@@ -46,12 +50,12 @@ mod tests {
     #[test]
     fn retries_only_transient_errors_after_a_first_success() {
         let (mut outage, now) = (Outage::new(&ClientConfig::new(vec![])), Instant::now());
-        assert!(outage.goes_on(refused(ErrorCode::CoordinatorNotAvailable), now).is_err());
-        assert!(!outage.goes_on(Ok(()), now).unwrap());
+        assert!(outage.should_retry(refused(ErrorCode::CoordinatorNotAvailable), now).is_err());
+        assert!(!outage.should_retry(Ok(()), now).unwrap());
         for later in [now, now + Duration::from_secs(86_400)] {
-            assert!(outage.goes_on(refused(ErrorCode::CoordinatorNotAvailable), later).unwrap());
+            assert!(outage.should_retry(refused(ErrorCode::CoordinatorNotAvailable), later).unwrap());
         }
-        assert!(outage.goes_on(refused(ErrorCode::GroupAuthorizationFailed), now).is_err());
+        assert!(outage.should_retry(refused(ErrorCode::GroupAuthorizationFailed), now).is_err());
     }
 
     #[test]
@@ -60,9 +64,9 @@ mod tests {
         let (mut outage, begun) = (Outage::new(&config), Instant::now());
         let at = |operations: u32| begun + config.api_timeout * operations;
         for first in [0, 1] {
-            outage.goes_on(Ok(()), at(first)).unwrap();
-            assert!(outage.goes_on(refused(ErrorCode::NotCoordinator), at(first)).unwrap());
+            outage.should_retry(Ok(()), at(first)).unwrap();
+            assert!(outage.should_retry(refused(ErrorCode::NotCoordinator), at(first)).unwrap());
         }
-        assert!(outage.goes_on(refused(ErrorCode::NotCoordinator), at(2)).is_err());
+        assert!(outage.should_retry(refused(ErrorCode::NotCoordinator), at(2)).is_err());
     }
 }

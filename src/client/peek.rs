@@ -11,11 +11,11 @@ use logbus_wire::batch::{BatchHeader, HEADER_LEN, TimestampType};
 use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
 
 /// Maximum number of partitions per request.
-const AT_ONCE: usize = 2_000;
+const MAX_PARTITIONS_PER_REQUEST: usize = 2_000;
 /// Maximum response size.
 const MAX_BYTES: i32 = 8 << 20;
 /// Timeout for each request.
-const PATIENCE: Duration = Duration::from_secs(5);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The information that a batch header gives about an offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,20 +32,20 @@ impl Cluster {
     /// This relies on the broker returning the start of a batch that exceeds the fetch size, as Apache Kafka does. A
     /// broker that sends only whole batches yields one partition per response.
     pub async fn peek_times(&self, wanted: &[(At, i64)]) -> BTreeMap<At, Peeked> {
-        let (led, _) = self.by_leader(wanted.iter().cloned(), |((topic, partition), _)| (topic, *partition));
-        let mut asked = JoinSet::new();
-        for (leader, items) in led {
-            for chunk in items.chunks(AT_ONCE) {
+        let (by_leader, _) = self.by_leader(wanted.iter().cloned(), |((topic, partition), _)| (topic, *partition));
+        let mut requests = JoinSet::new();
+        for (leader, items) in by_leader {
+            for chunk in items.chunks(MAX_PARTITIONS_PER_REQUEST) {
                 let (cluster, request, chunk) = (self.clone(), request(chunk), chunk.to_vec());
-                asked.spawn(async move {
+                requests.spawn(async move {
                     let connection = cluster.connection(Target::Broker(leader)).await.ok()?;
-                    let response = connection.send_within(&request, PATIENCE).await.ok()?;
+                    let response = connection.send_within(&request, REQUEST_TIMEOUT).await.ok()?;
                     Some(times(&chunk, &response))
                 });
             }
         }
         let mut found = BTreeMap::new();
-        while let Some(done) = asked.join_next().await {
+        while let Some(done) = requests.join_next().await {
             found.extend(done.ok().flatten().unwrap_or_default());
         }
         found
@@ -136,10 +136,14 @@ mod tests {
 
     #[test]
     fn interpolates_timestamps_from_the_batch_header() {
-        let cut = answer(batch()[..HEADER_LEN].to_vec(), 0);
+        let truncated = answer(batch()[..HEADER_LEN].to_vec(), 0);
         for (offset, time) in [(12, 10_000), (40, 10_000), (41, 11_000), (42, 12_000)] {
             let items = [(("t".to_owned(), 0), offset)];
-            assert_eq!(times(&items, &cut).into_values().collect::<Vec<_>>(), [Peeked::Written(time)], "{offset}");
+            assert_eq!(
+                times(&items, &truncated).into_values().collect::<Vec<_>>(),
+                [Peeked::Written(time)],
+                "{offset}"
+            );
         }
     }
 

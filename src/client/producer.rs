@@ -4,7 +4,7 @@
 //! linger or a response), so it fits in a `select!` next to a source of records. The producer spawns one short task per
 //! request and needs no lock.
 
-mod lane;
+mod partition_queue;
 mod request;
 mod settings;
 mod transaction;
@@ -15,12 +15,12 @@ use std::time::{Duration, Instant};
 
 use tokio::task::JoinSet;
 
-use lane::{Batch, Lane};
+use partition_queue::{Batch, PartitionQueue};
 use request::{can_retry, find, is_out_of_order, request};
 pub use settings::ProducerConfig;
-use transaction::{NAMED_PRODUCE, Protocol, Transaction};
+use transaction::{MAX_EXPLICIT_PRODUCE_VERSION, Protocol, Transaction};
 
-use super::backoff::{roll, seed};
+use super::backoff::{next_random, seed};
 use super::{ClientError, Cluster, Result, Target, Topics};
 use logbus_model::{ErrorCode, ProducerEpoch, ProducerId, TimestampMs, partition_for_key};
 use logbus_wire::batch::{BuilderOptions, RecordToWrite};
@@ -58,22 +58,22 @@ pub struct Delivery {
 }
 
 #[derive(Debug)]
-struct TopicLanes {
-    lanes: Vec<Lane>,
+struct TopicQueues {
+    queues: Vec<PartitionQueue>,
     sticky: usize,
     sticky_bytes: usize,
 }
 
 /// The next request to one leader: its size so far, and at most one batch per partition.
-type ForLeader = (usize, Vec<(String, i32, Batch)>);
+type LeaderBatches = (usize, Vec<(String, i32, Batch)>);
 
 /// The outcome of a Produce request.
-struct Sent {
+struct ProduceOutcome {
     leader: i32,
     batches: Vec<(String, i32, Batch)>,
     /// Whether a connection was established. If not, nothing was sent.
     was_connected: bool,
-    answer: Result<Option<ProduceResponse>>,
+    result: Result<Option<ProduceResponse>>,
 }
 
 /// A Kafka producer.
@@ -81,8 +81,8 @@ struct Sent {
 pub struct Producer {
     cluster: Cluster,
     config: ProducerConfig,
-    topics: HashMap<String, TopicLanes>,
-    in_flight: JoinSet<Sent>,
+    topics: HashMap<String, TopicQueues>,
+    in_flight: JoinSet<ProduceOutcome>,
     requests: BTreeMap<i32, usize>,
     identity: Option<(ProducerId, ProducerEpoch)>,
     transaction: Option<Transaction>,
@@ -93,7 +93,7 @@ pub struct Producer {
     failure: Option<ClientError>,
     deliveries: Vec<Delivery>,
     delivered: u64,
-    dice: u64,
+    rng_state: u64,
 }
 
 impl Producer {
@@ -115,7 +115,7 @@ impl Producer {
             failure: None,
             deliveries: Vec::new(),
             delivered: 0,
-            dice: seed(),
+            rng_state: seed(),
         }
     }
 
@@ -150,9 +150,9 @@ impl Producer {
                 transaction_timeout_ms: i32::MAX,
                 ..Default::default()
             };
-            let answer = self.cluster.request(Target::Any, &request).await?;
-            ClientError::check(answer.error_code, None, || "cannot get a producer id".into())?;
-            self.identity = Some((ProducerId(answer.producer_id), ProducerEpoch(answer.producer_epoch)));
+            let response = self.cluster.request(Target::Any, &request).await?;
+            ClientError::check(response.error_code, None, || "cannot get a producer id".into())?;
+            self.identity = Some((ProducerId(response.producer_id), ProducerEpoch(response.producer_epoch)));
         }
         if !self.topics.contains_key(topic) {
             let names = [topic.to_owned()];
@@ -162,10 +162,10 @@ impl Producer {
             if !error.is_ok() {
                 return Err(ClientError::refused(format!("cannot produce to {topic}"), error, None));
             }
-            let lanes = found.map_or(0, |t| t.partitions.len());
-            let sticky = (roll(&mut self.dice) as usize) % lanes.max(1);
-            let lanes = (0..lanes).map(|_| Lane::default()).collect();
-            self.topics.insert(topic.to_owned(), TopicLanes { lanes, sticky, sticky_bytes: 0 });
+            let queues = found.map_or(0, |t| t.partitions.len());
+            let sticky = (next_random(&mut self.rng_state) as usize) % queues.max(1);
+            let queues = (0..queues).map(|_| PartitionQueue::default()).collect();
+            self.topics.insert(topic.to_owned(), TopicQueues { queues, sticky, sticky_bytes: 0 });
         }
         Ok(())
     }
@@ -199,14 +199,14 @@ impl Producer {
         let options = self.builder_options();
         let batch_size = self.config.batch_size;
         let Some(topic) = self.topics.get_mut(record.topic) else { return Ok(-1) };
-        let count = topic.lanes.len();
+        let count = topic.queues.len();
         let index = match (record.partition, record.key) {
             (Some(partition), _) => usize::try_from(partition).unwrap_or(usize::MAX),
             (None, Some(key)) => partition_for_key(key, count as i32) as usize,
             (None, None) => {
                 // Stay with one partition for a batch's worth of bytes, so that batches fill (KIP-480, KIP-794).
                 if topic.sticky_bytes >= batch_size && count > 1 {
-                    let step = 1 + roll(&mut self.dice) as usize % (count - 1);
+                    let step = 1 + next_random(&mut self.rng_state) as usize % (count - 1);
                     topic.sticky = (topic.sticky + step) % count;
                     topic.sticky_bytes = 0;
                 }
@@ -214,7 +214,7 @@ impl Producer {
                 topic.sticky
             }
         };
-        let Some(lane) = topic.lanes.get_mut(index) else {
+        let Some(queue) = topic.queues.get_mut(index) else {
             let text = format!(
                 "partition {index} does not exist: {} has {}",
                 record.topic,
@@ -226,13 +226,13 @@ impl Producer {
             transaction.touch(record.topic, index as i32)?;
         }
         let mut closed = false;
-        if lane.would_overflow(size, batch_size) {
-            self.buffered += lane.close(&mut self.next_batch)?;
+        if queue.would_overflow(size, batch_size) {
+            self.buffered += queue.close(&mut self.next_batch)?;
             closed = true;
         }
-        let full = lane.append(&to_write, options, batch_size);
+        let full = queue.append(&to_write, options, batch_size);
         if full || self.config.linger.is_zero() && closed {
-            self.buffered += lane.close(&mut self.next_batch)?;
+            self.buffered += queue.close(&mut self.next_batch)?;
             closed = true;
         }
         if closed {
@@ -300,16 +300,16 @@ impl Producer {
     }
 
     fn next_deadline(&self) -> Option<Instant> {
-        let lanes = self.topics.values().flat_map(|t| &t.lanes);
-        let linger = lanes.filter_map(|lane| lane.opened_at()).min().map(|at| at + self.config.linger);
+        let queues = self.topics.values().flat_map(|t| &t.queues);
+        let linger = queues.filter_map(|queue| queue.opened_at()).min().map(|at| at + self.config.linger);
         [linger, self.retry_at].into_iter().flatten().min()
     }
 
     fn close_lingering(&mut self, all: bool) -> Result<()> {
         let now = Instant::now();
-        for lane in self.topics.values_mut().flat_map(|t| &mut t.lanes) {
-            if lane.opened_at().is_some_and(|at| all || at + self.config.linger <= now) {
-                self.buffered += lane.close(&mut self.next_batch)?;
+        for queue in self.topics.values_mut().flat_map(|t| &mut t.queues) {
+            if queue.opened_at().is_some_and(|at| all || at + self.config.linger <= now) {
+                self.buffered += queue.close(&mut self.next_batch)?;
             }
         }
         Ok(())
@@ -337,7 +337,7 @@ impl Producer {
             }
         }
         self.retry_at = None;
-        self.name_partitions().await?;
+        self.add_partitions_to_txn().await?;
         let mut any = false;
         while self.dispatch_round() {
             any = true;
@@ -351,10 +351,10 @@ impl Producer {
     }
 
     fn dispatch_round(&mut self) -> bool {
-        let mut chosen: BTreeMap<i32, ForLeader> = BTreeMap::new();
+        let mut chosen: BTreeMap<i32, LeaderBatches> = BTreeMap::new();
         for (name, topic) in &mut self.topics {
-            for (index, lane) in topic.lanes.iter_mut().enumerate() {
-                let Some(size) = lane.sendable(self.config.max_in_flight) else { continue };
+            for (index, queue) in topic.queues.iter_mut().enumerate() {
+                let Some(size) = queue.sendable(self.config.max_in_flight) else { continue };
                 let Some(leader) = self.cluster.leader(name, index as i32) else {
                     self.stale = true;
                     self.retry_at = Some(Instant::now() + self.cluster.config().retry_backoff);
@@ -368,12 +368,12 @@ impl Producer {
                     continue;
                 }
                 *bytes += size;
-                batches.extend(lane.take().map(|batch| (name.clone(), index as i32, batch)));
+                batches.extend(queue.take().map(|batch| (name.clone(), index as i32, batch)));
             }
         }
         let any = !chosen.is_empty();
-        let is_named = self.transaction.as_ref().is_some_and(|t| t.protocol() == Protocol::Named);
-        let cap = if is_named { NAMED_PRODUCE } else { i16::MAX };
+        let is_explicit = self.transaction.as_ref().is_some_and(|t| t.protocol() == Protocol::Explicit);
+        let cap = if is_explicit { MAX_EXPLICIT_PRODUCE_VERSION } else { i16::MAX };
         let timeout = self.cluster.config().request_timeout;
         for (leader, (_, batches)) in chosen {
             *self.requests.entry(leader).or_default() += 1;
@@ -391,15 +391,15 @@ impl Producer {
                     },
                     Err(e) => Err(e),
                 };
-                Sent { leader, batches, was_connected, answer }
+                ProduceOutcome { leader, batches, was_connected, result: answer }
             });
         }
         any
     }
 
-    fn complete(&mut self, Sent { leader, batches, was_connected, answer }: Sent) {
+    fn complete(&mut self, ProduceOutcome { leader, batches, was_connected, result: answer }: ProduceOutcome) {
         // Even with `retries=0`, a batch gets one real attempt.
-        let may_repeat = self.config.retries || !was_connected;
+        let may_retry = self.config.retries || !was_connected;
         if let Some(n) = self.requests.get_mut(&leader) {
             *n -= 1;
         }
@@ -419,25 +419,27 @@ impl Producer {
                 },
                 Err(e) => Err(e.clone()),
             };
-            self.settle(topic, partition, batch, verdict, may_repeat);
+            self.complete_batch(topic, partition, batch, verdict, may_retry);
         }
     }
 
-    fn settle(&mut self, topic: String, partition: i32, batch: Batch, verdict: Result<i64>, may_repeat: bool) {
-        let Some(lane) = self.topics.get_mut(&topic).and_then(|t| t.lanes.get_mut(partition as usize)) else { return };
+    fn complete_batch(&mut self, topic: String, partition: i32, batch: Batch, verdict: Result<i64>, may_retry: bool) {
+        let Some(queue) = self.topics.get_mut(&topic).and_then(|t| t.queues.get_mut(partition as usize)) else {
+            return;
+        };
         let plain = self.identity.filter(|_| self.transaction.is_none());
-        if may_repeat
+        if may_retry
             && let Err(e) = &verdict
-            && (can_retry(e, &batch, lane)
-                || is_out_of_order(e) && plain.is_some_and(|(_, epoch)| lane.begin_epoch(epoch)))
+            && (can_retry(e, &batch, queue)
+                || is_out_of_order(e) && plain.is_some_and(|(_, epoch)| queue.request_epoch_bump(epoch)))
             && batch.closed_at.elapsed() < self.config.delivery_timeout
         {
-            lane.retry(batch);
+            queue.retry(batch);
             self.stale = true;
             self.retry_at = Some(Instant::now() + self.cluster.config().retry_backoff);
             return;
         }
-        lane.done(&batch);
+        queue.done(&batch);
         self.buffered -= batch.bytes.len();
         match &verdict {
             Ok(_) => self.delivered += batch.count as u64,
@@ -453,19 +455,19 @@ impl Producer {
     fn expire(&mut self) {
         let timeout = self.config.delivery_timeout;
         for (name, topic) in &mut self.topics {
-            for (partition, lane) in topic.lanes.iter_mut().enumerate() {
-                for batch in lane.take_expired(timeout) {
+            for (partition, queue) in topic.queues.iter_mut().enumerate() {
+                for batch in queue.take_expired(timeout) {
                     self.buffered -= batch.bytes.len();
                     let text = format!("no leader accepted the records within {}", humantime::format_duration(timeout));
                     let subject = format!("cannot produce to {name}-{partition}");
-                    let late = ClientError::refused(subject, ErrorCode::RequestTimedOut, Some(text));
+                    let error = ClientError::refused(subject, ErrorCode::RequestTimedOut, Some(text));
                     if self.config.report_deliveries {
                         let (topic, partition) = (name.clone(), i32::try_from(partition).unwrap_or(-1));
-                        let result = Err(late.clone());
+                        let result = Err(error.clone());
                         self.deliveries.push(Delivery { topic, partition, count: batch.count, result });
                     }
                     if !self.config.goes_on {
-                        self.failure.get_or_insert(late);
+                        self.failure.get_or_insert(error);
                     }
                 }
             }

@@ -46,10 +46,10 @@ pub fn for_each_record(
         let (header, raw) = match batch {
             Ok(batch) => batch,
             Err(BatchError::Truncated { .. }) => break,
-            Err(source) => return Err(fault(partition, next, source)),
+            Err(source) => return Err(batch_error(partition, next, source)),
         };
         let offset = header.base_offset.0;
-        validate_crc(raw).map_err(|source| fault(partition, offset, source))?;
+        validate_crc(raw).map_err(|source| batch_error(partition, offset, source))?;
         if header.last_offset().0 < next {
             continue;
         }
@@ -63,9 +63,9 @@ pub fn for_each_record(
             }
         } else if !(header.is_transactional() && open.contains(&header.producer_id.0)) {
             let records = RecordsIter::of(&header, raw, &mut scratch, DEFAULT_DECOMPRESSED_LIMIT)
-                .map_err(|source| fault(partition, offset, source))?;
+                .map_err(|source| batch_error(partition, offset, source))?;
             for record in records {
-                let record = record.map_err(|source| fault(partition, offset, source))?;
+                let record = record.map_err(|source| batch_error(partition, offset, source))?;
                 if record.offset >= Offset(next) {
                     if !visit(&record) {
                         return Ok(record.offset.0 + 1);
@@ -79,7 +79,7 @@ pub fn for_each_record(
     Ok(next)
 }
 
-fn fault(partition: &str, offset: i64, source: BatchError) -> ClientError {
+fn batch_error(partition: &str, offset: i64, source: BatchError) -> ClientError {
     ClientError::Records { partition: partition.to_owned(), offset, source }
 }
 

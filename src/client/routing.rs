@@ -39,7 +39,7 @@ pub(super) fn found_no_controller<R: Routed>(response: &R::Response) -> bool {
 }
 
 /// Returns whether the code means that the partition's leader has moved or is not known yet.
-pub(super) const fn is_leadership(code: ErrorCode) -> bool {
+pub(super) const fn is_leader_error(code: ErrorCode) -> bool {
     matches!(
         code,
         ErrorCode::NotLeaderOrFollower

@@ -27,15 +27,15 @@ use logbus_wire::schema::{Message, Request};
 pub const NODE: i32 = 1;
 
 /// A request that the mock broker received.
-pub struct Asked {
+pub struct MockRequest {
     /// The API key.
     pub key: ApiKey,
     version: i16,
     frame: Bytes,
-    here: SocketAddr,
+    local_address: SocketAddr,
 }
 
-impl Asked {
+impl MockRequest {
     /// Decodes the request.
     pub fn read<R: Request>(&self) -> R {
         assert_eq!(self.key, R::KEY);
@@ -61,13 +61,13 @@ impl Asked {
             None => topics.to_vec(),
             Some(asked) => asked.into_iter().map(|t| named(&t.name).unwrap_or_else(|| missing(t.name))).collect(),
         };
-        let (host, port) = (self.here.ip().to_string(), i32::from(self.here.port()));
+        let (host, port) = (self.local_address.ip().to_string(), i32::from(self.local_address.port()));
         let broker = MetadataResponseBroker { node_id: NODE, host, port, ..Default::default() };
         self.answer(&MetadataResponse { brokers: vec![broker], controller_id: NODE, topics, ..Default::default() })
     }
 
     /// Returns the default response for requests that the script does not handle. `None` closes the connection.
-    fn usual(&self) -> Option<Bytes> {
+    fn default_response(&self) -> Option<Bytes> {
         match self.key {
             ApiKey::ApiVersions => {
                 let version = |key: &ApiKey| ApiVersion {
@@ -83,8 +83,8 @@ impl Asked {
                 let coordinator = |key| Coordinator {
                     key,
                     node_id: NODE,
-                    host: self.here.ip().to_string(),
-                    port: i32::from(self.here.port()),
+                    host: self.local_address.ip().to_string(),
+                    port: i32::from(self.local_address.port()),
                     ..Default::default()
                 };
                 let coordinators = self.read::<FindCoordinatorRequest>().coordinator_keys;
@@ -114,34 +114,38 @@ pub fn topic(name: &str, leaders: &[i32]) -> MetadataResponseTopic {
 
 /// Starts a mock broker and returns a client for it. If `script` returns `None`, the broker gives a default response to
 /// discovery requests and disconnects on any other.
-pub async fn cluster(script: impl FnMut(&Asked) -> Option<Bytes> + Send + 'static) -> Cluster {
+pub async fn cluster(script: impl FnMut(&MockRequest) -> Option<Bytes> + Send + 'static) -> Cluster {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let here = listener.local_addr().unwrap();
+    let local_address = listener.local_addr().unwrap();
     let script = Arc::new(Mutex::new(script));
     tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
             let script = Arc::clone(&script);
-            tokio::spawn(async move { serve(stream, here, |asked| (*script.lock())(asked)).await });
+            tokio::spawn(async move { serve(stream, local_address, |request| (*script.lock())(request)).await });
         }
     });
-    let mut config = ClientConfig::new(vec![here.to_string()]);
+    let mut config = ClientConfig::new(vec![local_address.to_string()]);
     config.retry_backoff = Duration::from_millis(1);
     config.retry_backoff_max = Duration::from_millis(5);
     Cluster::new(config)
 }
 
-async fn serve(mut stream: TcpStream, here: SocketAddr, mut script: impl FnMut(&Asked) -> Option<Bytes>) {
+async fn serve(
+    mut stream: TcpStream,
+    local_address: SocketAddr,
+    mut script: impl FnMut(&MockRequest) -> Option<Bytes>,
+) {
     while let Ok(len) = stream.read_u32().await {
         let mut frame = vec![0; len as usize];
         stream.read_exact(&mut frame).await.unwrap();
         let frame = Bytes::from(frame);
         let header = RequestHeader::read(&mut Reader::new(frame.clone())).unwrap();
         let key = ApiKey::from_code(header.api_key).unwrap();
-        let asked = Asked { key, version: header.api_version, frame, here };
-        let Some(answer) = script(&asked).or_else(|| asked.usual()) else { return };
+        let request = MockRequest { key, version: header.api_version, frame, local_address };
+        let Some(response) = script(&request).or_else(|| request.default_response()) else { return };
         let mut out = vec![0; 4];
-        write_response_header(&mut out, key, asked.version, header.correlation_id);
-        out.extend_from_slice(&answer);
+        write_response_header(&mut out, key, request.version, header.correlation_id);
+        out.extend_from_slice(&response);
         let length = (out.len() - 4) as u32;
         out[..4].copy_from_slice(&length.to_be_bytes());
         if stream.write_all(&out).await.is_err() {

@@ -13,8 +13,8 @@ mod tls;
 use std::sync::Arc;
 
 pub use jaas::JaasFile;
-pub use logbus_credentials::{Certificate, moment};
-pub use peer::Shown;
+pub use logbus_credentials::{Certificate, format_time};
+pub use peer::PeerInfo;
 pub use probe::{is_tls_record, speaks_plain};
 pub use sasl::{Carrier, Sasl, SaslFailure};
 pub use tls::{CertificateProblem, ProblemKind, Tls, TlsFailure, host_of};

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use self::placeholders::Layer;
 use self::problems::warning;
 pub use self::problems::{ConfigError, Warning};
+use super::constraints;
 use super::listener::{Listener, SecurityProtocol};
-use super::relations;
 use super::setting::Scope;
 use super::table;
 use super::value::Value;
@@ -89,18 +89,18 @@ impl BrokerConfig {
     pub fn from_properties(properties: &Properties) -> Result<(BrokerConfig, Vec<Warning>), ConfigError> {
         let mut file: BTreeMap<String, String> =
             properties.iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
-        let is_kafkas_own = properties.contains("process.roles");
+        let is_kafka_config = properties.contains("process.roles");
         for (name, value) in STANDALONE {
             let is_set = file.contains_key(*name)
                 || (*name == "node.id" && file.contains_key("broker.id"))
                 || (*name == "log.dirs" && file.contains_key("log.dir"));
             let is_needed = matches!(*name, "node.id" | "controller.listener.names" | "log.dirs");
-            if !is_set && (!is_kafkas_own || is_needed) {
+            if !is_set && (!is_kafka_config || is_needed) {
                 file.insert((*name).to_owned(), (*value).to_owned());
             }
         }
         let warnings = properties.iter().filter_map(|(name, _)| warning(name)).collect();
-        let file = Layer::of_file(file)?;
+        let file = Layer::from_file(file)?;
         let config = BrokerConfig::resolve(file.clone(), Layer::default(), Layer::default());
         Ok((config.map_err(|error| file.hide_value(error))?, warnings))
     }
@@ -116,10 +116,10 @@ impl BrokerConfig {
         cluster: impl IntoIterator<Item = (&'a str, &'a str)>,
         broker: impl IntoIterator<Item = (&'a str, &'a str)>,
     ) -> Result<BrokerConfig, ConfigError> {
-        let own = |(name, value): (&str, &str)| (name.to_owned(), value.to_owned());
+        let to_owned_pair = |(name, value): (&str, &str)| (name.to_owned(), value.to_owned());
         let file = &self.inner.file;
-        let cluster = Layer::dynamic(cluster.into_iter().map(own).collect(), file)?;
-        let broker = Layer::dynamic(broker.into_iter().map(own).collect(), file)?;
+        let cluster = Layer::dynamic(cluster.into_iter().map(to_owned_pair).collect(), file)?;
+        let broker = Layer::dynamic(broker.into_iter().map(to_owned_pair).collect(), file)?;
         let error = match BrokerConfig::resolve(file.clone(), cluster.clone(), broker.clone()) {
             Ok(config) => return Ok(config),
             Err(error) => error,
@@ -155,14 +155,14 @@ impl BrokerConfig {
         inner.unify_ids()?;
         inner.read_listeners()?;
         let config = BrokerConfig { inner: Arc::new(inner) };
-        config.check()?;
+        config.validate()?;
         Ok(config)
     }
 
     /// Validates constraints between settings that would otherwise make the broker fail later: those that Kafka
     /// enforces, and two that it only warns about.
-    fn check(&self) -> Result<(), ConfigError> {
-        relations::check(self)?;
+    fn validate(&self) -> Result<(), ConfigError> {
+        constraints::check(self)?;
         self.check_controller_listeners()?;
         for (smaller, larger) in [
             ("broker.heartbeat.interval.ms", "broker.session.timeout.ms"),
@@ -194,14 +194,14 @@ impl BrokerConfig {
 
     /// Returns a setting's value for a listener. `listener.name.NAME.SETTING` takes precedence over the plain setting.
     /// Returns `None` if it is not set and Kafka has no default.
-    pub fn of_listener(&self, listener: &str, name: &str) -> Option<&str> {
-        let own = format!("listener.name.{}.{name}", listener.to_ascii_lowercase());
-        self.raw(&own).or_else(|| self.raw(name)).or_else(|| table::find(Scope::Broker, name)?.default)
+    pub fn listener_value(&self, listener: &str, name: &str) -> Option<&str> {
+        let prefixed = format!("listener.name.{}.{name}", listener.to_ascii_lowercase());
+        self.raw(&prefixed).or_else(|| self.raw(name)).or_else(|| table::find(Scope::Broker, name)?.default)
     }
 
     /// Returns an integer setting if it differs from Kafka's default. For the default, even if the file repeats it,
     /// returns `None` so that logbus can pick a value that suits the machine.
-    pub fn chosen(&self, name: &str) -> Option<u32> {
+    pub fn non_default_u32(&self, name: &str) -> Option<u32> {
         let default = table::find(Scope::Broker, name)?.default;
         self.raw(name).map(str::trim).filter(|text| Some(*text) != default)?.parse().ok()
     }

@@ -67,8 +67,9 @@ pub fn describe_topic<'a>(
     overrides: impl IntoIterator<Item = (&'a str, &'a str)>,
 ) -> Vec<ConfigEntry> {
     let overrides: Vec<(&str, &str)> = overrides.into_iter().collect();
-    let below = |setting: &Setting| setting.synonym.map(|name| synonyms_of_broker(broker, name)).unwrap_or_default();
-    describe_owned(Scope::Topic, Source::Topic, &overrides, below, |setting| inherited(broker, setting.name))
+    let fallbacks =
+        |setting: &Setting| setting.synonym.map(|name| broker_synonym_values(broker, name)).unwrap_or_default();
+    describe_resource(Scope::Topic, Source::Topic, &overrides, fallbacks, |setting| inherited(broker, setting.name))
 }
 
 /// Describes a group's config, with the broker's values as defaults.
@@ -77,11 +78,11 @@ pub fn describe_group<'a>(
     overrides: impl IntoIterator<Item = (&'a str, &'a str)>,
 ) -> Vec<ConfigEntry> {
     let overrides: Vec<(&str, &str)> = overrides.into_iter().collect();
-    let below = |setting: &Setting| match setting.synonym {
-        Some(name) => synonyms_of_broker(broker, name),
+    let fallbacks = |setting: &Setting| match setting.synonym {
+        Some(name) => broker_synonym_values(broker, name),
         None => default_synonym(setting).into_iter().collect(),
     };
-    describe_owned(Scope::Group, Source::Group, &overrides, below, |setting| match setting.synonym {
+    describe_resource(Scope::Group, Source::Group, &overrides, fallbacks, |setting| match setting.synonym {
         Some(name) => broker.value(name).cloned(),
         None => setting.default.and_then(|text| Value::parse(setting, text).ok()),
     })
@@ -90,8 +91,8 @@ pub fn describe_group<'a>(
 /// Describes the config of a client metrics subscription.
 pub fn describe_client_metrics<'a>(overrides: impl IntoIterator<Item = (&'a str, &'a str)>) -> Vec<ConfigEntry> {
     let overrides: Vec<(&str, &str)> = overrides.into_iter().collect();
-    let below = |setting: &Setting| default_synonym(setting).into_iter().collect();
-    describe_owned(Scope::ClientMetrics, Source::ClientMetrics, &overrides, below, |setting| {
+    let fallbacks = |setting: &Setting| default_synonym(setting).into_iter().collect();
+    describe_resource(Scope::ClientMetrics, Source::ClientMetrics, &overrides, fallbacks, |setting| {
         setting.default.and_then(|text| Value::parse(setting, text).ok())
     })
 }
@@ -123,7 +124,7 @@ fn broker_entry(broker: &BrokerConfig, name: &str, for_all: bool) -> ConfigEntry
     let setting = table::find(Scope::Broker, table::listener_base_name(name).unwrap_or(name));
     // An unknown setting may be a secret.
     let is_sensitive = setting.is_none_or(Setting::is_sensitive);
-    let mut synonyms = synonyms_of_broker(broker, name);
+    let mut synonyms = broker_synonym_values(broker, name);
     if is_sensitive {
         synonyms.iter_mut().for_each(|synonym| synonym.value = None);
     }
@@ -150,11 +151,11 @@ fn broker_entry(broker: &BrokerConfig, name: &str, for_all: bool) -> ConfigEntry
     }
 }
 
-fn describe_owned(
+fn describe_resource(
     scope: Scope,
     own_source: Source,
     overrides: &[(&str, &str)],
-    below: impl Fn(&Setting) -> Vec<Synonym>,
+    fallbacks: impl Fn(&Setting) -> Vec<Synonym>,
     inherited: impl Fn(&Setting) -> Option<Value>,
 ) -> Vec<ConfigEntry> {
     let own = |name: &str| overrides.iter().find(|(known, _)| *known == name).map(|(_, text)| *text);
@@ -165,7 +166,7 @@ fn describe_owned(
                 let value = Value::parse(setting, text).map_or_else(|_| text.to_owned(), |value| value.to_java());
                 (!setting.is_sensitive()).then_some(value)
             });
-            let mut synonyms = below(setting);
+            let mut synonyms = fallbacks(setting);
             if let Some(value) = &set {
                 let name = setting.name.to_owned();
                 synonyms.insert(0, Synonym { name, value: value.clone(), source: own_source });
@@ -189,7 +190,7 @@ fn describe_owned(
 
 /// Returns the synonyms of a broker setting in order of precedence (`ConfigHelper.configSynonyms`). As in Kafka,
 /// entries before the first one with the setting's own name are dropped.
-fn synonyms_of_broker(broker: &BrokerConfig, name: &str) -> Vec<Synonym> {
+fn broker_synonym_values(broker: &BrokerConfig, name: &str) -> Vec<Synonym> {
     let names = table::broker_synonyms(name);
     let mut synonyms = Vec::new();
     for source in [Source::DynamicBroker, Source::DynamicDefaultBroker, Source::StaticBroker] {

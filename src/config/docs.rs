@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use super::setting::{Importance, Scope, Setting, Update};
 use super::table;
-use super::validate::{ConfigRefusal, validate_broker_config};
+use super::validate::{ConfigValidationError, validate_broker_config};
 
 const INTRODUCTION: &str = "\
 # Configuration reference
@@ -65,11 +65,12 @@ fn update_mode(scope: Scope, setting: &Setting) -> &'static str {
         return "dynamic";
     }
     let rejection = validate_broker_config(setting.name, setting.default.unwrap_or_default(), false).err();
-    let needs_restart = rejection == Some(ConfigRefusal::Listeners) || table::STARTUP_ONLY.contains(&setting.name);
+    let needs_restart =
+        rejection == Some(ConfigValidationError::Listeners) || table::STARTUP_ONLY.contains(&setting.name);
     match setting.update {
         Update::ReadOnly => "restart",
         _ if needs_restart => "restart (dynamic in Kafka)",
-        _ if matches!(rejection, Some(ConfigRefusal::NeedsListener(_))) => "per-listener",
+        _ if matches!(rejection, Some(ConfigValidationError::NeedsListener(_))) => "per-listener",
         Update::PerBroker => "per-broker",
         Update::ClusterWide => "cluster-wide",
     }

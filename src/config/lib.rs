@@ -8,11 +8,11 @@
 //! refer to.
 
 mod broker;
+mod constraints;
 pub mod describe;
 mod docs;
 mod listener;
 mod providers;
-mod relations;
 mod setting;
 mod system_properties;
 pub mod table;
@@ -28,7 +28,7 @@ pub use setting::{Importance, Scope, Setting, Type, Update, Valid};
 pub use system_properties::system_property;
 pub use topic::{CleanupPolicy, TimestampType, TopicCompression, TopicConfig};
 pub use validate::{
-    ConfigRefusal, validate_broker_config, validate_client_metrics_config, validate_group_config,
+    ConfigValidationError, validate_broker_config, validate_client_metrics_config, validate_group_config,
     validate_group_configs, validate_topic_config, validate_topic_configs,
 };
 pub use value::{Value, ValueError};

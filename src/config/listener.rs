@@ -62,7 +62,7 @@ impl fmt::Display for Listener {
 
 impl Listener {
     /// Returns whether the host is a wildcard address, which clients cannot connect to.
-    pub fn is_on_every_address(&self) -> bool {
+    pub fn is_wildcard(&self) -> bool {
         self.host.parse::<IpAddr>().is_ok_and(|address| address.is_unspecified())
     }
 }

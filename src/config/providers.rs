@@ -88,7 +88,7 @@ impl Providers {
     }
 
     /// Reads the providers of a broker's own config file.
-    pub(crate) fn of_broker_file<'a>(get: impl Fn(&str) -> Option<&'a str>) -> Providers {
+    pub(crate) fn from_broker_file<'a>(get: impl Fn(&str) -> Option<&'a str>) -> Providers {
         Providers::declared(&get, None)
     }
 
@@ -151,7 +151,7 @@ impl Providers {
         if declaration.allowed_classes.as_ref().is_some_and(|list| list.split(',').all(|known| known.trim() != class)) {
             return Err(format!("{class} is not allowed; add it to -D{AUTOMATIC_PROVIDERS} in KAFKA_OPTS"));
         }
-        let source = Source::of_class(class).ok_or_else(|| {
+        let source = Source::from_class(class).ok_or_else(|| {
             format!(
                 "{class} is not supported; use Kafka's EnvVarConfigProvider, FileConfigProvider or DirectoryConfigProvider"
             )

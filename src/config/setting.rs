@@ -177,18 +177,18 @@ impl Setting {
         self
     }
 
-    pub(super) const fn at_least(mut self, least: i64) -> Setting {
-        self.valid = Valid::AtLeast(least);
+    pub(super) const fn at_least(mut self, min: i64) -> Setting {
+        self.valid = Valid::AtLeast(min);
         self
     }
 
-    pub(super) const fn range(mut self, least: i64, most: i64) -> Setting {
-        self.valid = Valid::Range(least, most);
+    pub(super) const fn range(mut self, min: i64, max: i64) -> Setting {
+        self.valid = Valid::Range(min, max);
         self
     }
 
-    pub(super) const fn fraction(mut self, least: f64, most: f64) -> Setting {
-        self.valid = Valid::Fraction(least, most);
+    pub(super) const fn fraction(mut self, min: f64, max: f64) -> Setting {
+        self.valid = Valid::Fraction(min, max);
         self
     }
 
@@ -260,8 +260,8 @@ impl Setting {
         self
     }
 
-    pub(super) const fn awaits(mut self, what: &'static str) -> Setting {
-        self.awaits = Some(what);
+    pub(super) const fn awaits(mut self, feature: &'static str) -> Setting {
+        self.awaits = Some(feature);
         self
     }
 
@@ -270,8 +270,8 @@ impl Setting {
         self
     }
 
-    pub(super) const fn doc(mut self, sentence: &'static str) -> Setting {
-        self.doc = sentence;
+    pub(super) const fn doc(mut self, description: &'static str) -> Setting {
+        self.doc = description;
         self
     }
 }

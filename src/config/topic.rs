@@ -86,10 +86,10 @@ impl TopicConfig {
                 Some((setting.name, Value::parse(setting, text).ok()?))
             })
             .collect();
-        let read = Reader { broker, own };
+        let read = Reader { broker, override_of: own };
         let cleanup = read.list("cleanup.policy");
         TopicConfig {
-            segment_bytes: match read.own("internal.segment.bytes") {
+            segment_bytes: match read.override_of("internal.segment.bytes") {
                 Some(Value::Int(bytes)) => unsigned(i64::from(*bytes)),
                 _ => unsigned(read.number("segment.bytes")),
             },
@@ -157,16 +157,16 @@ pub(super) fn inherited(broker: &BrokerConfig, name: &str) -> Option<Value> {
 
 struct Reader<'b> {
     broker: &'b BrokerConfig,
-    own: Vec<(&'static str, Value)>,
+    override_of: Vec<(&'static str, Value)>,
 }
 
 impl Reader<'_> {
-    fn own(&self, name: &str) -> Option<&Value> {
-        self.own.iter().find(|(known, _)| *known == name).map(|(_, value)| value)
+    fn override_of(&self, name: &str) -> Option<&Value> {
+        self.override_of.iter().find(|(known, _)| *known == name).map(|(_, value)| value)
     }
 
     fn value(&self, name: &str) -> Option<Value> {
-        self.own(name).cloned().or_else(|| inherited(self.broker, name))
+        self.override_of(name).cloned().or_else(|| inherited(self.broker, name))
     }
 
     fn number(&self, name: &str) -> i64 {

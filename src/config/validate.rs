@@ -8,7 +8,7 @@ use super::value::{Value, ValueError};
 
 /// The reason why a config change is rejected. Displays as Kafka's error message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum ConfigRefusal {
+pub enum ConfigValidationError {
     /// The topic setting is unknown.
     #[error("Unknown topic config name: {0}")]
     UnknownTopic(String),
@@ -79,8 +79,9 @@ pub enum ConfigRefusal {
 ///
 /// # Errors
 /// Returns the reason for the rejection, with Kafka's message.
-pub fn validate_topic_config(name: &str, value: &str) -> Result<(), ConfigRefusal> {
-    let setting = table::find(Scope::Topic, name).ok_or_else(|| ConfigRefusal::UnknownTopic(name.to_owned()))?;
+pub fn validate_topic_config(name: &str, value: &str) -> Result<(), ConfigValidationError> {
+    let setting =
+        table::find(Scope::Topic, name).ok_or_else(|| ConfigValidationError::UnknownTopic(name.to_owned()))?;
     Value::parse(setting, value)?;
     Ok(())
 }
@@ -92,24 +93,24 @@ pub fn validate_topic_config(name: &str, value: &str) -> Result<(), ConfigRefusa
 pub fn validate_topic_configs<'a>(
     broker: &BrokerConfig,
     overrides: impl IntoIterator<Item = (&'a str, &'a str)>,
-) -> Result<(), ConfigRefusal> {
+) -> Result<(), ConfigValidationError> {
     let lag = |name: &str| match inherited(broker, name) {
         Some(Value::Long(ms)) => Some(ms),
         _ => None,
     };
     let (mut least, mut most) = (lag("min.compaction.lag.ms").unwrap_or(0), lag("max.compaction.lag.ms"));
-    let mut is_own = false;
+    let mut is_overridden = false;
     for (name, value) in overrides {
         validate_topic_config(name, value)?;
         match name {
-            "min.compaction.lag.ms" => (least, is_own) = (value.trim().parse().unwrap_or(least), true),
-            "max.compaction.lag.ms" => (most, is_own) = (value.trim().parse().ok(), true),
+            "min.compaction.lag.ms" => (least, is_overridden) = (value.trim().parse().unwrap_or(least), true),
+            "max.compaction.lag.ms" => (most, is_overridden) = (value.trim().parse().ok(), true),
             _ => {}
         }
     }
     match most {
         // If the broker's own values conflict, do not reject a topic that sets neither.
-        Some(most) if is_own && least > most => Err(ConfigRefusal::CompactionLags { least, most }),
+        Some(most) if is_overridden && least > most => Err(ConfigValidationError::CompactionLags { least, most }),
         _ => Ok(()),
     }
 }
@@ -118,8 +119,9 @@ pub fn validate_topic_configs<'a>(
 ///
 /// # Errors
 /// Returns the reason for the rejection, with Kafka's message.
-pub fn validate_group_config(name: &str, value: &str) -> Result<(), ConfigRefusal> {
-    let setting = table::find(Scope::Group, name).ok_or_else(|| ConfigRefusal::UnknownGroup(name.to_owned()))?;
+pub fn validate_group_config(name: &str, value: &str) -> Result<(), ConfigValidationError> {
+    let setting =
+        table::find(Scope::Group, name).ok_or_else(|| ConfigValidationError::UnknownGroup(name.to_owned()))?;
     Value::parse(setting, value)?;
     Ok(())
 }
@@ -131,25 +133,25 @@ pub fn validate_group_config(name: &str, value: &str) -> Result<(), ConfigRefusa
 pub fn validate_group_configs<'a>(
     broker: &BrokerConfig,
     settings: impl IntoIterator<Item = (&'a str, &'a str)>,
-) -> Result<(), ConfigRefusal> {
+) -> Result<(), ConfigValidationError> {
     let bound = |name: &str| match broker.value(name) {
         Some(Value::Int(n)) => Some(i64::from(*n)),
         _ => None,
     };
     for (name, text) in settings {
         validate_group_config(name, text)?;
-        let Some((protocol, what)) = name.split_once('.') else { continue };
+        let Some((protocol, suffix)) = name.split_once('.') else { continue };
         let Ok(value) = text.trim().parse::<i64>() else { continue };
-        let of = |which: &str| bound(&format!("group.{protocol}.{which}.{what}"));
-        if let Some((least, most)) = of("min").zip(of("max"))
+        let limit = |which: &str| bound(&format!("group.{protocol}.{which}.{suffix}"));
+        if let Some((least, most)) = limit("min").zip(limit("max"))
             && !(least..=most).contains(&value)
         {
-            return Err(ConfigRefusal::GroupRange { name: name.to_owned(), least, most });
+            return Err(ConfigValidationError::GroupRange { name: name.to_owned(), least, most });
         }
         if name == "streams.num.standby.replicas"
             && let Some(most) = bound("group.streams.max.standby.replicas").filter(|most| value > *most)
         {
-            return Err(ConfigRefusal::GroupMost { name: name.to_owned(), most });
+            return Err(ConfigValidationError::GroupMost { name: name.to_owned(), most });
         }
     }
     Ok(())
@@ -169,15 +171,15 @@ const CLIENT_SELECTORS: [&str; 6] = [
 ///
 /// # Errors
 /// Returns the reason for the rejection, with Kafka's message.
-pub fn validate_client_metrics_config(name: &str, value: &str) -> Result<(), ConfigRefusal> {
-    let setting =
-        table::find(Scope::ClientMetrics, name).ok_or_else(|| ConfigRefusal::UnknownClientMetrics(name.to_owned()))?;
+pub fn validate_client_metrics_config(name: &str, value: &str) -> Result<(), ConfigValidationError> {
+    let setting = table::find(Scope::ClientMetrics, name)
+        .ok_or_else(|| ConfigValidationError::UnknownClientMetrics(name.to_owned()))?;
     match Value::parse(setting, value)? {
         Value::Int(ms) if name == "interval.ms" && !(100..=3_600_000).contains(&ms) => {
-            Err(ConfigRefusal::MetricsInterval(ms))
+            Err(ConfigValidationError::MetricsInterval(ms))
         }
         Value::List(patterns) if name == "match" => match patterns.iter().find(|pattern| !is_client_pattern(pattern)) {
-            Some(pattern) => Err(ConfigRefusal::MetricsPattern(pattern.clone())),
+            Some(pattern) => Err(ConfigValidationError::MetricsPattern(pattern.clone())),
             None => Ok(()),
         },
         _ => Ok(()),
@@ -198,7 +200,7 @@ fn is_client_pattern(text: &str) -> bool {
 }
 
 /// TLS settings that can only be changed dynamically with a listener prefix (`SslConfigs.RECONFIGURABLE_CONFIGS`).
-const OF_LISTENERS: [&str; 10] = [
+const PER_LISTENER_SETTINGS: [&str; 10] = [
     "ssl.key.password",
     "ssl.keystore.certificate.chain",
     "ssl.keystore.key",
@@ -217,26 +219,26 @@ const OF_LISTENERS: [&str; 10] = [
 ///
 /// # Errors
 /// Returns the reason for the rejection, with Kafka's message.
-pub fn validate_broker_config(name: &str, value: &str, for_all: bool) -> Result<(), ConfigRefusal> {
+pub fn validate_broker_config(name: &str, value: &str, for_all: bool) -> Result<(), ConfigValidationError> {
     let is_listener_override = table::listener_base_name(name).is_some();
     let base = table::listener_base_name(name).unwrap_or(name);
     let Some(setting) = table::find(Scope::Broker, base) else { return Ok(()) };
-    if OF_LISTENERS.contains(&name) {
-        return Err(ConfigRefusal::NeedsListener(name.to_owned()));
+    if PER_LISTENER_SETTINGS.contains(&name) {
+        return Err(ConfigValidationError::NeedsListener(name.to_owned()));
     }
     match setting.update {
-        Update::ReadOnly => return Err(ConfigRefusal::ReadOnly(name.to_owned())),
-        Update::PerBroker if for_all => return Err(ConfigRefusal::PerBrokerOnly(name.to_owned())),
+        Update::ReadOnly => return Err(ConfigValidationError::ReadOnly(name.to_owned())),
+        Update::PerBroker if for_all => return Err(ConfigValidationError::PerBrokerOnly(name.to_owned())),
         Update::ClusterWide if for_all && is_listener_override => {
-            return Err(ConfigRefusal::PerBrokerOnly(name.to_owned()));
+            return Err(ConfigValidationError::PerBrokerOnly(name.to_owned()));
         }
         _ => {}
     }
     // A value with a placeholder is validated when the broker resolves it.
     let parsed = if crate::has_placeholder(value) { None } else { Some(Value::parse(setting, value)?) };
     match (name, parsed) {
-        ("max.connections", Some(Value::Int(0))) => Err(ConfigRefusal::NoConnections),
-        ("listeners" | "listener.security.protocol.map", _) => Err(ConfigRefusal::Listeners),
+        ("max.connections", Some(Value::Int(0))) => Err(ConfigValidationError::NoConnections),
+        ("listeners" | "listener.security.protocol.map", _) => Err(ConfigValidationError::Listeners),
         _ => Ok(()),
     }
 }
@@ -342,10 +344,10 @@ mod tests {
         };
         let both = [("min.compaction.lag.ms", "5"), ("max.compaction.lag.ms", "2")];
         assert_eq!(said(&broker, &both), crossed(5, 2));
-        let patient = broker.with_dynamic([("log.cleaner.min.compaction.lag.ms", "1000")], []).unwrap();
-        assert_eq!(said(&patient, &both[1..]), crossed(1000, 2));
+        let with_min_lag = broker.with_dynamic([("log.cleaner.min.compaction.lag.ms", "1000")], []).unwrap();
+        assert_eq!(said(&with_min_lag, &both[1..]), crossed(1000, 2));
         assert_eq!(said(&broker, &both[1..]), Ok(()));
-        assert_eq!(said(&patient, &[("retention.ms", "5")]), Ok(()));
+        assert_eq!(said(&with_min_lag, &[("retention.ms", "5")]), Ok(()));
     }
 
     #[test]
@@ -401,14 +403,20 @@ mod tests {
     fn accepts_only_dynamic_broker_settings() {
         assert!(validate_broker_config("log.cleaner.threads", "2", true).is_ok());
         assert!(validate_broker_config("log.cleaner.threads", "-1", true).is_err());
-        assert!(matches!(validate_broker_config("num.partitions", "2", false), Err(ConfigRefusal::ReadOnly(_))));
+        assert!(matches!(
+            validate_broker_config("num.partitions", "2", false),
+            Err(ConfigValidationError::ReadOnly(_))
+        ));
         let listeners = "PLAINTEXT://h:1";
-        assert!(matches!(validate_broker_config("listeners", listeners, true), Err(ConfigRefusal::PerBrokerOnly(_))));
-        assert_eq!(validate_broker_config("listeners", listeners, false), Err(ConfigRefusal::Listeners));
+        assert!(matches!(
+            validate_broker_config("listeners", listeners, true),
+            Err(ConfigValidationError::PerBrokerOnly(_))
+        ));
+        assert_eq!(validate_broker_config("listeners", listeners, false), Err(ConfigValidationError::Listeners));
         let location = "ssl.keystore.location";
-        assert!(matches!(validate_broker_config(location, "/x", false), Err(ConfigRefusal::NeedsListener(_))));
+        assert!(matches!(validate_broker_config(location, "/x", false), Err(ConfigValidationError::NeedsListener(_))));
         assert!(validate_broker_config(&format!("listener.name.plaintext.{location}"), "/x", false).is_ok());
-        assert_eq!(validate_broker_config("max.connections", "0", true), Err(ConfigRefusal::NoConnections));
+        assert_eq!(validate_broker_config("max.connections", "0", true), Err(ConfigValidationError::NoConnections));
         assert!(validate_broker_config("plugin.switch", "on", true).is_ok());
     }
 }

@@ -61,12 +61,12 @@ impl Value {
     /// # Errors
     /// Returns the problem, with Kafka's message.
     pub fn parse(setting: &Setting, text: &str) -> Result<Value, ValueError> {
-        let value = Value::of_type(setting, text.trim())?;
+        let value = Value::parse_type(setting, text.trim())?;
         check(setting, &value)?;
         Ok(value)
     }
 
-    fn of_type(setting: &Setting, text: &str) -> Result<Value, ValueError> {
+    fn parse_type(setting: &Setting, text: &str) -> Result<Value, ValueError> {
         let not_a_number = || invalid(setting, text, format!("Not a number of type {}", setting.kind.name()));
         Ok(match setting.kind {
             Type::Boolean if text.eq_ignore_ascii_case("true") => Value::Boolean(true),
@@ -115,11 +115,11 @@ fn invalid(setting: &Setting, value: impl Into<String>, problem: impl Into<Strin
 }
 
 fn check(setting: &Setting, value: &Value) -> Result<(), ValueError> {
-    let refuse = |problem: String| Err(invalid(setting, value.to_java(), problem));
-    let (least, most) = match setting.valid {
-        Valid::AtLeast(least) => (least as f64, f64::INFINITY),
-        Valid::Range(least, most) => (least as f64, most as f64),
-        Valid::Fraction(least, most) => (least, most),
+    let reject = |problem: String| Err(invalid(setting, value.to_java(), problem));
+    let (min, max) = match setting.valid {
+        Valid::AtLeast(min) => (min as f64, f64::INFINITY),
+        Valid::Range(min, max) => (min as f64, max as f64),
+        Valid::Fraction(min, max) => (min, max),
         _ => (f64::NEG_INFINITY, f64::INFINITY),
     };
     // The bounds in the table are small enough that a double holds them exactly.
@@ -131,18 +131,18 @@ fn check(setting: &Setting, value: &Value) -> Result<(), ValueError> {
         _ => None,
     };
     match (number, setting.valid, value) {
-        (Some(n), _, _) if n < least => refuse(format!("Value must be at least {least}")),
-        (Some(n), _, _) if n > most => refuse(format!("Value must be no more than {most}")),
+        (Some(n), _, _) if n < min => reject(format!("Value must be at least {min}")),
+        (Some(n), _, _) if n > max => reject(format!("Value must be no more than {max}")),
         (Some(n), Valid::GzipLevel, _) if n != -1.0 && !(1.0..=9.0).contains(&n) => {
-            refuse("Value must be between 1 and 9 or equal to -1".to_owned())
+            reject("Value must be between 1 and 9 or equal to -1".to_owned())
         }
         (_, Valid::OneOf(words), Value::Text(text)) if !words.contains(&text.as_str()) => {
-            refuse(format!("String must be one of: {}", words.join(", ")))
+            reject(format!("String must be one of: {}", words.join(", ")))
         }
         (_, Valid::OneOfIgnoringCase(words), Value::Text(text))
             if !words.iter().any(|word| word.eq_ignore_ascii_case(text)) =>
         {
-            refuse(format!("String must be one of (case insensitive): {}", words.join(", ")))
+            reject(format!("String must be one of (case insensitive): {}", words.join(", ")))
         }
         (_, Valid::NonEmpty(words), Value::List(items)) if items.is_empty() => {
             let valid =
@@ -152,7 +152,7 @@ fn check(setting: &Setting, value: &Value) -> Result<(), ValueError> {
         (_, Valid::NonEmpty(_), Value::Text(text)) if text.is_empty() => {
             Err(invalid(setting, "", "String must be non-empty"))
         }
-        (_, Valid::ThrottledReplicas, Value::List(items)) if !throttled_replicas(items) => Err(invalid(
+        (_, Valid::ThrottledReplicas, Value::List(items)) if !is_throttled_replica_list(items) => Err(invalid(
             setting,
             format!("[{}]", items.join(", ")),
             format!(
@@ -161,8 +161,8 @@ fn check(setting: &Setting, value: &Value) -> Result<(), ValueError> {
                 setting.name
             ),
         )),
-        (_, Valid::OffsetReset, Value::Text(text)) if !offset_reset(text) => {
-            refuse("Invalid value for auto.offset.reset; use latest, earliest or by_duration:PnDTnHnMn.nS".to_owned())
+        (_, Valid::OffsetReset, Value::Text(text)) if !is_offset_reset(text) => {
+            reject("Invalid value for auto.offset.reset; use latest, earliest or by_duration:PnDTnHnMn.nS".to_owned())
         }
         (_, Valid::Any, Value::List(items)) if items.iter().any(String::is_empty) => {
             Err(ValueError::EmptyItem(setting.name.to_owned()))
@@ -182,7 +182,7 @@ fn check(setting: &Setting, value: &Value) -> Result<(), ValueError> {
     }
 }
 
-fn throttled_replicas(items: &[String]) -> bool {
+fn is_throttled_replica_list(items: &[String]) -> bool {
     let pair = |item: &String| {
         item.split_once(':').is_some_and(|(partition, broker)| {
             let digits = |text: &str| !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit());
@@ -192,7 +192,7 @@ fn throttled_replicas(items: &[String]) -> bool {
     matches!(items, [one] if one == "*") || items.iter().all(pair)
 }
 
-fn offset_reset(text: &str) -> bool {
+fn is_offset_reset(text: &str) -> bool {
     match text.strip_prefix("by_duration:") {
         Some(duration) => {
             let Some(rest) = duration.strip_prefix(['P', 'p']) else { return false };
@@ -226,9 +226,9 @@ impl fmt::Display for Valid {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Valid::Any => Ok(()),
-            Valid::AtLeast(least) => write!(f, "[{least},...]"),
-            Valid::Range(least, most) => write!(f, "[{least},...,{most}]"),
-            Valid::Fraction(least, most) => write!(f, "[{least},...,{most}]"),
+            Valid::AtLeast(min) => write!(f, "[{min},...]"),
+            Valid::Range(min, max) => write!(f, "[{min},...,{max}]"),
+            Valid::Fraction(min, max) => write!(f, "[{min},...,{max}]"),
             Valid::OneOf(words) | Valid::OneOfIgnoringCase(words) => write!(f, "[{}]", words.join(", ")),
             Valid::Items([]) => Ok(()),
             Valid::NonEmpty([]) => f.write_str("not empty"),

@@ -11,4 +11,4 @@ mod sources;
 pub use msk::{bearer_token, is_acknowledged, payload, region_of};
 pub use profiles::{Profile, Profiles};
 pub use signing::{AwsKey, Scope, presigned};
-pub use sources::{Found, Sources, of_process};
+pub use sources::{CredentialSource, Sources, parse_process_output};

@@ -75,7 +75,7 @@ impl Certificate {
 
     /// Returns the formatted expiry time.
     pub fn expiry(&self) -> String {
-        moment(self.not_after)
+        format_time(self.not_after)
     }
 }
 
@@ -91,7 +91,7 @@ pub(crate) fn decode(der: &[u8]) -> Result<X509Certificate<'_>, Damaged> {
 }
 
 /// Formats seconds since the Unix epoch as a UTC time.
-pub fn moment(seconds: i64) -> String {
+pub fn format_time(seconds: i64) -> String {
     jiff::Timestamp::from_second(seconds)
         .map_or_else(|_| format!("@{seconds}"), |at| at.strftime("%Y-%m-%d %H:%M:%SZ").to_string())
 }

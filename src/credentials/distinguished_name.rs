@@ -5,7 +5,7 @@ use super::certificate::decode;
 use super::der::{Damaged, Der, Element, element, tag};
 
 /// The string types that Java prints as text. Any other value is printed in hex.
-const TEXTS: [u8; 6] = [0x0c, 0x13, 0x14, 0x16, 0x1b, tag::BMP_STRING];
+const STRING_TAGS: [u8; 6] = [0x0c, 0x13, 0x14, 0x16, 0x1b, tag::BMP_STRING];
 /// The characters that are escaped with a backslash.
 const ESCAPED: &str = ",=+<>#;\"\\";
 
@@ -46,7 +46,7 @@ fn attribute(key: &[u8], value: Element<'_>) -> String {
         [0x09, 0x92, 0x26, 0x89, 0x93, 0xf2, 0x2c, 0x64, 0x01, 0x01] => "UID",
         _ => return format!("{}=#{}", dotted(key), hex(&element(value.tag, &[value.body]))),
     };
-    if TEXTS.contains(&value.tag) {
+    if STRING_TAGS.contains(&value.tag) {
         format!("{keyword}={}", escape(&String::from_utf8_lossy(value.body)))
     } else {
         format!("{keyword}=#{}", hex(&element(value.tag, &[value.body])))

@@ -30,7 +30,7 @@ const FILE_OPTION: &str = "-Djava.security.auth.login.config=";
 #[derive(Debug, PartialEq, Eq)]
 enum Token {
     Word(String),
-    Sign(char),
+    Symbol(char),
 }
 
 /// Parses one or more login modules of the form `CLASS FLAG KEY=VALUE … ;`.
@@ -56,14 +56,14 @@ pub fn parse_file(text: &str) -> Result<BTreeMap<String, Vec<LoginModule>>, Stri
     let mut at = 0;
     let mut sections = BTreeMap::new();
     while at < tokens.len() {
-        let name = word(&tokens, &mut at, "a section name")?;
-        sign(&tokens, &mut at, '{')?;
+        let name = expect_word(&tokens, &mut at, "a section name")?;
+        expect_symbol(&tokens, &mut at, '{')?;
         let mut modules = Vec::new();
-        while tokens.get(at) != Some(&Token::Sign('}')) {
+        while tokens.get(at) != Some(&Token::Symbol('}')) {
             modules.push(module(&tokens, &mut at)?);
         }
         at += 1;
-        sign(&tokens, &mut at, ';')?;
+        expect_symbol(&tokens, &mut at, ';')?;
         sections.insert(name, modules);
     }
     Ok(sections)
@@ -111,38 +111,38 @@ pub fn expand(value: &str, property: impl Fn(&str) -> Option<String>) -> Result<
 }
 
 fn module(tokens: &[Token], at: &mut usize) -> Result<LoginModule, String> {
-    let class = word(tokens, at, "a login module")?;
-    let flag = word(tokens, at, "a control flag")?;
+    let class = expect_word(tokens, at, "a login module")?;
+    let flag = expect_word(tokens, at, "a control flag")?;
     if !["required", "requisite", "sufficient", "optional"].contains(&flag.to_ascii_lowercase().as_str()) {
         return Err(format!("invalid control flag `{flag}`: expected required, requisite, sufficient or optional"));
     }
     let mut options = BTreeMap::new();
-    while tokens.get(*at) != Some(&Token::Sign(';')) {
-        let key = word(tokens, at, "an option or a final `;`")?;
-        sign(tokens, at, '=')?;
-        options.insert(key, word(tokens, at, "a value")?);
+    while tokens.get(*at) != Some(&Token::Symbol(';')) {
+        let key = expect_word(tokens, at, "an option or a final `;`")?;
+        expect_symbol(tokens, at, '=')?;
+        options.insert(key, expect_word(tokens, at, "a value")?);
     }
     *at += 1;
     Ok(LoginModule { class, flag, options })
 }
 
-fn word(tokens: &[Token], at: &mut usize, what: &str) -> Result<String, String> {
+fn expect_word(tokens: &[Token], at: &mut usize, what: &str) -> Result<String, String> {
     let found = match tokens.get(*at) {
         Some(Token::Word(word)) => word.clone(),
-        Some(Token::Sign(sign)) => return Err(format!("expected {what}, found `{sign}`")),
+        Some(Token::Symbol(sign)) => return Err(format!("expected {what}, found `{sign}`")),
         None => return Err(format!("expected {what}, found the end of the input")),
     };
     *at += 1;
     Ok(found)
 }
 
-fn sign(tokens: &[Token], at: &mut usize, sign: char) -> Result<(), String> {
+fn expect_symbol(tokens: &[Token], at: &mut usize, sign: char) -> Result<(), String> {
     match tokens.get(*at) {
-        Some(Token::Sign(found)) if *found == sign => {
+        Some(Token::Symbol(found)) if *found == sign => {
             *at += 1;
             Ok(())
         }
-        Some(Token::Sign(found)) => Err(format!("expected `{sign}`, found `{found}`")),
+        Some(Token::Symbol(found)) => Err(format!("expected `{sign}`, found `{found}`")),
         // Do not print the word, because it may be a password.
         Some(Token::Word(_)) => Err(format!("expected `{sign}`, found a word")),
         None => Err(format!("expected `{sign}`, found the end of the input")),
@@ -155,7 +155,7 @@ fn tokens(text: &str) -> Result<Vec<Token>, String> {
     while let Some(c) = chars.next() {
         match c {
             c if c.is_whitespace() => {}
-            '{' | '}' | ';' | '=' => tokens.push(Token::Sign(c)),
+            '{' | '}' | ';' | '=' => tokens.push(Token::Symbol(c)),
             '"' | '\'' => {
                 let mut word = String::new();
                 loop {
@@ -270,7 +270,7 @@ mod tests {
 
     #[test]
     fn syntax_errors_do_not_reveal_the_password() {
-        for (text, said) in [
+        for (text, expected) in [
             ("", "no login module is specified"),
             ("A", "expected a control flag, found the end of the input"),
             ("A maybe;", "invalid control flag `maybe`: expected required, requisite, sufficient or optional"),
@@ -279,7 +279,7 @@ mod tests {
             ("A required password=\"s\" \"t\" \"secret\";", "expected `=`, found a word"),
             ("A required x=y", "expected an option or a final `;`, found the end of the input"),
         ] {
-            assert_eq!(parse_setting(text).unwrap_err(), said);
+            assert_eq!(parse_setting(text).unwrap_err(), expected);
         }
     }
 }

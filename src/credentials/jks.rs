@@ -9,7 +9,7 @@ use super::pbe::PbeError;
 /// The first bytes of a store.
 pub const MAGIC: [u8; 4] = [0xfe, 0xed, 0xfe, 0xed];
 /// Length of a SHA-1 digest, in bytes.
-const DIGEST: usize = 20;
+const DIGEST_LEN: usize = 20;
 /// 1.3.6.1.4.1.42.2.17.1.1: Sun's proprietary key protection algorithm.
 const KEY_PROTECTOR: &[u8] = &[0x2b, 0x06, 0x01, 0x04, 0x01, 0x2a, 0x02, 0x11, 0x01, 0x01];
 
@@ -46,7 +46,7 @@ impl<'a> Input<'a> {
 
 /// Reads a store. As in Java, the checksum is not verified if there is no password.
 pub fn read(bytes: &[u8], password: Option<&str>, keys: Keys<'_>) -> Result<Store, PbeError> {
-    let end = bytes.len().checked_sub(DIGEST).ok_or(Damaged)?;
+    let end = bytes.len().checked_sub(DIGEST_LEN).ok_or(Damaged)?;
     let (data, sum) = bytes.split_at(end);
     if let Some(password) = password
         && sha1(&[&utf16(password), b"Mighty Aphrodite", data]) != sum
@@ -65,14 +65,14 @@ pub fn read(bytes: &[u8], password: Option<&str>, keys: Keys<'_>) -> Result<Stor
         input.bytes(8)?;
         match kind {
             1 => {
-                let hidden = input.block()?;
+                let encrypted = input.block()?;
                 let mut chain = Vec::new();
                 for _ in 0..input.number()? {
                     chain.push(input.certificate(version)?);
                 }
                 store.trusted.extend(chain.first().cloned());
                 if let Keys::Read(key_password) = keys {
-                    let key = uncover(hidden, key_password.or(password).unwrap_or_default())?;
+                    let key = decrypt_key(encrypted, key_password.or(password).unwrap_or_default())?;
                     store.identities.push(Identity { chain, key });
                 }
             }
@@ -84,18 +84,18 @@ pub fn read(bytes: &[u8], password: Option<&str>, keys: Keys<'_>) -> Result<Stor
 }
 
 /// Decrypts a key. It is XORed with a chain of hashes that starts from a salt, and followed by a hash of the plain key.
-fn uncover(info: &[u8], password: &str) -> Result<Vec<u8>, PbeError> {
+fn decrypt_key(info: &[u8], password: &str) -> Result<Vec<u8>, PbeError> {
     let mut info = Der::new(info).enter(tag::SEQUENCE)?;
     if info.enter(tag::SEQUENCE)?.take(tag::OID)? != KEY_PROTECTOR {
         return Err(PbeError::Algorithm("an unknown scheme"));
     }
-    let covered = info.take(tag::OCTETS)?;
-    let (salt, rest) = covered.split_at_checked(DIGEST).ok_or(Damaged)?;
-    let (body, check) = rest.split_at_checked(rest.len().checked_sub(DIGEST).ok_or(Damaged)?).ok_or(Damaged)?;
+    let encrypted = info.take(tag::OCTETS)?;
+    let (salt, rest) = encrypted.split_at_checked(DIGEST_LEN).ok_or(Damaged)?;
+    let (body, check) = rest.split_at_checked(rest.len().checked_sub(DIGEST_LEN).ok_or(Damaged)?).ok_or(Damaged)?;
     let password = utf16(password);
     let mut last = salt.to_vec();
     let mut key = Vec::with_capacity(body.len());
-    for chunk in body.chunks(DIGEST) {
+    for chunk in body.chunks(DIGEST_LEN) {
         last = sha1(&[&password, &last]);
         key.extend(chunk.iter().zip(&last).map(|(a, b)| a ^ b));
     }

@@ -26,7 +26,7 @@ mod scram_server;
 pub mod store;
 pub mod tls;
 
-pub use certificate::{Certificate, moment};
+pub use certificate::{Certificate, format_time};
 pub use der::Damaged;
 pub use listener_tls::{LISTENER_SETTINGS, ListenerTls};
 pub use plain::{PlainRefusal, PlainUsers};

@@ -44,7 +44,7 @@ pub struct ListenerTls {
     pub subject: String,
     mapping: PrincipalMapping,
     /// Whether clients authenticate with SASL.
-    has_login: bool,
+    uses_sasl: bool,
 }
 
 impl ListenerTls {
@@ -56,14 +56,17 @@ impl ListenerTls {
         let get = |name: &str| properties.get(name).map(str::trim).filter(|text| !text.is_empty());
         let provider = protocols::provider(get("ssl.cipher.suites").unwrap_or_default())?;
         let versions = protocols::versions(get("ssl.enabled.protocols").unwrap_or("TLSv1.2,TLSv1.3"))?;
-        let named = if get("ssl.keystore.location").is_some() { "ssl.keystore.location" } else { "ssl.keystore.key" };
-        let of_key = |why: &dyn std::fmt::Display| StoreError(format!("{named}: {why}"));
-        let keys = KeyManager::from_properties(properties, Role::Server).map_err(|error| of_key(&error))?.ok_or_else(
-            || StoreError("ssl.keystore.location is not set: TLS requires a private key and its certificate".into()),
-        )?;
-        let own = keys.default_certificate();
-        let certificate = Certificate::parse(own).map_err(|error| of_key(&error))?;
-        let subject = distinguished_name::subject(own).map_err(|error| of_key(&error))?;
+        let config_name =
+            if get("ssl.keystore.location").is_some() { "ssl.keystore.location" } else { "ssl.keystore.key" };
+        let key_error = |why: &dyn std::fmt::Display| StoreError(format!("{config_name}: {why}"));
+        let keys = KeyManager::from_properties(properties, Role::Server)
+            .map_err(|error| key_error(&error))?
+            .ok_or_else(|| {
+                StoreError("ssl.keystore.location is not set: TLS requires a private key and its certificate".into())
+            })?;
+        let leaf = keys.default_certificate();
+        let certificate = Certificate::parse(leaf).map_err(|error| key_error(&error))?;
+        let subject = distinguished_name::subject(leaf).map_err(|error| key_error(&error))?;
         let mapping = get("ssl.principal.mapping.rules").unwrap_or_default();
         let mapping = PrincipalMapping::parse(mapping)
             .map_err(|error| StoreError(format!("ssl.principal.mapping.rules: {error}")))?;
@@ -71,7 +74,7 @@ impl ListenerTls {
             ServerConfig::builder_with_provider(provider).with_protocol_versions(&versions).map_err(|error| {
                 StoreError(format!("ssl.enabled.protocols and ssl.cipher.suites are incompatible: {error}"))
             })?;
-        let builder = match asked_of_clients(properties)? {
+        let builder = match client_verifier(properties)? {
             Some(verifier) => builder.with_client_cert_verifier(verifier),
             None => builder.with_no_client_auth(),
         };
@@ -81,8 +84,8 @@ impl ListenerTls {
         config.send_tls13_tickets = 0;
         // Kernel TLS needs the session keys to encrypt outgoing data.
         config.enable_secret_extraction = true;
-        let has_login = get("security.protocol") == Some("SASL_SSL");
-        Ok(ListenerTls { config: Arc::new(config), certificate, subject, mapping, has_login })
+        let uses_sasl = get("security.protocol") == Some("SASL_SSL");
+        Ok(ListenerTls { config: Arc::new(config), certificate, subject, mapping, uses_sasl })
     }
 
     /// Returns a client's principal from its certificate. It is anonymous if there is no certificate, or if SASL
@@ -91,7 +94,7 @@ impl ListenerTls {
     /// # Errors
     /// If no rule in `ssl.principal.mapping.rules` matches.
     pub fn principal(&self, certificate: Option<&[u8]>) -> Result<Principal, StoreError> {
-        match certificate.filter(|_| !self.has_login) {
+        match certificate.filter(|_| !self.uses_sasl) {
             Some(certificate) => self.owner(certificate),
             None => Ok(Principal::anonymous()),
         }
@@ -115,8 +118,13 @@ impl ListenerTls {
     ///
     /// # Errors
     /// A message with the names that must not change.
-    pub fn may_follow(&self, before: &ListenerTls, other_dn: bool, other_san: bool) -> Result<(), StoreError> {
-        if !other_dn && !self.subject.eq_ignore_ascii_case(&before.subject) {
+    pub fn ensure_compatible(
+        &self,
+        before: &ListenerTls,
+        allow_dn_changes: bool,
+        allow_san_changes: bool,
+    ) -> Result<(), StoreError> {
+        if !allow_dn_changes && !self.subject.eq_ignore_ascii_case(&before.subject) {
             return Err(StoreError(format!(
                 "the new certificate has the subject {}, but the old one has {}; set ssl.allow.dn.changes=true to \
                  allow this",
@@ -126,7 +134,7 @@ impl ListenerTls {
         let (old, new) = (&before.certificate, &self.certificate);
         let has_all = old.dns_names.iter().all(|name| new.dns_names.contains(name))
             && old.ip_addresses.iter().all(|address| new.ip_addresses.contains(address));
-        if !other_san && !has_all {
+        if !allow_san_changes && !has_all {
             return Err(StoreError(format!(
                 "the new certificate is for {}, but the old one is for {}; set ssl.allow.san.changes=true to allow \
                  this",
@@ -139,31 +147,31 @@ impl ListenerTls {
 }
 
 /// Returns the client certificate verifier for `ssl.client.auth`, or `None` if no certificates are requested.
-fn asked_of_clients(properties: &Properties) -> Result<Option<Arc<dyn ClientCertVerifier>>, StoreError> {
-    let asked = properties.get("ssl.client.auth").map_or("none", str::trim);
-    if !["required", "requested"].contains(&asked) {
+fn client_verifier(properties: &Properties) -> Result<Option<Arc<dyn ClientCertVerifier>>, StoreError> {
+    let mode = properties.get("ssl.client.auth").map_or("none", str::trim);
+    if !["required", "requested"].contains(&mode) {
         return Ok(None);
     }
     let trusted =
         store::trusted(properties).map_err(|error| StoreError(format!("ssl.truststore.location: {error}")))?;
     let trusted = trusted.ok_or_else(|| {
         StoreError(format!(
-            "ssl.client.auth={asked} requires ssl.truststore.location, with the CAs that sign client certificates"
+            "ssl.client.auth={mode} requires ssl.truststore.location, with the CAs that sign client certificates"
         ))
     })?;
     let trust = TrustManager::new(trusted).map_err(|error| StoreError(format!("ssl.truststore.location: {error}")))?;
-    Ok(Some(Arc::new(Clients { trust, is_required: asked == "required" })))
+    Ok(Some(Arc::new(ClientVerifier { trust, is_required: mode == "required" })))
 }
 
 /// Verifies client certificates as Java does: a certificate in the truststore is trusted directly, and any other
 /// through its chain.
 #[derive(Debug)]
-struct Clients {
+struct ClientVerifier {
     trust: TrustManager,
     is_required: bool,
 }
 
-impl ClientCertVerifier for Clients {
+impl ClientCertVerifier for ClientVerifier {
     fn client_auth_mandatory(&self) -> bool {
         self.is_required
     }
@@ -174,11 +182,11 @@ impl ClientCertVerifier for Clients {
 
     fn verify_client_cert(
         &self,
-        own: &CertificateDer<'_>,
+        leaf: &CertificateDer<'_>,
         chain: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, rustls::Error> {
-        self.trust.verify(own, chain, Role::Client, now)?;
+        self.trust.verify(leaf, chain, Role::Client, now)?;
         Ok(ClientCertVerified::assertion())
     }
 
@@ -225,23 +233,24 @@ mod tests {
     fn maps_client_certificates_to_principals() {
         let rule = "RULE:^CN=([^,]+),O=Test$/$1/U";
         let key = [("ssl.keystore.location", "broker.p12"), ("ssl.principal.mapping.rules", rule)];
-        let own = tls(&key).unwrap();
-        assert_eq!(own.subject, "CN=broker,O=Test");
+        let leaf = tls(&key).unwrap();
+        assert_eq!(leaf.subject, "CN=broker,O=Test");
         let client = tls(&[("ssl.keystore.location", "client.p12")]).unwrap();
-        let shown = std::fs::read(concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/fixtures/tls/client.pem")).unwrap();
-        let shown = crate::pem::blocks(&String::from_utf8(shown).unwrap()).unwrap();
-        let (_, shown) = shown.iter().find(|(label, _)| label == "CERTIFICATE").unwrap();
-        assert_eq!(own.principal(Some(shown)).unwrap().to_string(), "User:CLIENT");
-        assert_eq!(client.principal(Some(shown)).unwrap().to_string(), "User:CN=client,O=Test");
-        assert_eq!(own.principal(None).unwrap(), Principal::anonymous());
+        let presented =
+            std::fs::read(concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/fixtures/tls/client.pem")).unwrap();
+        let presented = crate::pem::blocks(&String::from_utf8(presented).unwrap()).unwrap();
+        let (_, presented) = presented.iter().find(|(label, _)| label == "CERTIFICATE").unwrap();
+        assert_eq!(leaf.principal(Some(presented)).unwrap().to_string(), "User:CLIENT");
+        assert_eq!(client.principal(Some(presented)).unwrap().to_string(), "User:CN=client,O=Test");
+        assert_eq!(leaf.principal(None).unwrap(), Principal::anonymous());
         let with_login = tls(&[("ssl.keystore.location", "broker.p12"), ("security.protocol", "SASL_SSL")]).unwrap();
-        assert_eq!(with_login.principal(Some(shown)).unwrap(), Principal::anonymous());
+        assert_eq!(with_login.principal(Some(presented)).unwrap(), Principal::anonymous());
     }
 
     #[test]
     fn errors_name_the_config() {
         let key = ("ssl.keystore.location", "broker.p12");
-        for (pairs, said) in [
+        for (pairs, expected) in [
             (&[][..], "ssl.keystore.location is not set"),
             (&[("ssl.keystore.location", "none.p12")], "none.p12: no such file"),
             (&[("ssl.keystore.location", "trust.p12")], "trust.p12 contains no private key"),
@@ -254,7 +263,7 @@ mod tests {
             (&[key, ("ssl.enabled.protocols", "TLSv1")], "ssl.enabled.protocols=TLSv1 enables neither"),
         ] {
             let error = tls(pairs).unwrap_err();
-            assert!(error.contains(said), "{error}");
+            assert!(error.contains(expected), "{error}");
         }
     }
 
@@ -262,9 +271,9 @@ mod tests {
     fn a_renewed_certificate_keeps_its_names_unless_others_are_allowed() {
         let of = |name| tls(&[("ssl.keystore.location", name), ("ssl.keystore.type", "PEM")]).unwrap();
         let (old, other) = (of("broker.pem"), of("elsewhere.pem"));
-        assert_eq!(old.may_follow(&old, false, false), Ok(()));
-        assert!(other.may_follow(&old, false, true).unwrap_err().0.contains("ssl.allow.dn.changes"));
-        assert!(other.may_follow(&old, true, false).unwrap_err().0.contains("ssl.allow.san.changes"));
-        assert_eq!(other.may_follow(&old, true, true), Ok(()));
+        assert_eq!(old.ensure_compatible(&old, false, false), Ok(()));
+        assert!(other.ensure_compatible(&old, false, true).unwrap_err().0.contains("ssl.allow.dn.changes"));
+        assert!(other.ensure_compatible(&old, true, false).unwrap_err().0.contains("ssl.allow.san.changes"));
+        assert_eq!(other.ensure_compatible(&old, true, true), Ok(()));
     }
 }

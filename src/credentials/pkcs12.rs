@@ -62,7 +62,7 @@ pub fn read(bytes: &[u8], password: Option<&str>, keys: Keys<'_>) -> Result<Stor
             _ => return Err(PbeError::Algorithm("a public key")),
         }
     }
-    Ok(sort(bags))
+    Ok(build_store(bags))
 }
 
 /// Without `key_password`, encrypted keys are recorded as empty: their ids still identify their certificates.
@@ -108,13 +108,13 @@ fn collect(contents: &[u8], key_password: Option<&str>, bags: &mut Bags, depth: 
 
 /// Builds the store. A key's certificate is the one with the same id, and the rest of its chain follows the issuer
 /// names.
-fn sort(bags: Bags) -> Store {
+fn build_store(bags: Bags) -> Store {
     let mut store = Store::default();
     let all: Vec<Vec<u8>> = bags.certificates.iter().map(|(der, ..)| der.clone()).collect();
     for (key, id) in bags.keys {
-        let own = bags.certificates.iter().find(|(_, other, _)| id.is_some() && *other == id);
-        let own = own.or_else(|| bags.certificates.first()).map(|(der, ..)| der.clone());
-        let chain = own.map(|own| chain_of(own, &all)).unwrap_or_default();
+        let leaf = bags.certificates.iter().find(|(_, other, _)| id.is_some() && *other == id);
+        let leaf = leaf.or_else(|| bags.certificates.first()).map(|(der, ..)| der.clone());
+        let chain = leaf.map(|leaf| chain_of(leaf, &all)).unwrap_or_default();
         store.trusted.extend(chain.first().cloned());
         store.identities.push(Identity { chain, key });
     }
@@ -122,9 +122,9 @@ fn sort(bags: Bags) -> Store {
     store
 }
 
-fn chain_of(own: Vec<u8>, all: &[Vec<u8>]) -> Vec<Vec<u8>> {
+fn chain_of(leaf: Vec<u8>, all: &[Vec<u8>]) -> Vec<Vec<u8>> {
     let names = |der: &[u8]| super::Certificate::parse(der).ok().map(|c| (c.subject, c.issuer));
-    let mut chain = vec![own];
+    let mut chain = vec![leaf];
     while let Some((subject, issuer)) = chain.last().and_then(|last| names(last))
         && subject != issuer
         && let Some(next) = all.iter().find(|der| names(der).is_some_and(|(subject, _)| subject == issuer))

@@ -37,10 +37,10 @@ impl PlainUsers {
     /// # Errors
     /// [`PlainRefusal`], with the message of Kafka's `PlainSaslServer`.
     pub fn check(&self, message: &[u8]) -> Result<String, PlainRefusal> {
-        self.check_by(message, |password| digest(&self.key, password))
+        self.check_with(message, |password| digest(&self.key, password))
     }
 
-    fn check_by(&self, message: &[u8], digest: impl Fn(&str) -> Vec<u8>) -> Result<String, PlainRefusal> {
+    fn check_with(&self, message: &[u8], digest: impl Fn(&str) -> Vec<u8>) -> Result<String, PlainRefusal> {
         let refused = |text: &str| PlainRefusal { text: text.to_owned(), user: None };
         let text = String::from_utf8_lossy(message);
         let parts: Vec<&str> = text.splitn(5, '\0').take(4).collect();
@@ -78,14 +78,14 @@ fn digest(key: &[u8], password: &str) -> Vec<u8> {
 mod tests {
     use super::*;
 
-    fn told(message: &str) -> Result<String, PlainRefusal> {
+    fn authenticate(message: &str) -> Result<String, PlainRefusal> {
         PlainUsers::new([("alice", "secret"), ("bob", "s3")]).unwrap().check(message.as_bytes())
     }
 
     #[test]
     fn accepts_the_right_password() {
-        assert_eq!(told("\0alice\0secret"), Ok("alice".to_owned()));
-        assert_eq!(told("bob\0bob\0s3"), Ok("bob".to_owned()));
+        assert_eq!(authenticate("\0alice\0secret"), Ok("alice".to_owned()));
+        assert_eq!(authenticate("bob\0bob\0s3"), Ok("bob".to_owned()));
     }
 
     #[test]
@@ -93,7 +93,7 @@ mod tests {
         let users = PlainUsers::new([("alice", "secret"), ("bob", "s3")]).unwrap();
         for message in ["\0alice\0guess", "\0eve\0guess", "\0alice\0secret"] {
             let digested = std::cell::RefCell::new(Vec::new());
-            let _ = users.check_by(message.as_bytes(), |password| {
+            let _ = users.check_with(message.as_bytes(), |password| {
                 digested.borrow_mut().push(password.to_owned());
                 digest(&users.key, password)
             });
@@ -119,7 +119,7 @@ mod tests {
             ("\0\0\0\0\0\0", "Invalid SASL/PLAIN response: expected 3 tokens, got 4", None),
         ] {
             let refusal = PlainRefusal { text: text.to_owned(), user: user.map(str::to_owned) };
-            assert_eq!(told(message), Err(refusal), "{message:?}");
+            assert_eq!(authenticate(message), Err(refusal), "{message:?}");
         }
     }
 }

@@ -69,10 +69,10 @@ impl PrincipalMapping {
                     Some("U") => Case::Upper,
                     _ => Case::Kept,
                 };
-                let wrong = |error: String| format!("Invalid rule: `{rule}`, {error}");
-                let whole = regex(&format!(r"\A(?:{pattern})\z")).map_err(wrong)?;
-                let pattern = regex(pattern).map_err(wrong)?;
-                let with = replacement_parts(replacement, &pattern).map_err(wrong)?;
+                let invalid = |error: String| format!("Invalid rule: `{rule}`, {error}");
+                let whole = regex(&format!(r"\A(?:{pattern})\z")).map_err(invalid)?;
+                let pattern = regex(pattern).map_err(invalid)?;
+                let with = replacement_parts(replacement, &pattern).map_err(invalid)?;
                 rules.push(Rule::Replace(Box::new(Replacement { whole, pattern, with, case })));
             }
         }
@@ -229,7 +229,7 @@ mod tests {
 
     #[test]
     fn rejects_invalid_rules_with_kafkas_messages() {
-        for (rules, said) in [
+        for (rules, expected) in [
             ("DEFAULTX", "Invalid rule: `DEFAULTX`, unmatched substring: `X`"),
             ("DEFAULT,abc", "Invalid rule: `abc`, unmatched substring: `abc`"),
             ("default", "Invalid rule: `default`, unmatched substring: `default`"),
@@ -238,7 +238,7 @@ mod tests {
             ("RULE:^CN=a.*$/$1/", "Invalid rule: `RULE:^CN=a.*$/$1/`, No group 1"),
             ("RULE:^CN=a.*$/a$/", "Invalid rule: `RULE:^CN=a.*$/a$/`, Illegal group reference"),
         ] {
-            assert_eq!(PrincipalMapping::parse(rules).unwrap_err(), said);
+            assert_eq!(PrincipalMapping::parse(rules).unwrap_err(), expected);
         }
         assert!(PrincipalMapping::parse("RULE:(/b/L").unwrap_err().starts_with("Invalid rule: `RULE:(/b/L`, "));
     }

@@ -58,10 +58,10 @@ impl Scram {
         let salt = field("s=").and_then(base64_decode).ok_or("the server-first message has no salt")?;
         let iterations: i32 =
             field("i=").and_then(|n| n.parse().ok()).ok_or("the server-first message has no iteration count")?;
-        let least = ScramMechanism::MIN_ITERATIONS;
-        if iterations < least {
+        let min = ScramMechanism::MIN_ITERATIONS;
+        if iterations < min {
             let name = self.mechanism.name();
-            return Err(format!("requested iterations {iterations} is less than the minimum {least} for {name}"));
+            return Err(format!("requested iterations {iterations} is less than the minimum {min} for {name}"));
         }
         // A malicious server could demand hours of work.
         if iterations > 10_000_000 {
@@ -99,19 +99,19 @@ mod tests {
     const SERVER_FIRST: &[u8] =
         b"r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096";
 
-    fn begun() -> Scram {
+    fn rfc_client() -> Scram {
         Scram::with_nonce(ScramMechanism::Sha256, "user", "pencil", &[], "rOprNGfwEbeRWgbNEkqO")
     }
 
     #[test]
     fn matches_the_rfc_7677_exchange() {
-        let mut scram = begun();
+        let mut scram = rfc_client();
         assert_eq!(scram.first(), b"n,,n=user,r=rOprNGfwEbeRWgbNEkqO");
         let proof = String::from_utf8(scram.proof(SERVER_FIRST).unwrap()).unwrap();
         assert!(proof.ends_with(",p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ="), "{proof}");
         assert_eq!(scram.check(b"v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4="), Ok(()));
         assert!(scram.check(b"v=7rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=").is_err());
-        assert!(begun().check(b"v=").is_err());
+        assert!(rfc_client().check(b"v=").is_err());
     }
 
     #[test]
@@ -124,7 +124,7 @@ mod tests {
             b"e=other-error",
             b"\xff",
         ] {
-            assert!(begun().proof(bad).is_err());
+            assert!(rfc_client().proof(bad).is_err());
         }
     }
 

@@ -28,23 +28,23 @@ impl ScramCredential {
 
     /// Creates a fake credential for an unknown user, which no password matches. Its salt is stable for the name, and
     /// it imitates the salt format and iteration count of `like`, so that a client cannot find out which users exist.
-    pub fn made_up(
+    pub fn for_unknown_user(
         mechanism: ScramMechanism,
         secret: &[u8],
         name: &str,
         like: Option<(&[u8], i32)>,
     ) -> ScramCredential {
         const DIGITS: &[u8; 36] = b"0123456789abcdefghijklmnopqrstuvwxyz";
-        let of = |what: &[u8]| mechanism.hmac(secret, &[what, name.as_bytes()]);
+        let derive = |what: &[u8]| mechanism.hmac(secret, &[what, name.as_bytes()]);
         let (like, iterations) = like.unwrap_or((&[b'0'; 26], ScramMechanism::MIN_ITERATIONS));
-        let bytes = (0u8..).flat_map(|part| of(&[b's', part]));
+        let bytes = (0u8..).flat_map(|part| derive(&[b's', part]));
         let salt = if like.iter().all(|byte| DIGITS.contains(byte)) {
             // `kafka-configs` generates a salt that is a base-36 number as text.
             bytes.map(|byte| DIGITS[usize::from(byte) % DIGITS.len()]).take(like.len().min(256)).collect()
         } else {
             bytes.take(like.len().min(256)).collect()
         };
-        ScramCredential { salt, stored_key: of(b"k"), server_key: of(b"v"), iterations }
+        ScramCredential { salt, stored_key: derive(b"k"), server_key: derive(b"v"), iterations }
     }
 }
 
@@ -111,7 +111,7 @@ pub struct ScramServer {
     credential: ScramCredential,
     nonce: String,
     /// The messages exchanged so far, which start the signed text.
-    said: String,
+    transcript: String,
     first: String,
 }
 
@@ -127,11 +127,11 @@ impl ScramServer {
         mechanism: ScramMechanism,
         client: &ClientFirst,
         credential: ScramCredential,
-        own: &str,
+        server_nonce: &str,
     ) -> ScramServer {
-        let nonce = format!("{}{own}", client.nonce);
+        let nonce = format!("{}{server_nonce}", client.nonce);
         let first = format!("r={nonce},s={},i={}", base64_encode(&credential.salt), credential.iterations);
-        ScramServer { mechanism, credential, nonce, said: format!("{},{first}", client.bare), first }
+        ScramServer { mechanism, credential, nonce, transcript: format!("{},{first}", client.bare), first }
     }
 
     /// Returns the server-first message.
@@ -154,20 +154,20 @@ impl ScramServer {
         if nonce != self.nonce {
             return Err("the client-final message has the wrong nonce");
         }
-        let message = format!("{},{without_proof}", self.said);
+        let message = format!("{},{without_proof}", self.transcript);
         let signature = self.mechanism.hmac(&self.credential.stored_key, &[message.as_bytes()]);
         let client_key: Vec<u8> = proof.iter().zip(&signature).map(|(a, b)| a ^ b).collect();
         let is_whole = proof.len() == signature.len();
-        if !(is_same(&self.mechanism.stored_key(&client_key), &self.credential.stored_key) & is_whole) {
+        if !(constant_time_eq(&self.mechanism.stored_key(&client_key), &self.credential.stored_key) & is_whole) {
             return Err("the password is wrong");
         }
-        let own = self.mechanism.hmac(&self.credential.server_key, &[message.as_bytes()]);
-        Ok(format!("v={}", base64_encode(&own)).into_bytes())
+        let server_signature = self.mechanism.hmac(&self.credential.server_key, &[message.as_bytes()]);
+        Ok(format!("v={}", base64_encode(&server_signature)).into_bytes())
     }
 }
 
 /// Compares secrets in constant time.
-fn is_same(a: &[u8], b: &[u8]) -> bool {
+fn constant_time_eq(a: &[u8], b: &[u8]) -> bool {
     a.len() == b.len() && a.iter().zip(b).fold(0, |differs, (a, b)| differs | (a ^ b)) == 0
 }
 
@@ -248,7 +248,9 @@ mod tests {
 
     #[test]
     fn unknown_users_get_a_stable_and_realistic_salt() {
-        let of = |secret: &[u8], name, like| ScramCredential::made_up(ScramMechanism::Sha256, secret, name, like).salt;
+        let of = |secret: &[u8], name, like| {
+            ScramCredential::for_unknown_user(ScramMechanism::Sha256, secret, name, like).salt
+        };
         assert_eq!(of(b"s", "eve", None), of(b"s", "eve", None));
         assert_ne!(of(b"s", "eve", None), of(b"s", "adam", None));
         assert_ne!(of(b"s", "eve", None), of(b"t", "eve", None));

@@ -28,7 +28,7 @@ pub fn trusted(properties: &Properties) -> Result<Option<Vec<Vec<u8>>>, StoreErr
         (None | Some(""), None) => return Ok(None),
         (None | Some(""), Some(text)) => {
             let name = "ssl.truststore.certificates";
-            (name.to_owned(), from_pem(text, Keys::Skip).map_err(|e| wrong(name, &e))?)
+            (name.to_owned(), from_pem(text, Keys::Skip).map_err(|e| read_error(name, &e))?)
         }
         (Some(_), Some(_)) => {
             let text = "ssl.truststore.location and ssl.truststore.certificates cannot both be set";
@@ -64,7 +64,7 @@ pub(crate) fn identities(properties: &Properties) -> Result<Vec<Identity>, Store
         (None | Some(""), Some(key)) => {
             let name = "ssl.keystore.key";
             let chain = get(properties, "ssl.keystore.certificate.chain").unwrap_or_default();
-            (name.to_owned(), from_pem(&format!("{key}\n{chain}"), keys).map_err(|e| wrong(name, &e))?)
+            (name.to_owned(), from_pem(&format!("{key}\n{chain}"), keys).map_err(|e| read_error(name, &e))?)
         }
         (Some(_), Some(_)) => {
             let text = "ssl.keystore.location and ssl.keystore.key cannot both be set";
@@ -76,7 +76,7 @@ pub(crate) fn identities(properties: &Properties) -> Result<Vec<Identity>, Store
         }
     };
     let complete = |Identity { chain, key }| {
-        let key = completed(&key, chain.first()?).unwrap_or(key);
+        let key = with_public_key(&key, chain.first()?).unwrap_or(key);
         Some(Identity { chain, key })
     };
     let identities: Vec<Identity> = store.identities.into_iter().filter_map(complete).collect();
@@ -88,7 +88,7 @@ pub(crate) fn identities(properties: &Properties) -> Result<Vec<Identity>, Store
 
 /// Adds the certificate's public key to a PKCS8 EC key. Java omits it, but the signing library requires it. Returns
 /// `None` for keys that need no change.
-fn completed(key: &[u8], certificate: &[u8]) -> Option<Vec<u8>> {
+fn with_public_key(key: &[u8], certificate: &[u8]) -> Option<Vec<u8>> {
     const EC: &[u8] = &[0x2a, 0x86, 0x48, 0xce, 0x3d, 0x02, 0x01];
     let mut info = Der::new(key).enter(tag::SEQUENCE).ok()?;
     let version = info.take(tag::INTEGER).ok()?;
@@ -96,8 +96,8 @@ fn completed(key: &[u8], certificate: &[u8]) -> Option<Vec<u8>> {
     let mut private = Der::new(info.take(tag::OCTETS).ok()?).enter(tag::SEQUENCE).ok()?;
     let (number, secret) = (private.take(tag::INTEGER).ok()?, private.take(tag::OCTETS).ok()?);
     private.take_if(tag::CONTEXT_0).ok()?;
-    let (of, bits) = public_key(certificate).ok()?;
-    if Der::new(algorithm).take(tag::OID).ok()? != EC || of != algorithm || !private.is_empty() {
+    let (key_algorithm, bits) = public_key(certificate).ok()?;
+    if Der::new(algorithm).take(tag::OID).ok()? != EC || key_algorithm != algorithm || !private.is_empty() {
         return None;
     }
     let public = element(tag::CONTEXT_1, &[&element(tag::BIT_STRING, &[bits])]);
@@ -108,7 +108,7 @@ fn completed(key: &[u8], certificate: &[u8]) -> Option<Vec<u8>> {
     Some(element(tag::SEQUENCE, &[&parts.concat()]))
 }
 
-fn wrong(name: &str, error: &PbeError) -> StoreError {
+fn read_error(name: &str, error: &PbeError) -> StoreError {
     StoreError(format!("cannot read {name}: {error}"))
 }
 
@@ -141,7 +141,7 @@ fn load(
             return Err(StoreError(text));
         }
     }
-    .map_err(|error| wrong(&format!("the {role} {path}"), &error))
+    .map_err(|error| read_error(&format!("the {role} {path}"), &error))
 }
 
 fn from_pem(text: &str, keys: Keys<'_>) -> Result<Store, PbeError> {

@@ -20,7 +20,10 @@ pub const MAX_PATTERN_BYTES: usize = 8 * 1024;
 
 fn check_size(pattern: &str) -> Result<(), SyntaxError> {
     if pattern.len() > MAX_PATTERN_BYTES {
-        return Err(SyntaxError { what: format!("The pattern is longer than {MAX_PATTERN_BYTES} bytes"), at: None });
+        return Err(SyntaxError {
+            description: format!("The pattern is longer than {MAX_PATTERN_BYTES} bytes"),
+            index: None,
+        });
     }
     Ok(())
 }
@@ -32,14 +35,14 @@ pub struct JavaRegex(fancy_regex::Regex);
 /// A syntax error, worded like the first line of Java's `PatternSyntaxException`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub struct SyntaxError {
-    what: String,
-    at: Option<usize>,
+    description: String,
+    index: Option<usize>,
 }
 
 impl fmt::Display for SyntaxError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.what)?;
-        self.at.map_or(Ok(()), |index| write!(f, " near index {index}"))
+        f.write_str(&self.description)?;
+        self.index.map_or(Ok(()), |index| write!(f, " near index {index}"))
     }
 }
 
@@ -67,7 +70,7 @@ impl JavaRegex {
         let mut builder = RegexBuilder::new(translated);
         // Keys are not always UTF-8. Java has no backtracking limit either: the user can wait or cancel the command.
         let built = builder.bytes_mode(BytesMode::UnicodeBytes).backtrack_limit(usize::MAX).build();
-        built.map(JavaRegex).map_err(|error| SyntaxError { what: error.to_string(), at: None })
+        built.map(JavaRegex).map_err(|error| SyntaxError { description: error.to_string(), index: None })
     }
 
     /// Returns whether the text matches.
@@ -96,7 +99,7 @@ mod tests {
 
     #[test]
     fn supports_java_syntax_that_the_regex_crate_lacks() {
-        for (pattern, met, not_met) in [
+        for (pattern, matching, other) in [
             ("(?!__).*", "orders", "__consumer_offsets"),
             ("(?!.*-dlq$).+", "orders", "orders-dlq"),
             (".*(?<!-dlq)", "orders", "orders-dlq"),
@@ -114,7 +117,7 @@ mod tests {
             (r"\u0061\x62\x{63}\0144\cM", "abcd\r", "abcd"),
         ] {
             let regex = JavaRegex::whole(pattern).unwrap_or_else(|error| panic!("{pattern}: {error}"));
-            assert!(regex.is_match(met) && !regex.is_match(not_met), "{pattern}");
+            assert!(regex.is_match(matching) && !regex.is_match(other), "{pattern}");
         }
     }
 

@@ -30,10 +30,10 @@ impl Re2Regex {
     pub fn whole(pattern: &str) -> Result<Re2Regex, SyntaxError> {
         check_size(pattern)?;
         let mut translator = Translator { rest: pattern, out: String::new(), names: Vec::new() };
-        translator.pattern().map_err(|what| SyntaxError { what: what.to_owned(), at: None })?;
+        translator.pattern().map_err(|what| SyntaxError { description: what.to_owned(), index: None })?;
         let mut builder = regex::RegexBuilder::new(&format!(r"\A(?:{})\z", translator.out));
         let built = builder.size_limit(MAX_PROGRAM_BYTES).nest_limit(MAX_NESTING).build();
-        built.map(Re2Regex).map_err(|error| SyntaxError { what: error.to_string(), at: None })
+        built.map(Re2Regex).map_err(|error| SyntaxError { description: error.to_string(), index: None })
     }
 
     /// Returns whether the text matches.

@@ -11,15 +11,15 @@ const SPECIAL: &str = r"\.+*?()|[]{}^$#&-~";
 pub(super) fn translate(pattern: &str) -> Result<String, SyntaxError> {
     let text: Vec<char> = pattern.chars().collect();
     let mut reader =
-        Reader { text: &text, at: 0, out: String::with_capacity(pattern.len() + 8), groups: 0, names: vec![] };
+        Translator { text: &text, pos: 0, out: String::with_capacity(pattern.len() + 8), groups: 0, names: vec![] };
     reader.pattern()?;
     Ok(reader.out)
 }
 
-struct Reader<'a> {
+struct Translator<'a> {
     text: &'a [char],
     /// Index of the next character.
-    at: usize,
+    pos: usize,
     out: String,
     /// Number of capturing groups opened so far. `names` lists the named ones.
     groups: usize,
@@ -28,43 +28,43 @@ struct Reader<'a> {
 
 /// The meaning of an escape sequence.
 enum Escaped {
-    One(char),
+    Literal(char),
     /// A character class, an assertion or a backreference, already translated.
     Other(String),
 }
 
-impl Reader<'_> {
+impl Translator<'_> {
     fn peek(&self) -> Option<char> {
-        self.text.get(self.at).copied()
+        self.text.get(self.pos).copied()
     }
 
     fn next(&mut self) -> Option<char> {
         let next = self.peek();
-        self.at += usize::from(next.is_some());
+        self.pos += usize::from(next.is_some());
         next
     }
 
     fn eat(&mut self, wanted: char) -> bool {
-        let met = self.peek() == Some(wanted);
-        self.at += usize::from(met);
-        met
+        let matched = self.peek() == Some(wanted);
+        self.pos += usize::from(matched);
+        matched
     }
 
     fn eat_while(&mut self, wanted: impl Fn(char) -> bool) -> String {
-        let rest = &self.text[self.at..];
-        let met: String = rest.iter().take_while(|&&c| wanted(c)).collect();
-        self.at += met.chars().count();
-        met
+        let rest = &self.text[self.pos..];
+        let matched: String = rest.iter().take_while(|&&c| wanted(c)).collect();
+        self.pos += matched.chars().count();
+        matched
     }
 
     /// Returns an error at the next character, or at the end of the pattern.
     fn error<T>(&self, what: impl Into<String>) -> Result<T, SyntaxError> {
-        error(what, Some(self.at))
+        error(what, Some(self.pos))
     }
 
     /// Returns an error at the last character read.
-    fn error_behind<T>(&self, what: impl Into<String>) -> Result<T, SyntaxError> {
-        error(what, self.at.checked_sub(1))
+    fn error_at_previous<T>(&self, what: impl Into<String>) -> Result<T, SyntaxError> {
+        error(what, self.pos.checked_sub(1))
     }
 
     fn literal(&mut self, c: char) {
@@ -87,26 +87,26 @@ impl Reader<'_> {
                 }
                 ')' => {
                     let Some(end) = open.pop() else {
-                        return error("Unmatched closing ')'", self.at.checked_sub(2));
+                        return error("Unmatched closing ')'", self.pos.checked_sub(2));
                     };
                     self.out.push_str(end);
                     true
                 }
                 '*' | '+' | '?' if !repeatable => {
-                    return self.error_behind(format!("Dangling meta character '{c}'"));
+                    return self.error_at_previous(format!("Dangling meta character '{c}'"));
                 }
                 '*' | '+' | '?' => {
-                    let manner = self.manner();
+                    let suffix = self.quantifier_suffix();
                     self.out.push(c);
-                    self.out.extend(manner);
+                    self.out.extend(suffix);
                     false
                 }
                 '{' => {
-                    let (times, manner) = (self.repetition()?, self.manner());
+                    let (times, suffix) = (self.repetition()?, self.quantifier_suffix());
                     // A repetition with no preceding item is ignored.
                     if repeatable {
                         self.out.push_str(&times);
-                        self.out.extend(manner);
+                        self.out.extend(suffix);
                     }
                     false
                 }
@@ -120,7 +120,7 @@ impl Reader<'_> {
                 }
                 '\\' => {
                     match self.escaped(false)? {
-                        Escaped::One(c) => self.literal(c),
+                        Escaped::Literal(c) => self.literal(c),
                         Escaped::Other(text) => self.out.push_str(&text),
                     }
                     true
@@ -143,32 +143,32 @@ impl Reader<'_> {
     }
 
     /// Consumes the suffix that makes a quantifier reluctant (`?`) or possessive (`+`).
-    fn manner(&mut self) -> Option<char> {
+    fn quantifier_suffix(&mut self) -> Option<char> {
         let mark = self.peek().filter(|mark| matches!(mark, '?' | '+'));
-        self.at += usize::from(mark.is_some());
+        self.pos += usize::from(mark.is_some());
         mark
     }
 
     /// Reads `{2}`, `{2,}` or `{2,3}`, after the opening brace.
     fn repetition(&mut self) -> Result<String, SyntaxError> {
-        let least = self.eat_while(|c| c.is_ascii_digit());
-        if least.is_empty() {
+        let min = self.eat_while(|c| c.is_ascii_digit());
+        if min.is_empty() {
             return self.error("Illegal repetition");
         }
-        let mut most = least.clone();
-        let mut text = format!("{{{least}");
+        let mut max = min.clone();
+        let mut text = format!("{{{min}");
         if self.eat(',') {
-            most = self.eat_while(|c| c.is_ascii_digit());
-            text = format!("{text},{most}");
+            max = self.eat_while(|c| c.is_ascii_digit());
+            text = format!("{text},{max}");
         }
         let number = |digits: &str| digits.parse::<i32>();
-        match (number(&least), number(&most)) {
+        match (number(&min), number(&max)) {
             _ if self.peek() != Some('}') => return self.error("Unclosed counted closure"),
-            (Ok(_), _) if most.is_empty() => {}
-            (Ok(least), Ok(most)) if least <= most => {}
+            (Ok(_), _) if max.is_empty() => {}
+            (Ok(min), Ok(max)) if min <= max => {}
             _ => return self.error("Illegal repetition range"),
         }
-        self.at += 1;
+        self.pos += 1;
         Ok(text + "}")
     }
 
@@ -188,23 +188,23 @@ impl Reader<'_> {
             }
             Some('<') => match self.peek() {
                 Some(kind @ ('=' | '!')) => {
-                    self.at += 1;
+                    self.pos += 1;
                     self.out.extend(["(?>(?<", kind.encode_utf8(&mut [0; 4])]);
                     return Ok(Some("))"));
                 }
                 _ => {
                     let name = self.group_name()?;
                     if self.names.contains(&name) {
-                        return self.error_behind(format!("Named capturing group <{name}> is already defined"));
+                        return self.error_at_previous(format!("Named capturing group <{name}> is already defined"));
                     }
                     self.out.push_str(&format!("(?<{name}>"));
                     self.names.push(name);
                     self.groups += 1;
                 }
             },
-            Some('$' | '@') => return self.error_behind("Unknown group type"),
+            Some('$' | '@') => return self.error_at_previous("Unknown group type"),
             next => {
-                self.at -= usize::from(next.is_some());
+                self.pos -= usize::from(next.is_some());
                 return self.flags();
             }
         }
@@ -230,10 +230,10 @@ impl Reader<'_> {
         match self.next() {
             Some(')') if kept.is_empty() => {}
             Some(end @ (')' | ':')) => self.out.push_str(&format!("(?{kept}{end}")),
-            Some(_) => return self.error_behind("Unknown inline modifier"),
+            Some(_) => return self.error_at_previous("Unknown inline modifier"),
             None => return self.error("Unknown inline modifier"),
         }
-        Ok((self.text[self.at - 1] == ':').then_some(")"))
+        Ok((self.text[self.pos - 1] == ':').then_some(")"))
     }
 
     /// Translates the text between `\Q` and `\E`.
@@ -252,7 +252,7 @@ impl Reader<'_> {
         let mut empty = vec![true];
         self.open_class();
         while let Some(is_empty) = empty.last_mut() {
-            let Some(c) = self.next() else { return self.error_behind("Unclosed character class") };
+            let Some(c) = self.next() else { return self.error_at_previous("Unclosed character class") };
             let first = std::mem::replace(is_empty, false);
             match c {
                 '[' => {
@@ -266,7 +266,7 @@ impl Reader<'_> {
                 '&' if self.eat('&') => self.out.push_str("&&"),
                 '\\' if self.eat('Q') => self.quoted(),
                 '\\' => match self.escaped(true)? {
-                    Escaped::One(c) => self.range(c)?,
+                    Escaped::Literal(c) => self.range(c)?,
                     Escaped::Other(text) => self.out.push_str(&text),
                 },
                 c => self.range(c)?,
@@ -286,21 +286,21 @@ impl Reader<'_> {
     fn range(&mut self, first: char) -> Result<(), SyntaxError> {
         self.literal(first);
         let ends = |c: Option<&char>| matches!(c, None | Some('[' | ']'));
-        if self.peek() != Some('-') || ends(self.text.get(self.at + 1)) {
+        if self.peek() != Some('-') || ends(self.text.get(self.pos + 1)) {
             return Ok(());
         }
-        self.at += 1;
+        self.pos += 1;
         let last = match self.next() {
             Some('\\') => self.escaped(true)?,
-            c => Escaped::One(c.unwrap_or_default()),
+            c => Escaped::Literal(c.unwrap_or_default()),
         };
         match last {
-            Escaped::One(last) if first <= last => {
+            Escaped::Literal(last) if first <= last => {
                 self.out.push('-');
                 self.literal(last);
                 Ok(())
             }
-            _ => self.error_behind("Illegal character range"),
+            _ => self.error_at_previous("Illegal character range"),
         }
     }
 
@@ -322,26 +322,26 @@ impl Reader<'_> {
             'V' => class(r"[^\n-\r\x{85}\x{2028}\x{2029}]"),
             'p' | 'P' => self.property(c == 'P').map(Escaped::Other),
             'A' | 'B' | 'G' | 'R' | 'Z' | 'b' | 'z' if !in_class => Ok(Escaped::Other(format!("\\{c}"))),
-            '1'..='9' if !in_class => Ok(Escaped::Other(self.reference(c))),
-            'k' if !in_class => self.named_reference().map(Escaped::Other),
-            't' => Ok(Escaped::One('\t')),
-            'n' => Ok(Escaped::One('\n')),
-            'r' => Ok(Escaped::One('\r')),
-            'f' => Ok(Escaped::One('\x0C')),
-            'a' => Ok(Escaped::One('\x07')),
-            'e' => Ok(Escaped::One('\x1B')),
+            '1'..='9' if !in_class => Ok(Escaped::Other(self.backreference(c))),
+            'k' if !in_class => self.named_backreference().map(Escaped::Other),
+            't' => Ok(Escaped::Literal('\t')),
+            'n' => Ok(Escaped::Literal('\n')),
+            'r' => Ok(Escaped::Literal('\r')),
+            'f' => Ok(Escaped::Literal('\x0C')),
+            'a' => Ok(Escaped::Literal('\x07')),
+            'e' => Ok(Escaped::Literal('\x1B')),
             'c' => match self.next() {
-                Some(c) => Ok(Escaped::One(char::from_u32(c as u32 ^ 64).unwrap_or(c))),
-                None => self.error_behind("Illegal control escape sequence"),
+                Some(c) => Ok(Escaped::Literal(char::from_u32(c as u32 ^ 64).unwrap_or(c))),
+                None => self.error_at_previous("Illegal control escape sequence"),
             },
-            '0' | 'x' | 'u' => self.number(c).map(Escaped::One),
-            c if c.is_ascii_alphanumeric() => self.error_behind("Illegal/unsupported escape sequence"),
-            c => Ok(Escaped::One(c)),
+            '0' | 'x' | 'u' => self.numeric_escape(c).map(Escaped::Literal),
+            c if c.is_ascii_alphanumeric() => self.error_at_previous("Illegal/unsupported escape sequence"),
+            c => Ok(Escaped::Literal(c)),
         }
     }
 
     /// Translates a numbered backreference. Consumes digits for as long as they name an existing group.
-    fn reference(&mut self, first: char) -> String {
+    fn backreference(&mut self, first: char) -> String {
         let mut number = first as usize - '0' as usize;
         while let Some(digit) = self.peek().and_then(|c| c.to_digit(10)) {
             let longer = number * 10 + digit as usize;
@@ -349,49 +349,49 @@ impl Reader<'_> {
                 break;
             }
             number = longer;
-            self.at += 1;
+            self.pos += 1;
         }
         // Java accepts a reference to a group that does not exist. It never matches.
         if number > self.groups { "(?>(?!))".to_owned() } else { format!("(?:\\{number})") }
     }
 
-    fn named_reference(&mut self) -> Result<String, SyntaxError> {
+    fn named_backreference(&mut self) -> Result<String, SyntaxError> {
         if !self.eat('<') {
             return self.error("\\k is not followed by '<' for named capturing group");
         }
         let name = self.group_name()?;
         if !self.names.contains(&name) {
-            return self.error_behind(format!("named capturing group <{name}> does not exist"));
+            return self.error_at_previous(format!("named capturing group <{name}> does not exist"));
         }
         Ok(format!("\\k<{name}>"))
     }
 
     /// Reads a numeric escape: `\0101`, `\x41`, `\x{41}` or `\u0041`.
-    fn number(&mut self, kind: char) -> Result<char, SyntaxError> {
+    fn numeric_escape(&mut self, kind: char) -> Result<char, SyntaxError> {
         let (radix, name) = match kind {
             '0' => (8, "octal"),
             'x' => (16, "hexadecimal"),
             _ => (16, "Unicode"),
         };
-        let wrong = format!("Illegal {name} escape sequence");
+        let message = format!("Illegal {name} escape sequence");
         let braces = kind == 'x' && self.eat('{');
-        let (least, most) = match kind {
+        let (min, max) = match kind {
             '0' => (1, if matches!(self.peek(), Some('0'..='3')) { 3 } else { 2 }),
             'x' if braces => (1, 6),
             'x' => (2, 2),
             _ => (4, 4),
         };
         let (mut number, mut digits) = (0, 0);
-        while digits < most {
+        while digits < max {
             let Some(digit) = self.peek().and_then(|c| c.to_digit(radix)) else { break };
             number = number * radix + digit;
             digits += 1;
-            self.at += 1;
+            self.pos += 1;
         }
-        if digits < least || (braces && !self.eat('}')) {
-            return self.error(wrong);
+        if digits < min || (braces && !self.eat('}')) {
+            return self.error(message);
         }
-        char::from_u32(number).map_or_else(|| self.error_behind(wrong), Ok)
+        char::from_u32(number).map_or_else(|| self.error_at_previous(message), Ok)
     }
 
     /// Translates a character property: `\pL`, `\p{Alnum}` or `\p{IsLatin}`.
@@ -417,13 +417,13 @@ impl Reader<'_> {
         // Only the name is checked here. The size limit skips the expensive compilation of the class.
         match regex::RegexBuilder::new(&class).size_limit(0).build() {
             Ok(_) | Err(regex::Error::CompiledTooBig(_)) => Ok(class),
-            Err(_) => self.error_behind(format!("Unknown character property name {{{name}}}")),
+            Err(_) => self.error_at_previous(format!("Unknown character property name {{{name}}}")),
         }
     }
 }
 
 fn error<T>(what: impl Into<String>, at: Option<usize>) -> Result<T, SyntaxError> {
-    Err(SyntaxError { what: what.into(), at })
+    Err(SyntaxError { description: what.into(), index: at })
 }
 
 #[cfg(test)]

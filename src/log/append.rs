@@ -4,10 +4,10 @@ use std::io::IoSlice;
 
 use smallvec::SmallVec;
 
-use super::error::{AppendError, LogError, unless_full};
+use super::error::{AppendError, LogError, ignore_disk_full};
 use super::files::FileKind;
 use super::handle::Log;
-use super::producers::{AppendOrigin, BatchMeta, Judgement, ProducerRules, judge_beginning};
+use super::producers::{AppendDecision, AppendOrigin, BatchMeta, ProducerRules, validate_first_sequence};
 use super::scan::LogEntry;
 use super::segment::Segment;
 use super::txn_index::{AbortedTxn, append_txn};
@@ -54,25 +54,25 @@ pub struct AppendInfo {
 }
 
 /// Maximum size of one write by [`Log::append_each`]. Larger writes are no faster.
-pub(super) const MOST_AT_ONCE: u64 = 1 << 20;
+pub(super) const MAX_COALESCED_BYTES: u64 = 1 << 20;
 
 /// An encoded batch header, with its offset, leader epoch and timestamp assigned.
 type StampedHeader = [u8; HEADER_LEN];
 
 /// The result of validating a batch against the producer state.
-enum Judged {
+enum BatchValidation {
     /// The batch may be appended. Holds its transaction marker, if any.
     Append(Option<EndTxnMarker>),
     /// The batch is already in the log.
-    Stands(BatchMeta),
+    Duplicate(BatchMeta),
 }
 
 /// A batch that was validated independently of the others.
-enum Admitted {
+enum PreparedBatch {
     /// The header to write, and the batch's transaction marker, if any.
     Append(BatchHeader, Option<EndTxnMarker>),
     /// The batch is already in the log, so nothing is written.
-    Stands(AppendInfo),
+    Duplicate(AppendInfo),
 }
 
 impl Log {
@@ -100,16 +100,16 @@ impl Log {
         }
         let mut markers = SmallVec::<[Option<EndTxnMarker>; 4]>::new();
         for batch in batches {
-            match self.judge(batch, options.producers, self.end)? {
-                Judged::Append(marker) => markers.push(marker),
-                Judged::Stands(original) => return Ok(repeated(&original, options)),
+            match self.validate_batch(batch, options.producers, self.end)? {
+                BatchValidation::Append(marker) => markers.push(marker),
+                BatchValidation::Duplicate(original) => return Ok(duplicate_info(&original, options)),
             }
         }
 
         let mut headers = SmallVec::<[BatchHeader; 4]>::with_capacity(batches.len());
         let mut next = self.end;
         for batch in batches {
-            let header = stamped(batch, next, leader_epoch, options.log_append_time)?;
+            let header = stamp_header(batch, next, leader_epoch, options.log_append_time)?;
             next = header.next_offset();
             headers.push(header);
         }
@@ -134,23 +134,23 @@ impl Log {
         now: TimestampMs,
     ) -> Result<Vec<Result<AppendInfo, AppendError>>, AppendError> {
         self.check_fence()?;
-        let room = self.config.segment_bytes.saturating_sub(self.active().size).min(MOST_AT_ONCE);
+        let max_bytes = self.config.segment_bytes.saturating_sub(self.active().size).min(MAX_COALESCED_BYTES);
         let mut outcomes = Vec::with_capacity(batches.len());
-        let mut together = Vec::with_capacity(batches.len());
+        let mut accepted = Vec::with_capacity(batches.len());
         let mut headers = Vec::with_capacity(batches.len());
         let mut markers = Vec::with_capacity(batches.len());
         let (mut bytes, mut next) = (0, self.end);
         for (batch, options) in batches {
             let size = batch.bytes.len() as u64;
-            if !goes_along(&headers, bytes, &batch.header, size, room) {
+            if !can_coalesce(&headers, bytes, &batch.header, size, max_bytes) {
                 break;
             }
-            let outcome = self.admit(batch, options, leader_epoch, next);
-            outcomes.push(outcome.map(|admitted| match admitted {
-                Admitted::Stands(info) => info,
-                Admitted::Append(header, marker) => {
+            let outcome = self.prepare_batch(batch, options, leader_epoch, next);
+            outcomes.push(outcome.map(|prepared| match prepared {
+                PreparedBatch::Duplicate(info) => info,
+                PreparedBatch::Append(header, marker) => {
                     (bytes, next) = (bytes + size, header.next_offset());
-                    together.push(*batch);
+                    accepted.push(*batch);
                     headers.push(header);
                     markers.push(marker);
                     AppendInfo {
@@ -166,8 +166,8 @@ impl Log {
                 }
             }));
         }
-        if !together.is_empty() {
-            let written = self.write(&together, &headers, &markers, now)?;
+        if !accepted.is_empty() {
+            let written = self.write(&accepted, &headers, &markers, now)?;
             // If a segment was rolled, it was for the first batch written.
             if let Some(Ok(first)) = outcomes.iter_mut().find(|o| o.as_ref().is_ok_and(|info| !info.duplicate)) {
                 first.rolled = written.rolled;
@@ -177,37 +177,42 @@ impl Log {
     }
 
     /// Validates one batch and, unless it is a duplicate, prepares its header for offset `base`.
-    fn admit(
+    fn prepare_batch(
         &self,
         batch: &BatchToAppend<'_>,
         options: &AppendOptions,
         leader_epoch: LeaderEpoch,
         base: Offset,
-    ) -> Result<Admitted, AppendError> {
+    ) -> Result<PreparedBatch, AppendError> {
         let (bytes, segment_bytes) = (batch.bytes.len() as u64, self.config.segment_bytes);
         if bytes > segment_bytes {
             return Err(AppendError::TooLarge { bytes, segment_bytes });
         }
-        match self.judge(batch, options.producers, base)? {
-            Judged::Stands(original) => Ok(Admitted::Stands(repeated(&original, options))),
-            Judged::Append(marker) => {
-                Ok(Admitted::Append(stamped(batch, base, leader_epoch, options.log_append_time)?, marker))
+        match self.validate_batch(batch, options.producers, base)? {
+            BatchValidation::Duplicate(original) => Ok(PreparedBatch::Duplicate(duplicate_info(&original, options))),
+            BatchValidation::Append(marker) => {
+                Ok(PreparedBatch::Append(stamp_header(batch, base, leader_epoch, options.log_append_time)?, marker))
             }
         }
     }
 
     /// Validates a batch that would start at `base` against the state of its producer.
-    fn judge(&self, batch: &BatchToAppend<'_>, rules: ProducerRules, base: Offset) -> Result<Judged, AppendError> {
-        let marker = marker_of(batch)?;
+    fn validate_batch(
+        &self,
+        batch: &BatchToAppend<'_>,
+        rules: ProducerRules,
+        base: Offset,
+    ) -> Result<BatchValidation, AppendError> {
+        let marker = end_txn_marker(batch)?;
         if let Some(marker) = marker {
-            self.producers.judge_marker(&batch.header, marker, rules)?;
+            self.producers.validate_marker(&batch.header, marker, rules)?;
         } else if !batch.header.is_control()
-            && let Judgement::Duplicate(original) = self.producers.judge(&batch.header, rules)?
+            && let AppendDecision::Duplicate(original) = self.producers.validate(&batch.header, rules)?
         {
-            return Ok(Judged::Stands(original));
+            return Ok(BatchValidation::Duplicate(original));
         }
-        judge_beginning(&batch.header, base, rules.origin)?;
-        Ok(Judged::Append(marker))
+        validate_first_sequence(&batch.header, base, rules.origin)?;
+        Ok(BatchValidation::Append(marker))
     }
 
     /// Appends batches as a follower, or from another log, keeping their offsets and leader epochs. Offset gaps are
@@ -234,7 +239,7 @@ impl Log {
             }
             expected = header.next_offset();
             headers.push(header);
-            markers.push(marker_of(batch)?);
+            markers.push(end_txn_marker(batch)?);
         }
         self.write(batches, &headers, &markers, now)
     }
@@ -253,8 +258,8 @@ impl Log {
         let (first_offset, last_offset) = (headers[0].base_offset, headers[headers.len() - 1].last_offset());
         let max_timestamp = headers.iter().map(|h| h.max_timestamp).max().unwrap_or(TimestampMs::NONE);
         let end = self.end;
-        let result = self.write_or_fail(batches, headers, markers, now, bytes, max_timestamp);
-        let rolled = if self.end == end { self.fenced_unless_full(result)? } else { self.fenced_if_failed(result)? };
+        let result = self.try_write(batches, headers, markers, now, bytes, max_timestamp);
+        let rolled = if self.end == end { self.fence_unless_disk_full(result)? } else { self.fence_on_error(result)? };
         Ok(AppendInfo {
             first_offset,
             last_offset,
@@ -272,7 +277,7 @@ impl Log {
         self.config.flush_messages.is_some_and(|n| (end - self.recovery_point) as u64 >= n)
     }
 
-    fn write_or_fail(
+    fn try_write(
         &mut self,
         batches: &[BatchToAppend<'_>],
         headers: &[BatchHeader],
@@ -283,7 +288,7 @@ impl Log {
     ) -> Result<bool, LogError> {
         let (first_offset, last_offset) = (headers[0].base_offset, headers[headers.len() - 1].last_offset());
         self.ensure_dir()?;
-        self.write_left_indexes()?;
+        self.write_pending_indexes()?;
         for header in headers {
             self.epochs.assign(header.leader_epoch, header.base_offset)?;
         }
@@ -308,7 +313,7 @@ impl Log {
         active.append(&mut slices)?;
         for (batch, header) in batches.iter().zip(headers) {
             let size = batch.bytes.len() as u64;
-            active.note(
+            active.index_entry(
                 &LogEntry {
                     position,
                     size,
@@ -323,17 +328,17 @@ impl Log {
             position += size;
         }
         (self.end, self.lost_end) = (last_offset.next(), Offset::ZERO);
-        self.unmarked += bytes;
-        self.untold += bytes;
+        self.uncheckpointed += bytes;
+        self.unreported += bytes;
         for (header, marker) in headers.iter().zip(markers) {
-            self.note_producer(header, *marker)?;
+            self.update_producer_state(header, *marker)?;
         }
         Ok(full)
     }
 
     /// Applies a batch in the active segment to the producer state and, if it aborts a transaction, to the transaction
     /// index.
-    fn note_producer(&mut self, header: &BatchHeader, marker: Option<EndTxnMarker>) -> Result<(), LogError> {
+    fn update_producer_state(&mut self, header: &BatchHeader, marker: Option<EndTxnMarker>) -> Result<(), LogError> {
         self.replay(self.segments.len() - 1, header, marker, true)
     }
 
@@ -391,14 +396,14 @@ impl Log {
 
     /// Ensures that a segment file is named after the log end offset before the last non-empty segment is deleted.
     /// Otherwise the log end offset would be lost on restart (`UnifiedLog.deleteSegments`).
-    pub(super) fn keep_end(&mut self, now: TimestampMs) -> Result<(), LogError> {
+    pub(super) fn persist_end_offset(&mut self, now: TimestampMs) -> Result<(), LogError> {
         if self.active().size == 0 {
             return self.active_mut().create(None);
         }
         let mut next = Segment::new(std::sync::Arc::clone(&self.dir), self.end, 0, now);
         next.create(None)?;
         self.segments.push(next);
-        unless_full(self.take_snapshot(self.end))
+        ignore_disk_full(self.take_snapshot(self.end))
     }
 }
 
@@ -406,13 +411,13 @@ impl Log {
 ///
 /// It must fit, so that segments roll at the same offsets as with separate writes. No accepted batch may have the same
 /// producer, because validation would depend on that batch.
-fn goes_along(accepted: &[BatchHeader], bytes: u64, header: &BatchHeader, size: u64, room: u64) -> bool {
+fn can_coalesce(accepted: &[BatchHeader], bytes: u64, header: &BatchHeader, size: u64, max_bytes: u64) -> bool {
     let same_producer = |other: &BatchHeader| header.has_producer_id() && other.producer_id == header.producer_id;
-    accepted.is_empty() || (bytes + size <= room && !accepted.iter().any(same_producer))
+    accepted.is_empty() || (bytes + size <= max_bytes && !accepted.iter().any(same_producer))
 }
 
 /// Builds the result for a duplicate batch.
-fn repeated(original: &BatchMeta, options: &AppendOptions) -> AppendInfo {
+fn duplicate_info(original: &BatchMeta, options: &AppendOptions) -> AppendInfo {
     AppendInfo {
         first_offset: original.first_offset(),
         last_offset: original.last_offset,
@@ -426,7 +431,7 @@ fn repeated(original: &BatchMeta, options: &AppendOptions) -> AppendInfo {
 }
 
 /// Returns the header of a batch as it will be stored at `base`.
-fn stamped(
+fn stamp_header(
     batch: &BatchToAppend<'_>,
     base: Offset,
     leader_epoch: LeaderEpoch,
@@ -445,7 +450,7 @@ fn stamped(
 }
 
 /// Returns the transaction marker of a control batch, or `None` for data and for other control records.
-pub(super) fn marker_of(batch: &BatchToAppend<'_>) -> Result<Option<EndTxnMarker>, AppendError> {
+pub(super) fn end_txn_marker(batch: &BatchToAppend<'_>) -> Result<Option<EndTxnMarker>, AppendError> {
     if batch.bytes.len() != batch.header.size_in_bytes() {
         return Err(AppendError::Invalid("the batch size does not match the size in its header"));
     }

@@ -6,7 +6,7 @@
 //! 2. [`Compaction::run`] builds the offset map of the dirty range and writes cleaned segments next to the old ones.
 //! 3. [`Log::replace`] swaps each cleaned segment in, unless its source segments have changed in the meantime.
 
-mod keys;
+mod offset_map;
 mod range;
 mod replace;
 mod retain;
@@ -16,7 +16,7 @@ mod transactions;
 #[cfg(test)]
 mod tests;
 
-pub use keys::KeyOffsets;
+pub use offset_map::KeyOffsets;
 pub use range::Compactable;
 pub use replace::Rewritten;
 pub use rewrite::{Compacted, Compaction, CompactionRules};

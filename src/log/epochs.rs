@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::error::{LogError, unless_full};
+use super::error::{LogError, ignore_disk_full};
 use super::files::{LEADER_EPOCH_FILE, read_leader_epochs, write_leader_epochs};
 use logbus_model::{LeaderEpoch, Offset};
 
@@ -14,7 +14,7 @@ pub(crate) struct LeaderEpochs {
     dir: Arc<Path>,
     entries: Vec<(LeaderEpoch, Offset)>,
     /// Whether the file is out of date.
-    unwritten: bool,
+    is_dirty: bool,
     /// Number of times the file was replaced. `synced` is the value at the last sync.
     written: u32,
     synced: u32,
@@ -33,7 +33,7 @@ impl LeaderEpochs {
     }
 
     pub(crate) const fn empty(dir: Arc<Path>) -> LeaderEpochs {
-        LeaderEpochs { dir, entries: Vec::new(), unwritten: false, written: 0, synced: 0 }
+        LeaderEpochs { dir, entries: Vec::new(), is_dirty: false, written: 0, synced: 0 }
     }
 
     /// Updates the path after the directory was renamed.
@@ -52,8 +52,8 @@ impl LeaderEpochs {
     /// Records that `epoch` starts at `start`, removes conflicting entries and updates the file. Called before a record
     /// of the epoch is written. The file is not synced, but it survives a kill of the process.
     pub(crate) fn assign(&mut self, epoch: LeaderEpoch, start: Offset) -> Result<(), LogError> {
-        self.unwritten |= self.note(epoch, start);
-        if self.unwritten { self.write_now() } else { Ok(()) }
+        self.is_dirty |= self.assign_in_memory(epoch, start);
+        if self.is_dirty { self.write_now() } else { Ok(()) }
     }
 
     /// Records an epoch that has no records yet, without writing the file.
@@ -63,27 +63,27 @@ impl LeaderEpochs {
     ///
     /// An epoch older than the latest one is ignored. A starting broker can see such a stale epoch first. Accepting it
     /// would remove all later epochs, and the next leader would make this replica truncate its log.
-    pub(crate) fn announce(&mut self, epoch: LeaderEpoch, start: Offset) {
+    pub(crate) fn assign_deferred(&mut self, epoch: LeaderEpoch, start: Offset) {
         if self.latest().is_none_or(|latest| latest <= epoch) {
-            self.unwritten |= self.note(epoch, start);
+            self.is_dirty |= self.assign_in_memory(epoch, start);
         }
     }
 
     /// Removes the epochs that start at the log end offset, without writing the file.
-    pub(crate) fn withdraw(&mut self, end: Offset) {
-        self.unwritten |= self.truncate_from_end(end);
+    pub(crate) fn remove_deferred(&mut self, end: Offset) {
+        self.is_dirty |= self.truncate_from_end(end);
     }
 
     /// Records the epoch of a batch found during recovery. If the cache already agrees, it is left unchanged, including
     /// later entries, because recovery scans only part of the log.
-    pub(crate) fn found(&mut self, epoch: LeaderEpoch, offset: Offset) {
+    pub(crate) fn assign_recovered(&mut self, epoch: LeaderEpoch, offset: Offset) {
         if self.at_offset(offset) != Some(epoch) {
-            self.note(epoch, offset);
+            self.assign_in_memory(epoch, offset);
         }
     }
 
     /// Like [`LeaderEpochs::assign`], without writing the file. Returns whether anything changed.
-    pub(crate) fn note(&mut self, epoch: LeaderEpoch, start: Offset) -> bool {
+    pub(crate) fn assign_in_memory(&mut self, epoch: LeaderEpoch, start: Offset) -> bool {
         if epoch.0 < 0 || start.0 < 0 {
             return false;
         }
@@ -103,13 +103,13 @@ impl LeaderEpochs {
     /// Updates the file after a truncation or a change of the log start offset. If the disk is full, the next append
     /// does it. That is safe, because recovery also truncates the epochs to the log's range.
     pub(crate) fn write(&mut self) -> Result<(), LogError> {
-        unless_full(self.write_now())
+        ignore_disk_full(self.write_now())
     }
 
     fn write_now(&mut self) -> Result<(), LogError> {
-        self.unwritten = true;
+        self.is_dirty = true;
         write_leader_epochs(&self.path(), &self.entries)?;
-        self.unwritten = false;
+        self.is_dirty = false;
         self.written = self.written.wrapping_add(1);
         Ok(())
     }
@@ -188,7 +188,7 @@ mod tests {
     fn epochs(entries: &[(i32, i64)]) -> LeaderEpochs {
         let mut epochs = LeaderEpochs::empty(Path::new("/nowhere").into());
         for &(epoch, start) in entries {
-            epochs.note(LeaderEpoch(epoch), Offset(start));
+            epochs.assign_in_memory(LeaderEpoch(epoch), Offset(start));
         }
         epochs
     }
@@ -200,26 +200,26 @@ mod tests {
     #[test]
     fn a_stale_epoch_does_not_remove_later_epochs() {
         let mut log = epochs(&[(3, 10), (4, 20), (10, 30)]);
-        log.announce(LeaderEpoch(4), Offset(60));
+        log.assign_deferred(LeaderEpoch(4), Offset(60));
         assert_eq!(plain(&log), [(3, 10), (4, 20), (10, 30)]);
-        log.announce(LeaderEpoch(11), Offset(60));
+        log.assign_deferred(LeaderEpoch(11), Offset(60));
         assert_eq!(plain(&log), [(3, 10), (4, 20), (10, 30), (11, 60)]);
     }
 
     #[test]
     fn end_offsets_follow_the_rule_of_offset_for_leader_epoch() {
         let epochs = epochs(&[(2, 10), (5, 20), (7, 30)]);
-        let ask = |epoch| {
+        let end_offset = |epoch| {
             let (e, o) = epochs.end_offset_for(LeaderEpoch(epoch), Offset(40));
             (e.0, o.0)
         };
-        assert_eq!(ask(7), (7, 40));
-        assert_eq!(ask(5), (5, 30));
-        assert_eq!(ask(6), (5, 30));
-        assert_eq!(ask(2), (2, 20));
-        assert_eq!(ask(1), (1, 10));
-        assert_eq!(ask(8), (-1, -1));
-        assert_eq!(ask(-1), (-1, -1));
+        assert_eq!(end_offset(7), (7, 40));
+        assert_eq!(end_offset(5), (5, 30));
+        assert_eq!(end_offset(6), (5, 30));
+        assert_eq!(end_offset(2), (2, 20));
+        assert_eq!(end_offset(1), (1, 10));
+        assert_eq!(end_offset(8), (-1, -1));
+        assert_eq!(end_offset(-1), (-1, -1));
     }
 
     #[test]

@@ -68,8 +68,8 @@ impl LogError {
 }
 
 /// Ignores a disk-full error. Use it for data that can be written later or rebuilt.
-pub(crate) fn unless_full(result: Result<(), LogError>) -> Result<(), LogError> {
-    result.or_else(|fault| if fault.is_full() { Ok(()) } else { Err(fault) })
+pub(crate) fn ignore_disk_full(result: Result<(), LogError>) -> Result<(), LogError> {
+    result.or_else(|error| if error.is_full() { Ok(()) } else { Err(error) })
 }
 
 /// Adds the action and the file to an I/O error.

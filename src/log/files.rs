@@ -26,5 +26,5 @@ pub use names::{
     parse_file_name, segment_file_name, stray_dir_name,
 };
 pub use partition_metadata::{TopicIds, read_partition_metadata, write_partition_metadata};
-pub use reserve::{RESERVE_FILE, Space, keep_reserve, make_room_to_start, spend_reserve};
+pub use reserve::{RESERVE_FILE, Space, free_space_for_startup, keep_reserve, spend_reserve};
 pub use written::{WRITTEN_CHECKPOINT, read_written, write_written};

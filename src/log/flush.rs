@@ -23,12 +23,12 @@ pub struct FlushTicket {
     /// Whether `dir` itself may be new, so that its parent must be synced too.
     is_new_log: bool,
     /// Base offsets of the segments whose directory entries become durable when `dir` is synced.
-    new: Vec<Offset>,
+    new_segments: Vec<Offset>,
     /// The version of the leader epoch file, if it must be synced too.
     epochs: Option<FileVersion>,
     up_to: Offset,
     /// The log's truncation count when the ticket was created.
-    cuts: u64,
+    truncations: u64,
 }
 
 impl FlushTicket {
@@ -61,7 +61,7 @@ impl Log {
     pub fn flush_ticket(&self) -> Result<Option<FlushTicket>, LogError> {
         self.check_fence()?;
         // Sealed segments must not count as durable while their indexes are waiting for free space.
-        if self.recovery_point >= self.end || self.has_left_indexes {
+        if self.recovery_point >= self.end || self.has_pending_indexes {
             return Ok(None);
         }
         let first = self.segment_index(self.recovery_point);
@@ -75,27 +75,35 @@ impl Log {
                 continue;
             }
             files.push((segment.file()?, segment.path(FileKind::Log)));
-            let mut also = |kind| {
-                files.push(to_sync(segment.path(kind))?);
+            let mut add_file = |kind| {
+                files.push(open_for_sync(segment.path(kind))?);
                 Ok::<_, LogError>(())
             };
             if segment.has_aborted {
-                also(FileKind::TxnIndex)?;
+                add_file(FileKind::TxnIndex)?;
             }
             // Recovery trusts indexes below the recovery point: those of sealed segments entirely, and those of the
             // active segment up to the last checkpoint.
-            if i < active || self.marked > self.recovery_point {
-                also(FileKind::OffsetIndex)?;
-                also(FileKind::TimeIndex)?;
+            if i < active || self.written_offset > self.recovery_point {
+                add_file(FileKind::OffsetIndex)?;
+                add_file(FileKind::TimeIndex)?;
             }
         }
         let epochs = self.epochs.unsynced();
         if epochs.is_some() {
-            files.push(to_sync(self.epochs.path())?);
+            files.push(open_for_sync(self.epochs.path())?);
         }
         let dir = (!new.is_empty() || epochs.is_some()).then(|| Arc::clone(&self.dir));
         let is_new_log = self.segments.first().is_some_and(|segment| segment.is_new);
-        Ok(Some(FlushTicket { files, dir, is_new_log, new, epochs, up_to: self.end, cuts: self.cuts }))
+        Ok(Some(FlushTicket {
+            files,
+            dir,
+            is_new_log,
+            new_segments: new,
+            epochs,
+            up_to: self.end,
+            truncations: self.truncations,
+        }))
     }
 
     /// Records the result of a ticket's sync.
@@ -111,17 +119,17 @@ impl Log {
         result: Result<(), LogError>,
         now: TimestampMs,
     ) -> Result<(), LogError> {
-        self.fenced_if_failed(result)?;
+        self.fence_on_error(result)?;
         self.check_fence()?;
         if let Some(version) = ticket.epochs {
             self.epochs.synced(version);
         }
         // After a truncation, the synced offsets may hold different records.
-        if ticket.cuts != self.cuts {
+        if ticket.truncations != self.truncations {
             return Ok(());
         }
-        if !ticket.new.is_empty() {
-            self.segments.iter_mut().filter(|s| ticket.new.contains(&s.base)).for_each(|s| s.is_new = false);
+        if !ticket.new_segments.is_empty() {
+            self.segments.iter_mut().filter(|s| ticket.new_segments.contains(&s.base)).for_each(|s| s.is_new = false);
         }
         self.recovery_point = self.recovery_point.max(ticket.up_to);
         self.last_flush = now;
@@ -137,7 +145,7 @@ impl Log {
             return Ok(());
         }
         let ticket = self.flush_ticket();
-        match self.fenced_if_failed(ticket)? {
+        match self.fence_on_error(ticket)? {
             Some(ticket) => self.flushed(&ticket, ticket.sync(), now),
             None => Ok(()),
         }
@@ -170,7 +178,7 @@ impl Log {
     /// # Errors
     /// [`LogError`]. The log is then fenced.
     pub fn prepare_checkpoint(&mut self) -> Result<(), LogError> {
-        if self.recovery_point < self.end { self.mark() } else { self.check_fence() }
+        if self.recovery_point < self.end { self.checkpoint_unsynced() } else { self.check_fence() }
     }
 
     /// Writes the active indexes and a producer snapshot, without syncing.
@@ -180,15 +188,15 @@ impl Log {
     ///
     /// # Errors
     /// [`LogError`]. The log is then fenced.
-    pub fn mark(&mut self) -> Result<(), LogError> {
+    pub fn checkpoint_unsynced(&mut self) -> Result<(), LogError> {
         self.check_fence()?;
-        if self.marked < self.end {
+        if self.written_offset < self.end {
             let end = self.end;
-            let result = self.write_left_indexes().and_then(|()| self.active_mut().write_indexes());
-            self.fenced_unless_full(result)?;
+            let result = self.write_pending_indexes().and_then(|()| self.active_mut().write_indexes());
+            self.fence_unless_disk_full(result)?;
             let result = self.take_snapshot(end);
-            self.fenced_unless_full(result)?;
-            (self.marked, self.unmarked) = (end, 0);
+            self.fence_unless_disk_full(result)?;
+            (self.written_offset, self.uncheckpointed) = (end, 0);
         }
         Ok(())
     }
@@ -200,14 +208,14 @@ impl Log {
     /// [`LogError`] if any write fails. The directory must not be marked clean in that case.
     pub fn close_clean(&mut self, now: TimestampMs) -> Result<Offset, LogError> {
         self.check_fence()?;
-        self.write_left_indexes()?;
+        self.write_pending_indexes()?;
         self.active_mut().seal()?;
         self.take_snapshot(self.end)?;
-        (self.marked, self.unmarked) = (self.end, 0);
+        (self.written_offset, self.uncheckpointed) = (self.end, 0);
         self.flush(self.end, now)?;
         if let Some(version) = self.epochs.unsynced() {
             // A truncation wrote the file, and nothing was appended since.
-            let (file, path) = to_sync(self.epochs.path())?;
+            let (file, path) = open_for_sync(self.epochs.path())?;
             file.sync_data().at("sync", &path)?;
             sync_dir(&self.dir)?;
             self.epochs.synced(version);
@@ -236,7 +244,7 @@ impl Log {
 }
 
 /// Opens an existing file for a flush ticket.
-fn to_sync(path: PathBuf) -> Result<(Arc<File>, PathBuf), LogError> {
-    let file = OPEN_FILES.with_room(|| File::open(&path)).at("open", &path)?;
+fn open_for_sync(path: PathBuf) -> Result<(Arc<File>, PathBuf), LogError> {
+    let file = OPEN_FILES.open_with_retry(|| File::open(&path)).at("open", &path)?;
     Ok((Arc::new(file), path))
 }

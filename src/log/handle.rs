@@ -11,7 +11,7 @@ use super::epochs::LeaderEpochs;
 use super::error::{IoContext, LogError};
 use super::producers::{ProducerEntry, ProducerStates};
 use super::segment::Segment;
-use super::verify::Damage;
+use super::verify::Corruption;
 use logbus_model::{LeaderEpoch, Offset, ProducerId, TimestampMs};
 
 /// An append-only log in its own directory.
@@ -28,9 +28,9 @@ pub struct Log {
     pub(super) end: Offset,
     pub(super) recovery_point: Offset,
     /// Number of truncations so far.
-    pub(super) cuts: u64,
+    pub(super) truncations: u64,
     /// The lowest truncation offset since the last call to [`Log::take_truncation_offset`].
-    pub(super) cut_to: Option<Offset>,
+    pub(super) truncated_to: Option<Offset>,
     pub(super) producers: ProducerStates,
     /// Offset of the latest producer snapshot.
     pub(super) last_snapshot: Offset,
@@ -42,15 +42,15 @@ pub struct Log {
     /// Whether the directory exists.
     pub(super) has_dir: bool,
     /// Bytes appended since the last checkpoint.
-    pub(super) unmarked: u64,
+    pub(super) uncheckpointed: u64,
     /// Bytes appended since [`Log::take_appended`] last returned ranges.
-    pub(super) untold: u64,
+    pub(super) unreported: u64,
     /// The offset up to which indexes and a producer snapshot have been written, though not necessarily synced.
-    pub(super) marked: Offset,
+    pub(super) written_offset: Offset,
     /// The corruption found so far, if any.
-    pub(super) damage: Option<Box<Damage>>,
+    pub(super) corruption: Option<Box<Corruption>>,
     /// Whether the indexes of a sealed segment are unwritten because the disk was full.
-    pub(super) has_left_indexes: bool,
+    pub(super) has_pending_indexes: bool,
     /// The former log end offset if all segments were lost, and it is above the current one.
     pub(super) lost_end: Offset,
     /// The content of `logbus-catch-up`.
@@ -104,14 +104,14 @@ impl Log {
     }
 
     /// Returns the number of bytes appended since the last checkpoint, which recovery after a kill would have to scan.
-    pub const fn unmarked_bytes(&self) -> u64 {
-        self.unmarked
+    pub const fn uncheckpointed_bytes(&self) -> u64 {
+        self.uncheckpointed
     }
 
     /// Returns the offset of the last checkpoint. Indexes and a producer snapshot have been written up to it, though
     /// not necessarily synced.
-    pub const fn marked(&self) -> Offset {
-        self.marked
+    pub const fn written_offset(&self) -> Offset {
+        self.written_offset
     }
 
     /// Returns the total size of all segments.
@@ -162,7 +162,7 @@ impl Log {
     /// Records that a leader epoch starts at `start`. The checkpoint file is written with the epoch's first append.
     pub fn assign_epoch_start(&mut self, epoch: LeaderEpoch, start: Offset) -> Result<(), LogError> {
         self.check_fence()?;
-        self.epochs.announce(epoch, start);
+        self.epochs.assign_deferred(epoch, start);
         Ok(())
     }
 
@@ -214,7 +214,7 @@ impl Log {
     }
 
     /// Fences the log on an error, unless it is already fenced.
-    pub(super) fn fenced_if_failed<T>(&mut self, result: Result<T, LogError>) -> Result<T, LogError> {
+    pub(super) fn fence_on_error<T>(&mut self, result: Result<T, LogError>) -> Result<T, LogError> {
         if let Err(error) = &result
             && self.fence.is_none()
         {
@@ -224,10 +224,10 @@ impl Log {
     }
 
     /// Like [`Log::fence_on_error`], except for a disk-full error, which changes nothing and can be retried.
-    pub(super) fn fenced_unless_full<T>(&mut self, result: Result<T, LogError>) -> Result<T, LogError> {
+    pub(super) fn fence_unless_disk_full<T>(&mut self, result: Result<T, LogError>) -> Result<T, LogError> {
         match result {
             Err(fault) if fault.is_full() => Err(fault),
-            result => self.fenced_if_failed(result),
+            result => self.fence_on_error(result),
         }
     }
 
@@ -235,16 +235,16 @@ impl Log {
     ///
     /// # Errors
     /// [`LogError`] if its file cannot be opened.
-    pub fn keep_room(&mut self, bytes: u64) -> Result<(), LogError> {
-        self.active_mut().keep_room(bytes)
+    pub fn preallocate(&mut self, bytes: u64) -> Result<(), LogError> {
+        self.active_mut().preallocate(bytes)
     }
 
     /// Writes the indexes of sealed segments that recovery had to keep in memory because the disk was full.
-    pub(super) fn write_left_indexes(&mut self) -> Result<(), LogError> {
-        if self.has_left_indexes {
+    pub(super) fn write_pending_indexes(&mut self) -> Result<(), LogError> {
+        if self.has_pending_indexes {
             let active = self.segments.len() - 1;
             self.segments[..active].iter_mut().try_for_each(Segment::seal)?;
-            self.has_left_indexes = false;
+            self.has_pending_indexes = false;
         }
         Ok(())
     }
@@ -262,8 +262,8 @@ impl Log {
     /// [`LogError`] if an index cannot be written. The log is then fenced.
     pub fn release_idle(&mut self) -> Result<(), LogError> {
         self.check_fence()?;
-        let sealed = self.write_left_indexes().and_then(|()| self.active_mut().seal());
-        self.fenced_unless_full(sealed)?;
+        let sealed = self.write_pending_indexes().and_then(|()| self.active_mut().seal());
+        self.fence_unless_disk_full(sealed)?;
         self.segments.iter().for_each(Segment::release);
         Ok(())
     }

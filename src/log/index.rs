@@ -14,7 +14,7 @@ use super::open_files::OPEN_FILES;
 use super::source::Source;
 
 /// Number of entries in an [`IndexWindow`]. They cover at least 4 MiB of log with the default `index.interval.bytes`.
-const WINDOW: usize = 1024;
+const WINDOW_ENTRIES: usize = 1024;
 
 /// An entry of an index file: fixed size, big-endian.
 pub trait Entry: Copy {
@@ -116,7 +116,7 @@ impl<E: Entry> MemoryIndex<E> {
 
     /// Loads a file up to its first out-of-order entry, because a preallocated file ends in zeros.
     pub(crate) fn load(path: &Path, max_bytes: usize) -> Result<MemoryIndex<E>, LogError> {
-        let bytes = match OPEN_FILES.with_room(|| std::fs::read(path)) {
+        let bytes = match OPEN_FILES.open_with_retry(|| std::fs::read(path)) {
             Ok(bytes) => bytes,
             Err(e) if e.kind() == std::io::ErrorKind::NotFound => return Ok(MemoryIndex::default()),
             Err(e) => return Err(e).at("read", path),
@@ -135,7 +135,7 @@ impl<E: Entry> MemoryIndex<E> {
     /// Updates the file: appends new entries and truncates removed ones.
     pub(crate) fn write(&mut self, path: &Path) -> Result<(), LogError> {
         let open = || OpenOptions::new().create(true).truncate(false).write(true).open(path);
-        let file = OPEN_FILES.with_room(open).at("open", path)?;
+        let file = OPEN_FILES.open_with_retry(open).at("open", path)?;
         let at = (self.written * E::LEN) as u64;
         let mut bytes = Vec::with_capacity((self.entries.len() - self.written) * E::LEN);
         for entry in &self.entries[self.written..] {
@@ -166,9 +166,9 @@ impl<E: Entry> IndexWindow<E> {
     }
 
     /// Returns whether the window contains the end of the index prefix for which `predicate` is true.
-    pub(crate) fn covers(&self, holds: impl Fn(E) -> bool) -> bool {
-        (self.is_first || self.entries.first().is_some_and(|entry| holds(*entry)))
-            && (self.is_last || self.entries.last().is_some_and(|entry| !holds(*entry)))
+    pub(crate) fn covers(&self, predicate: impl Fn(E) -> bool) -> bool {
+        (self.is_first || self.entries.first().is_some_and(|entry| predicate(*entry)))
+            && (self.is_last || self.entries.last().is_some_and(|entry| !predicate(*entry)))
     }
 }
 
@@ -186,7 +186,7 @@ impl<'a, E: Entry> IndexView<'a, E> {
 
     /// Like [`IndexView::open`], for a caller that may not want to block on the disk.
     pub(crate) fn open_from(path: &'a Path, source: Source) -> Result<IndexView<'a, E>, LogError> {
-        let file = match OPEN_FILES.with_room(|| File::open(path)) {
+        let file = match OPEN_FILES.open_with_retry(|| File::open(path)) {
             Ok(file) => file,
             Err(e) if e.kind() == std::io::ErrorKind::NotFound => return Ok(IndexView::Memory(&[])),
             Err(e) => return Err(e).at("open", path),
@@ -214,16 +214,16 @@ impl<'a, E: Entry> IndexView<'a, E> {
     }
 
     /// Returns the last entry for which `predicate` is true. It must be true for a prefix of the index.
-    pub(crate) fn last_where(&self, holds: impl Fn(E) -> bool) -> Result<Option<E>, LogError> {
-        self.count_where(holds)?.checked_sub(1).map(|i| self.get(i)).transpose()
+    pub(crate) fn last_where(&self, predicate: impl Fn(E) -> bool) -> Result<Option<E>, LogError> {
+        self.count_where(predicate)?.checked_sub(1).map(|i| self.get(i)).transpose()
     }
 
     /// Returns the length of the prefix for which `predicate` is true.
-    fn count_where(&self, holds: impl Fn(E) -> bool) -> Result<usize, LogError> {
+    fn count_where(&self, predicate: impl Fn(E) -> bool) -> Result<usize, LogError> {
         let (mut low, mut high) = (0, self.len());
         while low < high {
             let middle = low + (high - low) / 2;
-            if holds(self.get(middle)?) {
+            if predicate(self.get(middle)?) {
                 low = middle + 1;
             } else {
                 high = middle;
@@ -234,9 +234,9 @@ impl<'a, E: Entry> IndexView<'a, E> {
 
     /// Returns a window that starts two entries before the end of that prefix. The extra entry serves a read that
     /// continues where the previous one ended.
-    pub(crate) fn window(&self, holds: impl Fn(E) -> bool) -> Result<IndexWindow<E>, LogError> {
-        let from = self.count_where(holds)?.saturating_sub(2);
-        let to = self.len().min(from + WINDOW);
+    pub(crate) fn window(&self, predicate: impl Fn(E) -> bool) -> Result<IndexWindow<E>, LogError> {
+        let from = self.count_where(predicate)?.saturating_sub(2);
+        let to = self.len().min(from + WINDOW_ENTRIES);
         let entries = match self {
             IndexView::Memory(entries) => entries[from..to].into(),
             IndexView::Disk { file, path, source, .. } => {

@@ -24,6 +24,7 @@ pub mod inspect;
 mod open;
 mod open_files;
 mod page_cache;
+mod producer_window;
 pub mod producers;
 mod read;
 mod reindex;
@@ -38,7 +39,6 @@ mod time;
 mod truncate;
 mod txn_index;
 mod verify;
-mod window;
 
 #[cfg(test)]
 mod tests;
@@ -53,7 +53,7 @@ pub use flush::FlushTicket;
 pub use handle::Log;
 pub use index::{OffsetEntry, TimeEntry};
 pub use open::{RecoveryReport, RecoverySpec};
-pub use open_files::keep_open_at_most;
+pub use open_files::set_max_open_files;
 pub use page_cache::CachedRange;
 pub use read::FileSlice;
 pub use reindex::{IndexReport, IndexState, SegmentIndexes, check_indexes};

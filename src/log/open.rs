@@ -10,11 +10,11 @@ use std::path::Path;
 use std::sync::Arc;
 
 use self::listing::{finish_swaps, list};
-pub(super) use self::listing::{names, remove_all};
+pub(super) use self::listing::{list_file_names, remove_all};
 use super::catch_up::{CATCH_UP_FILE, CatchUp};
 use super::config::LogConfig;
 use super::epochs::LeaderEpochs;
-use super::error::{IoContext, LogError, unless_full};
+use super::error::{IoContext, LogError, ignore_disk_full};
 use super::files::{FileKind, LEADER_EPOCH_FILE};
 use super::handle::Log;
 use super::producers::ProducerStates;
@@ -82,9 +82,9 @@ impl Log {
         fs::create_dir_all(dir).at("create", dir)?;
         let dir: Arc<Path> = Arc::from(dir);
         let mut report = RecoveryReport::default();
-        let mut found = names(&dir)?;
+        let mut found = list_file_names(&dir)?;
         if finish_swaps(&dir, &found, &mut report)? {
-            found = names(&dir)?;
+            found = list_file_names(&dir)?;
         }
         let catch_up = if found.iter().any(|name| name == CATCH_UP_FILE) { CatchUp::read(&dir)? } else { None };
         let listing = list(&dir, found, &mut report)?;
@@ -99,7 +99,7 @@ impl Log {
             Ok(epochs) => epochs,
             Err(LogError::Corrupt { reason, .. }) => {
                 let mut epochs = LeaderEpochs::empty(Arc::clone(&dir));
-                note_epochs(&segments, &mut epochs)?;
+                rebuild_epochs(&segments, &mut epochs)?;
                 // Kafka leaves the file empty until the log has its first epoch.
                 let is_unused = epochs.entries().is_empty()
                     && fs::metadata(dir.join(LEADER_EPOCH_FILE)).is_ok_and(|file| file.len() == 0);
@@ -118,8 +118,8 @@ impl Log {
             start: Offset::ZERO,
             end: Offset::ZERO,
             recovery_point: Offset::ZERO,
-            cuts: 0,
-            cut_to: None,
+            truncations: 0,
+            truncated_to: None,
             producers: ProducerStates::default(),
             last_snapshot: Offset::ZERO,
             epochs,
@@ -127,17 +127,17 @@ impl Log {
             fence: None,
             retired: VecDeque::new(),
             has_dir: true,
-            unmarked: 0,
-            untold: 0,
-            marked: Offset::ZERO,
-            damage: None,
-            has_left_indexes: false,
+            uncheckpointed: 0,
+            unreported: 0,
+            written_offset: Offset::ZERO,
+            corruption: None,
+            has_pending_indexes: false,
             lost_end: Offset::ZERO,
             catch_up,
         };
         let recovered = log.recover_segments(&listing, spec, &mut report)?;
-        log.settle_offsets(spec, &listing.snapshots, now, &mut report)?;
-        log.doubt_epochs(&mut report)?;
+        log.recover_offsets(spec, &listing.snapshots, now, &mut report)?;
+        log.verify_epochs(&mut report)?;
         log.recover_producers(listing.snapshots, recovered, now, &mut report)?;
         log.segments.iter().for_each(Segment::release);
         if !spec.clean_shutdown && log.end < spec.written && log.lost_end == Offset::ZERO {
@@ -152,15 +152,15 @@ impl Log {
             report.truncated_bytes += second.truncated_bytes;
             return Ok((log, report));
         }
-        log.marked = if spec.clean_shutdown { log.end } else { spec.trusted().min(log.end) };
+        log.written_offset = if spec.clean_shutdown { log.end } else { spec.trusted().min(log.end) };
         // Until the next checkpoint, another recovery would scan the same bytes again.
-        log.unmarked = report.scanned_bytes;
+        log.uncheckpointed = report.scanned_bytes;
         Ok((log, report))
     }
 
     /// Creates an empty log at `start` whose directory does not exist yet. It makes no system call until the first
     /// append, which creates the directory.
-    pub fn unborn(dir: &Path, config: Arc<LogConfig>, start: Offset, now: TimestampMs) -> Log {
+    pub fn new_lazy(dir: &Path, config: Arc<LogConfig>, start: Offset, now: TimestampMs) -> Log {
         let dir: Arc<Path> = Arc::from(dir);
         Log {
             segments: vec![Segment::new(Arc::clone(&dir), start, 0, now)],
@@ -176,13 +176,13 @@ impl Log {
             fence: None,
             retired: VecDeque::new(),
             has_dir: false,
-            unmarked: 0,
-            untold: 0,
-            marked: start,
-            damage: None,
-            cuts: 0,
-            cut_to: None,
-            has_left_indexes: false,
+            uncheckpointed: 0,
+            unreported: 0,
+            written_offset: start,
+            corruption: None,
+            truncations: 0,
+            truncated_to: None,
+            has_pending_indexes: false,
             lost_end: Offset::ZERO,
             catch_up: None,
         }
@@ -190,25 +190,25 @@ impl Log {
 
     /// Creates a placeholder for a log that could not be opened. It is empty, and fenced with `cause`.
     pub fn broken(dir: &Path, config: Arc<LogConfig>, cause: &LogError, now: TimestampMs) -> Log {
-        Log { fence: Some(cause.to_string().into()), ..Log::unborn(dir, config, Offset::ZERO, now) }
+        Log { fence: Some(cause.to_string().into()), ..Log::new_lazy(dir, config, Offset::ZERO, now) }
     }
 
     /// Derives the log start offset, log end offset and recovery point from the recovered segments.
-    fn settle_offsets(
+    fn recover_offsets(
         &mut self,
         spec: RecoverySpec,
         snapshots: &BTreeSet<i64>,
         now: TimestampMs,
         report: &mut RecoveryReport,
     ) -> Result<(), LogError> {
-        let mut is_named = true;
+        let mut has_file = true;
         match self.segments.last().map(Segment::next_offset).transpose()? {
             None => {
-                self.end = self.emptied_at(spec, snapshots);
+                self.end = self.recover_empty_log_end(spec, snapshots);
                 if self.end > Offset::ZERO {
                     report.note(format!("all segments were deleted; the log continues at offset {}", self.end));
                 }
-                is_named = self.begin_with_segment(now)?;
+                has_file = self.create_first_segment(now)?;
             }
             Some(end) if end < spec.log_start_offset => {
                 report.note(format!(
@@ -216,19 +216,19 @@ impl Log {
                     spec.log_start_offset
                 ));
                 self.end = spec.log_start_offset;
-                let gone = std::mem::take(&mut self.segments);
-                self.begin_with_segment(now)?;
-                for mut segment in gone {
+                let old_segments = std::mem::take(&mut self.segments);
+                self.create_first_segment(now)?;
+                for mut segment in old_segments {
                     report.truncated_bytes += segment.size;
                     remove_all(segment.retire()?)?;
                 }
-                self.forget_producers()?;
+                self.clear_producer_state()?;
             }
             Some(end) => self.end = end,
         }
         self.start = spec.log_start_offset.max(self.segments[0].base);
         self.recovery_point = if spec.clean_shutdown { self.end } else { spec.recovery_point.min(self.end) };
-        if !is_named {
+        if !has_file {
             // Keep the leader epochs, which are the only record of the log end offset.
             return Ok(());
         }
@@ -238,9 +238,9 @@ impl Log {
                 spec.recovery_point, self.end
             ));
         }
-        let cut_end = self.epochs.truncate_from_end(self.end);
-        let cut_start = self.epochs.truncate_from_start(self.start);
-        if cut_end || cut_start {
+        let truncated_end = self.epochs.truncate_from_end(self.end);
+        let truncated_start = self.epochs.truncate_from_start(self.start);
+        if truncated_end || truncated_start {
             self.epochs.write()?;
         }
         Ok(())
@@ -254,46 +254,46 @@ impl Log {
     /// Other files may show that the log ended even later. The segments were then not deleted by retention, and other
     /// replicas may still have the records. A leader continues after them ([`Log::lost_end`]), and a follower fetches
     /// them.
-    fn emptied_at(&mut self, spec: RecoverySpec, snapshots: &BTreeSet<i64>) -> Offset {
-        let start_of = |term: Option<&(LeaderEpoch, Offset)>| term.map_or(Offset::ZERO, |(_, start)| *start);
+    fn recover_empty_log_end(&mut self, spec: RecoverySpec, snapshots: &BTreeSet<i64>) -> Offset {
+        let start_of = |entry: Option<&(LeaderEpoch, Offset)>| entry.map_or(Offset::ZERO, |(_, start)| *start);
         let end = start_of(self.epochs.entries().first()).max(spec.log_start_offset);
         let newest = snapshots.last().copied().map_or(Offset::ZERO, Offset);
-        let told = spec.trusted().max(spec.high_watermark);
-        let known = start_of(self.epochs.entries().last()).max(newest).max(told);
+        let checkpointed = spec.trusted().max(spec.high_watermark);
+        let known = start_of(self.epochs.entries().last()).max(newest).max(checkpointed);
         self.lost_end = if known > end { known } else { Offset::ZERO };
         end
     }
 
     /// Starts an empty segment at the log end offset. Returns `false` if its file is needed but the disk is full.
-    fn begin_with_segment(&mut self, now: TimestampMs) -> Result<bool, LogError> {
+    fn create_first_segment(&mut self, now: TimestampMs) -> Result<bool, LogError> {
         let mut first = Segment::new(Arc::clone(&self.dir), self.end, 0, now);
-        let named = if self.end > Offset::ZERO { first.found() } else { Ok(()) };
+        let created = if self.end > Offset::ZERO { first.create_empty() } else { Ok(()) };
         self.segments.push(first);
-        let is_named = named.is_ok();
-        unless_full(named).map(|()| is_named)
+        let has_file = created.is_ok();
+        ignore_disk_full(created).map(|()| has_file)
     }
 
     /// Checks the latest leader epochs against their first batches, and the last batch against the epochs, and rebuilds
     /// them on a mismatch. The file has no checksum, and followers truncate their logs based on it.
-    fn doubt_epochs(&mut self, report: &mut RecoveryReport) -> Result<(), LogError> {
-        const LOOKED_AT: usize = 8;
+    fn verify_epochs(&mut self, report: &mut RecoveryReport) -> Result<(), LogError> {
+        const EPOCHS_TO_VERIFY: usize = 8;
         let known = self.epochs.entries();
-        let mut wrong =
+        let mut mismatch =
             known.windows(2).find(|pair| pair[0].0 >= pair[1].0 || pair[0].1 >= pair[1].1).map(|pair| pair[0]);
-        for &(epoch, start) in known.iter().skip(known.len().saturating_sub(LOOKED_AT)) {
-            if wrong.is_none() && !self.begins_at(epoch, start)? {
-                wrong = Some((epoch, start));
+        for &(epoch, start) in known.iter().skip(known.len().saturating_sub(EPOCHS_TO_VERIFY)) {
+            if mismatch.is_none() && !self.epoch_starts_at(epoch, start)? {
+                mismatch = Some((epoch, start));
             }
         }
-        if wrong.is_none() && self.start < self.end {
+        if mismatch.is_none() && self.start < self.end {
             let last = self.header_at(self.end + -1)?.filter(|last| last.leader_epoch != LeaderEpoch::NONE);
-            wrong = last
+            mismatch = last
                 .filter(|last| self.epochs.at_offset(last.base_offset.max(self.start)) != Some(last.leader_epoch))
                 .map(|last| (self.epochs.latest().unwrap_or(LeaderEpoch::NONE), last.base_offset));
         }
-        let Some((epoch, start)) = wrong else { return Ok(()) };
+        let Some((epoch, start)) = mismatch else { return Ok(()) };
         let mut epochs = LeaderEpochs::empty(Arc::clone(&self.dir));
-        note_epochs(&self.segments, &mut epochs)?;
+        rebuild_epochs(&self.segments, &mut epochs)?;
         epochs.truncate_from_start(self.start);
         if epochs.entries() == self.epochs.entries() {
             // Epochs can decrease in a log that was migrated to a new cluster.
@@ -312,12 +312,12 @@ impl Log {
         match self.segments[self.segment_index(offset)].entry_of(offset) {
             Ok(entry) => Ok(entry.and_then(|entry| entry.header)),
             Err(LogError::Corrupt { .. }) => Ok(None),
-            Err(fault) => Err(fault),
+            Err(error) => Err(error),
         }
     }
 
     /// Returns whether the batches agree that `epoch` starts at `start`. A corrupt batch counts as agreeing.
-    fn begins_at(&self, epoch: LeaderEpoch, start: Offset) -> Result<bool, LogError> {
+    fn epoch_starts_at(&self, epoch: LeaderEpoch, start: Offset) -> Result<bool, LogError> {
         let from = start.max(self.start);
         // Compaction may have removed the first batches of the epoch, or all of them.
         let begins = |h: BatchHeader| h.leader_epoch == epoch || (h.base_offset > from && h.leader_epoch > epoch);
@@ -328,13 +328,13 @@ impl Log {
     }
 }
 
-fn note_epochs(segments: &[Segment], epochs: &mut LeaderEpochs) -> Result<(), LogError> {
+fn rebuild_epochs(segments: &[Segment], epochs: &mut LeaderEpochs) -> Result<(), LogError> {
     for segment in segments.iter().filter(|segment| segment.size > 0) {
         let (file, path) = (segment.file()?, segment.path(FileKind::Log));
         let mut scanner = Scanner::new(&file, &path, 0, segment.size, 16 * LOOKUP_CHUNK);
         while let Step::Entry(entry) = scanner.next()? {
             if let Some(header) = entry.header {
-                epochs.note(header.leader_epoch, header.base_offset);
+                epochs.assign_in_memory(header.leader_epoch, header.base_offset);
             }
         }
         segment.release();

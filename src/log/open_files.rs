@@ -16,11 +16,11 @@ pub(crate) static OPEN_FILES: OpenFiles = OpenFiles::new(usize::MAX);
 /// One in this many files that evict another goes to the back of the queue. The rest are evicted next unless they are
 /// used again. Otherwise, round-robin writes to slightly more partitions than fit would always find their file just
 /// closed.
-const STAYING: usize = 8;
+const KEEP_ONE_IN: usize = 8;
 
 /// Limits how many idle `.log` files stay open. There is no limit until this is called.
-pub fn keep_open_at_most(files: usize) {
-    OPEN_FILES.bounded.lock().most = files.max(1);
+pub fn set_max_open_files(files: usize) {
+    OPEN_FILES.state.lock().max_files = files.max(1);
 }
 
 /// A segment's file handle, which is opened on use and may be evicted.
@@ -39,14 +39,14 @@ struct Slot {
 /// The eviction queue. It uses the clock algorithm: a file that was used gets a second chance.
 #[derive(Debug)]
 pub(crate) struct OpenFiles {
-    bounded: Mutex<Bounded>,
+    state: Mutex<EvictionQueue>,
 }
 
 #[derive(Debug)]
-struct Bounded {
-    most: usize,
+struct EvictionQueue {
+    max_files: usize,
     /// Number of files that have evicted another.
-    displacing: usize,
+    evictions: usize,
     queue: VecDeque<Weak<Mutex<Slot>>>,
 }
 
@@ -59,7 +59,7 @@ impl FileSlot {
             slot.used = true;
             return Ok(file);
         }
-        let file = Arc::new(files.with_room(open)?);
+        let file = Arc::new(files.open_with_retry(open)?);
         (slot.file, slot.used) = (Some(Arc::clone(&file)), false);
         if !std::mem::replace(&mut slot.queued, true) {
             files.admit(&self.0);
@@ -74,20 +74,20 @@ impl FileSlot {
 }
 
 impl OpenFiles {
-    const fn new(most: usize) -> OpenFiles {
-        OpenFiles { bounded: Mutex::new(Bounded { most, displacing: 0, queue: VecDeque::new() }) }
+    const fn new(max_files: usize) -> OpenFiles {
+        OpenFiles { state: Mutex::new(EvictionQueue { max_files, evictions: 0, queue: VecDeque::new() }) }
     }
 
     /// Calls `open`, which may open any kind of file. While the process is out of file descriptors, evicts a quarter of
     /// the queue and retries. That can take several rounds, because many queue entries are already closed.
-    pub(crate) fn with_room<T>(&self, open: impl Fn() -> io::Result<T>) -> io::Result<T> {
+    pub(crate) fn open_with_retry<T>(&self, open: impl Fn() -> io::Result<T>) -> io::Result<T> {
         loop {
             match open() {
                 Err(full) if is_out_of_files(&full) => {
-                    let mut bounded = self.bounded.lock();
-                    let before = bounded.queue.len();
-                    bounded.shrink_to(before * 3 / 4);
-                    if bounded.queue.len() == before {
+                    let mut state = self.state.lock();
+                    let before = state.queue.len();
+                    state.shrink_to(before * 3 / 4);
+                    if state.queue.len() == before {
                         return Err(full);
                     }
                 }
@@ -97,25 +97,25 @@ impl OpenFiles {
     }
 
     fn admit(&self, slot: &Arc<Mutex<Slot>>) {
-        let mut bounded = self.bounded.lock();
-        let most = bounded.most;
-        let is_full = bounded.queue.len() >= most;
-        bounded.shrink_to(most - 1);
-        bounded.displacing += usize::from(is_full);
-        if is_full && bounded.displacing % STAYING != 1 {
-            bounded.queue.push_front(Arc::downgrade(slot));
+        let mut state = self.state.lock();
+        let max_files = state.max_files;
+        let is_full = state.queue.len() >= max_files;
+        state.shrink_to(max_files - 1);
+        state.evictions += usize::from(is_full);
+        if is_full && state.evictions % KEEP_ONE_IN != 1 {
+            state.queue.push_front(Arc::downgrade(slot));
         } else {
-            bounded.queue.push_back(Arc::downgrade(slot));
+            state.queue.push_back(Arc::downgrade(slot));
         }
     }
 }
 
-impl Bounded {
-    fn shrink_to(&mut self, most: usize) {
+impl EvictionQueue {
+    fn shrink_to(&mut self, max_files: usize) {
         // The first round clears each `used` flag and the second can evict. Slots that are locked are skipped.
-        let mut patience = 2 * self.queue.len();
-        while self.queue.len() > most && patience > 0 {
-            patience -= 1;
+        let mut attempts = 2 * self.queue.len();
+        while self.queue.len() > max_files && attempts > 0 {
+            attempts -= 1;
             let Some(next) = self.queue.pop_front() else { return };
             let Some(slot) = next.upgrade() else { continue };
             // A thread that opens a file holds its slot and may be waiting for this queue, so do not block.
@@ -175,7 +175,7 @@ mod tests {
         // A closed file is reopened, and counts only once.
         slots[0].get(&files, open).unwrap();
         assert_eq!(are_open(&slots).into_iter().filter(|open| *open).count(), 2);
-        assert_eq!(files.bounded.lock().queue.len(), 2);
+        assert_eq!(files.state.lock().queue.len(), 2);
     }
 
     #[test]
@@ -209,10 +209,10 @@ mod tests {
         let until_one_is_closed = || {
             if are_open(&newer).iter().all(|open| *open) { Err(rustix::io::Errno::MFILE.into()) } else { open() }
         };
-        files.with_room(until_one_is_closed).unwrap();
+        files.open_with_retry(until_one_is_closed).unwrap();
         let never_any = || Err::<File, _>(rustix::io::Errno::MFILE.into());
-        assert!(is_out_of_files(&files.with_room(never_any).unwrap_err()));
+        assert!(is_out_of_files(&files.open_with_retry(never_any).unwrap_err()));
         let never = || Err::<File, _>(rustix::io::Errno::ACCESS.into());
-        assert_eq!(files.with_room(never).unwrap_err().kind(), io::ErrorKind::PermissionDenied);
+        assert_eq!(files.open_with_retry(never).unwrap_err().kind(), io::ErrorKind::PermissionDenied);
     }
 }

@@ -67,21 +67,21 @@ impl Log {
     ///
     /// # Errors
     /// [`LogError`] if a file cannot be opened.
-    pub fn take_appended(&mut self, least: u64) -> Result<Vec<CachedRange>, LogError> {
-        if self.untold < least.max(1) {
+    pub fn take_appended(&mut self, min_bytes: u64) -> Result<Vec<CachedRange>, LogError> {
+        if self.unreported < min_bytes.max(1) {
             return Ok(Vec::new());
         }
-        self.untold = 0;
+        self.unreported = 0;
         let mut ranges = Vec::new();
         // Segments that were rolled since the last call have an unreported tail.
         for segment in self.segments.iter_mut().rev() {
-            if segment.told >= segment.size {
+            if segment.reported >= segment.size {
                 break;
             }
-            let (position, len) = (segment.told, segment.size - segment.told);
+            let (position, len) = (segment.reported, segment.size - segment.reported);
             let (file, path) = (Arc::downgrade(&segment.file()?), Some(segment.path(FileKind::Log)));
             ranges.push(CachedRange { file, path, position, len });
-            segment.told = segment.size;
+            segment.reported = segment.size;
         }
         ranges.reverse();
         Ok(ranges)

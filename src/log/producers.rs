@@ -78,7 +78,7 @@ pub enum ProducerRefusal {
 
 /// The result of validating a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Judgement {
+pub enum AppendDecision {
     /// The batch may be appended.
     Append,
     /// The batch is already in the log. Respond with its original offsets.
@@ -115,7 +115,7 @@ pub struct CompletedTxn {
 ///
 /// # Errors
 /// [`ProducerRefusal::OutOfOrderSequence`], after which the client resends the batches in order.
-pub fn judge_beginning(batch: &BatchHeader, end: Offset, origin: AppendOrigin) -> Result<(), ProducerRefusal> {
+pub fn validate_first_sequence(batch: &BatchHeader, end: Offset, origin: AppendOrigin) -> Result<(), ProducerRefusal> {
     let is_late = end == Offset::ZERO && batch.has_producer_id() && batch.base_sequence.0 > 0;
     if origin == AppendOrigin::Client && is_late {
         let (producer_id, got) = (batch.producer_id, batch.base_sequence);
@@ -159,9 +159,9 @@ impl ProducerStates {
     ///
     /// # Errors
     /// [`ProducerRefusal`] with the rule that the batch breaks.
-    pub fn judge(&self, batch: &BatchHeader, rules: ProducerRules) -> Result<Judgement, ProducerRefusal> {
+    pub fn validate(&self, batch: &BatchHeader, rules: ProducerRules) -> Result<AppendDecision, ProducerRefusal> {
         if !batch.has_producer_id() || rules.origin == AppendOrigin::Replication {
-            return Ok(Judgement::Append);
+            return Ok(AppendDecision::Append);
         }
         let producer_id = batch.producer_id;
         let out_of_order =
@@ -169,13 +169,17 @@ impl ProducerStates {
         let Some(entry) = self.producers.get(&producer_id.0) else {
             let strict = rules.origin == AppendOrigin::Client && rules.transaction_v2 && batch.is_transactional();
             // Retention may have removed the state, so any first sequence is accepted unless the protocol forbids it.
-            return if strict && batch.base_sequence.0 != 0 { Err(out_of_order(None)) } else { Ok(Judgement::Append) };
+            return if strict && batch.base_sequence.0 != 0 {
+                Err(out_of_order(None))
+            } else {
+                Ok(AppendDecision::Append)
+            };
         };
         if rules.origin == AppendOrigin::Client
             && batch.producer_epoch == entry.epoch
-            && let Some(original) = entry.batch_of(batch.base_sequence, batch.last_sequence())
+            && let Some(original) = entry.find_duplicate(batch.base_sequence, batch.last_sequence())
         {
-            return Ok(Judgement::Duplicate(original));
+            return Ok(AppendDecision::Duplicate(original));
         }
         if batch.producer_epoch.0 < entry.epoch.0 {
             let (current, got) = (entry.epoch, batch.producer_epoch);
@@ -191,7 +195,7 @@ impl ProducerStates {
             Some(open_since) if !batch.is_transactional() => {
                 Err(ProducerRefusal::InvalidTxnState { producer_id, open_since })
             }
-            _ => Ok(Judgement::Append),
+            _ => Ok(AppendDecision::Append),
         }
     }
 
@@ -199,7 +203,7 @@ impl ProducerStates {
     ///
     /// # Errors
     /// [`ProducerRefusal`] if its producer or its coordinator is fenced.
-    pub fn judge_marker(
+    pub fn validate_marker(
         &self,
         batch: &BatchHeader,
         marker: EndTxnMarker,
@@ -212,8 +216,8 @@ impl ProducerStates {
         let (producer_id, current, got) = (batch.producer_id, entry.epoch, batch.producer_epoch);
         // TV2 bumps the epoch with the marker, so an equal epoch is stale. The exceptions are a marker that is retried
         // after its transaction ended, and an epoch that is already the maximum (KIP-1228).
-        let again = entry.txn_first_offset.is_none() || got.0 == i16::MAX;
-        if got.0 < current.0 || (rules.transaction_v2 && got.0 == current.0 && !again) {
+        let may_reuse_epoch = entry.txn_first_offset.is_none() || got.0 == i16::MAX;
+        if got.0 < current.0 || (rules.transaction_v2 && got.0 == current.0 && !may_reuse_epoch) {
             return Err(ProducerRefusal::InvalidProducerEpoch { producer_id, current, got });
         }
         let (current, got) = (entry.coordinator_epoch, marker.coordinator_epoch);

@@ -10,7 +10,7 @@ use super::scan::{Scanner, Step};
 use super::segment::Segment;
 use super::source::Source;
 use super::txn_index::{AbortedTxn, read_txn_index};
-use super::verify::{CHECKED_AT_ONCE, Unchecked};
+use super::verify::{MAX_VERIFY_BYTES, Unchecked};
 use logbus_model::Offset;
 
 /// A range of whole batches in a file. The file stays readable while the slice exists, even if the segment is deleted.
@@ -74,20 +74,20 @@ impl Log {
             // If compaction emptied the end of a segment, the read continues in the next one.
             let Some(from) = segment.position_of(offset, source)? else { continue };
             let next_base = self.segments.get(i + 1).map(|next| next.base);
-            let is_known = !segment.unchecked.contains(&from);
-            let max_bytes = if is_known { max_bytes } else { max_bytes.min(CHECKED_AT_ONCE) };
-            let wanted = Wanted { source, max_bytes, max_offset, at_least_one_batch };
-            let found = slice(segment, from, wanted, next_base, self.end)?;
+            let starts_verified = !segment.unchecked.contains(&from);
+            let max_bytes = if starts_verified { max_bytes } else { max_bytes.min(MAX_VERIFY_BYTES) };
+            let params = ReadParams { source, max_bytes, max_offset, at_least_one_batch };
+            let found = read_segment(segment, from, params, next_base, self.end)?;
             return Ok(found.map(|slice| {
                 let end = from + slice.len as u64;
-                let sound =
+                let is_verified =
                     segment.unchecked.is_empty() || segment.unchecked.end <= from || end <= segment.unchecked.start;
                 let unchecked = Unchecked {
-                    wanted: offset.max(segment.base),
-                    below: next_base.unwrap_or(self.end),
+                    requested: offset.max(segment.base),
+                    upper_bound: next_base.unwrap_or(self.end),
                     segment_end: segment.size,
                 };
-                FileSlice { hot: self.is_hot(i, from), unchecked: (!sound).then_some(unchecked), ..slice }
+                FileSlice { hot: self.is_hot(i, from), unchecked: (!is_verified).then_some(unchecked), ..slice }
             }));
         }
         Ok(None)
@@ -138,21 +138,21 @@ impl Log {
 
 /// The parameters of a read from one segment.
 #[derive(Clone, Copy)]
-struct Wanted {
+struct ReadParams {
     source: Source,
     max_bytes: usize,
     max_offset: Offset,
     at_least_one_batch: bool,
 }
 
-fn slice(
+fn read_segment(
     segment: &Segment,
     from: u64,
-    wanted: Wanted,
+    params: ReadParams,
     next_base: Option<Offset>,
     log_end: Offset,
 ) -> Result<Option<FileSlice>, LogError> {
-    let Wanted { source, max_bytes, max_offset, .. } = wanted;
+    let ReadParams { source, max_bytes, max_offset, .. } = params;
     let bound = next_base.unwrap_or(log_end);
     // Read up to the end of the segment, or up to the batch that contains `max_offset`.
     let limit = if max_offset >= bound {
@@ -164,13 +164,13 @@ fn slice(
         return Ok(None);
     }
     let file = segment.file()?;
-    let most = from.saturating_add(max_bytes as u64);
-    let (to, upper_bound) = if most >= limit {
+    let max_position = from.saturating_add(max_bytes as u64);
+    let (to, upper_bound) = if max_position >= limit {
         (limit, bound.min(max_offset))
-    } else if let Some(boundary) = segment.boundary_before(from, most, source)? {
+    } else if let Some(boundary) = segment.boundary_before(from, max_position, source)? {
         boundary
     } else {
-        match walk(segment, &file, from, most, limit, wanted)? {
+        match scan_for_end(segment, &file, from, max_position, limit, params)? {
             Some(found) => found,
             None => return Ok(None),
         }
@@ -187,30 +187,30 @@ fn slice(
 }
 
 /// Finds the end of the last batch that fits by scanning headers. Used when the index has no entry in range.
-fn walk(
+fn scan_for_end(
     segment: &Segment,
     file: &File,
     from: u64,
-    most: u64,
+    max_position: u64,
     limit: u64,
-    wanted: Wanted,
+    params: ReadParams,
 ) -> Result<Option<(u64, Offset)>, LogError> {
-    let mut scanner = Scanner::of_headers(file, segment.name(), from, limit, wanted.source);
+    let mut scanner = Scanner::for_headers(file, segment.lazy_path(), from, limit, params.source);
     let mut found = None;
     loop {
         match scanner.next()? {
             Step::Entry(entry) => {
-                let fits = entry.end() <= most || (found.is_none() && wanted.at_least_one_batch);
+                let fits = entry.end() <= max_position || (found.is_none() && params.at_least_one_batch);
                 if !fits {
                     return Ok(found);
                 }
                 found = Some((entry.end(), entry.last_offset.next()));
-                if entry.end() >= most {
+                if entry.end() >= max_position {
                     return Ok(found);
                 }
             }
             Step::End => return Ok(found),
-            Step::Torn(reason) => return Err(segment.torn(scanner.position(), &reason)),
+            Step::Torn(reason) => return Err(segment.invalid_batch_error(scanner.position(), &reason)),
         }
     }
 }

@@ -10,7 +10,7 @@ use super::config::LogConfig;
 use super::error::{IoContext, LogError};
 use super::files::{FileKind, parse_file_name, segment_file_name, write_atomically};
 use super::index::{Entry, OffsetEntry, TimeEntry};
-use super::open::names;
+use super::open::list_file_names;
 use super::producers::ProducerStates;
 use super::scan::{LogEntry, SCAN_CHUNK, Scanner, Step, read_entry};
 use super::segment::Segment;
@@ -77,7 +77,7 @@ pub fn check_indexes(
     interval: u32,
     progress: &mut dyn FnMut(u64),
 ) -> Result<Vec<SegmentIndexes>, LogError> {
-    let mut bases: Vec<Offset> = names(dir)?
+    let mut bases: Vec<Offset> = list_file_names(dir)?
         .iter()
         .filter_map(|name| parse_file_name(name))
         .filter_map(|(base, kind, suffix)| (kind == FileKind::Log && suffix.is_empty()).then_some(base))
@@ -115,8 +115,8 @@ fn check_segment(
     let bytes = file.metadata().at("stat", &path)?.len();
     let mut segment = Segment::new(Arc::clone(dir), base, bytes, TimestampMs(0));
     segment.reset_indexes(0, &LogConfig::default())?;
-    let mut offsets = Claims::<OffsetEntry>::read(segment.path(FileKind::OffsetIndex))?;
-    let mut times = Claims::<TimeEntry>::read(segment.path(FileKind::TimeIndex))?;
+    let mut offsets = IndexVerifier::<OffsetEntry>::read(segment.path(FileKind::OffsetIndex))?;
+    let mut times = IndexVerifier::<TimeEntry>::read(segment.path(FileKind::TimeIndex))?;
     let mut aborted = Vec::new();
     let mut torn = None;
     let mut expected = base;
@@ -141,10 +141,10 @@ fn check_segment(
             break;
         }
         progress(at);
-        segment.note(&entry, interval);
-        offsets.hold_against(&entry, base);
-        times.hold_against(&entry, base);
-        aborted.extend(end_of_transaction(&file, &path, &entry, producers)?);
+        segment.index_entry(&entry, interval);
+        offsets.verify_against(&entry, base);
+        times.verify_against(&entry, base);
+        aborted.extend(apply_batch(&file, &path, &entry, producers)?);
         expected = entry.last_offset.next();
     }
     let (made_offsets, made_times) = segment.scanned_indexes();
@@ -155,13 +155,13 @@ fn check_segment(
         indexes: [
             offsets.report(FileKind::OffsetIndex, made_offsets),
             times.report(FileKind::TimeIndex, made_times),
-            transactions(segment.path(FileKind::TxnIndex), &aborted)?,
+            check_txn_index(segment.path(FileKind::TxnIndex), &aborted)?,
         ],
     })
 }
 
 /// Applies a batch to the producer state. Returns the transaction that it aborts, if any.
-fn end_of_transaction(
+fn apply_batch(
     file: &File,
     path: &Path,
     entry: &LogEntry,
@@ -185,20 +185,20 @@ fn end_of_transaction(
     Ok(aborted)
 }
 
-fn transactions(path: PathBuf, aborted: &[AbortedTxn]) -> Result<IndexReport, LogError> {
+fn check_txn_index(path: PathBuf, aborted: &[AbortedTxn]) -> Result<IndexReport, LogError> {
     let content: Vec<u8> = aborted.iter().flat_map(AbortedTxn::encode).collect();
-    let there = read_if_there(&path)?;
-    let state = match &there {
+    let existing = read_if_exists(&path)?;
+    let state = match &existing {
         None if content.is_empty() => IndexState::Good,
         None => IndexState::Missing,
         Some(bytes) if *bytes == content => IndexState::Good,
         Some(_) => IndexState::Wrong("it does not match the aborted transactions in the log".to_owned()),
     };
-    let found = there.map_or(0, |bytes| bytes.len() / ABORTED_TXN_LEN);
+    let found = existing.map_or(0, |bytes| bytes.len() / ABORTED_TXN_LEN);
     Ok(IndexReport { kind: FileKind::TxnIndex, path, found, made: aborted.len(), state, content })
 }
 
-fn read_if_there(path: &Path) -> Result<Option<Vec<u8>>, LogError> {
+fn read_if_exists(path: &Path) -> Result<Option<Vec<u8>>, LogError> {
     match fs::read(path) {
         Ok(bytes) => Ok(Some(bytes)),
         Err(e) if e.kind() == std::io::ErrorKind::NotFound => Ok(None),
@@ -207,29 +207,29 @@ fn read_if_there(path: &Path) -> Result<Option<Vec<u8>>, LogError> {
 }
 
 /// An index entry that can be verified against a batch.
-trait Claim: Entry + std::fmt::Debug {
+trait VerifiableEntry: Entry + std::fmt::Debug {
     /// Returns whether the entry refers to an earlier batch, so that no later batch can match it.
-    fn is_behind(self, entry: &LogEntry, base: Offset) -> bool;
+    fn precedes(self, entry: &LogEntry, base: Offset) -> bool;
     /// Returns whether the entry refers to this batch.
-    fn names(self, entry: &LogEntry, base: Offset) -> bool;
+    fn refers_to(self, entry: &LogEntry, base: Offset) -> bool;
 }
 
-impl Claim for OffsetEntry {
-    fn is_behind(self, entry: &LogEntry, _: Offset) -> bool {
+impl VerifiableEntry for OffsetEntry {
+    fn precedes(self, entry: &LogEntry, _: Offset) -> bool {
         u64::from(self.position) < entry.position
     }
 
-    fn names(self, entry: &LogEntry, base: Offset) -> bool {
+    fn refers_to(self, entry: &LogEntry, base: Offset) -> bool {
         u64::from(self.position) == entry.position && base + i64::from(self.offset) == entry.last_offset
     }
 }
 
-impl Claim for TimeEntry {
-    fn is_behind(self, entry: &LogEntry, base: Offset) -> bool {
+impl VerifiableEntry for TimeEntry {
+    fn precedes(self, entry: &LogEntry, base: Offset) -> bool {
         base + i64::from(self.offset) < entry.last_offset
     }
 
-    fn names(self, entry: &LogEntry, base: Offset) -> bool {
+    fn refers_to(self, entry: &LogEntry, base: Offset) -> bool {
         // In a legacy wrapper message, the timestamps are in the inner messages.
         let same_time = entry.header.is_none() || entry.max_timestamp.0 == self.timestamp;
         base + i64::from(self.offset) == entry.last_offset && same_time
@@ -237,32 +237,32 @@ impl Claim for TimeEntry {
 }
 
 /// Verifies the entries of an index file as the batches are scanned.
-struct Claims<E> {
+struct IndexVerifier<E> {
     path: PathBuf,
-    is_there: bool,
+    exists: bool,
     entries: Vec<E>,
-    proven: usize,
-    wrong: Option<String>,
+    verified: usize,
+    error: Option<String>,
 }
 
-impl<E: Claim> Claims<E> {
-    fn read(path: PathBuf) -> Result<Claims<E>, LogError> {
-        let there = read_if_there(&path)?;
-        let bytes = there.as_deref().unwrap_or_default();
+impl<E: VerifiableEntry> IndexVerifier<E> {
+    fn read(path: PathBuf) -> Result<IndexVerifier<E>, LogError> {
+        let existing = read_if_exists(&path)?;
+        let bytes = existing.as_deref().unwrap_or_default();
         let mut entries: Vec<E> = Vec::new();
-        let mut wrong = None;
+        let mut error = None;
         for (at, chunk) in bytes.chunks(E::LEN).enumerate() {
             // After a crash, a preallocated file ends in zeros.
             if at > 0 && bytes[at * E::LEN..].iter().all(|&byte| byte == 0) {
                 break;
             }
             if chunk.len() < E::LEN {
-                wrong = Some(format!("{} after the last complete entry", plural(chunk.len(), "byte")));
+                error = Some(format!("{} after the last complete entry", plural(chunk.len(), "byte")));
                 break;
             }
             let entry = E::decode(chunk);
             if entries.last().is_some_and(|&last| !entry.follows(last)) {
-                wrong = Some(format!("entry {at} is out of order"));
+                error = Some(format!("entry {at} is out of order"));
                 break;
             }
             entries.push(entry);
@@ -271,17 +271,17 @@ impl<E: Claim> Claims<E> {
         if is_blank {
             entries.clear();
         }
-        Ok(Claims { path, is_there: there.is_some(), entries, proven: 0, wrong })
+        Ok(IndexVerifier { path, exists: existing.is_some(), entries, verified: 0, error })
     }
 
-    fn hold_against(&mut self, entry: &LogEntry, base: Offset) {
-        while let Some(&claim) = self.entries.get(self.proven) {
-            if claim.names(entry, base) {
-                self.proven += 1;
-            } else if claim.is_behind(entry, base) {
-                let at = self.proven;
-                self.wrong.get_or_insert_with(|| format!("entry {at} does not match any batch"));
-                self.proven += 1;
+    fn verify_against(&mut self, entry: &LogEntry, base: Offset) {
+        while let Some(&index_entry) = self.entries.get(self.verified) {
+            if index_entry.refers_to(entry, base) {
+                self.verified += 1;
+            } else if index_entry.precedes(entry, base) {
+                let at = self.verified;
+                self.error.get_or_insert_with(|| format!("entry {at} does not match any batch"));
+                self.verified += 1;
             } else {
                 return;
             }
@@ -290,13 +290,13 @@ impl<E: Claim> Claims<E> {
 
     fn report(mut self, kind: FileKind, content: Vec<u8>) -> IndexReport {
         let (found, made) = (self.entries.len(), content.len() / E::LEN);
-        if self.proven < found {
-            let at = self.proven;
-            self.wrong.get_or_insert_with(|| format!("entry {at} does not match any batch"));
+        if self.verified < found {
+            let at = self.verified;
+            self.error.get_or_insert_with(|| format!("entry {at} does not match any batch"));
         }
-        let state = match self.wrong {
-            Some(wrong) => IndexState::Wrong(wrong),
-            None if !self.is_there => IndexState::Missing,
+        let state = match self.error {
+            Some(error) => IndexState::Wrong(error),
+            None if !self.exists => IndexState::Missing,
             None if found * 2 < made => IndexState::Sparse,
             None => IndexState::Good,
         };

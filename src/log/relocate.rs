@@ -10,8 +10,8 @@ use super::handle::Log;
 impl Log {
     /// Returns the number of truncations so far. A reader that released the log's lock can compare it to detect a
     /// truncation during its read.
-    pub const fn cuts(&self) -> u64 {
-        self.cuts
+    pub const fn truncation_count(&self) -> u64 {
+        self.truncations
     }
 
     /// Returns whether the log's directory exists. A log that never had a record may not have one.

@@ -80,22 +80,23 @@ impl Log {
     ) -> Result<Vec<DeletedSegment>, LogError> {
         self.check_fence()?;
         let result = self.delete_by_policy(high_watermark, now);
-        self.fenced_if_failed(result)
+        self.fence_on_error(result)
     }
 
     fn delete_by_policy(&mut self, high_watermark: Offset, now: TimestampMs) -> Result<Vec<DeletedSegment>, LogError> {
         let config = std::sync::Arc::clone(&self.config);
-        let mut doomed = Vec::new();
-        let mut left = self.size();
+        let mut deletable = Vec::new();
+        let mut remaining = self.size();
         for i in 0..self.segments.len() {
-            let segment = self.closed(i)?;
+            let segment = self.closed_segment(i)?;
             let is_active = i + 1 == self.segments.len();
             if segment.end > high_watermark || (is_active && segment.size == 0) {
                 break;
             }
-            let too_large = config.retention_bytes.is_some_and(|most| left.saturating_sub(most) >= segment.size);
+            let too_large =
+                config.retention_bytes.is_some_and(|max_bytes| remaining.saturating_sub(max_bytes) >= segment.size);
             let too_old = match config.retention_ms {
-                Some(ms) => self.is_older(i, &segment, ms, now)?,
+                Some(ms) => self.is_expired(i, &segment, ms, now)?,
                 None => false,
             };
             // This includes the active segment, which Kafka keeps until it expires. A user who deletes all records
@@ -109,25 +110,25 @@ impl Log {
             } else {
                 break;
             };
-            left -= segment.size;
-            doomed.push(DeletedSegment { segment, reason });
+            remaining -= segment.size;
+            deletable.push(DeletedSegment { segment, reason });
         }
         let with_records = self.segments.len() - usize::from(self.active().size == 0);
-        if !doomed.is_empty() && doomed.len() == with_records {
-            match self.keep_end(now) {
+        if !deletable.is_empty() && deletable.len() == with_records {
+            match self.persist_end_offset(now) {
                 // Keep the last segment until there is space to create its successor.
-                Err(fault) if fault.is_full() => drop(doomed.pop()),
+                Err(error) if error.is_full() => drop(deletable.pop()),
                 kept => kept?,
             }
         }
         let delay = config.file_delete_delay_ms;
-        for mut segment in self.segments.drain(..doomed.len()).collect::<Vec<_>>() {
+        for mut segment in self.segments.drain(..deletable.len()).collect::<Vec<_>>() {
             self.retired.extend(segment.retire()?.into_iter().map(|path| (now + delay, path)));
         }
-        if !doomed.is_empty() {
-            self.raise_start(self.segments[0].base)?;
+        if !deletable.is_empty() {
+            self.advance_start_offset(self.segments[0].base)?;
         }
-        Ok(doomed)
+        Ok(deletable)
     }
 
     /// Returns the oldest closed segment if it is entirely below the high watermark. Disk usage retention may delete it
@@ -139,7 +140,7 @@ impl Log {
         if self.segments.len() < 2 {
             return Ok(None);
         }
-        let oldest = self.closed(0)?;
+        let oldest = self.closed_segment(0)?;
         Ok((oldest.end <= high_watermark).then_some(oldest))
     }
 
@@ -152,11 +153,12 @@ impl Log {
         let Some(segment) = self.oldest_closed_segment(high_watermark)? else { return Ok(None) };
         if self.segments.len() == 2 && self.active().size == 0 {
             let kept = self.active_mut().create(None);
-            self.fenced_unless_full(kept)?;
+            self.fence_unless_disk_full(kept)?;
         }
-        let mut gone = self.segments.remove(0);
-        let result = gone.retire().and_then(remove_all).and_then(|()| self.raise_start(self.segments[0].base));
-        self.fenced_if_failed(result)?;
+        let mut oldest = self.segments.remove(0);
+        let result =
+            oldest.retire().and_then(remove_all).and_then(|()| self.advance_start_offset(self.segments[0].base));
+        self.fence_on_error(result)?;
         Ok(Some(DeletedSegment { segment, reason: DeleteReason::DiskUsage }))
     }
 
@@ -176,24 +178,30 @@ impl Log {
         RetiredFiles(self.retired.drain(..due).map(|(_, path)| path).collect())
     }
 
-    fn closed(&self, i: usize) -> Result<ClosedSegment, LogError> {
+    fn closed_segment(&self, i: usize) -> Result<ClosedSegment, LogError> {
         let segment: &Segment = &self.segments[i];
-        let end = self.end_of(i);
-        let timestamp = if segment.size == 0 { segment.created } else { segment.age_basis()? };
+        let end = self.segment_end(i);
+        let timestamp = if segment.size == 0 { segment.created } else { segment.retention_timestamp()? };
         Ok(ClosedSegment { base: segment.base, end, size: segment.size, timestamp })
     }
 
     /// Returns the end offset of segment `i`.
-    pub(super) fn end_of(&self, i: usize) -> Offset {
+    pub(super) fn segment_end(&self, i: usize) -> Offset {
         self.segments.get(i + 1).map_or(self.end, |next| next.base)
     }
 
     /// Returns whether a segment is older than `retention_ms`. If its batches have inconsistent timestamps, the file's
     /// modification time must be that old too.
-    fn is_older(&self, i: usize, segment: &ClosedSegment, most: i64, now: TimestampMs) -> Result<bool, LogError> {
-        let is_old = |timestamp: TimestampMs| now.0.saturating_sub(timestamp.0) > most;
+    fn is_expired(
+        &self,
+        i: usize,
+        segment: &ClosedSegment,
+        retention_ms: i64,
+        now: TimestampMs,
+    ) -> Result<bool, LogError> {
+        let is_old = |timestamp: TimestampMs| now.0.saturating_sub(timestamp.0) > retention_ms;
         let file = &self.segments[i];
         Ok(is_old(segment.timestamp)
-            && (file.size == 0 || !file.is_misdated(segment.end)? || is_old(file.last_write()?)))
+            && (file.size == 0 || !file.has_bad_max_timestamp(segment.end)? || is_old(file.last_write()?)))
     }
 }

@@ -44,7 +44,7 @@ pub struct LogEntry {
 impl LogEntry {
     /// Returns whether the header's max timestamp is below its base timestamp. If so, only the records have reliable
     /// timestamps. Leaders correct such headers, but earlier versions did not.
-    pub(crate) fn is_misdated(&self) -> bool {
+    pub(crate) fn has_bad_max_timestamp(&self) -> bool {
         self.header.is_some_and(|header| {
             header.timestamp_type() == TimestampType::CreateTime && header.max_timestamp < header.base_timestamp
         })
@@ -68,36 +68,36 @@ pub(crate) enum Step {
 
 /// The lazily built path of a scanned file. A fetch only needs the path to report an error.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Named<'a> {
+pub(crate) enum LazyPath<'a> {
     Path(&'a Path),
     Segment { dir: &'a Path, base: Offset },
 }
 
-impl Named<'_> {
+impl LazyPath<'_> {
     pub(crate) fn path(self) -> PathBuf {
         match self {
-            Named::Path(path) => path.to_owned(),
-            Named::Segment { dir, base } => dir.join(segment_file_name(base, FileKind::Log)),
+            LazyPath::Path(path) => path.to_owned(),
+            LazyPath::Segment { dir, base } => dir.join(segment_file_name(base, FileKind::Log)),
         }
     }
 }
 
-impl<'a> From<&'a Path> for Named<'a> {
-    fn from(path: &'a Path) -> Named<'a> {
-        Named::Path(path)
+impl<'a> From<&'a Path> for LazyPath<'a> {
+    fn from(path: &'a Path) -> LazyPath<'a> {
+        LazyPath::Path(path)
     }
 }
 
-impl<'a> From<&'a PathBuf> for Named<'a> {
-    fn from(path: &'a PathBuf) -> Named<'a> {
-        Named::Path(path)
+impl<'a> From<&'a PathBuf> for LazyPath<'a> {
+    fn from(path: &'a PathBuf) -> LazyPath<'a> {
+        LazyPath::Path(path)
     }
 }
 
 /// Scans batch headers from a position. Bodies are skipped unless requested.
 pub(crate) struct Scanner<'a> {
     file: &'a File,
-    name: Named<'a>,
+    name: LazyPath<'a>,
     position: u64,
     end: u64,
     chunk: usize,
@@ -108,7 +108,7 @@ pub(crate) struct Scanner<'a> {
 }
 
 impl<'a> Scanner<'a> {
-    pub(crate) fn new(file: &'a File, name: impl Into<Named<'a>>, from: u64, end: u64, chunk: usize) -> Scanner<'a> {
+    pub(crate) fn new(file: &'a File, name: impl Into<LazyPath<'a>>, from: u64, end: u64, chunk: usize) -> Scanner<'a> {
         Scanner {
             file,
             name: name.into(),
@@ -122,7 +122,7 @@ impl<'a> Scanner<'a> {
     }
 
     /// Creates a scanner for a lookup. It reads ahead only after small batches, where the next headers are close.
-    pub(crate) fn of_headers(file: &'a File, name: Named<'a>, from: u64, end: u64, source: Source) -> Scanner<'a> {
+    pub(crate) fn for_headers(file: &'a File, name: LazyPath<'a>, from: u64, end: u64, source: Source) -> Scanner<'a> {
         Scanner { headers_from: Some(source), ..Scanner::new(file, name, from, end, HEADER_LEN) }
     }
 
@@ -161,7 +161,7 @@ impl<'a> Scanner<'a> {
                 self.buffer.resize(want, 0);
                 source.read(self.file, &mut self.buffer, at, || self.name.path())?;
             } else {
-                fill(self.file, &mut self.buffer, want, at).map_err(|source| self.unread(source))?;
+                fill(self.file, &mut self.buffer, want, at).map_err(|source| self.read_error(source))?;
             }
         }
         let from = (at - self.buffer_at) as usize;
@@ -169,30 +169,30 @@ impl<'a> Scanner<'a> {
     }
 
     pub(crate) fn next(&mut self) -> Result<Step, LogError> {
-        let (position, left) = (self.position, self.end - self.position);
-        if left == 0 {
+        let (position, remaining) = (self.position, self.end - self.position);
+        if remaining == 0 {
             return Ok(Step::End);
         }
-        if left < LegacyMessage::MIN_SIZE as u64 {
-            return Ok(Step::Torn(format!("incomplete header: only {}", plural(left, "byte"))));
+        if remaining < LegacyMessage::MIN_SIZE as u64 {
+            return Ok(Step::Torn(format!("incomplete header: only {}", plural(remaining, "byte"))));
         }
-        let head = self.bytes(position, left.min(HEADER_LEN as u64) as usize)?;
+        let head = self.bytes(position, remaining.min(HEADER_LEN as u64) as usize)?;
         let length = i32::from_be_bytes([head[LENGTH_OFFSET], head[9], head[10], head[11]]);
         let offset =
             Offset(i64::from_be_bytes([head[0], head[1], head[2], head[3], head[4], head[5], head[6], head[7]]));
         let magic = head[MAGIC_OFFSET] as i8;
-        let least = match magic {
+        let min_size = match magic {
             0 => LegacyMessage::MIN_SIZE,
             1 => LegacyMessage::MIN_SIZE + 8,
             2 => HEADER_LEN,
             _ => return Ok(Step::Torn(format!("unknown magic {magic}"))),
         } as u64;
         let size = LOG_OVERHEAD as u64 + u64::try_from(length).unwrap_or(0);
-        if length < 0 || size < least {
+        if length < 0 || size < min_size {
             return Ok(Step::Torn(format!("invalid length {length}")));
         }
-        if size > left {
-            return Ok(Step::Torn(format!("incomplete batch: only {left} of {size} bytes")));
+        if size > remaining {
+            return Ok(Step::Torn(format!("incomplete batch: only {remaining} of {size} bytes")));
         }
         let entry = if magic == 2 {
             let header = match BatchHeader::parse(head) {
@@ -229,17 +229,21 @@ impl<'a> Scanner<'a> {
     }
 
     /// Returns the bytes of an entry. An entry larger than the chunk size is read into `large`.
-    pub(crate) fn whole<'b>(&'b mut self, entry: &LogEntry, large: &'b mut Vec<u8>) -> Result<&'b [u8], LogError> {
+    pub(crate) fn entry_bytes<'b>(
+        &'b mut self,
+        entry: &LogEntry,
+        large: &'b mut Vec<u8>,
+    ) -> Result<&'b [u8], LogError> {
         let size = entry.size as usize;
         if size <= self.chunk {
             return self.bytes(entry.position, size);
         }
         large.resize(size, 0);
-        self.file.read_exact_at(large, entry.position).map_err(|source| self.unread(source))?;
+        self.file.read_exact_at(large, entry.position).map_err(|source| self.read_error(source))?;
         Ok(large)
     }
 
-    fn unread(&self, source: io::Error) -> LogError {
+    fn read_error(&self, source: io::Error) -> LogError {
         LogError::Io { action: "read", path: self.name.path(), source }
     }
 

@@ -17,7 +17,7 @@ use super::error::{IoContext, LogError};
 use super::files::{FileKind, replace_unsynced, segment_file_name};
 use super::index::{Entry as _, IndexWindow, MemoryIndex, OffsetEntry, TimeEntry};
 use super::open_files::{FileSlot, OPEN_FILES};
-use super::scan::{LogEntry, Named, SCAN_CHUNK, Scanner, Step};
+use super::scan::{LazyPath, LogEntry, SCAN_CHUNK, Scanner, Step};
 use super::source::Source;
 use super::txn_index::truncate_txn_index;
 use logbus_model::{Offset, TimestampMs};
@@ -30,10 +30,10 @@ pub(crate) struct MaxTimestamp {
 }
 
 /// Number of recent batches whose positions are kept in memory, so that tail reads need no disk access for the lookup.
-const RECENT: usize = 64;
+const RECENT_BATCHES: usize = 64;
 
 #[derive(Clone, Copy, Debug)]
-struct Recent {
+struct RecentBatch {
     base: u32,
     last: u32,
     position: u32,
@@ -41,12 +41,12 @@ struct Recent {
 
 /// The in-memory state of a segment that is being written.
 #[derive(Debug)]
-struct Active {
+struct ActiveState {
     offsets: MemoryIndex<OffsetEntry>,
     times: MemoryIndex<TimeEntry>,
     bytes_since_entry: u64,
     max: MaxTimestamp,
-    recent: VecDeque<Recent>,
+    recent: VecDeque<RecentBatch>,
 }
 
 /// A segment. When idle, it holds little more than its base offset and size.
@@ -60,18 +60,18 @@ pub(crate) struct Segment {
     /// The range that existed when the file was opened and has not been scanned or verified since.
     pub(crate) unchecked: Range<u64>,
     /// The position up to which [`Log::take_appended`](super::Log::take_appended) has reported the data.
-    pub(crate) told: u64,
+    pub(crate) reported: u64,
     /// The time of creation or opening. Used for time-based rolling if batches have no timestamps.
     pub(crate) created: TimestampMs,
     pub(crate) has_aborted: bool,
     /// Whether the file's directory entry is not durable yet.
     pub(crate) is_new: bool,
     /// The position up to which this process has requested preallocation.
-    room_until: u64,
+    preallocated_until: u64,
     first_timestamp: OnceLock<TimestampMs>,
     sealed_max: OnceLock<MaxTimestamp>,
-    misdated: OnceLock<bool>,
-    active: Option<Box<Active>>,
+    bad_max_timestamp: OnceLock<bool>,
+    active: Option<Box<ActiveState>>,
     /// The most recently used part of the offset index, for a sealed segment that is being read.
     window: Mutex<Option<Box<IndexWindow<OffsetEntry>>>>,
     file: FileSlot,
@@ -86,14 +86,14 @@ impl Segment {
             size,
             written_from: size,
             unchecked: 0..size,
-            told: size,
+            reported: size,
             created,
             has_aborted: false,
             is_new: false,
-            room_until: 0,
+            preallocated_until: 0,
             first_timestamp: OnceLock::new(),
             sealed_max: OnceLock::new(),
-            misdated: OnceLock::new(),
+            bad_max_timestamp: OnceLock::new(),
             active: None,
             window: Mutex::default(),
             file: FileSlot::default(),
@@ -110,8 +110,8 @@ impl Segment {
     }
 
     /// Returns the lazily built path of the `.log` file.
-    pub(crate) fn name(&self) -> Named<'_> {
-        Named::Segment { dir: &self.dir, base: self.base }
+    pub(crate) fn lazy_path(&self) -> LazyPath<'_> {
+        LazyPath::Segment { dir: &self.dir, base: self.base }
     }
 
     fn relative(&self, offset: Offset) -> u32 {
@@ -126,18 +126,18 @@ impl Segment {
     /// Returns the `.log` file, opening it if necessary. It is never created here, because the directory may belong to
     /// another log by now.
     pub(crate) fn file(&self) -> Result<Arc<File>, LogError> {
-        self.opened(OpenOptions::new().read(true).write(true))
+        self.open_with(OpenOptions::new().read(true).write(true))
     }
 
-    fn opened(&self, how: &OpenOptions) -> Result<Arc<File>, LogError> {
+    fn open_with(&self, options: &OpenOptions) -> Result<Arc<File>, LogError> {
         let path = || self.path(FileKind::Log);
-        let open = || how.open(path());
+        let open = || options.open(path());
         self.file.get(&OPEN_FILES, open).map_err(|source| LogError::Io { action: "open", path: path(), source })
     }
 
     /// Creates the files of an empty segment, replacing any existing ones. Their name preserves the log end offset once
     /// all other segments are deleted.
-    pub(crate) fn found(&mut self) -> Result<(), LogError> {
+    pub(crate) fn create_empty(&mut self) -> Result<(), LogError> {
         replace_unsynced(&self.path(FileKind::Log), &[])?;
         for kind in [FileKind::OffsetIndex, FileKind::TimeIndex, FileKind::TxnIndex] {
             let path = self.path(kind);
@@ -151,7 +151,7 @@ impl Segment {
 
     /// Creates the files of a segment before its first write.
     pub(crate) fn create(&mut self, preallocate: Option<u64>) -> Result<(), LogError> {
-        let file = self.opened(OpenOptions::new().create(true).truncate(false).read(true).write(true))?;
+        let file = self.open_with(OpenOptions::new().create(true).truncate(false).read(true).write(true))?;
         if let Some(bytes) = preallocate {
             let path = self.path(FileKind::Log);
             rustix::fs::fallocate(&*file, rustix::fs::FallocateFlags::KEEP_SIZE, 0, bytes).at("preallocate", &path)?;
@@ -160,7 +160,7 @@ impl Segment {
         for kind in [FileKind::OffsetIndex, FileKind::TimeIndex] {
             let path = self.path(kind);
             let create = || OpenOptions::new().create(true).truncate(false).write(true).open(&path);
-            OPEN_FILES.with_room(create).at("create", &path)?;
+            OPEN_FILES.open_with_retry(create).at("create", &path)?;
         }
         self.is_new = true;
         Ok(())
@@ -179,16 +179,17 @@ impl Segment {
             (offsets, MemoryIndex::load(&self.path(FileKind::TimeIndex), bytes)?)
         };
         let max = self.max_timestamp()?;
-        self.misdated = OnceLock::new();
-        self.active = Some(Box::new(Active { offsets, times, bytes_since_entry: 0, max, recent: VecDeque::new() }));
+        self.bad_max_timestamp = OnceLock::new();
+        self.active =
+            Some(Box::new(ActiveState { offsets, times, bytes_since_entry: 0, max, recent: VecDeque::new() }));
         Ok(())
     }
 
     /// Preallocates `bytes` more for the file, so that other writers cannot use up the space. This is best effort.
-    pub(crate) fn keep_room(&mut self, bytes: u64) -> Result<(), LogError> {
-        if self.size > 0 && self.size + bytes / 2 >= self.room_until {
+    pub(crate) fn preallocate(&mut self, bytes: u64) -> Result<(), LogError> {
+        if self.size > 0 && self.size + bytes / 2 >= self.preallocated_until {
             let file = self.file()?;
-            self.room_until = self.size + bytes;
+            self.preallocated_until = self.size + bytes;
             // Neither a lack of file system support nor a full disk is an error here.
             let _ = rustix::fs::fallocate(&*file, rustix::fs::FallocateFlags::KEEP_SIZE, self.size, bytes);
         }
@@ -215,7 +216,7 @@ impl Segment {
     }
 
     /// Adds a written entry to the in-memory indexes.
-    pub(crate) fn note(&mut self, entry: &LogEntry, interval: u32) {
+    pub(crate) fn index_entry(&mut self, entry: &LogEntry, interval: u32) {
         let (base, last) = (self.relative(entry.base_offset), self.relative(entry.last_offset));
         if entry.position == 0 {
             let _ = self.first_timestamp.get_or_init(|| entry.max_timestamp);
@@ -235,10 +236,10 @@ impl Segment {
             active.bytes_since_entry = 0;
         }
         active.bytes_since_entry += entry.size;
-        if active.recent.len() == RECENT {
+        if active.recent.len() == RECENT_BATCHES {
             active.recent.pop_front();
         }
-        active.recent.push_back(Recent { base, last, position });
+        active.recent.push_back(RecentBatch { base, last, position });
     }
 
     /// Returns whether the segment must be rolled before the batches are appended.
@@ -273,13 +274,13 @@ impl Segment {
     /// randomness.
     fn jitter(&self, config: &LogConfig) -> i64 {
         use std::hash::{DefaultHasher, Hash, Hasher};
-        let most = config.segment_jitter_ms.min(config.segment_ms);
-        if most <= 0 {
+        let max_jitter = config.segment_jitter_ms.min(config.segment_ms);
+        if max_jitter <= 0 {
             return 0;
         }
         let mut hasher = DefaultHasher::new();
         (&self.dir, self.base).hash(&mut hasher);
-        (hasher.finish() % most as u64) as i64
+        (hasher.finish() % max_jitter as u64) as i64
     }
 
     /// Writes the in-memory indexes to their files.
@@ -321,14 +322,14 @@ impl Segment {
         let position = if offset <= self.base { Some(0) } else { self.position_of(offset, Source::Disk)? };
         let Some(position) = position else { return Ok(0) };
         self.activate(config)?;
-        let cut = self.size - position;
+        let removed = self.size - position;
         let path = self.path(FileKind::Log);
-        if cut > 0 {
-            shorten(&*self.file()?, position).at("truncate", &path)?;
+        if removed > 0 {
+            truncate_keeping_mtime(&*self.file()?, position).at("truncate", &path)?;
         }
         self.size = position;
         self.written_from = self.written_from.min(position);
-        self.told = self.told.min(position);
+        self.reported = self.reported.min(position);
         self.unchecked.end = self.unchecked.end.min(position);
         let (base, relative) = (self.base, self.relative(offset));
         if let Some(active) = self.active.as_deref_mut() {
@@ -350,7 +351,7 @@ impl Segment {
             self.first_timestamp = OnceLock::new();
         }
         self.write_indexes()?;
-        Ok(cut)
+        Ok(removed)
     }
 
     fn raise_max_from_tail(&mut self) -> Result<(), LogError> {
@@ -373,10 +374,10 @@ impl Segment {
     /// Resets the indexes for a scan that rebuilds them, keeping the entries for the first `keep` bytes of the log.
     pub(crate) fn reset_indexes(&mut self, keep: u64, config: &LogConfig) -> Result<(), LogError> {
         self.active = None;
-        (self.sealed_max, self.misdated) = (OnceLock::new(), OnceLock::new());
+        (self.sealed_max, self.bad_max_timestamp) = (OnceLock::new(), OnceLock::new());
         self.first_timestamp = OnceLock::new();
         let none = MaxTimestamp { timestamp: TimestampMs::NONE, offset: self.base };
-        let mut active = Active {
+        let mut active = ActiveState {
             offsets: MemoryIndex::default(),
             times: MemoryIndex::default(),
             bytes_since_entry: 0,
@@ -424,10 +425,10 @@ impl Segment {
     }
 
     /// Truncates the file to `size` and syncs it.
-    pub(crate) fn cut_file(&mut self, size: u64) -> Result<(), LogError> {
+    pub(crate) fn truncate_file(&mut self, size: u64) -> Result<(), LogError> {
         let path = self.path(FileKind::Log);
         let file = self.file()?;
-        shorten(&file, size).at("truncate", &path)?;
+        truncate_keeping_mtime(&file, size).at("truncate", &path)?;
         file.sync_all().at("sync", &path)?;
         self.size = size;
         Ok(())
@@ -453,7 +454,7 @@ impl Segment {
 }
 
 /// Truncates a file and keeps its modification time, which shows how long a replica has been away.
-fn shorten(file: &File, size: u64) -> std::io::Result<()> {
+fn truncate_keeping_mtime(file: &File, size: u64) -> std::io::Result<()> {
     let modified = file.metadata()?.modified()?;
     file.set_len(size)?;
     // Only the file's owner may set the time, and a truncation must not fail for that.
@@ -480,7 +481,7 @@ fn write_at(file: &File, slices: &mut [IoSlice<'_>], mut at: u64) -> Result<u64,
     Ok(at)
 }
 
-impl Active {
+impl ActiveState {
     /// Adds the largest timestamp so far, if it grew (`TimeIndex.maybeAppend`).
     fn push_time(&mut self, base: Offset) {
         let last = self.times.entries().last().copied();

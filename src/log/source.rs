@@ -10,7 +10,7 @@ use rustix::io::{Errno, ReadWriteFlags, preadv2};
 use super::error::{IoContext, LogError};
 
 /// Number of bytes that [`warm`] reads, enough for a scan from one index entry to the next.
-const WARMED: usize = 16 << 10;
+const WARM_BYTES: usize = 16 << 10;
 
 /// The source that a lookup may read from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,5 +46,5 @@ impl Source {
 /// Loads the data named by [`LogError::NotCached`] into the page cache. Blocks on the disk, but needs no lock.
 pub fn warm(path: &Path, position: u64) {
     // The file may have been deleted. Any other error recurs in the lookup, which reports it.
-    let _ = File::open(path).and_then(|file| file.read_at(&mut [0; WARMED], position));
+    let _ = File::open(path).and_then(|file| file.read_at(&mut [0; WARM_BYTES], position));
 }

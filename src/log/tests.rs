@@ -1,7 +1,7 @@
 //! Tests of the log's guarantees, on real files.
 
 mod append_read;
-mod damage;
+mod corruption;
 mod emptied;
 mod java;
 mod lookup;
@@ -59,7 +59,7 @@ pub(super) fn batch_with(options: BuilderOptions, count: usize, bytes: usize, ti
     builder.build().unwrap()
 }
 
-pub(super) fn of_producer(id: i64, epoch: i16, sequence: i32, count: usize, transactional: bool) -> Vec<u8> {
+pub(super) fn producer_batch(id: i64, epoch: i16, sequence: i32, count: usize, transactional: bool) -> Vec<u8> {
     let options = BuilderOptions {
         producer_id: ProducerId(id),
         producer_epoch: ProducerEpoch(epoch),

@@ -31,13 +31,13 @@ impl Log {
             if segment.size == 0 {
                 continue;
             }
-            let is_misdated = segment.is_misdated(self.end_of(i))?;
-            if !is_misdated && segment.max_timestamp()?.timestamp < timestamp {
+            let skip_index = segment.has_bad_max_timestamp(self.segment_end(i))?;
+            if !skip_index && segment.max_timestamp()?.timestamp < timestamp {
                 continue;
             }
             let mut from = self.start;
-            while let Some(entry) = segment.entry_of_timestamp(timestamp, from, is_misdated)? {
-                let found = record_where(segment, &entry, |t, offset| t >= timestamp && offset >= from)?;
+            while let Some(entry) = segment.entry_of_timestamp(timestamp, from, skip_index)? {
+                let found = find_record(segment, &entry, |t, offset| t >= timestamp && offset >= from)?;
                 if let Some((timestamp, offset)) = found {
                     return Ok(Some(TimestampOffset { timestamp, offset, epoch: self.epoch_at(offset) }));
                 }
@@ -62,16 +62,16 @@ impl Log {
         }
         let Some((segment, max)) = best else { return Ok(None) };
         let Some(entry) = segment.entry_of(max.offset)? else { return Ok(None) };
-        let found = record_where(segment, &entry, |timestamp, _| timestamp == max.timestamp)?;
+        let found = find_record(segment, &entry, |timestamp, _| timestamp == max.timestamp)?;
         Ok(found.map(|(timestamp, offset)| TimestampOffset { timestamp, offset, epoch: self.epoch_at(offset) }))
     }
 }
 
 /// Returns the timestamp and offset of the first record in `entry` that satisfies `predicate`.
-fn record_where(
+fn find_record(
     segment: &Segment,
     entry: &LogEntry,
-    holds: impl Fn(TimestampMs, Offset) -> bool,
+    predicate: impl Fn(TimestampMs, Offset) -> bool,
 ) -> Result<Option<(TimestampMs, Offset)>, LogError> {
     let path = segment.path(FileKind::Log);
     let file = segment.file()?;
@@ -85,7 +85,7 @@ fn record_where(
             let records = RecordsIter::of(header, &bytes, &mut scratch, DEFAULT_DECOMPRESSED_LIMIT).map_err(damaged)?;
             for record in records {
                 let record = record.map_err(damaged)?;
-                if holds(record.timestamp, record.offset) {
+                if predicate(record.timestamp, record.offset) {
                     return Ok(Some((record.timestamp, record.offset)));
                 }
             }
@@ -94,7 +94,10 @@ fn record_where(
         None => {
             let message = LegacyMessage::parse(&bytes).map_err(damaged)?;
             let records = message.records(DEFAULT_DECOMPRESSED_LIMIT).map_err(damaged)?;
-            Ok(records.iter().map(|r| (r.timestamp, r.offset)).find(|&(timestamp, offset)| holds(timestamp, offset)))
+            Ok(records
+                .iter()
+                .map(|r| (r.timestamp, r.offset))
+                .find(|&(timestamp, offset)| predicate(timestamp, offset)))
         }
     }
 }

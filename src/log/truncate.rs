@@ -3,7 +3,7 @@
 use super::error::LogError;
 use super::files::{FileKind, parse_file_name};
 use super::handle::Log;
-use super::open::{RecoveryReport, names, remove_all};
+use super::open::{RecoveryReport, list_file_names, remove_all};
 use super::producers::ProducerStates;
 use super::segment::Segment;
 use logbus_model::{Offset, TimestampMs};
@@ -18,19 +18,19 @@ impl Log {
         self.check_fence()?;
         if offset >= self.end {
             // The last epoch may be one in which this broker was leader but wrote nothing.
-            self.epochs.withdraw(self.end);
+            self.epochs.remove_deferred(self.end);
             return Ok(false);
         }
         if offset < self.segments[0].base {
             return self.truncate_fully_and_start_at(offset, now).map(|()| true);
         }
-        let result = self.cut(offset, now);
-        self.fenced_if_failed(result)?;
+        let result = self.truncate_tail(offset, now);
+        self.fence_on_error(result)?;
         Ok(true)
     }
 
-    fn cut(&mut self, offset: Offset, now: TimestampMs) -> Result<(), LogError> {
-        self.was_cut(offset);
+    fn truncate_tail(&mut self, offset: Offset, now: TimestampMs) -> Result<(), LogError> {
+        self.record_truncation(offset);
         let keep = self.segment_index(offset) + 1;
         // Newest first, so that a kill leaves no hole in the log.
         for mut segment in self.segments.split_off(keep).into_iter().rev() {
@@ -39,10 +39,10 @@ impl Log {
         let config = std::sync::Arc::clone(&self.config);
         self.active_mut().truncate_to(offset, &config)?;
         self.end = offset;
-        self.keep_damage_in(..offset);
+        self.retain_corruption(..offset);
         self.start = self.start.min(offset);
         self.recovery_point = self.recovery_point.min(offset);
-        self.marked = self.marked.min(offset);
+        self.written_offset = self.written_offset.min(offset);
         if self.epochs.truncate_from_end(offset) {
             self.epochs.write()?;
         }
@@ -58,20 +58,20 @@ impl Log {
         self.check_fence()?;
         // Create the new segment before deleting the others, because only its name will hold the log end offset.
         let mut first = Segment::new(std::sync::Arc::clone(&self.dir), offset, 0, now);
-        let founded = self.ensure_dir().and_then(|()| first.found());
-        self.fenced_unless_full(founded)?;
-        let result = self.begin_anew(first);
-        self.fenced_if_failed(result)
+        let created = self.ensure_dir().and_then(|()| first.create_empty());
+        self.fence_unless_disk_full(created)?;
+        let result = self.replace_all_segments(first);
+        self.fence_on_error(result)
     }
 
-    fn was_cut(&mut self, to: Offset) {
-        self.cuts += 1;
-        self.cut_to = Some(self.cut_to.map_or(to, |before| before.min(to)));
+    fn record_truncation(&mut self, to: Offset) {
+        self.truncations += 1;
+        self.truncated_to = Some(self.truncated_to.map_or(to, |before| before.min(to)));
     }
 
-    fn begin_anew(&mut self, first: Segment) -> Result<(), LogError> {
+    fn replace_all_segments(&mut self, first: Segment) -> Result<(), LogError> {
         let offset = first.base;
-        self.was_cut(Offset::ZERO);
+        self.record_truncation(Offset::ZERO);
         for mut segment in std::mem::replace(&mut self.segments, vec![first]) {
             if segment.base == offset {
                 // Its files were replaced by those of the new segment.
@@ -80,16 +80,16 @@ impl Log {
                 remove_all(segment.retire()?)?;
             }
         }
-        (self.has_left_indexes, self.lost_end) = (false, Offset::ZERO);
-        (self.start, self.end, self.damage) = (offset, offset, None);
+        (self.has_pending_indexes, self.lost_end) = (false, Offset::ZERO);
+        (self.start, self.end, self.corruption) = (offset, offset, None);
         self.recovery_point = self.recovery_point.min(offset);
-        (self.marked, self.unmarked) = (self.recovery_point, 0);
+        (self.written_offset, self.uncheckpointed) = (self.recovery_point, 0);
         self.epochs.clear()?;
-        self.forget_producers()
+        self.clear_producer_state()
     }
 
     /// Clears the producer state and deletes all snapshots, including those that are not at a segment's base offset.
-    pub(super) fn forget_producers(&mut self) -> Result<(), LogError> {
+    pub(super) fn clear_producer_state(&mut self) -> Result<(), LogError> {
         for offset in self.snapshots()? {
             self.remove_snapshot(Offset(offset))?;
         }
@@ -103,13 +103,13 @@ impl Log {
             Some((offset, FileKind::Snapshot, "")) => Some(offset.0),
             _ => None,
         };
-        Ok(names(&self.dir)?.iter().filter_map(snapshot).collect())
+        Ok(list_file_names(&self.dir)?.iter().filter_map(snapshot).collect())
     }
 
     fn rebuild_producers(&mut self, now: TimestampMs) -> Result<(), LogError> {
         let mut snapshots = self.snapshots()?;
-        for gone in snapshots.split_off(&(self.end.0 + 1)) {
-            self.remove_snapshot(Offset(gone))?;
+        for stale in snapshots.split_off(&(self.end.0 + 1)) {
+            self.remove_snapshot(Offset(stale))?;
         }
         self.producers = ProducerStates::default();
         let mut report = RecoveryReport::default();
@@ -131,15 +131,15 @@ impl Log {
         if log_start <= self.start {
             return Ok(false);
         }
-        let result = self.raise_start(log_start.min(self.end));
-        self.fenced_if_failed(result)?;
+        let result = self.advance_start_offset(log_start.min(self.end));
+        self.fence_on_error(result)?;
         Ok(true)
     }
 
-    pub(super) fn raise_start(&mut self, start: Offset) -> Result<(), LogError> {
+    pub(super) fn advance_start_offset(&mut self, start: Offset) -> Result<(), LogError> {
         self.start = self.start.max(start);
         self.producers.on_log_start(self.start);
-        self.keep_damage_in(self.segments[0].base..);
+        self.retain_corruption(self.segments[0].base..);
         if self.epochs.truncate_from_start(self.start) { self.epochs.write() } else { Ok(()) }
     }
 }

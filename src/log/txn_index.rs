@@ -60,7 +60,7 @@ impl AbortedTxn {
 /// # Errors
 /// [`LogError`] if it cannot be read, or if its size or an entry is invalid.
 pub fn read_txn_index(path: &Path) -> Result<Vec<AbortedTxn>, LogError> {
-    let bytes = match OPEN_FILES.with_room(|| std::fs::read(path)) {
+    let bytes = match OPEN_FILES.open_with_retry(|| std::fs::read(path)) {
         Ok(bytes) => bytes,
         Err(e) if e.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),
         Err(e) => return Err(e).at("read", path),
@@ -76,7 +76,7 @@ pub fn read_txn_index(path: &Path) -> Result<Vec<AbortedTxn>, LogError> {
 /// Appends to an index, creating it for its first entry.
 pub(crate) fn append_txn(path: &Path, txn: &AbortedTxn) -> Result<(), LogError> {
     let open = || OpenOptions::new().create(true).append(true).open(path);
-    let mut file = OPEN_FILES.with_room(open).at("open", path)?;
+    let mut file = OPEN_FILES.open_with_retry(open).at("open", path)?;
     file.write_all(&txn.encode()).at("write to", path)
 }
 
@@ -85,7 +85,7 @@ pub(crate) fn truncate_txn_index(path: &Path, end: Offset) -> Result<bool, LogEr
     let Ok(metadata) = std::fs::metadata(path) else { return Ok(false) };
     // Drop a torn entry. Replaying the log recreates it.
     let whole = metadata.len() / ABORTED_TXN_LEN as u64 * ABORTED_TXN_LEN as u64;
-    let file = OPEN_FILES.with_room(|| OpenOptions::new().write(true).open(path)).at("open", path)?;
+    let file = OPEN_FILES.open_with_retry(|| OpenOptions::new().write(true).open(path)).at("open", path)?;
     if whole != metadata.len() {
         file.set_len(whole).at("resize", path)?;
     }

@@ -15,25 +15,25 @@ use super::scan::{LOOKUP_CHUNK, SCAN_CHUNK, Scanner, Step};
 use logbus_model::Offset;
 
 /// Maximum size of a read that needs verification, because the reader has to wait for it.
-pub(super) const CHECKED_AT_ONCE: usize = 1 << 20;
+pub(super) const MAX_VERIFY_BYTES: usize = 1 << 20;
 
 /// The expected bounds of a range that has not been verified since the log was opened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Unchecked {
     /// The offset that its first batch must reach.
-    pub(super) wanted: Offset,
+    pub(super) requested: Offset,
     /// An offset above every record of the segment.
-    pub(super) below: Offset,
+    pub(super) upper_bound: Offset,
     /// Size of the segment.
     pub(super) segment_end: u64,
 }
 
 /// The corruption found in a log.
 #[derive(Debug, Default)]
-pub(super) struct Damage {
+pub(super) struct Corruption {
     /// Base offsets of the corrupt segments. Never empty.
     segments: BTreeSet<Offset>,
-    told: BTreeSet<String>,
+    reported: BTreeSet<String>,
 }
 
 impl FileSlice {
@@ -54,7 +54,7 @@ impl FileSlice {
         let path = dir.join(segment_file_name(self.segment_base, FileKind::Log));
         let chunk = SCAN_CHUNK.min(self.len).max(LOOKUP_CHUNK);
         let mut scanner = Scanner::new(&self.file, &path, self.position, known.segment_end, chunk);
-        let (position, reason) = match self.first_damage(&mut scanner, known)? {
+        let (position, reason) = match self.find_corruption(&mut scanner, known)? {
             None => return Ok(self.len),
             Some(damage) => damage,
         };
@@ -64,7 +64,7 @@ impl FileSlice {
         Err(LogError::corrupt(&path, format!("invalid batch at position {position}: {reason}")))
     }
 
-    fn first_damage(&self, scanner: &mut Scanner<'_>, known: Unchecked) -> Result<Option<(u64, String)>, LogError> {
+    fn find_corruption(&self, scanner: &mut Scanner<'_>, known: Unchecked) -> Result<Option<(u64, String)>, LogError> {
         const WRONG_OFFSETS: &str = "unexpected offsets";
         let end = self.position + self.len as u64;
         let mut next = self.segment_base;
@@ -79,8 +79,8 @@ impl FileSlice {
             };
             let is_first = position == self.position;
             if entry.base_offset < next
-                || entry.last_offset >= known.below
-                || (is_first && entry.last_offset < known.wanted)
+                || entry.last_offset >= known.upper_bound
+                || (is_first && entry.last_offset < known.requested)
             {
                 return damaged(position, WRONG_OFFSETS);
             }
@@ -99,7 +99,7 @@ impl FileSlice {
 
 impl Log {
     /// Records that a range was verified, so that it need not be verified again.
-    pub fn checked(&mut self, slice: &FileSlice) {
+    pub fn mark_verified(&mut self, slice: &FileSlice) {
         let (from, to) = (slice.position, slice.position + slice.len as u64);
         let Some(segment) = self.segments.iter_mut().find(|segment| segment.base == slice.segment_base) else { return };
         let unchecked = &mut segment.unchecked;
@@ -114,25 +114,25 @@ impl Log {
 
     /// Records corruption in a segment. Returns whether it is new and should be reported. Ignores a segment that was
     /// deleted during the read.
-    pub fn found_damaged(&mut self, segment: Offset, what: &LogError) -> bool {
+    pub fn found_damaged(&mut self, segment: Offset, error: &LogError) -> bool {
         /// Maximum number of distinct errors to report.
-        const TOLD: usize = 100;
+        const MAX_REPORTED: usize = 100;
         if segment < self.segments[0].base {
             return false;
         }
-        let damage = self.damage.get_or_insert_default();
+        let damage = self.corruption.get_or_insert_default();
         damage.segments.insert(segment);
-        damage.told.len() < TOLD && damage.told.insert(what.to_string())
+        damage.reported.len() < MAX_REPORTED && damage.reported.insert(error.to_string())
     }
 
     /// Returns the base offset of the first segment that was found corrupt, if any.
     pub fn damaged(&self) -> Option<Offset> {
-        self.damage.as_ref().and_then(|damage| damage.segments.first().copied())
+        self.corruption.as_ref().and_then(|damage| damage.segments.first().copied())
     }
 
     /// Forgets the corruption in segments whose base offset is outside `bases`, because they were deleted.
-    pub(super) fn keep_damage_in(&mut self, bases: impl RangeBounds<Offset>) {
-        self.damage.take_if(|damage| {
+    pub(super) fn retain_corruption(&mut self, bases: impl RangeBounds<Offset>) {
+        self.corruption.take_if(|damage| {
             damage.segments.retain(|base| bases.contains(base));
             damage.segments.is_empty()
         });

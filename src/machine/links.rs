@@ -32,7 +32,7 @@ pub struct Link {
 ///
 /// # Errors
 /// If the directory cannot be read.
-pub fn look(folder: &Path, names: &[String], program: &Path) -> io::Result<Vec<Link>> {
+pub fn inspect(folder: &Path, names: &[String], program: &Path) -> io::Result<Vec<Link>> {
     let mut links = Vec::new();
     for name in names {
         let path = folder.join(name);
@@ -79,7 +79,7 @@ mod tests {
         fs::write(folder.path().join("b"), "").unwrap();
         symlink("/nowhere", folder.path().join("c")).unwrap();
         let states: Vec<LinkState> =
-            look(folder.path(), &names, &program).unwrap().into_iter().map(|link| link.state).collect();
+            inspect(folder.path(), &names, &program).unwrap().into_iter().map(|link| link.state).collect();
         assert_eq!(states, [LinkState::Ours, LinkState::Foreign, LinkState::Foreign, LinkState::Missing]);
     }
 }

@@ -49,7 +49,7 @@ pub fn find(proc: &Path) -> io::Result<Vec<LocalBroker>> {
     for entry in fs::read_dir(proc)? {
         let Some(pid) = entry?.file_name().to_str().and_then(|name| name.parse::<i32>().ok()) else { continue };
         // A process that exits in the meantime is skipped.
-        if let Some(broker) = look_at(&proc.join(pid.to_string()), pid, user) {
+        if let Some(broker) = inspect_process(&proc.join(pid.to_string()), pid, user) {
             found.push(broker);
         }
     }
@@ -57,7 +57,7 @@ pub fn find(proc: &Path) -> io::Result<Vec<LocalBroker>> {
     Ok(found)
 }
 
-fn look_at(process: &Path, pid: i32, user: u32) -> Option<LocalBroker> {
+fn inspect_process(process: &Path, pid: i32, user: u32) -> Option<LocalBroker> {
     let program = fs::read_link(process.join("exe")).ok()?;
     // The kernel adds a suffix if the executable has been replaced.
     let name = program.file_name()?.to_str()?;
@@ -73,7 +73,7 @@ fn look_at(process: &Path, pid: i32, user: u32) -> Option<LocalBroker> {
 /// Reads the node ID and roles from a broker's options, which override its config file.
 fn role(options: &[String], directory: &Path) -> Result<Role, UnreadableConfig> {
     let mut settings = Properties::new();
-    let mut over = Vec::new();
+    let mut overrides = Vec::new();
     let mut node_id = None;
     let mut words = options.iter();
     while let Some(word) = words.next() {
@@ -89,17 +89,17 @@ fn role(options: &[String], directory: &Path) -> Result<Role, UnreadableConfig> 
                 settings = Properties::read_of_node(&bytes).map_err(|_| UnreadableConfig(PathBuf::from(value)))?;
             }
             "--node-id" => node_id = Some(value.to_owned()),
-            _ => over.extend(value.split_once('=')),
+            _ => overrides.extend(value.split_once('=')),
         }
     }
     if let Some(id) = node_id {
         settings.set("node.id", &id);
     }
-    for (key, value) in over {
+    for (key, value) in overrides {
         settings.set(key.trim(), value.trim());
     }
-    let text = |keys: &[&str], otherwise: &str| {
-        keys.iter().find_map(|key| settings.get(key)).unwrap_or(otherwise).trim().to_owned()
+    let text = |keys: &[&str], fallback: &str| {
+        keys.iter().find_map(|key| settings.get(key)).unwrap_or(fallback).trim().to_owned()
     };
     Ok(Role {
         node_id: text(&["node.id", "broker.id"], "1"),
@@ -134,7 +134,7 @@ pub fn signal(name: &str) -> Option<rustix::process::Signal> {
 pub fn send(proc: &Path, broker: &LocalBroker, signal: rustix::process::Signal) -> io::Result<()> {
     let user = rustix::process::geteuid().as_raw();
     let gone = || io::Error::from(rustix::io::Errno::SRCH);
-    look_at(&proc.join(broker.pid.to_string()), broker.pid, user).ok_or_else(gone)?;
+    inspect_process(&proc.join(broker.pid.to_string()), broker.pid, user).ok_or_else(gone)?;
     let pid = rustix::process::Pid::from_raw(broker.pid).ok_or_else(gone)?;
     Ok(rustix::process::kill_process(pid, signal)?)
 }

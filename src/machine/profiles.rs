@@ -66,10 +66,10 @@ impl Profiles {
     }
 
     fn path(&self, name: &str) -> Result<PathBuf> {
-        let is_good = !name.is_empty()
+        let is_valid = !name.is_empty()
             && !name.starts_with('.')
             && name.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-'));
-        if is_good {
+        if is_valid {
             Ok(self.folder().join(format!("{name}.properties")))
         } else {
             Err(ProfileError::Name(name.into()))

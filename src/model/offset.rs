@@ -99,10 +99,10 @@ impl TimestampMs {
     /// Returns a monotonic time for backoffs, deadlines and sessions: the system time at the first call, plus the time
     /// elapsed since. It does not jump when an operator or NTP changes the system clock.
     pub fn steady() -> TimestampMs {
-        static BEGAN: std::sync::LazyLock<(std::time::Instant, TimestampMs)> =
+        static START: std::sync::LazyLock<(std::time::Instant, TimestampMs)> =
             std::sync::LazyLock::new(|| (std::time::Instant::now(), TimestampMs::now()));
-        let (instant, shown) = *BEGAN;
-        shown + i64::try_from(instant.elapsed().as_millis()).unwrap_or(i64::MAX)
+        let (instant, wall_time) = *START;
+        wall_time + i64::try_from(instant.elapsed().as_millis()).unwrap_or(i64::MAX)
     }
 }
 

@@ -3,7 +3,7 @@
 
 use std::fmt::Write as _;
 
-use super::text::{self, Letters, NotText};
+use super::text::{self, NotText, TextEncoding};
 
 /// Keys and values, in the order in which they were first set.
 ///
@@ -29,8 +29,8 @@ impl Properties {
     /// # Errors
     /// [`NotText`] if the bytes are not text.
     pub fn read(bytes: &[u8]) -> Result<Properties, NotText> {
-        match Letters::of(bytes) {
-            Letters::Unmarked => match memchr::memchr(0, bytes) {
+        match TextEncoding::of(bytes) {
+            TextEncoding::Unmarked => match memchr::memchr(0, bytes) {
                 Some(at) => Err(NotText::Zero(1 + memchr::memchr_iter(b'\n', &bytes[..at]).count())),
                 None => Ok(Properties::parse(bytes)),
             },
@@ -41,7 +41,11 @@ impl Properties {
     /// Like [`Properties::read`], for a node's config file, but rejects UTF-16. That file decides where data is
     /// written, and Kafka's own programs, which cannot decode UTF-16, read it too.
     pub fn read_of_node(bytes: &[u8]) -> Result<Properties, NotText> {
-        if matches!(Letters::of(bytes), Letters::Utf16(..)) { Err(NotText::Utf16) } else { Properties::read(bytes) }
+        if matches!(TextEncoding::of(bytes), TextEncoding::Utf16(..)) {
+            Err(NotText::Utf16)
+        } else {
+            Properties::read(bytes)
+        }
     }
 
     /// Parses text.
@@ -149,14 +153,14 @@ fn natural_lines(text: &str) -> impl Iterator<Item = &str> {
 
 /// Splits a line into key and value at the first unescaped blank, `=` or `:`.
 fn split(line: &str) -> (&str, &str) {
-    let mut guarded = false;
+    let mut escaped = false;
     let mut end = line.len();
     for (at, c) in line.char_indices() {
-        if !guarded && (is_blank(c) || c == '=' || c == ':') {
+        if !escaped && (is_blank(c) || c == '=' || c == ':') {
             end = at;
             break;
         }
-        guarded = c == '\\' && !guarded;
+        escaped = c == '\\' && !escaped;
     }
     let rest = line[end..].trim_start_matches(is_blank);
     let rest = rest.strip_prefix(['=', ':']).unwrap_or(rest);

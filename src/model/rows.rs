@@ -24,20 +24,20 @@ pub trait SortRows<T> {
 
 impl<T> SortRows<T> for [T] {
     fn sort_rows_by(&mut self, mut compare: impl FnMut(&T, &T) -> Ordering) {
-        let order = order_of(self.len(), &mut |a, b| compare(&self[a], &self[b]));
-        arrange(order, &mut |a, b| self.swap(a, b));
+        let order = sorted_indexes(self.len(), &mut |a, b| compare(&self[a], &self[b]));
+        permute(order, &mut |a, b| self.swap(a, b));
     }
 }
 
 /// Returns, for each position, the index of the row that belongs there.
-fn order_of(len: usize, compare: &mut dyn FnMut(usize, usize) -> Ordering) -> Vec<usize> {
+fn sorted_indexes(len: usize, compare: &mut dyn FnMut(usize, usize) -> Ordering) -> Vec<usize> {
     let mut order: Vec<usize> = (0..len).collect();
     order.sort_by(|a, b| compare(*a, *b));
     order
 }
 
 /// Applies the permutation in place, one cycle at a time.
-fn arrange(mut order: Vec<usize>, swap: &mut dyn FnMut(usize, usize)) {
+fn permute(mut order: Vec<usize>, swap: &mut dyn FnMut(usize, usize)) {
     for start in 0..order.len() {
         let mut place = start;
         loop {

@@ -6,7 +6,7 @@
 use std::borrow::Cow;
 use std::fmt::{self, Display, Write as _};
 
-use crate::visible::steers;
+use crate::visible::is_terminal_control;
 
 /// A `logbus` command line that is safe to paste into a shell.
 ///
@@ -98,7 +98,7 @@ pub fn shell_quoted(text: &str) -> String {
         match c {
             // fish treats a backslash as an escape even inside single quotes, so both go outside.
             '\'' | '\\' => word.extend(['\'', '\\', c, '\'']),
-            c if steers(c) => {
+            c if is_terminal_control(c) => {
                 word.push_str("'$'");
                 word.extend(c.encode_utf8(&mut [0; 4]).bytes().map(|byte| format!("\\x{byte:02x}")));
                 word.push_str("''");

@@ -27,7 +27,7 @@ impl ByteOrder {
 
 /// The encoding that a text's first bytes indicate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Letters {
+pub enum TextEncoding {
     /// No indication.
     Unmarked,
     /// UTF-8 with a byte order mark.
@@ -38,15 +38,15 @@ pub enum Letters {
     Utf32,
 }
 
-impl Letters {
+impl TextEncoding {
     /// Detects the encoding from the start of a text, or from all of it.
-    pub fn of(bytes: &[u8]) -> Letters {
+    pub fn of(bytes: &[u8]) -> TextEncoding {
         match bytes {
-            [0xef, 0xbb, 0xbf, ..] => Letters::MarkedUtf8,
-            [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => Letters::Utf32,
-            [0xff, 0xfe, ..] => Letters::Utf16(ByteOrder::Little, 2),
-            [0xfe, 0xff, ..] => Letters::Utf16(ByteOrder::Big, 2),
-            _ => unmarked_order(bytes).map_or(Letters::Unmarked, |order| Letters::Utf16(order, 0)),
+            [0xef, 0xbb, 0xbf, ..] => TextEncoding::MarkedUtf8,
+            [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => TextEncoding::Utf32,
+            [0xff, 0xfe, ..] => TextEncoding::Utf16(ByteOrder::Little, 2),
+            [0xfe, 0xff, ..] => TextEncoding::Utf16(ByteOrder::Big, 2),
+            _ => unmarked_order(bytes).map_or(TextEncoding::Unmarked, |order| TextEncoding::Utf16(order, 0)),
         }
     }
 }
@@ -57,13 +57,13 @@ impl Letters {
 fn unmarked_order(bytes: &[u8]) -> Option<ByteOrder> {
     memchr::memchr(0, bytes)?;
     let breaks = memchr::memchr_iter(b'\n', bytes).count();
-    let is_letter = |byte: u8| matches!(byte, b'\t' | b'\n' | b'\r' | b' '..=b'~' | 0xa0..);
+    let is_printable = |byte: u8| matches!(byte, b'\t' | b'\n' | b'\r' | b' '..=b'~' | 0xa0..);
     let is_text = |order: ByteOrder| {
         let (mut plain, mut ends) = (0, 0);
         for pair in bytes.chunks_exact(2) {
             match order.unit([pair[0], pair[1]]).to_be_bytes() {
                 [_, 0] => return false,
-                [0, letter] if !is_letter(letter) => return false,
+                [0, letter] if !is_printable(letter) => return false,
                 [0, letter] => {
                     plain += 1;
                     ends += usize::from(letter == b'\n');
@@ -112,11 +112,11 @@ impl NotText {
 
 /// Decodes bytes as text and strips any byte order mark.
 pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, NotText> {
-    let body = match Letters::of(bytes) {
-        Letters::Utf32 => return Err(NotText::Utf32),
-        Letters::Utf16(order, mark) => return utf16(&bytes[mark..], order).map(Cow::Owned),
-        Letters::MarkedUtf8 => &bytes[UTF8_MARK.len()..],
-        Letters::Unmarked => bytes,
+    let body = match TextEncoding::of(bytes) {
+        TextEncoding::Utf32 => return Err(NotText::Utf32),
+        TextEncoding::Utf16(order, mark) => return utf16(&bytes[mark..], order).map(Cow::Owned),
+        TextEncoding::MarkedUtf8 => &bytes[UTF8_MARK.len()..],
+        TextEncoding::Unmarked => bytes,
     };
     let line_of = |at: usize| 1 + memchr::memchr_iter(b'\n', &body[..at]).count();
     if let Some(at) = memchr::memchr(0, body) {

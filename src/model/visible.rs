@@ -5,28 +5,28 @@ use std::fmt::Write as _;
 
 /// Returns whether a character can control a terminal: the C0 and C1 controls, and the bidirectional formatting
 /// characters.
-pub(crate) const fn steers(c: char) -> bool {
+pub(crate) const fn is_terminal_control(c: char) -> bool {
     matches!(c, '\0'..='\x1f' | '\x7f'..='\u{9f}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
 /// Escapes control characters, such as `\x1b`, in multi-line text. Tabs and line feeds are kept.
 pub fn visible(text: &str) -> Cow<'_, str> {
-    written(text, |c| steers(c) && !matches!(c, '\n' | '\t'))
+    escape(text, |c| is_terminal_control(c) && !matches!(c, '\n' | '\t'))
 }
 
 /// Escapes all control characters, so that the text stays on one line or in one cell.
 pub fn visible_line(text: &str) -> Cow<'_, str> {
-    written(text, steers)
+    escape(text, is_terminal_control)
 }
 
-fn written(text: &str, hidden: impl Fn(char) -> bool) -> Cow<'_, str> {
-    if !text.contains(&hidden) {
+fn escape(text: &str, needs_escape: impl Fn(char) -> bool) -> Cow<'_, str> {
+    if !text.contains(&needs_escape) {
         return Cow::Borrowed(text);
     }
     let mut out = String::with_capacity(text.len() + 8);
     for c in text.chars() {
         match c {
-            c if !hidden(c) => out.push(c),
+            c if !needs_escape(c) => out.push(c),
             '\n' => out.push_str("\\n"),
             '\r' => out.push_str("\\r"),
             '\t' => out.push_str("\\t"),

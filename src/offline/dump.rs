@@ -8,9 +8,9 @@ mod coordinator;
 mod decode;
 mod entries;
 mod filter;
+mod parallel;
 mod paths;
 mod remote_log;
-mod side_by_side;
 mod small_files;
 mod summary;
 
@@ -20,8 +20,8 @@ pub use coordinator::{CoordinatorRecord, CoordinatorTopic, GROUP_METADATA, Unrea
 pub use decode::{Control, Decoded, Decoder, Plain, control_record, jackson};
 pub use entries::Entries;
 pub use filter::{Filter, KeyMatch};
+pub use parallel::{Put, cores, in_order};
 pub use paths::{expand, partitions, segments};
-pub use side_by_side::{Put, cores, in_order};
 pub use small_files::{
     IndexEntry, OffsetIndexFile, TimeIndexEntry, TimeIndexFile, read_producer_snapshot, read_transaction_index,
 };

@@ -1,9 +1,9 @@
 //! Reconstructs cluster history from a metadata log: changes to partition leaders, ISRs, replicas, configs and brokers,
 //! with their causes. It works offline, on files written by Kafka or logbus.
 
+mod cause;
 mod files;
 mod state;
-mod why;
 
 use serde::Serialize;
 
@@ -59,7 +59,7 @@ pub struct Change {
 
 /// A filter on changes.
 #[derive(Clone, Debug, Default)]
-pub struct Wanted {
+pub struct ChangeFilter {
     /// The topic whose changes to select. `None` selects broker changes.
     pub topic: Option<String>,
     /// The only partition to select.
@@ -70,9 +70,9 @@ pub struct Wanted {
     pub to_ms: Option<i64>,
 }
 
-impl Wanted {
+impl ChangeFilter {
     /// Returns whether a change matches.
-    pub fn takes(&self, change: &Change) -> bool {
+    pub fn matches(&self, change: &Change) -> bool {
         let in_time =
             self.from_ms.is_none_or(|from| change.time_ms >= from) && self.to_ms.is_none_or(|to| change.time_ms <= to);
         let by_subject = match (&change.subject, &self.topic) {

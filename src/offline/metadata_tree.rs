@@ -61,14 +61,14 @@ impl MetadataBatch {
         header: BatchHeader,
         bytes: &[u8],
         scratch: &mut Vec<u8>,
-        broken: impl Fn(BatchError) -> TreeError,
+        on_error: impl Fn(BatchError) -> TreeError,
     ) -> Result<Option<MetadataBatch>, TreeError> {
         if header.is_control() {
             return Ok(None);
         }
         let mut records = Vec::new();
-        for record in RecordsIter::of(&header, bytes, scratch, DECOMPRESSED_LIMIT).map_err(&broken)? {
-            let record = record.map_err(&broken)?;
+        for record in RecordsIter::of(&header, bytes, scratch, DECOMPRESSED_LIMIT).map_err(&on_error)? {
+            let record = record.map_err(&on_error)?;
             let value = Bytes::copy_from_slice(record.value.unwrap_or_default());
             let (offset, time) = (record.offset.get(), record.timestamp.0);
             let (record, _) =
@@ -85,12 +85,12 @@ pub(crate) fn each_batch(path: &Path, mut visit: impl FnMut(&MetadataBatch)) -> 
     let mut scratch = Vec::new();
     while let Some((position, bytes)) = entries.next_entry()? {
         let damaged = |reason: String| TreeError::Batch { position, reason };
-        let broken = |error: BatchError| damaged(error.to_string());
-        let header = BatchHeader::parse(bytes).map_err(broken)?;
+        let on_error = |error: BatchError| damaged(error.to_string());
+        let header = BatchHeader::parse(bytes).map_err(on_error)?;
         if compute_crc(bytes) != header.crc {
             return Err(damaged("it does not match its checksum".to_owned()));
         }
-        if let Some(batch) = MetadataBatch::read(header, bytes, &mut scratch, broken)? {
+        if let Some(batch) = MetadataBatch::read(header, bytes, &mut scratch, on_error)? {
             visit(&batch);
         }
     }

@@ -49,9 +49,9 @@ pub struct Index {
 /// # Errors
 /// [`ReindexError::Locked`] if a broker is already using one.
 pub fn lock(partitions: &[PathBuf]) -> Result<Vec<DirLock>, ReindexError> {
-    let whole = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_path_buf());
+    let canonical = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_path_buf());
     let mut parents: Vec<PathBuf> =
-        partitions.iter().filter_map(|partition| Some(whole(partition).parent()?.to_path_buf())).collect();
+        partitions.iter().filter_map(|partition| Some(canonical(partition).parent()?.to_path_buf())).collect();
     parents.sort_rows();
     parents.dedup();
     // A standalone copy of a partition is not in a log directory, so it needs no lock.
@@ -67,7 +67,7 @@ pub fn lock(partitions: &[PathBuf]) -> Result<Vec<DirLock>, ReindexError> {
 pub fn reindex(
     partition: &Path,
     interval: u32,
-    look_only: bool,
+    dry_run: bool,
     progress: &mut dyn FnMut(u64),
 ) -> Result<Vec<Index>, LogError> {
     let name = std::path::absolute(partition).unwrap_or_else(|_| partition.to_path_buf());
@@ -80,7 +80,7 @@ pub fn reindex(
                 // The segment needs no transaction index.
                 continue;
             }
-            if !is_good && !look_only {
+            if !is_good && !dry_run {
                 index.write()?;
             }
             let (state, reason) = match index.state {
@@ -103,7 +103,7 @@ pub fn reindex(
                 state,
                 reason,
                 torn_at: segment.torn.as_ref().map(|(at, _)| *at),
-                rebuilt: !is_good && !look_only,
+                rebuilt: !is_good && !dry_run,
             });
         }
     }

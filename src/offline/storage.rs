@@ -34,12 +34,12 @@ pub struct DirInfo {
 /// If it cannot be read or its `meta.properties` is corrupt.
 pub fn info(path: &Path) -> io::Result<DirInfo> {
     if !path.is_dir() {
-        let what = format!("{} is not a directory", path.display());
-        return Err(io::Error::new(io::ErrorKind::NotADirectory, what));
+        let message = format!("{} is not a directory", path.display());
+        return Err(io::Error::new(io::ErrorKind::NotADirectory, message));
     }
-    let broken = |e: logbus_log::LogError| io::Error::new(io::ErrorKind::InvalidData, e);
-    let meta = MetaProperties::read(path).map_err(broken)?;
-    let logs = scan_log_dir(path).map_err(broken)?;
+    let invalid_data = |e: logbus_log::LogError| io::Error::new(io::ErrorKind::InvalidData, e);
+    let meta = MetaProperties::read(path).map_err(invalid_data)?;
+    let logs = scan_log_dir(path).map_err(invalid_data)?;
     let bytes = logs.iter().map(|log| size_of_files(&log.path)).sum();
     Ok(DirInfo {
         path: path.to_owned(),

@@ -152,10 +152,10 @@ pub async fn list(cluster: &Cluster, side: Side, filter: &Filter) -> Result<Vec<
         operation: filter.operation.code(),
         permission_type: filter.permission.code(),
     };
-    let answer = cluster.request(Target::Any, &request).await?;
-    ClientError::check(answer.error_code, answer.error_message.as_deref(), || "cannot list ACLs".into())?;
+    let response = cluster.request(Target::Any, &request).await?;
+    ClientError::check(response.error_code, response.error_message.as_deref(), || "cannot list ACLs".into())?;
     let mut found = Vec::new();
-    for r in answer.resources {
+    for r in response.resources {
         let pattern = Pattern {
             kind: ResourceType::from_code(r.resource_type),
             name: r.resource_name,
@@ -189,10 +189,10 @@ pub async fn add(cluster: &Cluster, side: Side, acls: &[Acl]) -> Result<Vec<(Acl
         permission_type: acl.entry.permission.code(),
     };
     let request = CreateAclsRequest { creations: acls.iter().map(creation).collect() };
-    let answer = cluster.request(target(side), &request).await?;
+    let response = cluster.request(target(side), &request).await?;
     let outcome =
         |r: logbus_wire::messages::create_acls::AclCreationResult| Refusal::check(r.error_code, r.error_message);
-    Ok(acls.iter().cloned().zip(answer.results.into_iter().map(outcome)).collect())
+    Ok(acls.iter().cloned().zip(response.results.into_iter().map(outcome)).collect())
 }
 
 /// Deletes the ACLs that match each filter. Returns the deleted ACLs or an error for each filter.
@@ -208,8 +208,8 @@ pub async fn remove(cluster: &Cluster, side: Side, filters: &[Filter]) -> Result
         permission_type: f.permission.code(),
     };
     let request = DeleteAclsRequest { filters: filters.iter().map(filter).collect() };
-    let answer = cluster.request(target(side), &request).await?;
-    let taken = |m: logbus_wire::messages::delete_acls::DeleteAclsMatchingAcl| {
+    let response = cluster.request(target(side), &request).await?;
+    let deleted_acl = |m: logbus_wire::messages::delete_acls::DeleteAclsMatchingAcl| {
         Refusal::check(m.error_code, m.error_message)?;
         Ok(Acl {
             pattern: Pattern {
@@ -227,9 +227,9 @@ pub async fn remove(cluster: &Cluster, side: Side, filters: &[Filter]) -> Result
     };
     let outcome = |r: logbus_wire::messages::delete_acls::DeleteAclsFilterResult| {
         Refusal::check(r.error_code, r.error_message)?;
-        r.matching_acls.into_iter().map(taken).collect()
+        r.matching_acls.into_iter().map(deleted_acl).collect()
     };
-    Ok(answer.filter_results.into_iter().map(outcome).collect())
+    Ok(response.filter_results.into_iter().map(outcome).collect())
 }
 
 /// Returns the target for ACL changes. Brokers forward them, and a controller handle is connected only to the active

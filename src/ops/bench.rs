@@ -21,9 +21,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 pub use connections::{ConnectionsBench, ConnectionsReport, connections};
 pub use consume::{ConsumeBench, ConsumeReport, consume};
-pub use floor::{FloorBench, FloorReport, FloorWay, floor};
+pub use floor::{FloorBench, FloorDirection, FloorReport, floor};
 pub use latency::{LatencyBench, LatencyReport, latency};
-pub use meter::{Growth, Spent};
+pub use meter::{Growth, ResourceUsage};
 pub use null_broker::NullBroker;
 pub use partitions::{PartitionsBench, PartitionsReport, partitions};
 pub use produce::{ProduceBench, ProduceReport, produce};
@@ -71,13 +71,13 @@ impl Latencies {
         histogram.map(Latencies).map_err(|e| ClientError::Config(format!("cannot create the latency histogram: {e}")))
     }
 
-    fn record(&mut self, took: std::time::Duration) {
-        self.0.saturating_record(u64::try_from(took.as_nanos()).unwrap_or(u64::MAX));
+    fn record(&mut self, elapsed: std::time::Duration) {
+        self.0.saturating_record(u64::try_from(elapsed.as_nanos()).unwrap_or(u64::MAX));
     }
 
     /// Records the same latency once for each of `records` records.
-    fn record_for(&mut self, took: std::time::Duration, records: u64) {
-        self.0.saturating_record_n(u64::try_from(took.as_nanos()).unwrap_or(u64::MAX), records);
+    fn record_for(&mut self, elapsed: std::time::Duration, records: u64) {
+        self.0.saturating_record_n(u64::try_from(elapsed.as_nanos()).unwrap_or(u64::MAX), records);
     }
 
     fn merge(&mut self, other: &Latencies) {
@@ -90,12 +90,12 @@ impl Latencies {
         if h.is_empty() {
             return Percentiles::default();
         }
-        let at = |q: f64| h.value_at_quantile(q) as f64 / 1e6;
+        let quantile_ms = |q: f64| h.value_at_quantile(q) as f64 / 1e6;
         Percentiles {
-            p50_ms: at(0.5),
-            p90_ms: at(0.9),
-            p99_ms: at(0.99),
-            p999_ms: at(0.999),
+            p50_ms: quantile_ms(0.5),
+            p90_ms: quantile_ms(0.9),
+            p99_ms: quantile_ms(0.99),
+            p999_ms: quantile_ms(0.999),
             max_ms: h.max() as f64 / 1e6,
             mean_ms: h.mean() / 1e6,
         }
@@ -115,6 +115,6 @@ fn filler(len: usize) -> Vec<u8> {
 }
 
 /// Converts the panic of a benchmark thread into an error.
-fn thread_lost<T>(_: T) -> ClientError {
+fn thread_panicked<T>(_: T) -> ClientError {
     ClientError::refused("a benchmark thread panicked", ErrorCode::UnknownServerError, None)
 }

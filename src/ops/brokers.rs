@@ -89,9 +89,9 @@ pub async fn list(cluster: &Cluster) -> Result<ClusterSummary> {
             brokers.insert(b.broker_id, blank(b.broker_id, &b.host, b.port, &b.rack, true));
         }
     }
-    let made = in_sync::made(cluster, &metadata).await;
+    let adding = in_sync::adding_replicas(cluster, &metadata).await;
     for (name, p) in metadata.topics.iter().flat_map(|(name, t)| t.partitions.iter().map(move |p| (name, p))) {
-        let out = in_sync::out_of(name, p, &made);
+        let out = in_sync::out_of(name, p, &adding);
         if let Some(leader) = brokers.get_mut(&p.leader) {
             leader.leaders += 1;
         }
@@ -102,25 +102,25 @@ pub async fn list(cluster: &Cluster) -> Result<ClusterSummary> {
             }
         }
     }
-    let mut asked = JoinSet::new();
+    let mut requests = JoinSet::new();
     for id in brokers.values().filter(|b| !b.fenced).map(|b| b.id) {
         let cluster = cluster.clone();
         let request = DescribeLogDirsRequest { topics: None };
-        asked.spawn(async move { (id, cluster.request(Target::Broker(id), &request).await) });
+        requests.spawn(async move { (id, cluster.request(Target::Broker(id), &request).await) });
     }
-    for (id, answer) in asked.join_all().await {
+    for (id, response) in requests.join_all().await {
         let Some(broker) = brokers.get_mut(&id) else { continue };
-        let answer = match answer {
-            Ok(answer) => answer,
+        let response = match response {
+            Ok(response) => response,
             Err(e) => {
                 broker.silent = e.is_unreachable().then(|| e.reason());
                 continue;
             }
         };
-        let sizes = answer.results.iter().flat_map(|d| &d.topics).flat_map(|t| &t.partitions);
+        let sizes = response.results.iter().flat_map(|d| &d.topics).flat_map(|t| &t.partitions);
         broker.bytes = Some(sizes.map(|p| p.partition_size).sum());
         let known = |bytes: i64| (bytes >= 0).then_some(bytes);
-        broker.log_dirs = answer
+        broker.log_dirs = response
             .results
             .into_iter()
             .map(|d| LogDirSpace {

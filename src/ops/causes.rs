@@ -49,7 +49,7 @@ impl fmt::Display for Cause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "broker {} {}", self.broker, self.what)?;
         if let Some(since) = self.since_ms {
-            write!(f, " since {}", at(since))?;
+            write!(f, " since {}", format_time(since))?;
         }
         let mut effects = vec![format!("{} unavailable", plural(self.replicas, "replica"))];
         if self.offline > 0 {
@@ -73,7 +73,7 @@ pub fn find<'a>(
 ) -> Vec<Cause> {
     let mut causes: BTreeMap<i32, Cause> = BTreeMap::new();
     let mut add = |broker: i32, what: String| {
-        let since_ms = quorum.and_then(|quorum| last_heard(quorum, broker));
+        let since_ms = quorum.and_then(|quorum| last_fetch_ms(quorum, broker));
         causes.entry(broker).or_insert(Cause { broker, what, since_ms, ..Cause::default() });
     };
     for missing in &evidence.missing {
@@ -85,22 +85,22 @@ pub fn find<'a>(
     if causes.is_empty() {
         return Vec::new();
     }
-    let mut dark: BTreeMap<i32, BTreeSet<&str>> = BTreeMap::new();
+    let mut offline_topics: BTreeMap<i32, BTreeSet<&str>> = BTreeMap::new();
     for p in partitions {
         for id in p.replicas {
             let Some(cause) = causes.get_mut(id) else { continue };
             cause.replicas += 1;
             if p.leader.is_none_or(|leader| leader == *id) {
                 cause.offline += 1;
-                dark.entry(*id).or_default().insert(p.topic);
+                offline_topics.entry(*id).or_default().insert(p.topic);
             }
         }
     }
-    for (id, topics) in dark {
-        let standing: BTreeSet<&str> =
+    for (id, topics) in offline_topics {
+        let stalled: BTreeSet<&str> =
             readers.iter().filter(|(_, topic)| topics.contains(topic)).map(|(group, _)| *group).collect();
         if let Some(cause) = causes.get_mut(&id) {
-            cause.groups = standing.len();
+            cause.groups = stalled.len();
         }
     }
     let mut found: Vec<Cause> = causes.into_values().collect();
@@ -108,11 +108,11 @@ pub fn find<'a>(
     found
 }
 
-fn at(ms: i64) -> String {
+fn format_time(ms: i64) -> String {
     jiff::Timestamp::from_millisecond(ms).map_or_else(|_| format!("@{ms}"), |at| at.strftime("%F %TZ").to_string())
 }
 
-fn last_heard(quorum: &Quorum, broker: i32) -> Option<i64> {
+fn last_fetch_ms(quorum: &Quorum, broker: i32) -> Option<i64> {
     quorum.voters.iter().chain(&quorum.observers).find(|replica| replica.id == broker)?.last_fetch
 }
 
@@ -134,9 +134,9 @@ mod tests {
         ];
         let readers = [("g", "a"), ("g", "b"), ("h", "b"), ("i", "c")];
         let found = find(&evidence, &BTreeSet::from([2]), None, partitions.into_iter(), &readers);
-        let told: Vec<String> = found.iter().map(ToString::to_string).collect();
+        let lines: Vec<String> = found.iter().map(ToString::to_string).collect();
         assert_eq!(
-            told,
+            lines,
             [
                 "broker 3 is unreachable (connection refused): 3 replicas unavailable, 2 partitions offline, 2 \
                  groups stalled",

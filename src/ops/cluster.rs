@@ -71,8 +71,10 @@ pub async fn nodes(cluster: &Cluster, side: Side, include_fenced: bool) -> Resul
         include_fenced_brokers: include_fenced,
         ..Default::default()
     };
-    let answer: DescribeClusterResponse = cluster.request(Target::Any, &request).await?;
-    ClientError::check(answer.error_code, answer.error_message.as_deref(), || "cannot describe the cluster".into())?;
+    let response: DescribeClusterResponse = cluster.request(Target::Any, &request).await?;
+    ClientError::check(response.error_code, response.error_message.as_deref(), || {
+        "cannot describe the cluster".into()
+    })?;
     let node = |b: logbus_wire::messages::describe_cluster::DescribeClusterBroker| Node {
         id: b.broker_id,
         host: b.host,
@@ -81,9 +83,9 @@ pub async fn nodes(cluster: &Cluster, side: Side, include_fenced: bool) -> Resul
         fenced: b.is_fenced,
     };
     Ok(Nodes {
-        cluster_id: answer.cluster_id,
-        controller: answer.controller_id,
-        nodes: answer.brokers.into_iter().map(node).collect(),
+        cluster_id: response.cluster_id,
+        controller: response.controller_id,
+        nodes: response.brokers.into_iter().map(node).collect(),
     })
 }
 
@@ -106,12 +108,12 @@ pub async fn unregister(cluster: &Cluster, side: Side, node: Side, id: i32) -> R
     let cluster = administrator(cluster, side).await?;
     let (name, error_code, error_message) = match node {
         Side::Brokers => {
-            let answer = cluster.request(Target::Any, &UnregisterBrokerRequest { broker_id: id }).await?;
-            ("broker", answer.error_code, answer.error_message)
+            let response = cluster.request(Target::Any, &UnregisterBrokerRequest { broker_id: id }).await?;
+            ("broker", response.error_code, response.error_message)
         }
         Side::Controllers => {
-            let answer = cluster.request(Target::Any, &UnregisterControllerRequest { controller_id: id }).await?;
-            ("controller", answer.error_code, answer.error_message)
+            let response = cluster.request(Target::Any, &UnregisterControllerRequest { controller_id: id }).await?;
+            ("controller", response.error_code, response.error_message)
         }
     };
     Ok(ClientError::check(error_code, error_message.as_deref(), || format!("cannot unregister {name} {id}"))?)

@@ -384,8 +384,8 @@ pub(crate) async fn alter_many(
 /// Lists the resources of one type that have their own configs (KIP-1142). Older brokers list only client metrics.
 pub async fn list(cluster: &Cluster, kind: ResourceType) -> Result<Vec<String>> {
     let request = ListConfigResourcesRequest { resource_types: vec![kind as i8] };
-    let answer = cluster.request(Target::Any, &request).await?;
-    ClientError::check(answer.error_code, None, || "cannot list config resources".into())?;
-    let of_kind = answer.config_resources.into_iter().filter(|r| r.resource_type == kind as i8);
+    let response = cluster.request(Target::Any, &request).await?;
+    ClientError::check(response.error_code, None, || "cannot list config resources".into())?;
+    let of_kind = response.config_resources.into_iter().filter(|r| r.resource_type == kind as i8);
     Ok(of_kind.map(|r| r.resource_name).collect())
 }

@@ -5,7 +5,7 @@
 //! completed offsets of a partition, `state` stores them as a checkpoint, and `tail` finds records that were copied
 //! after the last checkpoint. `copier` processes each record, and `run` drives the whole copy.
 
-mod carry;
+mod copier;
 mod filter;
 mod job;
 mod progress;
@@ -15,7 +15,7 @@ mod state;
 mod tail;
 
 pub use filter::Filter;
-pub use job::{Counts, Job, Report, Seen, Until};
+pub use job::{CopyProgress, Counts, Job, Report, Until};
 pub use route::{Partitioning, Route};
 pub use run::run;
 pub use state::Resume;

@@ -21,7 +21,7 @@ pub struct Row {
 /// # Errors
 /// Returns [`OpsError::Invalid`] if a quote is not closed.
 pub fn read(text: &str) -> Result<Vec<Row>> {
-    let (named, text, skipped) = match text.strip_prefix("sep=").and_then(|rest| rest.chars().next()) {
+    let (declared, text, skipped) = match text.strip_prefix("sep=").and_then(|rest| rest.chars().next()) {
         Some(separator) if separator.is_ascii() => {
             let end = text.find(['\n', '\r']).unwrap_or(text.len());
             let rest = &text[end..];
@@ -29,7 +29,7 @@ pub fn read(text: &str) -> Result<Vec<Row>> {
         }
         _ => (None, text, 0),
     };
-    let separator = named.unwrap_or_else(|| separator(text));
+    let separator = declared.unwrap_or_else(|| detect_separator(text));
     let padded = format!("{}\n{END}", without_padding(text, separator));
     let mut builder = csv::ReaderBuilder::new();
     let mut reader =
@@ -66,7 +66,7 @@ fn without_padding(text: &str, separator: char) -> Cow<'_, str> {
 }
 
 /// Detects the separator. A name may contain commas, but the last field is a number or a word and contains none.
-fn separator(text: &str) -> char {
+fn detect_separator(text: &str) -> char {
     let first = logbus_model::text::lines(text).find(|line| !line.trim().is_empty()).unwrap_or_default();
     let mut quoted = false;
     let mut last = ',';
@@ -96,22 +96,22 @@ pub fn line<'a>(fields: impl IntoIterator<Item = &'a str>, quotes: Quotes) -> St
 }
 
 fn quoted(field: &str, quotes: Quotes) -> Cow<'_, str> {
-    let needs = match quotes {
+    let needs_quotes = match quotes {
         Quotes::Needed => field.contains([',', '"', '\n', '\r']) || field.trim() != field,
         // Jackson quotes any field longer than 24 characters without inspecting it.
         Quotes::Kafka => field.encode_utf16().count() > 24 || field.chars().any(|c| c < '-'),
     };
-    if needs { Cow::Owned(format!("\"{}\"", field.replace('"', "\"\""))) } else { Cow::Borrowed(field) }
+    if needs_quotes { Cow::Owned(format!("\"{}\"", field.replace('"', "\"\""))) } else { Cow::Borrowed(field) }
 }
 
 /// Prefixes `'` to text that a spreadsheet would otherwise evaluate as a formula.
-pub fn inert(text: &str) -> Cow<'_, str> {
+pub fn escape_formula(text: &str) -> Cow<'_, str> {
     // These plan actions are our own text, and scripts match on them.
     if matches!(text, "+ create" | "- delete") {
         return Cow::Borrowed(text);
     }
-    let computes = text.starts_with(['=', '+', '-', '@', '\t', '\r', '＝', '＋', '－', '＠']);
-    if computes && text.parse::<f64>().is_err() { Cow::Owned(format!("'{text}")) } else { Cow::Borrowed(text) }
+    let is_formula = text.starts_with(['=', '+', '-', '@', '\t', '\r', '＝', '＋', '－', '＠']);
+    if is_formula && text.parse::<f64>().is_err() { Cow::Owned(format!("'{text}")) } else { Cow::Borrowed(text) }
 }
 
 #[cfg(test)]
@@ -158,8 +158,14 @@ mod tests {
 
     #[test]
     fn escapes_formulas_but_not_numbers() {
-        assert_eq!([inert("=1+2"), inert("@SUM(A1)"), inert("-x"), inert("+")], ["'=1+2", "'@SUM(A1)", "'-x", "'+"]);
-        assert_eq!([inert("-7"), inert("+1.5"), inert("a=b"), inert("")], ["-7", "+1.5", "a=b", ""]);
+        assert_eq!(
+            [escape_formula("=1+2"), escape_formula("@SUM(A1)"), escape_formula("-x"), escape_formula("+")],
+            ["'=1+2", "'@SUM(A1)", "'-x", "'+"]
+        );
+        assert_eq!(
+            [escape_formula("-7"), escape_formula("+1.5"), escape_formula("a=b"), escape_formula("")],
+            ["-7", "+1.5", "a=b", ""]
+        );
     }
 
     proptest! {

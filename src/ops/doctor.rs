@@ -6,12 +6,12 @@
 //! connection settings.
 
 mod advertised;
+mod membership;
 pub mod node;
+mod permissions;
 mod probe;
 mod reach;
-mod rights;
 mod settings;
-mod standing;
 
 use serde::Serialize;
 
@@ -57,7 +57,7 @@ impl Step {
     }
 
     /// Downgrades a failure to a warning.
-    fn soften(&mut self) {
+    fn downgrade_to_warning(&mut self) {
         if self.health == Health::Failed {
             self.health = Health::Warning;
         }
@@ -97,17 +97,17 @@ impl Report {
 }
 
 /// Runs all possible steps, and calls `on_step` after each one.
-pub async fn check(config: &ClientConfig, checkup: &Checkup, said: &mut (dyn FnMut(&Step) + Send)) -> Report {
+pub async fn check(config: &ClientConfig, checkup: &Checkup, on_step: &mut (dyn FnMut(&Step) + Send)) -> Report {
     let mut report = Report::default();
-    let mut note = |report: &mut Report, step: Step| {
-        said(&step);
+    let mut record = |report: &mut Report, step: Step| {
+        on_step(&step);
         report.steps.push(step);
     };
     for address in &config.bootstrap {
         let mut steps = Vec::new();
-        let answered = reach::reach(address, config, &mut steps).await;
-        steps.into_iter().for_each(|step| note(&mut report, step));
-        report.reached |= answered.is_ok();
+        let connected = reach::reach(address, config, &mut steps).await;
+        steps.into_iter().for_each(|step| record(&mut report, step));
+        report.reached |= connected.is_ok();
     }
     if !report.reached {
         return report;
@@ -116,34 +116,34 @@ pub async fn check(config: &ClientConfig, checkup: &Checkup, said: &mut (dyn FnM
     let metadata = match cluster.metadata(Topics::All).await {
         Ok(metadata) => metadata,
         Err(error) => {
-            let step = match reach::wanted_login(config).await {
+            let step = match reach::detect_required_sasl(config).await {
                 Some(step) => step,
                 None => Step::failed("metadata", "the cluster", &error),
             };
-            note(&mut report, step);
+            record(&mut report, step);
             return report;
         }
     };
     for broker in metadata.brokers.values() {
-        let step = advertised::look(broker, &metadata, config).await;
-        note(&mut report, step);
+        let step = advertised::check(broker, &metadata, config).await;
+        record(&mut report, step);
     }
     for step in probe::permissions(&cluster).await {
-        note(&mut report, step);
+        record(&mut report, step);
     }
-    for step in standing::look(&cluster).await {
-        note(&mut report, step);
+    for step in membership::check(&cluster).await {
+        record(&mut report, step);
     }
-    for step in settings::look(&cluster, &metadata, checkup).await {
-        note(&mut report, step);
+    for step in settings::check(&cluster, &metadata, checkup).await {
+        record(&mut report, step);
     }
     if let Some(group) = &checkup.group {
-        let step = rights::on_group(&cluster, group).await;
-        note(&mut report, step);
+        let step = permissions::check_group(&cluster, group).await;
+        record(&mut report, step);
     }
     if let Some(topic) = &checkup.topic {
         for step in probe::topic(&cluster, topic, checkup.write).await {
-            note(&mut report, step);
+            record(&mut report, step);
         }
     }
     report

@@ -67,9 +67,9 @@ pub async fn elect(
         topic_partitions: by_topic,
         timeout_ms: i32::try_from(cluster.config().request_timeout.as_millis()).unwrap_or(i32::MAX),
     };
-    let answer = cluster.request(Target::Controller, &request).await?;
-    ClientError::check(answer.error_code, None, || "cannot elect leaders".to_owned())?;
-    let results = answer.replica_election_results.into_iter().flat_map(|topic| {
+    let response = cluster.request(Target::Controller, &request).await?;
+    ClientError::check(response.error_code, None, || "cannot elect leaders".to_owned())?;
+    let results = response.replica_election_results.into_iter().flat_map(|topic| {
         let name = topic.topic;
         topic.partition_result.into_iter().map(move |p| (name.clone(), p))
     });
@@ -86,24 +86,28 @@ pub async fn elect(
 }
 
 /// Predicts the result of [`elect`] from the current metadata, without requesting an election.
-pub async fn foresee(
+pub async fn preview(
     cluster: &Cluster,
     kind: ElectionType,
     partitions: Option<&[(String, i32)]>,
 ) -> Result<Vec<Election>> {
     let topics = cluster.metadata(Topics::All).await?.topics;
-    let Some(wanted) = partitions else {
+    let Some(requested) = partitions else {
         let all = topics.iter().flat_map(|(name, topic)| topic.partitions.iter().map(move |p| (name, p)));
-        let all = all.map(|(name, p)| Election { topic: name.clone(), partition: p.index, outcome: outcome(kind, p) });
+        let all = all.map(|(name, p)| Election {
+            topic: name.clone(),
+            partition: p.index,
+            outcome: predict_outcome(kind, p),
+        });
         return Ok(all.filter(|election| election.outcome != ElectionOutcome::NotNeeded).collect());
     };
     let election = |(name, index): &(String, i32)| {
         let found = topics.get(name).and_then(|topic| topic.partitions.iter().find(|p| p.index == *index));
         let missing = || refused(ErrorCode::UnknownTopicOrPartition);
-        let outcome = found.map_or_else(missing, |partition| outcome(kind, partition));
+        let outcome = found.map_or_else(missing, |partition| predict_outcome(kind, partition));
         Election { topic: name.clone(), partition: *index, outcome }
     };
-    Ok(wanted.iter().map(election).collect())
+    Ok(requested.iter().map(election).collect())
 }
 
 const fn refused(code: ErrorCode) -> ElectionOutcome {
@@ -111,7 +115,7 @@ const fn refused(code: ErrorCode) -> ElectionOutcome {
 }
 
 /// Applies the controller's election rules, as far as the metadata allows.
-fn outcome(kind: ElectionType, partition: &Partition) -> ElectionOutcome {
+fn predict_outcome(kind: ElectionType, partition: &Partition) -> ElectionOutcome {
     let is_alive = |id: &i32| !partition.offline.contains(id);
     match (kind, partition.replicas.first()) {
         (ElectionType::Preferred, Some(first)) if *first == partition.leader => ElectionOutcome::NotNeeded,
@@ -144,19 +148,19 @@ mod tests {
 
     #[test]
     fn preferred_replica_must_be_in_sync_and_alive() {
-        let foreseen = |partition| outcome(ElectionType::Preferred, &partition);
-        assert_eq!(foreseen(partition(2, &[2, 1], &[])), ElectionOutcome::NotNeeded);
-        assert_eq!(foreseen(partition(1, &[2, 1], &[])), ElectionOutcome::WouldElect);
+        let predicted = |partition| predict_outcome(ElectionType::Preferred, &partition);
+        assert_eq!(predicted(partition(2, &[2, 1], &[])), ElectionOutcome::NotNeeded);
+        assert_eq!(predicted(partition(1, &[2, 1], &[])), ElectionOutcome::WouldElect);
         let not_available = refused(ErrorCode::PreferredLeaderNotAvailable);
-        assert_eq!(foreseen(partition(1, &[1], &[])), not_available);
-        assert_eq!(foreseen(partition(-1, &[2], &[2, 1])), not_available);
+        assert_eq!(predicted(partition(1, &[1], &[])), not_available);
+        assert_eq!(predicted(partition(-1, &[2], &[2, 1])), not_available);
     }
 
     #[test]
     fn unclean_election_needs_a_leaderless_partition_and_a_live_replica() {
-        let foreseen = |partition| outcome(ElectionType::Unclean, &partition);
-        assert_eq!(foreseen(partition(1, &[1], &[2])), ElectionOutcome::NotNeeded);
-        assert_eq!(foreseen(partition(-1, &[2], &[2])), ElectionOutcome::WouldElect);
-        assert_eq!(foreseen(partition(-1, &[2], &[2, 1])), refused(ErrorCode::EligibleLeadersNotAvailable));
+        let predicted = |partition| predict_outcome(ElectionType::Unclean, &partition);
+        assert_eq!(predicted(partition(1, &[1], &[2])), ElectionOutcome::NotNeeded);
+        assert_eq!(predicted(partition(-1, &[2], &[2])), ElectionOutcome::WouldElect);
+        assert_eq!(predicted(partition(-1, &[2], &[2, 1])), refused(ErrorCode::EligibleLeadersNotAvailable));
     }
 }

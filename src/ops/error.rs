@@ -37,7 +37,7 @@ pub enum OpsError {
 
 impl OpsError {
     /// Returns whether a retry may succeed, for example because a broker is down or has stale metadata.
-    pub fn may_pass(&self) -> bool {
+    pub fn is_retriable(&self) -> bool {
         let passes = |code: ErrorCode| code.is_retriable();
         match self {
             OpsError::Client(e) => e.is_unreachable() || e.code().is_some_and(passes),
@@ -109,20 +109,23 @@ pub struct Outcome<T = ()> {
     /// The item's name.
     pub name: String,
     /// The result.
-    #[serde(flatten, serialize_with = "outcome", bound(serialize = "T: Serialize"))]
+    #[serde(flatten, serialize_with = "serialize_outcome", bound(serialize = "T: Serialize"))]
     pub result: Result<T, Refusal>,
 }
 
 #[derive(Serialize)]
 #[serde(rename_all = "snake_case")]
-enum Shown<'a, T> {
+enum SerializedOutcome<'a, T> {
     Done(&'a T),
     Refused(&'a Refusal),
 }
 
-fn outcome<T: Serialize, S: serde::Serializer>(result: &Result<T, Refusal>, out: S) -> Result<S::Ok, S::Error> {
+fn serialize_outcome<T: Serialize, S: serde::Serializer>(
+    result: &Result<T, Refusal>,
+    out: S,
+) -> Result<S::Ok, S::Error> {
     match result {
-        Ok(value) => Shown::Done(value).serialize(out),
-        Err(refusal) => Shown::<T>::Refused(refusal).serialize(out),
+        Ok(value) => SerializedOutcome::Done(value).serialize(out),
+        Err(refusal) => SerializedOutcome::<T>::Refused(refusal).serialize(out),
     }
 }

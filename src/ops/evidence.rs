@@ -20,19 +20,19 @@ use logbus_wire::messages::describe_quorum::DescribeQuorumResponse;
 use logbus_wire::messages::metadata::MetadataRequest;
 
 /// Time to wait for a new controller. A leadership handover takes much less.
-const ELECTION: Duration = Duration::from_millis(700);
+const ELECTION_TIMEOUT: Duration = Duration::from_millis(700);
 /// Time to wait for a response from the active controller, which allows for GC pauses and slow disks.
-const SILENCE: Duration = Duration::from_secs(2);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// On slow machines or networks, the timeouts grow to this multiple of a simple request's round-trip time.
 const ROUND_TRIPS: u32 = 20;
 /// Upper limit for those timeouts. Anything slower counts as a failure.
-const LONGEST: Duration = Duration::from_secs(5);
+const MAX_TIMEOUT: Duration = Duration::from_secs(5);
 /// The message used when the cluster gives no reason.
-const NOBODY: &str = "no active controller is responding";
+const NO_CONTROLLER: &str = "no active controller is responding";
 /// Number of times to check again whether an unreachable broker is still listed as live.
-const LOOKS_AGAIN: usize = 3;
+const LIVENESS_RECHECKS: usize = 3;
 /// Delay between retries.
-const PAUSE: Duration = Duration::from_millis(200);
+const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// The nodes that confirmed the cluster's metadata, or failed to.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -102,17 +102,18 @@ impl Evidence {
     /// Returns the active controller, or the reason why there seems to be none. Does not wait for an election.
     pub async fn leader_now(cluster: &Cluster) -> Result<Result<Option<i32>, String>> {
         let metadata = cluster.metadata(Topics::None).await?;
-        let answer = cluster.ask_who_leads(Target::Any).await;
-        Ok(led_by(answer, &metadata).map_err(|told| told.unwrap_or_else(|| NOBODY.to_owned())))
+        let response = cluster.describe_quorum(Target::Any).await;
+        Ok(active_controller(response, &metadata)
+            .map_err(|message| message.unwrap_or_else(|| NO_CONTROLLER.to_owned())))
     }
 
     /// Returns whether all nodes responded.
-    pub const fn is_whole(&self) -> bool {
+    pub const fn is_complete(&self) -> bool {
         self.missing.is_empty()
     }
 
     /// Returns whether there is an active controller.
-    pub fn is_led(&self) -> bool {
+    pub fn has_controller(&self) -> bool {
         !self.missing.iter().any(|missing| matches!(missing, Missing::Controller { .. }))
     }
 
@@ -128,8 +129,8 @@ impl Evidence {
 /// Keeps the brokers that the cluster still lists as live a moment later. The cluster detects a crash within a fraction
 /// of a second, and a failure that it already knows about does not make its metadata stale.
 async fn still_live(cluster: &Cluster, mut silent: Vec<Missing>) -> Vec<Missing> {
-    for _ in 0..LOOKS_AGAIN {
-        sleep(PAUSE).await;
+    for _ in 0..LIVENESS_RECHECKS {
+        sleep(RETRY_DELAY).await;
         let Ok(now) = cluster.metadata(Topics::None).await else { return silent };
         silent.retain(|missing| !matches!(missing, Missing::Broker { id, .. } if !now.brokers.contains_key(id)));
         if silent.is_empty() {
@@ -140,16 +141,16 @@ async fn still_live(cluster: &Cluster, mut silent: Vec<Missing>) -> Vec<Missing>
 }
 
 async fn silent(cluster: &Cluster, metadata: &Metadata) -> Vec<Missing> {
-    let mut asked = JoinSet::new();
+    let mut requests = JoinSet::new();
     for broker in metadata.brokers.values().cloned() {
         let cluster = cluster.clone();
-        asked.spawn(async move {
+        requests.spawn(async move {
             let request = MetadataRequest { topics: Some(Vec::new()), ..Default::default() };
             let why = cluster.request(Target::Broker(broker.id), &request).await.err()?;
             Some(Missing::Broker { id: broker.id, address: broker.address(), why: why.reason() })
         });
     }
-    let mut silent: Vec<Missing> = asked.join_all().await.into_iter().flatten().collect();
+    let mut silent: Vec<Missing> = requests.join_all().await.into_iter().flatten().collect();
     silent.sort_rows_by_key(|missing| if let Missing::Broker { id, .. } = missing { *id } else { -1 });
     silent
 }
@@ -158,35 +159,36 @@ async fn silent(cluster: &Cluster, metadata: &Metadata) -> Vec<Missing> {
 /// be none.
 async fn controller(cluster: &Cluster, metadata: &Metadata) -> Result<Option<i32>, String> {
     // Connection errors surface in the requests below.
-    let _ = cluster.prepare_to_ask(Target::Any).await;
-    let begun = Instant::now();
+    let _ = cluster.prepare_describe_quorum(Target::Any).await;
+    let started = Instant::now();
     let _ = cluster.metadata(Topics::None).await;
-    let round_trip = begun.elapsed();
-    let slowly = |usual: Duration| Instant::now() + usual.max(round_trip * ROUND_TRIPS).min(LONGEST);
+    let round_trip = started.elapsed();
+    let deadline = |usual: Duration| Instant::now() + usual.max(round_trip * ROUND_TRIPS).min(MAX_TIMEOUT);
     // A longer timeout for slow brokers also applies to the controller.
-    let patience = cluster.config().patience.unwrap_or_default();
-    let (until, silent_until) = (slowly(ELECTION), slowly(SILENCE).max(Instant::now() + patience));
-    let mut why = NOBODY.to_owned();
+    let client_timeout = cluster.config().patience.unwrap_or_default();
+    let (until, response_deadline) =
+        (deadline(ELECTION_TIMEOUT), deadline(RESPONSE_TIMEOUT).max(Instant::now() + client_timeout));
+    let mut why = NO_CONTROLLER.to_owned();
     loop {
-        match timeout_at(silent_until, cluster.ask_who_leads(Target::Any)).await {
+        match timeout_at(response_deadline, cluster.describe_quorum(Target::Any)).await {
             Err(_) => break,
-            Ok(answer) => match led_by(answer, metadata) {
+            Ok(response) => match active_controller(response, metadata) {
                 Ok(id) => return Ok(id),
-                Err(told) => why = told.unwrap_or(why),
+                Err(message) => why = message.unwrap_or(why),
             },
         }
-        if Instant::now() + PAUSE >= until {
+        if Instant::now() + RETRY_DELAY >= until {
             break;
         }
-        sleep(PAUSE).await;
+        sleep(RETRY_DELAY).await;
     }
     // One broker may have lost the controller while others have not.
     for (id, broker) in &metadata.brokers {
-        let until = Instant::now() + PAUSE.max(round_trip * ROUND_TRIPS / 4).min(LONGEST);
-        if let Ok(answer) = timeout_at(until, cluster.ask_who_leads(Target::Broker(*id))).await
-            && let Ok(leader) = led_by(answer, metadata)
+        let until = Instant::now() + RETRY_DELAY.max(round_trip * ROUND_TRIPS / 4).min(MAX_TIMEOUT);
+        if let Ok(response) = timeout_at(until, cluster.describe_quorum(Target::Broker(*id))).await
+            && let Ok(leader) = active_controller(response, metadata)
         {
-            cluster.begin_with(broker);
+            cluster.prefer_broker(broker);
             return Ok(leader);
         }
     }
@@ -194,24 +196,24 @@ async fn controller(cluster: &Cluster, metadata: &Metadata) -> Result<Option<i32
 }
 
 /// Returns the active controller that a DescribeQuorum response proves to exist.
-fn led_by(
-    answer: Result<DescribeQuorumResponse, ClientError>,
+fn active_controller(
+    response: Result<DescribeQuorumResponse, ClientError>,
     metadata: &Metadata,
 ) -> Result<Option<i32>, Option<String>> {
     let named = || Ok((metadata.controller >= 0).then_some(metadata.controller));
-    let answer = match answer {
-        Ok(answer) => answer,
+    let response = match response {
+        Ok(response) => response,
         // Without DescribeQuorum, the controller ID in the metadata is the only evidence.
         Err(ClientError::Unsupported { .. }) if metadata.controller >= 0 => return named(),
         Err(_) => return Err(None),
     };
-    match ErrorCode::from_code(answer.error_code) {
+    match ErrorCode::from_code(response.error_code) {
         ErrorCode::None => {}
         // The authorization error came from the controller, so there is one.
         ErrorCode::ClusterAuthorizationFailed => return named(),
-        _ => return Err(answer.error_message.filter(|message| !message.is_empty())),
+        _ => return Err(response.error_message.filter(|message| !message.is_empty())),
     }
-    let leader = answer.topics.iter().flat_map(|topic| &topic.partitions).map(|p| p.leader_id).find(|id| *id >= 0);
+    let leader = response.topics.iter().flat_map(|topic| &topic.partitions).map(|p| p.leader_id).find(|id| *id >= 0);
     leader.map(Some).ok_or(None)
 }
 
@@ -240,11 +242,12 @@ mod tests {
     #[test]
     fn only_a_leader_id_or_an_authorization_error_proves_an_active_controller() {
         let metadata = Metadata { controller: 2, ..Default::default() };
-        assert_eq!(led_by(answer(3, ErrorCode::None, ""), &metadata), Ok(Some(3)));
-        assert_eq!(led_by(answer(-1, ErrorCode::ClusterAuthorizationFailed, ""), &metadata), Ok(Some(2)));
-        assert_eq!(led_by(answer(-1, ErrorCode::None, ""), &metadata), Err(None));
-        let told = led_by(answer(3, ErrorCode::NotController, "no active controller since noon"), &metadata);
-        assert_eq!(told, Err(Some("no active controller since noon".to_owned())));
+        assert_eq!(active_controller(answer(3, ErrorCode::None, ""), &metadata), Ok(Some(3)));
+        assert_eq!(active_controller(answer(-1, ErrorCode::ClusterAuthorizationFailed, ""), &metadata), Ok(Some(2)));
+        assert_eq!(active_controller(answer(-1, ErrorCode::None, ""), &metadata), Err(None));
+        let message =
+            active_controller(answer(3, ErrorCode::NotController, "no active controller since noon"), &metadata);
+        assert_eq!(message, Err(Some("no active controller since noon".to_owned())));
     }
 
     /// Returns a client with a long timeout, for a cluster whose controller responds after the default timeout.
@@ -252,7 +255,7 @@ mod tests {
         let slow = scripted::cluster(|asked| match asked.key {
             ApiKey::DescribeCluster => asked.answer(&DescribeClusterResponse::default()),
             ApiKey::DescribeQuorum => {
-                tokio::task::block_in_place(|| std::thread::sleep(2 * SILENCE));
+                tokio::task::block_in_place(|| std::thread::sleep(2 * RESPONSE_TIMEOUT));
                 asked.answer(&answer(3, ErrorCode::None, "").unwrap())
             }
             _ => None,

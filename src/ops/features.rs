@@ -40,17 +40,17 @@ pub struct Feature {
 pub async fn describe(cluster: &Cluster, side: Side) -> Result<Features> {
     let cluster = cluster::administrator(cluster, side).await?;
     let connection = cluster.connection(Target::Any).await?;
-    let answer = &connection.versions().response;
+    let response = &connection.versions().response;
     let mut features: BTreeMap<&str, Feature> = BTreeMap::new();
-    for f in &answer.supported_features {
+    for f in &response.supported_features {
         let feature = Feature { name: f.name.clone(), min: f.min_version, max: f.max_version, finalized: 0 };
         features.insert(&f.name, feature);
     }
-    for f in &answer.finalized_features {
+    for f in &response.finalized_features {
         let unsupported = || Feature { name: f.name.clone(), min: 0, max: 0, finalized: 0 };
         features.entry(&f.name).or_insert_with(unsupported).finalized = f.max_version_level;
     }
-    let epoch = (answer.finalized_features_epoch >= 0).then_some(answer.finalized_features_epoch);
+    let epoch = (response.finalized_features_epoch >= 0).then_some(response.finalized_features_epoch);
     Ok(Features { epoch, features: features.into_values().collect() })
 }
 
@@ -87,12 +87,12 @@ pub async fn update(
         validate_only: dry_run,
     };
     let target = if side == Side::Brokers { Target::Controller } else { Target::Any };
-    let answer = cluster.request(target, &request).await?;
-    let whole = Refusal::check(answer.error_code, answer.error_message);
+    let response = cluster.request(target, &request).await?;
+    let top_level = Refusal::check(response.error_code, response.error_message);
     let mut each: BTreeMap<String, Result<(), Refusal>> =
-        answer.results.into_iter().map(|r| (r.feature, Refusal::check(r.error_code, r.error_message))).collect();
+        response.results.into_iter().map(|r| (r.feature, Refusal::check(r.error_code, r.error_message))).collect();
     let outcome = |name: &String| {
-        let result = whole.clone().and_then(|()| each.remove(name).unwrap_or(Ok(())));
+        let result = top_level.clone().and_then(|()| each.remove(name).unwrap_or(Ok(())));
         Outcome { name: name.clone(), result }
     };
     Ok(updates.keys().map(outcome).collect())

@@ -1,22 +1,22 @@
 //! Lists, describes and deletes groups, and reads and resets their offsets.
 
 mod change;
+mod coordinator;
 mod describe;
 mod evict;
 mod list;
 mod offset_rows;
 mod offsets;
-mod place;
 pub mod reset;
 pub mod saved;
 pub mod share;
 pub mod streams;
 pub mod streams_reset;
-pub mod way_back;
+pub mod undo_file;
 
 pub use change::{delete, delete_offsets, may_delete, may_delete_offsets};
 pub use describe::{DescribedGroup, Member, describe, describe_any, describe_listed, describe_one};
 pub use evict::{evict, execute_evicting};
-pub use list::{ListedGroup, list, list_as_answered};
+pub use list::{ListedGroup, list, list_unsorted};
 pub use offset_rows::OffsetRows;
-pub use offsets::{PartitionLag, offsets, offsets_of, whole_offsets};
+pub use offsets::{PartitionLag, all_partition_offsets, offsets, offsets_of};

@@ -5,18 +5,18 @@
 //! `certificates` decides when a certificate expires too soon.
 
 pub mod certificates;
+mod checks;
 mod consumers;
 mod facts;
-mod judge;
 mod tombstones;
 
 use std::time::Duration;
 
 use serde::Serialize;
 
+pub use checks::evaluate;
 pub(crate) use facts::min_isrs;
 pub use facts::{Facts, GroupLag, gather};
-pub use judge::judge;
 
 use crate::Result;
 use logbus_client::Cluster;
@@ -73,7 +73,7 @@ impl Default for Limits {
 
 /// Sampling options for the checks.
 #[derive(Clone, Copy, Debug)]
-pub struct Look {
+pub struct Sampling {
     /// Time for which ISRs, request latency and traffic are sampled. Zero skips the checks that need a sample.
     pub sample: Duration,
     /// A broker's network capacity in bytes per second. Without it, network usage is unknown.
@@ -132,13 +132,13 @@ pub struct Check {
 ///
 /// # Errors
 /// [`crate::OpsError`] if the cluster is unreachable. A value that it does not report gives a check of level unknown.
-pub async fn check(cluster: &Cluster, look: Look, limits: &Limits) -> Result<Vec<Check>> {
-    let (facts, gaps) = facts::gather_with_gaps(cluster, look).await?;
-    let mut checks = judge(&facts, limits);
+pub async fn check(cluster: &Cluster, sampling: Sampling, limits: &Limits) -> Result<Vec<Check>> {
+    let (facts, gaps) = facts::gather_with_gaps(cluster, sampling).await?;
+    let mut checks = evaluate(&facts, limits);
     if let Some(lag) = checks.iter_mut().find(|check| check.check == consumers::LAG_CHECK) {
         consumers::qualify_lag(lag, &gaps);
     }
-    if !look.sample.is_zero() {
+    if !sampling.sample.is_zero() {
         checks.extend(consumers::rebalancing(cluster, facts.lags.as_deref().unwrap_or_default(), &gaps, limits).await);
     }
     checks.extend(tombstones::waiting(cluster, &facts, limits).await);

@@ -6,19 +6,19 @@ use super::reassign::requests::moving;
 use logbus_client::{At, Cluster, Metadata, Partition};
 
 /// Replicas that reassignments are adding, by partition. They are expected to be out of sync.
-pub type Made = BTreeMap<At, Vec<i32>>;
+pub type AddingReplicas = BTreeMap<At, Vec<i32>>;
 
 /// Returns the replicas that should be in sync but are not. Without a leader, no replica is in sync.
-pub fn out_of_sync(replicas: &[i32], isr: &[i32], leader: Option<i32>, made: &[i32]) -> Vec<i32> {
-    let is_out = |id: &&i32| (leader.is_none() || !isr.contains(id)) && !made.contains(id);
+pub fn out_of_sync(replicas: &[i32], isr: &[i32], leader: Option<i32>, adding: &[i32]) -> Vec<i32> {
+    let is_out = |id: &&i32| (leader.is_none() || !isr.contains(id)) && !adding.contains(id);
     replicas.iter().filter(is_out).copied().collect()
 }
 
 /// Applies [`out_of_sync`] to a partition from a Metadata response.
-pub fn out_of(topic: &str, partition: &Partition, made: &Made) -> Vec<i32> {
-    let made = made.get(&(topic.to_owned(), partition.index)).map_or(&[][..], Vec::as_slice);
+pub fn out_of(topic: &str, partition: &Partition, adding: &AddingReplicas) -> Vec<i32> {
+    let adding = adding.get(&(topic.to_owned(), partition.index)).map_or(&[][..], Vec::as_slice);
     let leader = (partition.leader >= 0).then_some(partition.leader);
-    out_of_sync(&partition.replicas, &partition.isr, leader, made)
+    out_of_sync(&partition.replicas, &partition.isr, leader, adding)
 }
 
 /// Returns the number of in-sync replicas that `acks=all` requires: `min.insync.replicas`, capped at the replica count.
@@ -28,10 +28,10 @@ pub fn needed(min_isr: usize, replicas: usize) -> usize {
 
 /// Returns the replicas that reassignments are adding. Sends a request only if some replica is out of sync, which is
 /// rare. If the request fails, the result is empty, so that every out-of-sync replica is reported.
-pub async fn made(cluster: &Cluster, metadata: &Metadata) -> Made {
+pub async fn adding_replicas(cluster: &Cluster, metadata: &Metadata) -> AddingReplicas {
     let mut partitions = metadata.topics.values().flat_map(|topic| &topic.partitions);
     if partitions.all(|p| p.isr.len() == p.replicas.len()) {
-        return Made::new();
+        return AddingReplicas::new();
     }
     let moving = moving(cluster, None).await.unwrap_or_default();
     moving.into_iter().map(|(at, moving)| (at, moving.adding)).collect()

@@ -20,11 +20,11 @@ use logbus_client::{At, Cluster, Target, Topics};
 use logbus_wire::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 
 /// Maximum number of partitions per request.
-const PAGE: i32 = 2_000;
+const PARTITIONS_PER_REQUEST: i32 = 2_000;
 /// The replica ID that may request offsets from a follower (`ListOffsetsRequest.DEBUGGING_REPLICA_ID`).
 const DEBUGGING_REPLICA: i32 = -2;
 /// Timeout for DescribeQuorum, which gives the time of each broker's last fetch.
-const PATIENCE: Duration = Duration::from_secs(1);
+const QUORUM_TIMEOUT: Duration = Duration::from_secs(1);
 /// The ListOffsets timestamp for the log end offset.
 const LATEST: i64 = -1;
 
@@ -48,7 +48,7 @@ pub struct OutOfSync {
     /// Number of bytes on disk that the replica is behind the leader.
     pub behind_bytes: Option<i64>,
     /// The reason.
-    pub why: Why,
+    pub why: OutOfSyncReason,
     /// Time at which it left the ISR, in milliseconds. `None` if the active controller's log cannot be read from here
     /// or does not go back that far.
     pub since_ms: Option<i64>,
@@ -61,7 +61,7 @@ pub struct OutOfSync {
 /// The reason why a replica is out of sync.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Why {
+pub enum OutOfSyncReason {
     /// No broker with this ID is registered.
     NotRegistered,
     /// The broker is registered, but sends no heartbeats, or is starting or stopping.
@@ -86,7 +86,7 @@ struct Brokers {
 /// [`crate::OpsError`] if the cluster is unreachable or a named topic cannot be described.
 pub async fn out_of_sync(cluster: &Cluster, names: Option<&[String]>) -> Result<Vec<OutOfSync>> {
     let mut described: Vec<DescribedTopic> = Vec::new();
-    for (name, topic) in topics::describe(cluster, names, PAGE).await? {
+    for (name, topic) in topics::describe(cluster, names, PARTITIONS_PER_REQUEST).await? {
         match topic {
             Ok(topic) => described.push(topic),
             Err(refusal) if names.is_some() => return Err(refusal.about(format!("cannot describe {name}"))),
@@ -100,8 +100,8 @@ pub async fn out_of_sync(cluster: &Cluster, names: Option<&[String]>) -> Result<
     let mut found = Vec::new();
     for topic in &described {
         for p in &topic.partitions {
-            let made = moving.get(&(topic.name.clone(), p.partition)).map_or(&[][..], |moving| &moving.adding);
-            for replica in in_sync::out_of_sync(&p.replicas, &p.isr, p.leader, made) {
+            let adding = moving.get(&(topic.name.clone(), p.partition)).map_or(&[][..], |moving| &moving.adding);
+            for replica in in_sync::out_of_sync(&p.replicas, &p.isr, p.leader, adding) {
                 found.push(OutOfSync {
                     topic: topic.name.clone(),
                     partition: p.partition,
@@ -112,14 +112,14 @@ pub async fn out_of_sync(cluster: &Cluster, names: Option<&[String]>) -> Result<
                     behind_records: None,
                     behind_bytes: None,
                     since_ms: None,
-                    why: why(&brokers.live, &brokers.fenced, &p.offline, replica),
+                    why: classify(&brokers.live, &brokers.fenced, &p.offline, replica),
                     full_disk: None,
                     silent_ms: brokers.silent.get(&replica).copied().filter(|_| !brokers.live.contains(&replica)),
                 });
             }
         }
     }
-    measure(cluster, &brokers.live, &mut found).await;
+    measure_lag(cluster, &brokers.live, &mut found).await;
     if let Some(quorum) = brokers.quorum.filter(|_| !found.is_empty()) {
         let topics = described.into_iter().map(|topic| (topic.name, topic.id)).collect();
         since::fill(cluster, &quorum, &topics, &mut found).await;
@@ -127,12 +127,12 @@ pub async fn out_of_sync(cluster: &Cluster, names: Option<&[String]>) -> Result<
     Ok(found)
 }
 
-fn why(live: &BTreeSet<i32>, fenced: &BTreeSet<i32>, offline: &[i32], replica: i32) -> Why {
+fn classify(live: &BTreeSet<i32>, fenced: &BTreeSet<i32>, offline: &[i32], replica: i32) -> OutOfSyncReason {
     match (live.contains(&replica), fenced.contains(&replica)) {
-        (true, _) if offline.contains(&replica) => Why::OfflineDir,
-        (true, _) => Why::Lagging,
-        (false, true) => Why::Fenced,
-        (false, false) => Why::NotRegistered,
+        (true, _) if offline.contains(&replica) => OutOfSyncReason::OfflineDir,
+        (true, _) => OutOfSyncReason::Lagging,
+        (false, true) => OutOfSyncReason::Fenced,
+        (false, false) => OutOfSyncReason::NotRegistered,
     }
 }
 
@@ -146,7 +146,7 @@ async fn brokers(cluster: &Cluster) -> Result<Brokers> {
     };
     let mut silent = BTreeMap::new();
     // Without an active controller, there is no response.
-    let quorum = timeout(PATIENCE, quorum::describe(cluster, Side::Brokers)).await.ok().and_then(Result::ok);
+    let quorum = timeout(QUORUM_TIMEOUT, quorum::describe(cluster, Side::Brokers)).await.ok().and_then(Result::ok);
     if let Some(quorum) = &quorum
         && let Some(now) = quorum.leader().and_then(|leader| leader.last_fetch)
     {
@@ -158,19 +158,19 @@ async fn brokers(cluster: &Cluster) -> Result<Brokers> {
 }
 
 /// Fills in how far each replica is behind, from log end offsets and from sizes on disk.
-async fn measure(cluster: &Cluster, live: &BTreeSet<i32>, found: &mut [OutOfSync]) {
+async fn measure_lag(cluster: &Cluster, live: &BTreeSet<i32>, found: &mut [OutOfSync]) {
     let involved: BTreeSet<i32> =
         found.iter().flat_map(|f| f.leader.into_iter().chain([f.replica])).filter(|id| live.contains(id)).collect();
     let involved: Vec<i32> = involved.into_iter().collect();
     let sizes = log_dirs::describe(cluster, &involved).await;
-    let mut asked = JoinSet::new();
+    let mut requests = JoinSet::new();
     for &broker in &involved {
-        let of = |f: &&OutOfSync| f.leader == Some(broker) || f.replica == broker;
-        let wanted: BTreeSet<At> = found.iter().filter(of).map(|f| (f.topic.clone(), f.partition)).collect();
+        let on_broker = |f: &&OutOfSync| f.leader == Some(broker) || f.replica == broker;
+        let wanted: BTreeSet<At> = found.iter().filter(on_broker).map(|f| (f.topic.clone(), f.partition)).collect();
         let cluster = cluster.clone();
-        asked.spawn(async move { (broker, log_ends(&cluster, broker, &wanted).await) });
+        requests.spawn(async move { (broker, log_ends(&cluster, broker, &wanted).await) });
     }
-    let ends: BTreeMap<i32, BTreeMap<At, i64>> = asked.join_all().await.into_iter().collect();
+    let ends: BTreeMap<i32, BTreeMap<At, i64>> = requests.join_all().await.into_iter().collect();
     for f in found {
         let Some(leader) = f.leader else { continue };
         let at = (f.topic.clone(), f.partition);
@@ -178,21 +178,20 @@ async fn measure(cluster: &Cluster, live: &BTreeSet<i32>, found: &mut [OutOfSync
         f.behind_records = end(leader).zip(end(f.replica)).map(|(ahead, behind)| (ahead - behind).max(0));
         let size = |broker: i32| {
             let dirs = sizes.get(&broker)?.as_ref().ok()?;
-            size_of(dirs, &f.topic, f.partition)
+            replica_size(dirs, &f.topic, f.partition)
         };
-        f.full_disk = sizes
-            .get(&f.replica)
-            .and_then(|dirs| dirs.as_ref().ok())
-            .and_then(|dirs| log_dirs::full_disk(dirs.iter().filter(|dir| holds(dir, &f.topic, f.partition))));
+        f.full_disk = sizes.get(&f.replica).and_then(|dirs| dirs.as_ref().ok()).and_then(|dirs| {
+            log_dirs::full_disk(dirs.iter().filter(|dir| contains_replica(dir, &f.topic, f.partition)))
+        });
         f.behind_bytes = size(leader).zip(size(f.replica)).map(|(ahead, behind)| (ahead - behind).max(0));
     }
 }
 
-fn holds(dir: &LogDirDescription, topic: &str, partition: i32) -> bool {
+fn contains_replica(dir: &LogDirDescription, topic: &str, partition: i32) -> bool {
     dir.replicas.iter().any(|r| r.partition == partition && r.topic == topic)
 }
 
-fn size_of(dirs: &[LogDirDescription], topic: &str, partition: i32) -> Option<i64> {
+fn replica_size(dirs: &[LogDirDescription], topic: &str, partition: i32) -> Option<i64> {
     let mut replicas = dirs.iter().flat_map(|dir| &dir.replicas);
     replicas.find(|r| !r.is_future && r.partition == partition && r.topic == topic).map(|r| r.size)
 }
@@ -213,9 +212,9 @@ async fn log_ends(cluster: &Cluster, broker: i32, partitions: &BTreeSet<At>) -> 
         ..Default::default()
     };
     let Ok(connection) = cluster.connection(Target::Broker(broker)).await else { return BTreeMap::new() };
-    let Ok(answer) = connection.send(&request).await else { return BTreeMap::new() };
+    let Ok(response) = connection.send(&request).await else { return BTreeMap::new() };
     let mut ends = BTreeMap::new();
-    for topic in answer.topics {
+    for topic in response.topics {
         for p in topic.partitions.into_iter().filter(|p| p.error_code == 0 && p.offset >= 0) {
             ends.insert((topic.name.clone(), p.partition_index), p.offset);
         }
@@ -230,9 +229,9 @@ mod tests {
     #[test]
     fn reports_the_most_specific_reason() {
         let (live, fenced) = (BTreeSet::from([1, 2]), BTreeSet::from([3]));
-        assert_eq!(why(&live, &fenced, &[], 2), Why::Lagging);
-        assert_eq!(why(&live, &fenced, &[2], 2), Why::OfflineDir);
-        assert_eq!(why(&live, &fenced, &[3], 3), Why::Fenced);
-        assert_eq!(why(&live, &fenced, &[4], 4), Why::NotRegistered);
+        assert_eq!(classify(&live, &fenced, &[], 2), OutOfSyncReason::Lagging);
+        assert_eq!(classify(&live, &fenced, &[2], 2), OutOfSyncReason::OfflineDir);
+        assert_eq!(classify(&live, &fenced, &[3], 3), OutOfSyncReason::Fenced);
+        assert_eq!(classify(&live, &fenced, &[4], 4), OutOfSyncReason::NotRegistered);
     }
 }

@@ -22,7 +22,7 @@ pub use position::GroupPosition;
 pub use sample::activities;
 pub(crate) use sample::{missing_coordinators, rebalance_loops};
 pub(crate) use unread::discount_markers;
-pub use verdict::{Facts, Reader, Verdict, Watched, judge, judge_with};
+pub use verdict::{Facts, Reader, Verdict, Watched, evaluate, evaluate_with};
 
 use crate::groups::{self, DescribedGroup, ListedGroup, PartitionLag};
 use crate::transactions::HeldBack;
@@ -100,7 +100,10 @@ impl TopicLag {
             }
         }
         if self.deleted_unread > 0 {
-            text.push_str(&format!("; {} deleted unread", plural(verdict::grouped(self.deleted_unread), "record")));
+            text.push_str(&format!(
+                "; {} deleted unread",
+                plural(verdict::with_separators(self.deleted_unread), "record")
+            ));
         }
         text
     }
@@ -157,7 +160,7 @@ pub struct Lags {
 }
 
 /// Maximum sample duration while some brokers do not respond.
-const SAMPLE_IN_TROUBLE: Duration = Duration::from_secs(1);
+const MAX_DEGRADED_SAMPLE: Duration = Duration::from_secs(1);
 
 /// Returns the lag of the given groups, or of all consumer groups, with one row per topic. Waits for `sample` to
 /// measure consume rates. A zero `sample` skips that.
@@ -179,15 +182,15 @@ pub async fn current_lag(cluster: &Cluster, groups: &[String]) -> Result<Lags> {
 }
 
 async fn measure(cluster: &Cluster, only: Option<&[String]>, sample: Duration, with_history: bool) -> Result<Lags> {
-    let mut untold = Vec::new();
+    let mut failures = Vec::new();
     let described = match only {
         None => {
             let (listed, silent) = groups::list(cluster, &[], &[]).await?;
-            untold.extend(silent.into_iter().map(|(id, why)| {
+            failures.extend(silent.into_iter().map(|(id, why)| {
                 let subject = format!("groups of broker {id}");
                 (subject.clone(), why.about(subject))
             }));
-            untold.extend(missing_coordinators(cluster).await?);
+            failures.extend(missing_coordinators(cluster).await?);
             let is_reader = |g: &ListedGroup| matches!(g.protocol_type.as_str(), "consumer" | "share" | "streams" | "");
             let readers: Vec<ListedGroup> = listed.into_iter().filter(is_reader).collect();
             groups::describe_listed(cluster, &readers).await?
@@ -195,20 +198,20 @@ async fn measure(cluster: &Cluster, only: Option<&[String]>, sample: Duration, w
         Some(names) => groups::describe_any(cluster, names).await?,
     };
     let mut groups = Vec::with_capacity(described.len());
-    for (name, answer) in described {
-        match answer {
+    for (name, result) in described {
+        match result {
             Ok(group) => groups.push(group),
-            Err(e) => untold.push((subject(&name), e.into())),
+            Err(e) => failures.push((subject(&name), e.into())),
         }
     }
     let at = Instant::now();
     let before = groups::offsets_of(cluster, &groups).await?;
     // During an outage, a quick partial result matters more than consume rates.
-    let tells_all = |offsets: &Result<Vec<PartitionLag>>| {
+    let has_no_errors = |offsets: &Result<Vec<PartitionLag>>| {
         offsets.as_ref().is_ok_and(|partitions| partitions.iter().all(|partition| partition.error.is_none()))
     };
-    let is_whole = untold.is_empty() && before.iter().all(tells_all);
-    let sample = if is_whole { sample } else { sample.min(SAMPLE_IN_TROUBLE) };
+    let is_complete = failures.is_empty() && before.iter().all(has_no_errors);
+    let sample = if is_complete { sample } else { sample.min(MAX_DEGRADED_SAMPLE) };
     let mut histories = HashMap::new();
     let (read, after) = if sample.is_zero() || groups.is_empty() {
         (None, before)
@@ -218,36 +221,39 @@ async fn measure(cluster: &Cluster, only: Option<&[String]>, sample: Duration, w
         let after = groups::offsets_of(cluster, &groups).await?;
         (Some((before, seconds)), after)
     };
-    let mut standing = Vec::with_capacity(after.len());
-    for (group, told) in groups.iter().zip(after) {
-        standing.push(told.unwrap_or_else(|e| {
-            untold.push((subject(&group.group), e));
+    let mut lags_by_group = Vec::with_capacity(after.len());
+    for (group, result) in groups.iter().zip(after) {
+        lags_by_group.push(result.unwrap_or_else(|e| {
+            failures.push((subject(&group.group), e));
             Vec::new()
         }));
     }
     if with_history {
-        histories.extend(sample::read_histories(cluster, &groups, &standing).await);
+        histories.extend(sample::read_histories(cluster, &groups, &lags_by_group).await);
     }
     let history_ms = TimestampMs::now().0;
-    for (group, rows) in groups.iter().zip(&mut standing).filter(|(_, rows)| rows.is_empty()) {
+    for (group, rows) in groups.iter().zip(&mut lags_by_group).filter(|(_, rows)| rows.is_empty()) {
         let Some(history) = histories.get(&group.group) else { continue };
         let is_active = !group.members.is_empty() || history.rebalance_loop(history_ms).is_some();
-        if is_active && !group.is_share() && untold.iter().all(|(failed, _)| *failed != subject(&group.group)) {
+        if is_active && !group.is_share() && failures.iter().all(|(failed, _)| *failed != subject(&group.group)) {
             *rows = group.uncommitted_offsets(cluster, history.topics()).await?;
         }
     }
-    let all: Vec<&PartitionLag> = standing.iter().flatten().collect();
-    let (waiting, arrival, held) =
-        tokio::join!(first_unread(cluster, &standing), arrival(cluster, &all), held_back(cluster, all.iter().copied()));
+    let all: Vec<&PartitionLag> = lags_by_group.iter().flatten().collect();
+    let (waiting, arrival, held) = tokio::join!(
+        first_unread(cluster, &lags_by_group),
+        arrival_rates(cluster, &all),
+        held_back(cluster, all.iter().copied())
+    );
     let time_ms = TimestampMs::now().0;
     let mut rows = Vec::new();
-    for (at, (group, partitions)) in groups.iter().zip(&standing).enumerate() {
+    for (at, (group, partitions)) in groups.iter().zip(&lags_by_group).enumerate() {
         let old = read.as_ref().and_then(|(before, seconds)| Some((before[at].as_ref().ok()?.as_slice(), *seconds)));
         let activities = histories.remove(&group.group).unwrap_or_default().activities(group, partitions, history_ms);
-        let now = Now { waiting: &waiting[at], activities: &activities, arrival: &arrival, held: &held, time_ms };
+        let now = Snapshot { waiting: &waiting[at], activities: &activities, arrival: &arrival, held: &held, time_ms };
         rows.extend(by_topic(group, partitions, old, &now));
     }
-    Ok(Lags { rows, untold })
+    Ok(Lags { rows, untold: failures })
 }
 
 fn subject(group: &str) -> String {
@@ -255,7 +261,7 @@ fn subject(group: &str) -> String {
 }
 
 /// Partition data other than offsets, as of the end of the sample.
-struct Now<'a> {
+struct Snapshot<'a> {
     /// The group's first unread record, by partition.
     waiting: &'a BTreeMap<At, Unread>,
     /// The evidence for each of the group's partitions, in their order.
@@ -273,7 +279,7 @@ fn by_topic(
     group: &DescribedGroup,
     partitions: &[PartitionLag],
     old: Option<(&[PartitionLag], f64)>,
-    now: &Now<'_>,
+    now: &Snapshot<'_>,
 ) -> Vec<TopicLag> {
     let owned: BTreeSet<&At> = group.members.iter().flat_map(|member| &member.assignment).collect();
     // During a rebalance, any member may get any partition.
@@ -283,13 +289,13 @@ fn by_topic(
         let at = (p.topic.clone(), p.partition);
         let next = now.waiting.get(&at).and_then(|unread| unread.next);
         Facts {
-            standing: p.standing(),
+            standing: p.position(),
             counted: if next == Some(Next::Nothing) { Some(0) } else { p.lag },
             is_read: !group.members.is_empty() && (!is_settled || owned.contains(&at)),
             waits_ms: next.and_then(Next::written).filter(is_plausible).map(|since| lag_ms(since, now.time_ms)),
             in_rate: now.arrival.get(&at).copied(),
             watched: old.and_then(|(before, seconds)| {
-                let before = find(before, p)?;
+                let before = find_partition(before, p)?;
                 Some(Watched { seconds, moved: p.committed? - before.committed?, lag_before: before.lag? })
             }),
         }
@@ -312,33 +318,33 @@ fn row(
     partitions: &[(&PartitionLag, Facts, &Activity)],
     readers: &BTreeMap<Option<usize>, Reader>,
     is_sampled: bool,
-    now: &Now<'_>,
+    now: &Snapshot<'_>,
 ) -> TopicLag {
-    let judged = |(p, facts, activity): &(&PartitionLag, Facts, &Activity)| {
+    let evaluated = |(p, facts, activity): &(&PartitionLag, Facts, &Activity)| {
         let unread = now.waiting.get(&(p.topic.clone(), p.partition));
         let waiting_since_ms = unread.and_then(|unread| unread.next?.written());
         let waits_ms = waiting_since_ms.map(|since| lag_ms(since, now.time_ms));
         let (verdict, drains_in_s) = match p.reason() {
             Some(reason) => (Verdict::Untold { reason }, None),
-            None => judge_with(facts, &readers.get(&p.member).copied().unwrap_or_default(), activity),
+            None => evaluate_with(facts, &readers.get(&p.member).copied().unwrap_or_default(), activity),
         };
-        let mut judged = JudgedPartition {
+        let mut evaluated = JudgedPartition {
             standing: (*p).clone(),
             lag_ms: if facts.counted == Some(0) { Some(0) } else { waits_ms },
             waiting_since_ms,
-            deleted_unread: p.standing().map_or(0, |standing| standing.deleted_unread()),
+            deleted_unread: p.position().map_or(0, |standing| standing.deleted_unread()),
             verdict,
         };
-        judged.explain(now.held, unread.map(|unread| unread.offset), activity);
-        (judged, drains_in_s)
+        evaluated.apply_held_back(now.held, unread.map(|unread| unread.offset), activity);
+        (evaluated, drains_in_s)
     };
     // A sum over some of the partitions would understate each figure just when it matters most.
     let is_complete = partitions.iter().all(|(p, ..)| !p.is_unknown());
     let out_rates = partitions.iter().filter_map(|(_, facts, activity)| verdict::out_rate(facts, activity));
     let out_rate = out_rates.fold(0.0, |a, b| a + b);
     let in_rate = partitions.iter().filter_map(|(_, facts, _)| facts.in_rate).reduce(|a, b| a + b);
-    let (partitions, drains): (Vec<JudgedPartition>, Vec<Option<f64>>) = partitions.iter().map(judged).unzip();
-    let (verdict, worst) = worst(&partitions);
+    let (partitions, drains): (Vec<JudgedPartition>, Vec<Option<f64>>) = partitions.iter().map(evaluated).unzip();
+    let (verdict, worst) = worst_verdict(&partitions);
     TopicLag {
         group: group.group.clone(),
         topic: partitions[0].topic.clone(),
@@ -358,26 +364,26 @@ fn row(
 }
 
 /// Finds the same partition in another sorted sample.
-fn find<'a>(rows: &'a [PartitionLag], wanted: &PartitionLag) -> Option<&'a PartitionLag> {
+fn find_partition<'a>(rows: &'a [PartitionLag], wanted: &PartitionLag) -> Option<&'a PartitionLag> {
     let at = rows.binary_search_by(|row| (&row.topic, row.partition).cmp(&(&wanted.topic, wanted.partition)));
     at.ok().map(|at| &rows[at])
 }
 
 /// Returns the worst verdict among a topic's partitions, and the partitions that have it, largest lag first. The list
 /// is empty if the verdict applies to all.
-fn worst(partitions: &[JudgedPartition]) -> (Verdict, Vec<i32>) {
+fn worst_verdict(partitions: &[JudgedPartition]) -> (Verdict, Vec<i32>) {
     let severity = partitions.iter().map(|p| p.verdict.severity()).max().unwrap_or(0);
     let mut alike: Vec<&JudgedPartition> = partitions.iter().filter(|p| p.verdict.severity() == severity).collect();
     alike.sort_rows_by_key(|p| std::cmp::Reverse(p.lag));
     let verdict = alike.first().map_or(Verdict::Ok, |p| p.verdict.clone());
-    if alike.len() == partitions.len() && !(verdict.has_figure() && partitions.len() > 1) {
+    if alike.len() == partitions.len() && !(verdict.is_partition_specific() && partitions.len() > 1) {
         return (verdict, Vec::new());
     }
     (verdict, alike.iter().map(|p| p.partition).collect())
 }
 
 /// Returns each partition's arrival rate over the last minute. It comes from record timestamps, so it needs no sample.
-async fn arrival(cluster: &Cluster, rows: &[&PartitionLag]) -> BTreeMap<At, f64> {
+async fn arrival_rates(cluster: &Cluster, rows: &[&PartitionLag]) -> BTreeMap<At, f64> {
     let since = TimestampMs::now() + -(ARRIVAL_WINDOW.as_millis() as i64);
     let wanted = rows.iter().map(|row| ((row.topic.clone(), row.partition), OffsetAt::Time(since)));
     let Ok(found) = cluster.list_offsets(wanted.collect::<Vec<_>>(), Isolation::ReadUncommitted).await else {

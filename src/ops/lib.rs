@@ -4,6 +4,7 @@
 //! structs with enough detail for each frontend. This crate never prints, prompts or exits.
 
 pub mod acls;
+pub mod authorization;
 pub mod bench;
 pub mod brokers;
 pub mod causes;
@@ -33,7 +34,6 @@ pub mod records;
 pub mod replica_verification;
 pub mod report;
 pub mod restart;
-pub mod rights;
 pub mod scram;
 pub mod throttle;
 pub mod times;

@@ -70,17 +70,17 @@ pub type Directories = Result<Vec<LogDirDescription>, ClientError>;
 
 /// Describes the log directories of `brokers`, with a result for each broker.
 pub async fn describe(cluster: &Cluster, brokers: &[i32]) -> BTreeMap<i32, Directories> {
-    let mut asked = JoinSet::new();
+    let mut requests = JoinSet::new();
     for &id in brokers {
         let cluster = cluster.clone();
-        asked.spawn(async move { (id, of_broker(&cluster, id).await) });
+        requests.spawn(async move { (id, describe_broker(&cluster, id).await) });
     }
-    asked.join_all().await.into_iter().collect()
+    requests.join_all().await.into_iter().collect()
 }
 
-async fn of_broker(cluster: &Cluster, id: i32) -> Directories {
-    let answer = cluster.request(Target::Broker(id), &DescribeLogDirsRequest { topics: None }).await?;
-    ClientError::check(answer.error_code, None, || format!("cannot read the log directories of broker {id}"))?;
+async fn describe_broker(cluster: &Cluster, id: i32) -> Directories {
+    let response = cluster.request(Target::Broker(id), &DescribeLogDirsRequest { topics: None }).await?;
+    ClientError::check(response.error_code, None, || format!("cannot read the log directories of broker {id}"))?;
     let known = |bytes: i64| (bytes >= 0).then_some(bytes);
     let directory = |d: logbus_wire::messages::describe_log_dirs::DescribeLogDirsResult| LogDirDescription {
         path: d.log_dir,
@@ -103,5 +103,5 @@ async fn of_broker(cluster: &Cluster, id: i32) -> Directories {
             })
             .collect(),
     };
-    Ok(answer.results.into_iter().map(directory).collect())
+    Ok(response.results.into_iter().map(directory).collect())
 }

@@ -4,7 +4,7 @@
 //! changes. Resources that are not in the manifest are left alone unless pruning is enabled.
 
 mod acls;
-mod carry_out;
+mod apply;
 mod diff;
 mod names;
 mod quotas;
@@ -15,7 +15,7 @@ mod validate;
 mod yaml;
 
 pub use acls::{DeclaredAcl, DeclaredAcls};
-pub use carry_out::{Done, carry_out};
+pub use apply::{ChangeResult, apply};
 pub use diff::{Action, Change, Kind, diff};
 pub use names::Unknown;
 pub use spec::{Declared, DeclaredConfigs, DeclaredQuota, DeclaredTopic, DeclaredUser, Quota, Scalar};

@@ -12,7 +12,7 @@ use logbus_client::Properties;
 use logbus_client::security::{Sasl, Tls};
 
 /// Maximum response size, so that a wrong address cannot exhaust memory.
-const LIMIT: u64 = 256 << 20;
+const MAX_RESPONSE_BYTES: u64 = 256 << 20;
 
 /// A metric family.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
@@ -97,21 +97,22 @@ pub enum MetricsError {
 /// Fetches the metrics of an admin daemon such as `http://127.0.0.1:8082`. `settings` holds a client's TLS and SASL
 /// config.
 pub async fn get(admin: &str, settings: &Properties, timeout: Duration) -> Result<Vec<Family>, MetricsError> {
-    let (place, is_secure) = match admin.strip_prefix("https://") {
-        Some(place) => (place, true),
+    let (authority, is_secure) = match admin.strip_prefix("https://") {
+        Some(authority) => (authority, true),
         None => (admin.strip_prefix("http://").unwrap_or(admin), false),
     };
-    let place = place.trim_end_matches('/');
-    let has_port = place.rsplit_once(':').is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok());
-    if !has_port || place.contains('/') {
+    let authority = authority.trim_end_matches('/');
+    let has_port =
+        authority.rsplit_once(':').is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok());
+    if !has_port || authority.contains('/') {
         return Err(MetricsError::Address(admin.to_owned()));
     }
-    let address = place.to_owned();
-    let answer = match tokio::time::timeout(timeout, ask(place, is_secure, settings)).await {
+    let address = authority.to_owned();
+    let response = match tokio::time::timeout(timeout, fetch(authority, is_secure, settings)).await {
         Err(_) => return Err(MetricsError::Late(address)),
-        Ok(answer) => answer?,
+        Ok(response) => response?,
     };
-    let text = String::from_utf8_lossy(&answer);
+    let text = String::from_utf8_lossy(&response);
     let status = text.lines().next().unwrap_or_default().to_owned();
     let Some((_, body)) = text.split_once("\r\n\r\n").filter(|_| status.split(' ').nth(1) == Some("200")) else {
         return Err(MetricsError::Refused { address, status: status.chars().take(80).collect() });
@@ -119,23 +120,23 @@ pub async fn get(admin: &str, settings: &Properties, timeout: Duration) -> Resul
     parse(body).map_err(|(line, text)| MetricsError::Strange { address, line, text })
 }
 
-async fn ask(place: &str, is_secure: bool, settings: &Properties) -> Result<Vec<u8>, MetricsError> {
-    let refused = |why: String| MetricsError::Security { address: place.to_owned(), why };
-    let unreachable = |source| MetricsError::Unreachable { address: place.to_owned(), source };
+async fn fetch(authority: &str, is_secure: bool, settings: &Properties) -> Result<Vec<u8>, MetricsError> {
+    let refused = |why: String| MetricsError::Security { address: authority.to_owned(), why };
+    let unreachable = |source| MetricsError::Unreachable { address: authority.to_owned(), source };
     let authorization = match settings.get("sasl.mechanism") {
         None => None,
         Some(_) => {
-            let login = Sasl::from_properties(settings).map_err(|e| refused(e.to_string()))?;
-            Some(login.authorization().await.map_err(|e| refused(e.to_string()))?)
+            let sasl = Sasl::from_properties(settings).map_err(|e| refused(e.to_string()))?;
+            Some(sasl.authorization().await.map_err(|e| refused(e.to_string()))?)
         }
     };
     let tls = if is_secure { Some(Tls::from_properties(settings).map_err(|e| refused(e.to_string()))?) } else { None };
-    let socket = TcpStream::connect(place).await.map_err(unreachable)?;
+    let socket = TcpStream::connect(authority).await.map_err(unreachable)?;
     match tls {
-        None => exchange(socket, place, authorization).await.map_err(unreachable),
+        None => exchange(socket, authority, authorization).await.map_err(unreachable),
         Some(tls) => {
-            let stream = tls.connect(place, socket).await.map_err(|e| refused(e.to_string()))?;
-            exchange(stream, place, authorization).await.map_err(unreachable)
+            let stream = tls.connect(authority, socket).await.map_err(|e| refused(e.to_string()))?;
+            exchange(stream, authority, authorization).await.map_err(unreachable)
         }
     }
 }
@@ -143,15 +144,15 @@ async fn ask(place: &str, is_secure: bool, settings: &Properties) -> Result<Vec<
 /// Sends one HTTP/1.0 request, so that the response ends when the connection closes.
 async fn exchange(
     mut stream: impl AsyncRead + AsyncWrite + Unpin,
-    place: &str,
+    authority: &str,
     authorization: Option<String>,
 ) -> std::io::Result<Vec<u8>> {
     let login = authorization.map_or_else(String::new, |login| format!("Authorization: {login}\r\n"));
-    stream.write_all(format!("GET /metrics HTTP/1.0\r\nHost: {place}\r\n{login}\r\n").as_bytes()).await?;
+    stream.write_all(format!("GET /metrics HTTP/1.0\r\nHost: {authority}\r\n{login}\r\n").as_bytes()).await?;
     stream.flush().await?;
-    let mut answer = Vec::new();
-    stream.take(LIMIT).read_to_end(&mut answer).await?;
-    Ok(answer)
+    let mut response = Vec::new();
+    stream.take(MAX_RESPONSE_BYTES).read_to_end(&mut response).await?;
+    Ok(response)
 }
 
 /// Parses the Prometheus text format. An error holds the line number and the line.
@@ -168,7 +169,7 @@ fn parse(text: &str) -> Result<Vec<Family>, (usize, String)> {
             }
             (Some(first), ..) if first.starts_with('#') => {}
             _ => {
-                let sample = sample(line).ok_or_else(|| (at + 1, line.chars().take(80).collect()))?;
+                let sample = parse_sample(line).ok_or_else(|| (at + 1, line.chars().take(80).collect()))?;
                 let ends = ["_bucket", "_sum", "_count"];
                 let base = ends.iter().find_map(|end| sample.name.strip_suffix(end));
                 let name = base.filter(|base| families.contains_key(*base)).unwrap_or(&sample.name).to_owned();
@@ -180,7 +181,7 @@ fn parse(text: &str) -> Result<Vec<Family>, (usize, String)> {
 }
 
 /// Parses `name{label="value",…} number`, with an optional timestamp.
-fn sample(line: &str) -> Option<Sample> {
+fn parse_sample(line: &str) -> Option<Sample> {
     let end = line.find(['{', ' '])?;
     let (name, rest) = line.split_at(end);
     let mut labels = BTreeMap::new();

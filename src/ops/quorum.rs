@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::cluster::{self, Side};
 use crate::Result;
-use logbus_client::{ClientError, Cluster, Target, who_leads};
+use logbus_client::{ClientError, Cluster, Target, describe_quorum_request};
 use logbus_model::{ErrorCode, Uuid, address, uuid_as_text};
 use logbus_wire::messages::describe_quorum::{DescribeQuorumResponse, ReplicaState};
 
@@ -62,7 +62,7 @@ pub struct QuorumNode {
 }
 
 impl Replica {
-    fn of(state: ReplicaState) -> Replica {
+    fn from_state(state: ReplicaState) -> Replica {
         let known = |at: i64| (at >= 0).then_some(at);
         Replica {
             id: state.replica_id,
@@ -75,15 +75,15 @@ impl Replica {
 }
 
 impl Quorum {
-    fn of(cluster_id: String, answer: DescribeQuorumResponse) -> Result<Quorum> {
+    fn from_response(cluster_id: String, response: DescribeQuorumResponse) -> Result<Quorum> {
         let about = || "cannot describe the quorum".to_owned();
-        ClientError::check(answer.error_code, answer.error_message.as_deref(), about)?;
-        let nodes = answer.nodes.into_iter().map(|node| QuorumNode {
+        ClientError::check(response.error_code, response.error_message.as_deref(), about)?;
+        let nodes = response.nodes.into_iter().map(|node| QuorumNode {
             id: node.node_id,
             endpoints: node.listeners.iter().map(|l| format!("{}://{}", l.name, address(&l.host, l.port))).collect(),
         });
         let nodes = nodes.collect();
-        let partition = answer.topics.into_iter().flat_map(|topic| topic.partitions).next().ok_or_else(|| {
+        let partition = response.topics.into_iter().flat_map(|topic| topic.partitions).next().ok_or_else(|| {
             let message = Some("the response does not contain the metadata partition".to_owned());
             ClientError::refused(about(), ErrorCode::UnknownServerError, message)
         })?;
@@ -93,8 +93,8 @@ impl Quorum {
             leader_id: partition.leader_id,
             leader_epoch: partition.leader_epoch,
             high_watermark: partition.high_watermark,
-            voters: partition.current_voters.into_iter().map(Replica::of).collect(),
-            observers: partition.observers.into_iter().map(Replica::of).collect(),
+            voters: partition.current_voters.into_iter().map(Replica::from_state).collect(),
+            observers: partition.observers.into_iter().map(Replica::from_state).collect(),
             nodes,
         })
     }
@@ -134,7 +134,7 @@ impl Quorum {
 pub async fn describe(cluster: &Cluster, side: Side) -> Result<Quorum> {
     let cluster = cluster::administrator(cluster, side).await?;
     let cluster_id = cluster::nodes(&cluster, side, false).await?.cluster_id;
-    Quorum::of(cluster_id, cluster.request(Target::Any, &who_leads()).await?)
+    Quorum::from_response(cluster_id, cluster.request(Target::Any, &describe_quorum_request()).await?)
 }
 
 #[cfg(test)]

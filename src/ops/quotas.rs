@@ -90,9 +90,9 @@ pub async fn describe(cluster: &Cluster, filters: &[(EntityType, Filter)], exact
         },
     };
     let request = DescribeClientQuotasRequest { components: filters.iter().map(component).collect(), strict: exact };
-    let answer = cluster.request(Target::Any, &request).await?;
-    ClientError::check(answer.error_code, answer.error_message.as_deref(), || "cannot read quotas".into())?;
-    let quotas = answer.entries.into_iter().flatten().map(|entry| {
+    let response = cluster.request(Target::Any, &request).await?;
+    ClientError::check(response.error_code, response.error_message.as_deref(), || "cannot read quotas".into())?;
+    let quotas = response.entries.into_iter().flatten().map(|entry| {
         let part = |e: logbus_wire::messages::describe_client_quotas::EntityData| {
             let kind = EntityType::ALL.into_iter().find(|kind| kind.name() == e.entity_type)?;
             Some(Part { kind, name: e.entity_name })
@@ -129,8 +129,8 @@ pub async fn alter(
         }],
         validate_only,
     };
-    let answer = cluster.request(Target::Controller, &request).await?;
-    for entry in answer.entries {
+    let response = cluster.request(Target::Controller, &request).await?;
+    for entry in response.entries {
         Refusal::check(entry.error_code, entry.error_message)
             .map_err(|refusal| refusal.about("cannot change quotas"))?;
     }

@@ -79,9 +79,9 @@ pub async fn read(cluster: &Cluster, at: &At, from: StartAt, bounds: Bounds) -> 
     let mut consumer = Consumer::assign(cluster.clone(), config, vec![(at.clone(), from)]).await?;
     let next = consumer.positions().next().map_or(end, |(_, next)| next);
     let mut read = Read { records: Vec::new(), next, end };
-    let (begun, mut bytes) = (Instant::now(), 0);
+    let (started, mut bytes) = (Instant::now(), 0);
     while read.next < end && read.records.len() < bounds.records && bytes < bounds.bytes {
-        let left = bounds.time.saturating_sub(begun.elapsed());
+        let left = bounds.time.saturating_sub(started.elapsed());
         if left.is_zero() {
             break;
         }

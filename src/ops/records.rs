@@ -18,10 +18,10 @@ pub async fn delete(cluster: &Cluster, before: &BTreeMap<At, i64>) -> Result<BTr
         before.keys().map(|(topic, _)| topic.clone()).collect::<BTreeSet<_>>().into_iter().collect();
     let mut found: BTreeMap<At, Deleted> = BTreeMap::new();
     // Leaders may change, so retry twice with fresh metadata.
-    let mut open: Vec<(At, i64)> = before.iter().map(|(at, offset)| (at.clone(), *offset)).collect();
+    let mut pending: Vec<(At, i64)> = before.iter().map(|(at, offset)| (at.clone(), *offset)).collect();
     for last in [false, false, true] {
         let metadata = cluster.metadata(Topics::Named(&names)).await?;
-        let (known, unknown): (Vec<_>, Vec<_>) = open.into_iter().partition(|((topic, partition), _)| {
+        let (known, unknown): (Vec<_>, Vec<_>) = pending.into_iter().partition(|((topic, partition), _)| {
             let topic = metadata.topics.get(topic).filter(|t| t.error.is_ok());
             topic.is_some_and(|t| t.partitions.iter().any(|p| p.index == *partition))
         });
@@ -30,23 +30,23 @@ pub async fn delete(cluster: &Cluster, before: &BTreeMap<At, i64>) -> Result<BTr
             found.insert(at, Err(if topic.is_ok() { ErrorCode::UnknownTopicOrPartition } else { topic }));
         }
         let (led, leaderless) = cluster.by_leader(known, |((topic, partition), _)| (topic.as_str(), *partition));
-        let mut again: Vec<((At, i64), ErrorCode)> =
+        let mut retry: Vec<((At, i64), ErrorCode)> =
             leaderless.into_iter().map(|item| (item, ErrorCode::LeaderNotAvailable)).collect();
         for (leader, items) in led {
-            again.extend(ask(cluster, leader, items, &mut found).await?);
+            retry.extend(delete_at_leader(cluster, leader, items, &mut found).await?);
         }
-        if last || again.is_empty() {
-            found.extend(again.into_iter().map(|((at, _), code)| (at, Err(code))));
+        if last || retry.is_empty() {
+            found.extend(retry.into_iter().map(|((at, _), code)| (at, Err(code))));
             break;
         }
-        open = again.into_iter().map(|(item, _)| item).collect();
+        pending = retry.into_iter().map(|(item, _)| item).collect();
         tokio::time::sleep(cluster.config().retry_backoff).await;
     }
     Ok(found)
 }
 
 /// Sends the request to one leader. Returns the partitions to retry.
-async fn ask(
+async fn delete_at_leader(
     cluster: &Cluster,
     leader: i32,
     items: Vec<(At, i64)>,
@@ -59,26 +59,26 @@ async fn ask(
     let topic = |(name, partitions): (&str, _)| DeleteRecordsTopic { name: name.to_owned(), partitions };
     let timeout_ms = i32::try_from(cluster.config().request_timeout.as_millis()).unwrap_or(i32::MAX);
     let request = DeleteRecordsRequest { topics: topics.into_iter().map(topic).collect(), timeout_ms };
-    let answer = match cluster.request(Target::Broker(leader), &request).await {
-        Ok(answer) => answer,
+    let response = match cluster.request(Target::Broker(leader), &request).await {
+        Ok(response) => response,
         Err(e) if e.is_unreachable() => {
             return Ok(items.into_iter().map(|item| (item, ErrorCode::BrokerNotAvailable)).collect());
         }
         Err(e) => return Err(e.into()),
     };
-    let mut again = Vec::new();
+    let mut retry = Vec::new();
     for (at, offset) in items {
-        let partitions = answer.topics.iter().filter(|t| t.name == at.0).flat_map(|t| &t.partitions);
+        let partitions = response.topics.iter().filter(|t| t.name == at.0).flat_map(|t| &t.partitions);
         match partitions.into_iter().find(|p| p.partition_index == at.1) {
             None => drop(found.insert(at, Err(ErrorCode::UnknownServerError))),
             Some(p) => match ErrorCode::from_code(p.error_code) {
                 ErrorCode::None => drop(found.insert(at, Ok(p.low_watermark))),
-                code if Cluster::is_leadership_error(code) => again.push(((at, offset), code)),
+                code if Cluster::is_leadership_error(code) => retry.push(((at, offset), code)),
                 code => drop(found.insert(at, Err(code))),
             },
         }
     }
-    Ok(again)
+    Ok(retry)
 }
 
 /// The position up to which a topic is trimmed.

@@ -137,22 +137,22 @@ impl Verification {
 
     /// Fetches once from every replica and compares the batches. Calls `on_difference` for each difference, and stops
     /// if it returns false.
-    pub async fn round(&mut self, mut tell: impl FnMut(Difference) -> bool) -> Vec<Verified> {
-        let mut asked = JoinSet::new();
+    pub async fn round(&mut self, mut on_difference: impl FnMut(Difference) -> bool) -> Vec<Verified> {
+        let mut requests = JoinSet::new();
         for (&broker, partitions) in &self.by_broker {
             let (cluster, request) = (self.cluster.clone(), self.request(partitions));
             let wait = Duration::from_millis(u64::try_from(self.limits.max_wait_ms).unwrap_or(0));
             let wait = wait + cluster.config().request_timeout;
-            asked.spawn(async move { (broker, cluster.send_to(broker, &request, wait).await) });
+            requests.spawn(async move { (broker, cluster.send_to(broker, &request, wait).await) });
         }
         let mut fetched: HashMap<At, BTreeMap<i32, Fetched>> = HashMap::new();
-        while let Some(done) = asked.join_next().await {
+        while let Some(done) = requests.join_next().await {
             // A broker that is down delays only its own partitions.
-            let Ok((broker, answer)) = done else { continue };
+            let Ok((broker, result)) = done else { continue };
             for at in self.by_broker.get(&broker).into_iter().flatten() {
                 fetched.entry(at.clone()).or_default().insert(broker, Fetched::NOTHING);
             }
-            for topic in answer.into_iter().flat_map(|response| response.responses) {
+            for topic in result.into_iter().flat_map(|response| response.responses) {
                 for p in topic.partitions {
                     let replica = fetched.get_mut(&(topic.topic.clone(), p.partition_index));
                     let replica = replica.and_then(|replicas| replicas.get_mut(&broker));
@@ -167,7 +167,7 @@ impl Verification {
         for at in &self.partitions {
             let from = self.offsets.get(at).copied().unwrap_or(-1);
             let Some(replicas) = fetched.get(at) else { continue };
-            let (offset, go_on) = compare(at, from, replicas, &mut tell);
+            let (offset, go_on) = compare(at, from, replicas, &mut on_difference);
             self.offsets.insert(at.clone(), offset);
             let highest = replicas.values().map(|replica| replica.high_watermark).max().unwrap_or(-1);
             verified.push(Verified { at: at.clone(), offset, lag: highest - offset });
@@ -207,7 +207,7 @@ fn compare(
     at: &At,
     from: i64,
     replicas: &BTreeMap<i32, Fetched>,
-    tell: &mut impl FnMut(Difference) -> bool,
+    on_difference: &mut impl FnMut(Difference) -> bool,
 ) -> (i64, bool) {
     let mut logs: Vec<_> = replicas
         .iter()
@@ -233,15 +233,15 @@ fn compare(
                     first = Some((*id, offset, batch.next_offset().0, crc));
                     continue;
                 }
-                Some((other, its, ..)) if its != offset => {
-                    Difference::Offset { at: at.clone(), first: (other, its), other: (*id, offset) }
+                Some((other, expected, ..)) if expected != offset => {
+                    Difference::Offset { at: at.clone(), first: (other, expected), other: (*id, offset) }
                 }
-                Some((other, .., its)) if its != crc => {
-                    Difference::Checksum { at: at.clone(), offset, first: (other, its), other: (*id, crc) }
+                Some((other, .., expected)) if expected != crc => {
+                    Difference::Checksum { at: at.clone(), offset, first: (other, expected), other: (*id, crc) }
                 }
                 Some(_) => continue,
             };
-            if !tell(differs) {
+            if !on_difference(differs) {
                 return (verified, false);
             }
         }
@@ -273,13 +273,13 @@ mod tests {
 
     fn compared(replicas: [Fetched; 2]) -> (i64, Vec<Difference>) {
         let replicas = [1, 2].into_iter().zip(replicas).collect();
-        let mut told = Vec::new();
+        let mut differences = Vec::new();
         let (offset, _) = compare(&("t".to_owned(), 0), 5, &replicas, &mut |difference| {
             let goes_on = matches!(difference, Difference::Checksum { .. });
-            told.push(difference);
+            differences.push(difference);
             goes_on
         });
-        (offset, told)
+        (offset, differences)
     }
 
     #[test]
@@ -293,11 +293,13 @@ mod tests {
 
     #[test]
     fn continues_after_a_checksum_mismatch_and_stops_at_an_offset_mismatch() {
-        let ours: [(i64, &[u8]); 2] = [(5, b"a"), (6, b"b")];
-        let theirs: [(i64, &[u8]); 2] = [(5, b"x"), (7, b"b")];
-        let (offset, told) = compared([log(8, &ours), log(8, &theirs)]);
+        let first_log: [(i64, &[u8]); 2] = [(5, b"a"), (6, b"b")];
+        let second_log: [(i64, &[u8]); 2] = [(5, b"x"), (7, b"b")];
+        let (offset, differences) = compared([log(8, &first_log), log(8, &second_log)]);
         assert_eq!(offset, 6);
-        assert!(matches!(&told[0], Difference::Checksum { offset: 5, first: (1, a), other: (2, b), .. } if a != b));
-        assert_eq!(told[1..], [Difference::Offset { at: ("t".to_owned(), 0), first: (1, 6), other: (2, 7) }]);
+        assert!(
+            matches!(&differences[0], Difference::Checksum { offset: 5, first: (1, a), other: (2, b), .. } if a != b)
+        );
+        assert_eq!(differences[1..], [Difference::Offset { at: ("t".to_owned(), 0), first: (1, 6), other: (2, 7) }]);
     }
 }

@@ -13,10 +13,10 @@ use logbus_model::ErrorCode;
 use logbus_model::plural;
 
 /// Maximum number of partitions per request.
-const PAGE: i32 = 2_000;
+const PARTITIONS_PER_REQUEST: i32 = 2_000;
 /// A voter counts as alive if it fetched within this many milliseconds of the leader's latest timestamp. The default
 /// `controller.quorum.fetch.timeout.ms` is 2 s, after which a voter starts an election.
-const VOTER_SILENCE_MS: i64 = 5_000;
+const MAX_VOTER_FETCH_AGE_MS: i64 = 5_000;
 
 /// The result of a restart check.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -100,32 +100,37 @@ pub async fn can_restart(cluster: &Cluster, id: i32) -> Result<Verdict> {
     let others =
         evidence.missing.iter().filter(|who| !matches!(who, Missing::Broker { id: silent, .. } if *silent == id));
     let mut reasons: Vec<Reason> = others.map(|who| Reason::Unanswered { who: who.to_string() }).collect();
-    if !evidence.is_led() {
+    if !evidence.has_controller() {
         return Ok(Verdict { broker: id, can_restart: false, reasons, replicas: 0, leads: 0, untold: Vec::new() });
     }
     let metadata = cluster.metadata(Topics::None).await?;
-    let mut untold = Vec::new();
-    let quorum = if_told("the metadata quorum was", quorum::describe(cluster, Side::Brokers).await, &mut untold)?;
+    let mut skipped = Vec::new();
+    let quorum =
+        skip_if_unavailable("the metadata quorum was", quorum::describe(cluster, Side::Brokers).await, &mut skipped)?;
     let is_voter = quorum.iter().flat_map(|quorum| &quorum.voters).any(|voter| voter.id == id);
     if !metadata.brokers.contains_key(&id) && !is_voter {
         let message = Some(format!("broker {id} is not registered, or is already down"));
         let subject = format!("cannot check broker {id}");
         return Err(ClientError::refused(subject, ErrorCode::BrokerIdNotRegistered, message).into());
     }
-    let described: Vec<DescribedTopic> =
-        topics::describe(cluster, None, PAGE).await?.into_iter().filter_map(|(_, topic)| topic.ok()).collect();
-    let moves = if_told("reassignments were", moving(cluster, None).await, &mut untold)?.unwrap_or_default();
-    let blind = described.iter().filter(|topic| topic.known_min_isr().is_none()).count();
-    if blind > 0 {
-        untold.push(format!(
+    let described: Vec<DescribedTopic> = topics::describe(cluster, None, PARTITIONS_PER_REQUEST)
+        .await?
+        .into_iter()
+        .filter_map(|(_, topic)| topic.ok())
+        .collect();
+    let moves =
+        skip_if_unavailable("reassignments were", moving(cluster, None).await, &mut skipped)?.unwrap_or_default();
+    let unreadable = described.iter().filter(|topic| topic.known_min_isr().is_none()).count();
+    if unreadable > 0 {
+        skipped.push(format!(
             "cannot read min.insync.replicas of {}: assuming that all other replicas are needed",
-            plural(blind, "topic")
+            plural(unreadable, "topic")
         ));
     }
     reasons.extend(described.iter().flat_map(|topic| at_risk(topic, id)));
     let involved = moves.into_iter().filter(|(_, moving)| moving.replicas.contains(&id) || moving.adding.contains(&id));
     reasons.extend(involved.map(|((topic, partition), _)| Reason::Reassignment { topic, partition }));
-    reasons.extend(quorum.and_then(|quorum| majority(&quorum, id)));
+    reasons.extend(quorum.and_then(|quorum| check_majority(&quorum, id)));
     let partitions = || described.iter().flat_map(|topic| &topic.partitions);
     Ok(Verdict {
         broker: id,
@@ -133,24 +138,24 @@ pub async fn can_restart(cluster: &Cluster, id: i32) -> Result<Verdict> {
         reasons,
         replicas: partitions().filter(|p| p.replicas.contains(&id)).count(),
         leads: partitions().filter(|p| p.leader == Some(id)).count(),
-        untold,
+        untold: skipped,
     })
 }
 
 /// Returns `None`, and records why, if the cluster is too old for the request or denies it. Other failures, such as a
 /// missing active controller, are errors.
-fn if_told<T>(what: &str, answer: Result<T>, untold: &mut Vec<String>) -> Result<Option<T>> {
-    let why = match answer {
-        Ok(told) => return Ok(Some(told)),
+fn skip_if_unavailable<T>(what: &str, result: Result<T>, skipped: &mut Vec<String>) -> Result<Option<T>> {
+    let why = match result {
+        Ok(value) => return Ok(Some(value)),
         Err(OpsError::Client(ClientError::Unsupported { .. })) => "the cluster does not support the request".to_owned(),
-        Err(OpsError::Client(e)) if e.code().is_some_and(is_not_for_us) => e.to_string(),
+        Err(OpsError::Client(e)) if e.code().is_some_and(is_denied_or_unsupported) => e.to_string(),
         Err(e) => return Err(e),
     };
-    untold.push(format!("{what} not checked: {why}"));
+    skipped.push(format!("{what} not checked: {why}"));
     Ok(None)
 }
 
-const fn is_not_for_us(code: ErrorCode) -> bool {
+const fn is_denied_or_unsupported(code: ErrorCode) -> bool {
     matches!(code, ErrorCode::ClusterAuthorizationFailed | ErrorCode::UnsupportedVersion | ErrorCode::InvalidRequest)
 }
 
@@ -158,29 +163,33 @@ const fn is_not_for_us(code: ErrorCode) -> bool {
 /// are in sync and, if it is a voter, it follows the metadata log.
 pub async fn not_recovered(cluster: &Cluster, id: i32) -> Result<Vec<String>> {
     let metadata = cluster.metadata(Topics::All).await?;
-    let quorum = if_told("the metadata quorum was", quorum::describe(cluster, Side::Brokers).await, &mut Vec::new())?;
-    let mut lacks = Vec::new();
+    let quorum = skip_if_unavailable(
+        "the metadata quorum was",
+        quorum::describe(cluster, Side::Brokers).await,
+        &mut Vec::new(),
+    )?;
+    let mut problems = Vec::new();
     let vote = quorum.as_ref().and_then(|quorum| Some((quorum, quorum.voters.iter().find(|voter| voter.id == id)?)));
     // The cluster lists a crashed broker as live until its session expires.
     if metadata.brokers.contains_key(&id)
         && let Err(e) = cluster.connection(Target::Broker(id)).await
     {
-        lacks.push(format!("broker {id} is unreachable: {e}"));
+        problems.push(format!("broker {id} is unreachable: {e}"));
     }
     let partitions = metadata.topics.values().flat_map(|topic| &topic.partitions);
     let own: Vec<_> = partitions.filter(|p| p.replicas.contains(&id)).collect();
     // A controller without replicas serves no clients.
     if !metadata.brokers.contains_key(&id) && (vote.is_none() || !own.is_empty()) {
-        lacks.push(format!("broker {id} is fenced or not registered"));
+        problems.push(format!("broker {id} is fenced or not registered"));
     }
     let out = own.iter().filter(|p| !p.isr.contains(&id)).count();
     if out > 0 {
-        lacks.push(format!("{out} of {} out of sync", plural(own.len(), "replica")));
+        problems.push(format!("{out} of {} out of sync", plural(own.len(), "replica")));
     }
-    if vote.is_some_and(|(quorum, voter)| !quorum.is_current(voter, VOTER_SILENCE_MS)) {
-        lacks.push("it is not following the metadata quorum".to_owned());
+    if vote.is_some_and(|(quorum, voter)| !quorum.is_current(voter, MAX_VOTER_FETCH_AGE_MS)) {
+        problems.push("it is not following the metadata quorum".to_owned());
     }
-    Ok(lacks)
+    Ok(problems)
 }
 
 /// Returns the problems that losing broker `id` would cause for a topic.
@@ -204,12 +213,12 @@ fn at_risk(topic: &DescribedTopic, id: i32) -> impl Iterator<Item = Reason> {
     })
 }
 
-fn majority(quorum: &Quorum, id: i32) -> Option<Reason> {
+fn check_majority(quorum: &Quorum, id: i32) -> Option<Reason> {
     if !quorum.voters.iter().any(|voter| voter.id == id) {
         return None;
     }
     let others = quorum.voters.iter().filter(|voter| voter.id != id);
-    let left = others.filter(|voter| quorum.is_current(voter, VOTER_SILENCE_MS)).count();
+    let left = others.filter(|voter| quorum.is_current(voter, MAX_VOTER_FETCH_AGE_MS)).count();
     let needed = quorum.majority();
     (left < needed).then_some(Reason::QuorumMajority { left, needed })
 }
@@ -294,10 +303,10 @@ mod tests {
             observers: Vec::new(),
             nodes: Vec::new(),
         };
-        assert_eq!(majority(&quorum, 2), None);
-        assert_eq!(majority(&quorum, 9), None, "not a voter");
+        assert_eq!(check_majority(&quorum, 2), None);
+        assert_eq!(check_majority(&quorum, 9), None, "not a voter");
         quorum.voters[2] = voter(3, 1_000);
-        assert_eq!(majority(&quorum, 2), Some(Reason::QuorumMajority { left: 1, needed: 2 }));
-        assert_eq!(majority(&quorum, 3), None, "already down");
+        assert_eq!(check_majority(&quorum, 2), Some(Reason::QuorumMajority { left: 1, needed: 2 }));
+        assert_eq!(check_majority(&quorum, 3), None, "already down");
     }
 }

@@ -50,10 +50,10 @@ pub enum Change {
 pub async fn describe(cluster: &Cluster, users: &[String]) -> Result<Vec<User>> {
     let named = || users.iter().map(|name| UserName { name: name.clone() }).collect();
     let request = DescribeUserScramCredentialsRequest { users: (!users.is_empty()).then(named) };
-    let answer = cluster.request(Target::Any, &request).await?;
-    ClientError::check(answer.error_code, answer.error_message.as_deref(), || "cannot read users".into())?;
+    let response = cluster.request(Target::Any, &request).await?;
+    ClientError::check(response.error_code, response.error_message.as_deref(), || "cannot read users".into())?;
     let known =
-        answer.results.into_iter().filter(|r| ErrorCode::from_code(r.error_code) != ErrorCode::ResourceNotFound);
+        response.results.into_iter().filter(|r| ErrorCode::from_code(r.error_code) != ErrorCode::ResourceNotFound);
     let user = |r: logbus_wire::messages::describe_user_scram_credentials::DescribeUserScramCredentialsResult| User {
         name: r.user,
         credentials: Refusal::check(r.error_code, r.error_message).map(|()| {
@@ -91,8 +91,8 @@ pub async fn alter(cluster: &Cluster, user: &str, changes: &[Change]) -> Result<
             }
         }
     }
-    let answer = cluster.request(Target::Controller, &request).await?;
-    for result in answer.results {
+    let response = cluster.request(Target::Controller, &request).await?;
+    for result in response.results {
         Refusal::check(result.error_code, result.error_message)
             .map_err(|refusal| refusal.about(format!("cannot change the credentials of {user}")))?;
     }

@@ -13,7 +13,7 @@ use logbus_wire::messages::api_versions::ApiVersionsRequest;
 use logbus_wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 
 /// The user name of an unauthenticated client.
-pub const NOBODY: &str = "ANONYMOUS";
+pub const ANONYMOUS_USER: &str = "ANONYMOUS";
 
 /// A quota type that applies by user and client ID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -120,8 +120,11 @@ pub fn limits(all: &[Quotas], kind: Kind, user: &str, client_id: &str) -> Vec<Li
 /// [`crate::OpsError`] if the cluster is unreachable or does not list its quotas.
 pub async fn explain(cluster: &Cluster, user: &str, client_id: &str) -> Result<Vec<Decided>> {
     let all = quotas::describe(cluster, &[], false).await?;
-    let mut waits =
-        if own_name(cluster.config()) == Some(user) { Some(waits(cluster, client_id).await?) } else { None };
+    let mut waits = if own_user_name(cluster.config()) == Some(user) {
+        Some(throttle_times(cluster, client_id).await?)
+    } else {
+        None
+    };
     Ok(Kind::ALL
         .into_iter()
         .map(|quota| {
@@ -132,33 +135,33 @@ pub async fn explain(cluster: &Cluster, user: &str, client_id: &str) -> Result<V
 }
 
 /// Returns this client's user name. Only the brokers know which name a certificate maps to.
-fn own_name(config: &ClientConfig) -> Option<&str> {
+fn own_user_name(config: &ClientConfig) -> Option<&str> {
     match (&config.security.sasl, &config.security.tls) {
         (Some(sasl), _) => sasl.user(),
-        (None, None) => Some(NOBODY),
+        (None, None) => Some(ANONYMOUS_USER),
         (None, Some(_)) => None,
     }
 }
 
 /// Throttle times by quota type and broker.
-type Waits = BTreeMap<Kind, BTreeMap<i32, i32>>;
+type ThrottleTimes = BTreeMap<Kind, BTreeMap<i32, i32>>;
 
 /// Sends empty requests with the client's ID and reads the throttle time from the responses. This does not work for
 /// consumer quotas: brokers count only the bytes that they return, and report throttling only for a fetch that exceeds
 /// the quota.
-async fn waits(cluster: &Cluster, client_id: &str) -> Result<Waits> {
+async fn throttle_times(cluster: &Cluster, client_id: &str) -> Result<ThrottleTimes> {
     let brokers = cluster.metadata(Topics::None).await?.brokers;
-    let mut asked = JoinSet::new();
+    let mut probes = JoinSet::new();
     for (id, broker) in brokers {
         for kind in [Kind::RequestPercentage, Kind::ProducerByteRate] {
             let config = ClientConfig { client_id: client_id.to_owned(), ..cluster.config().clone() };
             let address = broker.address();
-            asked.spawn(async move { Some((kind, id, wait(&address, &config, kind).await?)) });
+            probes.spawn(async move { Some((kind, id, probe_throttle_time(&address, &config, kind).await?)) });
         }
     }
-    let mut waits = Waits::new();
-    while let Some(told) = asked.join_next().await {
-        if let Ok(Some((kind, id, ms))) = told {
+    let mut waits = ThrottleTimes::new();
+    while let Some(result) = probes.join_next().await {
+        if let Ok(Some((kind, id, ms))) = result {
             waits.entry(kind).or_default().insert(id, ms);
         }
     }
@@ -173,23 +176,23 @@ async fn waits(cluster: &Cluster, client_id: &str) -> Result<Waits> {
 }
 
 /// Measures one throttle time on a new connection, because a broker mutes a connection while it is throttled.
-async fn wait(address: &str, config: &ClientConfig, kind: Kind) -> Option<i32> {
+async fn probe_throttle_time(address: &str, config: &ClientConfig, kind: Kind) -> Option<i32> {
     /// Timeout that is long enough for any response that is not delayed.
-    const WITHIN: Duration = Duration::from_secs(5);
+    const TIMEOUT: Duration = Duration::from_secs(5);
     let connection = Connection::open(address, config).await.ok()?;
     Some(if kind == Kind::ProducerByteRate {
         // An empty request is not counted, so send one without records for a partition that does not exist.
         let partition_data = vec![PartitionProduceData::default()];
         let topic = TopicProduceData { name: "logbus.explain.throttle".into(), partition_data, ..Default::default() };
         let request = ProduceRequest { acks: 1, timeout_ms: 1000, topic_data: vec![topic], ..Default::default() };
-        connection.send_within(&request, WITHIN).await.ok()?.throttle_time_ms
+        connection.send_within(&request, TIMEOUT).await.ok()?.throttle_time_ms
     } else {
         let request = ApiVersionsRequest {
             client_software_name: "logbus".into(),
             client_software_version: env!("CARGO_PKG_VERSION").into(),
             ..Default::default()
         };
-        connection.send_within(&request, WITHIN).await.ok()?.throttle_time_ms
+        connection.send_within(&request, TIMEOUT).await.ok()?.throttle_time_ms
     })
 }
 

@@ -19,17 +19,17 @@ pub fn parse_duration(text: &str) -> Result<Duration, String> {
 ///
 /// # Errors
 /// Returns a message with examples of valid durations.
-pub fn parse_back(text: &str) -> Result<Duration, String> {
+pub fn parse_lookback(text: &str) -> Result<Duration, String> {
     let iso = text.starts_with(['P', 'p']).then(|| text.parse::<jiff::SignedDuration>().ok()).flatten();
     match iso.and_then(|d| Duration::try_from(d).ok()) {
         Some(duration) => Ok(duration),
         // Not every parser treats ISO 8601 days as a fixed duration. Here a day is 24 hours, as in Kafka's tool.
-        None => days(text).map_or_else(|| parse_duration(text), Ok),
+        None => parse_iso_days(text).map_or_else(|| parse_duration(text), Ok),
     }
 }
 
 /// Parses an ISO 8601 duration that starts with days, such as `P1D` or `P1DT2H`.
-fn days(text: &str) -> Option<Duration> {
+fn parse_iso_days(text: &str) -> Option<Duration> {
     let (days, rest) = text.strip_prefix(['P', 'p'])?.split_once(['D', 'd'])?;
     let days: u64 = days.parse().ok()?;
     let rest = match rest {
@@ -48,37 +48,38 @@ fn days(text: &str) -> Option<Duration> {
 /// # Errors
 /// Returns a message with examples of valid times.
 pub fn parse_time(text: &str, now_ms: i64) -> Result<i64, String> {
-    let bad = || format!("`{text}` is not a time such as 2026-11-22T14:00:00Z, `yesterday 14:00Z`, @1700000000 or -1h");
+    let invalid =
+        || format!("`{text}` is not a time such as 2026-11-22T14:00:00Z, `yesterday 14:00Z`, @1700000000 or -1h");
     let text = text.trim();
     if text == "now" {
         return Ok(now_ms);
     }
     if let Some(epoch) = text.strip_prefix('@') {
-        let n: i64 = epoch.parse().map_err(|_| bad())?;
+        let n: i64 = epoch.parse().map_err(|_| invalid())?;
         return Ok(if epoch.len() >= 12 { n } else { n.saturating_mul(1000) });
     }
     if let Some(back) = text.strip_prefix('-') {
-        let back = humantime::parse_duration(back).map_err(|_| bad())?;
-        return Ok(now_ms.saturating_sub(i64::try_from(back.as_millis()).map_err(|_| bad())?));
+        let back = humantime::parse_duration(back).map_err(|_| invalid())?;
+        return Ok(now_ms.saturating_sub(i64::try_from(back.as_millis()).map_err(|_| invalid())?));
     }
     let (day, rest) = match text.split_once([' ', 'T']) {
         Some((day, rest)) => (day, rest.trim()),
         None => (text, ""),
     };
-    let today = Timestamp::from_millisecond(now_ms).map_err(|_| bad())?.to_zoned(jiff::tz::TimeZone::UTC).date();
+    let today = Timestamp::from_millisecond(now_ms).map_err(|_| invalid())?.to_zoned(jiff::tz::TimeZone::UTC).date();
     let date = match day {
         "today" => today,
-        "yesterday" => today.yesterday().map_err(|_| bad())?,
-        other => other.parse::<civil::Date>().map_err(|_| bad())?,
+        "yesterday" => today.yesterday().map_err(|_| invalid())?,
+        other => other.parse::<civil::Date>().map_err(|_| invalid())?,
     };
-    let (clock, offset) = split_zone(rest).ok_or_else(bad)?;
+    let (clock, offset) = split_zone(rest).ok_or_else(invalid)?;
     let clock: civil::Time =
-        if clock.is_empty() { civil::Time::midnight() } else { clock.parse().map_err(|_| bad())? };
-    let zoned: Zoned = date.to_datetime(clock).to_zoned(offset.to_time_zone()).map_err(|_| bad())?;
+        if clock.is_empty() { civil::Time::midnight() } else { clock.parse().map_err(|_| invalid())? };
+    let zoned: Zoned = date.to_datetime(clock).to_zoned(offset.to_time_zone()).map_err(|_| invalid())?;
     // Round up: record timestamps are whole milliseconds, and we want the first record at or after this time.
     let nanos = zoned.timestamp().as_nanosecond();
     let whole = nanos.div_euclid(1_000_000) + i128::from(nanos.rem_euclid(1_000_000) > 0);
-    i64::try_from(whole).map_err(|_| bad())
+    i64::try_from(whole).map_err(|_| invalid())
 }
 
 /// Splits `14:00Z`, `14:00+02` or `14:00:00-0530` into the time of day and the UTC offset.
@@ -100,12 +101,12 @@ fn split_zone(text: &str) -> Option<(&str, jiff::tz::Offset)> {
 /// Formats a timestamp as RFC 3339, for JSON output.
 pub fn rfc3339(ms: i64) -> String {
     Timestamp::from_millisecond(ms)
-        .map_or_else(|_| far(ms, 'T', true), |t| t.strftime("%Y-%m-%dT%H:%M:%S.%3fZ").to_string())
+        .map_or_else(|_| format_expanded_year(ms, 'T', true), |t| t.strftime("%Y-%m-%dT%H:%M:%S.%3fZ").to_string())
 }
 
 /// Formats a timestamp beyond the year 9999 with a signed year, as ISO 8601 specifies. Such timestamps come from
 /// producers that send microseconds instead of milliseconds.
-pub fn far(ms: i64, between: char, with_millis: bool) -> String {
+pub fn format_expanded_year(ms: i64, separator: char, with_millis: bool) -> String {
     const DAY: i64 = 86_400_000;
     // Count years from March, so that the leap day comes last. An era of 400 years has 146,097 days.
     let days = ms.div_euclid(DAY) + 719_468;
@@ -120,7 +121,7 @@ pub fn far(ms: i64, between: char, with_millis: bool) -> String {
     let (seconds, millis) = (rest / 1000, rest % 1000);
     let millis = if with_millis { format!(".{millis:03}") } else { String::new() };
     let (h, m, s) = (seconds / 3600, seconds % 3600 / 60, seconds % 60);
-    format!("{year:+}-{month:02}-{day:02}{between}{h:02}:{m:02}:{s:02}{millis}Z")
+    format!("{year:+}-{month:02}-{day:02}{separator}{h:02}:{m:02}:{s:02}{millis}Z")
 }
 
 #[cfg(test)]
@@ -137,11 +138,11 @@ mod tests {
 
     #[test]
     fn parses_iso_8601_and_short_durations() {
-        assert_eq!(parse_back("PT1H30M"), Ok(Duration::from_secs(5_400)));
-        assert_eq!(parse_back("P1DT2H"), Ok(Duration::from_secs(93_600)));
-        assert_eq!(parse_back("P2D"), Ok(Duration::from_secs(172_800)));
-        assert_eq!(parse_back("2h"), Ok(Duration::from_secs(7_200)));
-        assert!(parse_back("P").is_err() && parse_back("P999999999999999999D").is_err());
+        assert_eq!(parse_lookback("PT1H30M"), Ok(Duration::from_secs(5_400)));
+        assert_eq!(parse_lookback("P1DT2H"), Ok(Duration::from_secs(93_600)));
+        assert_eq!(parse_lookback("P2D"), Ok(Duration::from_secs(172_800)));
+        assert_eq!(parse_lookback("2h"), Ok(Duration::from_secs(7_200)));
+        assert!(parse_lookback("P").is_err() && parse_lookback("P999999999999999999D").is_err());
     }
 
     #[test]

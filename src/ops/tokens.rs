@@ -36,7 +36,7 @@ pub struct Token {
     pub max_ms: i64,
 }
 
-fn shown(kind: &str, name: &str) -> String {
+fn format_principal(kind: &str, name: &str) -> String {
     format!("{kind}:{name}")
 }
 
@@ -61,9 +61,9 @@ pub async fn create(
     Ok(Token {
         token_id: t.token_id,
         hmac: base64_encode(&t.hmac),
-        owner: shown(&t.principal_type, &t.principal_name),
-        requester: shown(&t.token_requester_principal_type, &t.token_requester_principal_name),
-        renewers: renewers.iter().map(|(kind, name)| shown(kind, name)).collect(),
+        owner: format_principal(&t.principal_type, &t.principal_name),
+        requester: format_principal(&t.token_requester_principal_type, &t.token_requester_principal_name),
+        renewers: renewers.iter().map(|(kind, name)| format_principal(kind, name)).collect(),
         issued_ms: t.issue_timestamp_ms,
         expires_ms: t.expiry_timestamp_ms,
         max_ms: t.max_timestamp_ms,
@@ -80,19 +80,19 @@ pub async fn describe(cluster: &Cluster, owners: &[Principal]) -> Result<Vec<Tok
         principal_name: name.clone(),
     };
     let owners = (!owners.is_empty()).then(|| owners.iter().map(owner).collect());
-    let answer = cluster.request(Target::Any, &DescribeDelegationTokenRequest { owners }).await?;
-    ClientError::check(answer.error_code, None, || "cannot describe delegation tokens".into())?;
+    let response = cluster.request(Target::Any, &DescribeDelegationTokenRequest { owners }).await?;
+    ClientError::check(response.error_code, None, || "cannot describe delegation tokens".into())?;
     let token = |t: DescribedDelegationToken| Token {
         token_id: t.token_id,
         hmac: base64_encode(&t.hmac),
-        owner: shown(&t.principal_type, &t.principal_name),
-        requester: shown(&t.token_requester_principal_type, &t.token_requester_principal_name),
-        renewers: t.renewers.iter().map(|r| shown(&r.principal_type, &r.principal_name)).collect(),
+        owner: format_principal(&t.principal_type, &t.principal_name),
+        requester: format_principal(&t.token_requester_principal_type, &t.token_requester_principal_name),
+        renewers: t.renewers.iter().map(|r| format_principal(&r.principal_type, &r.principal_name)).collect(),
         issued_ms: t.issue_timestamp,
         expires_ms: t.expiry_timestamp,
         max_ms: t.max_timestamp,
     };
-    Ok(answer.tokens.into_iter().map(token).collect())
+    Ok(response.tokens.into_iter().map(token).collect())
 }
 
 /// Renews a token for `period_ms`, and returns its new expiry time.
@@ -101,9 +101,9 @@ pub async fn describe(cluster: &Cluster, owners: &[Principal]) -> Result<Vec<Tok
 /// As for [`create`].
 pub async fn renew(cluster: &Cluster, hmac: &[u8], period_ms: i64) -> Result<i64> {
     let request = RenewDelegationTokenRequest { hmac: hmac.to_vec().into(), renew_period_ms: period_ms };
-    let answer = cluster.request(Target::Controller, &request).await?;
-    ClientError::check(answer.error_code, None, || "cannot renew the delegation token".into())?;
-    Ok(answer.expiry_timestamp_ms)
+    let response = cluster.request(Target::Controller, &request).await?;
+    ClientError::check(response.error_code, None, || "cannot renew the delegation token".into())?;
+    Ok(response.expiry_timestamp_ms)
 }
 
 /// Expires a token after `period_ms`, or immediately if that is negative. Returns its new expiry time.
@@ -112,7 +112,7 @@ pub async fn renew(cluster: &Cluster, hmac: &[u8], period_ms: i64) -> Result<i64
 /// As for [`create`].
 pub async fn expire(cluster: &Cluster, hmac: &[u8], period_ms: i64) -> Result<i64> {
     let request = ExpireDelegationTokenRequest { hmac: hmac.to_vec().into(), expiry_time_period_ms: period_ms };
-    let answer = cluster.request(Target::Controller, &request).await?;
-    ClientError::check(answer.error_code, None, || "cannot expire the delegation token".into())?;
-    Ok(answer.expiry_timestamp_ms)
+    let response = cluster.request(Target::Controller, &request).await?;
+    ClientError::check(response.error_code, None, || "cannot expire the delegation token".into())?;
+    Ok(response.expiry_timestamp_ms)
 }

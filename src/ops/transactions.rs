@@ -8,7 +8,7 @@ mod producers;
 
 pub use abort::{AbortSpec, abort, terminate};
 pub use hanging::{Hanging, Search, find_hanging, partitions_to_search};
-pub use held_back::{Answer, HeldBack, held_back};
+pub use held_back::{HeldBack, HeldBackReport, held_back};
 pub use owners::{Owner, owner};
 pub use producers::{Producer, ProducersOf, describe_producers};
 
@@ -50,14 +50,14 @@ pub struct ListFilter {
 
 /// The listed transactional IDs, and the brokers that did not respond.
 #[derive(Debug, Default)]
-pub struct Told {
+pub struct TransactionList {
     /// The IDs from the brokers that responded.
     pub listed: Vec<Listed>,
     /// The brokers that did not respond. If there are any, the list is incomplete.
     pub silent: Vec<(i32, ClientError)>,
 }
 
-impl Told {
+impl TransactionList {
     /// Returns the list if every broker responded.
     ///
     /// # Errors
@@ -71,37 +71,37 @@ impl Told {
 ///
 /// # Errors
 /// [`crate::OpsError`] if the cluster is unreachable or a broker rejects the request.
-pub async fn list(cluster: &Cluster, filter: &ListFilter) -> Result<Told> {
+pub async fn list(cluster: &Cluster, filter: &ListFilter) -> Result<TransactionList> {
     let metadata = cluster.metadata(Topics::None).await?;
-    let mut asked = JoinSet::new();
+    let mut requests = JoinSet::new();
     for &broker in metadata.brokers.keys() {
         let (cluster, filter) = (cluster.clone(), filter.clone());
-        asked.spawn(async move { (broker, list_of(&cluster, broker, &filter).await) });
+        requests.spawn(async move { (broker, list_from_broker(&cluster, broker, &filter).await) });
     }
-    let mut answers = asked.join_all().await;
-    answers.sort_rows_by_key(|(broker, _)| *broker);
-    let mut told = Told::default();
-    for (broker, answer) in answers {
-        match answer {
-            Ok(listed) => told.listed.extend(listed),
-            Err(silent) if silent.is_unreachable() => told.silent.push((broker, silent)),
+    let mut results = requests.join_all().await;
+    results.sort_rows_by_key(|(broker, _)| *broker);
+    let mut combined = TransactionList::default();
+    for (broker, result) in results {
+        match result {
+            Ok(listed) => combined.listed.extend(listed),
+            Err(silent) if silent.is_unreachable() => combined.silent.push((broker, silent)),
             Err(error) => return Err(error.into()),
         }
     }
-    Ok(told)
+    Ok(combined)
 }
 
-async fn list_of(cluster: &Cluster, broker: i32, filter: &ListFilter) -> Result<Vec<Listed>, ClientError> {
+async fn list_from_broker(cluster: &Cluster, broker: i32, filter: &ListFilter) -> Result<Vec<Listed>, ClientError> {
     let request = ListTransactionsRequest {
         state_filters: filter.states.clone(),
         producer_id_filters: filter.producer_ids.clone(),
         duration_filter: filter.longer_than_ms.unwrap_or(-1),
         transactional_id_pattern: filter.pattern.clone(),
     };
-    let answer = cluster.request(Target::Broker(broker), &request).await?;
-    has_filtered(cluster, broker, filter).await?;
-    ClientError::check(answer.error_code, None, || format!("cannot list the transactions of broker {broker}"))?;
-    let listed = answer.transaction_states.into_iter().map(|t| Listed {
+    let response = cluster.request(Target::Broker(broker), &request).await?;
+    check_filter_support(cluster, broker, filter).await?;
+    ClientError::check(response.error_code, None, || format!("cannot list the transactions of broker {broker}"))?;
+    let listed = response.transaction_states.into_iter().map(|t| Listed {
         transactional_id: t.transactional_id,
         coordinator: broker,
         producer_id: t.producer_id,
@@ -111,15 +111,15 @@ async fn list_of(cluster: &Cluster, broker: i32, filter: &ListFilter) -> Result<
 }
 
 /// Fails if the broker's request version lacks a filter that is set, because its response would be unfiltered.
-async fn has_filtered(cluster: &Cluster, broker: i32, filter: &ListFilter) -> Result<(), ClientError> {
+async fn check_filter_support(cluster: &Cluster, broker: i32, filter: &ListFilter) -> Result<(), ClientError> {
     let connection = cluster.connection(Target::Broker(broker)).await?;
     let version = connection.version_of::<ListTransactionsRequest>()?;
-    let lacks = match (filter.longer_than_ms.is_some(), filter.pattern.is_some()) {
+    let unsupported = match (filter.longer_than_ms.is_some(), filter.pattern.is_some()) {
         (_, true) if version < 2 => "ID pattern",
         (true, _) if version < 1 => "duration",
         _ => return Ok(()),
     };
-    let detail = format!("version {version} cannot filter transactions by {lacks}");
+    let detail = format!("version {version} cannot filter transactions by {unsupported}");
     let broker = connection.address().to_owned();
     Err(ClientError::Unsupported { broker, api: ApiKey::ListTransactions, detail })
 }
@@ -173,9 +173,9 @@ mod as_names {
 pub async fn describe(cluster: &Cluster, transactional_id: &str) -> Result<Described, ClientError> {
     let coordinator = cluster.transaction_coordinator(transactional_id).await?;
     let request = DescribeTransactionsRequest { transactional_ids: vec![transactional_id.to_owned()] };
-    let answer = cluster.request(Target::Transaction(transactional_id), &request).await?;
+    let response = cluster.request(Target::Transaction(transactional_id), &request).await?;
     let about = || format!("cannot describe transactional id {transactional_id}");
-    let Some(t) = answer.transaction_states.into_iter().next() else {
+    let Some(t) = response.transaction_states.into_iter().next() else {
         return Err(ClientError::refused(about(), logbus_model::ErrorCode::UnknownServerError, None));
     };
     ClientError::check(t.error_code, None, about)?;

@@ -8,13 +8,13 @@ use std::path::{Path, PathBuf};
 use logbus_model::TimestampMs;
 
 /// The environment variable that overrides the undo directory.
-const DIR: &str = "LOGBUS_UNDO_DIR";
+const DIR_ENV: &str = "LOGBUS_UNDO_DIR";
 
 /// Returns the undo directory. Without a home directory, it is the working directory.
 fn dir() -> PathBuf {
     let set = |name| var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
     let state = || Some(set("XDG_STATE_HOME")?.join("logbus/undo"));
-    set(DIR).or_else(state).or_else(|| set("HOME").map(dir_in_home)).unwrap_or_default()
+    set(DIR_ENV).or_else(state).or_else(|| set("HOME").map(dir_in_home)).unwrap_or_default()
 }
 
 /// A service user's home may be a log directory. Kafka ignores unknown files there, but fails on an unknown directory.
@@ -23,22 +23,22 @@ fn dir_in_home(home: PathBuf) -> PathBuf {
 }
 
 /// Returns the file name prefix for one kind of change.
-fn beginning(what: &str) -> String {
+fn file_prefix(what: &str) -> String {
     let plain = |c: char| if c.is_ascii_alphanumeric() || "._-".contains(c) { c } else { '_' };
     format!("logbus-undo-{}-", what.chars().map(plain).take(100).collect::<String>())
 }
 
 /// Returns candidate paths for a change made at `now`, in order of preference.
-fn names(dir: &Path, what: &str, now: TimestampMs) -> impl Iterator<Item = PathBuf> {
+fn candidate_paths(dir: &Path, what: &str, now: TimestampMs) -> impl Iterator<Item = PathBuf> {
     // A problem with the directory is reported when the file is written.
     let _ = fs::create_dir_all(dir);
-    let (dir, beginning) = (dir.to_owned(), beginning(what));
-    (now.0..).map(move |at| dir.join(format!("{beginning}{at}.json")))
+    let (dir, prefix) = (dir.to_owned(), file_prefix(what));
+    (now.0..).map(move |at| dir.join(format!("{prefix}{at}.json")))
 }
 
 /// Returns an unused path for an undo file. `what` identifies the change.
 pub fn file(what: &str) -> PathBuf {
-    names(&dir(), what, TimestampMs::now()).find(|path| !path.exists()).unwrap_or_default()
+    candidate_paths(&dir(), what, TimestampMs::now()).find(|path| !path.exists()).unwrap_or_default()
 }
 
 /// Creates a new undo file, even if another process creates one for the same kind of change at the same time.
@@ -50,7 +50,7 @@ pub fn create(what: &str) -> Result<(PathBuf, File), (PathBuf, io::Error)> {
 }
 
 fn create_in(dir: &Path, what: &str, now: TimestampMs) -> Result<(PathBuf, File), (PathBuf, io::Error)> {
-    let mut names = names(dir, what, now);
+    let mut names = candidate_paths(dir, what, now);
     loop {
         let path = names.next().unwrap_or_default();
         match File::create_new(&path) {
@@ -63,19 +63,19 @@ fn create_in(dir: &Path, what: &str, now: TimestampMs) -> Result<(PathBuf, File)
 
 /// Returns the undo files for one kind of change in the undo directory and the working directory, newest first.
 pub fn files(what: &str) -> Vec<PathBuf> {
-    files_in(&[dir(), PathBuf::from(".")], &beginning(what))
+    files_in(&[dir(), PathBuf::from(".")], &file_prefix(what))
 }
 
-fn files_in(dirs: &[impl AsRef<Path>], beginning: &str) -> Vec<PathBuf> {
+fn files_in(dirs: &[impl AsRef<Path>], prefix: &str) -> Vec<PathBuf> {
     let entries = dirs.iter().filter_map(|dir| fs::read_dir(dir).ok()).flatten().flatten();
-    let made = entries.filter_map(|entry| {
+    let found = entries.filter_map(|entry| {
         let name = entry.file_name();
-        let at: i64 = name.to_str()?.strip_prefix(beginning)?.strip_suffix(".json")?.parse().ok()?;
+        let at: i64 = name.to_str()?.strip_prefix(prefix)?.strip_suffix(".json")?.parse().ok()?;
         Some((at, entry.path()))
     });
-    let mut made: Vec<_> = made.collect();
-    made.sort_unstable();
-    made.into_iter().rev().map(|(_, path)| path).collect()
+    let mut found: Vec<_> = found.collect();
+    found.sort_unstable();
+    found.into_iter().rev().map(|(_, path)| path).collect()
 }
 
 #[cfg(test)]
@@ -88,7 +88,7 @@ mod tests {
         for name in ["reset-billing-5", "reset-billing-12", "reset-billing-new-99", "reset-audit-50"] {
             fs::write(dir.path().join(format!("logbus-undo-{name}.json")), "").unwrap();
         }
-        let found = |group: &str| files_in(&[dir.path()], &beginning(&format!("reset-{group}")));
+        let found = |group: &str| files_in(&[dir.path()], &file_prefix(&format!("reset-{group}")));
         assert_eq!(found("billing"), [12, 5].map(|at| dir.path().join(format!("logbus-undo-reset-billing-{at}.json"))));
         assert!(found("nobody").is_empty());
     }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::evidence::Evidence;
 use super::groups::{self, PartitionLag};
-use super::health::{self, Level, Limits, Look};
+use super::health::{self, Level, Limits, Sampling};
 use super::in_sync;
 use super::lag::{GroupPosition, Verdict, discount_markers};
 use super::reassign::progress;
@@ -44,19 +44,19 @@ pub enum Condition {
 /// Checks the condition once. The inner error says why it does not hold.
 pub async fn holds(cluster: &Cluster, condition: &Condition) -> Result<Result<(), String>> {
     let evidence = Evidence::gather(cluster).await?;
-    if !evidence.is_led() {
-        return Ok(missing(evidence.missing.iter().map(ToString::to_string).collect()));
+    if !evidence.has_controller() {
+        return Ok(summarize(evidence.missing.iter().map(ToString::to_string).collect()));
     }
-    let told = told(cluster, condition).await?;
+    let result = evaluate(cluster, condition).await?;
     // A condition holds only if all nodes responded. An unreachable node may also be the reason why it does not hold.
-    let silent = missing(evidence.missing.iter().map(ToString::to_string).collect());
-    Ok(match (told, silent) {
-        (Err(why), Err(silent)) => Err(format!("{why}; {silent}")),
-        (told, silent) => told.and(silent),
+    let unreachable = summarize(evidence.missing.iter().map(ToString::to_string).collect());
+    Ok(match (result, unreachable) {
+        (Err(why), Err(unreachable)) => Err(format!("{why}; {unreachable}")),
+        (result, unreachable) => result.and(unreachable),
     })
 }
 
-async fn told(cluster: &Cluster, condition: &Condition) -> Result<Result<(), String>> {
+async fn evaluate(cluster: &Cluster, condition: &Condition) -> Result<Result<(), String>> {
     match condition {
         Condition::Healthy => healthy(cluster).await,
         Condition::TopicReady(topics) => topics_ready(cluster, topics).await,
@@ -70,7 +70,7 @@ async fn told(cluster: &Cluster, condition: &Condition) -> Result<Result<(), Str
             Ok(if live >= *wanted { Ok(()) } else { Err(format!("{live} of {} available", plural(wanted, "broker"))) })
         }
         Condition::NoMoves => {
-            let progress = progress::look(cluster, None).await?;
+            let progress = progress::poll(cluster, None).await?;
             let moving = progress.partitions.len();
             Ok(if moving == 0 { Ok(()) } else { Err(format!("{} being reassigned", plural(moving, "partition"))) })
         }
@@ -83,11 +83,11 @@ async fn told(cluster: &Cluster, condition: &Condition) -> Result<Result<(), Str
                 Err(format!("broker {id} cannot be restarted safely ({})", plural(reasons, "reason")))
             })
         }
-        Condition::Recovered(id) => Ok(missing(restart::not_recovered(cluster, *id).await?)),
+        Condition::Recovered(id) => Ok(summarize(restart::not_recovered(cluster, *id).await?)),
     }
 }
 
-fn missing(all: Vec<String>) -> Result<(), String> {
+fn summarize(all: Vec<String>) -> Result<(), String> {
     match all.len() {
         0 => Ok(()),
         1..=3 => Err(all.join(", ")),
@@ -96,10 +96,10 @@ fn missing(all: Vec<String>) -> Result<(), String> {
 }
 
 async fn healthy(cluster: &Cluster) -> Result<Result<(), String>> {
-    let look = Look { sample: Duration::ZERO, network: None };
-    let checks = health::check(cluster, look, &Limits::default()).await?;
+    let sampling = Sampling { sample: Duration::ZERO, network: None };
+    let checks = health::check(cluster, sampling, &Limits::default()).await?;
     let failed = checks.iter().filter(|check| check.level == Level::Fail);
-    Ok(missing(failed.map(|check| format!("{}: {}", check.check, check.detail)).collect()))
+    Ok(summarize(failed.map(|check| format!("{}: {}", check.check, check.detail)).collect()))
 }
 
 async fn topics_ready(cluster: &Cluster, topics: &[String]) -> Result<Result<(), String>> {
@@ -114,25 +114,25 @@ async fn topics_ready(cluster: &Cluster, topics: &[String]) -> Result<Result<(),
         }
         _ => Some(format!("{name} does not exist")),
     };
-    Ok(missing(topics.iter().filter_map(state).collect()))
+    Ok(summarize(topics.iter().filter_map(state).collect()))
 }
 
 async fn topics_gone(cluster: &Cluster, topics: &[String]) -> Result<Result<(), String>> {
     let metadata = cluster.metadata(Topics::Named(topics)).await?;
-    let is_there =
+    let exists =
         |name: &&String| metadata.topics.get(*name).is_some_and(|t| t.error != ErrorCode::UnknownTopicOrPartition);
-    Ok(missing(topics.iter().filter(is_there).map(|name| format!("{name} still exists")).collect()))
+    Ok(summarize(topics.iter().filter(exists).map(|name| format!("{name} still exists")).collect()))
 }
 
 async fn in_sync(cluster: &Cluster, topics: &[String]) -> Result<Result<(), String>> {
     let metadata = cluster.metadata(if topics.is_empty() { Topics::All } else { Topics::Named(topics) }).await?;
-    let made = in_sync::made(cluster, &metadata).await;
+    let adding = in_sync::adding_replicas(cluster, &metadata).await;
     let mut behind = Vec::new();
     for topic in metadata.topics.values() {
         if !topic.error.is_ok() {
             behind.push(format!("{}: {}", topic.name, topic.error.message()));
         }
-        let shrunk = topic.partitions.iter().filter(|p| !in_sync::out_of(&topic.name, p, &made).is_empty()).count();
+        let shrunk = topic.partitions.iter().filter(|p| !in_sync::out_of(&topic.name, p, &adding).is_empty()).count();
         if shrunk > 0 {
             behind.push(format!(
                 "{}: {shrunk} of {} out of sync",
@@ -141,23 +141,25 @@ async fn in_sync(cluster: &Cluster, topics: &[String]) -> Result<Result<(), Stri
             ));
         }
     }
-    Ok(missing(behind))
+    Ok(summarize(behind))
 }
 
 async fn groups_are(
     cluster: &Cluster,
     names: &[String],
-    is_so: impl Fn(&groups::DescribedGroup) -> bool,
+    predicate: impl Fn(&groups::DescribedGroup) -> bool,
 ) -> Result<Result<(), String>> {
-    let mut not = Vec::new();
+    let mut unmet = Vec::new();
     for (name, described) in groups::describe(cluster, names).await? {
         match described {
-            Ok(group) if is_so(&group) => {}
-            Ok(group) => not.push(format!("{name} is {} with {}", group.state, plural(group.members.len(), "member"))),
-            Err(e) => not.push(e.to_string()),
+            Ok(group) if predicate(&group) => {}
+            Ok(group) => {
+                unmet.push(format!("{name} is {} with {}", group.state, plural(group.members.len(), "member")))
+            }
+            Err(e) => unmet.push(e.to_string()),
         }
     }
-    Ok(missing(not))
+    Ok(summarize(unmet))
 }
 
 /// Returns the reason why a group's lag is not known to be within `limit`.
@@ -165,12 +167,12 @@ fn above_limit(name: &str, rows: &[PartitionLag], limit: u64) -> Option<String> 
     let lag: u64 = rows.iter().filter_map(|row| row.lag).map(|lag| u64::try_from(lag).unwrap_or(0)).sum();
     // The lag is unknown if the leader does not respond, or if a non-empty partition has no commit and the total
     // exceeds the limit.
-    let is_open = |row: &&PartitionLag| match row.error {
+    let is_unknown = |row: &&PartitionLag| match row.error {
         Some(ErrorCode::UnknownTopicOrPartition) => false,
         Some(_) => true,
         None => row.committed.is_none() && row.end > row.start && lag > limit,
     };
-    let past = rows.iter().find_map(|row| Some((row, row.standing().filter(GroupPosition::is_past_end)?)));
+    let past = rows.iter().find_map(|row| Some((row, row.position().filter(GroupPosition::is_past_end)?)));
     if !rows.iter().any(|row| row.committed.is_some() && row.lag.is_some()) {
         return Some(format!("{name} has no committed offsets"));
     }
@@ -178,10 +180,13 @@ fn above_limit(name: &str, rows: &[PartitionLag], limit: u64) -> Option<String> 
         let verdict = Verdict::PastEnd { committed: row.committed?, end: standing.end };
         return Some(format!("{name} on {}-{}: {verdict}", row.topic, row.partition));
     }
-    let open: Vec<&PartitionLag> = rows.iter().filter(is_open).collect();
-    if let Some(first) = open.first() {
+    let unknown: Vec<&PartitionLag> = rows.iter().filter(is_unknown).collect();
+    if let Some(first) = unknown.first() {
         let place = format!("{}-{}", first.topic, first.partition);
-        return Some(format!("the lag of {name} is unknown in {}, including {place}", plural(open.len(), "partition")));
+        return Some(format!(
+            "the lag of {name} is unknown in {}, including {place}",
+            plural(unknown.len(), "partition")
+        ));
     }
     (lag > limit).then(|| format!("{name} is {} behind", plural(lag, "record")))
 }
@@ -197,11 +202,11 @@ async fn lag_below(cluster: &Cluster, names: &[String], limit: u64) -> Result<Re
             }
             Err(e) => return Err(OpsError::from(e)),
         };
-        let mut rows = groups::whole_offsets(cluster, &described).await?;
+        let mut rows = groups::all_partition_offsets(cluster, &described).await?;
         discount_markers(cluster, &mut rows).await;
         above.extend(above_limit(name, &rows, limit));
     }
-    Ok(missing(above))
+    Ok(summarize(above))
 }
 
 #[cfg(test)]
@@ -225,14 +230,14 @@ mod tests {
     #[test]
     fn lag_is_below_a_limit_only_if_every_partition_proves_it() {
         let done = row(0, Some(7), 0, 7);
-        let said = |row: PartitionLag| above_limit("g", &[done.clone(), row], 0).unwrap_or_default();
-        assert_eq!(said(row(1, Some(10), 1_000, 1_000)), "", "deleted records are not lag");
-        assert_eq!(said(row(1, None, 5, 5)), "", "the partition is empty");
-        assert_eq!(said(row(1, Some(998), 0, 1_000)), "g is 2 records behind");
-        assert_eq!(said(row(1, None, 0, 9)), "the lag of g is unknown in 1 partition, including t-1");
-        assert_eq!(said(row(1, Some(5_000), 0, 0)), "g on t-1: committed offset 5,000 is past the log end offset 0");
-        let dark = PartitionLag { lag: None, end: None, error: Some(ErrorCode::LeaderNotAvailable), ..done.clone() };
-        assert!(said(dark).starts_with("the lag of g is unknown"));
+        let reason = |row: PartitionLag| above_limit("g", &[done.clone(), row], 0).unwrap_or_default();
+        assert_eq!(reason(row(1, Some(10), 1_000, 1_000)), "", "deleted records are not lag");
+        assert_eq!(reason(row(1, None, 5, 5)), "", "the partition is empty");
+        assert_eq!(reason(row(1, Some(998), 0, 1_000)), "g is 2 records behind");
+        assert_eq!(reason(row(1, None, 0, 9)), "the lag of g is unknown in 1 partition, including t-1");
+        assert_eq!(reason(row(1, Some(5_000), 0, 0)), "g on t-1: committed offset 5,000 is past the log end offset 0");
+        let offline = PartitionLag { lag: None, end: None, error: Some(ErrorCode::LeaderNotAvailable), ..done.clone() };
+        assert!(reason(offline).starts_with("the lag of g is unknown"));
         assert_eq!(above_limit("g", &[row(0, None, 0, 9)], 100).unwrap(), "g has no committed offsets");
     }
 }

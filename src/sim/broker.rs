@@ -14,7 +14,7 @@ use std::sync::Arc;
 use super::context::Ctx;
 use super::controller::TopicPlan;
 use super::log::SimLog;
-use super::message::{Addr, Message, PartIndex, ReplicaWant, Topology, broker_id};
+use super::message::{Addr, FetchPartition, Message, PartIndex, Topology, broker_id};
 use super::rng::Rng;
 use super::time::{LAG_MAX_MS, Micros};
 use logbus_model::{BrokerId, Offset};
@@ -64,8 +64,8 @@ impl BrokerDisk {
     }
 
     /// Resets the offsets of empty logs, for an injected bug.
-    pub fn forget_ends(&mut self) {
-        self.logs.iter_mut().for_each(SimLog::forget_empty);
+    pub fn reset_empty_logs(&mut self) {
+        self.logs.iter_mut().for_each(SimLog::reset_if_empty);
     }
 
     /// Records a clean shutdown that did not happen, for an injected bug.
@@ -76,24 +76,24 @@ impl BrokerDisk {
 
 /// An in-flight request.
 #[derive(Clone, Copy, Debug)]
-struct Asked {
+struct InFlight {
     id: u64,
-    until: Micros,
+    deadline: Micros,
 }
 
 /// A follower's fetch that is waiting for new data.
 #[derive(Debug)]
-struct HeldFetch {
+struct DelayedFetch {
     from: Addr,
     id: u64,
     follower: BrokerId,
-    wants: Vec<ReplicaWant>,
-    until: Micros,
+    wants: Vec<FetchPartition>,
+    deadline: Micros,
 }
 
 pub struct Broker {
     me: Addr,
-    place: usize,
+    index: usize,
     id: BrokerId,
     topology: Topology,
     rules: IsrRules,
@@ -111,30 +111,30 @@ pub struct Broker {
     opened: bool,
     replicas: Vec<Replica>,
     /// In-flight fetches, by leader index.
-    fetching: Vec<Option<Asked>>,
+    fetching: Vec<Option<InFlight>>,
     alter: AlterQueue,
-    altering: Option<Asked>,
+    alter_request: Option<InFlight>,
     /// Index of the controller that is assumed to be active.
     controller: usize,
-    registering: Option<Asked>,
-    beating: Option<Asked>,
-    observing: Option<Asked>,
-    beat_at: Micros,
+    registration_request: Option<InFlight>,
+    heartbeat_request: Option<InFlight>,
+    metadata_request: Option<InFlight>,
+    heartbeat_at: Micros,
     shrink_at: Micros,
     checkpoint_at: Micros,
     checkpoint: Vec<Offset>,
-    held: Vec<HeldFetch>,
+    delayed_fetches: Vec<DelayedFetch>,
     requests: u64,
 }
 
 impl Broker {
     /// Starts a broker on a disk.
-    pub fn new(place: usize, topology: Topology, topic: TopicPlan, incarnation: u64, disk: BrokerDisk) -> Broker {
+    pub fn new(index: usize, topology: Topology, topic: TopicPlan, incarnation: u64, disk: BrokerDisk) -> Broker {
         let replicas = disk.logs.into_iter().enumerate().map(|(part, log)| Replica::new(part, log)).collect();
         Broker {
-            me: Addr::Broker(place),
-            place,
-            id: broker_id(place),
+            me: Addr::Broker(index),
+            index,
+            id: broker_id(index),
             topology,
             rules: IsrRules { min_insync: topic.min_insync, max_lag_ms: LAG_MAX_MS },
             incarnation,
@@ -149,16 +149,16 @@ impl Broker {
             replicas,
             fetching: vec![None; topology.brokers],
             alter: AlterQueue::default(),
-            altering: None,
-            controller: place % topology.controllers,
-            registering: None,
-            beating: None,
-            observing: None,
-            beat_at: 0,
+            alter_request: None,
+            controller: index % topology.controllers,
+            registration_request: None,
+            heartbeat_request: None,
+            metadata_request: None,
+            heartbeat_at: 0,
             shrink_at: 0,
             checkpoint_at: 0,
             checkpoint: disk.high_watermarks,
-            held: Vec::new(),
+            delayed_fetches: Vec::new(),
             // Each incarnation uses different request ids, so that late responses to an earlier one are ignored.
             requests: incarnation << 32,
         }
@@ -229,22 +229,24 @@ impl Broker {
     }
 
     /// Allocates a request id with a deadline.
-    const fn ask(&mut self, until: Micros) -> Asked {
+    const fn start_request(&mut self, until: Micros) -> InFlight {
         self.requests += 1;
-        Asked { id: self.requests, until }
+        InFlight { id: self.requests, deadline: until }
     }
 
-    fn standing(&self, id: BrokerId) -> ReplicaEligibility {
+    fn eligibility(&self, id: BrokerId) -> ReplicaEligibility {
         ReplicaEligibility { epoch: self.image.broker(id).map(|broker| broker.epoch), active: self.image.is_active(id) }
     }
 
     /// Handles a message.
     pub fn receive(&mut self, from: Addr, message: Message, ctx: &mut Ctx<'_>) {
         match message {
-            Message::Registered { id, result } => self.registered(from, id, result, ctx),
-            Message::HeartbeatAnswered { id, result } => self.heartbeat_answered(from, id, result, ctx),
-            Message::MetadataFetched { id, from, entries, leader } => self.observed(id, from, entries, leader, ctx),
-            Message::Altered { id, result } => self.altered(from, id, result, ctx),
+            Message::Registered { id, result } => self.handle_registration_response(from, id, result, ctx),
+            Message::HeartbeatResponse { id, result } => self.handle_heartbeat_response(from, id, result, ctx),
+            Message::MetadataFetched { id, from, entries, leader } => {
+                self.handle_metadata_response(id, from, entries, leader, ctx)
+            }
+            Message::Altered { id, result } => self.handle_alter_response(from, id, result, ctx),
             Message::Produce { id, part, batch } => self.produce(from, id, part, batch, ctx),
             Message::Fetch { id, part, offset, epoch, max } => {
                 let result = self.consumer_fetch(part, offset, epoch, max);
@@ -254,29 +256,31 @@ impl Broker {
             Message::Metadata { .. } if !self.opened => {}
             Message::Metadata { id } => {
                 let leaders = self.leaders();
-                ctx.send(self.me, from, Message::MetadataAnswered { id, leaders });
+                ctx.send(self.me, from, Message::MetadataResponse { id, leaders });
             }
             Message::ReplicaFetch { id, follower, broker_epoch, wants } => {
                 self.replica_fetch(from, id, follower, broker_epoch, wants, ctx);
             }
-            Message::ReplicaFetched { id, got } => self.fetched(from, id, got, ctx),
-            Message::Locate { id, part, epoch, end } => {
+            Message::ReplicaFetched { id, got } => self.handle_fetch_response(from, id, got, ctx),
+            Message::ListOffsets { id, part, epoch, end } => {
                 let result = match from {
                     Addr::Client(_) if end => self.readable_end(part, epoch, ctx.bug),
                     _ => self.locate(part, epoch, end),
                 };
-                ctx.send(self.me, from, Message::Located { id, part, epoch, result });
+                ctx.send(self.me, from, Message::ListOffsetsResponse { id, part, epoch, result });
             }
-            Message::Located { id, part, epoch, result } => self.located(id, part, epoch, result, ctx),
+            Message::ListOffsetsResponse { id, part, epoch, result } => {
+                self.handle_offset_response(id, part, epoch, result, ctx)
+            }
             _ => {}
         }
     }
 
     /// Runs periodic work. Call it every [`super::time::BROKER_TICK`].
     pub fn tick(&mut self, ctx: &mut Ctx<'_>) {
-        self.keep_in_touch(ctx);
-        self.let_held_go(ctx);
-        self.shrink(ctx);
+        self.poll_controller(ctx);
+        self.expire_delayed_fetches(ctx);
+        self.shrink_isrs(ctx);
         self.propose(ctx);
         for leader in 0..self.fetching.len() {
             self.fetch_from(leader, ctx);
@@ -290,7 +294,7 @@ impl Broker {
     /// Returns whether every partition that this broker leads is fully in sync, and all its other replicas are
     /// following.
     pub fn is_settled(&self) -> bool {
-        self.opened && self.altering.is_none() && self.replicas.iter().all(Replica::is_settled)
+        self.opened && self.alter_request.is_none() && self.replicas.iter().all(Replica::is_settled)
     }
 
     fn key(part: PartIndex) -> logbus_state::replication::ReplicaKey {

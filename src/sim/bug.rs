@@ -41,7 +41,7 @@ impl Bug {
         false
     }
 
-    pub(super) const fn answers_before_commit(self) -> bool {
+    pub(super) const fn acks_before_commit(self) -> bool {
         #[cfg(test)]
         return matches!(self, Bug::AnswerBeforeCommit);
         #[cfg(not(test))]
@@ -55,7 +55,7 @@ impl Bug {
         false
     }
 
-    pub(super) const fn controller_answers_early(self) -> bool {
+    pub(super) const fn controller_responds_early(self) -> bool {
         #[cfg(test)]
         return matches!(self, Bug::ControllerAnswersEarly);
         #[cfg(not(test))]
@@ -69,7 +69,7 @@ impl Bug {
         false
     }
 
-    pub(super) const fn tells_unknown_ends(self) -> bool {
+    pub(super) const fn reports_unknown_end_offset(self) -> bool {
         #[cfg(test)]
         return matches!(self, Bug::EndNotKnown);
         #[cfg(not(test))]
@@ -83,7 +83,7 @@ impl Bug {
         false
     }
 
-    pub(super) const fn takes_stale_alterations(self) -> bool {
+    pub(super) const fn accepts_stale_isr_changes(self) -> bool {
         #[cfg(test)]
         return matches!(self, Bug::NoEpochCheck);
         #[cfg(not(test))]

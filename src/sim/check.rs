@@ -6,14 +6,14 @@
 //! the cluster is correct: a partition with acknowledged sends that was not read to its end is a failure too.
 
 mod aborted_read;
-mod book;
 mod duplicate;
+mod history_index;
 mod inconsistent_offset;
 mod lost_write;
 mod miscopied;
 mod non_monotonic_poll;
 mod non_monotonic_send;
-mod offset_back;
+mod offset_regression;
 mod poll_skip;
 mod power_cut;
 mod precommitted_read;
@@ -32,7 +32,7 @@ use std::time::Duration;
 use serde::Serialize;
 
 use super::history::{History, HistoryError};
-use book::Book;
+use history_index::HistoryIndex;
 
 /// A kind of consistency violation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -171,7 +171,7 @@ impl Report {
 /// # Errors
 /// Fails if the history contradicts itself, for example with an outcome that has no send or a value that is sent twice.
 pub fn check(history: &History) -> Result<Report, HistoryError> {
-    Ok(judge(&Book::read(history)?, false))
+    Ok(find_anomalies(&HistoryIndex::read(history)?, false))
 }
 
 /// Checks the history of a cluster that acknowledges records before syncing them. A power cut of all nodes may lose the
@@ -180,28 +180,28 @@ pub fn check(history: &History) -> Result<Report, HistoryError> {
 /// # Errors
 /// Same as [`check`].
 pub fn check_unsynced(history: &History, window: Duration) -> Result<Report, HistoryError> {
-    let mut book = Book::read(history)?;
-    let allowed_losses = power_cut::allow(&mut book, window);
-    Ok(Report { allowed_losses, ..judge(&book, true) })
+    let mut index = HistoryIndex::read(history)?;
+    let allowed_losses = power_cut::remove_allowed_losses(&mut index, window);
+    Ok(Report { allowed_losses, ..find_anomalies(&index, true) })
 }
 
-fn judge(book: &Book<'_>, power_cuts_take: bool) -> Report {
-    let mut report = book.counts();
+fn find_anomalies(index: &HistoryIndex<'_>, allow_power_cut_loss: bool) -> Report {
+    let mut report = index.counts();
     let mut found = Vec::new();
-    inconsistent_offset::find(book, &mut found);
-    lost_write::find(book, &mut found);
-    unseen::find(book, &mut found);
-    report.allowed_duplicates = duplicate::find(book, &mut found);
-    aborted_read::find(book, &mut found);
-    poll_skip::find(book, &mut found);
-    non_monotonic_poll::find(book, &mut found);
-    non_monotonic_send::find(book, &mut found);
-    precommitted_read::find(book, &mut found);
-    report.interleaved = write_cycle::find(book, &mut found);
-    unsent::find(book, &mut found);
-    unread::find(book, &mut found);
-    offset_back::find(book, power_cuts_take, &mut found);
-    miscopied::find(book, &mut found);
+    inconsistent_offset::find(index, &mut found);
+    lost_write::find(index, &mut found);
+    unseen::find(index, &mut found);
+    report.allowed_duplicates = duplicate::find(index, &mut found);
+    aborted_read::find(index, &mut found);
+    poll_skip::find(index, &mut found);
+    non_monotonic_poll::find(index, &mut found);
+    non_monotonic_send::find(index, &mut found);
+    precommitted_read::find(index, &mut found);
+    report.interleaved = write_cycle::find(index, &mut found);
+    unsent::find(index, &mut found);
+    unread::find(index, &mut found);
+    offset_regression::find(index, allow_power_cut_loss, &mut found);
+    miscopied::find(index, &mut found);
     report.findings = found;
     report
 }

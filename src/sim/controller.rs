@@ -4,7 +4,7 @@
 //! records are committed.
 
 mod admin;
-mod planted;
+mod injected;
 mod rules;
 
 use std::collections::VecDeque;
@@ -65,12 +65,12 @@ struct Pending {
     term: u32,
     to: Addr,
     message: Message,
-    refusal: Message,
+    error_response: Message,
 }
 
 pub struct Controller {
     me: Addr,
-    place: usize,
+    index: usize,
     topology: Topology,
     topic: TopicPlan,
     /// This controller's Raft node.
@@ -85,10 +85,10 @@ pub struct Controller {
 
 impl Controller {
     /// Starts a controller.
-    pub fn new(place: usize, topology: Topology, topic: TopicPlan, raft: Raft) -> Controller {
+    pub fn new(index: usize, topology: Topology, topic: TopicPlan, raft: Raft) -> Controller {
         Controller {
-            me: Addr::Controller(place),
-            place,
+            me: Addr::Controller(index),
+            index,
             topology,
             topic,
             raft,
@@ -104,7 +104,7 @@ impl Controller {
     #[must_use]
     pub fn restarted(self, power_lost: bool, now: Micros, rng: &mut Rng) -> Controller {
         let raft = self.raft.restarted(power_lost, now, rng);
-        Controller::new(self.place, self.topology, self.topic, raft)
+        Controller::new(self.index, self.topology, self.topic, raft)
     }
 
     /// Returns the latest committed image that this controller has applied.
@@ -125,11 +125,11 @@ impl Controller {
                     self.raft.receive(from, message, ctx.now, ctx.rng);
                 }
             }
-            Message::MetadataFetch { id, from: at } => self.observed(from, id, at, ctx),
+            Message::MetadataFetch { id, from: at } => self.handle_metadata_fetch(from, id, at, ctx),
             Message::Register { id, broker, incarnation, previous_epoch } => {
                 let request = registration(broker, incarnation, previous_epoch);
-                let answer = |result| Message::Registered { id, result };
-                self.decide(from, answer, ctx, |active, rules, now| {
+                let respond = |result| Message::Registered { id, result };
+                self.decide(from, respond, ctx, |active, rules, now| {
                     let next = active.tip.offset().next();
                     let context = Context { image: &active.tip, rules, defaults: DEFAULTS };
                     let decision = register_broker(&context, &active.sessions, CLUSTER_ID, &request, next, now)?;
@@ -146,38 +146,38 @@ impl Controller {
                     want_shut_down,
                     ..BrokerHeartbeatRequest::default()
                 };
-                let answer = |result| Message::HeartbeatAnswered { id, result };
-                self.decide(from, answer, ctx, |active, rules, now| {
+                let respond = |result| Message::HeartbeatResponse { id, result };
+                self.decide(from, respond, ctx, |active, rules, now| {
                     let end = active.tip.offset().next();
                     let context = Context { image: &active.tip, rules, defaults: DEFAULTS };
                     broker_heartbeat(&context, &mut active.sessions, &request, end, now)
                 });
             }
             Message::Alter { id, mut request } => {
-                let answer = |result: Result<_, ErrorCode>| Message::Altered { id, result: result.map(Box::new) };
-                if let (true, Some(active)) = (ctx.bug.takes_stale_alterations(), &self.active) {
-                    planted::as_of_now(&active.tip, &mut request);
+                let respond = |result: Result<_, ErrorCode>| Message::Altered { id, result: result.map(Box::new) };
+                if let (true, Some(active)) = (ctx.bug.accepts_stale_isr_changes(), &self.active) {
+                    injected::refresh_epochs(&active.tip, &mut request);
                 }
-                self.decide(from, answer, ctx, |active, rules, _| {
+                self.decide(from, respond, ctx, |active, rules, _| {
                     let context = Context { image: &active.tip, rules, defaults: DEFAULTS };
                     alter_partition(&context, &request)
                 });
             }
             _ => {}
         }
-        self.go_on(ctx);
+        self.process_quorum_state(ctx);
     }
 
     /// Runs periodic work. Call it every [`super::time::CONTROLLER_TICK`].
     pub fn tick(&mut self, ctx: &mut Ctx<'_>) {
         self.raft.tick(ctx.now, ctx.rng);
-        self.go_on(ctx);
+        self.process_quorum_state(ctx);
         let (now, leads) = (ctx.now, self.raft.is_active());
         self.serve_observers(|until| !leads || until <= now, ctx);
-        self.fence_the_silent(ctx);
+        self.fence_expired_brokers(ctx);
         self.create_topic(ctx);
         self.submit(ctx, |context| elect_unclean_leaders(context).records);
-        self.go_on(ctx);
+        self.process_quorum_state(ctx);
     }
 
     /// Starts writing changes to disk, unless a write is in progress. If it returns `true`, call
@@ -187,16 +187,16 @@ impl Controller {
     }
 
     /// Handles the completion of a disk write.
-    pub fn wrote(&mut self, ctx: &mut Ctx<'_>) {
+    pub fn complete_write(&mut self, ctx: &mut Ctx<'_>) {
         self.raft.synced();
-        self.go_on(ctx);
+        self.process_quorum_state(ctx);
     }
 
     /// Reacts to changes in the quorum's state.
-    fn go_on(&mut self, ctx: &mut Ctx<'_>) {
+    fn process_quorum_state(&mut self, ctx: &mut Ctx<'_>) {
         self.apply(ctx);
-        self.follow(ctx);
-        self.answer(ctx);
+        self.update_leadership(ctx);
+        self.complete_pending(ctx);
         while let Some((to, message)) = self.raft.next_message() {
             ctx.send(self.me, Addr::Controller(to), Message::Raft(message));
         }
@@ -219,7 +219,8 @@ impl Controller {
                 }
             };
             if let Err(error) = loaded {
-                ctx.oracle.broken("metadata", format!("controller {} cannot load its log: {error}", self.place));
+                ctx.oracle
+                    .report_violation("metadata", format!("controller {} cannot load its log: {error}", self.index));
             }
         }
         self.applied = commit;
@@ -227,9 +228,9 @@ impl Controller {
         self.serve_observers(|_| true, ctx);
     }
 
-    fn serve_observers(&mut self, which: impl Fn(Micros) -> bool, ctx: &mut Ctx<'_>) {
+    fn serve_observers(&mut self, predicate: impl Fn(Micros) -> bool, ctx: &mut Ctx<'_>) {
         for (to, id, from, until) in std::mem::take(&mut self.observers) {
-            if which(until) {
+            if predicate(until) {
                 self.send_entries(to, id, from, ctx);
             } else {
                 self.observers.push((to, id, from, until));
@@ -237,7 +238,7 @@ impl Controller {
         }
     }
 
-    fn observed(&mut self, to: Addr, id: u64, from: usize, ctx: &mut Ctx<'_>) {
+    fn handle_metadata_fetch(&mut self, to: Addr, id: u64, from: usize, ctx: &mut Ctx<'_>) {
         if !self.raft.is_active() || from < self.raft.commit() {
             self.send_entries(to, id, from, ctx);
         } else {
@@ -247,16 +248,16 @@ impl Controller {
     }
 
     fn send_entries(&self, to: Addr, id: u64, from: usize, ctx: &mut Ctx<'_>) {
-        const AT_ONCE: usize = 500;
+        const MAX_ENTRIES: usize = 500;
         // Only the active controller returns entries, because the others may be stale.
         let leads = self.raft.is_active();
-        let entries = leads.then(|| self.raft.entries(from, self.raft.commit().min(from + AT_ONCE)).to_vec());
+        let entries = leads.then(|| self.raft.entries(from, self.raft.commit().min(from + MAX_ENTRIES)).to_vec());
         let message = Message::MetadataFetched { id, from, entries, leader: self.raft.leader() };
         ctx.send(self.me, to, message);
     }
 
     /// Becomes active or resigns, following the quorum's leadership.
-    fn follow(&mut self, ctx: &mut Ctx<'_>) {
+    fn update_leadership(&mut self, ctx: &mut Ctx<'_>) {
         let term = self.raft.term();
         if !self.raft.is_active() {
             self.active = None;
@@ -266,7 +267,7 @@ impl Controller {
             // Already active in this term, or the term's initial no-op entry is not applied yet.
             return;
         }
-        ctx.oracle.controllers.decides(term, self.place);
+        ctx.oracle.controllers.record_active(term, self.index);
         let position = LogPosition { offset: Offset(self.applied as i64 - 1), epoch: LeaderEpoch(term as i32) };
         let tip = self.loader.stable().clone().at(position);
         let mut sessions = BrokerSessions::new(BROKER_SESSION_MS);
@@ -302,7 +303,7 @@ impl Controller {
         let mut next = active.tip.clone();
         for record in &records {
             if let Err(error) = next.apply(record, &mut MetadataChanges::default()) {
-                ctx.oracle.broken(
+                ctx.oracle.report_violation(
                     "metadata",
                     format!("the controller generated a record that conflicts with its state: {error}"),
                 );
@@ -314,7 +315,7 @@ impl Controller {
         active.tip = next.at(LogPosition { offset, epoch: LeaderEpoch(active.term as i32) });
         let proposed = self.raft.propose(wrapped(records).map(Arc::new), ctx.now);
         if proposed && self.raft.end() as i64 != offset.get() + 1 {
-            ctx.oracle.broken(
+            ctx.oracle.report_violation(
                 "metadata",
                 format!("records were appended up to offset {}, expected {offset}", self.raft.end() - 1),
             );
@@ -325,7 +326,7 @@ impl Controller {
     fn decide<A>(
         &mut self,
         to: Addr,
-        answer: impl Fn(Result<A, ErrorCode>) -> Message,
+        respond: impl Fn(Result<A, ErrorCode>) -> Message,
         ctx: &mut Ctx<'_>,
         decide: impl FnOnce(&mut Active, &rules::Rules, TimestampMs) -> Result<Decision<A>, Refusal>,
     ) {
@@ -335,36 +336,36 @@ impl Controller {
             _ => Err(ErrorCode::NotController.into()),
         };
         match decided {
-            Err(refusal) => ctx.send(self.me, to, answer(Err(refusal.code))),
+            Err(refusal) => ctx.send(self.me, to, respond(Err(refusal.code))),
             Ok(decision) => {
-                let refusal = answer(Err(ErrorCode::NotController));
+                let refusal = respond(Err(ErrorCode::NotController));
                 if !self.propose(decision.records, ctx) {
                     return ctx.send(self.me, to, refusal);
                 }
-                let message = answer(Ok(decision.answer));
+                let message = respond(Ok(decision.answer));
                 let (end, term) = (Offset(self.raft.end() as i64 - 1), self.raft.term());
-                if ctx.bug.controller_answers_early() {
+                if ctx.bug.controller_responds_early() {
                     return ctx.send(self.me, to, message);
                 }
-                self.pending.push_back(Pending { end, term, to, message, refusal });
+                self.pending.push_back(Pending { end, term, to, message, error_response: refusal });
             }
         }
     }
 
     /// Sends the responses whose records are committed, and fails those from an earlier term.
-    fn answer(&mut self, ctx: &mut Ctx<'_>) {
+    fn complete_pending(&mut self, ctx: &mut Ctx<'_>) {
         while let Some(first) = self.pending.front() {
             let lost = first.term != self.raft.term() || !self.raft.is_active();
             if !lost && first.end.get() >= self.applied as i64 {
                 return;
             }
             let Some(pending) = self.pending.pop_front() else { return };
-            let message = if lost { pending.refusal } else { pending.message };
+            let message = if lost { pending.error_response } else { pending.message };
             ctx.send(self.me, pending.to, message);
         }
     }
 
-    fn fence_the_silent(&mut self, ctx: &mut Ctx<'_>) {
+    fn fence_expired_brokers(&mut self, ctx: &mut Ctx<'_>) {
         let Some(active) = &self.active else { return };
         for id in active.sessions.expired(ctx.wall) {
             let Some(active) = &mut self.active else { return };
@@ -394,7 +395,7 @@ impl Controller {
         let context = Context { image: tip, rules: &rules, defaults: DEFAULTS };
         let decision = create_topics(&context, &request, &mut || TOPIC_ID, ctx.rng.next());
         if decision.records.is_empty() {
-            ctx.oracle.broken("metadata", format!("topic creation failed: {:?}", decision.answer.topics));
+            ctx.oracle.report_violation("metadata", format!("topic creation failed: {:?}", decision.answer.topics));
         }
         self.propose(decision.records, ctx);
     }

@@ -233,7 +233,7 @@ impl<T: Ord> Default for Names<T> {
 }
 
 impl<T: Ord + Clone> Names<T> {
-    fn of(&mut self, name: T) -> u32 {
+    fn intern(&mut self, name: T) -> u32 {
         if let Some(&known) = self.index.get(&name) {
             return known;
         }
@@ -252,12 +252,12 @@ impl History {
 
     /// Returns the client or consumer with this name, adding it if it is new.
     pub fn client(&mut self, name: &str) -> Client {
-        Client(self.clients.of(name.to_owned()))
+        Client(self.clients.intern(name.to_owned()))
     }
 
     /// Returns the partition with this name, adding it if it is new.
     pub fn part(&mut self, topic: &str, partition: i32) -> Part {
-        Part(self.parts.of((topic.to_owned(), partition)))
+        Part(self.parts.intern((topic.to_owned(), partition)))
     }
 
     /// Returns a client's name.
@@ -297,17 +297,17 @@ impl History {
 
     /// Adds a poll.
     pub fn poll(&mut self, at: u64, consumer: Client, part: Part, records: &[Seen], txn: Option<u64>) {
-        let records = self.keep(records);
+        let records = self.store_records(records);
         self.push(at, Event::Poll { consumer, part, records, txn });
     }
 
     /// Adds a part of the final read.
     pub fn read_at_end(&mut self, at: u64, part: Part, start: i64, records: &[Seen]) {
-        let records = self.keep(records);
+        let records = self.store_records(records);
         self.push(at, Event::Final { part, start, records });
     }
 
-    fn keep(&mut self, records: &[Seen]) -> Range<usize> {
+    fn store_records(&mut self, records: &[Seen]) -> Range<usize> {
         let from = self.seen.len();
         self.seen.extend_from_slice(records);
         from..self.seen.len()

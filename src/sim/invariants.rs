@@ -16,7 +16,7 @@ mod restarts;
 mod watermark;
 
 pub use agreement::Agreement;
-pub(super) use convergence::{converges, recovers, what_lacks};
+pub(super) use convergence::{converges, recovers, unhealthy_reason};
 pub use dense::check_log;
 pub use durability::Durability;
 pub use electable::Electable;
@@ -32,7 +32,7 @@ use logbus_model::{LeaderEpoch, Offset};
 
 /// A violated invariant.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
-pub struct Broken {
+pub struct Violation {
     /// The name of the invariant.
     pub rule: &'static str,
     /// A description of the violation.
@@ -40,7 +40,7 @@ pub struct Broken {
 }
 
 /// A list of violations.
-pub type Found = Vec<Broken>;
+pub type Violations = Vec<Violation>;
 
 /// All invariant checks and their state.
 #[derive(Debug, Default)]
@@ -65,13 +65,13 @@ pub struct Oracle {
     pub restarts: Restarts,
     /// Unclean elections happen only where they are allowed.
     pub elections: Elections,
-    other: Found,
+    other: Violations,
 }
 
 impl Oracle {
     /// Reports a violation that has no dedicated check.
-    pub fn broken(&mut self, rule: &'static str, what: String) {
-        self.other.push(Broken { rule, what });
+    pub fn report_violation(&mut self, rule: &'static str, what: String) {
+        self.other.push(Violation { rule, what });
     }
 
     /// Checks that an acknowledged record is committed at its offset.
@@ -85,12 +85,12 @@ impl Oracle {
     }
 
     /// Checks a replica that is in sync according to the metadata and could become leader.
-    pub fn is_in_sync(&mut self, part: PartIndex, place: usize, end: Offset) {
-        self.electable.is_in_sync(part, place, end, &self.ledger);
+    pub fn check_electable(&mut self, part: PartIndex, index: usize, end: Offset) {
+        self.electable.check(part, index, end, &self.ledger);
     }
 
     /// Returns the findings of all rules. After an unclean election, those about committed records no longer count.
-    fn lists(&mut self) -> impl Iterator<Item = &mut Found> {
+    fn lists(&mut self) -> impl Iterator<Item = &mut Violations> {
         let keeps_records = self.elections.unclean == 0;
         let of_records = [
             &mut self.watermarks.found,
@@ -111,12 +111,12 @@ impl Oracle {
     }
 
     /// Returns whether any invariant is violated.
-    pub fn is_broken(&mut self) -> bool {
+    pub fn has_violations(&mut self) -> bool {
         self.lists().any(|list| !list.is_empty())
     }
 
     /// Returns the violations since the last call.
-    pub fn take(&mut self) -> Found {
+    pub fn take(&mut self) -> Violations {
         self.lists().flat_map(std::mem::take).collect()
     }
 }

@@ -37,6 +37,6 @@ mod tests;
 mod time;
 mod world;
 
-pub use invariants::Broken;
+pub use invariants::Violation;
 pub use nemesis::Fault;
 pub use run::{Options, SeedReport, run_seed};

@@ -2,7 +2,9 @@
 //! cut can lose unsynced batches.
 
 use super::rng::Rng;
-use logbus_log::producers::{AppendOrigin, Judgement, ProducerRefusal, ProducerRules, ProducerStates, judge_beginning};
+use logbus_log::producers::{
+    AppendDecision, AppendOrigin, ProducerRefusal, ProducerRules, ProducerStates, validate_first_sequence,
+};
 use logbus_model::{LeaderEpoch, Offset};
 use logbus_state::replication::ReplicaLog;
 use logbus_wire::batch::BatchHeader;
@@ -31,7 +33,7 @@ impl Batch {
 
 /// Error for a batch that does not start at the log end offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct DoesNotFit;
+pub struct OffsetMismatch;
 
 /// One replica's log.
 #[derive(Clone, Debug, Default)]
@@ -83,7 +85,7 @@ impl SimLog {
     }
 
     /// Resets an empty log to offset 0, like a broker that derives the end offset only from records.
-    pub fn forget_empty(&mut self) {
+    pub fn reset_if_empty(&mut self) {
         if self.batches.is_empty() {
             self.start_over(Offset::ZERO);
         }
@@ -105,11 +107,11 @@ impl SimLog {
     /// Starts a leader epoch at the log end offset.
     pub fn begin_epoch(&mut self, epoch: LeaderEpoch) {
         let end = self.end();
-        self.note_epoch(epoch, end);
+        self.assign_epoch(epoch, end);
     }
 
     /// Adds an epoch entry and removes conflicting ones, as `log::epochs` does.
-    fn note_epoch(&mut self, epoch: LeaderEpoch, start: Offset) {
+    fn assign_epoch(&mut self, epoch: LeaderEpoch, start: Offset) {
         if let Some(&(latest, latest_start)) = self.epochs.last()
             && latest == epoch
             && latest_start <= start
@@ -126,11 +128,11 @@ impl SimLog {
     ///
     /// # Errors
     /// Returns the rule that the batch violates.
-    pub fn judge(&self, header: &BatchHeader) -> Result<Judgement, ProducerRefusal> {
+    pub fn validate(&self, header: &BatchHeader) -> Result<AppendDecision, ProducerRefusal> {
         let rules = ProducerRules { origin: AppendOrigin::Client, transaction_v2: false };
-        let judged = self.producers.judge(header, rules)?;
-        judge_beginning(header, self.end(), rules.origin)?;
-        Ok(judged)
+        let result = self.producers.validate(header, rules)?;
+        validate_first_sequence(header, self.end(), rules.origin)?;
+        Ok(result)
     }
 
     /// Appends a producer's batch in a leader epoch and returns its base offset.
@@ -138,7 +140,7 @@ impl SimLog {
         let base = self.end();
         batch.header.base_offset = base;
         batch.header.leader_epoch = epoch;
-        self.note_epoch(epoch, base);
+        self.assign_epoch(epoch, base);
         self.producers.apply(&batch.header);
         self.batches.push(batch);
         base
@@ -148,12 +150,12 @@ impl SimLog {
     ///
     /// # Errors
     /// Fails if a batch does not start at the log end offset.
-    pub fn append_copies(&mut self, batches: &[Batch]) -> Result<(), DoesNotFit> {
+    pub fn append_as_follower(&mut self, batches: &[Batch]) -> Result<(), OffsetMismatch> {
         for batch in batches {
             if batch.header.base_offset != self.end() {
-                return Err(DoesNotFit);
+                return Err(OffsetMismatch);
             }
-            self.note_epoch(batch.header.leader_epoch, batch.header.base_offset);
+            self.assign_epoch(batch.header.leader_epoch, batch.header.base_offset);
             self.producers.apply(&batch.header);
             self.batches.push(*batch);
         }
@@ -268,11 +270,11 @@ pub(super) mod tests {
         log.begin_epoch(LeaderEpoch(1));
         assert_eq!(log.append(batch(0, 2, 10), LeaderEpoch(1)), Offset(0));
         assert_eq!(log.append(batch(2, 1, 12), LeaderEpoch(1)), Offset(2));
-        assert!(matches!(log.judge(&batch(2, 1, 12).header), Ok(Judgement::Duplicate(_))));
+        assert!(matches!(log.validate(&batch(2, 1, 12).header), Ok(AppendDecision::Duplicate(_))));
         log.truncate(Offset(2));
         assert_eq!(log.end(), Offset(2));
-        assert_eq!(log.judge(&batch(2, 1, 12).header), Ok(Judgement::Append));
-        assert!(log.judge(&batch(4, 1, 12).header).is_err());
+        assert_eq!(log.validate(&batch(2, 1, 12).header), Ok(AppendDecision::Append));
+        assert!(log.validate(&batch(4, 1, 12).header).is_err());
         assert_eq!(log.batches()[0].records().collect::<Vec<_>>(), [(0, 10), (1, 11)]);
     }
 

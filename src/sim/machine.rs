@@ -8,7 +8,7 @@ pub struct MachineState {
     /// Whether its processes are running.
     pub up: bool,
     /// Incremented at each restart. Events from an earlier generation are dropped.
-    pub life: u32,
+    pub generation: u32,
     /// Time until which its processes are paused (SIGSTOP).
     pub paused_until: Micros,
     /// Skew of its wall clock.
@@ -19,7 +19,7 @@ pub struct MachineState {
 
 impl Default for MachineState {
     fn default() -> Self {
-        MachineState { up: true, life: 0, paused_until: 0, skew_ms: 0, slow_disk_until: 0 }
+        MachineState { up: true, generation: 0, paused_until: 0, skew_ms: 0, slow_disk_until: 0 }
     }
 }
 

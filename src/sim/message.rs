@@ -6,7 +6,7 @@ use logbus_state::replication::Position;
 use logbus_wire::messages::alter_partition::{AlterPartitionRequest, AlterPartitionResponse};
 
 use super::log::Batch;
-use super::network::{Class, Machine};
+use super::network::{Delivery, Machine};
 use super::raft::{Entry, RaftMessage};
 
 /// The address of a process.
@@ -77,7 +77,7 @@ pub const fn broker_id(at: usize) -> BrokerId {
 }
 
 /// Returns the index of a broker, if the id is valid.
-pub fn broker_at(id: BrokerId) -> Option<usize> {
+pub fn broker_index(id: BrokerId) -> Option<usize> {
     usize::try_from(id.get() - 1).ok()
 }
 
@@ -86,7 +86,7 @@ pub type PartIndex = usize;
 
 /// One partition of a follower's fetch.
 #[derive(Clone, Copy, Debug)]
-pub struct ReplicaWant {
+pub struct FetchPartition {
     /// The partition.
     pub part: PartIndex,
     /// The follower's fetch position.
@@ -95,7 +95,7 @@ pub struct ReplicaWant {
 
 /// One partition of the response to a follower's fetch.
 #[derive(Clone, Debug)]
-pub struct ReplicaGot {
+pub struct FetchedPartition {
     /// The partition.
     pub part: PartIndex,
     /// The fetch position from the request.
@@ -149,7 +149,7 @@ pub enum Message {
         want_shut_down: bool,
     },
     /// Response to `Heartbeat`.
-    HeartbeatAnswered {
+    HeartbeatResponse {
         /// Request id.
         id: u64,
         /// The response or an error.
@@ -196,17 +196,17 @@ pub enum Message {
         /// Its broker epoch.
         broker_epoch: i64,
         /// The partitions to fetch.
-        wants: Vec<ReplicaWant>,
+        wants: Vec<FetchPartition>,
     },
     /// Response to `ReplicaFetch`.
     ReplicaFetched {
         /// Request id.
         id: u64,
         /// By partition.
-        got: Vec<ReplicaGot>,
+        got: Vec<FetchedPartition>,
     },
     /// A follower or consumer requests a partition's start or end offset (ListOffsets).
-    Locate {
+    ListOffsets {
         /// Request id.
         id: u64,
         /// The partition.
@@ -217,7 +217,7 @@ pub enum Message {
         end: bool,
     },
     /// Response to `ListOffsets`.
-    Located {
+    ListOffsetsResponse {
         /// Request id.
         id: u64,
         /// The partition.
@@ -233,7 +233,7 @@ pub enum Message {
         id: u64,
     },
     /// Response with the leader and leader epoch of each partition.
-    MetadataAnswered {
+    MetadataResponse {
         /// Request id.
         id: u64,
         /// By partition.
@@ -283,11 +283,11 @@ pub enum Message {
 
 impl Message {
     /// Returns the delivery semantics of this message.
-    pub const fn class(&self) -> Class {
+    pub const fn class(&self) -> Delivery {
         match self {
-            Message::Raft(_) | Message::Heartbeat { .. } | Message::Alter { .. } => Class::Single,
-            Message::Produce { .. } => Class::Pipelined,
-            _ => Class::Connection,
+            Message::Raft(_) | Message::Heartbeat { .. } | Message::Alter { .. } => Delivery::Single,
+            Message::Produce { .. } => Delivery::Pipelined,
+            _ => Delivery::Connection,
         }
     }
 
@@ -301,17 +301,17 @@ impl Message {
             Message::Register { .. } => 5,
             Message::Registered { .. } => 6,
             Message::Heartbeat { .. } => 7,
-            Message::HeartbeatAnswered { .. } => 8,
+            Message::HeartbeatResponse { .. } => 8,
             Message::Alter { .. } => 9,
             Message::Altered { .. } => 10,
             Message::MetadataFetch { .. } => 11,
             Message::MetadataFetched { .. } => 12,
             Message::ReplicaFetch { .. } => 13,
             Message::ReplicaFetched { .. } => 14,
-            Message::Locate { .. } => 15,
-            Message::Located { .. } => 16,
+            Message::ListOffsets { .. } => 15,
+            Message::ListOffsetsResponse { .. } => 16,
             Message::Metadata { .. } => 17,
-            Message::MetadataAnswered { .. } => 18,
+            Message::MetadataResponse { .. } => 18,
             Message::Produce { .. } => 19,
             Message::Produced { .. } => 20,
             Message::Fetch { .. } => 21,

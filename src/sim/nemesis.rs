@@ -6,11 +6,11 @@
 //! as lost. While one broker is lost, the others are therefore not killed, but they can be partitioned, paused, slowed
 //! down or stopped cleanly.
 
-use super::message::{Addr, broker_at, broker_id};
+use super::message::{Addr, broker_id, broker_index};
 use super::network::Machine;
 use super::operator::Operator;
 use super::time::{MS, Micros, SECOND};
-use super::world::{Ending, World};
+use super::world::{StopKind, World};
 use logbus_model::BrokerId;
 use logbus_state::metadata::PartitionImage;
 
@@ -147,12 +147,12 @@ impl Nemesis {
 
     /// Ends expired faults and injects one more.
     pub(super) fn step(&mut self, world: &mut World) {
-        self.end_what_is_over(world);
+        self.end_expired_faults(world);
         self.expire(world);
-        self.lost = self.lost.filter(|place| !is_whole(world, *place));
+        self.lost = self.lost.filter(|index| !is_in_sync(world, *index));
         if world.rng.chance(15) {
-            let place = world.rng.index(world.brokers.len());
-            if let Some(broker) = world.brokers[place].broker_mut() {
+            let index = world.rng.index(world.brokers.len());
+            if let Some(broker) = world.brokers[index].broker_mut() {
                 broker.sync();
             }
         }
@@ -176,7 +176,7 @@ impl Nemesis {
         }
     }
 
-    fn end_what_is_over(&mut self, world: &mut World) {
+    fn end_expired_faults(&mut self, world: &mut World) {
         let now = world.now;
         let (over, rest) = std::mem::take(&mut self.undo).into_iter().partition(|(at, _): &(Micros, Undo)| *at <= now);
         self.undo = rest;
@@ -204,10 +204,10 @@ impl Nemesis {
                 }
                 (0..nodes).filter(|node| self.kill(*node, world)).count() > 0
             }
-            Fault::PowerCut => self.lose(node, Ending::PowerCut, world),
-            Fault::Wipe => self.lose(node, Ending::Wiped, world),
+            Fault::PowerCut => self.lose_data(node, StopKind::PowerCut, world),
+            Fault::Wipe => self.lose_data(node, StopKind::Wiped, world),
             Fault::CleanStop => {
-                let broker = world.plan.topology.broker_on(node).and_then(|place| world.brokers[place].broker_mut());
+                let broker = world.plan.topology.broker_on(node).and_then(|index| world.brokers[index].broker_mut());
                 broker.map(|broker| broker.stop()).is_some()
             }
             Fault::Pause => {
@@ -222,23 +222,23 @@ impl Nemesis {
                 let machines = world.plan.topology.machines();
                 let other = partner(node, world);
                 let both = matches!(fault, Fault::Cut | Fault::Slow) || world.rng.chance(50);
-                self.disturb(fault, (node, other), until, world);
+                self.degrade_link(fault, (node, other), until, world);
                 if both && fault != Fault::OneWayCut {
-                    self.disturb(fault, (other, node), until, world);
+                    self.degrade_link(fault, (other, node), until, world);
                 }
                 if fault == Fault::OneWayCut && world.rng.chance(50) {
                     // Block all outgoing or all incoming traffic of the node.
                     for machine in (0..machines).filter(|machine| *machine != node) {
                         let link = if other.is_multiple_of(2) { (node, machine) } else { (machine, node) };
-                        self.disturb(fault, link, until, world);
+                        self.degrade_link(fault, link, until, world);
                     }
                 }
                 true
             }
             Fault::Isolate => {
                 for machine in (0..world.plan.topology.machines()).filter(|machine| *machine != node) {
-                    self.disturb(fault, (node, machine), until, world);
-                    self.disturb(fault, (machine, node), until, world);
+                    self.degrade_link(fault, (node, machine), until, world);
+                    self.degrade_link(fault, (machine, node), until, world);
                 }
                 true
             }
@@ -268,7 +268,7 @@ impl Nemesis {
             }
             Fault::Expire => {
                 let part = world.rng.index(world.plan.topic.partitions);
-                world.producers.iter_mut().for_each(|producer| producer.rest(part, until));
+                world.producers.iter_mut().for_each(|producer| producer.pause(part, until));
                 self.quiet.push((until, part));
                 true
             }
@@ -285,15 +285,15 @@ impl Nemesis {
             // Brokers run retention independently of each other.
             let all = world.rng.chance(50);
             let one = world.rng.index(world.brokers.len());
-            for (place, slot) in world.brokers.iter_mut().enumerate() {
-                if let Some(broker) = slot.broker_mut().filter(|_| all || place == one) {
+            for (index, slot) in world.brokers.iter_mut().enumerate() {
+                if let Some(broker) = slot.broker_mut().filter(|_| all || index == one) {
                     broker.expire(part);
                 }
             }
         }
     }
 
-    fn disturb(&mut self, fault: Fault, (from, to): (Machine, Machine), until: Micros, world: &mut World) {
+    fn degrade_link(&mut self, fault: Fault, (from, to): (Machine, Machine), until: Micros, world: &mut World) {
         let (loss, copies, slow) =
             (world.rng.between(3, 40), world.rng.between(5, 60), world.rng.between(MS, 120 * MS));
         let link = world.network.link(from, to);
@@ -327,33 +327,37 @@ impl Nemesis {
         if !world.machines[node].up || (is_broker && self.lost.is_some()) {
             return false;
         }
-        let again = world.now + world.rng.between(50 * MS, 5 * SECOND);
-        world.end(node, Ending::Killed, again);
+        let restart_at = world.now + world.rng.between(50 * MS, 5 * SECOND);
+        world.stop_machine(node, StopKind::Killed, restart_at);
         true
     }
 
     /// Injects a fault that loses records, if every committed record has another safe copy.
-    fn lose(&mut self, node: Machine, how: Ending, world: &mut World) -> bool {
+    fn lose_data(&mut self, node: Machine, how: StopKind, world: &mut World) -> bool {
         if !world.machines[node].up {
             return false;
         }
-        let Some(place) = world.plan.topology.broker_on(node) else {
+        let Some(index) = world.plan.topology.broker_on(node) else {
             // A dedicated controller syncs its vote and log, so a power cut is equivalent to a kill.
-            if how == Ending::PowerCut {
-                let again = world.now + world.rng.between(50 * MS, 5 * SECOND);
-                world.end(node, how, again);
+            if how == StopKind::PowerCut {
+                let restart_at = world.now + world.rng.between(50 * MS, 5 * SECOND);
+                world.stop_machine(node, how, restart_at);
             }
-            return how == Ending::PowerCut;
+            return how == StopKind::PowerCut;
         };
-        let all_well = (0..world.brokers.len()).all(|place| is_registered(world, place));
-        if self.lost.is_some() || !all_well || !has_safe_copies(world, place) || !self.operator.tolerates_loss(world) {
+        let all_registered = (0..world.brokers.len()).all(|index| is_registered(world, index));
+        if self.lost.is_some()
+            || !all_registered
+            || !has_safe_copies(world, index)
+            || !self.operator.tolerates_loss(world)
+        {
             return false;
         }
-        let again = world.now + world.rng.between(50 * MS, 5 * SECOND);
-        let lost = world.end(node, how, again);
+        let restart_at = world.now + world.rng.between(50 * MS, 5 * SECOND);
+        let lost = world.stop_machine(node, how, restart_at);
         self.batches_lost += lost as u64;
         // Votes must survive a wiped broker, so a combined node's controller keeps its own disk.
-        self.lost = Some(place);
+        self.lost = Some(index);
         true
     }
 }
@@ -364,11 +368,11 @@ fn target(world: &mut World) -> Machine {
     let chosen = match world.rng.below(10) {
         0..4 => {
             let part = world.rng.index(world.plan.topic.partitions);
-            partition(world, part).and_then(|partition| broker_at(partition.leader))
+            partition(world, part).and_then(|partition| broker_index(partition.leader))
         }
         4..6 => {
             let active = world.controllers.iter().position(super::controller::Controller::is_active);
-            active.map(|place| world.plan.topology.machine(Addr::Controller(place)))
+            active.map(|index| world.plan.topology.machine(Addr::Controller(index)))
         }
         _ => None,
     };
@@ -383,7 +387,7 @@ fn partner(node: Machine, world: &mut World) -> Machine {
         0..4 => return any,
         4..6 => {
             let active = world.controllers.iter().position(super::controller::Controller::is_active);
-            let machine = active.map(|place| world.plan.topology.machine(Addr::Controller(place)));
+            let machine = active.map(|index| world.plan.topology.machine(Addr::Controller(index)));
             return machine.filter(|machine| *machine != node).unwrap_or(any);
         }
         _ => {}
@@ -393,7 +397,7 @@ fn partner(node: Machine, world: &mut World) -> Machine {
     let replicas: Vec<Machine> = partition(world, part)
         .filter(|partition| partition.has_replica(id))
         .map(|partition| {
-            partition.replicas.iter().filter(|other| **other != id).filter_map(|id| broker_at(*id)).collect()
+            partition.replicas.iter().filter(|other| **other != id).filter_map(|id| broker_index(*id)).collect()
         })
         .unwrap_or_default();
     world.rng.pick(&replicas).copied().unwrap_or(any)
@@ -404,25 +408,25 @@ fn partition(world: &World, part: usize) -> Option<&PartitionImage> {
 }
 
 /// Returns whether the latest metadata has this broker's current incarnation registered and unfenced.
-fn is_registered(world: &World, place: usize) -> bool {
+fn is_registered(world: &World, index: usize) -> bool {
     let image = world.newest_image();
-    let id = broker_id(place);
-    let epoch = world.brokers[place].broker().map(super::broker::Broker::epoch);
+    let id = broker_id(index);
+    let epoch = world.brokers[index].broker().map(super::broker::Broker::epoch);
     image.is_active(id) && image.broker(id).map(|broker| broker.epoch) == epoch
 }
 
 /// Returns whether every partition of a broker has another in-sync replica.
-fn has_safe_copies(world: &World, place: usize) -> bool {
-    let id = broker_id(place);
+fn has_safe_copies(world: &World, index: usize) -> bool {
+    let id = broker_id(index);
     let topic = world.newest_image().topic(super::controller::TOPIC);
     let mut partitions = topic.into_iter().flat_map(|topic| topic.partitions.iter());
     partitions.all(|p| !p.has_replica(id) || p.isr.iter().any(|other| *other != id))
 }
 
 /// Returns whether a broker is back in the ISR of all its partitions.
-fn is_whole(world: &World, place: usize) -> bool {
-    let id = broker_id(place);
+fn is_in_sync(world: &World, index: usize) -> bool {
+    let id = broker_id(index);
     let topic = world.newest_image().topic(super::controller::TOPIC);
     let mut partitions = topic.into_iter().flat_map(|topic| topic.partitions.iter());
-    is_registered(world, place) && partitions.all(|p| !p.has_replica(id) || p.isr.contains(&id))
+    is_registered(world, index) && partitions.all(|p| !p.has_replica(id) || p.isr.contains(&id))
 }

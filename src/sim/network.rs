@@ -9,7 +9,7 @@ pub type Machine = usize;
 
 /// The delivery semantics of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Class {
+pub enum Delivery {
     /// Delivered in order and at most once. The sender has one message in flight.
     Connection,
     /// Several in flight on one connection. After one is lost, all later ones are lost until the sender reconnects. A
@@ -37,7 +37,7 @@ pub struct Link {
     /// Whether a pipelined message was lost.
     broken: bool,
     /// The receiver's generation for pipelined messages.
-    life: Option<u32>,
+    generation: Option<u32>,
 }
 
 /// Message counters.
@@ -85,22 +85,22 @@ impl Network {
     /// Ends every fault.
     pub fn heal(&mut self) {
         for link in &mut self.links {
-            *link = Link { last: link.last, broken: link.broken, life: link.life, ..Link::default() };
+            *link = Link { last: link.last, broken: link.broken, generation: link.generation, ..Link::default() };
         }
     }
 
     /// Reopens the connection for pipelined messages.
     pub fn reconnect(&mut self, from: Machine, to: Machine) {
         let link = self.link(from, to);
-        (link.broken, link.life) = (false, None);
+        (link.broken, link.generation) = (false, None);
     }
 
     /// Sends a message to the given generation of a receiver, and returns its arrival times.
     pub fn send(
         &mut self,
         (from, to): (Machine, Machine),
-        class: Class,
-        life: u32,
+        class: Delivery,
+        generation: u32,
         now: Micros,
         rng: &mut Rng,
     ) -> Arrivals {
@@ -110,8 +110,8 @@ impl Network {
         }
         let delay = rng.between(self.delay.0, self.delay.1);
         let link = &mut self.links[from * self.machines + to];
-        if class == Class::Pipelined {
-            let same = *link.life.get_or_insert(life) == life;
+        if class == Delivery::Pipelined {
+            let same = *link.generation.get_or_insert(generation) == generation;
             if link.broken || !same {
                 link.broken = true;
                 return [None, None];
@@ -119,12 +119,12 @@ impl Network {
         }
         if link.cut {
             self.counts.cut += 1;
-            link.broken |= class == Class::Pipelined;
+            link.broken |= class == Delivery::Pipelined;
             return [None, None];
         }
         if link.loss > 0 && rng.chance(link.loss) {
             self.counts.lost += 1;
-            link.broken |= class == Class::Pipelined;
+            link.broken |= class == Delivery::Pipelined;
             return [None, None];
         }
         let mut at = now + delay + link.slow;
@@ -135,11 +135,11 @@ impl Network {
             self.counts.held += 1;
             at = link.clogged_until + delay;
         }
-        if class != Class::Single {
+        if class != Delivery::Single {
             at = at.max(link.last + 1);
             link.last = at;
         }
-        let copy = class != Class::Connection && link.copies > 0 && rng.chance(link.copies);
+        let copy = class != Delivery::Connection && link.copies > 0 && rng.chance(link.copies);
         self.counts.copied += u64::from(copy);
         // Most duplicates arrive slightly late, and some very late.
         let late = if rng.chance(30) { 20_000 * MS } else { 3000 * MS };
@@ -155,10 +155,10 @@ mod tests {
     fn partition_blocks_one_direction_until_healed() {
         let (mut network, mut rng) = (Network::new(2, (100, 200)), Rng::new(1));
         network.link(0, 1).cut = true;
-        assert_eq!(network.send((0, 1), Class::Connection, 0, 0, &mut rng), [None, None]);
-        assert!(network.send((1, 0), Class::Connection, 0, 0, &mut rng)[0].is_some());
+        assert_eq!(network.send((0, 1), Delivery::Connection, 0, 0, &mut rng), [None, None]);
+        assert!(network.send((1, 0), Delivery::Connection, 0, 0, &mut rng)[0].is_some());
         network.heal();
-        assert!(network.send((0, 1), Class::Connection, 0, 0, &mut rng)[0].is_some());
+        assert!(network.send((0, 1), Delivery::Connection, 0, 0, &mut rng)[0].is_some());
         assert_eq!((network.counts.sent, network.counts.cut), (3, 1));
     }
 
@@ -167,7 +167,7 @@ mod tests {
         let (mut network, mut rng) = (Network::new(2, (100, 5000)), Rng::new(1));
         network.link(0, 1).clogged_until = 9000;
         let arrivals: Vec<_> =
-            (0..20).map(|at| network.send((0, 1), Class::Connection, 0, at * 10, &mut rng)[0].unwrap()).collect();
+            (0..20).map(|at| network.send((0, 1), Delivery::Connection, 0, at * 10, &mut rng)[0].unwrap()).collect();
         assert!(arrivals.is_sorted() && arrivals[0] >= 9000);
         assert_eq!(network.counts.held, 20);
     }
@@ -176,16 +176,17 @@ mod tests {
     fn duplicates_arrive_later_and_never_on_a_connection() {
         let (mut network, mut rng) = (Network::new(2, (100, 200)), Rng::new(1));
         network.link(0, 1).copies = 100;
-        let [first, second] = network.send((0, 1), Class::Single, 0, 0, &mut rng);
+        let [first, second] = network.send((0, 1), Delivery::Single, 0, 0, &mut rng);
         assert!(second > first);
-        assert_eq!(network.send((0, 1), Class::Connection, 0, 0, &mut rng)[1], None);
+        assert_eq!(network.send((0, 1), Delivery::Connection, 0, 0, &mut rng)[1], None);
     }
 
     #[test]
     fn lost_pipelined_message_blocks_the_link_until_reconnect() {
         let (mut network, mut rng) = (Network::new(2, (100, 200)), Rng::new(1));
-        let mut arrives =
-            |network: &mut Network, life| network.send((0, 1), Class::Pipelined, life, 0, &mut rng)[0].is_some();
+        let mut arrives = |network: &mut Network, generation| {
+            network.send((0, 1), Delivery::Pipelined, generation, 0, &mut rng)[0].is_some()
+        };
         assert!(arrives(&mut network, 0));
         network.link(0, 1).cut = true;
         assert!(!arrives(&mut network, 0));

@@ -108,16 +108,16 @@ impl Operator {
     }
 
     fn unregister(&mut self, world: &mut World, lost: Option<usize>) -> bool {
-        let down: Vec<usize> = (0..world.brokers.len()).filter(|place| !world.machines[*place].up).collect();
+        let down: Vec<usize> = (0..world.brokers.len()).filter(|index| !world.machines[*index].up).collect();
         let any = self.rng.index(world.brokers.len());
-        let place = lost.or_else(|| self.rng.pick(&down).copied()).unwrap_or(any);
-        if world.machines[place].up && !self.rng.chance(10) {
+        let index = lost.or_else(|| self.rng.pick(&down).copied()).unwrap_or(any);
+        if world.machines[index].up && !self.rng.chance(10) {
             return false;
         }
-        let is_done = world.admin(|controller, ctx| controller.unregister(broker_id(place), ctx));
+        let is_done = world.admin(|controller, ctx| controller.unregister(broker_id(index), ctx));
         if is_done {
             self.note_proposal(world);
-            if let Some(broker) = world.brokers[place].broker_mut() {
+            if let Some(broker) = world.brokers[index].broker_mut() {
                 broker.restart_when_unregistered();
             }
         }
@@ -161,7 +161,8 @@ impl Operator {
             let change = if is_voter { VoterSetChange::Remove(key) } else { VoterSetChange::Add(key) };
             let is_accepted = controller.change_voters(change, ctx);
             if is_accepted && is_wrong {
-                ctx.oracle.broken("a voter change with a wrong id is refused", format!("{change:?} was accepted"));
+                ctx.oracle
+                    .report_violation("a voter change with a wrong id is refused", format!("{change:?} was accepted"));
             }
             is_accepted || is_wrong
         })

@@ -117,7 +117,7 @@ pub struct Raft {
     /// The first index at which the log differs from the last write.
     changed_from: usize,
     /// Outgoing messages, each with the generation that must be on disk before it is sent.
-    held: VecDeque<(u64, usize, RaftMessage)>,
+    outbox: VecDeque<(u64, usize, RaftMessage)>,
 }
 
 /// Maximum number of entries in one message.
@@ -126,10 +126,10 @@ const BATCH: usize = 200;
 impl Raft {
     /// Creates a voter of a new quorum.
     pub fn new(me: usize, voters: usize, now: Micros, rng: &mut Rng) -> Raft {
-        Raft::with(me, voters, Stored::default(), now, rng)
+        Raft::from_stored(me, voters, Stored::default(), now, rng)
     }
 
-    fn with(me: usize, voters: usize, stored: Stored, now: Micros, rng: &mut Rng) -> Raft {
+    fn from_stored(me: usize, voters: usize, stored: Stored, now: Micros, rng: &mut Rng) -> Raft {
         let mut raft = Raft {
             me,
             nodes: voters,
@@ -147,7 +147,7 @@ impl Raft {
             generation: 0,
             durable: 0,
             writing: None,
-            held: VecDeque::new(),
+            outbox: VecDeque::new(),
         };
         raft.read_voter_sets(0);
         raft
@@ -157,7 +157,7 @@ impl Raft {
     #[must_use]
     pub fn restarted(self, power_lost: bool, now: Micros, rng: &mut Rng) -> Raft {
         let stored = if power_lost { self.stored } else { Stored { term: self.term, vote: self.vote, log: self.log } };
-        Raft::with(self.me, self.nodes, stored, now, rng)
+        Raft::from_stored(self.me, self.nodes, stored, now, rng)
     }
 
     /// Returns the current term.
@@ -211,7 +211,7 @@ impl Raft {
         match &self.role {
             Role::Leader { .. } => {
                 if !self.is_majority(|node| self.is_live(node, now)) || !self.may_lead() {
-                    self.follow(None, now, rng);
+                    self.become_follower(None, now, rng);
                 } else if now >= self.heartbeat_at {
                     self.replicate(now);
                 }
@@ -232,7 +232,7 @@ impl Raft {
         if term > self.term {
             (self.term, self.vote) = (term, None);
             self.generation += 1;
-            self.follow(None, now, rng);
+            self.become_follower(None, now, rng);
         }
         match message {
             RaftMessage::RequestVote { term, end, last_term } => {
@@ -245,7 +245,7 @@ impl Raft {
                 if granted {
                     self.election_at = now + rng.between(ELECTION_TIMEOUT.0, ELECTION_TIMEOUT.1);
                 }
-                self.say(from, RaftMessage::Vote { term: self.term, granted });
+                self.send(from, RaftMessage::Vote { term: self.term, granted });
             }
             RaftMessage::Vote { term, granted } => {
                 if let Role::Candidate { votes } = &mut self.role
@@ -255,7 +255,7 @@ impl Raft {
                     *votes |= 1 << from;
                     let votes = *votes;
                     if self.is_majority(|node| votes & (1 << node) != 0) {
-                        self.lead(now);
+                        self.become_leader(now);
                     }
                 }
             }
@@ -263,10 +263,10 @@ impl Raft {
                 let end = if term < self.term {
                     Err(self.log.len())
                 } else {
-                    self.follow(Some(from), now, rng);
-                    self.take(at, before, entries, commit)
+                    self.become_follower(Some(from), now, rng);
+                    self.append_entries(at, before, entries, commit)
                 };
-                self.say(from, RaftMessage::Appended { term: self.term, end });
+                self.send(from, RaftMessage::Appended { term: self.term, end });
             }
             RaftMessage::Appended { term, end } => {
                 if let Role::Leader { next, matched, heard } = &mut self.role
@@ -315,11 +315,11 @@ impl Raft {
 
     /// Returns the next message that can be sent, with its receiver.
     pub fn next_message(&mut self) -> Option<(usize, RaftMessage)> {
-        let (generation, ..) = self.held.front()?;
+        let (generation, ..) = self.outbox.front()?;
         if *generation > self.durable {
             return None;
         }
-        self.held.pop_front().map(|(_, to, message)| (to, message))
+        self.outbox.pop_front().map(|(_, to, message)| (to, message))
     }
 
     fn last_term(&self) -> u32 {
@@ -331,8 +331,8 @@ impl Raft {
         (0..self.nodes).filter(move |voter| *voter != me)
     }
 
-    fn say(&mut self, to: usize, message: RaftMessage) {
-        self.held.push_back((self.generation, to, message));
+    fn send(&mut self, to: usize, message: RaftMessage) {
+        self.outbox.push_back((self.generation, to, message));
     }
 
     fn wrote_log(&mut self, from: usize) {
@@ -341,7 +341,7 @@ impl Raft {
         self.read_voter_sets(from);
     }
 
-    fn follow(&mut self, leader: Option<usize>, now: Micros, rng: &mut Rng) {
+    fn become_follower(&mut self, leader: Option<usize>, now: Micros, rng: &mut Rng) {
         self.role = Role::Follower;
         self.leader = leader;
         self.election_at = now + rng.between(ELECTION_TIMEOUT.0, ELECTION_TIMEOUT.1);
@@ -351,18 +351,18 @@ impl Raft {
         self.term += 1;
         self.vote = Some(self.me);
         self.generation += 1;
-        self.follow(None, now, rng);
+        self.become_follower(None, now, rng);
         self.role = Role::Candidate { votes: 1 << self.me };
         let (term, end, last_term) = (self.term, self.log.len(), self.last_term());
         for voter in self.others() {
-            self.say(voter, RaftMessage::RequestVote { term, end, last_term });
+            self.send(voter, RaftMessage::RequestVote { term, end, last_term });
         }
         if self.is_majority(|node| node == self.me) {
-            self.lead(now);
+            self.become_leader(now);
         }
     }
 
-    fn lead(&mut self, now: Micros) {
+    fn become_leader(&mut self, now: Micros) {
         let end = self.log.len();
         self.role =
             Role::Leader { next: vec![end; self.nodes], matched: vec![0; self.nodes], heard: vec![now; self.nodes] };
@@ -387,12 +387,12 @@ impl Raft {
         next[voter] = from + entries.len();
         let before = from.checked_sub(1).map_or(0, |at| self.log[at].term);
         let message = RaftMessage::Append { term: self.term, from, before, entries, commit: self.commit };
-        self.say(voter, message);
+        self.send(voter, message);
     }
 
     /// Appends a leader's entries. Returns the index up to which the log matches, or the index at which the leader
     /// should retry.
-    fn take(&mut self, from: usize, before: u32, entries: Vec<Entry>, commit: usize) -> Result<usize, usize> {
+    fn append_entries(&mut self, from: usize, before: u32, entries: Vec<Entry>, commit: usize) -> Result<usize, usize> {
         if from > self.log.len() {
             return Err(self.log.len());
         }

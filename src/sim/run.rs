@@ -8,7 +8,7 @@ use serde::Serialize;
 use super::bug::Bug;
 use super::check::{Finding, check};
 use super::history::History;
-use super::invariants::{Broken, check_log, converges, recovers, what_lacks};
+use super::invariants::{Violation, check_log, converges, recovers, unhealthy_reason};
 use super::nemesis::{Fault, Nemesis};
 use super::operator::{Operation, Operator};
 use super::rng::Rng;
@@ -75,7 +75,7 @@ pub struct SeedReport {
     /// Records committed.
     pub committed: usize,
     /// Violated invariants.
-    pub broken: Vec<Broken>,
+    pub broken: Vec<Violation>,
     /// Anomalies in the history.
     pub findings: Vec<Finding>,
     /// A hash of the events, equal for identical runs.
@@ -113,8 +113,8 @@ pub(super) fn simulate(options: Options) -> (u64, World, Nemesis) {
         holds
     };
     if ran && converges(&mut world) {
-        look_through(&mut world);
-    } else if world.oracle.elections.unclean > 0 && !world.oracle.is_broken() {
+        check_logs(&mut world);
+    } else if world.oracle.elections.unclean > 0 && !world.oracle.has_violations() {
         recovers(&mut world);
     }
     (steps, world, nemesis)
@@ -127,36 +127,36 @@ fn start(world: &mut World) -> bool {
         if !world.run(world.now + 200 * MS) {
             return false;
         }
-        if what_lacks(world).is_none() {
+        if unhealthy_reason(world).is_none() {
             return true;
         }
     }
-    let what = what_lacks(world).unwrap_or_default();
-    world.oracle.broken("a cluster starts", format!("after {} s, {what}", deadline / SECOND));
+    let what = unhealthy_reason(world).unwrap_or_default();
+    world.oracle.report_violation("a cluster starts", format!("after {} s, {what}", deadline / SECOND));
     false
 }
 
 /// Checks every log once the cluster is idle.
-fn look_through(world: &mut World) {
+fn check_logs(world: &mut World) {
     let topic = world.newest_image().topic(super::controller::TOPIC).cloned();
     let mut found = Vec::new();
-    for (place, slot) in world.brokers.iter().enumerate() {
+    for (index, slot) in world.brokers.iter().enumerate() {
         let Some(broker) = slot.broker() else { continue };
         for (part, replica) in broker.replicas().iter().enumerate() {
-            let id = super::message::broker_id(place);
+            let id = super::message::broker_id(index);
             let holds =
                 topic.as_ref().and_then(|topic| topic.partition(part as i32)).is_some_and(|p| p.has_replica(id));
             if !holds {
                 continue;
             }
             let log = replica.log();
-            check_log(part, place, log, &mut found);
-            world.oracle.durability.survives(part, place, log.end(), &world.oracle.ledger);
-            world.oracle.ledger.holds(part, place, log.end(), log);
+            check_log(part, index, log, &mut found);
+            world.oracle.durability.survives(part, index, log.end(), &world.oracle.ledger);
+            world.oracle.ledger.check_log(part, index, log.end(), log);
         }
     }
     for broken in found {
-        world.oracle.broken(broken.rule, broken.what);
+        world.oracle.report_violation(broken.rule, broken.what);
     }
 }
 
@@ -165,11 +165,11 @@ fn report(seed: u64, steps: u64, mut world: World, nemesis: &Nemesis) -> (SeedRe
     // A run that stopped at a violation has no final read, so its history proves nothing more. An unclean election may
     // lose acknowledged records.
     let is_checked = broken.is_empty() && world.oracle.elections.unclean == 0;
-    let judged = if is_checked { check(&world.history) } else { Ok(super::check::Report::default()) };
-    let (mut broken, findings, sends) = match judged {
+    let checked = if is_checked { check(&world.history) } else { Ok(super::check::Report::default()) };
+    let (mut broken, findings, sends) = match checked {
         Ok(report) => (broken, report.findings, report.sends),
         Err(error) => {
-            let found = Broken { rule: "the history is sound", what: error.to_string() };
+            let found = Violation { rule: "the history is sound", what: error.to_string() };
             (vec![found], Vec::new(), 0)
         }
     };

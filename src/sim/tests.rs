@@ -3,12 +3,12 @@
 use super::bug::Bug;
 use super::controller::TOPIC;
 use super::invariants::converges;
-use super::message::broker_at;
+use super::message::broker_index;
 use super::operator::Operation;
 use super::rng::Rng;
 use super::run::simulate;
 use super::time::{Micros, SECOND};
-use super::world::{Ending, Plan, World};
+use super::world::{Plan, StopKind, World};
 use super::{Options, SeedReport, run_seed};
 use logbus_state::metadata::ConfigResource;
 
@@ -69,8 +69,8 @@ fn a_broker_that_lost_its_log_in_the_elr_and_was_unregistered_is_not_eligible_wh
     assert!(world.admin(|controller, ctx| controller.set_config(topic, "min.insync.replicas", Some("3".into()), ctx)));
     pass(&mut world);
     let id = partition(&world).leader;
-    let machine = broker_at(id).unwrap();
-    assert!(world.end(machine, Ending::Wiped, Micros::MAX) > 0);
+    let machine = broker_index(id).unwrap();
+    assert!(world.stop_machine(machine, StopKind::Wiped, Micros::MAX) > 0);
     pass(&mut world);
     assert_eq!(partition(&world).elr(), [id]);
     assert!(world.admin(|controller, ctx| controller.unregister(id, ctx)));

@@ -38,4 +38,4 @@ pub const CLIENT_TICK: Micros = 25 * MS;
 /// Interval between high watermark checkpoints.
 pub const CHECKPOINT: Micros = 2 * SECOND;
 /// Time that the cluster has to recover after all faults have ended.
-pub const HEALED_WITHIN: Micros = 60 * SECOND;
+pub const RECOVERY_TIMEOUT: Micros = 60 * SECOND;

@@ -59,7 +59,7 @@ impl Slot {
 
 /// The way in which a process stops.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Ending {
+pub(super) enum StopKind {
     /// A clean shutdown.
     Clean,
     /// `kill -9`: written data survives.
@@ -117,7 +117,7 @@ pub(super) struct World {
     pub events: u64,
     fingerprint: u64,
     /// The metadata offset and number of committed records at the last [`World::check_electable_replicas`].
-    looked_at: (Offset, usize),
+    last_checked: (Offset, usize),
     incarnations: u64,
     sent: Vec<(Addr, Addr, Message)>,
     reconnects: Vec<(Addr, Addr)>,
@@ -177,7 +177,7 @@ impl World {
             history,
             events: 0,
             fingerprint: 0xcbf2_9ce4_8422_2325,
-            looked_at: (Offset::NONE, 0),
+            last_checked: (Offset::NONE, 0),
             incarnations: topology.brokers as u64,
             sent: Vec::new(),
             reconnects: Vec::new(),
@@ -207,8 +207,8 @@ impl World {
                 break;
             }
             self.now = at;
-            self.happen(event);
-            if self.oracle.is_broken() {
+            self.handle_event(event);
+            if self.oracle.has_violations() {
                 return false;
             }
         }
@@ -216,14 +216,14 @@ impl World {
         true
     }
 
-    fn happen(&mut self, event: Event) {
+    fn handle_event(&mut self, event: Event) {
         let addr = match &event {
             Event::Deliver { to, .. } => *to,
             Event::Tick(addr, _) => *addr,
             Event::Wrote(place, _) => Addr::Controller(*place),
             Event::Start(machine, life) => {
                 let (machine, life) = (*machine, *life);
-                if self.machines[machine].life == life {
+                if self.machines[machine].generation == life {
                     self.start(machine);
                 }
                 return;
@@ -237,38 +237,38 @@ impl World {
         }
         let is_dead = match &event {
             Event::Deliver { life: Some(life), .. } | Event::Tick(_, life) | Event::Wrote(_, life) => {
-                state.life != *life
+                state.generation != *life
             }
             Event::Deliver { .. } | Event::Start(..) => false,
         };
         if is_dead || !state.up {
             return;
         }
-        self.note(machine, &event);
+        self.record_event(machine, &event);
         if self.plan.trace {
             eprintln!("{:>12} {event:?}", self.now);
         }
         match event {
             Event::Deliver { from, to, message, .. } => self.deliver(from, to, message),
             Event::Tick(addr, life) => self.tick(addr, life),
-            Event::Wrote(place, _) => self.controllers[place].wrote(&mut ctx!(self, addr)),
+            Event::Wrote(place, _) => self.controllers[place].complete_write(&mut ctx!(self, addr)),
             Event::Start(..) => {}
         }
         if let Addr::Controller(place) = addr {
             self.write(place);
         }
         self.send_all();
-        self.look_at_who_may_lead();
+        self.check_electable_replicas();
     }
 
     /// Checks the ISR and ELR members after records or metadata were committed.
-    fn look_at_who_may_lead(&mut self) {
+    fn check_electable_replicas(&mut self) {
         let newest = self.controllers.iter().map(Controller::image).max_by_key(|image| image.offset());
         // The controller that committed the most may be down. The others then have stale metadata, which no election
         // would use.
-        let Some(image) = newest.filter(|image| image.offset() >= self.looked_at.0) else { return };
+        let Some(image) = newest.filter(|image| image.offset() >= self.last_checked.0) else { return };
         let seen = (image.offset(), self.oracle.ledger.total());
-        if std::mem::replace(&mut self.looked_at, seen) == seen {
+        if std::mem::replace(&mut self.last_checked, seen) == seen {
             return;
         }
         let Some(topic) = image.topic(super::controller::TOPIC) else { return };
@@ -276,16 +276,16 @@ impl World {
             for id in partition.isr.iter().chain(partition.elr()) {
                 // Skip a broker that is fenced or registered with another epoch, because it cannot be elected.
                 let epoch = image.broker(*id).filter(|broker| broker.is_active()).map(|broker| broker.epoch);
-                let Some(place) = super::message::broker_at(*id) else { continue };
+                let Some(place) = super::message::broker_index(*id) else { continue };
                 if let Some(broker) = self.brokers[place].broker().filter(|broker| Some(broker.epoch()) == epoch) {
                     let part = part as usize;
-                    self.oracle.is_in_sync(part, place, broker.replicas()[part].log().end());
+                    self.oracle.check_electable(part, place, broker.replicas()[part].log().end());
                 }
             }
         }
     }
 
-    fn note(&mut self, machine: Machine, event: &Event) {
+    fn record_event(&mut self, machine: Machine, event: &Event) {
         self.events += 1;
         let kind = match event {
             Event::Deliver { message, .. } => message.kind(),
@@ -336,8 +336,8 @@ impl World {
                     may_stop = broker.may_stop();
                 }
                 if may_stop {
-                    let again = self.now + self.rng.between(200 * MS, 3000 * MS);
-                    self.end(place, Ending::Clean, again);
+                    let restart_at = self.now + self.rng.between(200 * MS, 3000 * MS);
+                    self.stop_machine(place, StopKind::Clean, restart_at);
                     return;
                 }
                 BROKER_TICK
@@ -363,7 +363,7 @@ impl World {
         if self.controllers[place].begin_write() {
             let state = &self.machines[machine];
             let done = self.now + state.disk_delay(self.plan.disk, self.now);
-            self.queue.push(done, Event::Wrote(place, state.life));
+            self.queue.push(done, Event::Wrote(place, state.generation));
         }
     }
 
@@ -374,14 +374,14 @@ impl World {
         let mut sent = std::mem::take(&mut self.sent);
         for (from, to, message) in sent.drain(..) {
             let (machine, target) = (self.plan.topology.machine(from), self.plan.topology.machine(to));
-            let (class, life) = (message.class(), self.machines[target].life);
+            let (class, life) = (message.class(), self.machines[target].generation);
             let [first, copy] = self.network.send((machine, target), class, life, self.now, &mut self.rng);
             if let Some(at) = copy {
                 // The duplicate comes from a proxy, so it is not tied to a connection.
                 self.queue.push(at, Event::Deliver { from, to, message: message.clone(), life: None });
             }
             if let Some(at) = first {
-                let life = (class != super::network::Class::Single).then_some(life);
+                let life = (class != super::network::Delivery::Single).then_some(life);
                 self.queue.push(at, Event::Deliver { from, to, message, life });
             }
         }
@@ -389,22 +389,22 @@ impl World {
     }
 
     /// Stops a machine's processes and schedules their restart at `restart_at`. Returns the number of lost batches.
-    pub(super) fn end(&mut self, machine: Machine, how: Ending, again: Micros) -> usize {
+    pub(super) fn stop_machine(&mut self, machine: Machine, how: StopKind, restart_at: Micros) -> usize {
         let mut lost = 0;
         let state = &mut self.machines[machine];
         state.up = false;
-        state.life += 1;
+        state.generation += 1;
         state.paused_until = 0;
-        let life = state.life;
+        let life = state.generation;
         if let Some(place) = self.plan.topology.broker_on(machine)
             && let Slot::Up(broker) = std::mem::replace(&mut self.brokers[place], Slot::Moving)
         {
             let epoch = broker.epoch();
-            let mut disk = broker.stopped(how == Ending::Clean);
+            let mut disk = broker.stopped(how == StopKind::Clean);
             match how {
-                Ending::Clean | Ending::Killed => {}
-                Ending::PowerCut => lost = disk.lose_power(&mut self.rng),
-                Ending::Wiped => {
+                StopKind::Clean | StopKind::Killed => {}
+                StopKind::PowerCut => lost = disk.lose_power(&mut self.rng),
+                StopKind::Wiped => {
                     lost = disk.batches();
                     disk = BrokerDisk::new(self.plan.topic.partitions);
                 }
@@ -418,13 +418,13 @@ impl World {
             self.brokers[place] = Slot::Down(Box::new(disk));
         }
         if let Some(place) = self.plan.topology.controller_on(machine) {
-            let power_lost = matches!(how, Ending::PowerCut | Ending::Wiped);
+            let power_lost = matches!(how, StopKind::PowerCut | StopKind::Wiped);
             let (now, topology, topic) = (self.now, self.plan.topology, self.plan.topic);
             let raft = Raft::new(place, topology.controllers, now, &mut self.rng);
             let old = std::mem::replace(&mut self.controllers[place], Controller::new(place, topology, topic, raft));
             self.controllers[place] = old.restarted(power_lost, now, &mut self.rng);
         }
-        self.queue.push(again, Event::Start(machine, life));
+        self.queue.push(restart_at, Event::Start(machine, life));
         lost
     }
 
@@ -435,11 +435,11 @@ impl World {
             return;
         }
         state.up = true;
-        let life = state.life;
+        let life = state.generation;
         if let Some(place) = self.plan.topology.broker_on(machine) {
             if let Slot::Down(mut disk) = std::mem::replace(&mut self.brokers[place], Slot::Moving) {
                 if self.plan.bug.forgets_ends() {
-                    disk.forget_ends();
+                    disk.reset_empty_logs();
                 }
                 for (part, (start, end)) in disk.bounds().enumerate() {
                     self.oracle.restarts.started(part, place, start, end);

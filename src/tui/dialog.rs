@@ -1,14 +1,14 @@
 //! Dialogs that choose, confirm and report an operation. This module is pure. Nothing runs until the user confirms, and
 //! then exactly the previewed plan runs.
 
-use super::acts::{Act, Foreseen, ResetTo, Told};
 use super::model::{Model, Notice};
+use super::operations::{Operation, OperationResult, Preview, ResetTo};
 use super::update::{Effect, Key};
-use logbus_watch::details::{Question, Reading};
+use logbus_watch::details::{DetailsRequest, Reading};
 use logbus_watch::events::Incident;
 
 /// Maximum length of typed text, which is longer than any topic name.
-const LONGEST: usize = 256;
+const MAX_INPUT_LEN: usize = 256;
 /// Rows that a page key scrolls.
 const PAGE: usize = 10;
 
@@ -18,7 +18,7 @@ pub enum Dialog {
     /// The menu of operations.
     Choose {
         /// The operations, each with its key.
-        choices: Vec<(char, Act)>,
+        choices: Vec<(char, Operation)>,
         /// Index of the selected operation.
         at: usize,
     },
@@ -42,22 +42,22 @@ pub enum Dialog {
         text: String,
     },
     /// The preview is loading.
-    LookingUp(Act),
+    LookingUp(Operation),
     /// A prompt to confirm the operation.
     Confirm {
         /// The preview.
-        foreseen: Box<Foreseen>,
+        foreseen: Box<Preview>,
         /// The part of the confirmation name typed so far.
         typed: String,
         /// Index of the selected row.
         at: usize,
     },
     /// The operation is running.
-    Doing(Act),
+    Doing(Operation),
     /// The outcome of the operation.
     Over {
         /// The operation.
-        act: Act,
+        act: Operation,
         /// Whether it failed.
         is_bad: bool,
         /// The lines to show.
@@ -66,22 +66,22 @@ pub enum Dialog {
 }
 
 /// The next state of the dialog, and the effect to run.
-type Next = (Option<Dialog>, Option<Effect>);
+type Transition = (Option<Dialog>, Option<Effect>);
 
 /// Handles a key press in a dialog.
-pub(super) fn press(dialog: Dialog, key: Key) -> Next {
+pub(super) fn press(dialog: Dialog, key: Key) -> Transition {
     match (dialog, key) {
         (_, Key::Esc) => (None, None),
         (Dialog::Choose { choices, at }, key) => choose(choices, at, key),
         (Dialog::Time { group, text }, Key::Enter) if !text.trim().is_empty() => {
-            look_up(Act::ResetOffsets(group, ResetTo::Time(text.trim().to_owned())))
+            start_preview(Operation::ResetOffsets(group, ResetTo::Time(text.trim().to_owned())))
         }
         (Dialog::Time { group, mut text }, key) => {
             edit(&mut text, key);
             (Some(Dialog::Time { group, text }), None)
         }
         (Dialog::Offset { reading, text }, Key::Enter) if let Ok(from) = text.parse() => {
-            (None, Some(Effect::Inquire(Question::Records(Reading { from: Some(from), ..reading }))))
+            (None, Some(Effect::Inquire(DetailsRequest::Records(Reading { from: Some(from), ..reading }))))
         }
         (Dialog::Offset { reading, mut text }, key) => {
             if !matches!(key, Key::Char(c) if !c.is_ascii_digit()) {
@@ -105,38 +105,38 @@ pub(super) fn press(dialog: Dialog, key: Key) -> Next {
 pub(super) fn edit(text: &mut String, key: Key) {
     match key {
         Key::Backspace => drop(text.pop()),
-        Key::Char(c) if !c.is_control() && text.len() < LONGEST => text.push(c),
+        Key::Char(c) if !c.is_control() && text.len() < MAX_INPUT_LEN => text.push(c),
         _ => {}
     }
 }
 
-fn choose(choices: Vec<(char, Act)>, at: usize, key: Key) -> Next {
+fn choose(choices: Vec<(char, Operation)>, at: usize, key: Key) -> Transition {
     let chosen = match key {
         Key::Enter => choices.get(at),
         Key::Char(c) => choices.iter().find(|(key, _)| *key == c),
         _ => None,
     };
     match (chosen, key) {
-        (Some((_, Act::ResetOffsets(group, ResetTo::Time(_)))), _) => {
+        (Some((_, Operation::ResetOffsets(group, ResetTo::Time(_)))), _) => {
             (Some(Dialog::Time { group: group.clone(), text: String::new() }), None)
         }
-        (Some((_, act)), _) => look_up(act.clone()),
+        (Some((_, act)), _) => start_preview(act.clone()),
         (None, Key::Char('q')) => (None, None),
         (None, key) => {
-            let at = moved(at, choices.len(), key);
+            let at = move_selection(at, choices.len(), key);
             (Some(Dialog::Choose { choices, at }), None)
         }
     }
 }
 
-fn look_up(act: Act) -> Next {
+fn start_preview(act: Operation) -> Transition {
     (Some(Dialog::LookingUp(act.clone())), Some(Effect::Foresee(act)))
 }
 
-fn confirm(foreseen: Box<Foreseen>, mut typed: String, at: usize, key: Key) -> Next {
+fn confirm(foreseen: Box<Preview>, mut typed: String, at: usize, key: Key) -> Transition {
     let wanted = foreseen.act.name_to_type().filter(|_| foreseen.plan.is_some());
-    let is_sure = wanted.map_or(key == Key::Char('y'), |name| key == Key::Enter && typed == name);
-    match (is_sure && foreseen.plan.is_some(), wanted.is_some(), key) {
+    let is_confirmed = wanted.map_or(key == Key::Char('y'), |name| key == Key::Enter && typed == name);
+    match (is_confirmed && foreseen.plan.is_some(), wanted.is_some(), key) {
         (true, ..) => return (Some(Dialog::Doing(foreseen.act.clone())), Some(Effect::CarryOut(foreseen))),
         (_, true, key) => edit(&mut typed, key),
         (_, _, Key::Char('n' | 'q')) => return (None, None),
@@ -145,11 +145,11 @@ fn confirm(foreseen: Box<Foreseen>, mut typed: String, at: usize, key: Key) -> N
     }
     // While a name is being typed, letters do not scroll.
     let is_letter = matches!(key, Key::Char(_)) && wanted.is_some();
-    let at = if is_letter { at } else { moved(at, foreseen.sheet.rows.len(), key) };
+    let at = if is_letter { at } else { move_selection(at, foreseen.sheet.rows.len(), key) };
     (Some(Dialog::Confirm { foreseen, typed, at }), None)
 }
 
-fn moved(at: usize, rows: usize, key: Key) -> usize {
+fn move_selection(at: usize, rows: usize, key: Key) -> usize {
     let to = match key {
         Key::Up | Key::Char('k') => at.saturating_sub(1),
         Key::Down | Key::Char('j') => at + 1,
@@ -161,28 +161,28 @@ fn moved(at: usize, rows: usize, key: Key) -> usize {
 }
 
 /// Shows a preview if the user is still waiting for it.
-pub(super) fn foreseen(model: &mut Model, act: Act, told: Told<Foreseen>) {
+pub(super) fn show_preview(model: &mut Model, act: Operation, result: OperationResult<Preview>) {
     if !matches!(&model.dialog, Some(Dialog::LookingUp(wanted)) if *wanted == act) {
         return;
     }
-    model.dialog = Some(match told {
+    model.dialog = Some(match result {
         Ok(foreseen) => Dialog::Confirm { foreseen: Box::new(foreseen), typed: String::new(), at: 0 },
         Err(lines) => Dialog::Over { act, is_bad: true, lines },
     });
 }
 
 /// Converts the outcome of an operation to an event.
-pub(super) fn incident_of(act: &Act, at: i64, told: &Told<Vec<String>>) -> Incident {
-    let (Ok(lines) | Err(lines)) = told;
+pub(super) fn outcome_event(act: &Operation, at: i64, result: &OperationResult<Vec<String>>) -> Incident {
+    let (Ok(lines) | Err(lines)) = result;
     let text = lines.first().cloned().unwrap_or_else(|| act.text());
-    Incident { at, text: format!("from top: {text}"), bad: told.is_err() }
+    Incident { at, text: format!("from top: {text}"), bad: result.is_err() }
 }
 
 /// Reports the outcome of an operation as an event, in the footer, and in the dialog if it is still open.
-pub(super) fn done(model: &mut Model, act: Act, at: i64, told: Told<Vec<String>>) {
-    model.picture.note(incident_of(&act, at, &told));
-    let is_bad = told.is_err();
-    let (Ok(lines) | Err(lines)) = told;
+pub(super) fn show_outcome(model: &mut Model, act: Operation, at: i64, result: OperationResult<Vec<String>>) {
+    model.picture.note(outcome_event(&act, at, &result));
+    let is_bad = result.is_err();
+    let (Ok(lines) | Err(lines)) = result;
     let text = lines.first().cloned().unwrap_or_else(|| act.text());
     model.notice = Some(Notice { at, text, is_bad });
     if matches!(&model.dialog, Some(Dialog::Doing(begun)) if *begun == act) {
@@ -193,14 +193,14 @@ pub(super) fn done(model: &mut Model, act: Act, at: i64, told: Told<Vec<String>>
 
 #[cfg(test)]
 mod tests {
-    use super::super::acts::{Plan, Sheet};
+    use super::super::operations::{Plan, Sheet};
     use super::super::update::{Event, update};
     use super::*;
 
-    fn topic_is_to_go(typed: &str) -> Model {
-        let act = Act::DeleteTopic("clicks".into());
+    fn confirm_delete_topic(typed: &str) -> Model {
+        let act = Operation::DeleteTopic("clicks".into());
         let model = Model { dialog: Some(Dialog::LookingUp(act.clone())), ..Model::default() };
-        let foreseen = Foreseen {
+        let foreseen = Preview {
             act: act.clone(),
             says: vec!["would delete clicks".into()],
             sheet: Sheet::default(),
@@ -217,25 +217,25 @@ mod tests {
     #[test]
     fn deleting_a_topic_requires_typing_its_full_name() {
         for typed in ["\n", "y", "click\n", "clicksy\n", "clicks"] {
-            assert!(topic_is_to_go(typed).effects.is_empty(), "{typed:?}");
+            assert!(confirm_delete_topic(typed).effects.is_empty(), "{typed:?}");
         }
-        let model = topic_is_to_go("clicks\n");
+        let model = confirm_delete_topic("clicks\n");
         assert!(
-            matches!(&model.effects[..], [Effect::CarryOut(what)] if what.act == Act::DeleteTopic("clicks".into()))
+            matches!(&model.effects[..], [Effect::CarryOut(what)] if what.act == Operation::DeleteTopic("clicks".into()))
         );
     }
 
     #[test]
     fn escape_cancels_and_a_late_preview_is_ignored() {
-        let model = update(topic_is_to_go("clicks"), Event::Key(Key::Esc));
+        let model = update(confirm_delete_topic("clicks"), Event::Key(Key::Esc));
         assert!(model.dialog.is_none() && model.effects.is_empty());
-        let late = update(model, Event::Foreseen(Act::DeleteTopic("clicks".into()), Err(vec!["gone".into()])));
+        let late = update(model, Event::Foreseen(Operation::DeleteTopic("clicks".into()), Err(vec!["gone".into()])));
         assert!(late.dialog.is_none());
     }
 
     #[test]
     fn outcome_is_an_event_even_if_the_dialog_was_closed() {
-        let act = Act::DeleteGroup("billing".into());
+        let act = Operation::DeleteGroup("billing".into());
         let refused = vec!["cannot delete group billing: it has members".to_owned(), "hint: stop them".to_owned()];
         for dialog in [None, Some(Dialog::Doing(act.clone()))] {
             let waits = dialog.is_some();
@@ -253,12 +253,12 @@ mod tests {
 
     #[test]
     fn prompts_for_the_time_before_previewing() {
-        let choices = vec![('t', Act::ResetOffsets("g".into(), ResetTo::Time(String::new())))];
+        let choices = vec![('t', Operation::ResetOffsets("g".into(), ResetTo::Time(String::new())))];
         let model = Model { dialog: Some(Dialog::Choose { choices, at: 0 }), ..Model::default() };
         let model = press(model, "t\n");
         assert!(model.effects.is_empty());
         let model = press(model, "-2h\n");
-        let wanted = Act::ResetOffsets("g".into(), ResetTo::Time("-2h".into()));
+        let wanted = Operation::ResetOffsets("g".into(), ResetTo::Time("-2h".into()));
         assert!(matches!(&model.effects[..], [Effect::Foresee(act)] if *act == wanted));
     }
 }

@@ -19,13 +19,13 @@ pub(super) enum Action {
     Last,
     Open,
     Back,
-    Act,
+    OpenMenu,
     Records,
     FromOffset,
     EditFilter,
     NextSort,
     ReverseSort,
-    ToggleFaults,
+    ToggleProblemsOnly,
     ToggleFreeze,
     Slower,
     Faster,
@@ -33,14 +33,14 @@ pub(super) enum Action {
     Minutes(i64),
     NextEvent,
     PreviousEvent,
-    ToMoment,
+    SeekToTime,
     ToggleHelp,
     Quit,
 }
 
 /// The mode in which a binding applies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum When {
+pub(super) enum Mode {
     Always,
     /// On a live cluster.
     Live,
@@ -50,18 +50,18 @@ pub(super) enum When {
 
 /// A line of the help page: the label, the description and the keys.
 pub(super) struct Binding {
-    pub when: When,
+    pub mode: Mode,
     pub label: &'static str,
-    pub does: &'static str,
+    pub description: &'static str,
     pub keys: &'static [(Key, Action)],
 }
 
 /// Every binding, in the order of the help page.
 pub(super) const BINDINGS: &[Binding] = &[
     Binding {
-        when: When::Always,
+        mode: Mode::Always,
         label: "1-9",
-        does: "switch to a tab",
+        description: "switch to a tab",
         keys: &[
             (Key::Char('1'), Action::Show(Screen::Overview)),
             (Key::Char('2'), Action::Show(Screen::Topics)),
@@ -75,9 +75,9 @@ pub(super) const BINDINGS: &[Binding] = &[
         ],
     },
     Binding {
-        when: When::Always,
+        mode: Mode::Always,
         label: "Tab ← →",
-        does: "next or previous tab",
+        description: "next or previous tab",
         keys: &[
             (Key::Tab, Action::NextScreen),
             (Key::Right, Action::NextScreen),
@@ -86,9 +86,9 @@ pub(super) const BINDINGS: &[Binding] = &[
         ],
     },
     Binding {
-        when: When::Always,
+        mode: Mode::Always,
         label: "↑ ↓ j k",
-        does: "move up or down one row",
+        description: "move up or down one row",
         keys: &[
             (Key::Up, Action::Up),
             (Key::Char('k'), Action::Up),
@@ -97,15 +97,15 @@ pub(super) const BINDINGS: &[Binding] = &[
         ],
     },
     Binding {
-        when: When::Always,
+        mode: Mode::Always,
         label: "PgUp PgDn",
-        does: "move up or down one page",
+        description: "move up or down one page",
         keys: &[(Key::PageUp, Action::PageUp), (Key::PageDown, Action::PageDown)],
     },
     Binding {
-        when: When::Always,
+        mode: Mode::Always,
         label: "g G",
-        does: "first or last row",
+        description: "first or last row",
         keys: &[
             (Key::Char('g'), Action::First),
             (Key::Home, Action::First),
@@ -114,51 +114,51 @@ pub(super) const BINDINGS: &[Binding] = &[
         ],
     },
     Binding {
-        when: When::Always,
+        mode: Mode::Always,
         label: "Enter",
-        does: "open a topic, group, broker, partition or record",
+        description: "open a topic, group, broker, partition or record",
         keys: &[(Key::Enter, Action::Open)],
     },
     Binding {
-        when: When::Live,
+        mode: Mode::Live,
         label: "a",
-        does: "actions: elect leaders, reset offsets, cancel moves, drain, delete",
-        keys: &[(Key::Char('a'), Action::Act)],
+        description: "actions: elect leaders, reset offsets, cancel moves, drain, delete",
+        keys: &[(Key::Char('a'), Action::OpenMenu)],
     },
     Binding {
-        when: When::Live,
+        mode: Mode::Live,
         label: "m o",
-        does: "show the latest messages; show messages from an offset",
+        description: "show the latest messages; show messages from an offset",
         keys: &[(Key::Char('m'), Action::Records), (Key::Char('o'), Action::FromOffset)],
     },
     Binding {
-        when: When::Always,
+        mode: Mode::Always,
         label: "Esc",
-        does: "clear the filter, or go back",
+        description: "clear the filter, or go back",
         keys: &[(Key::Esc, Action::Back)],
     },
     Binding {
-        when: When::Always,
+        mode: Mode::Always,
         label: "/",
-        does: "filter rows by name; a leading ! inverts the filter",
+        description: "filter rows by name; a leading ! inverts the filter",
         keys: &[(Key::Char('/'), Action::EditFilter)],
     },
     Binding {
-        when: When::Always,
+        mode: Mode::Always,
         label: "s S",
-        does: "sort by the next column; reverse the order",
+        description: "sort by the next column; reverse the order",
         keys: &[(Key::Char('s'), Action::NextSort), (Key::Char('S'), Action::ReverseSort)],
     },
     Binding {
-        when: When::Always,
+        mode: Mode::Always,
         label: "!",
-        does: "show only rows with problems",
-        keys: &[(Key::Char('!'), Action::ToggleFaults)],
+        description: "show only rows with problems",
+        keys: &[(Key::Char('!'), Action::ToggleProblemsOnly)],
     },
     Binding {
-        when: When::Live,
+        mode: Mode::Live,
         label: "f + -",
-        does: "freeze or unfreeze the screen; poll less often; poll more often",
+        description: "freeze or unfreeze the screen; poll less often; poll more often",
         keys: &[
             (Key::Char('f'), Action::ToggleFreeze),
             (Key::Char(' '), Action::ToggleFreeze),
@@ -167,9 +167,9 @@ pub(super) const BINDINGS: &[Binding] = &[
         ],
     },
     Binding {
-        when: When::Replay,
+        mode: Mode::Replay,
         label: "Space + -",
-        does: "pause or resume; double the speed; halve the speed",
+        description: "pause or resume; double the speed; halve the speed",
         keys: &[
             (Key::Char(' '), Action::ToggleFreeze),
             (Key::Char('f'), Action::ToggleFreeze),
@@ -178,9 +178,9 @@ pub(super) const BINDINGS: &[Binding] = &[
         ],
     },
     Binding {
-        when: When::Replay,
+        mode: Mode::Replay,
         label: ", . [ ]",
-        does: "step back or forward by one poll; by one minute",
+        description: "step back or forward by one poll; by one minute",
         keys: &[
             (Key::Char(','), Action::Step(-1)),
             (Key::Char('.'), Action::Step(1)),
@@ -189,19 +189,19 @@ pub(super) const BINDINGS: &[Binding] = &[
         ],
     },
     Binding {
-        when: When::Replay,
+        mode: Mode::Replay,
         label: "n N t",
-        does: "jump to the next event; the previous event; a time",
+        description: "jump to the next event; the previous event; a time",
         keys: &[
             (Key::Char('n'), Action::NextEvent),
             (Key::Char('N'), Action::PreviousEvent),
-            (Key::Char('t'), Action::ToMoment),
+            (Key::Char('t'), Action::SeekToTime),
         ],
     },
     Binding {
-        when: When::Always,
+        mode: Mode::Always,
         label: "? q",
-        does: "show this help; quit",
+        description: "show this help; quit",
         keys: &[
             (Key::Char('?'), Action::ToggleHelp),
             (Key::Char('h'), Action::ToggleHelp),
@@ -213,14 +213,14 @@ pub(super) const BINDINGS: &[Binding] = &[
 
 /// Returns the bindings that the help page lists.
 pub(super) fn bindings(is_replay: bool) -> impl Iterator<Item = &'static Binding> {
-    let other = if is_replay { When::Live } else { When::Replay };
-    BINDINGS.iter().filter(move |b| b.when != other)
+    let other = if is_replay { Mode::Live } else { Mode::Replay };
+    BINDINGS.iter().filter(move |b| b.mode != other)
 }
 
 /// Returns the action of a key. Live-only keys also match in a recording, so that `top` can explain why they do not
 /// work.
 pub(super) fn action(key: Key, is_replay: bool) -> Option<Action> {
-    let others = BINDINGS.iter().filter(|b| is_replay && b.when == When::Live);
+    let others = BINDINGS.iter().filter(|b| is_replay && b.mode == Mode::Live);
     let mut all = bindings(is_replay).chain(others).flat_map(|b| b.keys);
     all.find(|(k, _)| *k == key).map(|(_, action)| *action)
 }

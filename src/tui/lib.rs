@@ -8,19 +8,19 @@
 //! The cluster state and its wording come from `logbus_watch`. This crate must contain no rules about the cluster and
 //! no widget state.
 
-pub mod acts;
 mod dialog;
 mod keys;
 mod menu;
 mod model;
+mod navigation;
 mod once;
-mod open;
-mod orders;
+pub mod operations;
 mod play;
 mod record;
 mod replay;
 mod rows;
 mod run;
+mod sort_keys;
 mod terminal;
 mod text;
 mod update;
@@ -30,6 +30,6 @@ pub use dialog::Dialog;
 pub use model::{Details, Model, Notice, Open, Place, Screen, Ui};
 pub use play::replay;
 pub use replay::{Replay, moment_of};
-pub use run::{Options, TopError, colour_from_env, look, run};
+pub use run::{Options, TopError, colour_from_env, poll_once, run};
 pub use update::{Effect, Event, Key, update};
 pub use view::{Theme, draw, frame_as_text};

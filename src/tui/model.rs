@@ -4,7 +4,7 @@ use super::dialog::Dialog;
 use super::replay::Replay;
 use super::update::Effect;
 use logbus_watch::Picture;
-use logbus_watch::details::{Answer, Question, Reading};
+use logbus_watch::details::{DetailsRequest, DetailsResponse, Reading};
 use logbus_watch::parts::Part;
 
 /// A tab.
@@ -139,11 +139,11 @@ pub struct Place {
 #[derive(Clone, Debug)]
 pub struct Details {
     /// The request.
-    pub question: Question,
+    pub question: DetailsRequest,
     /// Time of the request, in milliseconds since the epoch.
     pub asked: i64,
     /// The last response.
-    pub answer: Option<Result<Answer, String>>,
+    pub answer: Option<Result<DetailsResponse, String>>,
 }
 
 /// The UI state.

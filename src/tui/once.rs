@@ -10,13 +10,17 @@ use super::model::Model;
 use super::run::{Options, TopError};
 use super::update::{Event, update};
 use super::view::frame_as_text;
-use logbus_watch::findings::{Lack, lacking_of, lacks};
-use logbus_watch::looks::{Source, look_at, now_ms};
+use logbus_watch::findings::{MissingData, missing_data, part_warnings};
 use logbus_watch::parts::Part;
+use logbus_watch::poller::{Source, now_ms, poll_all};
 
 /// Prints the frame and returns the data that is missing from it.
-pub(super) async fn print(source: &Arc<impl Source>, model: Model, options: &Options) -> Result<Vec<Lack>, TopError> {
-    let (model, lacks) = look(source, model, options).await?;
+pub(super) async fn print(
+    source: &Arc<impl Source>,
+    model: Model,
+    options: &Options,
+) -> Result<Vec<MissingData>, TopError> {
+    let (model, lacks) = poll_twice(source, model, options).await?;
     let (width, height) = options.size.unwrap_or_else(size_from_env);
     match io::stdout().lock().write_all(frame_as_text(&model, width, height).as_bytes()) {
         // The reader closed the pipe.
@@ -27,30 +31,30 @@ pub(super) async fn print(source: &Arc<impl Source>, model: Model, options: &Opt
 }
 
 /// Polls twice, one interval apart, so that rates can be computed. Also returns the data that is missing.
-pub(super) async fn look(
+pub(super) async fn poll_twice(
     source: &Arc<impl Source>,
     mut model: Model,
     options: &Options,
-) -> Result<(Model, Vec<Lack>), TopError> {
-    let moves = |part: &Part| !matches!(part, Part::Waiting | Part::Settings);
+) -> Result<(Model, Vec<MissingData>), TopError> {
+    let is_polled_again = |part: &Part| !matches!(part, Part::Waiting | Part::Settings);
     let needs = options.screen.needs();
     let all: Vec<Part> = Part::ALL.into_iter().chain(needs).collect();
-    let again: Vec<Part> = all.iter().copied().filter(moves).collect();
-    let second_look = Instant::now() + options.interval;
+    let again: Vec<Part> = all.iter().copied().filter(is_polled_again).collect();
+    let second_poll = Instant::now() + options.interval;
     for parts in [all, again] {
-        let looked = look_at(source, parts).await;
-        model = looked.into_iter().fold(model, |model, looked| update(model, Event::Looked(Box::new(looked))));
+        let polled = poll_all(source, parts).await;
+        model = polled.into_iter().fold(model, |model, polled| update(model, Event::Looked(Box::new(polled))));
         if let (Some(since), None) =
             (model.picture.seen.failing(Part::Brokers), model.picture.seen.last(Part::Partitions))
         {
             return Err(TopError::Unanswered(since.why.clone()));
         }
-        tokio::time::sleep_until(second_look).await;
+        tokio::time::sleep_until(second_poll).await;
     }
     model = update(model, Event::Tick(now_ms()));
-    let untold = needs.into_iter().flat_map(|part| lacking_of(&model.picture, part));
-    let untold = untold.map(|text| Lack { text, next: "logbus doctor".to_owned() });
-    let lacks = lacks(&model.picture).into_iter().chain(untold).collect();
+    let missing_for_tab = needs.into_iter().flat_map(|part| part_warnings(&model.picture, part));
+    let missing_for_tab = missing_for_tab.map(|text| MissingData { text, next: "logbus doctor".to_owned() });
+    let lacks = missing_data(&model.picture).into_iter().chain(missing_for_tab).collect();
     Ok((model, lacks))
 }
 

@@ -9,26 +9,26 @@ use tokio::sync::mpsc;
 use super::model::Model;
 use super::once::size_from_env;
 use super::replay::Replay;
-use super::run::{Options, TopError, apply, at_first};
-use super::terminal::{Screened, read_keys, told_to_stop};
+use super::run::{Options, TopError, apply, initial_model};
+use super::terminal::{TerminalGuard, read_keys, stop_signal};
 use super::update::{Effect, Event, update};
 use super::view::{Theme, draw, frame_as_text};
 use logbus_watch::recording::{Player, Recording};
 
 /// Time between frames during playback.
-const FRAME: Duration = Duration::from_millis(200);
+const FRAME_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Replays a recording from `at` (milliseconds since the epoch), or from its start. With `once`, prints the frame at
 /// that time, or the last frame.
 pub async fn replay(recording: Recording, at: Option<i64>, options: Options) -> Result<(), TopError> {
     let (from, until) = recording.span();
     let (events, damage) = (recording.events.clone(), recording.damage.clone());
-    let mut model = at_first(&options);
+    let mut model = initial_model(&options);
     model.replay = Some(Replay { from, until, events, speed: 1, damage });
     let mut player = Player::new(recording);
     // Skip the first interval, in which the first responses are still arriving.
     let first = from.saturating_add(i64::try_from(options.interval.as_millis()).unwrap_or(0));
-    model = shown(model, &mut player, at.unwrap_or(if options.once { until } else { first }));
+    model = seek_model(model, &mut player, at.unwrap_or(if options.once { until } else { first }));
     if options.once {
         let (width, height) = options.size.unwrap_or_else(size_from_env);
         return match io::stdout().lock().write_all(frame_as_text(&model, width, height).as_bytes()) {
@@ -36,7 +36,7 @@ pub async fn replay(recording: Recording, at: Option<i64>, options: Options) -> 
             _ => Ok(()),
         };
     }
-    let mut terminal = Screened::take()?;
+    let mut terminal = TerminalGuard::enter()?;
     play(model, &mut player, &options, &mut terminal.0).await
 }
 
@@ -49,9 +49,9 @@ async fn play(
     let theme = if options.colour { Theme::coloured() } else { Theme::plain() };
     let (events, mut inbox) = mpsc::unbounded_channel();
     std::thread::spawn(move || read_keys(&events));
-    let mut clock = tokio::time::interval(FRAME);
+    let mut clock = tokio::time::interval(FRAME_INTERVAL);
     clock.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    let mut stop = std::pin::pin!(told_to_stop());
+    let mut stop = std::pin::pin!(stop_signal());
     let mut last = Instant::now();
     while !model.quit {
         let mut rows = 0;
@@ -69,15 +69,15 @@ async fn play(
         while let Ok(next) = inbox.try_recv() {
             model = apply(model, next);
         }
-        let (gone, speed) = (last.elapsed(), model.replay.as_ref().map_or(1, |replay| replay.speed));
+        let (elapsed, speed) = (last.elapsed(), model.replay.as_ref().map_or(1, |replay| replay.speed));
         last = Instant::now();
         if !model.ui.frozen {
-            let to = model.picture.now.saturating_add(i64::try_from((gone * speed).as_millis()).unwrap_or(0));
-            model = shown(model, player, to);
+            let to = model.picture.now.saturating_add(i64::try_from((elapsed * speed).as_millis()).unwrap_or(0));
+            model = seek_model(model, player, to);
         }
         for effect in std::mem::take(&mut model.effects) {
             model = match effect {
-                Effect::Seek(to) => shown(model, player, to),
+                Effect::Seek(to) => seek_model(model, player, to),
                 Effect::Inquire(question) => {
                     update(model, Event::Told(question, Err("not available in a recording".to_owned())))
                 }
@@ -90,7 +90,7 @@ async fn play(
 }
 
 /// Returns the model with the cluster state at time `to`.
-fn shown(mut model: Model, player: &mut Player, to: i64) -> Model {
+fn seek_model(mut model: Model, player: &mut Player, to: i64) -> Model {
     let mut picture = std::mem::take(&mut model.picture);
     let read = player.seek(&mut picture, to);
     update(model, Event::Replayed(Box::new(picture), read))

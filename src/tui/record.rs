@@ -11,57 +11,57 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::{mpsc, watch};
 
-use super::dialog::incident_of;
-use super::run::{TopError, look_on};
-use super::terminal::told_to_stop;
+use super::dialog::outcome_event;
+use super::run::{TopError, spawn_pollers};
+use super::terminal::stop_signal;
 use super::update::Event;
 use logbus_watch::events::Incident;
 use logbus_watch::format;
-use logbus_watch::looks::Source;
-use logbus_watch::parts::Looked;
+use logbus_watch::parts::PollResult;
+use logbus_watch::poller::Source;
 use logbus_watch::recording::Recorder;
 
 /// Number of poll results queued for a slow disk. Further ones are dropped, because later polls supersede them.
-const WAITING: usize = 64;
+const QUEUE_CAPACITY: usize = 64;
 
 enum Entry {
-    Looked(Box<Looked>),
+    Polled(Box<PollResult>),
     Done(Incident),
-    Pace(Duration),
+    Interval(Duration),
 }
 
 /// A recording in progress.
-pub(super) struct Tape {
+pub(super) struct RecordingWriter {
     path: PathBuf,
-    begun: Instant,
+    started: Instant,
     entries: SyncSender<Entry>,
     thread: JoinHandle<io::Result<u64>>,
 }
 
-impl Tape {
+impl RecordingWriter {
     /// Creates the file. Never overwrites an existing one, which may be the only record of an earlier incident.
-    pub(super) fn begin(path: &Path, interval: Duration) -> Result<Tape, TopError> {
+    pub(super) fn create(path: &Path, interval: Duration) -> Result<RecordingWriter, TopError> {
         let failed = |source| TopError::Unrecorded { path: path.to_owned(), source };
         let file = File::create_new(path).map_err(failed)?;
         let recorder = Recorder::new(interval).map_err(failed)?;
-        let (entries, inbox) = sync_channel(WAITING);
+        let (entries, inbox) = sync_channel(QUEUE_CAPACITY);
         let thread = std::thread::spawn(move || write(file, recorder, &inbox));
-        Ok(Tape { path: path.to_owned(), begun: Instant::now(), entries, thread })
+        Ok(RecordingWriter { path: path.to_owned(), started: Instant::now(), entries, thread })
     }
 
     /// Records an event if it belongs in a recording.
-    pub(super) fn hear(&self, event: &Event) {
+    pub(super) fn record(&self, event: &Event) {
         let entry = match event {
-            Event::Looked(looked) => Entry::Looked(looked.clone()),
-            Event::Done(act, at, told) => Entry::Done(incident_of(act, *at, told)),
+            Event::Looked(looked) => Entry::Polled(looked.clone()),
+            Event::Done(act, at, result) => Entry::Done(outcome_event(act, *at, result)),
             _ => return,
         };
         let _ = self.entries.try_send(entry);
     }
 
     /// Records a change of the poll interval.
-    pub(super) fn pace(&self, interval: Duration) {
-        let _ = self.entries.try_send(Entry::Pace(interval));
+    pub(super) fn set_interval(&self, interval: Duration) {
+        let _ = self.entries.try_send(Entry::Interval(interval));
     }
 
     /// Returns whether the writer thread has stopped.
@@ -70,8 +70,8 @@ impl Tape {
     }
 
     /// Finishes the recording and returns a summary.
-    pub(super) fn end(self) -> Result<String, TopError> {
-        let Tape { path, begun, entries, thread } = self;
+    pub(super) fn finish(self) -> Result<String, TopError> {
+        let RecordingWriter { path, started: begun, entries, thread } = self;
         drop(entries);
         let written = thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
         let bytes = written.map_err(|source| TopError::Unrecorded { path: path.clone(), source })?;
@@ -90,9 +90,9 @@ fn write(mut file: File, mut recorder: Recorder, inbox: &Receiver<Entry>) -> io:
     };
     for entry in inbox {
         append(match entry {
-            Entry::Looked(looked) => recorder.take(*looked)?,
+            Entry::Polled(looked) => recorder.take(*looked)?,
             Entry::Done(incident) => recorder.note(incident)?,
-            Entry::Pace(interval) => {
+            Entry::Interval(interval) => {
                 recorder.pace(interval)?;
                 Vec::new()
             }
@@ -104,24 +104,28 @@ fn write(mut file: File, mut recorder: Recorder, inbox: &Receiver<Entry>) -> io:
 }
 
 /// Records without a terminal until the process receives a stop signal.
-pub(super) async fn unseen(source: &Arc<impl Source>, tape: Tape, interval: Duration) -> Result<(), TopError> {
-    let path = tape.path.display();
+pub(super) async fn run_headless(
+    source: &Arc<impl Source>,
+    writer: RecordingWriter,
+    interval: Duration,
+) -> Result<(), TopError> {
+    let path = writer.path.display();
     let _ = writeln!(io::stderr(), "recording to {path} without a terminal; stop with Ctrl-C or SIGTERM");
     let (events, mut inbox) = mpsc::unbounded_channel();
     let (_pace, paced) = watch::channel(interval);
-    let tell = move |looked| events.send(Event::Looked(Box::new(looked))).is_ok();
-    let lookers = look_on(source, &paced, None, tell);
-    let mut stop = std::pin::pin!(told_to_stop());
-    while !tape.has_failed() {
+    let on_result = move |looked| events.send(Event::Looked(Box::new(looked))).is_ok();
+    let pollers = spawn_pollers(source, &paced, None, on_result);
+    let mut stop = std::pin::pin!(stop_signal());
+    while !writer.has_failed() {
         tokio::select! {
             () = &mut stop => break,
             event = inbox.recv() => match event {
-                Some(event) => tape.hear(&event),
+                Some(event) => writer.record(&event),
                 None => break,
             },
         }
     }
-    drop(lookers);
-    let _ = writeln!(io::stderr(), "{}", tape.end()?);
+    drop(pollers);
+    let _ = writeln!(io::stderr(), "{}", writer.finish()?);
     Ok(())
 }

@@ -3,17 +3,17 @@
 use super::dialog::Dialog;
 use super::keys::Action;
 use super::model::{Model, Notice};
-use super::update::{Effect, keep_cursor};
+use super::update::{Effect, sync_cursor};
 use logbus_ops::times::{parse_duration, parse_time};
 use logbus_watch::recording::Recording;
 use logbus_watch::{Picture, format};
 
-const FASTEST: u32 = 256;
+const MAX_SPEED: u32 = 256;
 const MINUTE: i64 = 60_000;
 const DAY: i64 = 86_400_000;
 /// During playback, "previous event" skips events of the last this many milliseconds. Otherwise it would return to the
 /// same event each time.
-const JUST: i64 = 2_000;
+const SKIP_RECENT_MS: i64 = 2_000;
 
 /// The state of a replay.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,71 +31,71 @@ pub struct Replay {
 }
 
 /// Handles an action during a replay. Returns false if the action works as it does on a live cluster.
-pub(super) fn act(model: &mut Model, action: Action) -> bool {
+pub(super) fn handle_action(model: &mut Model, action: Action) -> bool {
     let (now, interval) = (model.picture.now, model.picture.interval.as_millis() as i64);
     let is_running = !model.ui.frozen;
     let Some(replay) = &mut model.replay else { return false };
     let to = match action {
-        Action::Step(way) => {
+        Action::Step(direction) => {
             model.ui.frozen = true;
-            Some(now + way * interval)
+            Some(now + direction * interval)
         }
         Action::Minutes(minutes) => Some(now + minutes * MINUTE),
         Action::NextEvent => replay.events.iter().copied().find(|at| *at > now),
         Action::PreviousEvent => {
-            let until = if is_running { now - JUST * i64::from(replay.speed) } else { now };
+            let until = if is_running { now - SKIP_RECENT_MS * i64::from(replay.speed) } else { now };
             replay.events.iter().copied().rfind(|at| *at < until)
         }
-        Action::ToMoment => {
+        Action::SeekToTime => {
             model.dialog = Some(Dialog::Moment { text: String::new() });
             return true;
         }
         Action::Slower | Action::Faster => {
             // `+` lengthens the poll interval on a live cluster, and raises the playback speed here.
             let speed = if action == Action::Slower { replay.speed * 2 } else { replay.speed / 2 };
-            replay.speed = speed.clamp(1, FASTEST);
+            replay.speed = speed.clamp(1, MAX_SPEED);
             return true;
         }
-        Action::Act | Action::Records | Action::FromOffset => {
-            refuse(model);
+        Action::OpenMenu | Action::Records | Action::FromOffset => {
+            reject_live_action(model);
             return true;
         }
         _ => return false,
     };
     match to {
         Some(to) => model.effects.push(Effect::Seek(to)),
-        None => say(model, "no more events in this direction".to_owned(), false),
+        None => notify(model, "no more events in this direction".to_owned(), false),
     }
     true
 }
 
 /// Reports that an action needs a live cluster.
-pub(super) fn refuse(model: &mut Model) {
+pub(super) fn reject_live_action(model: &mut Model) {
     let text = "this is a recording: actions and messages need a live cluster (`logbus top`)";
-    say(model, text.to_owned(), true);
+    notify(model, text.to_owned(), true);
 }
 
 /// Installs the cluster state after a seek.
 pub(super) fn shown(model: &mut Model, picture: Picture, read: Result<(), String>) {
     model.picture = picture;
-    keep_cursor(model);
+    sync_cursor(model);
     let is_over = model.replay.as_ref().is_some_and(|replay| model.picture.now >= replay.until);
     model.ui.frozen |= is_over || read.is_err();
-    if let Err(why) = read {
-        say(model, why, true);
+    if let Err(reason) = read {
+        notify(model, reason, true);
     }
 }
 
 /// Seeks to the time that the user typed.
-pub(super) fn go(model: &mut Model, text: &str) {
+pub(super) fn seek_to_text(model: &mut Model, text: &str) {
     let Some(replay) = &model.replay else { return };
-    match moment(text, model.picture.now, replay) {
+    match parse_seek_time(text, model.picture.now, replay) {
         Ok(to) => model.effects.push(Effect::Seek(to)),
-        Err(why) => say(model, why, true),
+        Err(reason) => notify(model, reason, true),
     }
 }
 
-fn say(model: &mut Model, text: String, is_bad: bool) {
+fn notify(model: &mut Model, text: String, is_bad: bool) {
     model.notice = Some(Notice { at: model.picture.now, text, is_bad });
 }
 
@@ -106,17 +106,17 @@ fn say(model: &mut Model, text: String, is_bad: bool) {
 pub fn moment_of(recording: &Recording, text: &str) -> Result<i64, String> {
     let (from, until) = recording.span();
     let replay = Replay { from, until, events: Vec::new(), speed: 1, damage: Vec::new() };
-    let at = moment(text, if text.trim().starts_with('-') { until } else { from }, &replay)?;
+    let at = parse_seek_time(text, if text.trim().starts_with('-') { until } else { from }, &replay)?;
     let (first, last) = (format::time(from), format::time(until));
-    let is_there = (from..=until).contains(&at);
-    is_there
+    let is_covered = (from..=until).contains(&at);
+    is_covered
         .then_some(at)
         .ok_or_else(|| format!("the recording covers {first} to {last}, but `{text}` is {}", format::time(at)))
 }
 
 /// Parses a time relative to `now`. `02:14` and `02:14:07` refer to the day shown, or to the adjacent day if the
 /// recording covers that. Other formats are the same as in other commands.
-fn moment(text: &str, now: i64, replay: &Replay) -> Result<i64, String> {
+fn parse_seek_time(text: &str, now: i64, replay: &Replay) -> Result<i64, String> {
     let text = text.trim();
     if let Some(on) = text.strip_prefix('+') {
         return Ok(now.saturating_add(i64::try_from(parse_duration(on)?.as_millis()).unwrap_or(i64::MAX)));
@@ -127,8 +127,8 @@ fn moment(text: &str, now: i64, replay: &Replay) -> Result<i64, String> {
     }
     let today: String = format::time(now).chars().take(10).collect();
     let at = parse_time(&format!("{today} {text}"), now)?;
-    let is_there = |at: &i64| (replay.from..=replay.until).contains(at);
-    Ok([at, at - DAY, at + DAY].into_iter().find(is_there).unwrap_or(at))
+    let is_covered = |at: &i64| (replay.from..=replay.until).contains(at);
+    Ok([at, at - DAY, at + DAY].into_iter().find(is_covered).unwrap_or(at))
 }
 
 #[cfg(test)]
@@ -150,7 +150,7 @@ mod tests {
     }
 
     /// Returns the seek target of `keys`, relative to the start of the recording.
-    fn leads(keys: &str, at: i64) -> Option<i64> {
+    fn seek_target(keys: &str, at: i64) -> Option<i64> {
         match press(shown(at), keys).effects[..] {
             [Effect::Seek(to)] => Some(to - START),
             _ => None,
@@ -159,12 +159,12 @@ mod tests {
 
     #[test]
     fn keys_seek_by_poll_minute_event_and_time() {
-        assert_eq!((leads(",", 5_000), leads(".", 5_000)), (Some(4_000), Some(6_000)));
-        assert_eq!((leads("[", 90_000), leads("]", 5_000)), (Some(30_000), Some(65_000)));
-        assert_eq!((leads("n", 10_000), leads("n", 20_000)), (Some(20_000), None));
-        assert_eq!((leads("N", 20_500), leads("fN", 20_500)), (Some(10_000), Some(20_000)));
-        assert_eq!((leads("t02:10\n", 0), leads("t03:00:07\n", 0)), (Some(53_000), Some(3_060_000)));
-        assert_eq!((leads("t-3s\n", 5_000), leads("t+1m\n", 5_000)), (Some(2_000), Some(65_000)));
+        assert_eq!((seek_target(",", 5_000), seek_target(".", 5_000)), (Some(4_000), Some(6_000)));
+        assert_eq!((seek_target("[", 90_000), seek_target("]", 5_000)), (Some(30_000), Some(65_000)));
+        assert_eq!((seek_target("n", 10_000), seek_target("n", 20_000)), (Some(20_000), None));
+        assert_eq!((seek_target("N", 20_500), seek_target("fN", 20_500)), (Some(10_000), Some(20_000)));
+        assert_eq!((seek_target("t02:10\n", 0), seek_target("t03:00:07\n", 0)), (Some(53_000), Some(3_060_000)));
+        assert_eq!((seek_target("t-3s\n", 5_000), seek_target("t+1m\n", 5_000)), (Some(2_000), Some(65_000)));
     }
 
     #[test]

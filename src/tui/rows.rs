@@ -2,13 +2,13 @@
 //! over them, and `sort_keys` defines their order.
 
 use logbus_model::SortRows as _;
-use logbus_watch::details::{Answer, ReadRecord, Setting};
+use logbus_watch::details::{DetailsResponse, ReadRecord, Setting};
 use logbus_watch::on_demand::{self, IncidentRow, MoveRow, QuorumRow, TransactionRow};
 use logbus_watch::rows::{self, BrokerRow, GroupRow, Health, OffsetRow, PartitionRow, Row, TopicRow};
 
 use super::model::{Model, Open, Screen};
-use super::open;
-use super::orders::{
+use super::navigation;
+use super::sort_keys::{
     BROKER_SORTS, EVENT_SORTS, GROUP_SORTS, MOVE_SORTS, OFFSET_SORTS, PARTITION_SORTS, QUORUM_SORTS, RECORD_SORTS,
     SETTING_SORTS, SortKey, TOPIC_SORTS, TRANSACTION_SORTS,
 };
@@ -21,7 +21,9 @@ pub(super) fn keys(model: &Model) -> Vec<String> {
     match &model.ui.open {
         Some(Open::Broker(_)) => return of(settings(model)),
         Some(Open::Records(_)) => return of(records(model)),
-        Some(Open::Record(..)) => return (0..open::record_lines(model).len()).map(|line| line.to_string()).collect(),
+        Some(Open::Record(..)) => {
+            return (0..navigation::record_lines(model).len()).map(|line| line.to_string()).collect();
+        }
         Some(Open::Group(_) | Open::Topic(_)) | None => {}
     }
     match model.ui.screen {
@@ -43,30 +45,30 @@ pub(super) fn key_of(row: &impl Row) -> String {
 }
 
 /// The rows that every frame needs, at least for its totals. They are built once per frame.
-pub(super) struct Shown {
+pub(super) struct FrameRows {
     pub(super) topics: Vec<TopicRow>,
     pub(super) groups: Vec<GroupRow>,
 }
 
-impl Shown {
-    pub(super) fn of(model: &Model) -> Shown {
-        Shown { topics: rows::topics(&model.picture), groups: rows::groups(&model.picture) }
+impl FrameRows {
+    pub(super) fn new(model: &Model) -> FrameRows {
+        FrameRows { topics: rows::topics(&model.picture), groups: rows::groups(&model.picture) }
     }
 
     /// Returns the topics, filtered and sorted.
     pub(super) fn topics(self, model: &Model) -> Vec<TopicRow> {
-        arrange(model, Screen::Topics, self.topics, TOPIC_SORTS)
+        filter_and_sort(model, Screen::Topics, self.topics, TOPIC_SORTS)
     }
 
     /// Returns the groups, filtered and sorted.
     pub(super) fn groups(self, model: &Model) -> Vec<GroupRow> {
-        arrange(model, Screen::Groups, self.groups, GROUP_SORTS)
+        filter_and_sort(model, Screen::Groups, self.groups, GROUP_SORTS)
     }
 }
 
 /// Returns the topics, filtered and sorted.
 pub(super) fn topics(model: &Model) -> Vec<TopicRow> {
-    arrange(model, Screen::Topics, rows::topics(&model.picture), TOPIC_SORTS)
+    filter_and_sort(model, Screen::Topics, rows::topics(&model.picture), TOPIC_SORTS)
 }
 
 /// Returns the partitions, filtered and sorted.
@@ -75,72 +77,72 @@ pub(super) fn partitions(model: &Model) -> Vec<PartitionRow> {
     if let Some(Open::Topic(topic)) = &model.ui.open {
         rows.retain(|row| row.topic == *topic);
     }
-    arrange(model, Screen::Partitions, rows, PARTITION_SORTS)
+    filter_and_sort(model, Screen::Partitions, rows, PARTITION_SORTS)
 }
 
 /// Returns the configs of the open broker, filtered and sorted.
 pub(super) fn settings(model: &Model) -> Vec<Setting> {
     let rows = match model.details.as_ref().and_then(|details| details.answer.as_ref()) {
-        Some(Ok(Answer::Broker(_, Ok(settings)))) => settings.clone(),
+        Some(Ok(DetailsResponse::Broker(_, Ok(settings)))) => settings.clone(),
         _ => Vec::new(),
     };
-    arrange(model, model.ui.screen, rows, SETTING_SORTS)
+    filter_and_sort(model, model.ui.screen, rows, SETTING_SORTS)
 }
 
 /// Returns the fetched records, filtered and sorted.
 pub(super) fn records(model: &Model) -> Vec<ReadRecord> {
     let rows = match model.details.as_ref().and_then(|details| details.answer.as_ref()) {
-        Some(Ok(Answer::Records(records))) => records.clone(),
+        Some(Ok(DetailsResponse::Records(records))) => records.clone(),
         _ => Vec::new(),
     };
-    arrange(model, model.ui.screen, rows, RECORD_SORTS)
+    filter_and_sort(model, model.ui.screen, rows, RECORD_SORTS)
 }
 
 /// Returns the groups, filtered and sorted.
 pub(super) fn groups(model: &Model) -> Vec<GroupRow> {
-    arrange(model, Screen::Groups, rows::groups(&model.picture), GROUP_SORTS)
+    filter_and_sort(model, Screen::Groups, rows::groups(&model.picture), GROUP_SORTS)
 }
 
 /// Returns the partitions of the open group, filtered and sorted.
 pub(super) fn offsets(model: &Model) -> Vec<OffsetRow> {
     let rows = model.ui.group().map(|group| rows::offsets(&model.picture, group)).unwrap_or_default();
-    arrange(model, Screen::Groups, rows, OFFSET_SORTS)
+    filter_and_sort(model, Screen::Groups, rows, OFFSET_SORTS)
 }
 
 /// Returns the brokers, filtered and sorted.
 pub(super) fn brokers(model: &Model) -> Vec<BrokerRow> {
-    arrange(model, Screen::Brokers, rows::brokers(&model.picture), BROKER_SORTS)
+    filter_and_sort(model, Screen::Brokers, rows::brokers(&model.picture), BROKER_SORTS)
 }
 
 /// Returns the reassignments, filtered and sorted.
 pub(super) fn moves(model: &Model) -> Vec<MoveRow> {
-    arrange(model, Screen::Moves, on_demand::moves(&model.picture), MOVE_SORTS)
+    filter_and_sort(model, Screen::Moves, on_demand::moves(&model.picture), MOVE_SORTS)
 }
 
 /// Returns the replicas of the metadata log, filtered and sorted.
 pub(super) fn quorum(model: &Model) -> Vec<QuorumRow> {
-    arrange(model, Screen::Quorum, on_demand::quorum(&model.picture), QUORUM_SORTS)
+    filter_and_sort(model, Screen::Quorum, on_demand::quorum(&model.picture), QUORUM_SORTS)
 }
 
 /// Returns the events, filtered and sorted.
 pub(super) fn incidents(model: &Model) -> Vec<IncidentRow> {
-    arrange(model, Screen::Events, on_demand::incidents(&model.picture), EVENT_SORTS)
+    filter_and_sort(model, Screen::Events, on_demand::incidents(&model.picture), EVENT_SORTS)
 }
 
 /// Returns the open transactions, filtered and sorted.
 pub(super) fn transactions(model: &Model) -> Vec<TransactionRow> {
-    arrange(model, Screen::Transactions, on_demand::transactions(&model.picture), TRANSACTION_SORTS)
+    filter_and_sort(model, Screen::Transactions, on_demand::transactions(&model.picture), TRANSACTION_SORTS)
 }
 
-fn arrange<R: Row>(model: &Model, screen: Screen, mut rows: Vec<R>, keys: &[SortKey<R>]) -> Vec<R> {
+fn filter_and_sort<R: Row>(model: &Model, screen: Screen, mut rows: Vec<R>, keys: &[SortKey<R>]) -> Vec<R> {
     let ui = &model.ui;
     // The filter applies only to the active tab, which includes the tables of the overview.
     if ui.screen == screen || ui.screen == Screen::Overview {
         let is_named = |row: &R| ui.filter.is_empty() || matches(&row.text(), &ui.filter);
         rows.retain(|row| is_named(row) && (!ui.faults_only || row.health() != Health::Ok));
     }
-    let front = if ui.screen == Screen::Overview { Screen::Overview } else { screen };
-    let sort = ui.sort[front.index()];
+    let active = if ui.screen == Screen::Overview { Screen::Overview } else { screen };
+    let sort = ui.sort[active.index()];
     let key = &keys[sort.column % keys.len()];
     // Samples are sorted by name and the sort is stable, so equal rows keep their order between frames.
     rows.sort_rows_by(|a, b| {

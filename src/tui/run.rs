@@ -12,20 +12,20 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
-use super::acts::Operator;
 use super::model::{Model, Screen, Ui};
 use super::once;
-use super::record::{self, Tape};
-use super::terminal::{self, Screened, read_keys, told_to_stop};
+use super::operations::Operator;
+use super::record::{self, RecordingWriter};
+use super::terminal::{self, TerminalGuard, read_keys, stop_signal};
 use super::update::{Effect, Event, update};
 use super::view::{Theme, draw};
 use logbus_watch::Picture;
-use logbus_watch::findings::Lack;
-use logbus_watch::looks::{Source, look_forever, look_while_wanted, now_ms};
-use logbus_watch::parts::{Looked, Part};
+use logbus_watch::findings::MissingData;
+use logbus_watch::parts::{Part, PollResult};
+use logbus_watch::poller::{Source, now_ms, poll_forever, poll_while_wanted};
 
 /// Minimum time between redraws for poll results. User input redraws immediately.
-const DRAWN_EVERY: Duration = Duration::from_millis(500);
+const REDRAW_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Options of `top`.
 #[derive(Clone, Debug)]
@@ -93,36 +93,36 @@ pub enum TopError {
 ///
 /// # Errors
 /// See [`TopError`]. A cluster that stops responding is not an error: the screen reports it and polling continues.
-pub async fn run(source: impl Source, operator: impl Operator, options: Options) -> Result<Vec<Lack>, TopError> {
-    let model = at_first(&options);
+pub async fn run(source: impl Source, operator: impl Operator, options: Options) -> Result<Vec<MissingData>, TopError> {
+    let model = initial_model(&options);
     let source = Arc::new(source);
     if options.once {
         return once::print(&source, model, &options).await;
     }
-    let begin = |path: &PathBuf| Tape::begin(path, options.interval);
-    if let Some(path) = options.record.as_ref().filter(|_| !terminal::is_there()) {
-        record::unseen(&source, begin(path)?, options.interval).await?;
+    let begin = |path: &PathBuf| RecordingWriter::create(path, options.interval);
+    if let Some(path) = options.record.as_ref().filter(|_| !terminal::is_interactive()) {
+        record::run_headless(&source, begin(path)?, options.interval).await?;
         return Ok(Vec::new());
     }
     let tape = options.record.as_ref().map(begin).transpose()?;
-    let mut terminal = Screened::take()?;
+    let mut terminal = TerminalGuard::enter()?;
     let mut tasks = Tasks::new(operator);
-    let left = live(&source, model, &options, &mut terminal.0, &mut tasks, tape.as_ref()).await;
+    let result = run_live(&source, model, &options, &mut terminal.0, &mut tasks, tape.as_ref()).await;
     drop(terminal);
-    tasks.see_through().await;
+    tasks.finish().await;
     if let Some(tape) = tape {
-        let _ = writeln!(io::stderr(), "{}", tape.end()?);
+        let _ = writeln!(io::stderr(), "{}", tape.finish()?);
     }
-    left.map(|()| Vec::new())
+    result.map(|()| Vec::new())
 }
 
 /// Returns the cluster state for one frame and the data missing from it, for callers that print another format.
-pub async fn look(source: impl Source, options: Options) -> Result<(Picture, Vec<Lack>), TopError> {
-    let (model, lacks) = once::look(&Arc::new(source), at_first(&options), &options).await?;
+pub async fn poll_once(source: impl Source, options: Options) -> Result<(Picture, Vec<MissingData>), TopError> {
+    let (model, lacks) = once::poll_twice(&Arc::new(source), initial_model(&options), &options).await?;
     Ok((model.picture, lacks))
 }
 
-pub(super) fn at_first(options: &Options) -> Model {
+pub(super) fn initial_model(options: &Options) -> Model {
     Model {
         picture: Picture { interval: options.interval, ..Picture::default() },
         ui: Ui { screen: options.screen, ..Ui::default() },
@@ -133,48 +133,48 @@ pub(super) fn at_first(options: &Options) -> Model {
 
 /// Polls each part at its own interval until the returned set is dropped. If `active_part` is given, a part that
 /// belongs to one tab is polled only while that tab is active.
-pub(super) fn look_on(
+pub(super) fn spawn_pollers(
     source: &Arc<impl Source>,
-    paced: &watch::Receiver<Duration>,
-    in_front: Option<watch::Receiver<Option<Part>>>,
-    tell: impl Fn(Looked) -> bool + Clone + Send + 'static,
+    interval_rx: &watch::Receiver<Duration>,
+    active_part: Option<watch::Receiver<Option<Part>>>,
+    on_result: impl Fn(PollResult) -> bool + Clone + Send + 'static,
 ) -> JoinSet<()> {
-    let mut lookers = JoinSet::new();
+    let mut pollers = JoinSet::new();
     let always = Part::ALL.map(|part| (part, None));
-    for (part, front) in always.into_iter().chain(Part::ON_DEMAND.map(|part| (part, in_front.clone()))) {
-        let (source, paced, tell) = (Arc::clone(source), paced.clone(), tell.clone());
+    for (part, front) in always.into_iter().chain(Part::ON_DEMAND.map(|part| (part, active_part.clone()))) {
+        let (source, interval_rx, on_result) = (Arc::clone(source), interval_rx.clone(), on_result.clone());
         match front {
-            Some(front) => lookers.spawn(look_while_wanted(source, part, paced, front, tell)),
-            None => lookers.spawn(look_forever(source, part, paced, tell)),
+            Some(front) => pollers.spawn(poll_while_wanted(source, part, interval_rx, front, on_result)),
+            None => pollers.spawn(poll_forever(source, part, interval_rx, on_result)),
         };
     }
-    lookers
+    pollers
 }
 
-async fn live(
+async fn run_live(
     source: &Arc<impl Source>,
     mut model: Model,
     options: &Options,
     terminal: &mut DefaultTerminal,
     tasks: &mut Tasks<impl Operator>,
-    tape: Option<&Tape>,
+    tape: Option<&RecordingWriter>,
 ) -> Result<(), TopError> {
     let theme = if options.colour { Theme::coloured() } else { Theme::plain() };
     let (events, mut inbox) = mpsc::unbounded_channel();
-    let (pace, paced) = watch::channel(model.picture.interval);
-    let (front, in_front) = watch::channel(model.ui.screen.needs());
+    let (interval_tx, interval_rx) = watch::channel(model.picture.interval);
+    let (front, active_part) = watch::channel(model.ui.screen.needs());
     let looked = events.clone();
-    let tell = move |told| looked.send(Some(Event::Looked(Box::new(told)))).is_ok();
+    let on_result = move |result| looked.send(Some(Event::Looked(Box::new(result)))).is_ok();
     // A recording covers every tab. Dropping the set stops the pollers on every exit path.
-    let _lookers = look_on(source, &paced, Some(in_front).filter(|_| tape.is_none()), tell);
+    let _pollers = spawn_pollers(source, &interval_rx, Some(active_part).filter(|_| tape.is_none()), on_result);
     // Data must go stale on screen even when no responses arrive.
     let mut clock = tokio::time::interval(Duration::from_secs(1));
     clock.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let keys = events.clone();
     std::thread::spawn(move || read_keys(&keys));
-    let mut stop = std::pin::pin!(told_to_stop());
-    let hear = |model: Model, event: Option<Event>| {
-        tape.iter().zip(&event).for_each(|(tape, event)| tape.hear(event));
+    let mut stop = std::pin::pin!(stop_signal());
+    let handle = |model: Model, event: Option<Event>| {
+        tape.iter().zip(&event).for_each(|(tape, event)| tape.record(event));
         apply(model, event)
     };
     model.tape = tape.map(|_| true);
@@ -185,7 +185,7 @@ async fn live(
             let mut rows = 0;
             terminal.draw(|frame| rows = draw(&model, &theme, frame.area(), frame.buffer_mut()))?;
             model = update(model, Event::Drawn(rows));
-            (next, is_urgent, is_stale) = (Instant::now() + DRAWN_EVERY, false, false);
+            (next, is_urgent, is_stale) = (Instant::now() + REDRAW_INTERVAL, false, false);
         }
         tokio::select! {
             // Keys first: the user notices a late key, but not a late sample.
@@ -194,7 +194,7 @@ async fn live(
             first = inbox.recv() => {
                 let Some(first) = first else { break };
                 is_urgent |= !matches!(first, Some(Event::Looked(_)));
-                model = hear(model, first);
+                model = handle(model, first);
                 is_stale = true;
             }
             _ = clock.tick() => {
@@ -206,11 +206,11 @@ async fn live(
         // Drain the queue, to draw once for all pending events.
         while let Ok(more) = inbox.try_recv() {
             is_urgent |= !matches!(more, Some(Event::Looked(_)));
-            model = hear(model, more);
+            model = handle(model, more);
         }
         model.tape = tape.map(|tape| !tape.has_failed());
         for effect in std::mem::take(&mut model.effects) {
-            tasks.begin(effect, source, events.clone());
+            tasks.spawn(effect, source, events.clone());
         }
         if model.quit {
             break;
@@ -218,8 +218,8 @@ async fn live(
         let needs = model.ui.screen.needs();
         front.send_if_modified(|front| std::mem::replace(front, needs) != needs);
         let interval = model.picture.interval;
-        if pace.send_if_modified(|paced| std::mem::replace(paced, interval) != interval) {
-            tape.iter().for_each(|tape| tape.pace(interval));
+        if interval_tx.send_if_modified(|interval_rx| std::mem::replace(interval_rx, interval) != interval) {
+            tape.iter().for_each(|tape| tape.set_interval(interval));
         }
     }
     Ok(())
@@ -229,60 +229,60 @@ async fn live(
 struct Tasks<O> {
     operator: Arc<O>,
     /// Read-only requests, which are safe to cancel.
-    questions: JoinSet<()>,
+    requests: JoinSet<()>,
     /// Running operations. Each returns its outcome if the event loop could no longer receive it.
-    deeds: JoinSet<String>,
+    operations: JoinSet<String>,
 }
 
 impl<O: Operator> Tasks<O> {
     fn new(operator: O) -> Tasks<O> {
-        Tasks { operator: Arc::new(operator), questions: JoinSet::new(), deeds: JoinSet::new() }
+        Tasks { operator: Arc::new(operator), requests: JoinSet::new(), operations: JoinSet::new() }
     }
 
-    fn begin(&mut self, effect: Effect, source: &Arc<impl Source>, events: mpsc::UnboundedSender<Option<Event>>) {
+    fn spawn(&mut self, effect: Effect, source: &Arc<impl Source>, events: mpsc::UnboundedSender<Option<Event>>) {
         // Reap finished tasks, which have already reported their results.
-        while self.questions.try_join_next().is_some() {}
-        while self.deeds.try_join_next().is_some() {}
+        while self.requests.try_join_next().is_some() {}
+        while self.operations.try_join_next().is_some() {}
         let operator = Arc::clone(&self.operator);
         match effect {
             Effect::Inquire(question) => {
                 let source = Arc::clone(source);
-                self.questions.spawn(async move {
+                self.requests.spawn(async move {
                     let answer = source.inquire(question.clone()).await;
                     let _ = events.send(Some(Event::Told(question, answer)));
                 });
             }
             // These apply only to recordings.
             Effect::Seek(_) | Effect::Go(_) => {}
-            Effect::Foresee(act) => drop(self.questions.spawn(async move {
-                let told = operator.foresee(act.clone()).await;
-                let _ = events.send(Some(Event::Foreseen(act, told)));
+            Effect::Foresee(act) => drop(self.requests.spawn(async move {
+                let result = operator.foresee(act.clone()).await;
+                let _ = events.send(Some(Event::Foreseen(act, result)));
             })),
-            Effect::CarryOut(foreseen) => drop(self.deeds.spawn(async move {
+            Effect::CarryOut(foreseen) => drop(self.operations.spawn(async move {
                 let act = foreseen.act.clone();
-                let told = operator.carry_out(*foreseen).await;
-                let (Ok(lines) | Err(lines)) = &told;
-                let said = lines.join("\n");
-                let is_heard = events.send(Some(Event::Done(act, now_ms(), told))).is_ok();
-                if is_heard { String::new() } else { said }
+                let result = operator.carry_out(*foreseen).await;
+                let (Ok(lines) | Err(lines)) = &result;
+                let output = lines.join("\n");
+                let is_delivered = events.send(Some(Event::Done(act, now_ms(), result))).is_ok();
+                if is_delivered { String::new() } else { output }
             })),
         }
     }
 
     /// Waits for the operations that were running when the user quit, and prints their outcomes to the restored
     /// terminal.
-    async fn see_through(mut self) {
-        while self.deeds.try_join_next().is_some() {}
-        if !self.deeds.is_empty() {
+    async fn finish(mut self) {
+        while self.operations.try_join_next().is_some() {}
+        if !self.operations.is_empty() {
             let _ = writeln!(io::stderr(), "waiting for running actions to finish; press Ctrl-C to stop waiting");
         }
-        let mut stop = std::pin::pin!(told_to_stop());
+        let mut stop = std::pin::pin!(stop_signal());
         while let Some(done) = tokio::select! {
-            done = self.deeds.join_next() => done,
+            done = self.operations.join_next() => done,
             () = &mut stop => None,
         } {
-            if let Some(said) = done.ok().filter(|said| !said.is_empty()) {
-                let _ = writeln!(io::stderr(), "{}", logbus_model::visible(&said));
+            if let Some(output) = done.ok().filter(|output| !output.is_empty()) {
+                let _ = writeln!(io::stderr(), "{}", logbus_model::visible(&output));
             }
         }
     }

@@ -11,25 +11,25 @@ use super::run::TopError;
 use super::update::{Event, Key};
 
 /// Returns whether both stdin and stdout are terminals.
-pub(super) fn is_there() -> bool {
+pub(super) fn is_interactive() -> bool {
     io::stdout().is_terminal() && io::stdin().is_terminal()
 }
 
 /// A terminal in raw mode on the alternate screen. Dropping it restores the terminal. On a panic, the hook of
 /// `ratatui::try_init` restores it before the message is printed.
-pub(super) struct Screened(pub(super) DefaultTerminal);
+pub(super) struct TerminalGuard(pub(super) DefaultTerminal);
 
-impl Screened {
+impl TerminalGuard {
     /// Takes over the terminal, or fails if there is none.
-    pub(super) fn take() -> Result<Screened, TopError> {
-        if !is_there() {
+    pub(super) fn enter() -> Result<TerminalGuard, TopError> {
+        if !is_interactive() {
             return Err(TopError::NotATerminal);
         }
-        Ok(Screened(ratatui::try_init()?))
+        Ok(TerminalGuard(ratatui::try_init()?))
     }
 }
 
-impl Drop for Screened {
+impl Drop for TerminalGuard {
     fn drop(&mut self) {
         ratatui::restore();
     }
@@ -85,7 +85,7 @@ fn translate(code: KeyCode, modifiers: KeyModifiers) -> Option<Key> {
 }
 
 /// Resolves when the process receives a stop signal, so that the terminal can be restored before exit.
-pub(super) async fn told_to_stop() {
+pub(super) async fn stop_signal() {
     use tokio::signal::unix::{SignalKind, signal};
     let wait = |kind: SignalKind| async move {
         match signal(kind) {

@@ -17,46 +17,46 @@ fn width_of(c: char) -> usize {
 }
 
 /// Returns the leading characters that fit in `max_width` cells.
-fn fitting(chars: impl Iterator<Item = char>, room: usize) -> String {
+fn take_width(chars: impl Iterator<Item = char>, max_width: usize) -> String {
     let mut used = 0;
     let fits = |c: &char| {
         used += width_of(*c);
-        used <= room
+        used <= max_width
     };
     chars.take_while(fits).collect()
 }
 
 /// Truncates a text to `max_width` cells, ending it with `…`.
-pub(super) fn shorten(text: &str, room: usize) -> String {
+pub(super) fn shorten(text: &str, max_width: usize) -> String {
     let text = &*visible_line(text);
-    match room {
-        _ if width(text) <= room => text.to_owned(),
+    match max_width {
+        _ if width(text) <= max_width => text.to_owned(),
         0 => String::new(),
-        _ => fitting(text.chars(), room - 1) + "…",
+        _ => take_width(text.chars(), max_width - 1) + "…",
     }
 }
 
 /// Shortens a name to `max_width` cells by replacing its middle with `…`, because similar names differ at the end.
-pub(super) fn shorten_name(name: &str, room: usize) -> String {
+pub(super) fn shorten_name(name: &str, max_width: usize) -> String {
     let name = &*visible_line(name);
-    match room {
-        _ if width(name) <= room => name.to_owned(),
+    match max_width {
+        _ if width(name) <= max_width => name.to_owned(),
         0 => String::new(),
         _ => {
-            let head = (room - 1).div_ceil(2);
-            let tail = fitting(name.chars().rev(), room - 1 - head);
-            format!("{}…{}", fitting(name.chars(), head), tail.chars().rev().collect::<String>())
+            let head = (max_width - 1).div_ceil(2);
+            let tail = take_width(name.chars().rev(), max_width - 1 - head);
+            format!("{}…{}", take_width(name.chars(), head), tail.chars().rev().collect::<String>())
         }
     }
 }
 
 /// Splits a text into pieces of at most `max_width` cells.
-pub(super) fn broken(mut text: &str, room: usize) -> Vec<&str> {
+pub(super) fn split_by_width(mut text: &str, max_width: usize) -> Vec<&str> {
     let mut parts = Vec::new();
     while !text.is_empty() {
         // Take at least one character per line, however narrow the line is.
-        let least = text.chars().next().map_or(1, char::len_utf8);
-        let (part, more) = text.split_at(fitting(text.chars(), room).len().max(least));
+        let min_len = text.chars().next().map_or(1, char::len_utf8);
+        let (part, more) = text.split_at(take_width(text.chars(), max_width).len().max(min_len));
         parts.push(part);
         text = more;
     }
@@ -64,19 +64,19 @@ pub(super) fn broken(mut text: &str, room: usize) -> Vec<&str> {
 }
 
 /// Fills lines with whole pieces. A piece or a word is split only if it is wider than a line.
-pub(super) fn wrapped(pieces: &[String], room: usize) -> Vec<String> {
+pub(super) fn wrap(pieces: &[String], max_width: usize) -> Vec<String> {
     let mut lines = vec![String::new()];
     for piece in pieces {
-        let words: Vec<&str> = if width(piece) + INDENT > room { piece.split(' ').collect() } else { vec![piece] };
+        let words: Vec<&str> = if width(piece) + INDENT > max_width { piece.split(' ').collect() } else { vec![piece] };
         for word in words {
             let Some(line) = lines.last_mut() else { continue };
-            if line.is_empty() && width(word) <= room {
+            if line.is_empty() && width(word) <= max_width {
                 line.push_str(word);
-            } else if width(line) + 1 + width(word) <= room {
+            } else if width(line) + 1 + width(word) <= max_width {
                 line.push(' ');
                 line.push_str(word);
             } else {
-                let parts = broken(word.trim_start(), room.saturating_sub(INDENT));
+                let parts = split_by_width(word.trim_start(), max_width.saturating_sub(INDENT));
                 lines.extend(parts.into_iter().map(|part| format!("{:INDENT$}{part}", "")));
             }
         }
@@ -109,19 +109,19 @@ mod tests {
             ["broker 3 is down:", "71 replicas offline,", "2 groups stalled", "  next: logbus brokers describe 3"];
         let pieces = pieces.map(str::to_owned);
         assert_eq!(
-            wrapped(&pieces, 40),
+            wrap(&pieces, 40),
             ["broker 3 is down: 71 replicas offline,", "   2 groups stalled", "   next: logbus brokers describe 3"]
         );
-        assert_eq!(wrapped(&pieces, 200).len(), 1);
-        assert!(wrapped(&pieces, 12).iter().all(|line| line.len() <= 12), "{:?}", wrapped(&pieces, 12));
+        assert_eq!(wrap(&pieces, 200).len(), 1);
+        assert!(wrap(&pieces, 12).iter().all(|line| line.len() <= 12), "{:?}", wrap(&pieces, 12));
     }
 
     #[test]
     fn splits_a_word_wider_than_the_line_without_losing_text() {
         let word = "x".repeat(50);
-        let lines = wrapped(&[format!("delete {word}")], 20);
+        let lines = wrap(&[format!("delete {word}")], 20);
         assert!(lines.iter().all(|line| width(line) <= 20), "{lines:?}");
         assert_eq!(lines.concat().matches('x').count(), 50);
-        assert_eq!(wrapped(&["ab".into()], 0), ["   a", "   b"]);
+        assert_eq!(wrap(&["ab".into()], 0), ["   a", "   b"]);
     }
 }

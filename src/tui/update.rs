@@ -3,14 +3,14 @@
 
 use std::time::Duration;
 
-use super::acts::{Act, Foreseen, Told};
 use super::dialog::{self, Dialog, edit};
 use super::keys::{Action, action};
 use super::model::{Model, Screen};
-use super::{menu, open, orders, replay, rows};
+use super::operations::{Operation, OperationResult, Preview};
+use super::{menu, navigation, replay, rows, sort_keys};
 use logbus_watch::Picture;
-use logbus_watch::details::{Answer, Question};
-use logbus_watch::parts::Looked;
+use logbus_watch::details::{DetailsRequest, DetailsResponse};
+use logbus_watch::parts::PollResult;
 
 /// An input to [`update`].
 #[derive(Clone, Debug)]
@@ -18,15 +18,15 @@ pub enum Event {
     /// A key was pressed.
     Key(Key),
     /// A poll of one part completed.
-    Looked(Box<Looked>),
+    Looked(Box<PollResult>),
     /// The current time, in milliseconds since the epoch. It ages the data even when no responses arrive.
     Tick(i64),
     /// A details request completed or failed.
-    Told(Question, Result<Answer, String>),
+    Told(DetailsRequest, Result<DetailsResponse, String>),
     /// The preview of an operation completed or failed.
-    Foreseen(Act, Told<Foreseen>),
+    Foreseen(Operation, OperationResult<Preview>),
     /// An operation completed or failed at the given time.
-    Done(Act, i64, Told<Vec<String>>),
+    Done(Operation, i64, OperationResult<Vec<String>>),
     /// A seek in a recording completed or failed.
     Replayed(Box<Picture>, Result<(), String>),
     /// A frame was drawn with this many rows in its table.
@@ -37,11 +37,11 @@ pub enum Event {
 #[derive(Clone, Debug)]
 pub enum Effect {
     /// Sends a details request.
-    Inquire(Question),
+    Inquire(DetailsRequest),
     /// Previews an operation.
-    Foresee(Act),
+    Foresee(Operation),
     /// Executes an operation exactly as previewed.
-    CarryOut(Box<Foreseen>),
+    CarryOut(Box<Preview>),
     /// Seeks to a typed time, which the model resolves.
     Go(String),
     /// Seeks to a time in the recording, in milliseconds since the epoch.
@@ -83,8 +83,8 @@ pub enum Key {
     End,
 }
 
-const FASTEST: Duration = Duration::from_millis(250);
-const SLOWEST: Duration = Duration::from_secs(60);
+const MIN_INTERVAL: Duration = Duration::from_millis(250);
+const MAX_INTERVAL: Duration = Duration::from_secs(60);
 /// Applies `event` and returns the new model.
 #[must_use]
 pub fn update(mut model: Model, event: Event) -> Model {
@@ -94,8 +94,8 @@ pub fn update(mut model: Model, event: Event) -> Model {
             let effect;
             (model.dialog, effect) = model.dialog.take().map_or((None, None), |dialog| dialog::press(dialog, key));
             match effect {
-                Some(Effect::Inquire(Question::Records(reading))) => open::read(&mut model, reading),
-                Some(Effect::Go(text)) => replay::go(&mut model, &text),
+                Some(Effect::Inquire(DetailsRequest::Records(reading))) => navigation::read(&mut model, reading),
+                Some(Effect::Go(text)) => replay::seek_to_text(&mut model, &text),
                 effect => model.effects.extend(effect),
             }
         }
@@ -103,34 +103,34 @@ pub fn update(mut model: Model, event: Event) -> Model {
         Event::Key(key) if model.ui.help => leave_help(&mut model, key),
         Event::Key(key) => {
             if let Some(action) = action(key, model.replay.is_some()) {
-                act(&mut model, action);
+                handle_action(&mut model, action);
             }
         }
-        Event::Looked(looked) => take(&mut model, *looked),
+        Event::Looked(looked) => apply_poll(&mut model, *looked),
         Event::Tick(now) if !model.ui.frozen => {
             model.picture.now = model.picture.now.max(now);
-            open::refresh(&mut model);
+            navigation::refresh(&mut model);
         }
         Event::Tick(_) => {}
-        Event::Told(question, answer) => open::told(&mut model, &question, answer),
-        Event::Foreseen(act, told) => dialog::foreseen(&mut model, act, told),
-        Event::Done(act, at, told) => dialog::done(&mut model, act, at, told),
+        Event::Told(question, answer) => navigation::on_details(&mut model, &question, answer),
+        Event::Foreseen(act, result) => dialog::show_preview(&mut model, act, result),
+        Event::Done(act, at, result) => dialog::show_outcome(&mut model, act, at, result),
         Event::Replayed(picture, read) => replay::shown(&mut model, *picture, read),
         Event::Drawn(rows) => model.ui.page = rows.max(1),
     }
     model
 }
 
-fn take(model: &mut Model, looked: Looked) {
+fn apply_poll(model: &mut Model, looked: PollResult) {
     if model.ui.frozen && model.picture.seen.last(looked.part).is_some() {
         return;
     }
     model.picture.take(looked);
-    keep_cursor(model);
+    sync_cursor(model);
 }
 
 /// Updates the cursor after the cluster state has changed.
-pub(super) fn keep_cursor(model: &mut Model) {
+pub(super) fn sync_cursor(model: &mut Model) {
     // The selected row may have moved, so look up its index by key. A cursor that was never moved stays on the first
     // row.
     if model.ui.cursor[model.ui.screen.index()].key.is_some() {
@@ -154,55 +154,55 @@ fn edit_filter(model: &mut Model, key: Key) {
 fn leave_help(model: &mut Model, key: Key) {
     model.ui.help = false;
     if let Some(wanted @ (Action::Show(_) | Action::Quit)) = action(key, model.replay.is_some()) {
-        act(model, wanted);
+        handle_action(model, wanted);
     }
 }
 
-fn act(model: &mut Model, action: Action) {
-    if replay::act(model, action) {
+fn handle_action(model: &mut Model, action: Action) {
+    if replay::handle_action(model, action) {
         return;
     }
     let ui = &mut model.ui;
     let at = ui.screen.index();
     match action {
-        Action::Show(screen) => show(model, screen),
-        Action::NextScreen => show(model, Screen::ALL[(at + 1) % Screen::ALL.len()]),
-        Action::PreviousScreen => show(model, Screen::ALL[(at + Screen::ALL.len() - 1) % Screen::ALL.len()]),
+        Action::Show(screen) => switch_tab(model, screen),
+        Action::NextScreen => switch_tab(model, Screen::ALL[(at + 1) % Screen::ALL.len()]),
+        Action::PreviousScreen => switch_tab(model, Screen::ALL[(at + Screen::ALL.len() - 1) % Screen::ALL.len()]),
         Action::Down => move_cursor(model, |i, _| i.saturating_add(1)),
         Action::Up => move_cursor(model, |i, _| i.saturating_sub(1)),
         Action::PageDown => move_cursor(model, |i, page| i.saturating_add(page)),
         Action::PageUp => move_cursor(model, |i, page| i.saturating_sub(page)),
         Action::First => move_cursor(model, |_, _| 0),
         Action::Last => move_cursor(model, |_, _| usize::MAX),
-        Action::Open => open::enter(model),
-        Action::Back => open::back(model),
-        Action::Records => open::records(model),
-        Action::FromOffset => open::ask_offset(model),
-        Action::Act => {
+        Action::Open => navigation::enter(model),
+        Action::Back => navigation::back(model),
+        Action::Records => navigation::records(model),
+        Action::FromOffset => navigation::prompt_offset(model),
+        Action::OpenMenu => {
             move_cursor(model, |index, _| index);
             let choices = menu::choices(model);
             model.dialog = (!choices.is_empty()).then_some(Dialog::Choose { choices, at: 0 });
         }
         Action::EditFilter => ui.editing_filter = true,
         Action::NextSort => {
-            let (columns, ..) = orders::sort_of(model);
+            let (columns, ..) = sort_keys::current_sort(model);
             let sort = &mut model.ui.sort[at];
             sort.column = (sort.column + 1) % columns;
             sort.reversed = false;
         }
         Action::ReverseSort => ui.sort[at].reversed = !ui.sort[at].reversed,
-        Action::ToggleFaults => ui.faults_only = !ui.faults_only,
+        Action::ToggleProblemsOnly => ui.faults_only = !ui.faults_only,
         Action::ToggleFreeze => ui.frozen = !ui.frozen,
-        Action::Slower => model.picture.interval = (model.picture.interval * 2).min(SLOWEST),
-        Action::Faster => model.picture.interval = (model.picture.interval / 2).max(FASTEST),
+        Action::Slower => model.picture.interval = (model.picture.interval * 2).min(MAX_INTERVAL),
+        Action::Faster => model.picture.interval = (model.picture.interval / 2).max(MIN_INTERVAL),
         Action::ToggleHelp => ui.help = true,
         // These apply only to recordings.
-        Action::Step(_) | Action::Minutes(_) | Action::NextEvent | Action::PreviousEvent | Action::ToMoment => {}
+        Action::Step(_) | Action::Minutes(_) | Action::NextEvent | Action::PreviousEvent | Action::SeekToTime => {}
         Action::Quit => model.quit = true,
     }
 }
 
-fn show(model: &mut Model, screen: Screen) {
+fn switch_tab(model: &mut Model, screen: Screen) {
     let ui = &mut model.ui;
     if ui.screen != screen {
         // A filter matches one kind of name, so it does not carry over to another tab.
@@ -211,7 +211,7 @@ fn show(model: &mut Model, screen: Screen) {
     }
     ui.open = None;
     ui.trail.clear();
-    open::ask(model);
+    navigation::request_details(model);
 }
 
 /// Moves the cursor of the current tab. `to` receives the current index and the page height.
@@ -228,22 +228,22 @@ pub(super) fn move_cursor(model: &mut Model, to: impl FnOnce(usize, usize) -> us
 mod tests {
     use super::super::model::Open;
     use super::*;
-    use logbus_watch::parts::{Groups, Look, Part};
+    use logbus_watch::parts::{Groups, Part, PartData};
     use logbus_watch::samples::{GroupSample, TopicSample};
 
-    fn looked(part: Part, at: i64, answer: Result<Look, String>) -> Event {
-        Event::Looked(Box::new(Looked { part, begun: at, at, answer }))
+    fn looked(part: Part, at: i64, answer: Result<PartData, String>) -> Event {
+        Event::Looked(Box::new(PollResult { part, begun: at, at, answer }))
     }
 
     fn topics(names: &[&str]) -> Event {
         let topic = |name: &&str| TopicSample { name: (*name).into(), ..Default::default() };
-        looked(Part::Partitions, 1_000, Ok(Look::Partitions(names.iter().map(topic).collect())))
+        looked(Part::Partitions, 1_000, Ok(PartData::Partitions(names.iter().map(topic).collect())))
     }
 
     fn groups(names: &[&str]) -> Event {
         let group = |name: &&str| GroupSample { id: (*name).into(), ..Default::default() };
         let groups = names.iter().map(group).collect();
-        looked(Part::Groups, 1_000, Ok(Look::Groups(Groups { groups, ..Default::default() })))
+        looked(Part::Groups, 1_000, Ok(PartData::Groups(Groups { groups, ..Default::default() })))
     }
 
     fn after(events: Vec<Event>) -> Model {
@@ -309,7 +309,7 @@ mod tests {
     fn s_cycles_the_sort_column_and_shift_s_reverses() {
         let m = press(after(vec![topics(&["a", "b"])]), "2S");
         assert_eq!(rows::keys(&m), ["b", "a"]);
-        let (columns, ..) = orders::sort_of(&m);
+        let (columns, ..) = sort_keys::current_sort(&m);
         let m = press(m, &"s".repeat(columns));
         assert_eq!(rows::keys(&m), ["a", "b"]);
     }
@@ -337,8 +337,8 @@ mod tests {
 
     #[test]
     fn the_interval_is_bounded_at_both_ends() {
-        assert_eq!(press(Model::default(), &"+".repeat(20)).picture.interval, SLOWEST);
-        assert_eq!(press(Model::default(), &"-".repeat(20)).picture.interval, FASTEST);
+        assert_eq!(press(Model::default(), &"+".repeat(20)).picture.interval, MAX_INTERVAL);
+        assert_eq!(press(Model::default(), &"-".repeat(20)).picture.interval, MIN_INTERVAL);
     }
 
     #[test]

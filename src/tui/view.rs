@@ -3,22 +3,22 @@
 mod broker;
 mod brokers;
 mod dialog;
+#[cfg(test)]
+mod dialog_fixtures;
 mod events;
 mod findings;
+#[cfg(test)]
+mod fixtures;
 mod footer;
 mod groups;
 mod header;
 mod help;
-#[cfg(test)]
-mod made_up;
 mod moves;
 mod overview;
 mod partitions;
 mod quorum;
 mod records;
 mod table;
-#[cfg(test)]
-mod talks;
 #[cfg(test)]
 mod tests;
 mod theme;
@@ -29,7 +29,7 @@ use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
 
 use super::model::{Model, Open, Screen};
-use super::rows::Shown;
+use super::rows::FrameRows;
 use logbus_watch::rows::totals;
 
 pub use theme::Theme;
@@ -38,7 +38,7 @@ pub use theme::Theme;
 /// is omitted.
 pub fn draw(model: &Model, theme: &Theme, area: Rect, buf: &mut Buffer) -> usize {
     let area = area.intersection(buf.area);
-    let shown = Shown::of(model);
+    let shown = FrameRows::new(model);
     let totals = totals(&model.picture, &shown.topics, &shown.groups);
     let body = header::draw(model, &totals, theme, area, buf);
     if model.ui.help {
@@ -51,10 +51,10 @@ pub fn draw(model: &Model, theme: &Theme, area: Rect, buf: &mut Buffer) -> usize
     };
     let snapshot = &model.picture.snapshot;
     if snapshot.brokers.is_empty() && snapshot.topics.is_empty() && snapshot.groups.is_empty() {
-        header::waiting(model, theme, body, buf);
+        header::draw_connecting(model, theme, body, buf);
         return usize::from(body.height);
     }
-    let body = header::gaps(model, theme, body, buf);
+    let body = header::draw_warnings(model, theme, body, buf);
     match &model.ui.open {
         Some(Open::Broker(id)) => return broker::draw(model, *id, theme, body, buf),
         Some(Open::Records(reading)) => return records::draw(model, reading, theme, body, buf),

@@ -11,18 +11,18 @@ use logbus_ops::configs::{self, Resource, Source as Place};
 use logbus_ops::log_dirs::{self, LogDirDescription};
 
 /// Maximum number of records per read.
-const RECORDS: usize = 200;
+const MAX_RECORDS: usize = 200;
 /// Maximum number of bytes kept of a value.
-const LONGEST_VALUE: usize = 64 << 10;
+const MAX_VALUE_BYTES: usize = 64 << 10;
 /// Maximum number of bytes kept of a key or a header.
-const LONGEST_NAME: usize = 4 << 10;
-const HEADERS: usize = 100;
+const MAX_KEY_BYTES: usize = 4 << 10;
+const MAX_HEADERS: usize = 100;
 /// Timeout for reading records.
-const PATIENCE: Duration = Duration::from_secs(5);
+const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A request for the data of a detail view.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Question {
+pub enum DetailsRequest {
     /// A broker's log directories and configs.
     Broker(i32),
     /// A topic's configs.
@@ -43,13 +43,13 @@ pub struct Reading {
 }
 
 /// A value or an error message.
-pub type Told<T> = Result<T, String>;
+pub type DetailsResult<T> = Result<T, String>;
 
 /// The response to a [`DetailsRequest`].
 #[derive(Clone, Debug)]
-pub enum Answer {
+pub enum DetailsResponse {
     /// A broker's log directories and configs, each of which can fail separately.
-    Broker(Told<Vec<LogDirDescription>>, Told<Vec<Setting>>),
+    Broker(DetailsResult<Vec<LogDirDescription>>, DetailsResult<Vec<Setting>>),
     /// A topic's configs.
     Topic(Vec<Setting>),
     /// Records.
@@ -108,27 +108,27 @@ impl Row for ReadRecord {
     }
 }
 
-pub(super) async fn answer(cluster: &Cluster, question: Question) -> Told<Answer> {
-    match question {
-        Question::Broker(id) => {
+pub(super) async fn fetch(cluster: &Cluster, request: DetailsRequest) -> DetailsResult<DetailsResponse> {
+    match request {
+        DetailsRequest::Broker(id) => {
             let ids = [id];
             let (mut dirs, settings) =
                 tokio::join!(log_dirs::describe(cluster, &ids), settings(cluster, Resource::broker(Some(id))));
             let dirs = dirs.remove(&id).ok_or_else(|| "no response".to_owned());
-            Ok(Answer::Broker(dirs.and_then(|dirs| dirs.map_err(|e| e.to_string())), settings))
+            Ok(DetailsResponse::Broker(dirs.and_then(|dirs| dirs.map_err(|e| e.to_string())), settings))
         }
-        Question::Topic(topic) => settings(cluster, Resource::topic(&topic)).await.map(Answer::Topic),
-        Question::Records(reading) => {
+        DetailsRequest::Topic(topic) => settings(cluster, Resource::topic(&topic)).await.map(DetailsResponse::Topic),
+        DetailsRequest::Records(reading) => {
             // The consumer must stay on one thread.
             let (cluster, runtime) = (cluster.clone(), tokio::runtime::Handle::current());
             let read = tokio::task::spawn_blocking(move || runtime.block_on(read(&cluster, &reading)));
             let read = read.await.map_err(|e| e.to_string())?;
-            read.map(Answer::Records).map_err(|e| e.to_string())
+            read.map(DetailsResponse::Records).map_err(|e| e.to_string())
         }
     }
 }
 
-async fn settings(cluster: &Cluster, resource: Resource) -> Told<Vec<Setting>> {
+async fn settings(cluster: &Cluster, resource: Resource) -> DetailsResult<Vec<Setting>> {
     let described = configs::describe(cluster, &[resource], false).await.map_err(|e| e.to_string())?;
     let described = described.into_iter().next().ok_or_else(|| "no response".to_owned())?;
     let entries = described.result.map_err(|refusal| refusal.text().to_owned())?;
@@ -144,7 +144,7 @@ async fn read(cluster: &Cluster, reading: &Reading) -> Result<Vec<ReadRecord>, C
     let partitions = cluster.topic(&reading.topic, true).await?.partitions;
     let chosen = partitions.iter().filter(|p| p.leader >= 0 && reading.partition.is_none_or(|only| only == p.index));
     let chosen: Vec<At> = chosen.map(|p| (reading.topic.clone(), p.index)).collect();
-    let share = (RECORDS / chosen.len().max(1)).max(1);
+    let share = (MAX_RECORDS / chosen.len().max(1)).max(1);
     let latest: Vec<(At, OffsetAt)> = chosen.iter().map(|at| (at.clone(), OffsetAt::Latest)).collect();
     let ends = cluster.list_offsets(latest, Isolation::ReadUncommitted).await?;
     let end_of = |at: &At| ends.get(at).and_then(|end| end.as_ref().ok()).map_or(0, |end| end.offset);
@@ -158,27 +158,27 @@ async fn read(cluster: &Cluster, reading: &Reading) -> Result<Vec<ReadRecord>, C
     };
     let wanted = chosen.iter().map(|at| (at.clone(), from)).collect();
     let mut consumer = Consumer::assign(cluster.clone(), config, wanted).await?;
-    let begun: Vec<(At, i64)> = consumer.positions().map(|(at, next)| (at.clone(), next)).collect();
+    let positions: Vec<(At, i64)> = consumer.positions().map(|(at, next)| (at.clone(), next)).collect();
     let mut open: BTreeSet<At> = chosen.into_iter().collect();
-    for (at, _) in begun.into_iter().filter(|(at, next)| *next >= end_of(at)) {
+    for (at, _) in positions.into_iter().filter(|(at, next)| *next >= end_of(at)) {
         consumer.drop_partition(&at.0, at.1);
         open.remove(&at);
     }
-    let (mut found, until) = (Vec::new(), Instant::now() + PATIENCE);
-    while !open.is_empty() && Instant::now() < until && found.len() < RECORDS.max(share) {
+    let (mut found, until) = (Vec::new(), Instant::now() + READ_TIMEOUT);
+    while !open.is_empty() && Instant::now() < until && found.len() < MAX_RECORDS.max(share) {
         for batch in consumer.poll(Duration::from_millis(500)).await? {
             let at = (batch.topic.clone(), batch.partition);
             let had = found.iter().filter(|record: &&ReadRecord| record.partition == at.1).count();
-            let mut room = if open.contains(&at) { share.saturating_sub(had) } else { 0 };
+            let mut remaining = if open.contains(&at) { share.saturating_sub(had) } else { 0 };
             let next = batch.for_each(|record| {
-                if room > 0 {
-                    found.push(kept(at.1, record));
-                    room -= 1;
+                if remaining > 0 {
+                    found.push(truncate_record(at.1, record));
+                    remaining -= 1;
                 }
-                room > 0
+                remaining > 0
             })?;
             consumer.used_until(&at.0, at.1, next);
-            if room == 0 || next >= end_of(&at) {
+            if remaining == 0 || next >= end_of(&at) {
                 consumer.drop_partition(&at.0, at.1);
                 open.remove(&at);
             }
@@ -188,16 +188,21 @@ async fn read(cluster: &Cluster, reading: &Reading) -> Result<Vec<ReadRecord>, C
     Ok(found)
 }
 
-fn kept(partition: i32, record: &logbus_wire::batch::Record<'_>) -> ReadRecord {
-    let text = |bytes: &[u8], most: usize| String::from_utf8_lossy(&bytes[..bytes.len().min(most)]).into_owned();
-    let name = |bytes: &[u8]| text(bytes, LONGEST_NAME);
+fn truncate_record(partition: i32, record: &logbus_wire::batch::Record<'_>) -> ReadRecord {
+    let text =
+        |bytes: &[u8], max_bytes: usize| String::from_utf8_lossy(&bytes[..bytes.len().min(max_bytes)]).into_owned();
+    let name = |bytes: &[u8]| text(bytes, MAX_KEY_BYTES);
     ReadRecord {
         partition,
         offset: record.offset.0,
         time: record.timestamp.0,
         key: record.key.map(name),
-        value: record.value.map(|value| text(value, LONGEST_VALUE)),
+        value: record.value.map(|value| text(value, MAX_VALUE_BYTES)),
         value_bytes: record.value.map_or(0, <[u8]>::len),
-        headers: record.headers.take(HEADERS).map(|h| (name(h.key), h.value.map(name).unwrap_or_default())).collect(),
+        headers: record
+            .headers
+            .take(MAX_HEADERS)
+            .map(|h| (name(h.key), h.value.map(name).unwrap_or_default()))
+            .collect(),
     }
 }

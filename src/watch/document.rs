@@ -6,7 +6,7 @@ use utoipa::ToSchema;
 
 use super::Picture;
 use super::events::Incident;
-use super::findings::{findings, lacks};
+use super::findings::{findings, missing_data};
 use super::partition::State;
 use super::rows::{self, BrokerRow, GroupRow, Health, PartitionRow, Row as _, TopicRow};
 use super::samples::BrokerStatus;
@@ -14,7 +14,7 @@ use logbus_model::SortRows as _;
 use logbus_ops::times::rfc3339;
 
 /// Maximum number of unhealthy partitions to list. The totals count all of them.
-const LISTED: usize = 200;
+const MAX_PARTITIONS: usize = 200;
 
 /// A severity level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, ToSchema)]
@@ -189,7 +189,7 @@ impl From<&Incident> for Event {
 impl Picture {
     /// Converts the cluster state to a document.
     pub fn document(&self) -> Document {
-        let missing: Vec<String> = lacks(self).into_iter().map(|lack| lack.text).collect();
+        let missing: Vec<String> = missing_data(self).into_iter().map(|lack| lack.text).collect();
         let findings: Vec<Finding> = findings(self).into_iter().map(Finding::from).collect();
         let brokers: Vec<Broker> = rows::brokers(self).into_iter().map(Broker::from).collect();
         let (topics, groups) = (rows::topics(self), rows::groups(self));
@@ -199,14 +199,14 @@ impl Picture {
         let mut partitions = rows::partitions(self);
         partitions.retain(|row| row.state != State::Ok);
         partitions.sort_rows_by_key(|row| std::cmp::Reverse(row.state));
-        partitions.truncate(LISTED);
+        partitions.truncate(MAX_PARTITIONS);
         let levels = findings.iter().map(|f| f.level).chain(brokers.iter().map(|b| b.level));
         let levels = levels.chain(topics.iter().map(|t| t.level)).chain(groups.iter().map(|g| g.level));
-        let unheard = if missing.is_empty() { Level::Ok } else { Level::NotKnown };
+        let base_level = if missing.is_empty() { Level::Ok } else { Level::NotKnown };
         Document {
             cluster_id: self.snapshot.cluster_id.clone(),
             at: rfc3339(self.now),
-            level: levels.fold(unheard, Level::max),
+            level: levels.fold(base_level, Level::max),
             controller_id: self.snapshot.controller,
             findings,
             missing,
@@ -319,29 +319,29 @@ impl From<GroupRow> for Group {
 
 #[cfg(test)]
 mod tests {
-    use super::super::parts::{Brokers, Look, Looked, Node, Part};
+    use super::super::parts::{Brokers, Node, Part, PartData, PollResult};
     use super::super::samples::{PartitionSample, TopicSample};
     use super::*;
 
-    fn answered(picture: &mut Picture, part: Part, look: Look) {
-        picture.take(Looked { part, begun: 1_000, at: 1_000, answer: Ok(look) });
+    fn answered(picture: &mut Picture, part: Part, look: PartData) {
+        picture.take(PollResult { part, begun: 1_000, at: 1_000, answer: Ok(look) });
     }
 
-    fn brokers(standing: BrokerStatus) -> Look {
+    fn brokers(standing: BrokerStatus) -> PartData {
         let node = |id, standing| Node { id, standing, ..Node::default() };
         let nodes = vec![node(1, BrokerStatus::Serves), node(2, standing)];
-        Look::Brokers(Brokers { controller: Some(1), nodes, ..Brokers::default() })
+        PartData::Brokers(Brokers { controller: Some(1), nodes, ..Brokers::default() })
     }
 
-    fn partitions() -> Look {
+    fn partitions() -> PartData {
         let whole = PartitionSample { leader: Some(1), replicas: vec![1, 2], isr: vec![1, 2], ..Default::default() };
-        Look::Partitions(vec![TopicSample { name: "t".into(), partitions: vec![whole], ..Default::default() }])
+        PartData::Partitions(vec![TopicSample { name: "t".into(), partitions: vec![whole], ..Default::default() }])
     }
 
     #[test]
     fn unreachable_cluster_is_not_healthy() {
         let mut picture = Picture::default();
-        let refused = Looked { part: Part::Brokers, begun: 900, at: 1_000, answer: Err("refused".into()) };
+        let refused = PollResult { part: Part::Brokers, begun: 900, at: 1_000, answer: Err("refused".into()) };
         picture.take(refused);
         assert_eq!(picture.document().level, Level::Fail);
     }
@@ -353,9 +353,9 @@ mod tests {
         answered(&mut picture, Part::Partitions, partitions());
         assert_eq!(picture.document().level, Level::Ok);
         answered(&mut picture, Part::Brokers, brokers(BrokerStatus::Silent));
-        let told = picture.document();
-        assert_eq!((told.level, told.partitions.len()), (Level::Fail, 1));
-        assert_eq!(told.findings[0].cause, "broker 2 is unreachable since 00:00:01Z");
-        assert_eq!(told.events[0].text, "broker 2 is unreachable");
+        let document = picture.document();
+        assert_eq!((document.level, document.partitions.len()), (Level::Fail, 1));
+        assert_eq!(document.findings[0].cause, "broker 2 is unreachable since 00:00:01Z");
+        assert_eq!(document.events[0].text, "broker 2 is unreachable");
     }
 }

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, HashMap, VecDeque};
 
 use serde::{Deserialize, Serialize};
 
-use super::merge::{Before, find_group, find_topic};
+use super::merge::{Replaced, find_group, find_topic};
 use super::samples::{BrokerSample, BrokerStatus, GroupSample, PartitionSample, Snapshot, TopicSample};
 
 /// Maximum number of events kept.
-const KEPT: usize = 200;
+const MAX_EVENTS: usize = 200;
 
 /// An event: a change that belongs in an incident timeline.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -22,31 +22,31 @@ pub struct Incident {
 }
 
 /// Appends an event, dropping the oldest if the log is full.
-pub(super) fn keep(log: &mut VecDeque<Incident>, incident: Incident) {
+pub(super) fn append(log: &mut VecDeque<Incident>, incident: Incident) {
     log.push_back(incident);
-    if log.len() > KEPT {
+    if log.len() > MAX_EVENTS {
         log.pop_front();
     }
 }
 
 /// Appends an event for each change since `before`.
-pub(super) fn record(log: &mut VecDeque<Incident>, before: &Before, now: &Snapshot, at: i64) {
-    let mut say = |bad: bool, text: String| keep(log, Incident { at, text, bad });
+pub(super) fn record(log: &mut VecDeque<Incident>, before: &Replaced, now: &Snapshot, at: i64) {
+    let mut emit = |bad: bool, text: String| append(log, Incident { at, text, bad });
     match before {
         // The first response is not a change.
-        Before::Brokers { brokers: old, .. } if old.is_empty() => {}
-        Before::Topics(old) if old.is_empty() => {}
-        Before::Brokers { brokers: old, controller, was_led } => {
-            brokers(old, now, &mut say);
-            controllers(*controller, *was_led, now, &mut say);
+        Replaced::Brokers { brokers: old, .. } if old.is_empty() => {}
+        Replaced::Topics(old) if old.is_empty() => {}
+        Replaced::Brokers { brokers: old, controller, was_led: had_controller } => {
+            brokers(old, now, &mut emit);
+            controllers(*controller, *had_controller, now, &mut emit);
         }
-        Before::Topics(old) => partitions(old, now, &mut say),
-        Before::Groups(old) => groups(old, now, &mut say),
-        Before::Nothing => {}
+        Replaced::Topics(old) => partitions(old, now, &mut emit),
+        Replaced::Groups(old) => groups(old, now, &mut emit),
+        Replaced::Nothing => {}
     }
 }
 
-fn brokers(old: &[BrokerSample], new: &Snapshot, say: &mut impl FnMut(bool, String)) {
+fn brokers(old: &[BrokerSample], new: &Snapshot, emit: &mut impl FnMut(bool, String)) {
     let before: HashMap<i32, BrokerStatus> = old.iter().map(|b| (b.id, b.standing)).collect();
     for b in &new.brokers {
         let text = match (before.get(&b.id).copied().unwrap_or(BrokerStatus::Fenced), b.standing) {
@@ -56,31 +56,31 @@ fn brokers(old: &[BrokerSample], new: &Snapshot, say: &mut impl FnMut(bool, Stri
             (BrokerStatus::Silent, BrokerStatus::Serves) => "is reachable again",
             (_, BrokerStatus::Serves) => "joined",
         };
-        say(b.standing != BrokerStatus::Serves, format!("broker {} {text}", b.id));
+        emit(b.standing != BrokerStatus::Serves, format!("broker {} {text}", b.id));
     }
     for b in old.iter().filter(|b| new.brokers.iter().all(|now| now.id != b.id)) {
-        say(true, format!("broker {} is no longer registered", b.id));
+        emit(true, format!("broker {} is no longer registered", b.id));
     }
 }
 
-fn controllers(before: Option<i32>, was_led: bool, new: &Snapshot, say: &mut impl FnMut(bool, String)) {
-    match (was_led, new.leaderless.is_none(), before, new.controller) {
-        (true, false, ..) => say(true, "no active controller".to_owned()),
-        (false, true, _, Some(id)) => say(false, format!("controller {id} is active")),
-        (false, true, _, None) => say(false, "a controller is active again".to_owned()),
+fn controllers(before: Option<i32>, had_controller: bool, new: &Snapshot, emit: &mut impl FnMut(bool, String)) {
+    match (had_controller, new.leaderless.is_none(), before, new.controller) {
+        (true, false, ..) => emit(true, "no active controller".to_owned()),
+        (false, true, _, Some(id)) => emit(false, format!("controller {id} is active")),
+        (false, true, _, None) => emit(false, "a controller is active again".to_owned()),
         (_, _, Some(before), Some(after)) if before != after => {
-            say(false, format!("controller moved {before} → {after}"));
+            emit(false, format!("controller moved {before} → {after}"));
         }
         _ => {}
     }
 }
 
-fn partitions(old: &[TopicSample], new: &Snapshot, say: &mut impl FnMut(bool, String)) {
+fn partitions(old: &[TopicSample], new: &Snapshot, emit: &mut impl FnMut(bool, String)) {
     // Losing one broker changes thousands of partitions, so report once per cause instead of once per partition.
     let mut changes: BTreeMap<Change, Vec<String>> = BTreeMap::new();
     for topic in &new.topics {
         let Some(was) = find_topic(old, &topic.name) else {
-            say(false, format!("topic {} created", topic.name));
+            emit(false, format!("topic {} created", topic.name));
             continue;
         };
         for (p, q) in was.partitions.iter().zip(&topic.partitions).filter(|(p, q)| p.index == q.index) {
@@ -89,14 +89,14 @@ fn partitions(old: &[TopicSample], new: &Snapshot, say: &mut impl FnMut(bool, St
             }
         }
         if topic.partitions.len() > was.partitions.len() {
-            say(false, format!("topic {} grew to {} partitions", topic.name, topic.partitions.len()));
+            emit(false, format!("topic {} grew to {} partitions", topic.name, topic.partitions.len()));
         }
     }
     for (change, partitions) in &changes {
-        say(matches!(change, Change::LeaderLost | Change::IsrLeft(_)), change.text(partitions));
+        emit(matches!(change, Change::LeaderLost | Change::IsrLeft(_)), change.text(partitions));
     }
     for gone in old.iter().filter(|was| find_topic(&new.topics, &was.name).is_none()) {
-        say(false, format!("topic {} deleted", gone.name));
+        emit(false, format!("topic {} deleted", gone.name));
     }
 }
 
@@ -104,18 +104,18 @@ fn partitions(old: &[TopicSample], new: &Snapshot, say: &mut impl FnMut(bool, St
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Change {
     LeaderLost,
-    LeaderFound(i32),
+    LeaderElected(i32),
     LeaderMoved(i32, i32),
     IsrLeft(i32),
     IsrJoined(i32),
-    ReplicaMade(i32),
+    ReplicaAdded(i32),
     ReplicaRemoved(i32),
 }
 
 fn changes_of(p: &PartitionSample, q: &PartitionSample) -> Vec<Change> {
     let leader = match (p.leader, q.leader) {
         (Some(_), None) => Some(Change::LeaderLost),
-        (None, Some(id)) => Some(Change::LeaderFound(id)),
+        (None, Some(id)) => Some(Change::LeaderElected(id)),
         (Some(a), Some(b)) if a != b => Some(Change::LeaderMoved(a, b)),
         _ => None,
     };
@@ -125,36 +125,36 @@ fn changes_of(p: &PartitionSample, q: &PartitionSample) -> Vec<Change> {
     let left = left.map(|id| if q.replicas.contains(id) { Change::IsrLeft(*id) } else { Change::ReplicaRemoved(*id) });
     let joined = q.isr.iter().filter(|id| !p.isr.contains(id));
     let is_new = |id: &i32| p.made.contains(id) || !p.replicas.contains(id);
-    let joined = joined.map(|id| if is_new(id) { Change::ReplicaMade(*id) } else { Change::IsrJoined(*id) });
+    let joined = joined.map(|id| if is_new(id) { Change::ReplicaAdded(*id) } else { Change::IsrJoined(*id) });
     leader.into_iter().chain(left).chain(joined).collect()
 }
 
 impl Change {
     fn text(self, partitions: &[String]) -> String {
-        let whom = match partitions {
+        let affected = match partitions {
             [] => String::new(),
             [one] => one.clone(),
             [first, second] => format!("{first}, {second}"),
             _ => format!("{} partitions", partitions.len()),
         };
         match self {
-            Change::LeaderLost => format!("no leader: {whom}"),
-            Change::LeaderFound(id) => format!("broker {id} elected leader: {whom}"),
-            Change::LeaderMoved(from, to) => format!("leader moved {from} → {to}: {whom}"),
-            Change::IsrLeft(id) => format!("broker {id} fell out of the ISR: {whom}"),
-            Change::IsrJoined(id) => format!("broker {id} rejoined the ISR: {whom}"),
-            Change::ReplicaMade(id) => format!("replica added on broker {id}: {whom}"),
-            Change::ReplicaRemoved(id) => format!("replica removed from broker {id}: {whom}"),
+            Change::LeaderLost => format!("no leader: {affected}"),
+            Change::LeaderElected(id) => format!("broker {id} elected leader: {affected}"),
+            Change::LeaderMoved(from, to) => format!("leader moved {from} → {to}: {affected}"),
+            Change::IsrLeft(id) => format!("broker {id} fell out of the ISR: {affected}"),
+            Change::IsrJoined(id) => format!("broker {id} rejoined the ISR: {affected}"),
+            Change::ReplicaAdded(id) => format!("replica added on broker {id}: {affected}"),
+            Change::ReplicaRemoved(id) => format!("replica removed from broker {id}: {affected}"),
         }
     }
 }
 
-fn groups(old: &[GroupSample], new: &Snapshot, say: &mut impl FnMut(bool, String)) {
+fn groups(old: &[GroupSample], new: &Snapshot, emit: &mut impl FnMut(bool, String)) {
     for group in &new.groups {
         let Some(was) = find_group(old, &group.id) else { continue };
         if was.members != group.members {
             let text = format!("group {}: {} → {} members", group.id, was.members, group.members);
-            say(group.members < was.members, text);
+            emit(group.members < was.members, text);
         }
     }
 }
@@ -187,12 +187,12 @@ mod tests {
 
     fn changes(old: &Snapshot, new: &Snapshot) -> Vec<String> {
         let mut log = VecDeque::new();
-        let brokers = Before::Brokers {
+        let brokers = Replaced::Brokers {
             brokers: old.brokers.clone(),
             controller: old.controller,
             was_led: old.leaderless.is_none(),
         };
-        for before in [brokers, Before::Topics(old.topics.clone()), Before::Groups(old.groups.clone())] {
+        for before in [brokers, Replaced::Topics(old.topics.clone()), Replaced::Groups(old.groups.clone())] {
             record(&mut log, &before, new, 7);
         }
         log.into_iter().map(|i| i.text).collect()

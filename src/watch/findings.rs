@@ -30,7 +30,7 @@ pub struct Finding {
 
 /// A reason why the data is incomplete.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Lack {
+pub struct MissingData {
     /// Description of the missing data.
     pub text: String,
     /// A command that shows more detail.
@@ -38,18 +38,20 @@ pub struct Lack {
 }
 
 /// Returns every reason why the data is incomplete.
-pub fn lacks(picture: &Picture) -> Vec<Lack> {
+pub fn missing_data(picture: &Picture) -> Vec<MissingData> {
     let causes = findings(picture).into_iter().filter(|f| f.hides).map(|f| {
         let colon = if f.effects.is_empty() { "" } else { ": " };
-        Lack { text: format!("{}{colon}{}", f.cause, f.effects.join(", ")), next: f.next }
+        MissingData { text: format!("{}{colon}{}", f.cause, f.effects.join(", ")), next: f.next }
     });
-    causes.chain(lacking(picture).into_iter().map(|text| Lack { text, next: "logbus doctor".to_owned() })).collect()
+    causes
+        .chain(poll_warnings(picture).into_iter().map(|text| MissingData { text, next: "logbus doctor".to_owned() }))
+        .collect()
 }
 
 /// Describes failed polls and gaps in the last responses. Omits gaps caused by an unavailable broker, which has its own
 /// finding.
-pub fn lacking(picture: &Picture) -> Vec<String> {
-    if picture.seen.deaf().is_some() {
+pub fn poll_warnings(picture: &Picture) -> Vec<String> {
+    if picture.seen.unreachable_since().is_some() {
         return Vec::new();
     }
     let failing = Part::ALL
@@ -58,17 +60,17 @@ pub fn lacking(picture: &Picture) -> Vec<String> {
     let away = Trust::of(picture).away;
     let gaps = picture.seen.gaps().filter(|gap| gap.broker.is_none_or(|id| !away.contains(&id)));
     let gaps = gaps.map(|gap| format!("missing {}", gap.text));
-    let dark = Some(out_of_sight(picture)).filter(|n| *n > 0).map(|n| {
+    let hidden_groups = Some(unavailable_offsets_partitions(picture)).filter(|n| *n > 0).map(|n| {
         format!(
             "groups may be missing: {} of {OFFSETS_TOPIC} unavailable",
             format::plural(n, "partition", "partitions")
         )
     });
-    failing.chain(gaps).chain(dark).collect()
+    failing.chain(gaps).chain(hidden_groups).collect()
 }
 
 /// Describes the failed poll and the gaps of one on-demand part.
-pub fn lacking_of(picture: &Picture, part: Part) -> Vec<String> {
+pub fn part_warnings(picture: &Picture, part: Part) -> Vec<String> {
     let away = Trust::of(picture).away;
     let failing = picture.seen.failing(part).map(|since| format!("cannot fetch {}: {}", part.name(), since.why));
     let gaps = picture.seen.gaps_of(part).iter().filter(|gap| gap.broker.is_none_or(|id| !away.contains(&id)));
@@ -76,7 +78,7 @@ pub fn lacking_of(picture: &Picture, part: Part) -> Vec<String> {
 }
 
 /// Counts the unavailable partitions of the offsets topic. The groups stored in them cannot even be listed.
-pub fn out_of_sight(picture: &Picture) -> usize {
+pub fn unavailable_offsets_partitions(picture: &Picture) -> usize {
     let away = Trust::of(picture).away;
     let kept = picture.snapshot.topics.iter().filter(|t| t.name == OFFSETS_TOPIC).flat_map(|t| &t.partitions);
     kept.filter(|p| p.leader.is_none_or(|id| away.contains(&id))).count()
@@ -89,7 +91,7 @@ pub fn findings(picture: &Picture) -> Vec<Finding> {
     let mut add = |health, hides, cause: String, effects: Vec<String>, next: &str| {
         found.push(Finding { health, cause, effects, next: next.to_owned(), hides });
     };
-    if let Some(since) = picture.seen.deaf() {
+    if let Some(since) = picture.seen.unreachable_since() {
         let cause = format!("cluster unreachable {}", format::since(since));
         add(Health::Broken, true, cause, vec!["showing the last known state".to_owned()], "logbus doctor");
     }
@@ -97,7 +99,7 @@ pub fn findings(picture: &Picture) -> Vec<Finding> {
         let effect = "the brokers' partition metadata may be stale".to_owned();
         add(Health::Broken, true, no_controller(since), vec![effect], "logbus quorum describe");
     }
-    for cause in away(picture) {
+    for cause in broker_causes(picture) {
         let broker = snapshot.brokers.iter().find(|b| b.id == cause.broker);
         let is_silent = broker.is_some_and(|b| b.standing == BrokerStatus::Silent);
         let what = if is_silent { "is unreachable" } else { "is fenced" };
@@ -154,17 +156,17 @@ pub fn named(ids: &BTreeSet<i32>) -> String {
 }
 
 /// Returns the unavailable brokers and their effects, counted as in the other commands.
-fn away(picture: &Picture) -> Vec<Cause> {
+fn broker_causes(picture: &Picture) -> Vec<Cause> {
     let snapshot = &picture.snapshot;
     // Fast path for the usual case, which avoids scanning all partitions and groups.
     if snapshot.brokers.iter().all(|b| b.standing == BrokerStatus::Serves) {
         return Vec::new();
     }
-    let of = |standing| snapshot.brokers.iter().filter(move |b| b.standing == standing);
+    let with_status = |standing| snapshot.brokers.iter().filter(move |b| b.standing == standing);
     let missing = |b: &BrokerSample| Missing::Broker { id: b.id, address: b.endpoint.clone(), why: String::new() };
     let evidence =
-        Evidence { controller: snapshot.controller, missing: of(BrokerStatus::Silent).map(missing).collect() };
-    let fenced: BTreeSet<i32> = of(BrokerStatus::Fenced).map(|b| b.id).collect();
+        Evidence { controller: snapshot.controller, missing: with_status(BrokerStatus::Silent).map(missing).collect() };
+    let fenced: BTreeSet<i32> = with_status(BrokerStatus::Fenced).map(|b| b.id).collect();
     let placed = snapshot
         .topics
         .iter()
@@ -185,7 +187,7 @@ fn effects(cause: &Cause) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::parts::{Look, Looked};
+    use super::super::parts::{PartData, PollResult};
     use super::super::samples::{GroupOffset, GroupSample, PartitionSample, TopicSample};
     use super::*;
 
@@ -207,7 +209,7 @@ mod tests {
         picture
     }
 
-    fn said(picture: &Picture) -> Vec<String> {
+    fn summaries(picture: &Picture) -> Vec<String> {
         findings(picture).into_iter().map(|f| format!("{}: {} > {}", f.cause, f.effects.join(", "), f.next)).collect()
     }
 
@@ -216,7 +218,7 @@ mod tests {
         let brokers = vec![broker(1, BrokerStatus::Serves, 0), broker(3, BrokerStatus::Silent, 44_534_000)];
         let partitions = vec![partition(0, Some(1), &[1, 3], &[1]), partition(1, None, &[3], &[3])];
         assert_eq!(
-            said(&picture(brokers, partitions)),
+            summaries(&picture(brokers, partitions)),
             ["broker 3 is unreachable since 12:22:14Z: 2 replicas unavailable, 1 partition offline, 1 group \
                  stalled > logbus brokers describe 3"]
         );
@@ -233,7 +235,7 @@ mod tests {
         let mut picture = picture(brokers, vec![partition(0, Some(2), &[1, 2, 3], &[1, 2, 3])]);
         picture.snapshot.leaderless = Some(Since { at: at(0), ..Since::default() });
         assert_eq!(
-            said(&picture),
+            summaries(&picture),
             [
                 "no active controller since 12:22:14Z: the brokers' partition metadata may be stale > logbus quorum \
                  describe",
@@ -242,7 +244,7 @@ mod tests {
                 "broker 1 is fenced since 12:22:14Z: 1 replica unavailable > logbus brokers describe 1",
             ]
         );
-        let lacks: Vec<String> = lacks(&picture).into_iter().map(|lack| lack.next).collect();
+        let lacks: Vec<String> = missing_data(&picture).into_iter().map(|lack| lack.next).collect();
         assert_eq!(lacks, ["logbus quorum describe", "logbus brokers describe 2"], "fenced broker 1 hides no data");
     }
 
@@ -251,15 +253,15 @@ mod tests {
         let brokers = vec![broker(1, BrokerStatus::Serves, 0), broker(2, BrokerStatus::Serves, 0)];
         let moving = PartitionSample { made: vec![2], ..partition(1, Some(1), &[1, 2], &[1]) };
         let lagging = partition(0, Some(1), &[1, 2], &[1]);
-        assert_eq!(said(&picture(brokers.clone(), vec![moving.clone()])), [] as [&str; 0]);
+        assert_eq!(summaries(&picture(brokers.clone(), vec![moving.clone()])), [] as [&str; 0]);
         assert_eq!(
-            said(&picture(brokers, vec![lagging, moving])),
+            summaries(&picture(brokers, vec![lagging, moving])),
             ["broker 2 is reachable but lagging: 1 replica out of sync > logbus isr"]
         );
         let full = BrokerSample { full_disk: Some(98), ..broker(2, BrokerStatus::Serves, 0) };
         let lagging = partition(0, Some(1), &[1, 2], &[1]);
         assert_eq!(
-            said(&picture(vec![broker(1, BrokerStatus::Serves, 0), full], vec![lagging])),
+            summaries(&picture(vec![broker(1, BrokerStatus::Serves, 0), full], vec![lagging])),
             ["the disk of broker 2 is 98% full: 1 replica out of sync > logbus brokers log-dirs 2"]
         );
     }
@@ -267,10 +269,10 @@ mod tests {
     #[test]
     fn reports_an_unreachable_cluster() {
         let mut picture = picture(vec![broker(1, BrokerStatus::Serves, 0)], vec![partition(0, Some(1), &[1], &[1])]);
-        let answer: Result<Look, String> = Err("refused".into());
-        picture.seen.note(&Looked { part: Part::Brokers, begun: 44_534_000, at: 44_536_000, answer });
+        let answer: Result<PartData, String> = Err("refused".into());
+        picture.seen.note(&PollResult { part: Part::Brokers, begun: 44_534_000, at: 44_536_000, answer });
         assert_eq!(
-            said(&picture),
+            summaries(&picture),
             ["cluster unreachable since before 12:22:14Z: showing the last known state > logbus doctor"]
         );
     }

@@ -14,11 +14,11 @@ use logbus_ops::reassign::progress::Progress;
 /// Time span of sparklines.
 const SPAN_MS: i64 = 300_000;
 /// Window for rates: long enough to be steady, and short enough to follow changes.
-const RATE_MS: i64 = 10_000;
+const RATE_WINDOW_MS: i64 = 10_000;
 /// Window in which to look for commits: several times the default commit interval of 5s.
-const STEPS_MS: i64 = 30_000;
+const COMMIT_WINDOW_MS: i64 = 30_000;
 /// A group's progress in a partition is measured over one to two times this window.
-const WATCH_MS: i64 = 15_000;
+const PROGRESS_WINDOW_MS: i64 = 15_000;
 /// Maximum number of points per series, regardless of the poll interval.
 const MAX_POINTS: usize = 600;
 
@@ -47,22 +47,22 @@ struct Growth {
 impl Growth {
     /// Adds a sample. `values` yields each partition's index, leader and value, which is `None` if the leader did not
     /// respond.
-    fn push(&mut self, id: Uuid, at: i64, told: impl Iterator<Item = (i32, i32, Option<i64>)>) {
+    fn push(&mut self, id: Uuid, at: i64, values: impl Iterator<Item = (i32, i32, Option<i64>)>) {
         if id != self.id {
             *self = Growth { id, ..Growth::default() };
         }
         let before = std::mem::take(&mut self.last);
-        let mut is_whole = true;
-        for (index, replica, value) in told {
+        let mut is_complete = true;
+        for (index, replica, value) in values {
             let Some(value) = value else {
-                is_whole = false;
+                is_complete = false;
                 continue;
             };
             let old = before.binary_search_by_key(&index, |(index, ..)| *index).map(|at| before[at]);
             self.sum += old.ok().filter(|(_, of, _)| *of == replica).map_or(0, |(.., old)| (value - old).max(0));
             self.last.push((index, replica, value));
         }
-        if !is_whole {
+        if !is_complete {
             return self.points.clear();
         }
         append(&mut self.points, at, self.sum);
@@ -71,7 +71,7 @@ impl Growth {
     fn rate(&self) -> Option<f64> {
         let last = self.points.back()?;
         // If polls are further apart than the window, use the last two.
-        let first = self.points.iter().find(|(at, _)| last.0 - at <= RATE_MS).filter(|p| p.0 < last.0);
+        let first = self.points.iter().find(|(at, _)| last.0 - at <= RATE_WINDOW_MS).filter(|p| p.0 < last.0);
         let first = first.or_else(|| self.points.iter().rev().nth(1)).filter(|p| p.0 < last.0)?;
         Some((last.1 - first.1) as f64 * 1000.0 / (last.0 - first.0) as f64)
     }
@@ -80,7 +80,7 @@ impl Growth {
 /// The history of a group.
 #[derive(Clone, Debug, Default)]
 pub(super) struct GroupSeries {
-    places: Places,
+    partitions: PartitionHistories,
     read: i64,
     points: VecDeque<Point<GroupPoint>>,
     /// Start of the current run of polls without a gap.
@@ -96,7 +96,7 @@ struct GroupPoint {
 
 /// A group's position in a partition at one poll.
 #[derive(Clone, Copy, Debug, PartialEq)]
-struct Mark {
+struct OffsetSample {
     at: i64,
     committed: i64,
     end: i64,
@@ -105,35 +105,35 @@ struct Mark {
 
 /// A group's current and earlier positions in a partition.
 #[derive(Clone, Copy, Debug)]
-struct Place {
-    now: Mark,
+struct PartitionHistory {
+    now: OffsetSample,
     /// The first poll that had lag and the current committed offset.
-    still: Mark,
-    older: Mark,
-    newer: Mark,
+    stalled_since: OffsetSample,
+    older: OffsetSample,
+    newer: OffsetSample,
 }
 
-impl Place {
-    const fn new(now: Mark) -> Place {
-        Place { now, still: now, older: now, newer: now }
+impl PartitionHistory {
+    const fn new(now: OffsetSample) -> PartitionHistory {
+        PartitionHistory { now, stalled_since: now, older: now, newer: now }
     }
 
-    fn moved_to(self, now: Mark) -> Place {
-        let is_still = self.now.committed == now.committed && self.still.lag > 0;
-        let still = if is_still { self.still } else { now };
-        let turns = now.at - self.newer.at >= WATCH_MS;
+    fn moved_to(self, now: OffsetSample) -> PartitionHistory {
+        let is_still = self.now.committed == now.committed && self.stalled_since.lag > 0;
+        let still = if is_still { self.stalled_since } else { now };
+        let turns = now.at - self.newer.at >= PROGRESS_WINDOW_MS;
         let (older, newer) = if turns { (self.newer, now) } else { (self.older, self.newer) };
-        Place { now, still, older, newer }
+        PartitionHistory { now, stalled_since: still, older, newer }
     }
 }
 
 /// A group's positions, sorted by topic and partition. Polls report them in the same order, and each poll may visit
 /// tens of thousands.
 #[derive(Clone, Debug, Default)]
-struct Places(Vec<(String, Vec<(i32, Place)>)>);
+struct PartitionHistories(Vec<(String, Vec<(i32, PartitionHistory)>)>);
 
-impl Places {
-    fn get(&self, topic: &str, partition: i32) -> Option<&Place> {
+impl PartitionHistories {
+    fn get(&self, topic: &str, partition: i32) -> Option<&PartitionHistory> {
         let at = self.0.binary_search_by(|(name, _)| name.as_str().cmp(topic)).ok()?;
         let places = &self.0[at].1;
         let at = places.binary_search_by_key(&partition, |(index, _)| *index).ok()?;
@@ -141,7 +141,7 @@ impl Places {
     }
 
     /// Appends a position, which must sort after all others.
-    fn push(&mut self, topic: &str, partition: i32, place: Place) {
+    fn push(&mut self, topic: &str, partition: i32, place: PartitionHistory) {
         match self.0.last_mut().filter(|(name, _)| name == topic) {
             Some((_, places)) => places.push((partition, place)),
             None => self.0.push((topic.to_owned(), vec![(partition, place)])),
@@ -151,7 +151,7 @@ impl Places {
 
 /// A group's progress in a partition over a window.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) struct Watch {
+pub(super) struct ObservedProgress {
     pub seconds: f64,
     /// Change of the committed offset. Negative if it moved back.
     pub moved: i64,
@@ -181,7 +181,7 @@ impl History {
         for group in groups {
             let mut series = before.remove(&group.id).unwrap_or_default();
             if group.untold.is_some() {
-                series.break_off();
+                series.mark_gap();
             } else {
                 series.push(group, at);
             }
@@ -190,7 +190,7 @@ impl History {
         // Keep the history of missing groups: a restarted coordinator may not have loaded them yet.
         for (id, mut series) in before {
             if series.points.back().is_some_and(|(last, _)| at - last <= SPAN_MS) {
-                series.break_off();
+                series.mark_gap();
                 self.groups.insert(id, series);
             }
         }
@@ -199,7 +199,7 @@ impl History {
     /// Records the progress of reassignments.
     pub fn push_moves(&mut self, moves: &Progress, at: i64) {
         self.moves.push_back((at, moves.clone()));
-        while self.moves.front().is_some_and(|(then, _)| at - then > STEPS_MS) {
+        while self.moves.front().is_some_and(|(then, _)| at - then > COMMIT_WINDOW_MS) {
             self.moves.pop_front();
         }
     }
@@ -229,7 +229,7 @@ impl History {
 
     /// Discards the positions of groups after a failed poll, for the same reason.
     pub fn lose_groups(&mut self) {
-        self.groups.values_mut().for_each(GroupSeries::break_off);
+        self.groups.values_mut().for_each(GroupSeries::mark_gap);
     }
 
     /// Returns the records per second produced to a topic, or `None` while a partition's offset is unknown.
@@ -247,18 +247,18 @@ impl History {
     pub fn group_out(&self, group: &str) -> Option<f64> {
         let series = self.groups.get(group)?;
         let (now, last) = *series.points.back()?;
-        let begin = series.unbroken_since?.max(now - STEPS_MS);
+        let begin = series.unbroken_since?.max(now - COMMIT_WINDOW_MS);
         let recent: Vec<Point<GroupPoint>> = series.points.iter().filter(|(at, _)| *at >= begin).copied().collect();
         let steps: Vec<&Point<GroupPoint>> =
             recent.windows(2).filter(|w| w[0].1.read != w[1].1.read).map(|w| &w[1]).collect();
         match steps[..] {
-            [.., newest] if now - newest.0 > RATE_MS => Some(0.0),
+            [.., newest] if now - newest.0 > RATE_WINDOW_MS => Some(0.0),
             [oldest, .., newest] => {
                 Some((newest.1.read - oldest.1.read) as f64 * 1000.0 / (newest.0 - oldest.0) as f64)
             }
             // One commit gives a distance but no rate.
             [_] => None,
-            [] if last.lag == 0 || now - recent.first()?.0 >= RATE_MS => Some(0.0),
+            [] if last.lag == 0 || now - recent.first()?.0 >= RATE_WINDOW_MS => Some(0.0),
             [] => None,
         }
     }
@@ -300,11 +300,11 @@ fn push(
 impl GroupSeries {
     /// Returns the group's progress in a partition over at most the last 30 seconds, or since its committed offset
     /// stopped moving. Needs two polls.
-    pub(super) fn watched(&self, topic: &str, partition: i32) -> Option<Watch> {
-        let place = self.places.get(topic, partition)?;
-        let from = if place.still.at < place.older.at { place.still } else { place.older };
+    pub(super) fn progress(&self, topic: &str, partition: i32) -> Option<ObservedProgress> {
+        let place = self.partitions.get(topic, partition)?;
+        let from = if place.stalled_since.at < place.older.at { place.stalled_since } else { place.older };
         let seconds = (place.now.at - from.at) as f64 / 1000.0;
-        (seconds > 0.0).then(|| Watch {
+        (seconds > 0.0).then(|| ObservedProgress {
             seconds,
             moved: place.now.committed - from.committed,
             in_rate: (place.now.end - from.end).max(0) as f64 / seconds,
@@ -313,21 +313,21 @@ impl GroupSeries {
     }
 
     fn push(&mut self, group: &GroupSample, at: i64) {
-        let before = std::mem::take(&mut self.places);
+        let before = std::mem::take(&mut self.partitions);
         let mut lag = 0u64;
         for offset in &group.offsets {
             lag = lag.saturating_add(offset.lag.unwrap_or(0));
             let (Some(committed), Some(end)) = (offset.committed, offset.end) else { continue };
-            let now = Mark { at, committed, end, lag: offset.lag.unwrap_or(0) };
+            let now = OffsetSample { at, committed, end, lag: offset.lag.unwrap_or(0) };
             let place = match before.get(&offset.topic, offset.partition) {
                 // If the end offset moved back, this is a different log.
                 Some(old) if old.now.end <= end => {
                     self.read += (committed - old.now.committed).max(0);
                     old.moved_to(now)
                 }
-                _ => Place::new(now),
+                _ => PartitionHistory::new(now),
             };
-            self.places.push(&offset.topic, offset.partition, place);
+            self.partitions.push(&offset.topic, offset.partition, place);
         }
         self.unbroken_since.get_or_insert(at);
         // The sum is incomplete if a partition is unavailable, so do not let the sparkline drop.
@@ -337,8 +337,8 @@ impl GroupSeries {
         append(&mut self.points, at, GroupPoint { read: self.read, lag });
     }
 
-    fn break_off(&mut self) {
-        self.places = Places::default();
+    fn mark_gap(&mut self) {
+        self.partitions = PartitionHistories::default();
         self.unbroken_since = None;
     }
 }
@@ -383,19 +383,19 @@ mod tests {
         }]
     }
 
-    fn with_ends(looks: &[(i64, &[Option<i64>])]) -> History {
+    fn with_ends(polls: &[(i64, &[Option<i64>])]) -> History {
         let mut history = History::default();
-        looks.iter().for_each(|(at, ends)| history.push_ends(&topics(ends), *at));
+        polls.iter().for_each(|(at, ends)| history.push_ends(&topics(ends), *at));
         history
     }
 
-    fn watched(history: &History) -> Option<Watch> {
-        history.group("g")?.watched("t", 0)
+    fn watched(history: &History) -> Option<ObservedProgress> {
+        history.group("g")?.progress("t", 0)
     }
 
-    fn with_group(looks: &[(i64, i64, i64)]) -> History {
+    fn with_group(polls: &[(i64, i64, i64)]) -> History {
         let mut history = History::default();
-        looks.iter().for_each(|&(at, end, committed)| history.push_groups(&group(&[(committed, end)]), at));
+        polls.iter().for_each(|&(at, end, committed)| history.push_groups(&group(&[(committed, end)]), at));
         history
     }
 

@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use super::parts::{Brokers, ByPartition, Groups, Look, Node, Sizes};
+use super::parts::{Brokers, ByPartition, Groups, Node, PartData, Sizes};
 use super::samples::{BrokerSample, BrokerStatus, GroupOffset, GroupSample, Since, Snapshot, TopicSample, Waiting};
 use logbus_model::SortRows as _;
 
 /// The data that a response replaced, used to derive events.
 #[derive(Debug)]
-pub(super) enum Before {
+pub(super) enum Replaced {
     Brokers { brokers: Vec<BrokerSample>, controller: Option<i32>, was_led: bool },
     Topics(Vec<TopicSample>),
     Groups(Vec<GroupSample>),
@@ -17,36 +17,36 @@ pub(super) enum Before {
 
 impl Snapshot {
     /// Merges the response to a request that was sent at `begun`.
-    pub(super) fn take(&mut self, look: Look, begun: i64) -> Before {
+    pub(super) fn merge(&mut self, look: PartData, begun: i64) -> Replaced {
         match look {
-            Look::Brokers(brokers) => return self.take_brokers(brokers, begun),
-            Look::Partitions(topics) => return self.take_partitions(topics, begun),
-            Look::Groups(groups) => return self.take_groups(groups, begun),
-            Look::Ends(ends) => {
+            PartData::Brokers(brokers) => return self.merge_brokers(brokers, begun),
+            PartData::Partitions(topics) => return self.merge_partitions(topics, begun),
+            PartData::Groups(groups) => return self.merge_groups(groups, begun),
+            PartData::Ends(ends) => {
                 for topic in &mut self.topics {
                     let ends = ends.get(&topic.name);
                     topic.partitions.iter_mut().for_each(|p| p.end = ends.and_then(|ends| ends.get(&p.index)).copied());
                 }
             }
-            Look::Waiting(waiting) => self.take_waiting(&waiting),
-            Look::Sizes(sizes) => self.take_sizes(&sizes),
-            Look::Settings(min_isr) => {
+            PartData::Waiting(waiting) => self.merge_waiting(&waiting),
+            PartData::Sizes(sizes) => self.merge_sizes(&sizes),
+            PartData::Settings(min_isr) => {
                 self.topics.iter_mut().for_each(|topic| topic.min_isr = min_isr.get(&topic.name).copied());
             }
-            Look::Moves(mut moves) => {
+            PartData::Moves(mut moves) => {
                 // Keep the previous progress of a broker that did not respond this time.
                 self.moves.iter().for_each(|before| moves.remember(before));
                 self.moves = Some(moves);
             }
-            Look::Quorum(quorum) => self.quorum = Some(quorum),
-            Look::Transactions(transactions) => self.transactions = Some(transactions.open),
+            PartData::Quorum(quorum) => self.quorum = Some(quorum),
+            PartData::Transactions(transactions) => self.transactions = Some(transactions.open),
         }
-        Before::Nothing
+        Replaced::Nothing
     }
 
-    fn take_brokers(&mut self, told: Brokers, begun: i64) -> Before {
-        if !told.cluster_id.is_empty() {
-            self.cluster_id = told.cluster_id;
+    fn merge_brokers(&mut self, response: Brokers, begun: i64) -> Replaced {
+        if !response.cluster_id.is_empty() {
+            self.cluster_id = response.cluster_id;
         }
         let was_led = self.leaderless.is_none();
         let is_first = self.brokers.is_empty();
@@ -54,8 +54,8 @@ impl Snapshot {
             Some(since) => Since { why, ..since.clone() },
             None => Since { at: begun, or_before: is_first, why },
         };
-        self.leaderless = told.leaderless.map(|why| since(&self.leaderless, why));
-        let controller = std::mem::replace(&mut self.controller, told.controller);
+        self.leaderless = response.leaderless.map(|why| since(&self.leaderless, why));
+        let controller = std::mem::replace(&mut self.controller, response.controller);
         let brokers = std::mem::take(&mut self.brokers);
         let sample = |node: Node| {
             let old = brokers.iter().find(|b| b.id == node.id).cloned().unwrap_or_default();
@@ -68,9 +68,9 @@ impl Snapshot {
                 ..old
             }
         };
-        self.brokers = told.nodes.into_iter().map(sample).collect();
+        self.brokers = response.nodes.into_iter().map(sample).collect();
         self.add_unlisted(&brokers, begun);
-        Before::Brokers { brokers, controller, was_led }
+        Replaced::Brokers { brokers, controller, was_led }
     }
 
     /// Adds brokers that appear only in replica lists. Brokers older than KIP-1073 do not list fenced brokers.
@@ -90,7 +90,7 @@ impl Snapshot {
         self.brokers.sort_rows_by_key(|b| b.id);
     }
 
-    fn take_partitions(&mut self, mut topics: Vec<TopicSample>, begun: i64) -> Before {
+    fn merge_partitions(&mut self, mut topics: Vec<TopicSample>, begun: i64) -> Replaced {
         for topic in &mut topics {
             let Some(old) = find_topic(&self.topics, &topic.name).filter(|old| old.id == topic.id) else { continue };
             topic.min_isr = old.min_isr;
@@ -105,25 +105,25 @@ impl Snapshot {
             let brokers = self.brokers.clone();
             self.add_unlisted(&brokers, begun);
         }
-        Before::Topics(before)
+        Replaced::Topics(before)
     }
 
-    fn take_groups(&mut self, told: Groups, begun: i64) -> Before {
+    fn merge_groups(&mut self, response: Groups, begun: i64) -> Replaced {
         let before = std::mem::take(&mut self.groups);
-        let untold = |old: Option<&GroupSample>, why: String| {
+        let unavailable_since = |old: Option<&GroupSample>, why: String| {
             let known = old.and_then(|old| old.untold.as_ref());
             Some(known.map_or(Since { at: begun, or_before: old.is_none(), why: why.clone() }, |since| Since {
                 why,
                 ..since.clone()
             }))
         };
-        let mut groups = told.groups;
+        let mut groups = response.groups;
         for group in &mut groups {
             let old = find_group(&before, &group.id);
             match group.untold.take() {
                 // Only the group's name was returned, so keep its last known state.
                 Some(since) => {
-                    let why = untold(old, since.why);
+                    let why = unavailable_since(old, since.why);
                     if let Some(old) = old {
                         *group = old.clone();
                     }
@@ -138,34 +138,36 @@ impl Snapshot {
             }
         }
         for old in &before {
-            let is_told = |id: i32| told.told_by.contains(&id);
-            let Some(coordinator) = old.coordinator.filter(|id| !is_told(*id)) else { continue };
+            let has_responded = |id: i32| response.told_by.contains(&id);
+            let Some(coordinator) = old.coordinator.filter(|id| !has_responded(*id)) else { continue };
             if find_group(&groups, &old.id).is_none() {
-                let why = untold(Some(old), format!("its coordinator, broker {coordinator}, is unreachable"));
+                let why =
+                    unavailable_since(Some(old), format!("its coordinator, broker {coordinator}, is unreachable"));
                 let at = groups.partition_point(|g| g.id < old.id);
                 groups.insert(at, GroupSample { untold: why, ..old.clone() });
             }
         }
         self.groups = groups;
-        Before::Groups(before)
+        Replaced::Groups(before)
     }
 
-    fn take_waiting(&mut self, told: &HashMap<String, ByPartition<Waiting>>) {
+    fn merge_waiting(&mut self, response: &HashMap<String, ByPartition<Waiting>>) {
         for group in &mut self.groups {
-            let told = told.get(&group.id);
+            let response = response.get(&group.id);
             for offset in &mut group.offsets {
-                let waiting = told.and_then(|told| told.get(&offset.topic)?.get(&offset.partition)).cloned();
+                let waiting =
+                    response.and_then(|response| response.get(&offset.topic)?.get(&offset.partition)).cloned();
                 // Not every record is fetched on each poll. Keep the known timestamp, which cannot change.
-                let is_so_still = |old: &Waiting| offset.committed == Some(old.committed) && old.written.is_some();
-                let before = offset.waiting.take().filter(is_so_still);
+                let is_still_valid = |old: &Waiting| offset.committed == Some(old.committed) && old.written.is_some();
+                let before = offset.waiting.take().filter(is_still_valid);
                 offset.waiting = waiting.or(before);
             }
         }
     }
 
-    fn take_sizes(&mut self, told: &Sizes) {
+    fn merge_sizes(&mut self, response: &Sizes) {
         for topic in &mut self.topics {
-            let (replicas, starts) = (told.replicas.get(&topic.name), told.starts.get(&topic.name));
+            let (replicas, starts) = (response.replicas.get(&topic.name), response.starts.get(&topic.name));
             for p in &mut topic.partitions {
                 p.start = starts.and_then(|starts| starts.get(&p.index)).copied();
                 let sizes = replicas.and_then(|replicas| replicas.get(&p.index));
@@ -173,7 +175,7 @@ impl Snapshot {
             }
         }
         for broker in &mut self.brokers {
-            let disk = told.disks.get(&broker.id);
+            let disk = response.disks.get(&broker.id);
             broker.log_bytes = disk.map(|disk| disk.logs);
             broker.disk_total = disk.and_then(|disk| disk.total);
             broker.disk_free = disk.and_then(|disk| disk.free);
@@ -206,62 +208,67 @@ mod tests {
         Node { id, standing, why: "no response".into(), ..Node::default() }
     }
 
-    fn brokers(nodes: Vec<Node>) -> Look {
-        Look::Brokers(Brokers { nodes, ..Brokers::default() })
+    fn brokers(nodes: Vec<Node>) -> PartData {
+        PartData::Brokers(Brokers { nodes, ..Brokers::default() })
     }
 
-    fn topic(id: u128, leader: i32) -> Look {
+    fn topic(id: u128, leader: i32) -> PartData {
         let partition = PartitionSample { leader: Some(leader), replicas: vec![1, 7], ..Default::default() };
         let id = logbus_model::Uuid(id);
-        Look::Partitions(vec![TopicSample { name: "t".into(), id, partitions: vec![partition], ..Default::default() }])
+        PartData::Partitions(vec![TopicSample {
+            name: "t".into(),
+            id,
+            partitions: vec![partition],
+            ..Default::default()
+        }])
     }
 
-    fn told(id: &str, coordinator: i32) -> GroupSample {
+    fn group_sample(id: &str, coordinator: i32) -> GroupSample {
         GroupSample { id: id.into(), coordinator: Some(coordinator), members: 3, ..Default::default() }
     }
 
     #[test]
     fn broker_outage_keeps_its_start_time_when_the_status_changes() {
         let mut s = Snapshot::default();
-        s.take(brokers(vec![node(1, BrokerStatus::Serves)]), 1);
-        s.take(brokers(vec![node(1, BrokerStatus::Silent)]), 2);
-        s.take(brokers(vec![node(1, BrokerStatus::Fenced)]), 3);
+        s.merge(brokers(vec![node(1, BrokerStatus::Serves)]), 1);
+        s.merge(brokers(vec![node(1, BrokerStatus::Silent)]), 2);
+        s.merge(brokers(vec![node(1, BrokerStatus::Fenced)]), 3);
         assert_eq!(s.brokers[0].out.as_ref().map(|since| since.at), Some(2));
-        s.take(brokers(vec![node(1, BrokerStatus::Serves)]), 4);
+        s.merge(brokers(vec![node(1, BrokerStatus::Serves)]), 4);
         assert_eq!(s.brokers[0].out, None);
     }
 
     #[test]
     fn broker_named_only_by_replicas_is_fenced() {
         let mut s = Snapshot::default();
-        s.take(topic(1, 1), 1);
-        s.take(brokers(vec![node(1, BrokerStatus::Serves)]), 2);
+        s.merge(topic(1, 1), 1);
+        s.merge(brokers(vec![node(1, BrokerStatus::Serves)]), 2);
         assert_eq!(s.brokers.iter().map(|b| (b.id, b.standing)).collect::<Vec<_>>()[1], (7, BrokerStatus::Fenced));
     }
 
     #[test]
     fn recreated_topic_drops_old_data_and_new_leader_drops_the_size() {
         let mut s = Snapshot::default();
-        s.take(topic(1, 1), 1);
+        s.merge(topic(1, 1), 1);
         (s.topics[0].partitions[0].end, s.topics[0].partitions[0].size) = (Some(9), Some(90));
-        s.take(topic(1, 7), 2);
+        s.merge(topic(1, 7), 2);
         assert_eq!((s.topics[0].partitions[0].end, s.topics[0].partitions[0].size), (Some(9), None));
-        s.take(topic(2, 7), 3);
+        s.merge(topic(2, 7), 3);
         assert_eq!(s.topics[0].partitions[0].end, None);
     }
 
     #[test]
     fn group_with_unreachable_coordinator_keeps_its_last_state() {
         let mut s = Snapshot::default();
-        let all = vec![told("a", 1), told("b", 2), told("c", 1)];
-        s.take(Look::Groups(Groups { groups: all, told_by: vec![1, 2], gaps: vec![] }), 1);
-        let one = Groups { groups: vec![told("c", 1)], told_by: vec![1], gaps: vec![] };
-        s.take(Look::Groups(one.clone()), 2);
-        s.take(Look::Groups(one), 3);
+        let all = vec![group_sample("a", 1), group_sample("b", 2), group_sample("c", 1)];
+        s.merge(PartData::Groups(Groups { groups: all, told_by: vec![1, 2], gaps: vec![] }), 1);
+        let one = Groups { groups: vec![group_sample("c", 1)], told_by: vec![1], gaps: vec![] };
+        s.merge(PartData::Groups(one.clone()), 2);
+        s.merge(PartData::Groups(one), 3);
         let shown: Vec<_> = s.groups.iter().map(|g| (g.id.as_str(), g.untold.as_ref().map(|u| u.at))).collect();
         assert_eq!(shown, [("b", Some(2)), ("c", None)], "a is gone: its coordinator would have listed it");
-        let bare = GroupSample { untold: Some(Since::default()), members: 0, ..told("c", 1) };
-        s.take(Look::Groups(Groups { groups: vec![bare], told_by: vec![1, 2], gaps: vec![] }), 4);
+        let bare = GroupSample { untold: Some(Since::default()), members: 0, ..group_sample("c", 1) };
+        s.merge(PartData::Groups(Groups { groups: vec![bare], told_by: vec![1, 2], gaps: vec![] }), 4);
         assert_eq!((s.groups.len(), s.groups[0].members), (1, 3));
     }
 }

@@ -11,7 +11,7 @@ use logbus_ops::reassign::progress::PartitionProgress;
 use logbus_ops::transactions::Described;
 
 /// A replica of the metadata log that has not fetched for this long is not following the leader.
-const FOLLOWS_WITHIN_MS: i64 = 10_000;
+const MAX_FETCH_AGE_MS: i64 = 10_000;
 
 /// A partition being reassigned.
 #[derive(Clone, Debug)]
@@ -126,7 +126,7 @@ pub fn quorum(picture: &Picture) -> Vec<QuorumRow> {
         behind_ms: since(replica.last_caught_up),
         address: quorum.nodes.iter().find(|node| node.id == replica.id).map(|node| node.endpoints.join(",")),
         // Older leaders do not report times.
-        is_current: now.is_none() && quorum.is_led() || quorum.is_current(replica, FOLLOWS_WITHIN_MS),
+        is_current: now.is_none() && quorum.is_led() || quorum.is_current(replica, MAX_FETCH_AGE_MS),
         replica: replica.clone(),
     };
     let voters = quorum.voters.iter().map(|replica| row(replica, "voter"));
@@ -161,7 +161,7 @@ pub fn incidents(picture: &Picture) -> Vec<IncidentRow> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::parts::{Look, Looked, Part};
+    use super::super::parts::{Part, PartData, PollResult};
     use super::*;
     use logbus_ops::reassign::progress::Progress;
 
@@ -176,8 +176,8 @@ mod tests {
             done_bytes,
             total_bytes: 900,
         };
-        let answer = Ok(Look::Moves(Progress { partitions: vec![p] }));
-        picture.take(Looked { part: Part::Moves, begun: at, at, answer });
+        let answer = Ok(PartData::Moves(Progress { partitions: vec![p] }));
+        picture.take(PollResult { part: Part::Moves, begun: at, at, answer });
     }
 
     #[test]

@@ -113,10 +113,10 @@ mod tests {
 
     #[test]
     fn min_isr_is_capped_at_the_replica_count() {
-        let well = trust(&[], true);
-        assert_eq!(well.state(&partition(Some(1), &[1], &[1]), Some(2)), State::Ok);
-        assert_eq!(well.state(&partition(Some(1), &[1, 2, 3], &[1]), Some(2)), State::UnderMinIsr);
-        assert_eq!(well.state(&partition(Some(1), &[1, 2, 3], &[1]), None), State::UnderReplicated);
+        let trusted = trust(&[], true);
+        assert_eq!(trusted.state(&partition(Some(1), &[1], &[1]), Some(2)), State::Ok);
+        assert_eq!(trusted.state(&partition(Some(1), &[1, 2, 3], &[1]), Some(2)), State::UnderMinIsr);
+        assert_eq!(trusted.state(&partition(Some(1), &[1, 2, 3], &[1]), None), State::UnderReplicated);
     }
 
     #[test]
@@ -128,11 +128,11 @@ mod tests {
 
     #[test]
     fn stale_metadata_is_never_healthy() {
-        let listed_as_well = partition(Some(1), &[1, 2, 3], &[1, 2, 3]);
-        assert_eq!(trust(&[], false).state(&listed_as_well, None), State::NotKnown);
-        assert_eq!(trust(&[3], false).state(&listed_as_well, None), State::UnderReplicated);
-        assert_eq!(trust(&[2, 3], false).state(&listed_as_well, Some(2)), State::UnderMinIsr);
-        assert_eq!(trust(&[1], false).state(&listed_as_well, None), State::Unanswered);
+        let full_isr = partition(Some(1), &[1, 2, 3], &[1, 2, 3]);
+        assert_eq!(trust(&[], false).state(&full_isr, None), State::NotKnown);
+        assert_eq!(trust(&[3], false).state(&full_isr, None), State::UnderReplicated);
+        assert_eq!(trust(&[2, 3], false).state(&full_isr, Some(2)), State::UnderMinIsr);
+        assert_eq!(trust(&[1], false).state(&full_isr, None), State::Unanswered);
         assert_eq!(trust(&[1], true).out(&partition(None, &[1], &[1])), [1], "an offline partition is out of sync");
     }
 }

@@ -80,7 +80,7 @@ impl Part {
     }
 
     /// Returns the age at which this part's data is stale.
-    fn keeps_ms(self, interval: Duration) -> i64 {
+    fn max_age_ms(self, interval: Duration) -> i64 {
         (self.every(interval).as_millis() as i64 * 3).max(5_000)
     }
 }
@@ -90,7 +90,7 @@ pub type ByPartition<T> = HashMap<String, HashMap<i32, T>>;
 
 /// The result of polling one part.
 #[derive(Clone, Debug)]
-pub struct Looked {
+pub struct PollResult {
     /// The part that was polled.
     pub part: Part,
     /// Start of the poll, in milliseconds since the epoch.
@@ -98,15 +98,15 @@ pub struct Looked {
     /// End of the poll.
     pub at: i64,
     /// The data, or a one-line error.
-    pub answer: Result<Look, String>,
+    pub answer: Result<PartData, String>,
 }
 
-impl Looked {
+impl PollResult {
     /// Returns whether the result shows an unreachable broker or controller.
-    pub fn tells_of_silence(&self) -> bool {
+    pub fn reports_unreachable(&self) -> bool {
         match &self.answer {
-            Ok(Look::Brokers(told)) => {
-                told.leaderless.is_some() || told.nodes.iter().any(|node| node.standing == BrokerStatus::Silent)
+            Ok(PartData::Brokers(response)) => {
+                response.leaderless.is_some() || response.nodes.iter().any(|node| node.standing == BrokerStatus::Silent)
             }
             Ok(_) => false,
             Err(_) => self.part == Part::Brokers,
@@ -116,7 +116,7 @@ impl Looked {
 
 /// The data of one part.
 #[derive(Clone, Debug)]
-pub enum Look {
+pub enum PartData {
     /// Data of [`Part::Brokers`].
     Brokers(Brokers),
     /// Data of [`Part::Partitions`], sorted by name and without the fields that other parts fill in.
@@ -227,30 +227,30 @@ pub struct Gap {
 /// The last success and the current failure of each part.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(transparent)]
-pub struct Seen(BTreeMap<Part, Answers>);
+pub struct PollStatus(BTreeMap<Part, PartStatus>);
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-struct Answers {
+struct PartStatus {
     last: Option<i64>,
     /// Start and reason of the current run of failed polls.
     failing: Option<Since>,
     gaps: Vec<Gap>,
 }
 
-impl Seen {
+impl PollStatus {
     /// Records the result of a poll.
-    pub fn note(&mut self, looked: &Looked) {
+    pub fn note(&mut self, looked: &PollResult) {
         let known = self.0.entry(looked.part).or_default();
         match &looked.answer {
             Ok(look) => {
                 let gaps = match look {
-                    Look::Groups(groups) => groups.gaps.clone(),
-                    Look::Sizes(sizes) => sizes.gaps.clone(),
-                    Look::Transactions(transactions) => transactions.gaps.clone(),
+                    PartData::Groups(groups) => groups.gaps.clone(),
+                    PartData::Sizes(sizes) => sizes.gaps.clone(),
+                    PartData::Transactions(transactions) => transactions.gaps.clone(),
                     _ => Vec::new(),
                 };
-                *known = Answers { last: Some(looked.at), failing: None, gaps };
+                *known = PartStatus { last: Some(looked.at), failing: None, gaps };
             }
             Err(why) => {
                 let or_before = known.last.is_none();
@@ -267,7 +267,7 @@ impl Seen {
 
     /// Returns whether a part's data is fresh.
     pub fn is_fresh(&self, part: Part, now: i64, interval: Duration) -> bool {
-        self.last(part).is_some_and(|at| now - at <= part.keeps_ms(interval))
+        self.last(part).is_some_and(|at| now - at <= part.max_age_ms(interval))
     }
 
     /// Returns since when and why the polls of a part have failed.
@@ -277,10 +277,10 @@ impl Seen {
 
     /// Returns since when the whole cluster has been unreachable: the broker poll fails, and neither partitions nor
     /// groups have been fetched since. Other parts do not count, because they succeed if they have no broker to query.
-    pub fn deaf(&self) -> Option<&Since> {
+    pub fn unreachable_since(&self) -> Option<&Since> {
         let since = self.failing(Part::Brokers)?;
-        let is_told = |part| self.last(part).is_some_and(|last| last >= since.at);
-        (!is_told(Part::Partitions) && !is_told(Part::Groups)).then_some(since)
+        let has_succeeded = |part| self.last(part).is_some_and(|last| last >= since.at);
+        (!has_succeeded(Part::Partitions) && !has_succeeded(Part::Groups)).then_some(since)
     }
 
     /// Returns the gaps in the last responses of the parts that are always polled.
@@ -300,15 +300,15 @@ mod tests {
 
     const SECOND: Duration = Duration::from_secs(1);
 
-    fn looked(at: i64, answer: Result<Look, String>) -> Looked {
-        Looked { part: Part::Ends, begun: at - 10, at, answer }
+    fn looked(at: i64, answer: Result<PartData, String>) -> PollResult {
+        PollResult { part: Part::Ends, begun: at - 10, at, answer }
     }
 
     #[test]
     fn freshness_is_tracked_per_part() {
-        let mut seen = Seen::default();
+        let mut seen = PollStatus::default();
         assert!(!seen.is_fresh(Part::Ends, 0, SECOND), "a part without a response is not fresh");
-        seen.note(&looked(1_000, Ok(Look::Ends(HashMap::new()))));
+        seen.note(&looked(1_000, Ok(PartData::Ends(HashMap::new()))));
         assert!(seen.is_fresh(Part::Ends, 3_000, SECOND));
         assert!(!seen.is_fresh(Part::Ends, 9_000, SECOND));
         assert!(seen.is_fresh(Part::Ends, 9_000, SECOND * 10), "a longer interval keeps data fresh for longer");
@@ -317,22 +317,22 @@ mod tests {
 
     #[test]
     fn failure_keeps_the_first_time_and_the_latest_reason() {
-        let mut seen = Seen::default();
+        let mut seen = PollStatus::default();
         seen.note(&looked(1_010, Err("refused".into())));
         seen.note(&looked(2_010, Err("no response".into())));
         assert_eq!(seen.failing(Part::Ends), Some(&Since { at: 1_000, or_before: true, why: "no response".into() }));
-        seen.note(&looked(3_010, Ok(Look::Ends(HashMap::new()))));
+        seen.note(&looked(3_010, Ok(PartData::Ends(HashMap::new()))));
         assert_eq!(seen.failing(Part::Ends), None);
     }
 
     #[test]
     fn cluster_is_unreachable_only_while_no_part_succeeds() {
-        let mut seen = Seen::default();
-        let partitions = |at| Looked { part: Part::Partitions, ..looked(at, Ok(Look::Partitions(Vec::new()))) };
+        let mut seen = PollStatus::default();
+        let partitions = |at| PollResult { part: Part::Partitions, ..looked(at, Ok(PartData::Partitions(Vec::new()))) };
         seen.note(&partitions(1_010));
-        seen.note(&Looked { part: Part::Brokers, begun: 2_000, at: 12_000, answer: Err("late".into()) });
-        assert!(seen.deaf().is_some());
+        seen.note(&PollResult { part: Part::Brokers, begun: 2_000, at: 12_000, answer: Err("late".into()) });
+        assert!(seen.unreachable_since().is_some());
         seen.note(&partitions(3_010));
-        assert_eq!(seen.deaf(), None, "one poll timed out, but others succeed");
+        assert_eq!(seen.unreachable_since(), None, "one poll timed out, but others succeed");
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::events::{self, Incident};
 use super::history::History;
-use super::parts::{Looked, Part, Seen};
+use super::parts::{Part, PollResult, PollStatus};
 use super::samples::Snapshot;
 
 /// The current state and recent history of a cluster.
@@ -15,7 +15,7 @@ pub struct Picture {
     /// The latest data of every part.
     pub snapshot: Snapshot,
     /// The last success and the current failure of each part.
-    pub seen: Seen,
+    pub seen: PollStatus,
     /// Aggregates of the last few minutes of polls.
     pub history: History,
     /// Changes between polls, newest last.
@@ -30,7 +30,7 @@ impl Default for Picture {
     fn default() -> Picture {
         Picture {
             snapshot: Snapshot::default(),
-            seen: Seen::default(),
+            seen: PollStatus::default(),
             history: History::default(),
             incidents: VecDeque::new(),
             now: 0,
@@ -41,25 +41,25 @@ impl Default for Picture {
 
 impl Picture {
     /// Applies the result of a poll.
-    pub fn take(&mut self, looked: Looked) {
-        let (part, at, is_told) = (looked.part, looked.at, looked.answer.is_ok());
-        self.learn(looked);
-        if is_told { self.count(part, at) } else { self.lose(part) }
+    pub fn take(&mut self, looked: PollResult) {
+        let (part, at, succeeded) = (looked.part, looked.at, looked.answer.is_ok());
+        self.update_snapshot(looked);
+        if succeeded { self.update_history(part, at) } else { self.mark_gap(part) }
     }
 
     /// Applies the result of a poll without updating the history.
-    pub(super) fn learn(&mut self, looked: Looked) {
+    pub(super) fn update_snapshot(&mut self, looked: PollResult) {
         self.now = self.now.max(looked.at);
         self.seen.note(&looked);
-        let Looked { begun, at, answer, .. } = looked;
+        let PollResult { begun, at, answer, .. } = looked;
         if let Ok(look) = answer {
-            let before = self.snapshot.take(look, begun);
+            let before = self.snapshot.merge(look, begun);
             events::record(&mut self.incidents, &before, &self.snapshot, at);
         }
     }
 
     /// Adds the current data of a part to the history, at time `at`.
-    pub(super) fn count(&mut self, part: Part, at: i64) {
+    pub(super) fn update_history(&mut self, part: Part, at: i64) {
         match part {
             Part::Groups => self.history.push_groups(&self.snapshot.groups, at),
             Part::Ends => self.history.push_ends(&self.snapshot.topics, at),
@@ -70,7 +70,7 @@ impl Picture {
     }
 
     /// Discards the history that would otherwise span a failed poll.
-    pub(super) fn lose(&mut self, part: Part) {
+    pub(super) fn mark_gap(&mut self, part: Part) {
         match part {
             Part::Ends => self.history.lose_ends(),
             Part::Groups => self.history.lose_groups(),
@@ -80,7 +80,7 @@ impl Picture {
 
     /// Adds an event that polls cannot observe, such as an operation run from `top`.
     pub fn note(&mut self, incident: Incident) {
-        events::keep(&mut self.incidents, incident);
+        events::append(&mut self.incidents, incident);
     }
 
     /// Returns whether a part's data is fresh.

@@ -39,7 +39,7 @@ const NAME: &str = "logbus top";
 
 /// The first line of a chapter.
 #[derive(Debug, Serialize, Deserialize)]
-struct Head {
+struct ChapterHeader {
     recording: String,
     version: u32,
     at: i64,

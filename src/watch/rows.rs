@@ -7,7 +7,7 @@ use super::partition::{State, Trust};
 use super::parts::Part;
 use super::picture::Picture;
 use super::samples::{BrokerStatus, GroupOffset, GroupSample, PartitionSample, Since, TopicSample};
-use super::verdict::{Doing, Verdict, drains_in_ms};
+use super::verdict::{GroupStatus, Verdict, drains_in_ms};
 
 /// The severity of a row. It decides the row's colour and whether "problems only" shows it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -257,10 +257,10 @@ impl Row for GroupRow {
     }
     fn health(&self) -> Health {
         match self.verdict.doing {
-            Doing::Ok | Doing::CatchingUp => Health::Ok,
-            Doing::NotKnown => Health::NotKnown,
-            Doing::Stopped => Health::AtRisk,
-            Doing::Broken => Health::Broken,
+            GroupStatus::Ok | GroupStatus::CatchingUp => Health::Ok,
+            GroupStatus::NotKnown => Health::NotKnown,
+            GroupStatus::Stopped => Health::AtRisk,
+            GroupStatus::Broken => Health::Broken,
         }
     }
 }
@@ -333,14 +333,14 @@ pub fn totals(picture: &Picture, topics: &[TopicRow], groups: &[GroupRow]) -> To
     }
     for row in groups {
         t.groups_behind += usize::from(row.verdict.is_fault());
-        t.groups_not_known += usize::from(row.verdict.doing == Doing::NotKnown);
+        t.groups_not_known += usize::from(row.verdict.doing == GroupStatus::NotKnown);
         t.rate_out.add(row.rate_out);
     }
     t
 }
 
 /// Returns the rate only if the part that it comes from is fresh.
-fn of_now(picture: &Picture, part: Part, rate: Option<f64>) -> Option<f64> {
+fn if_fresh(picture: &Picture, part: Part, rate: Option<f64>) -> Option<f64> {
     rate.filter(|_| picture.is_fresh(part))
 }
 
@@ -354,8 +354,8 @@ fn topic_row(picture: &Picture, topic: &TopicSample, trust: &Trust) -> TopicRow 
         partitions: partitions.len(),
         replication: partitions.iter().map(|p| p.replicas.len()).max().unwrap_or(0),
         size: partitions.iter().filter_map(|p| p.size).reduce(u64::saturating_add),
-        rate_in: of_now(picture, Part::Ends, picture.history.topic_in(&topic.name)),
-        bytes_in: of_now(picture, Part::Sizes, picture.history.topic_bytes_in(&topic.name)),
+        rate_in: if_fresh(picture, Part::Ends, picture.history.topic_in(&topic.name)),
+        bytes_in: if_fresh(picture, Part::Sizes, picture.history.topic_bytes_in(&topic.name)),
         records,
         tally,
     }
@@ -380,18 +380,18 @@ fn group_row(picture: &Picture, group: &GroupSample, trust: &Trust) -> GroupRow 
     let lag = offsets.iter().filter_map(|o| o.lag).reduce(u64::saturating_add);
     let is_partial = offsets.iter().any(|o| o.untold.is_some());
     // As in `logbus lag`, use the oldest known age. It is unknown if there is lag but no record's age is known.
-    let waits = lag.is_some_and(|lag| lag > 0);
-    let oldest = offsets.iter().filter_map(|o| lag_ms(o, picture.now)).max().filter(|ms| *ms > 0 || !waits);
+    let has_lag = lag.is_some_and(|lag| lag > 0);
+    let oldest = offsets.iter().filter_map(|o| lag_ms(o, picture.now)).max().filter(|ms| *ms > 0 || !has_lag);
     // The offsets are sorted by topic.
     let topics: Vec<String> = offsets.chunk_by(|a, b| a.topic == b.topic).map(|of| of[0].topic.clone()).collect();
     // Take the produce rate from the topics. The group's own sum of end offsets jumps at its first commit in a
     // partition.
     let rate_in = topics.iter().map(|topic| picture.history.topic_in(topic)).sum::<Option<f64>>();
-    let rate_in = of_now(picture, Part::Ends, rate_in);
-    let told = picture.history.group_out(&group.id).filter(|_| group.untold.is_none());
-    let rate_out = of_now(picture, Part::Groups, told);
+    let rate_in = if_fresh(picture, Part::Ends, rate_in);
+    let commit_rate = picture.history.group_out(&group.id).filter(|_| group.untold.is_none());
+    let rate_out = if_fresh(picture, Part::Groups, commit_rate);
     let rates = rate_in.zip(rate_out);
-    let is_vouched = trust.is_vouched && picture.is_fresh(Part::Groups);
+    let is_trusted = trust.is_vouched && picture.is_fresh(Part::Groups);
     GroupRow {
         id: group.id.clone(),
         state: group.state.clone(),
@@ -404,7 +404,7 @@ fn group_row(picture: &Picture, group: &GroupSample, trust: &Trust) -> GroupRow 
         rate_out,
         drains_in_ms: rates.and_then(|(arrives, consumed)| drains_in_ms(lag?, arrives, consumed)),
         lags: picture.history.group_lags(&group.id),
-        verdict: Verdict::of(group, &picture.history, picture.now, is_vouched),
+        verdict: Verdict::evaluate(group, &picture.history, picture.now, is_trusted),
     }
 }
 

@@ -10,10 +10,10 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use super::activity::ActivityCache;
-use super::details::{self, Answer, Question};
-use super::looks::Source;
+use super::details::{self, DetailsRequest, DetailsResponse};
 use super::open_transactions;
-use super::parts::{Brokers, ByPartition, Disk, Gap, Groups, Look, Node, Part, Sizes};
+use super::parts::{Brokers, ByPartition, Disk, Gap, Groups, Node, Part, PartData, Sizes};
+use super::poller::Source;
 use super::samples::{BrokerStatus, GroupOffset, GroupSample, PartitionSample, Since, TopicSample, Waiting};
 use logbus_client::{ClientConfig, Cluster, Isolation, Metadata, OffsetAt, Topics};
 use logbus_model::{SortRows as _, TimestampMs};
@@ -21,37 +21,37 @@ use logbus_ops::cluster::{self, Side};
 use logbus_ops::configs::{self, Resource};
 use logbus_ops::evidence::{Evidence, Missing};
 use logbus_ops::groups::{self, DescribedGroup, PartitionLag};
-use logbus_ops::in_sync::{self, Made};
+use logbus_ops::in_sync::{self, AddingReplicas};
 use logbus_ops::reassign::progress;
 use logbus_ops::{Result, lag, log_dirs, quorum};
 
 /// Refresh interval of `min.insync.replicas`, which rarely changes.
-const SETTINGS_LAST: Duration = Duration::from_secs(60);
+const MIN_ISR_REFRESH: Duration = Duration::from_secs(60);
 /// Timeout for listing reassignments. The request hangs if there is no controller.
-const MOVES_TAKE: Duration = Duration::from_secs(1);
+const REASSIGNMENTS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How long a broker may take to respond before it is reported as unreachable. The next poll quickly corrects a false
 /// alarm.
-const PATIENCE: Duration = Duration::from_millis(900);
+const UNREACHABLE_AFTER: Duration = Duration::from_millis(900);
 
 /// A value that one part fetches and other parts wait for.
-struct Shared<T>(watch::Sender<Finding<T>>);
+struct Shared<T>(watch::Sender<SharedState<T>>);
 
 /// The last value, and whether the last poll for it failed.
-struct Finding<T> {
+struct SharedState<T> {
     known: Option<Arc<T>>,
     failed: bool,
 }
 
 impl<T> Default for Shared<T> {
     fn default() -> Shared<T> {
-        Shared(watch::Sender::new(Finding { known: None, failed: false }))
+        Shared(watch::Sender::new(SharedState { known: None, failed: false }))
     }
 }
 
 impl<T> Shared<T> {
     fn set(&self, value: Arc<T>) {
-        self.0.send_replace(Finding { known: Some(value), failed: false });
+        self.0.send_replace(SharedState { known: Some(value), failed: false });
     }
 
     fn fail(&self) {
@@ -60,8 +60,8 @@ impl<T> Shared<T> {
 
     /// Waits for the first poll. Returns the last value, or `None` if no poll has succeeded.
     async fn get(&self) -> Option<Arc<T>> {
-        let mut told = self.0.subscribe();
-        let settled = told.wait_for(|finding| finding.known.is_some() || finding.failed).await;
+        let mut receiver = self.0.subscribe();
+        let settled = receiver.wait_for(|finding| finding.known.is_some() || finding.failed).await;
         settled.ok()?.known.clone()
     }
 }
@@ -72,37 +72,37 @@ pub struct ClusterSource {
     metadata: Shared<Metadata>,
     groups: Shared<(Vec<DescribedGroup>, Vec<Vec<PartitionLag>>)>,
     activity: tokio::sync::Mutex<ActivityCache>,
-    away: Mutex<Away>,
-    made: Mutex<Made>,
-    min_isr: Mutex<Settings>,
+    unreachable_nodes: Mutex<UnreachableNodes>,
+    adding_replicas: Mutex<AddingReplicas>,
+    min_isr: Mutex<MinIsrCache>,
 }
 
 /// The nodes that were unreachable at the last poll. Other parts skip them to avoid delays.
 #[derive(Clone, Debug, Default)]
-struct Away {
+struct UnreachableNodes {
     silent: BTreeSet<i32>,
     controller: bool,
 }
 
 /// `min.insync.replicas` by topic, or 0 if it may not be read.
 #[derive(Debug, Default)]
-struct Settings {
+struct MinIsrCache {
     known: HashMap<String, usize>,
-    asked: Option<Instant>,
+    fetched_at: Option<Instant>,
 }
 
 impl ClusterSource {
     /// Creates a source for the cluster that `cluster` connects to.
     pub fn new(cluster: &Cluster) -> ClusterSource {
         let config = cluster.config().clone();
-        let patience = config.patience.map(|patience| patience.min(PATIENCE));
+        let patience = config.patience.map(|patience| patience.min(UNREACHABLE_AFTER));
         ClusterSource {
             cluster: Cluster::new(ClientConfig { patience, ..config }),
             metadata: Shared::default(),
             groups: Shared::default(),
             activity: tokio::sync::Mutex::default(),
-            away: Mutex::default(),
-            made: Mutex::default(),
+            unreachable_nodes: Mutex::default(),
+            adding_replicas: Mutex::default(),
             min_isr: Mutex::default(),
         }
     }
@@ -111,7 +111,7 @@ impl ClusterSource {
         let (evidence, nodes) =
             tokio::join!(Evidence::gather(&self.cluster), cluster::nodes(&self.cluster, Side::Brokers, true));
         let evidence = evidence?;
-        let mut told = match nodes {
+        let mut response = match nodes {
             Ok(nodes) => {
                 let node = |n: cluster::Node| Node {
                     id: n.id,
@@ -142,32 +142,33 @@ impl ClusterSource {
                 }
             }
         };
-        told.controller = evidence.controller;
+        response.controller = evidence.controller;
         for missing in evidence.missing {
             match missing {
-                Missing::Controller { why } => told.leaderless = Some(why),
+                Missing::Controller { why } => response.leaderless = Some(why),
                 Missing::Broker { id, why, .. } => {
-                    let silent = told.nodes.iter_mut().find(|n| n.id == id && n.standing == BrokerStatus::Serves);
+                    let silent = response.nodes.iter_mut().find(|n| n.id == id && n.standing == BrokerStatus::Serves);
                     if let Some(node) = silent {
                         (node.standing, node.why) = (BrokerStatus::Silent, why);
                     }
                 }
             }
         }
-        told.nodes.sort_rows_by_key(|n| n.id);
-        let silent = told.nodes.iter().filter(|n| n.standing == BrokerStatus::Silent).map(|n| n.id).collect();
-        *self.away.lock() = Away { silent, controller: told.leaderless.is_some() };
-        Ok(told)
+        response.nodes.sort_rows_by_key(|n| n.id);
+        let silent = response.nodes.iter().filter(|n| n.standing == BrokerStatus::Silent).map(|n| n.id).collect();
+        *self.unreachable_nodes.lock() = UnreachableNodes { silent, controller: response.leaderless.is_some() };
+        Ok(response)
     }
 
     async fn partitions(&self) -> Result<Vec<TopicSample>> {
         let metadata = Arc::new(self.cluster.metadata(Topics::All).await?);
-        if !self.away.lock().controller
-            && let Ok(made) = tokio::time::timeout(MOVES_TAKE, in_sync::made(&self.cluster, &metadata)).await
+        if !self.unreachable_nodes.lock().controller
+            && let Ok(made) =
+                tokio::time::timeout(REASSIGNMENTS_TIMEOUT, in_sync::adding_replicas(&self.cluster, &metadata)).await
         {
-            *self.made.lock() = made;
+            *self.adding_replicas.lock() = made;
         }
-        let made = self.made.lock().clone();
+        let made = self.adding_replicas.lock().clone();
         let made_of = |name: &str, index| {
             if made.is_empty() { None } else { made.get(&(name.to_owned(), index)).cloned() }.unwrap_or_default()
         };
@@ -195,17 +196,17 @@ impl ClusterSource {
     /// Fetches the offsets of all partitions with a reachable leader. The others would only delay the response.
     async fn offsets(&self, at: OffsetAt) -> Result<ByPartition<i64>> {
         let metadata = self.metadata.get().await.unwrap_or_default();
-        let away = self.away.lock().clone();
+        let away = self.unreachable_nodes.lock().clone();
         let all = metadata.topics.values().flat_map(|t| t.partitions.iter().map(|p| (&t.name, p)));
         let led = all.filter(|(_, p)| p.leader >= 0 && !away.silent.contains(&p.leader));
         let wanted: Vec<_> = led.map(|(topic, p)| ((topic.clone(), p.index), at)).collect();
-        let mut told = ByPartition::new();
+        let mut by_topic = ByPartition::new();
         for ((topic, partition), found) in self.cluster.list_offsets(wanted, Isolation::ReadUncommitted).await? {
             if let Some(found) = found.ok().filter(|found| found.offset >= 0) {
-                told.entry(topic).or_default().insert(partition, found.offset);
+                by_topic.entry(topic).or_default().insert(partition, found.offset);
             }
         }
-        Ok(told)
+        Ok(by_topic)
     }
 
     async fn groups(&self) -> Result<Groups> {
@@ -220,7 +221,7 @@ impl ClusterSource {
         let is_reader = |g: &groups::ListedGroup| matches!(g.protocol_type.as_str(), "consumer" | "");
         let readers: Vec<_> = listed.into_iter().filter(is_reader).collect();
         let coordinators: HashMap<&str, i32> = readers.iter().map(|g| (g.group.as_str(), g.coordinator)).collect();
-        let bare = |id: String, why: String| GroupSample {
+        let name_only = |id: String, why: String| GroupSample {
             coordinator: coordinators.get(id.as_str()).copied(),
             id,
             untold: Some(Since { why, ..Since::default() }),
@@ -230,22 +231,22 @@ impl ClusterSource {
         for (name, answer) in groups::describe_listed(&self.cluster, &readers).await? {
             match answer {
                 Ok(group) => described.push(group),
-                Err(why) => samples.push(bare(name, why.to_string())),
+                Err(why) => samples.push(name_only(name, why.to_string())),
             }
         }
-        let mut standing = (Vec::new(), Vec::new());
-        for (group, told) in described.iter().zip(groups::offsets_of(&self.cluster, &described).await?) {
-            match told {
+        let mut positions = (Vec::new(), Vec::new());
+        for (group, result) in described.iter().zip(groups::offsets_of(&self.cluster, &described).await?) {
+            match result {
                 Ok(rows) => {
                     samples.push(sample(group, &rows));
-                    standing.0.push(group.clone());
-                    standing.1.push(rows);
+                    positions.0.push(group.clone());
+                    positions.1.push(rows);
                 }
-                Err(why) => samples.push(bare(group.group.clone(), why.to_string())),
+                Err(why) => samples.push(name_only(group.group.clone(), why.to_string())),
             }
         }
         samples.sort_rows_by(|a, b| a.id.cmp(&b.id));
-        self.groups.set(Arc::new(standing));
+        self.groups.set(Arc::new(positions));
         Ok(Groups { groups: samples, told_by, gaps: silent.into_iter().map(gap).collect() })
     }
 
@@ -259,7 +260,7 @@ impl ClusterSource {
             lag::held_back(&self.cluster, rows.iter().flatten()),
             activities.refresh(&self.cluster, groups, rows),
         );
-        let mut told = HashMap::with_capacity(groups.len());
+        let mut by_group = HashMap::with_capacity(groups.len());
         for ((group, rows), unread) in groups.iter().zip(rows).zip(unread) {
             let mut of_group = ByPartition::new();
             for row in rows {
@@ -279,31 +280,31 @@ impl ClusterSource {
                     of_group.entry(row.topic.clone()).or_insert_with(HashMap::new).insert(row.partition, waiting);
                 }
             }
-            told.insert(group.group.clone(), of_group);
+            by_group.insert(group.group.clone(), of_group);
         }
-        told
+        by_group
     }
 
     async fn sizes(&self) -> Result<Sizes> {
         let metadata = self.metadata.get().await.unwrap_or_default();
-        let away = self.away.lock().clone();
-        let mut asked = JoinSet::new();
+        let away = self.unreachable_nodes.lock().clone();
+        let mut tasks = JoinSet::new();
         for id in metadata.brokers.keys().copied().filter(|id| !away.silent.contains(id)) {
             let cluster = self.cluster.clone();
-            asked.spawn(async move { log_dirs::describe(&cluster, &[id]).await });
+            tasks.spawn(async move { log_dirs::describe(&cluster, &[id]).await });
         }
-        let (starts, directories) = tokio::join!(self.offsets(OffsetAt::Earliest), asked.join_all());
-        let mut told = Sizes { starts: starts?, ..Sizes::default() };
+        let (starts, directories) = tokio::join!(self.offsets(OffsetAt::Earliest), tasks.join_all());
+        let mut response = Sizes { starts: starts?, ..Sizes::default() };
         let mut gaps = BTreeMap::new();
         for (id, answer) in directories.into_iter().flatten() {
             match answer {
-                Ok(dirs) => add(&mut told, id, dirs),
+                Ok(dirs) => add_log_dirs(&mut response, id, dirs),
                 Err(why) => drop(gaps.insert(id, why.to_string())),
             }
         }
         let gap = |(id, why)| Gap { broker: Some(id), text: format!("sizes of broker {id}: {why}") };
-        told.gaps = gaps.into_iter().map(gap).collect();
-        Ok(told)
+        response.gaps = gaps.into_iter().map(gap).collect();
+        Ok(response)
     }
 
     /// Fetches `min.insync.replicas` for new topics, and periodically for all topics.
@@ -311,8 +312,8 @@ impl ClusterSource {
         let metadata = self.metadata.get().await.unwrap_or_default();
         let wanted: Vec<Resource> = {
             let mut settings = self.min_isr.lock();
-            if settings.asked.is_none_or(|asked| asked.elapsed() >= SETTINGS_LAST) {
-                *settings = Settings { known: HashMap::new(), asked: Some(Instant::now()) };
+            if settings.fetched_at.is_none_or(|asked| asked.elapsed() >= MIN_ISR_REFRESH) {
+                *settings = MinIsrCache { known: HashMap::new(), fetched_at: Some(Instant::now()) };
             }
             metadata
                 .topics
@@ -358,7 +359,7 @@ fn sample(group: &DescribedGroup, rows: &[PartitionLag]) -> GroupSample {
     }
 }
 
-fn add(told: &mut Sizes, id: i32, dirs: Vec<log_dirs::LogDirDescription>) {
+fn add_log_dirs(sizes: &mut Sizes, id: i32, dirs: Vec<log_dirs::LogDirDescription>) {
     let bytes = |n: i64| u64::try_from(n).unwrap_or(0);
     // If a broker does not report disk sizes, they are unknown, not zero.
     let sum = |pick: fn(&log_dirs::LogDirDescription) -> Option<i64>| {
@@ -373,15 +374,15 @@ fn add(told: &mut Sizes, id: i32, dirs: Vec<log_dirs::LogDirDescription>) {
     };
     for replica in dirs.into_iter().flat_map(|d| d.replicas).filter(|r| !r.is_future) {
         disk.logs += bytes(replica.size);
-        let replicas = told.replicas.entry(replica.topic).or_default().entry(replica.partition).or_default();
+        let replicas = sizes.replicas.entry(replica.topic).or_default().entry(replica.partition).or_default();
         replicas.push((id, bytes(replica.size)));
     }
-    told.disks.insert(id, disk);
+    sizes.disks.insert(id, disk);
 }
 
 impl Source for ClusterSource {
-    async fn look(&self, part: Part) -> Result<Look, String> {
-        let told = match part {
+    async fn look(&self, part: Part) -> Result<PartData, String> {
+        let result = match part {
             // These parts depend on another part's data.
             Part::Ends | Part::Sizes | Part::Settings if self.metadata.get().await.is_none() => {
                 return Err("partition metadata is unavailable".to_owned());
@@ -389,26 +390,26 @@ impl Source for ClusterSource {
             Part::Waiting if self.groups.get().await.is_none() => {
                 return Err("the group list is unavailable".to_owned());
             }
-            Part::Brokers => self.brokers().await.map(Look::Brokers),
-            Part::Partitions => self.partitions().await.map(Look::Partitions),
-            Part::Ends => self.offsets(OffsetAt::Latest).await.map(Look::Ends),
-            Part::Groups => self.groups().await.map(Look::Groups),
-            Part::Waiting => Ok(Look::Waiting(self.waiting().await)),
-            Part::Sizes => self.sizes().await.map(Look::Sizes),
-            Part::Settings => Ok(Look::Settings(self.min_isr().await)),
-            Part::Moves => progress::look(&self.cluster, None).await.map(Look::Moves),
-            Part::Quorum => quorum::describe_soon(&self.cluster, Side::Brokers).await.map(Look::Quorum),
-            Part::Transactions => open_transactions::look(&self.cluster).await.map(Look::Transactions),
+            Part::Brokers => self.brokers().await.map(PartData::Brokers),
+            Part::Partitions => self.partitions().await.map(PartData::Partitions),
+            Part::Ends => self.offsets(OffsetAt::Latest).await.map(PartData::Ends),
+            Part::Groups => self.groups().await.map(PartData::Groups),
+            Part::Waiting => Ok(PartData::Waiting(self.waiting().await)),
+            Part::Sizes => self.sizes().await.map(PartData::Sizes),
+            Part::Settings => Ok(PartData::Settings(self.min_isr().await)),
+            Part::Moves => progress::poll(&self.cluster, None).await.map(PartData::Moves),
+            Part::Quorum => quorum::describe_soon(&self.cluster, Side::Brokers).await.map(PartData::Quorum),
+            Part::Transactions => open_transactions::fetch(&self.cluster).await.map(PartData::Transactions),
         };
         match part {
-            Part::Partitions if told.is_err() => self.metadata.fail(),
-            Part::Groups if told.is_err() => self.groups.fail(),
+            Part::Partitions if result.is_err() => self.metadata.fail(),
+            Part::Groups if result.is_err() => self.groups.fail(),
             _ => {}
         }
-        told.map_err(|e| e.to_string())
+        result.map_err(|e| e.to_string())
     }
 
-    async fn inquire(&self, question: Question) -> Result<Answer, String> {
-        details::answer(&self.cluster, question).await
+    async fn inquire(&self, question: DetailsRequest) -> Result<DetailsResponse, String> {
+        details::fetch(&self.cluster, question).await
     }
 }

@@ -10,11 +10,11 @@ use logbus_ops::lag::{self, Activity, Facts, GroupPosition, Reader, Watched};
 
 /// Minimum observation time in seconds. In a shorter window, one commit looks like a fast consumer, and the pause
 /// between two like a slow one.
-const LEAST_S: f64 = 10.0;
+const MIN_WINDOW_SECS: f64 = 10.0;
 
 /// The status of a group, from best to worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Doing {
+pub enum GroupStatus {
     /// The group keeps up.
     Ok,
     /// The group lags but is catching up.
@@ -31,7 +31,7 @@ pub enum Doing {
 #[derive(Clone, Debug, PartialEq)]
 pub struct Verdict {
     /// The status.
-    pub doing: Doing,
+    pub doing: GroupStatus,
     /// The description, with the reason.
     pub text: String,
     /// A short description for narrow screens.
@@ -39,7 +39,7 @@ pub struct Verdict {
 }
 
 impl Verdict {
-    fn new(doing: Doing, text: impl Into<String>) -> Verdict {
+    fn new(doing: GroupStatus, text: impl Into<String>) -> Verdict {
         let text = text.into();
         // The reason follows a colon and a space. Clock times contain colons too.
         let short = text.split(": ").next().unwrap_or_default().replace("falling behind", "behind");
@@ -47,20 +47,20 @@ impl Verdict {
     }
 
     /// Evaluates a group from its history up to `now`. `is_trusted` is whether the cluster's metadata is fresh.
-    pub(super) fn of(group: &GroupSample, history: &History, now: i64, is_vouched: bool) -> Verdict {
+    pub(super) fn evaluate(group: &GroupSample, history: &History, now: i64, is_trusted: bool) -> Verdict {
         if let Some(since) = &group.untold {
             let text = format!("unknown {}: {}", format::since(since), since.why);
-            return Verdict::new(Doing::NotKnown, text).shortened("unknown".to_owned());
+            return Verdict::new(GroupStatus::NotKnown, text).with_short("unknown".to_owned());
         }
         let count = |reason: &str| group.offsets.iter().filter(|o| o.untold.as_deref() == Some(reason)).count();
         for (reason, what) in [("no leader", "offline"), ("leader does not answer", "unreachable")] {
             let n = count(reason);
             if n > 0 {
                 return Verdict::new(
-                    Doing::Broken,
+                    GroupStatus::Broken,
                     format!("stalled: {} {what}", format::plural(n, "partition", "partitions")),
                 )
-                .shortened(format!("{n} {what}"));
+                .with_short(format!("{n} {what}"));
             }
         }
         let watched = history.group(&group.id);
@@ -70,94 +70,98 @@ impl Verdict {
         known.iter().for_each(|(o, facts)| readers.entry(o.member).or_default().add_with(facts, &activity(o)));
         // There may be tens of thousands of partitions, so format only one: the one with the most lag among those with
         // the worst status.
-        let mut at_worst: Option<(Doing, Said<'_>, &GroupOffset)> = None;
-        let mut alike = 0;
+        let mut at_worst: Option<(GroupStatus, PartitionVerdict<'_>, &GroupOffset)> = None;
+        let mut worst_count = 0;
         for (o, facts) in &known {
-            let (doing, said) = here(o, facts, &readers[&o.member]);
+            let (doing, partition_verdict) = evaluate_partition(o, facts, &readers[&o.member]);
             match &at_worst {
                 Some((worst, ..)) if *worst > doing => continue,
                 Some((worst, _, at)) if *worst == doing => {
-                    alike += 1;
+                    worst_count += 1;
                     if at.lag > o.lag {
                         continue;
                     }
                 }
-                _ => alike = 1,
+                _ => worst_count = 1,
             }
-            at_worst = Some((doing, said, o));
+            at_worst = Some((doing, partition_verdict, o));
         }
-        let Some((worst, said, at)) = at_worst else { return Verdict::new(Doing::NotKnown, "no commits") };
-        if worst == Doing::Ok {
-            return match (is_vouched, known.iter().all(|(o, facts)| is_recent(facts) || activity(o).keeps_up(facts))) {
-                (false, _) => Verdict::new(Doing::NotKnown, "unknown"),
-                (_, false) => Verdict::new(Doing::CatchingUp, "catching up"),
-                _ => Verdict::new(Doing::Ok, "ok"),
+        let Some((worst, partition_verdict, at)) = at_worst else {
+            return Verdict::new(GroupStatus::NotKnown, "no commits");
+        };
+        if worst == GroupStatus::Ok {
+            return match (is_trusted, known.iter().all(|(o, facts)| is_recent(facts) || activity(o).keeps_up(facts))) {
+                (false, _) => Verdict::new(GroupStatus::NotKnown, "unknown"),
+                (_, false) => Verdict::new(GroupStatus::CatchingUp, "catching up"),
+                _ => Verdict::new(GroupStatus::Ok, "ok"),
             };
         }
-        let verdict = Verdict::new(worst, said.text());
-        if alike == known.len() {
+        let verdict = Verdict::new(worst, partition_verdict.text());
+        if worst_count == known.len() {
             return verdict;
         }
-        let places = if alike > 1 { format!(" and {} more", alike - 1) } else { String::new() };
+        let places = if worst_count > 1 { format!(" and {} more", worst_count - 1) } else { String::new() };
         let text = format!("{} ({}-{}{places})", verdict.text, at.topic, at.partition);
         Verdict { text, ..verdict }
     }
 
-    fn shortened(self, short: String) -> Verdict {
+    fn with_short(self, short: String) -> Verdict {
         Verdict { short, ..self }
     }
 
     /// Returns whether the group needs attention.
     pub fn is_fault(&self) -> bool {
-        self.doing >= Doing::Stopped
+        self.doing >= GroupStatus::Stopped
     }
 }
 
 /// The verdict for a partition, before it is formatted.
-enum Said<'a> {
-    Untold(&'a str),
+enum PartitionVerdict<'a> {
+    Unavailable(&'a str),
     NotKnownYet,
     HeldBack(&'a str),
     Verdict(lag::Verdict),
 }
 
-impl Said<'_> {
+impl PartitionVerdict<'_> {
     fn text(self) -> String {
         match self {
-            Said::Untold(reason) => format!("unknown: {reason}"),
-            Said::NotKnownYet => "not known yet".to_owned(),
-            Said::HeldBack(whose) => lag::Verdict::HeldBack { whose: whose.to_owned() }.to_string(),
-            Said::Verdict(verdict) => verdict.to_string(),
+            PartitionVerdict::Unavailable(reason) => format!("unknown: {reason}"),
+            PartitionVerdict::NotKnownYet => "not known yet".to_owned(),
+            PartitionVerdict::HeldBack(whose) => lag::Verdict::HeldBack { whose: whose.to_owned() }.to_string(),
+            PartitionVerdict::Verdict(verdict) => verdict.to_string(),
         }
     }
 }
 
 /// Evaluates a group in one partition.
-fn here<'a>(o: &'a GroupOffset, facts: &Facts, reader: &Reader) -> (Doing, Said<'a>) {
+fn evaluate_partition<'a>(o: &'a GroupOffset, facts: &Facts, reader: &Reader) -> (GroupStatus, PartitionVerdict<'a>) {
     if let Some(reason) = &o.untold {
-        return (Doing::NotKnown, Said::Untold(reason));
+        return (GroupStatus::NotKnown, PartitionVerdict::Unavailable(reason));
     }
     let activity = activity(o);
-    let verdict = lag::judge_with(facts, reader, &activity).0;
+    let verdict = lag::evaluate_with(facts, reader, &activity).0;
     let held_by = o.waiting.as_ref().filter(|waiting| o.committed == Some(waiting.committed));
     if let Some(whose) =
         held_by.and_then(|waiting| waiting.held_by.as_deref()).filter(|_| verdict.may_be_held_back(&activity))
     {
-        return (Doing::Broken, Said::HeldBack(whose));
+        return (GroupStatus::Broken, PartitionVerdict::HeldBack(whose));
     }
     let doing = match verdict {
         // A single poll proves health only if the unconsumed records are recent.
-        lag::Verdict::Ok if facts.watched.is_some() || activity.commits.is_some() || is_recent(facts) => Doing::Ok,
+        lag::Verdict::Ok if facts.watched.is_some() || activity.commits.is_some() || is_recent(facts) => {
+            GroupStatus::Ok
+        }
         // A later poll will decide.
         lag::Verdict::Ok
         | lag::Verdict::NotKnownYet
         | lag::Verdict::OthersFirst { .. }
-        | lag::Verdict::NoCommitSeen { .. } => return (Doing::NotKnown, Said::NotKnownYet),
-        lag::Verdict::Untold { .. } | lag::Verdict::NoCommits => Doing::NotKnown,
-        lag::Verdict::Stopped => Doing::Stopped,
-        _ => Doing::Broken,
+        | lag::Verdict::NoCommitSeen { .. } => return (GroupStatus::NotKnown, PartitionVerdict::NotKnownYet),
+        lag::Verdict::Untold { .. } | lag::Verdict::NoCommits => GroupStatus::NotKnown,
+        lag::Verdict::Stopped => GroupStatus::Stopped,
+        _ => GroupStatus::Broken,
     };
-    (doing, Said::Verdict(verdict))
+    (doing, PartitionVerdict::Verdict(verdict))
 }
 
 fn activity(o: &GroupOffset) -> Activity {
@@ -168,12 +172,13 @@ fn activity(o: &GroupOffset) -> Activity {
 
 /// Returns whether all unconsumed records, if any, are too recent to have been committed.
 fn is_recent(facts: &Facts) -> bool {
-    facts.lag().is_none_or(|lag| lag == 0) || facts.waits_ms.is_some_and(|ms| ms < LEAST_S as i64 * 1000)
+    facts.lag().is_none_or(|lag| lag == 0) || facts.waits_ms.is_some_and(|ms| ms < MIN_WINDOW_SECS as i64 * 1000)
 }
 
 fn facts(group: &GroupSample, o: &GroupOffset, watched: Option<&GroupSeries>, now: i64) -> Facts {
-    let watch =
-        watched.and_then(|series| series.watched(&o.topic, o.partition)).filter(|watch| watch.seconds >= LEAST_S);
+    let watch = watched
+        .and_then(|series| series.progress(&o.topic, o.partition))
+        .filter(|watch| watch.seconds >= MIN_WINDOW_SECS);
     let signed = |n: u64| i64::try_from(n).unwrap_or(i64::MAX);
     let reads_nothing = |waiting: &Waiting| waiting.written.is_none() && o.committed == Some(waiting.committed);
     Facts {
@@ -206,7 +211,7 @@ mod tests {
     use super::*;
 
     /// Evaluates a one-member group polled every second. Each function returns (committed, end) for one partition.
-    fn judged(seconds: i64, places: &[fn(i64) -> (i64, i64)]) -> Verdict {
+    fn evaluate_group(seconds: i64, places: &[fn(i64) -> (i64, i64)]) -> Verdict {
         let mut history = History::default();
         let at = |t: i64| {
             let offset = |(partition, place): (usize, &fn(i64) -> (i64, i64))| {
@@ -229,25 +234,25 @@ mod tests {
         for t in 100..=100 + seconds {
             history.push_groups(&[at(t)], t * 1000);
         }
-        Verdict::of(&at(100 + seconds), &history, (100 + seconds) * 1000, true)
+        Verdict::evaluate(&at(100 + seconds), &history, (100 + seconds) * 1000, true)
     }
 
     #[test]
     fn large_lag_is_not_ok_after_only_two_polls() {
-        assert_eq!(judged(1, &[|_| (1_000, 150_000)]).text, "not known yet");
-        assert_eq!(judged(1, &[|t| (500 * t, 150_000 + 10 * t)]).text, "not known yet", "only one commit");
-        assert_eq!(judged(0, &[|_| (9, 9)]).text, "ok");
+        assert_eq!(evaluate_group(1, &[|_| (1_000, 150_000)]).text, "not known yet");
+        assert_eq!(evaluate_group(1, &[|t| (500 * t, 150_000 + 10 * t)]).text, "not known yet", "only one commit");
+        assert_eq!(evaluate_group(0, &[|_| (9, 9)]).text, "ok");
     }
 
     #[test]
     fn slow_group_falls_behind_and_fast_group_catches_up() {
-        let slow = judged(60, &[|t| (324 * t, 8_000_000 + 900 * t)]);
+        let slow = evaluate_group(60, &[|t| (324 * t, 8_000_000 + 900 * t)]);
         assert_eq!(
             (slow.text.as_str(), slow.short.as_str()),
             ("falling behind: consumes 36% of incoming records", "behind")
         );
         assert!(slow.is_fault());
-        assert_eq!(judged(60, &[|t| (26_000 * t, 9_000_000 + 2_100 * t)]).text, "catching up");
+        assert_eq!(evaluate_group(60, &[|t| (26_000 * t, 9_000_000 + 2_100 * t)]).text, "catching up");
         assert_eq!(drains_in_ms(12_400, 2_100.0, 2_600.0), Some(24_800));
         assert_eq!(drains_in_ms(12_400, 2_600.0, 2_100.0), None);
         assert_eq!(drains_in_ms(12_400, 5.0, 5.0), None);
@@ -255,7 +260,7 @@ mod tests {
 
     #[test]
     fn names_a_stalled_partition_while_others_progress() {
-        let v = judged(60, &[|t| (900 * t, 900 * t), |_| (5, 45)]);
+        let v = evaluate_group(60, &[|t| (900 * t, 900 * t), |_| (5, 45)]);
         assert!(v.is_fault() && v.text.contains("t-1") && v.text.starts_with("stalled"), "{v:?}");
     }
 
@@ -265,7 +270,7 @@ mod tests {
         let (committed, start, end, lag) = (Some(5), Some(0), Some(9), Some(4));
         let offset = GroupOffset { committed, start, end, lag, waiting: Some(waiting), ..Default::default() };
         let group = GroupSample { state: "Empty".into(), offsets: vec![offset], ..Default::default() };
-        assert_eq!(Verdict::of(&group, &History::default(), 20_000, true).doing, Doing::NotKnown);
+        assert_eq!(Verdict::evaluate(&group, &History::default(), 20_000, true).doing, GroupStatus::NotKnown);
     }
 
     #[test]
@@ -279,7 +284,7 @@ mod tests {
             ..Default::default()
         };
         let group = |why| GroupSample { members: 1, offsets: vec![offset(None), offset(why)], ..Default::default() };
-        let of = |group: &GroupSample, vouched| Verdict::of(group, &History::default(), 0, vouched);
+        let of = |group: &GroupSample, vouched| Verdict::evaluate(group, &History::default(), 0, vouched);
         assert_eq!(of(&group(None), true).text, "ok");
         assert_eq!(of(&group(None), false).text, "unknown");
         let offline = of(&group(Some("no leader")), true);

@@ -155,27 +155,27 @@ pub fn decompress(codec: Codec, input: &[u8], limit: usize, out: &mut Vec<u8>) -
         Codec::Gzip => read_bounded(codec, flate2::bufread::MultiGzDecoder::new(input), input.len(), limit, out),
         Codec::Snappy => snappy::decompress(input, limit, out),
         Codec::Lz4 => read_bounded(codec, lz4_flex::frame::FrameDecoder::new(input), input.len(), limit, out),
-        Codec::Zstd => unpack_zstd(input, limit, out),
+        Codec::Zstd => decompress_zstd(input, limit, out),
     }
 }
 
 /// Log2 of the largest window that the streaming zstd decoder may allocate: 8 MiB, as used by level 19.
 const ZSTD_WINDOW_LOG: u32 = 23;
 
-fn unpack_zstd(input: &[u8], limit: usize, out: &mut Vec<u8>) -> Result<(), CompressionError> {
+fn decompress_zstd(input: &[u8], limit: usize, out: &mut Vec<u8>) -> Result<(), CompressionError> {
     let codec = Codec::Zstd;
     let mut decoder =
         zstd::stream::read::Decoder::with_buffer(input).map_err(|e| CompressionError::corrupt(codec, e))?;
     decoder.window_log_max(ZSTD_WINDOW_LOG).map_err(|e| CompressionError::corrupt(codec, e))?;
     match read_bounded(codec, decoder, input.len(), limit, out) {
-        Err(CompressionError::Corrupt { .. }) => unpack_zstd_at_once(input, limit, out),
+        Err(CompressionError::Corrupt { .. }) => decompress_zstd_one_shot(input, limit, out),
         result => result,
     }
 }
 
 /// Decompresses frames with a larger window. The output buffer serves as the window, so no data is stored twice. The
 /// whole limit is reserved, but only the pages that are written use memory.
-fn unpack_zstd_at_once(input: &[u8], limit: usize, out: &mut Vec<u8>) -> Result<(), CompressionError> {
+fn decompress_zstd_one_shot(input: &[u8], limit: usize, out: &mut Vec<u8>) -> Result<(), CompressionError> {
     let codec = Codec::Zstd;
     let start = out.len();
     let known = zstd::zstd_safe::get_frame_content_size(input).ok().flatten();
@@ -183,9 +183,9 @@ fn unpack_zstd_at_once(input: &[u8], limit: usize, out: &mut Vec<u8>) -> Result<
         return Err(CompressionError::TooLarge { codec, limit });
     }
     out.try_reserve_exact(limit).map_err(|_| CompressionError::TooLarge { codec, limit })?;
-    let mut room = std::io::Cursor::new(&mut *out);
-    room.set_position(start as u64);
-    let result = zstd::zstd_safe::decompress(&mut room, input).map_err(zstd::zstd_safe::get_error_name);
+    let mut cursor = std::io::Cursor::new(&mut *out);
+    cursor.set_position(start as u64);
+    let result = zstd::zstd_safe::decompress(&mut cursor, input).map_err(zstd::zstd_safe::get_error_name);
     let filled = out.len();
     match result {
         Ok(_) if filled - start <= limit => Ok(()),
@@ -213,8 +213,8 @@ fn read_bounded(
     loop {
         let filled = out.len();
         // Read one byte past the limit to distinguish an exact fit from an overflow.
-        let room = limit.saturating_add(1).saturating_sub(filled - start).min(step);
-        out.resize(filled + room, 0);
+        let chunk_len = limit.saturating_add(1).saturating_sub(filled - start).min(step);
+        out.resize(filled + chunk_len, 0);
         let mut at = filled;
         while at < out.len() {
             match reader.read(&mut out[at..]) {

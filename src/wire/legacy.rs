@@ -145,7 +145,7 @@ impl<'a> LegacyMessage<'a> {
     /// # Errors
     /// [`BatchError`] if the wrapper cannot be decompressed within `limit`, or contains wrappers or malformed messages.
     pub fn records(&self, limit: usize) -> Result<Vec<LegacyRecord>, BatchError> {
-        let own = |m: &LegacyMessage<'_>, timestamp| LegacyRecord {
+        let to_record = |m: &LegacyMessage<'_>, timestamp| LegacyRecord {
             offset: m.offset,
             timestamp,
             key: m.key.map(<[u8]>::to_vec),
@@ -155,7 +155,7 @@ impl<'a> LegacyMessage<'a> {
         };
         let codec = self.codec()?;
         if codec == Codec::None {
-            return Ok(vec![own(self, self.timestamp)]);
+            return Ok(vec![to_record(self, self.timestamp)]);
         }
         let wrapped = self.value.ok_or_else(|| bad("a compressed wrapper has no value"))?;
         let mut inner = Vec::new();
@@ -178,7 +178,7 @@ impl<'a> LegacyMessage<'a> {
                 TimestampType::LogAppendTime => self.timestamp,
                 TimestampType::CreateTime => message.timestamp,
             };
-            records.push(own(&message, timestamp));
+            records.push(to_record(&message, timestamp));
             rest = &rest[message.size_in_bytes..];
         }
         let last = records.last().ok_or_else(|| bad("a compressed wrapper is empty"))?.offset;

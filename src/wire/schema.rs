@@ -299,12 +299,12 @@ pub(crate) fn put_tagged(out: &mut Writer, mut tagged: Vec<(u32, Writer)>) {
 #[inline(never)]
 pub(crate) fn read_tagged(
     input: &mut Reader,
-    take: &mut dyn FnMut(u32, &mut Reader) -> Result<(), DecodeError>,
+    visit: &mut dyn FnMut(u32, &mut Reader) -> Result<(), DecodeError>,
 ) -> Result<(), DecodeError> {
     for _ in 0..input.uvarint()? {
         let tag = input.uvarint()?;
         let len = input.uvarint()? as usize;
-        take(tag, &mut input.sub(len)?)?;
+        visit(tag, &mut input.sub(len)?)?;
     }
     Ok(())
 }

@@ -1,20 +1,20 @@
 //! Tests of a single broker: client-visible behavior, limits and invalid input.
 
+mod backpressure;
 mod bombs;
 mod clients;
 mod config;
+mod config_usage;
 mod connect;
-mod dynamic_settings;
-mod hostile;
+mod dynamic_configs;
+mod error_codes;
 mod limits;
+mod malformed_requests;
 mod metadata_apis;
 mod offsets;
 mod partitions;
-mod pressure;
 mod quotas;
 mod rebalances;
-mod settings;
 mod streams;
-mod told;
 mod transactions;
 mod wire;

@@ -5,4 +5,4 @@ mod json;
 mod perf;
 mod security;
 mod servers;
-mod silence;
+mod unresponsive_broker;

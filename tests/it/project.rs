@@ -5,6 +5,6 @@ mod docs;
 mod examples;
 mod house;
 mod packaging;
+mod rest_walkthrough;
 mod runbook;
 mod runbooks;
-mod shift;

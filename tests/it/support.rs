@@ -8,6 +8,6 @@ pub mod http;
 pub mod local_cluster;
 pub mod mutation;
 pub mod node;
-pub mod talk;
 pub mod terminal;
-pub mod tls_front;
+pub mod test_client;
+pub mod tls_proxy;

@@ -17,7 +17,7 @@ use logbus_wire::messages::describe_acls::{
 };
 
 /// Maximum time to wait for this broker to apply an ACL change before responding. The change is committed either way.
-const LONGEST_WAIT: Duration = Duration::from_secs(5);
+const APPLY_TIMEOUT: Duration = Duration::from_secs(5);
 
 fn no_authorizer() -> Refusal {
     Refusal::new(ErrorCode::SecurityDisabled, "No Authorizer is configured.")
@@ -67,23 +67,23 @@ pub async fn describe(broker: Arc<Broker>, _: Call, request: DescribeAclsRequest
 
 /// Handles CreateAcls.
 pub async fn create(broker: Arc<Broker>, call: Call, request: CreateAclsRequest) -> CreateAclsResponse {
-    change(broker, call, request).await
+    forward_and_wait(broker, call, request).await
 }
 
 /// Handles DeleteAcls.
 pub async fn delete(broker: Arc<Broker>, call: Call, request: DeleteAclsRequest) -> DeleteAclsResponse {
-    change(broker, call, request).await
+    forward_and_wait(broker, call, request).await
 }
 
 /// Forwards an ACL change to the controller and waits for it to apply locally, so that this broker authorizes later
 /// requests against the new ACLs.
-async fn change<R: Forwarded + Refusable>(broker: Arc<Broker>, call: Call, request: R) -> R::Response {
+async fn forward_and_wait<R: Forwarded + Refusable>(broker: Arc<Broker>, call: Call, request: R) -> R::Response {
     if !broker.access.is_on() {
         return request.refused(&no_authorizer());
     }
     match broker.controller.forward(&call.origin, request.clone()).await {
         Ok(done) => {
-            let _ = tokio::time::timeout(LONGEST_WAIT, broker.metadata.wait_published(done.offset)).await;
+            let _ = tokio::time::timeout(APPLY_TIMEOUT, broker.metadata.wait_published(done.offset)).await;
             done.answer
         }
         Err(refusal) => request.refused(&refusal),

@@ -2,10 +2,10 @@
 
 use bytes::Bytes;
 
-use super::call::{Answer, Call, Dispatched, Service, decoded};
+use super::call::{Call, Dispatched, Reply, Service, decoded};
 use super::response::Response;
 use crate::runtime::broker::Broker;
-use crate::runtime::origin::Face;
+use crate::runtime::origin::ListenerRole;
 use logbus_model::{BrokerId, ErrorCode};
 use logbus_wire::api::ApiKey;
 use logbus_wire::codec::Reader;
@@ -33,7 +33,7 @@ pub fn unsupported() -> ApiVersionsResponse {
 }
 
 /// Returns whether a client software name or version is valid under KIP-511.
-fn is_legal_software(text: &str) -> bool {
+fn is_valid_software_id(text: &str) -> bool {
     let edge = |b: Option<&u8>| b.is_some_and(u8::is_ascii_alphanumeric);
     let bytes = text.as_bytes();
     edge(bytes.first())
@@ -44,15 +44,22 @@ fn is_legal_software(text: &str) -> bool {
 /// Validates the client's software name and version, and the cluster and node that it expects. A client that expects
 /// another node at this address must rebootstrap (KIP-1242). Controller listeners skip that comparison, because
 /// controllers are discovered differently.
-fn check(request: &ApiVersionsRequest, version: i16, face: Face, cluster_id: &str, node: BrokerId) -> ErrorCode {
-    let named = is_legal_software(&request.client_software_name) && is_legal_software(&request.client_software_version);
-    if version >= 3 && !named {
+fn validate(
+    request: &ApiVersionsRequest,
+    version: i16,
+    role: ListenerRole,
+    cluster_id: &str,
+    node: BrokerId,
+) -> ErrorCode {
+    let is_valid =
+        is_valid_software_id(&request.client_software_name) && is_valid_software_id(&request.client_software_version);
+    if version >= 3 && !is_valid {
         return ErrorCode::InvalidRequest;
     }
     match (&request.cluster_id, request.node_id) {
         (None, NO_NODE) => ErrorCode::None,
         (None, _) | (Some(_), NO_NODE) => ErrorCode::InvalidRequest,
-        (Some(cluster), id) if face == Face::Broker && (cluster != cluster_id || id != node.get()) => {
+        (Some(cluster), id) if role == ListenerRole::Broker && (cluster != cluster_id || id != node.get()) => {
             ErrorCode::RebootstrapRequired
         }
         _ => ErrorCode::None,
@@ -66,33 +73,33 @@ pub fn serve<K: Iterator<Item = ApiKey>>(
     service: &mut Service,
     call: Call,
     input: Reader,
-    served: fn(Face) -> K,
+    served: fn(ListenerRole) -> K,
 ) -> Dispatched {
     decoded::<ApiVersionsRequest>(&call, input, |request| {
-        Dispatched::Now(Answer::Send(answer(&service.broker, &call, &request, served)))
+        Dispatched::Now(Reply::Send(build_response(&service.broker, &call, &request, served)))
     })
 }
 
-fn answer<K: Iterator<Item = ApiKey>>(
+fn build_response<K: Iterator<Item = ApiKey>>(
     broker: &Broker,
     call: &Call,
     request: &ApiVersionsRequest,
-    served: fn(Face) -> K,
+    served: fn(ListenerRole) -> K,
 ) -> Response {
     let version = call.version;
-    let judged = check(request, version, call.origin.face, &broker.cluster_id, broker.id);
-    if !judged.is_ok() {
-        let refused = ApiVersionsResponse { error_code: judged.code(), ..Default::default() };
+    let error = validate(request, version, call.origin.face, &broker.cluster_id, broker.id);
+    if !error.is_ok() {
+        let refused = ApiVersionsResponse { error_code: error.code(), ..Default::default() };
         return Response::encode(&refused, call.key, version, call.correlation_id);
     }
     let (image, stamp) = broker.stamped_image();
-    let question = call.question(Bytes::new());
-    let body = broker.response_cache.get(stamp, &question).unwrap_or_else(|| {
+    let cache_key = call.cache_key(Bytes::new());
+    let body = broker.response_cache.get(stamp, &cache_key).unwrap_or_else(|| {
         let mut response =
             ApiVersionsResponse { api_keys: served(call.origin.face).map(range).collect(), ..Default::default() };
         Broker::describe_features(&image, version, &mut response);
         let body = response.to_bytes(version);
-        broker.response_cache.put(stamp, &question, body.clone());
+        broker.response_cache.put(stamp, &cache_key, body.clone());
         body
     });
     Response::of_body(body, call.key, version, call.correlation_id)
@@ -104,29 +111,35 @@ mod tests {
 
     #[test]
     fn software_names_follow_kip_511() {
-        assert!(is_legal_software("librdkafka") && is_legal_software("4.4.0") && is_legal_software("a"));
+        assert!(is_valid_software_id("librdkafka") && is_valid_software_id("4.4.0") && is_valid_software_id("a"));
         assert!(
-            !is_legal_software("") && !is_legal_software("-x") && !is_legal_software("a b") && !is_legal_software("x.")
+            !is_valid_software_id("")
+                && !is_valid_software_id("-x")
+                && !is_valid_software_id("a b")
+                && !is_valid_software_id("x.")
         );
     }
 
     #[test]
     fn requires_rebootstrap_if_client_expects_another_node() {
-        let ask = |cluster: Option<&str>, node_id, face| {
+        let error_for = |cluster: Option<&str>, node_id, role| {
             let request = ApiVersionsRequest {
                 client_software_name: "a".into(),
                 client_software_version: "1".into(),
                 cluster_id: cluster.map(str::to_owned),
                 node_id,
             };
-            check(&request, 5, face, "here", BrokerId(1))
+            validate(&request, 5, role, "here", BrokerId(1))
         };
-        assert_eq!(ask(None, -1, Face::Broker), ErrorCode::None);
-        assert_eq!(ask(Some("here"), 1, Face::Broker), ErrorCode::None);
-        assert_eq!(ask(Some("here"), 2, Face::Broker), ErrorCode::RebootstrapRequired);
-        assert_eq!(ask(Some("there"), 1, Face::Broker), ErrorCode::RebootstrapRequired);
-        assert_eq!(ask(Some("there"), 1, Face::Controller), ErrorCode::None);
-        assert_eq!([ask(None, 1, Face::Broker), ask(Some("here"), -1, Face::Broker)], [ErrorCode::InvalidRequest; 2]);
+        assert_eq!(error_for(None, -1, ListenerRole::Broker), ErrorCode::None);
+        assert_eq!(error_for(Some("here"), 1, ListenerRole::Broker), ErrorCode::None);
+        assert_eq!(error_for(Some("here"), 2, ListenerRole::Broker), ErrorCode::RebootstrapRequired);
+        assert_eq!(error_for(Some("there"), 1, ListenerRole::Broker), ErrorCode::RebootstrapRequired);
+        assert_eq!(error_for(Some("there"), 1, ListenerRole::Controller), ErrorCode::None);
+        assert_eq!(
+            [error_for(None, 1, ListenerRole::Broker), error_for(Some("here"), -1, ListenerRole::Broker)],
+            [ErrorCode::InvalidRequest; 2]
+        );
     }
 
     #[test]

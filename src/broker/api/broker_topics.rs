@@ -19,7 +19,7 @@ const CREATE_TIMEOUT_MS: i32 = 30_000;
 /// Builds the group coordinator's context for a request.
 pub fn context(broker: &Broker, call: &Call) -> RequestContext {
     let context = RequestContext::new(call.version, call.origin.client_id.as_deref(), call.origin.peer.ip());
-    RequestContext { rights: broker.rights(&call.origin), ..context }
+    RequestContext { rights: broker.permissions(&call.origin), ..context }
 }
 
 impl TopicLookup for Broker {
@@ -63,13 +63,13 @@ impl InternalTopics for CoordinatorTopics<'_> {
         tokio::spawn(async move {
             let request =
                 CreateTopicsRequest { topics: vec![spec], timeout_ms: CREATE_TIMEOUT_MS, ..Default::default() };
-            let answer = broker.controller.forward(&origin, request).await;
-            match answer.map(|a| a.answer.topics.into_iter().next()) {
-                Ok(Some(made)) => match ErrorCode::from_code(made.error_code) {
+            let result = broker.controller.forward(&origin, request).await;
+            match result.map(|a| a.answer.topics.into_iter().next()) {
+                Ok(Some(created)) => match ErrorCode::from_code(created.error_code) {
                     ErrorCode::None => info!(topic, "created internal topic"),
                     ErrorCode::TopicAlreadyExists => {}
                     code => {
-                        limited!(warn, topic, %code, message = made.error_message, "cannot create the internal topic")
+                        limited!(warn, topic, %code, message = created.error_message, "cannot create the internal topic")
                     }
                 },
                 Ok(None) => {}

@@ -9,16 +9,16 @@ use bytes::Bytes;
 use super::changes;
 use super::response::Response;
 use crate::runtime::broker::Broker;
-use crate::runtime::controller::Lifeline;
+use crate::runtime::controller::HeartbeatGuard;
 use crate::runtime::origin::Origin;
-use crate::runtime::response_cache::Question;
+use crate::runtime::response_cache::CacheKey;
 use logbus_wire::api::ApiKey;
 use logbus_wire::codec::Reader;
 use logbus_wire::schema::{Message, Request};
 
 /// The outcome of a request.
 #[derive(Debug)]
-pub enum Answer {
+pub enum Reply {
     /// A response to send.
     Send(Response),
     /// A response to another broker, exempt from quotas.
@@ -36,9 +36,9 @@ pub enum Answer {
 /// The outcome of a request, or a future that produces it.
 pub enum Dispatched {
     /// The outcome is ready.
-    Now(Answer),
+    Now(Reply),
     /// The outcome is pending. No work starts until the future is polled, and futures are polled in request order.
-    Later(Pin<Box<dyn Future<Output = Answer> + Send>>),
+    Later(Pin<Box<dyn Future<Output = Reply> + Send>>),
     /// Work that must finish before any later request on the connection is dispatched.
     First(Pin<Box<dyn Future<Output = Dispatched> + Send>>),
 }
@@ -58,8 +58,8 @@ pub struct Call {
 
 impl Call {
     /// Returns the response cache key: the parts of the request that the response depends on.
-    pub fn question(&self, body: Bytes) -> Question {
-        Question { api: self.key, version: self.version, listener: Arc::clone(&self.origin.listener), body }
+    pub fn cache_key(&self, body: Bytes) -> CacheKey {
+        CacheKey { api: self.key, version: self.version, listener: Arc::clone(&self.origin.listener), body }
     }
 }
 
@@ -69,12 +69,12 @@ pub struct Service {
     /// The broker.
     pub broker: Arc<Broker>,
     /// Set if the connection carries a broker's heartbeats.
-    pub lifeline: Option<Lifeline>,
+    pub lifeline: Option<HeartbeatGuard>,
 }
 
 /// Closes the connection.
 pub fn close(reason: String) -> Dispatched {
-    Dispatched::Now(Answer::Close(reason))
+    Dispatched::Now(Reply::Close(reason))
 }
 
 /// Closes the connection of a client that uses an API version outside the supported range.
@@ -87,7 +87,7 @@ pub(super) fn unsupported_version(key: ApiKey, version: i16) -> Dispatched {
 
 /// Responds immediately with a message.
 pub fn now<M: Message>(call: &Call, message: &M) -> Dispatched {
-    Dispatched::Now(Answer::Send(Response::encode(message, call.key, call.version, call.correlation_id)))
+    Dispatched::Now(Reply::Send(Response::encode(message, call.key, call.version, call.correlation_id)))
 }
 
 /// Decodes the request body and passes it to `serve`. Closes the connection if the body is malformed.
@@ -105,24 +105,24 @@ where
     F: FnOnce(Arc<Broker>, Call, R) -> Fut + Send + 'static,
     Fut: Future<Output = R::Response> + Send + 'static,
 {
-    decoded::<R>(&call.clone(), input, |request| answer_later(service, call, request, handler))
+    decoded::<R>(&call.clone(), input, |request| respond_later(service, call, request, handler))
 }
 
 /// Responds to a decoded request when the handler's future completes.
-pub fn answer_later<R, F, Fut>(service: &Service, call: Call, request: R, handler: F) -> Dispatched
+pub fn respond_later<R, F, Fut>(service: &Service, call: Call, request: R, handler: F) -> Dispatched
 where
     R: Request + Send + 'static,
     F: FnOnce(Arc<Broker>, Call, R) -> Fut + Send + 'static,
     Fut: Future<Output = R::Response> + Send + 'static,
 {
     let broker = Arc::clone(&service.broker);
-    let watch = changes::watch(&broker, &call, &request);
+    let audit = changes::begin_audit(&broker, &call, &request);
     Dispatched::Later(Box::pin(async move {
         let (key, version, correlation_id) = (call.key, call.version, call.correlation_id);
         let response = handler(broker, call, request).await;
-        if let Some(watch) = watch {
-            watch.tell(&response);
+        if let Some(audit) = audit {
+            audit.finish(&response);
         }
-        Answer::Send(Response::encode(&response, key, version, correlation_id))
+        Reply::Send(Response::encode(&response, key, version, correlation_id))
     }))
 }

@@ -5,7 +5,7 @@
 //!
 //! This module and `call` depend on each other, because every request decoded there is audited here.
 
-mod rights;
+mod security;
 mod topics;
 
 use std::any::Any;
@@ -31,56 +31,62 @@ use logbus_wire::schema::Request;
 const HIDDEN: &str = "[hidden]";
 
 /// A request whose changes are written to the audit log.
-pub(super) trait Changes: Request + Clone + Send {
+pub(super) trait Audited: Request + Clone + Send {
     /// Returns the changes that the response reports. A `validate_only` request has none.
     fn changes(&self, answer: &Self::Response) -> Vec<Change>;
 }
 
 /// Derives a request's changes from its response.
-pub(super) type Tell = Box<dyn FnOnce(&dyn Any) -> Vec<Change> + Send>;
+pub(super) type ExtractChanges = Box<dyn FnOnce(&dyn Any) -> Vec<Change> + Send>;
 
 /// An in-flight request that will be written to the audit log.
-pub(super) struct Watch {
+pub(super) struct PendingAudit {
     audit: Arc<Audit>,
     origin: Arc<Origin>,
     key: ApiKey,
     /// Whether this node's authorizer evaluated the request, and so has already logged any denials.
-    is_judged: bool,
-    tell: Tell,
+    is_authorized_locally: bool,
+    finish: ExtractChanges,
 }
 
 /// Captures a request for the audit log. Returns `None` if changes are not audited or the request changes nothing.
 #[inline]
-pub(super) fn watch(broker: &Broker, call: &Call, request: &dyn Any) -> Option<Watch> {
+pub(super) fn begin_audit(broker: &Broker, call: &Call, request: &dyn Any) -> Option<PendingAudit> {
     if !broker.audit.wants(Kind::Changes) {
         return None;
     }
     let api = find(call.origin.face, call.key.code())?;
-    let tell = api.audit?(request)?;
-    let is_judged = api.decide.is_none() || broker.controller.local().is_some();
-    Some(Watch { audit: Arc::clone(&broker.audit), origin: Arc::clone(&call.origin), key: call.key, is_judged, tell })
+    let extract = api.audit?(request)?;
+    let is_authorized_locally = api.decide.is_none() || broker.controller.local().is_some();
+    Some(PendingAudit {
+        audit: Arc::clone(&broker.audit),
+        origin: Arc::clone(&call.origin),
+        key: call.key,
+        is_authorized_locally,
+        finish: extract,
+    })
 }
 
-impl Watch {
+impl PendingAudit {
     /// Writes the request's changes to the audit log.
-    pub(super) fn tell(self, answer: &dyn Any) {
-        let mut changes = (self.tell)(answer);
-        changes.retain(|change| !(self.is_judged && is_denial(change.error)));
+    pub(super) fn finish(self, response: &dyn Any) {
+        let mut changes = (self.finish)(response);
+        changes.retain(|change| !(self.is_authorized_locally && is_denial(change.error)));
         self.audit.changes(&self.origin, self.key, changes);
     }
 }
 
 /// Keeps a copy of a request for the audit log. Returns `None` for a request of another type.
-pub(super) type Capture = fn(&dyn Any) -> Option<Tell>;
+pub(super) type Capture = fn(&dyn Any) -> Option<ExtractChanges>;
 
 /// The [`Capture`] of an API whose changes are made by requests of type `R`.
-pub(super) fn capture<R: Changes>(request: &dyn Any) -> Option<Tell> {
+pub(super) fn capture<R: Audited>(request: &dyn Any) -> Option<ExtractChanges> {
     let request = request.downcast_ref::<R>()?.clone();
-    let tell = move |answer: &dyn Any| {
-        let answer = answer.downcast_ref::<R::Response>();
-        answer.map(|answer| request.changes(answer)).unwrap_or_default()
+    let extract = move |response: &dyn Any| {
+        let response = response.downcast_ref::<R::Response>();
+        response.map(|response| request.changes(response)).unwrap_or_default()
     };
-    Some(Box::new(tell))
+    Some(Box::new(extract))
 }
 
 /// Builds a change to a named resource.
@@ -96,7 +102,7 @@ fn first_error(codes: impl IntoIterator<Item = i16>) -> i16 {
 
 /// Returns the value to log for a config change. Values of sensitive configs are hidden, as are those of unknown
 /// configs, which may be secrets.
-fn told(kind: Option<ConfigKind>, name: &str, op: ConfigOp, value: Option<&str>) -> Value {
+fn redacted_value(kind: Option<ConfigKind>, name: &str, op: ConfigOp, value: Option<&str>) -> Value {
     let setting = kind.and_then(|kind| {
         let base = if kind == ConfigKind::Broker { table::listener_base_name(name).unwrap_or(name) } else { name };
         table::find(scope_of(kind), base)

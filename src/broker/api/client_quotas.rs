@@ -17,7 +17,7 @@ use logbus_wire::messages::describe_client_quotas::{
     ComponentData, DescribeClientQuotasRequest, DescribeClientQuotasResponse, EntityData, EntryData, ValueData,
 };
 
-const KINDS: [&str; 3] = ["user", "client-id", "ip"];
+const ENTITY_TYPES: [&str; 3] = ["user", "client-id", "ip"];
 
 impl Refusable for DescribeClientQuotasRequest {
     fn refused(&self, refusal: &Refusal) -> DescribeClientQuotasResponse {
@@ -66,7 +66,7 @@ fn filter(components: &[ComponentData]) -> Result<BTreeMap<&str, Match<'_>>, Ref
         if filter.contains_key(kind.as_str()) {
             return invalid(format!("Entity type {kind} cannot appear more than once in the filter."));
         }
-        if !KINDS.contains(&kind.as_str()) {
+        if !ENTITY_TYPES.contains(&kind.as_str()) {
             return Err(Refusal::new(ErrorCode::UnsupportedVersion, format!("Unsupported entity type {kind}")));
         }
         let wanted = match (match_type, name) {
@@ -162,7 +162,7 @@ mod tests {
         image
     }
 
-    fn ask(components: &[(&str, i8, Option<&str>)], strict: bool) -> DescribeClientQuotasResponse {
+    fn describe_with(components: &[(&str, i8, Option<&str>)], strict: bool) -> DescribeClientQuotasResponse {
         let component = |(kind, match_type, name): &(&str, i8, Option<&str>)| ComponentData {
             entity_type: (*kind).to_owned(),
             match_type: *match_type,
@@ -174,7 +174,7 @@ mod tests {
 
     #[test]
     fn strict_filters_match_only_entities_without_other_components() {
-        let found = |components: &[_], strict| ask(components, strict).entries.unwrap().len();
+        let found = |components: &[_], strict| describe_with(components, strict).entries.unwrap().len();
         assert_eq!([found(&[], false), found(&[], true)], [6, 0]);
         let alice = ("user", 0, Some("alice"));
         assert_eq!([found(&[alice], false), found(&[alice], true)], [3, 1]);
@@ -197,8 +197,8 @@ mod tests {
             (&[("user", 3, None)], ErrorCode::InvalidRequest),
             (&[("ip", 2, None), ("user", 2, None)], ErrorCode::InvalidRequest),
         ] {
-            let answer = ask(components, true);
-            assert_eq!((answer.error_code, answer.entries), (code.code(), None), "{components:?}");
+            let response = describe_with(components, true);
+            assert_eq!((response.error_code, response.entries), (code.code(), None), "{components:?}");
         }
     }
 }

@@ -53,7 +53,7 @@ pub async fn describe(broker: Arc<Broker>, call: Call, request: DescribeClusterR
         controller_id: controller_of(&broker, &image, &call.origin.listener),
         brokers: brokers.collect(),
         cluster_authorized_operations: if request.include_cluster_authorized_operations {
-            cluster_operations(&broker.rights(&call.origin))
+            cluster_operations(&broker.permissions(&call.origin))
         } else {
             NO_OPERATIONS
         },
@@ -92,7 +92,7 @@ pub async fn describe_controllers(
         controller_id: broker.controller.leadership().borrow().leader.unwrap_or(BrokerId::NONE).get(),
         brokers: controllers.collect(),
         cluster_authorized_operations: if request.include_cluster_authorized_operations {
-            cluster_operations(&broker.rights(&call.origin))
+            cluster_operations(&broker.permissions(&call.origin))
         } else {
             NO_OPERATIONS
         },
@@ -114,7 +114,7 @@ fn replica(progress: ReplicaProgress) -> ReplicaState {
 pub async fn describe_quorum(broker: Arc<Broker>, _: Call, request: DescribeQuorumRequest) -> DescribeQuorumResponse {
     // Only the leader knows the progress of the other replicas.
     let (error_code, error_message) = match broker.controller.describe_quorum(request.clone()).await {
-        Ok(Some(answer)) => return answer,
+        Ok(Some(response)) => return response,
         Ok(None) => (ErrorCode::None.code(), None),
         // Clients stop at the error code. Diagnostic tools also get this node's local view of the quorum.
         Err(refusal) => (refusal.code.code(), Some(refusal.text())),
@@ -168,8 +168,8 @@ pub async fn init_producer_id(
         producer_epoch: -1,
         ..InitProducerIdResponse::default()
     };
-    let rights = broker.rights(&call.origin);
-    let barred = match &request.transactional_id {
+    let rights = broker.permissions(&call.origin);
+    let authorized = match &request.transactional_id {
         Some(id) => rights.check(Operation::Write, ResourceType::TransactionalId, id).and_then(|()| {
             let may_prepare = |id| rights.check(Operation::TwoPhaseCommit, ResourceType::TransactionalId, id);
             if request.enable2_pc { may_prepare(id) } else { Ok(()) }
@@ -182,7 +182,7 @@ pub async fn init_producer_id(
         }
         None => Err(ErrorCode::ClusterAuthorizationFailed),
     };
-    if let Err(code) = barred {
+    if let Err(code) = authorized {
         return refuse(code);
     }
     if (request.producer_id < 0) != (request.producer_epoch < 0) {

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::call::Call;
-use super::screening::{may_alter_configs, may_describe_configs, rights_here};
-use crate::runtime::access::Rights;
+use super::screening::{locally_enforced_rights, may_alter_configs, may_describe_configs};
+use crate::runtime::access::Permissions;
 use crate::runtime::broker::Broker;
 use crate::runtime::config_rules::{TableRules, with_dynamic};
-use crate::runtime::origin::Face;
-use crate::runtime::partition::off_the_worker;
+use crate::runtime::origin::ListenerRole;
+use crate::runtime::partition::run_blocking;
 use logbus_config::describe::{self, ConfigEntry};
 use logbus_credentials::LISTENER_SETTINGS;
 use logbus_model::acl::Operation;
@@ -35,9 +35,9 @@ fn invalid(text: impl Into<String>) -> Refusal {
 /// Handles DescribeConfigs. Returns the requested configs of each resource, or all if none are named.
 pub async fn describe(broker: Arc<Broker>, call: Call, request: DescribeConfigsRequest) -> DescribeConfigsResponse {
     let image = broker.metadata.image();
-    let rights = broker.access.rights(&image, &call.origin);
+    let rights = broker.access.permissions(&image, &call.origin);
     let results = request.resources.into_iter().map(|resource| {
-        let described = may_describe(&rights, &resource).and_then(|()| entries(&broker, &image, &resource));
+        let described = authorize_describe(&rights, &resource).and_then(|()| entries(&broker, &image, &resource));
         let wanted = resource.configuration_keys.filter(|keys| !keys.is_empty());
         let (error, configs) = match described {
             Ok(entries) => (None, entries),
@@ -59,7 +59,7 @@ pub async fn describe(broker: Arc<Broker>, call: Call, request: DescribeConfigsR
     DescribeConfigsResponse { results: results.collect(), ..DescribeConfigsResponse::default() }
 }
 
-fn may_describe(rights: &Rights, resource: &DescribeConfigsResource) -> Result<(), Refusal> {
+fn authorize_describe(rights: &Permissions, resource: &DescribeConfigsResource) -> Result<(), Refusal> {
     let may = match ConfigKind::from_code(resource.resource_type) {
         Some(kind) => may_describe_configs(rights, kind, &resource.resource_name),
         None if resource.resource_type == BROKER_LOGGER => may_describe_configs(rights, ConfigKind::Broker, ""),
@@ -111,7 +111,7 @@ fn entries(
 }
 
 fn described_entry(entry: ConfigEntry, synonyms: bool, documentation: bool) -> DescribeConfigsResourceResult {
-    let told = |synonym: describe::Synonym| DescribeConfigsSynonym {
+    let to_synonym = |synonym: describe::Synonym| DescribeConfigsSynonym {
         name: synonym.name,
         value: synonym.value,
         source: synonym.source as i8,
@@ -122,7 +122,7 @@ fn described_entry(entry: ConfigEntry, synonyms: bool, documentation: bool) -> D
         read_only: entry.read_only,
         config_source: entry.source as i8,
         is_sensitive: entry.is_sensitive,
-        synonyms: if synonyms { entry.synonyms.into_iter().map(told).collect() } else { Vec::new() },
+        synonyms: if synonyms { entry.synonyms.into_iter().map(to_synonym).collect() } else { Vec::new() },
         config_type: entry.kind.map_or(0, |kind| kind as i8),
         documentation: documentation.then_some(entry.doc).flatten().map(str::to_owned),
     }
@@ -146,19 +146,19 @@ async fn alter(
     validate_only: bool,
     replace_all: bool,
 ) -> Vec<Outcome> {
-    let mut times: BTreeMap<(i8, String), usize> = BTreeMap::new();
+    let mut occurrences: BTreeMap<(i8, String), usize> = BTreeMap::new();
     for change in &changes {
-        *times.entry((change.kind, change.name.clone())).or_default() += 1;
+        *occurrences.entry((change.kind, change.name.clone())).or_default() += 1;
     }
-    let (own, here) = (broker.rights(&call.origin), rights_here(broker, &call.origin));
-    let rights = Asking { own, here, face: call.origin.face };
+    let (own, here) = (broker.permissions(&call.origin), locally_enforced_rights(broker, &call.origin));
+    let rights = AlterPermissions { broker: own, controller: here, face: call.origin.face };
     let mut outcomes: Vec<Option<Result<(), Refusal>>> = Vec::new();
     let mut sent = Vec::new();
     for change in &changes {
-        let checked = if times[&(change.kind, change.name.clone())] > 1 {
+        let checked = if occurrences[&(change.kind, change.name.clone())] > 1 {
             Err(invalid("Each resource must appear at most once."))
         } else {
-            check(broker, &rights, change, replace_all)
+            validate_change(broker, &rights, change, replace_all)
         };
         match checked {
             Ok(alteration) => {
@@ -193,17 +193,22 @@ async fn alter(
 }
 
 /// The client's permissions, for changes that this broker authorizes and for those that the controller applies.
-struct Asking {
-    own: Rights,
-    here: Rights,
+struct AlterPermissions {
+    broker: Permissions,
+    controller: Permissions,
     /// The listener role. A broker accepts only its own broker configs, whereas a controller accepts those of any
     /// broker.
-    face: Face,
+    face: ListenerRole,
 }
 
-fn check(broker: &Broker, rights: &Asking, change: &Change, replace_all: bool) -> Result<AlterConfigs, Refusal> {
+fn validate_change(
+    broker: &Broker,
+    rights: &AlterPermissions,
+    change: &Change,
+    replace_all: bool,
+) -> Result<AlterConfigs, Refusal> {
     if change.kind == BROKER_LOGGER {
-        return Err(match rights.own.allow_cluster(Operation::AlterConfigs) {
+        return Err(match rights.broker.allow_cluster(Operation::AlterConfigs) {
             true => invalid("This broker has no loggers to alter."),
             false => ErrorCode::ClusterAuthorizationFailed.into(),
         });
@@ -225,10 +230,14 @@ fn check(broker: &Broker, rights: &Asking, change: &Change, replace_all: bool) -
     if !nulls.is_empty() {
         return Err(invalid(format!("Null value not supported for : {}", nulls.join(", "))));
     }
-    may_alter_configs(if kind == ConfigKind::Broker { &rights.own } else { &rights.here }, kind, &change.name)?;
+    may_alter_configs(
+        if kind == ConfigKind::Broker { &rights.broker } else { &rights.controller },
+        kind,
+        &change.name,
+    )?;
     if kind == ConfigKind::Broker && !change.name.is_empty() {
         match change.name.parse::<i32>() {
-            Ok(id) if id == broker.id.get() || rights.face == Face::Controller => {}
+            Ok(id) if id == broker.id.get() || rights.face == ListenerRole::Controller => {}
             Ok(id) => return Err(invalid(format!("Unexpected broker id, expected {}, but received {id}", broker.id))),
             Err(_) => return Err(invalid(format!("Node id must be an integer, but it is: {}", change.name))),
         }
@@ -239,34 +248,34 @@ fn check(broker: &Broker, rights: &Asking, change: &Change, replace_all: bool) -
     });
     let resource = ConfigResource::new(kind, &change.name);
     let alteration = AlterConfigs { resource, edits: edits.collect::<Result<_, Refusal>>()?, replace_all };
-    if kind == ConfigKind::Broker && rights.face == Face::Broker {
-        check_own(broker, &alteration)?;
+    if kind == ConfigKind::Broker && rights.face == ListenerRole::Broker {
+        validate_broker_change(broker, &alteration)?;
     }
     Ok(alteration)
 }
 
 /// Validates a broker config change locally, because the controller cannot see the properties file that it overrides
 /// (`ConfigAdminManager.validateBrokerConfigChange`).
-fn check_own(broker: &Broker, alteration: &AlterConfigs) -> Result<(), Refusal> {
+fn validate_broker_change(broker: &Broker, alteration: &AlterConfigs) -> Result<(), Refusal> {
     let (image, rules) = (broker.metadata.image(), TableRules::new((*broker.config).clone()));
     let defaults = Defaults { num_partitions: 1, replication_factor: 1 };
     let ctx = Context { image: &image, rules: &*rules, defaults };
     let decision = alter_configs(&ctx, std::slice::from_ref(alteration), false);
     decision.answer.into_iter().collect::<Result<(), Refusal>>()?;
-    let of_tls = |edit: &ConfigEdit| LISTENER_SETTINGS.iter().any(|name| edit.name.ends_with(name));
-    if !alteration.edits.iter().any(of_tls) {
+    let affects_tls = |edit: &ConfigEdit| LISTENER_SETTINGS.iter().any(|name| edit.name.ends_with(name));
+    if !alteration.edits.iter().any(affects_tls) {
         return Ok(());
     }
     let mut next = (*image).clone();
     for record in &decision.records {
-        next.apply(record, &mut MetadataChanges::default()).map_err(|why| invalid(why.to_string()))?;
+        next.apply(record, &mut MetadataChanges::default()).map_err(|cause| invalid(cause.to_string()))?;
     }
-    let then = with_dynamic(&broker.config, &next, broker.id);
-    let check = || broker.peers.check_listeners(&broker.in_force.load(), &then);
-    off_the_worker(check).map_err(|why| invalid(format!("Invalid dynamic configuration: {why}")))
+    let next_config = with_dynamic(&broker.config, &next, broker.id);
+    let check = || broker.peers.check_listeners(&broker.in_force.load(), &next_config);
+    run_blocking(check).map_err(|cause| invalid(format!("Invalid dynamic configuration: {cause}")))
 }
 
-fn told(outcome: &Result<(), Refusal>) -> (i16, Option<String>) {
+fn error_fields(outcome: &Result<(), Refusal>) -> (i16, Option<String>) {
     match outcome {
         Ok(()) => (0, None),
         Err(refusal) => (refusal.code.code(), Some(refusal.text())),
@@ -287,7 +296,7 @@ pub async fn alter_incrementally(
     });
     let outcomes = alter(&broker, &call, changes.collect(), request.validate_only, false).await;
     let responses = outcomes.into_iter().map(|(outcome, resource_type, resource_name)| {
-        let (error_code, error_message) = told(&outcome);
+        let (error_code, error_message) = error_fields(&outcome);
         AlterConfigsResourceResponse { error_code, error_message, resource_type, resource_name }
     });
     IncrementalAlterConfigsResponse { responses: responses.collect(), ..IncrementalAlterConfigsResponse::default() }
@@ -307,7 +316,7 @@ pub async fn alter_all(
     });
     let outcomes = alter(&broker, &call, changes.collect(), request.validate_only, true).await;
     let responses = outcomes.into_iter().map(|(outcome, resource_type, resource_name)| {
-        let (error_code, error_message) = told(&outcome);
+        let (error_code, error_message) = error_fields(&outcome);
         AlterConfigsResourceResponse { error_code, error_message, resource_type, resource_name }
     });
     AlterConfigsResponse { responses: responses.collect(), ..AlterConfigsResponse::default() }

@@ -37,23 +37,23 @@ pub fn find_coordinator(
 }
 
 fn locate(topics: &dyn InternalTopics, cx: &RequestContext, key_type: i8, key: &str) -> (ErrorCode, Endpoint) {
-    let nobody = Endpoint { node_id: -1, host: String::new(), port: -1 };
+    let no_node = Endpoint { node_id: -1, host: String::new(), port: -1 };
     let (topic, kind) = match key_type {
         0 => (OFFSETS_TOPIC, ResourceType::Group),
         TRANSACTION => (TRANSACTIONS_TOPIC, ResourceType::TransactionalId),
-        _ => return (ErrorCode::InvalidRequest, nobody),
+        _ => return (ErrorCode::InvalidRequest, no_node),
     };
     if let Err(code) = cx.rights.check(Operation::Describe, kind, key) {
-        return (code, nobody);
+        return (code, no_node);
     }
     let Some(partitions) = topics.partitions(topic) else {
         topics.request_creation(topic);
-        return (ErrorCode::CoordinatorNotAvailable, nobody);
+        return (ErrorCode::CoordinatorNotAvailable, no_node);
     };
     let partition = partition_for_coordinator(key, partitions);
     match topics.leader(topic, partition) {
         Some(node) => (ErrorCode::None, node),
-        None => (ErrorCode::CoordinatorNotAvailable, nobody),
+        None => (ErrorCode::CoordinatorNotAvailable, no_node),
     }
 }
 
@@ -67,7 +67,7 @@ mod tests {
     #[derive(Default)]
     struct Cluster {
         partitions: Option<i32>,
-        asked: AtomicUsize,
+        creation_requests: AtomicUsize,
     }
 
     impl InternalTopics for Cluster {
@@ -78,11 +78,11 @@ mod tests {
             (partition != 1).then(|| Endpoint { node_id: partition, host: topic.into(), port: 9 })
         }
         fn request_creation(&self, _: &str) {
-            self.asked.fetch_add(1, Ordering::Relaxed);
+            self.creation_requests.fetch_add(1, Ordering::Relaxed);
         }
     }
 
-    fn ask(cluster: &Cluster, version: i16, key_type: i8, keys: &[&str]) -> FindCoordinatorResponse {
+    fn find(cluster: &Cluster, version: i16, key_type: i8, keys: &[&str]) -> FindCoordinatorResponse {
         let request = FindCoordinatorRequest {
             key: keys[0].into(),
             key_type,
@@ -94,39 +94,39 @@ mod tests {
     #[test]
     fn coordinator_is_the_leader_of_the_keys_partition() {
         let cluster = Cluster { partitions: Some(50), ..Cluster::default() };
-        let old = ask(&cluster, 2, 0, &["console-consumer-1"]);
+        let old = find(&cluster, 2, 0, &["console-consumer-1"]);
         assert_eq!((old.error_code, old.node_id, &*old.host, old.port), (0, 24, OFFSETS_TOPIC, 9));
         assert_eq!(old.error_message.as_deref(), Some("NONE"));
-        let new = ask(&cluster, 4, 0, &["a", "b"]);
+        let new = find(&cluster, 4, 0, &["a", "b"]);
         assert_eq!(new.coordinators.iter().map(|c| c.node_id).collect::<Vec<_>>(), [97 % 50, 98 % 50]);
     }
 
     #[test]
     fn transactional_ids_map_to_the_transaction_topic() {
         let cluster = Cluster { partitions: Some(50), ..Cluster::default() };
-        let found = &ask(&cluster, 6, TRANSACTION, &["a"]).coordinators[0];
+        let found = &find(&cluster, 6, TRANSACTION, &["a"]).coordinators[0];
         assert_eq!((found.error_code, found.node_id, &*found.host), (0, 97 % 50, TRANSACTIONS_TOPIC));
     }
 
     #[test]
     fn requests_creation_of_a_missing_topic() {
         let cluster = Cluster::default();
-        let answer = ask(&cluster, 6, 0, &["g"]);
-        let found = &answer.coordinators[0];
+        let response = find(&cluster, 6, 0, &["g"]);
+        let found = &response.coordinators[0];
         assert_eq!((found.error_code, found.node_id, found.port), (15, -1, -1));
-        assert_eq!(cluster.asked.load(Ordering::Relaxed), 1);
+        assert_eq!(cluster.creation_requests.load(Ordering::Relaxed), 1);
     }
 
     #[test]
     fn leaderless_partition_has_no_coordinator() {
         let cluster = Cluster { partitions: Some(2), ..Cluster::default() };
-        assert_eq!(ask(&cluster, 4, 0, &["a"]).coordinators[0].error_code, 15);
+        assert_eq!(find(&cluster, 4, 0, &["a"]).coordinators[0].error_code, 15);
     }
 
     #[test]
     fn rejects_other_key_types() {
         let cluster = Cluster { partitions: Some(1), ..Cluster::default() };
-        assert_eq!(ask(&cluster, 6, 2, &["g:t:0"]).coordinators[0].error_code, 42);
-        assert_eq!(ask(&cluster, 1, 9, &["g"]).error_code, 42);
+        assert_eq!(find(&cluster, 6, 2, &["g:t:0"]).coordinators[0].error_code, 42);
+        assert_eq!(find(&cluster, 1, 9, &["g"]).error_code, 42);
     }
 }

@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use super::table::{Api, Quota, TABLE};
-use crate::runtime::origin::Face;
+use crate::runtime::origin::ListenerRole;
 use logbus_wire::api::ApiKey;
 
 /// Renders `docs/apis.md`. A test checks the committed copy, and `UPDATE_GOLDEN=1` regenerates it.
@@ -34,8 +34,8 @@ pub fn apis_markdown() -> String {
 fn row(out: &mut String, api: &Api) {
     let versions = api.key.versions();
     let listener = match api.faces {
-        [Face::Broker] => "broker",
-        [Face::Controller] => "controller",
+        [ListenerRole::Broker] => "broker",
+        [ListenerRole::Controller] => "controller",
         _ => "both",
     };
     let rights: Vec<String> = api.rights.iter().map(|(right, on)| format!("{} {}", right.word(), on.word())).collect();

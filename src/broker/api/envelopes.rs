@@ -7,13 +7,13 @@ use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 
-use super::call::{Answer, Call, Dispatched};
+use super::call::{Call, Dispatched, Reply};
 use super::log_limit::limited;
 use super::refusals::Refuse;
 use super::response::Chunk;
 use super::screening::{Screened, Screening, screen};
 use super::table::Api;
-use crate::runtime::access::Rights;
+use crate::runtime::access::Permissions;
 use crate::runtime::broker::Broker;
 use crate::runtime::controller::Controller;
 use crate::runtime::controller_link::{Enveloped, Forwarded};
@@ -24,18 +24,18 @@ use logbus_wire::api::ApiKey;
 use logbus_wire::messages::envelope::{EnvelopeRequest, EnvelopeResponse};
 use logbus_wire::schema::Request;
 
-type Deciding = Pin<Box<dyn Future<Output = EnvelopeResponse> + Send>>;
+type EnvelopeFuture = Pin<Box<dyn Future<Output = EnvelopeResponse> + Send>>;
 
 /// Runs a forwarded request on the controller and wraps the response in an envelope.
-pub type Decide = fn(Controller, Enveloped, Asker) -> Deciding;
+pub type Decide = fn(Controller, Enveloped, ForwardedClient) -> EnvelopeFuture;
 
 /// The permissions of the original client, as evaluated by this controller.
-pub struct Asker {
-    rights: Rights,
+pub struct ForwardedClient {
+    rights: Permissions,
     image: Arc<MetadataImage>,
 }
 
-fn refused(code: ErrorCode) -> EnvelopeResponse {
+fn envelope_error(code: ErrorCode) -> EnvelopeResponse {
     EnvelopeResponse { response_data: None, error_code: code.code() }
 }
 
@@ -49,46 +49,46 @@ pub async fn serve(
     request: EnvelopeRequest,
     forwarded: fn(ApiKey) -> Option<&'static Api>,
 ) -> EnvelopeResponse {
-    let Some(controller) = broker.controller.local().cloned() else { return refused(ErrorCode::NotController) };
+    let Some(controller) = broker.controller.local().cloned() else { return envelope_error(ErrorCode::NotController) };
     let enveloped = match Enveloped::open(&request) {
         Ok(enveloped) => enveloped,
         Err(e) => {
             limited!(warn, "rejected an invalid Envelope request: {e}");
-            return refused(ErrorCode::InvalidRequest);
+            return envelope_error(ErrorCode::InvalidRequest);
         }
     };
     let Some((api, decide)) = forwarded(enveloped.key).and_then(|api| Some((api, api.decide?))) else {
         limited!(warn, key = %enveloped.key, "rejected an Envelope request for an API that cannot be forwarded");
-        return refused(ErrorCode::InvalidRequest);
+        return envelope_error(ErrorCode::InvalidRequest);
     };
     let image = broker.metadata.image();
     let rights = if broker.access.is_on() {
         let (principal, peer) = (enveloped.principal.clone(), SocketAddr::new(enveloped.client, 0));
-        let (asked, client_id) = (Some(enveloped.key), None);
+        let (inner_key, client_id) = (Some(enveloped.key), None);
         let origin =
-            Arc::new(Origin { principal, peer, client_id, is_own: false, api: asked, ..(*call.origin).clone() });
-        let rights = broker.access.rights(&image, &origin);
+            Arc::new(Origin { principal, peer, client_id, is_own: false, api: inner_key, ..(*call.origin).clone() });
+        let rights = broker.access.permissions(&image, &origin);
         if let Some(refuse) = api.cluster_denial(&rights) {
-            return refused_inside(enveloped, origin, refuse);
+            return reject_inner_request(enveloped, origin, refuse);
         }
         rights
     } else {
-        Rights::ALL
+        Permissions::ALL
     };
-    decide(controller, enveloped, Asker { rights, image }).await
+    decide(controller, enveloped, ForwardedClient { rights, image }).await
 }
 
 /// Rejects the inner request with a response that is relayed unchanged to the client.
-fn refused_inside(enveloped: Enveloped, origin: Arc<Origin>, refuse: Refuse) -> EnvelopeResponse {
+fn reject_inner_request(enveloped: Enveloped, origin: Arc<Origin>, refuse: Refuse) -> EnvelopeResponse {
     let Enveloped { key, version, correlation_id, .. } = enveloped;
     let call = Call { key, version, correlation_id, origin };
     match refuse(&call, enveloped.body) {
-        Dispatched::Now(Answer::Send(response)) => match response.chunks.first() {
+        Dispatched::Now(Reply::Send(response)) => match response.chunks.first() {
             // Skip the length prefix.
             Some(Chunk::Bytes(bytes)) => EnvelopeResponse { response_data: Some(bytes.slice(4..)), error_code: 0 },
-            _ => refused(ErrorCode::ClusterAuthorizationFailed),
+            _ => envelope_error(ErrorCode::ClusterAuthorizationFailed),
         },
-        _ => refused(ErrorCode::ClusterAuthorizationFailed),
+        _ => envelope_error(ErrorCode::ClusterAuthorizationFailed),
     }
 }
 
@@ -96,41 +96,41 @@ fn refused_inside(enveloped: Enveloped, origin: Arc<Origin>, refuse: Refuse) -> 
 pub fn decide_whole<R: Forwarded<Response: Send> + Send>(
     controller: Controller,
     enveloped: Enveloped,
-    asker: Asker,
-) -> Deciding {
-    decide::<R>(controller, enveloped, asker, |_, _, _, _| Screening::Allowed)
+    client: ForwardedClient,
+) -> EnvelopeFuture {
+    decide::<R>(controller, enveloped, client, |_, _, _, _| Screening::Allowed)
 }
 
 /// Runs only the authorized entries of a request.
 pub fn decide_screened<R: Screened<Response: Send>>(
     controller: Controller,
     enveloped: Enveloped,
-    asker: Asker,
-) -> Deciding {
-    decide::<R>(controller, enveloped, asker, screen::<R>)
+    client: ForwardedClient,
+) -> EnvelopeFuture {
+    decide::<R>(controller, enveloped, client, screen::<R>)
 }
 
-type Screen<R> = fn(&mut R, &Principal, &Rights, &MetadataImage) -> Screening<<R as Request>::Response>;
+type Screen<R> = fn(&mut R, &Principal, &Permissions, &MetadataImage) -> Screening<<R as Request>::Response>;
 
 fn decide<R: Forwarded<Response: Send> + Send>(
     controller: Controller,
     mut enveloped: Enveloped,
-    asker: Asker,
+    client: ForwardedClient,
     screen: Screen<R>,
-) -> Deciding {
+) -> EnvelopeFuture {
     Box::pin(async move {
         let mut request = match R::read(&mut enveloped.body, enveloped.version) {
             Ok(request) => request,
             Err(e) => {
                 limited!(warn, key = %enveloped.key, "rejected an Envelope request with a malformed inner request: {e}");
-                return refused(ErrorCode::InvalidRequest);
+                return envelope_error(ErrorCode::InvalidRequest);
             }
         };
-        let screening = screen(&mut request, &enveloped.principal, &asker.rights, &asker.image);
+        let screening = screen(&mut request, &enveloped.principal, &client.rights, &client.image);
         let requester = enveloped.requester();
         match screening.run(|| request.decide_for(controller, &requester)).await {
             Ok(done) => enveloped.answer(&done.answer),
-            Err(refusal) => refused(refusal.code),
+            Err(refusal) => envelope_error(refusal.code),
         }
     })
 }

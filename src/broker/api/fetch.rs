@@ -1,7 +1,7 @@
 //! Fetch (API 1): fetch sessions, long polling, and responses that reference file ranges.
 
-mod answer;
 mod changes;
+mod respond;
 mod targets;
 
 use std::sync::Arc;
@@ -10,16 +10,16 @@ use std::time::Duration;
 use parking_lot::MutexGuard;
 use tokio::time::{Instant, timeout_at};
 
-use super::call::{Answer, Call, Dispatched, Service, decoded};
-use super::fetch_replicas::{FollowerOf, leader_only, preferred_replica, wait_as_follower};
+use super::call::{Call, Dispatched, Reply, Service, decoded};
+use super::fetch_replicas::{FetchingFollower, leader_only, preferred_replica, wait_as_follower};
 use super::response::Response;
 use crate::runtime::broker::Broker;
-use crate::runtime::partition::{FetchWait, Partition, ReadAnswer, ReadRequest};
+use crate::runtime::partition::{FetchWait, Partition, ReadRequest, ReadResult};
 use crate::runtime::session_changes::SessionChanges;
 use crate::runtime::waiters::WaitingFetch;
 use logbus_log::FileSlice;
 use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset, TimestampMs, Uuid};
-use logbus_state::fetch_session::{FetchKey, FetchMode, FetchWant, Looked, SessionRequest};
+use logbus_state::fetch_session::{FetchKey, FetchMode, PartitionFetchParams, PartitionReadOutcome, SessionRequest};
 use logbus_state::partition::Isolation;
 use logbus_state::replication::Throttle;
 use logbus_wire::codec::Reader;
@@ -33,11 +33,11 @@ const FETCH_BY_ID: i16 = 13;
 /// One partition to fetch.
 struct Target {
     key: FetchKey,
-    want: FetchWant,
+    want: PartitionFetchParams,
     slot: usize,
     partition: Result<Arc<Partition>, ErrorCode>,
     /// The high watermark last sent to the follower.
-    told: Offset,
+    sent_high_watermark: Offset,
     /// The preferred read replica for a consumer.
     preferred: Option<BrokerId>,
     /// Whether the replication throttle applies (KIP-73).
@@ -47,11 +47,11 @@ struct Target {
 }
 
 /// The result of reading one partition.
-struct Read {
+struct PartitionRead {
     data: PartitionData,
     records: Option<FileSlice>,
     /// The readable end offset at the time of the read. A wait resumes from here.
-    seen: Offset,
+    readable_end: Offset,
 }
 
 struct Fetch {
@@ -61,7 +61,7 @@ struct Fetch {
     targets: Vec<Target>,
     isolation: Isolation,
     leader_only: bool,
-    follower: Option<FollowerOf>,
+    follower: Option<FetchingFollower>,
     /// Change notifications for a follower's fetch session.
     session_changes: Option<Arc<SessionChanges>>,
     min_bytes: usize,
@@ -75,9 +75,10 @@ pub fn serve(service: &mut Service, call: Call, input: Reader) -> Dispatched {
 }
 
 fn handle(broker: &Arc<Broker>, call: &Call, request: FetchRequest) -> Dispatched {
-    let follower = FollowerOf::request(broker, call.version, &request);
-    let of_quota = if follower.is_none() { broker.quotas.fetch_at_most(&call.origin) } else { usize::MAX };
-    let max_bytes = usize::try_from(request.max_bytes).unwrap_or(0).min(broker.settings.fetch_max_bytes).min(of_quota);
+    let follower = FetchingFollower::from_request(broker, call.version, &request);
+    let quota_limit = if follower.is_none() { broker.quotas.fetch_at_most(&call.origin) } else { usize::MAX };
+    let max_bytes =
+        usize::try_from(request.max_bytes).unwrap_or(0).min(broker.settings.fetch_max_bytes).min(quota_limit);
     let min_bytes = usize::try_from(request.min_bytes).unwrap_or(0).min(max_bytes);
     let max_wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0));
     let isolation = match (follower, request.isolation_level) {
@@ -86,7 +87,7 @@ fn handle(broker: &Arc<Broker>, call: &Call, request: FetchRequest) -> Dispatche
         (None, _) => Isolation::ReadUncommitted,
     };
     let by_id = call.version >= FETCH_BY_ID;
-    let wants = wants(&request);
+    let wants = requested_partitions(&request);
     let mut forgotten = Vec::new();
     for t in &request.forgotten_topics_data {
         let topic: Arc<str> = Arc::from(t.topic.as_str());
@@ -102,7 +103,7 @@ fn handle(broker: &Arc<Broker>, call: &Call, request: FetchRequest) -> Dispatche
             }
             None => Vec::new(),
         };
-        let asked = SessionRequest {
+        let session_request = SessionRequest {
             id: request.session_id,
             epoch: request.session_epoch,
             wants: &wants,
@@ -111,7 +112,7 @@ fn handle(broker: &Arc<Broker>, call: &Call, request: FetchRequest) -> Dispatche
             privileged: follower.is_some(),
             changed: &changed,
         };
-        sessions.plan(&asked, fresh_id, TimestampMs::steady()).map(|(mode, plan)| {
+        sessions.plan(&session_request, fresh_id, TimestampMs::steady()).map(|(mode, plan)| {
             let session_changes = follower.and_then(|_| sessions.attached(mode.session_id()).cloned());
             (mode, plan, session_changes)
         })
@@ -120,7 +121,7 @@ fn handle(broker: &Arc<Broker>, call: &Call, request: FetchRequest) -> Dispatche
         Ok(planned) => planned,
         Err(code) => {
             let response = FetchResponse { error_code: code.code(), ..Default::default() };
-            return Dispatched::Now(Answer::Send(Response::encode(
+            return Dispatched::Now(Reply::Send(Response::encode(
                 &response,
                 call.key,
                 call.version,
@@ -145,8 +146,8 @@ fn handle(broker: &Arc<Broker>, call: &Call, request: FetchRequest) -> Dispatche
         fetch.choose_replicas(&request.rack_id);
     }
     let reads = fetch.read(follower);
-    if fetch.is_enough(&reads) || max_wait.is_zero() {
-        return Dispatched::Now(fetch.answer(reads));
+    if fetch.is_satisfied(&reads) || max_wait.is_zero() {
+        return Dispatched::Now(fetch.respond(reads));
     }
     let deadline = Instant::now() + max_wait;
     match fetch.session_changes.clone() {
@@ -159,12 +160,12 @@ fn key(topic_id: Uuid, topic: &Arc<str>, partition: i32) -> FetchKey {
     FetchKey { topic_id, topic: Arc::clone(topic), partition }
 }
 
-fn wants(request: &FetchRequest) -> Vec<(FetchKey, FetchWant)> {
+fn requested_partitions(request: &FetchRequest) -> Vec<(FetchKey, PartitionFetchParams)> {
     let mut wants = Vec::with_capacity(request.topics.len());
     for topic in &request.topics {
         let name: Arc<str> = Arc::from(topic.topic.as_str());
         for p in &topic.partitions {
-            let want = FetchWant {
+            let want = PartitionFetchParams {
                 current_leader_epoch: p.current_leader_epoch,
                 fetch_offset: p.fetch_offset,
                 last_fetched_epoch: p.last_fetched_epoch,
@@ -182,25 +183,25 @@ fn fresh_session_id() -> i32 {
     ((Uuid::random().0 as u32) & 0x7fff_ffff).max(1) as i32
 }
 
-impl Read {
+impl PartitionRead {
     fn bytes(&self) -> usize {
         self.records.as_ref().map_or(0, |slice| slice.len)
     }
 
     /// Classifies the read, which determines the partition's position in the session's next fetch.
-    fn looked(&self, target: &Target) -> Looked {
-        if self.records.is_some() || self.data.error_code != 0 || self.has_news() {
-            Looked::Served
-        } else if self.seen.get() > target.want.fetch_offset {
-            Looked::Starved
+    fn outcome(&self, target: &Target) -> PartitionReadOutcome {
+        if self.records.is_some() || self.data.error_code != 0 || self.has_urgent_fields() {
+            PartitionReadOutcome::Served
+        } else if self.readable_end.get() > target.want.fetch_offset {
+            PartitionReadOutcome::Starved
         } else {
-            Looked::Quiet
+            PartitionReadOutcome::Quiet
         }
     }
 
     /// Returns whether the read has a diverging epoch or a preferred replica, which the client must receive
     /// immediately.
-    fn has_news(&self) -> bool {
+    fn has_urgent_fields(&self) -> bool {
         self.data.diverging_epoch != EpochEndOffset::default() || self.data.preferred_read_replica >= 0
     }
 }
@@ -218,19 +219,19 @@ impl Fetch {
 
     /// Reads every partition once, within the response size limit. If `progress_of` is set, records that follower's
     /// fetch offsets.
-    fn read(&self, noted: Option<FollowerOf>) -> Vec<Read> {
+    fn read(&self, progress_of: Option<FetchingFollower>) -> Vec<PartitionRead> {
         let (mut left, mut is_first) = (self.max_bytes, true);
-        let mut bound = self.throttle().map_or(i64::MAX, |mut throttle| throttle.left(TimestampMs::steady()));
-        let mut reads: Vec<Read> = Vec::with_capacity(self.targets.len());
+        let mut throttle_budget = self.throttle().map_or(i64::MAX, |mut throttle| throttle.left(TimestampMs::steady()));
+        let mut reads: Vec<PartitionRead> = Vec::with_capacity(self.targets.len());
         for target in &self.targets {
-            let held_back = target.throttled && bound <= 0;
-            let read = self.read_one(target, left, is_first, held_back, noted);
+            let is_throttled = target.throttled && throttle_budget <= 0;
+            let read = self.read_one(target, left, is_first, is_throttled, progress_of);
             let bytes = read.bytes();
             is_first &= read.records.is_none();
             left = left.saturating_sub(bytes);
             if target.throttled {
                 // This way a response exceeds the throttle by at most one partition's data.
-                bound = bound.saturating_sub(i64::try_from(bytes).unwrap_or(i64::MAX));
+                throttle_budget = throttle_budget.saturating_sub(i64::try_from(bytes).unwrap_or(i64::MAX));
             }
             reads.push(read);
         }
@@ -242,12 +243,12 @@ impl Fetch {
         target: &Target,
         left: usize,
         is_first: bool,
-        held_back: bool,
-        noted: Option<FollowerOf>,
-    ) -> Read {
+        is_throttled: bool,
+        progress_of: Option<FetchingFollower>,
+    ) -> PartitionRead {
         let want = &target.want;
         // A redirected or throttled partition gets offsets but no records.
-        let (max_bytes, at_least_one) = match target.preferred.is_some() || held_back {
+        let (max_bytes, at_least_one) = match target.preferred.is_some() || is_throttled {
             false => (left.min(usize::try_from(want.max_bytes).unwrap_or(0)), is_first),
             true => (0, false),
         };
@@ -259,54 +260,56 @@ impl Fetch {
             current_epoch: LeaderEpoch(want.current_leader_epoch),
             last_fetched_epoch: LeaderEpoch(want.last_fetched_epoch),
             leader_only: self.leader_only,
-            follower: noted.map(|follower| follower.read(want.log_start_offset)),
+            follower: progress_of.map(|follower| follower.read(want.log_start_offset)),
         };
         let index = target.key.partition;
         let outcome = target.partition.as_ref().map_err(|code| *code).and_then(|p| p.read(&request));
         match outcome {
-            Ok(answer) => Self::found(index, answer, target.preferred),
-            Err(code) => self.refused(target, code),
+            Ok(answer) => Self::from_log_read(index, answer, target.preferred),
+            Err(code) => self.error_read(target, code),
         }
     }
 
     /// Locks the leader replication throttle, if it applies to any of the partitions.
     fn throttle(&self) -> Option<MutexGuard<'_, Throttle>> {
-        let is_bounded = self.targets.iter().any(|target| target.throttled);
-        is_bounded.then(|| self.broker.replication.throttles().leader.lock())
+        let is_throttled = self.targets.iter().any(|target| target.throttled);
+        is_throttled.then(|| self.broker.replication.throttles().leader.lock())
     }
 
-    fn found(index: i32, answer: ReadAnswer, preferred: Option<BrokerId>) -> Read {
-        let aborted = answer.aborted.map(|list| {
+    fn from_log_read(index: i32, result: ReadResult, preferred: Option<BrokerId>) -> PartitionRead {
+        let aborted = result.aborted.map(|list| {
             let entry = |txn: logbus_log::AbortedTxn| AbortedTransaction {
                 producer_id: txn.producer_id.get(),
                 first_offset: txn.first_offset.get(),
             };
             list.into_iter().map(entry).collect()
         });
-        let diverging_epoch = answer
+        let diverging_epoch = result
             .diverging
             .map_or_else(EpochEndOffset::default, |(e, o)| EpochEndOffset { epoch: e.get(), end_offset: o.get() });
         let data = PartitionData {
             partition_index: index,
-            high_watermark: answer.high_watermark.get(),
-            last_stable_offset: answer.last_stable.get(),
-            log_start_offset: answer.log_start.get(),
+            high_watermark: result.high_watermark.get(),
+            last_stable_offset: result.last_stable.get(),
+            log_start_offset: result.log_start.get(),
             diverging_epoch,
             aborted_transactions: aborted,
             preferred_read_replica: preferred.map_or(-1, BrokerId::get),
             ..Default::default()
         };
-        Read { data, records: answer.records, seen: answer.readable_end }
+        PartitionRead { data, records: result.records, readable_end: result.readable_end }
     }
 
-    fn refused(&self, target: &Target, code: ErrorCode) -> Read {
+    fn error_read(&self, target: &Target, code: ErrorCode) -> PartitionRead {
         self.broker.metrics.fetch_failed(code);
         if let Ok(partition) = &target.partition {
             self.broker.metrics.refused_of(&partition.name().topic, |refused| refused.fetch += 1);
         }
         let (key, index) = (&target.key, target.key.partition);
         let code = match code {
-            ErrorCode::CorruptMessage if target.partition.as_ref().is_ok_and(|p| self.broker.damaged(p)) => {
+            ErrorCode::CorruptMessage
+                if target.partition.as_ref().is_ok_and(|p| self.broker.handle_corrupt_replica(p)) =>
+            {
                 // Another replica, which has an intact copy, will become the leader.
                 ErrorCode::NotLeaderOrFollower
             }
@@ -323,7 +326,7 @@ impl Fetch {
             ..Default::default()
         };
         if matches!(code, ErrorCode::NotLeaderOrFollower | ErrorCode::FencedLeaderEpoch)
-            && let Some((leader, epoch)) = self.broker.leader_to_name(&key.topic, key.topic_id, index)
+            && let Some((leader, epoch)) = self.broker.leader_hint(&key.topic, key.topic_id, index)
         {
             data.current_leader = LeaderIdAndEpoch { leader_id: leader.get(), leader_epoch: epoch.get() };
         }
@@ -332,49 +335,49 @@ impl Fetch {
         {
             self.broker.replicas.partition_failed(partition);
         }
-        Read { data, records: None, seen: Offset::NONE }
+        PartitionRead { data, records: None, readable_end: Offset::NONE }
     }
 
     /// Returns whether to respond now: there are enough bytes, or something that the client must receive immediately.
-    fn is_enough(&self, reads: &[Read]) -> bool {
-        let bytes: usize = reads.iter().map(Read::bytes).sum();
-        let urgent = |r: &Read| r.data.error_code != 0 || r.has_news();
+    fn is_satisfied(&self, reads: &[PartitionRead]) -> bool {
+        let bytes: usize = reads.iter().map(PartitionRead::bytes).sum();
+        let urgent = |r: &PartitionRead| r.data.error_code != 0 || r.has_urgent_fields();
         // A follower's session may have unchanged partitions that are not among the targets.
         let is_empty = self.targets.is_empty() && self.session_changes.is_none();
         is_empty || bytes >= self.min_bytes.max(1) || self.min_bytes == 0 || reads.iter().any(urgent)
     }
 
-    async fn wait(self, mut reads: Vec<Read>, deadline: Instant) -> Answer {
+    async fn wait(self, mut reads: Vec<PartitionRead>, deadline: Instant) -> Reply {
         loop {
-            let have: usize = reads.iter().map(Read::bytes).sum();
-            let waiter = WaitingFetch::new(i64::try_from(self.min_bytes.saturating_sub(have)).unwrap_or(i64::MAX));
-            let held_back = self.throttle().map_or(0, |mut throttle| throttle.wait_ms(TimestampMs::steady()));
+            let buffered: usize = reads.iter().map(PartitionRead::bytes).sum();
+            let waiter = WaitingFetch::new(i64::try_from(self.min_bytes.saturating_sub(buffered)).unwrap_or(i64::MAX));
+            let throttle_wait_ms = self.throttle().map_or(0, |mut throttle| throttle.wait_ms(TimestampMs::steady()));
             for (target, read) in self.targets.iter().zip(&reads) {
                 if let Ok(partition) = &target.partition
-                    && (held_back == 0 || !target.throttled)
+                    && (throttle_wait_ms == 0 || !target.throttled)
                 {
                     let wait = FetchWait {
                         isolation: self.isolation,
-                        seen: read.seen,
+                        seen: read.readable_end,
                         leader_only: self.leader_only,
-                        told: target.told,
+                        told: target.sent_high_watermark,
                     };
                     partition.wait_for_bytes(&waiter, &wait);
                 }
             }
             // Wake up as soon as the throttle allows more data.
-            let until = match u64::try_from(held_back) {
+            let until = match u64::try_from(throttle_wait_ms) {
                 Ok(ms @ 1..) => deadline.min(Instant::now() + Duration::from_millis(ms)),
                 _ => deadline,
             };
-            let must_answer = match self.follower {
+            let must_respond = match self.follower {
                 None => timeout_at(deadline, waiter.wait()).await.is_err(),
                 Some(_) => wait_as_follower(&waiter, until).await && (until == deadline || Instant::now() < until),
             };
             drop(waiter);
             reads = self.read(None);
-            if must_answer || self.is_enough(&reads) {
-                return self.answer(reads);
+            if must_respond || self.is_satisfied(&reads) {
+                return self.respond(reads);
             }
         }
     }

@@ -108,12 +108,12 @@ impl FetchEncoder {
             snapshot_id: data.snapshot_id.clone(),
             ..Default::default()
         };
-        let tail = self.tail(&tagged, &PartitionData::default());
+        let tail = self.tagged_fields(&tagged, &PartitionData::default());
         self.out.put(&tail);
     }
 
     /// Returns the encoded tagged fields of `value`. `bare` is the same value without them.
-    fn tail<T: logbus_wire::schema::Wire>(&self, value: &T, bare: &T) -> Writer {
+    fn tagged_fields<T: logbus_wire::schema::Wire>(&self, value: &T, bare: &T) -> Writer {
         let (mut with, mut without) = (Writer::new(), Writer::new());
         value.encode(&mut with, FetchResponse::ctx(self.version));
         bare.encode(&mut without, FetchResponse::ctx(self.version));
@@ -143,7 +143,7 @@ impl FetchEncoder {
                 self.out.put_uvarint(0);
             } else {
                 let tagged = FetchResponse { node_endpoints: nodes, ..Default::default() };
-                let tail = self.tail(&tagged, &FetchResponse::default());
+                let tail = self.tagged_fields(&tagged, &FetchResponse::default());
                 self.out.put(&tail);
             }
         }
@@ -163,7 +163,7 @@ mod tests {
     use logbus_wire::messages::fetch::{AbortedTransaction, FetchableTopicResponse};
 
     /// Returns the bytes of a response, including the contents of its file ranges.
-    fn flat(response: &Response) -> Vec<u8> {
+    fn flatten(response: &Response) -> Vec<u8> {
         let mut out = Vec::new();
         for chunk in &response.chunks {
             match chunk {
@@ -223,7 +223,7 @@ mod tests {
                     encoder.end_topic();
                 }
                 assert_eq!(encoder.record_bytes(), 16);
-                let written = flat(&encoder.finish(nodes.clone()));
+                let written = flatten(&encoder.finish(nodes.clone()));
                 let read = |records: &Option<FileSlice>| {
                     let mut copy = vec![0; records.as_ref().map_or(0, |r| r.len)];
                     records.as_ref().map(|r| r.read_exact_at(&mut copy, 0));
@@ -239,7 +239,7 @@ mod tests {
                 });
                 let responses = responses.collect();
                 let whole = FetchResponse { session_id: 5, responses, node_endpoints: nodes, ..Default::default() };
-                let expected = flat(&Response::encode(&whole, ApiKey::Fetch, version, 11));
+                let expected = flatten(&Response::encode(&whole, ApiKey::Fetch, version, 11));
                 assert_eq!(written, expected, "version {version}");
             }
         }

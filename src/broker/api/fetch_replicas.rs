@@ -14,32 +14,32 @@ use logbus_wire::messages::fetch::FetchRequest;
 
 /// How long a new high watermark waits for records to be sent with. A busy partition sends it with the next records,
 /// and followers of an idle partition still get it promptly.
-pub(super) const NEWS_DELAY: Duration = Duration::from_millis(5);
+pub(super) const HIGH_WATERMARK_DELAY: Duration = Duration::from_millis(5);
 
 /// The first version in which consumers support fetching from followers.
-const KNOWS_REPLICAS: i16 = 11;
+const FETCH_FROM_FOLLOWER_VERSION: i16 = 11;
 
 /// The follower that sent a fetch.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct FollowerOf {
+pub(super) struct FetchingFollower {
     id: BrokerId,
     broker_epoch: i64,
-    standing: ReplicaEligibility,
+    eligibility: ReplicaEligibility,
     now: TimestampMs,
 }
 
-impl FollowerOf {
+impl FetchingFollower {
     /// Returns the follower that sent a request, or `None` for a consumer.
-    pub(super) fn request(broker: &Broker, version: i16, request: &FetchRequest) -> Option<FollowerOf> {
+    pub(super) fn from_request(broker: &Broker, version: i16, request: &FetchRequest) -> Option<FetchingFollower> {
         let (id, broker_epoch) = match version {
             15.. => (request.replica_state.replica_id, request.replica_state.replica_epoch),
             _ => (request.replica_id, -1),
         };
         let id = BrokerId(id);
-        (id.get() >= 0).then(|| FollowerOf {
+        (id.get() >= 0).then(|| FetchingFollower {
             id,
             broker_epoch,
-            standing: broker.standing(id),
+            eligibility: broker.replica_eligibility(id),
             now: TimestampMs::steady(),
         })
     }
@@ -55,7 +55,7 @@ impl FollowerOf {
             id: self.id,
             broker_epoch: self.broker_epoch,
             log_start: Offset(log_start),
-            standing: self.standing,
+            standing: self.eligibility,
             now: self.now,
         }
     }
@@ -63,7 +63,7 @@ impl FollowerOf {
 
 /// Returns whether only the leader may serve the fetch.
 pub(super) const fn leader_only(version: i16, is_follower: bool) -> bool {
-    is_follower || version < KNOWS_REPLICAS
+    is_follower || version < FETCH_FROM_FOLLOWER_VERSION
 }
 
 /// Waits for records or a new high watermark. Returns `true` if the response must be sent even without enough data.
@@ -74,7 +74,7 @@ pub(super) async fn wait_as_follower(waiter: &FetchWaiter, deadline: Instant) ->
         () = waiter.wait_for_news() => {}
         () = sleep_until(deadline) => return true,
     }
-    timeout_at(deadline.min(Instant::now() + NEWS_DELAY), waiter.wait()).await.is_err()
+    timeout_at(deadline.min(Instant::now() + HIGH_WATERMARK_DELAY), waiter.wait()).await.is_err()
 }
 
 /// Returns the most caught-up replica in the client's rack that has the offset, or `None` if this broker should serve

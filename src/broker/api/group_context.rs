@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use crate::runtime::access::Rights;
+use crate::runtime::access::Permissions;
 use logbus_model::{PartitionId, Uuid};
 
 /// The client and version of a request.
@@ -16,7 +16,7 @@ pub struct RequestContext {
     /// The client's address as Java prints it, `/127.0.0.1`.
     pub client_host: String,
     /// The client's permissions.
-    pub rights: Rights,
+    pub rights: Permissions,
 }
 
 impl RequestContext {
@@ -26,7 +26,7 @@ impl RequestContext {
             api_version,
             client_id: client_id.unwrap_or_default().to_owned(),
             client_host: format!("/{peer}"),
-            rights: Rights::ALL,
+            rights: Permissions::ALL,
         }
     }
 }

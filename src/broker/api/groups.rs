@@ -25,7 +25,7 @@ use logbus_wire::messages::sync_group::{SyncGroupRequest, SyncGroupResponse};
 const CLASSIC: &str = "classic";
 
 /// Checks that the client is authorized to be a member of a group.
-fn may_join(cx: &RequestContext, group: &str) -> Result<(), ErrorCode> {
+fn authorize_member(cx: &RequestContext, group: &str) -> Result<(), ErrorCode> {
     cx.rights.check(Operation::Read, ResourceType::Group, group)
 }
 
@@ -40,7 +40,7 @@ pub async fn join_group(
     request: JoinGroupRequest,
 ) -> JoinGroupResponse {
     let version = cx.api_version;
-    if let Err(code) = may_join(cx, &request.group_id) {
+    if let Err(code) = authorize_member(cx, &request.group_id) {
         return JoinGroupResponse {
             error_code: code.code(),
             generation_id: -1,
@@ -49,7 +49,7 @@ pub async fn join_group(
         };
     }
     let protocols = request.protocols.into_iter();
-    let answer = coordinator
+    let result = coordinator
         .join_with_reason(
             Join {
                 group: request.group_id,
@@ -65,7 +65,7 @@ pub async fn join_group(
                     request.rebalance_timeout_ms
                 },
                 protocol_type: request.protocol_type,
-                protocols: protocols.map(|p| Protocol { name: p.name.into(), metadata: own(&p.metadata) }).collect(),
+                protocols: protocols.map(|p| Protocol { name: p.name.into(), metadata: detach(&p.metadata) }).collect(),
                 fresh_id: uuid::Uuid::new_v4().to_string(),
                 requires_known_member_id: version >= 4,
                 supports_skip_assignment: version >= 9,
@@ -73,32 +73,32 @@ pub async fn join_group(
             request.reason.as_deref(),
         )
         .await;
-    join_response(version, answer)
+    join_response(version, result)
 }
 
-fn join_response(version: i16, answer: JoinAnswer) -> JoinGroupResponse {
+fn join_response(version: i16, result: JoinAnswer) -> JoinGroupResponse {
     let member = |m: logbus_state::groups::JoinedMember| JoinGroupResponseMember {
         member_id: text(m.member_id),
         group_instance_id: m.instance_id.map(text),
         metadata: m.metadata,
     };
-    let protocol_name = answer.protocol.map(text);
+    let protocol_name = result.protocol.map(text);
     JoinGroupResponse {
         throttle_time_ms: 0,
-        error_code: answer.error as i16,
-        generation_id: answer.generation,
-        protocol_type: answer.protocol_type.map(text),
+        error_code: result.error as i16,
+        generation_id: result.generation,
+        protocol_type: result.protocol_type.map(text),
         // Before version 7 the name cannot be null.
         protocol_name: if version < 7 { Some(protocol_name.unwrap_or_default()) } else { protocol_name },
-        leader: text(answer.leader),
-        skip_assignment: answer.skip_assignment,
-        member_id: text(answer.member_id),
-        members: answer.members.into_iter().map(member).collect(),
+        leader: text(result.leader),
+        skip_assignment: result.skip_assignment,
+        member_id: text(result.member_id),
+        members: result.members.into_iter().map(member).collect(),
     }
 }
 
 /// Copies bytes that the group retains for a member's lifetime. A slice of the frame would keep its whole buffer alive.
-fn own(part: &Bytes) -> Bytes {
+fn detach(part: &Bytes) -> Bytes {
     Bytes::copy_from_slice(part)
 }
 
@@ -113,10 +113,10 @@ pub async fn sync_group(
         let error_code = ErrorCode::InconsistentGroupProtocol as i16;
         return SyncGroupResponse { error_code, ..SyncGroupResponse::default() };
     }
-    if let Err(code) = may_join(cx, &request.group_id) {
+    if let Err(code) = authorize_member(cx, &request.group_id) {
         return SyncGroupResponse { error_code: code.code(), ..SyncGroupResponse::default() };
     }
-    let answer = coordinator
+    let result = coordinator
         .sync(Sync {
             group: request.group_id,
             generation: request.generation_id,
@@ -124,15 +124,15 @@ pub async fn sync_group(
             instance_id: request.group_instance_id,
             protocol_type: request.protocol_type,
             protocol: request.protocol_name,
-            assignments: request.assignments.into_iter().map(|a| (a.member_id, own(&a.assignment))).collect(),
+            assignments: request.assignments.into_iter().map(|a| (a.member_id, detach(&a.assignment))).collect(),
         })
         .await;
     SyncGroupResponse {
         throttle_time_ms: 0,
-        error_code: answer.error as i16,
-        protocol_type: answer.protocol_type.map(text),
-        protocol_name: answer.protocol.map(text),
-        assignment: answer.assignment,
+        error_code: result.error as i16,
+        protocol_type: result.protocol_type.map(text),
+        protocol_name: result.protocol.map(text),
+        assignment: result.assignment,
     }
 }
 
@@ -142,7 +142,7 @@ pub async fn heartbeat(
     cx: &RequestContext,
     request: HeartbeatRequest,
 ) -> HeartbeatResponse {
-    if let Err(code) = may_join(cx, &request.group_id) {
+    if let Err(code) = authorize_member(cx, &request.group_id) {
         return HeartbeatResponse { throttle_time_ms: 0, error_code: code.code() };
     }
     let code = coordinator
@@ -162,7 +162,7 @@ pub async fn leave_group(
     cx: &RequestContext,
     request: LeaveGroupRequest,
 ) -> LeaveGroupResponse {
-    if let Err(code) = may_join(cx, &request.group_id) {
+    if let Err(code) = authorize_member(cx, &request.group_id) {
         return LeaveGroupResponse { error_code: code.code(), ..LeaveGroupResponse::default() };
     }
     let single = cx.api_version < 3;
@@ -176,19 +176,19 @@ pub async fn leave_group(
         .map(|m| Leaving { member_id: m.member_id.clone(), instance_id: m.group_instance_id.clone() })
         .collect();
     let reasons: Vec<_> = leaving.iter().map(|m| m.reason.clone()).collect();
-    let answer = coordinator.leave_with_reasons(Leave { group: request.group_id, members }, &reasons).await;
-    let mut response = LeaveGroupResponse { error_code: answer.error as i16, ..LeaveGroupResponse::default() };
+    let result = coordinator.leave_with_reasons(Leave { group: request.group_id, members }, &reasons).await;
+    let mut response = LeaveGroupResponse { error_code: result.error as i16, ..LeaveGroupResponse::default() };
     if single {
-        if answer.error == ErrorCode::None {
-            response.error_code = answer.members.first().map_or(0, |code| *code as i16);
+        if result.error == ErrorCode::None {
+            response.error_code = result.members.first().map_or(0, |code| *code as i16);
         }
     } else {
-        let member = |(who, code): (MemberIdentity, ErrorCode)| MemberResponse {
-            member_id: who.member_id,
-            group_instance_id: who.group_instance_id,
+        let member = |(identity, code): (MemberIdentity, ErrorCode)| MemberResponse {
+            member_id: identity.member_id,
+            group_instance_id: identity.group_instance_id,
             error_code: code as i16,
         };
-        response.members = leaving.into_iter().zip(answer.members).map(member).collect();
+        response.members = leaving.into_iter().zip(result.members).map(member).collect();
     }
     response
 }

@@ -25,8 +25,8 @@ pub async fn describe(broker: Arc<Broker>, _: Call, request: DescribeLogDirsRequ
         request.topics.map(|topics| topics.into_iter().map(|t| (t.topic, t.partitions)).collect());
     let dirs = broker.replicas.dirs();
     let results = dirs.iter().map(|dir| describe_dir(&broker, dir, wanted.as_ref()));
-    let left_out = dirs.left_out().iter().map(|path| offline(path));
-    DescribeLogDirsResponse { results: results.chain(left_out).collect(), ..Default::default() }
+    let unopened = dirs.left_out().iter().map(|path| offline(path));
+    DescribeLogDirsResponse { results: results.chain(unopened).collect(), ..Default::default() }
 }
 
 fn offline(path: &Path) -> DescribeLogDirsResult {
@@ -43,7 +43,7 @@ fn describe_dir(broker: &Broker, dir: &LogDir, wanted: Option<&BTreeMap<String, 
     }
     let log_dir = dir.path().to_string_lossy().into_owned();
     let mut topics: BTreeMap<String, Vec<DescribeLogDirsPartition>> = BTreeMap::new();
-    let asked = |name: &TopicPartition| {
+    let is_requested = |name: &TopicPartition| {
         wanted.is_none_or(|w| w.get(name.topic.as_str()).is_some_and(|ps| ps.contains(&name.partition)))
     };
     let entry = |name: &TopicPartition, size: u64, lag: i64| DescribeLogDirsPartition {
@@ -55,19 +55,19 @@ fn describe_dir(broker: &Broker, dir: &LogDir, wanted: Option<&BTreeMap<String, 
     let mut add = |name: &TopicPartition, entry: DescribeLogDirsPartition| {
         topics.entry(name.topic.as_str().to_owned()).or_default().push(entry);
     };
-    for partition in broker.replicas.all().iter().filter(|p| *p.log_dir() == *dir.path() && asked(p.name())) {
+    for partition in broker.replicas.all().iter().filter(|p| *p.log_dir() == *dir.path() && is_requested(p.name())) {
         let (size, lag) = {
             let inner = partition.lock();
             (inner.log.size(), inner.state.high_watermark() - inner.log.end_offset())
         };
-        let is_uncleanable = broker.cleaner.is_set_aside(partition);
+        let is_uncleanable = broker.cleaner.is_uncleanable(partition);
         let name = partition.name();
         add(name, DescribeLogDirsPartition { is_uncleanable, ..entry(name, size, lag) });
     }
     for future in broker.replicas.futures().all().iter().filter(|f| f.log_dir() == dir.path()) {
         let partition = future.partition();
         // The future replica may have just replaced the current one.
-        if asked(partition.name()) && *partition.log_dir() != *dir.path() {
+        if is_requested(partition.name()) && *partition.log_dir() != *dir.path() {
             let lag = partition.lock().log.end_offset() - future.end();
             let name = partition.name();
             add(name, DescribeLogDirsPartition { is_future_key: true, ..entry(name, future.size(), lag) });
@@ -92,8 +92,8 @@ fn describe_dir(broker: &Broker, dir: &LogDir, wanted: Option<&BTreeMap<String, 
 /// Handles AlterReplicaLogDirs, with a result for each partition. The copy continues in the background.
 pub async fn alter(broker: Arc<Broker>, _: Call, request: AlterReplicaLogDirsRequest) -> AlterReplicaLogDirsResponse {
     // Cancelling a move blocks until its worker stops, and the worker may be waiting for the disk.
-    let answers = tokio::task::spawn_blocking(move || alter_each(&broker, request)).await;
-    let results = answers.unwrap_or_default().into_iter().map(|(topic_name, partitions)| {
+    let codes = tokio::task::spawn_blocking(move || alter_each(&broker, request)).await;
+    let results = codes.unwrap_or_default().into_iter().map(|(topic_name, partitions)| {
         let partitions = partitions.into_iter().map(|(partition_index, code)| AlterReplicaLogDirPartitionResult {
             partition_index,
             error_code: code.code(),
@@ -104,7 +104,7 @@ pub async fn alter(broker: Arc<Broker>, _: Call, request: AlterReplicaLogDirsReq
 }
 
 fn alter_each(broker: &Broker, request: AlterReplicaLogDirsRequest) -> BTreeMap<String, BTreeMap<i32, ErrorCode>> {
-    let mut answers: BTreeMap<String, BTreeMap<i32, ErrorCode>> = BTreeMap::new();
+    let mut codes: BTreeMap<String, BTreeMap<i32, ErrorCode>> = BTreeMap::new();
     for dir in request.dirs {
         let destination = destination(broker, Path::new(&dir.path));
         for topic in dir.topics {
@@ -114,11 +114,11 @@ fn alter_each(broker: &Broker, request: AlterReplicaLogDirsRequest) -> BTreeMap<
                     Ok(name) => broker.mover.alter(&TopicPartition::new(name.clone(), index), destination),
                     Err(_) => ErrorCode::UnknownTopicOrPartition,
                 };
-                answers.entry(topic.name.clone()).or_default().insert(index, code);
+                codes.entry(topic.name.clone()).or_default().insert(index, code);
             }
         }
     }
-    answers
+    codes
 }
 
 /// Finds the requested log directory, by the path that DescribeLogDirs reports or by its absolute path.

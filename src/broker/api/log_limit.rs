@@ -5,19 +5,19 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use crate::runtime::ration::Ration;
+use crate::runtime::log_rate_limiter::LogRateLimiter;
 
 /// The limit of one log statement: ten lines a minute.
-pub(crate) struct LogLimit(Mutex<Ration>);
+pub(crate) struct LogLimit(Mutex<LogRateLimiter>);
 
 impl LogLimit {
     pub(crate) const fn new() -> LogLimit {
-        LogLimit(Mutex::new(Ration::new(10, Duration::from_secs(60))))
+        LogLimit(Mutex::new(LogRateLimiter::new(10, Duration::from_secs(60))))
     }
 
     /// Returns how many lines were suppressed since the last one, or `None` if this one is suppressed too.
     pub(crate) fn admit(&self) -> Option<u64> {
-        self.0.lock().take(Instant::now())
+        self.0.lock().try_log(Instant::now())
     }
 }
 

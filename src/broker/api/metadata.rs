@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::call::{Answer, Call, Dispatched, Service};
+use super::call::{Call, Dispatched, Reply, Service};
 use super::response::Response;
 use super::topics::create_on_demand;
-use crate::runtime::access::Rights;
+use crate::runtime::access::Permissions;
 use crate::runtime::broker::Broker;
-use crate::runtime::response_cache::{Question, Stamp};
+use crate::runtime::response_cache::{CacheKey, Stamp};
 use logbus_model::acl::{Operation, ResourceType};
 use logbus_model::{BrokerId, ErrorCode, TopicName, Uuid};
 use logbus_state::access::CLUSTER;
@@ -30,7 +30,7 @@ use logbus_wire::schema::Message as _;
 pub(super) const NO_OPERATIONS: i32 = i32::MIN;
 
 /// Returns the client's authorized operations on the cluster as a bit field. It is 0 without Describe on the cluster.
-pub(super) fn cluster_operations(rights: &Rights) -> i32 {
+pub(super) fn cluster_operations(rights: &Permissions) -> i32 {
     if rights.allow_cluster(Operation::Describe) { rights.operations(ResourceType::Cluster, CLUSTER) } else { 0 }
 }
 
@@ -51,20 +51,20 @@ fn is_alive(image: &MetadataImage, id: BrokerId, listener: &str) -> bool {
     image.broker(id).is_some_and(|broker| !broker.fenced && broker.endpoint(listener).is_some())
 }
 
-fn raw(ids: impl IntoIterator<Item = BrokerId>) -> Vec<i32> {
+fn raw_ids(ids: impl IntoIterator<Item = BrokerId>) -> Vec<i32> {
     ids.into_iter().map(BrokerId::get).collect()
 }
 
 /// Returns the replicas whose broker is unavailable or whose log directory is offline.
-fn offline(image: &MetadataImage, partition: &PartitionImage, listener: &str) -> Vec<i32> {
-    let gone = |id: &BrokerId| {
+fn offline_replicas(image: &MetadataImage, partition: &PartitionImage, listener: &str) -> Vec<i32> {
+    let is_offline = |id: &BrokerId| {
         let dir = partition.directory_of(*id);
         let lost = image.broker(*id).is_some_and(|broker| {
             dir.is_some_and(|dir| dir.0 >= 100 && !broker.log_dirs.is_empty() && !broker.log_dirs.contains(&dir))
         });
         lost || !is_alive(image, *id, listener)
     };
-    raw(partition.replicas.iter().copied().filter(gone))
+    raw_ids(partition.replicas.iter().copied().filter(is_offline))
 }
 
 /// Returns the error for a partition's leader, or `ErrorCode::None` if clients can reach it.
@@ -79,7 +79,7 @@ fn leader_error(image: &MetadataImage, leader: BrokerId, listener: &str, knows_l
 /// Returns the brokers to list in a response: the unfenced ones, or all registered brokers if none is live, as when the
 /// last one stops or the first one starts. librdkafka forgets brokers that are not listed, and would never recover from
 /// an empty list.
-fn named_brokers(image: &MetadataImage, listener: &str) -> Vec<MetadataResponseBroker> {
+fn advertised_brokers(image: &MetadataImage, listener: &str) -> Vec<MetadataResponseBroker> {
     let is_any_in_service = image.brokers().any(|b| is_alive(image, b.id, listener));
     let named = image.brokers().filter(|b| !b.fenced || !is_any_in_service).filter_map(|b| {
         let endpoint = b.endpoint(listener)?;
@@ -93,7 +93,7 @@ fn named_brokers(image: &MetadataImage, listener: &str) -> Vec<MetadataResponseB
     named.collect()
 }
 
-fn topic_answer(image: &MetadataImage, topic: &TopicImage, call: &Call, operations: i32) -> MetadataResponseTopic {
+fn topic_response(image: &MetadataImage, topic: &TopicImage, call: &Call, operations: i32) -> MetadataResponseTopic {
     let partitions = topic.iter().map(|(index, partition)| {
         let error = leader_error(image, partition.leader, &call.origin.listener, call.version >= 6);
         MetadataResponsePartition {
@@ -101,9 +101,9 @@ fn topic_answer(image: &MetadataImage, topic: &TopicImage, call: &Call, operatio
             partition_index: index,
             leader_id: if error == ErrorCode::None { partition.leader.get() } else { BrokerId::NONE.get() },
             leader_epoch: partition.leader_epoch.get(),
-            replica_nodes: raw(partition.replicas.iter().copied()),
-            isr_nodes: raw(partition.isr.iter().copied()),
-            offline_replicas: offline(image, partition, &call.origin.listener),
+            replica_nodes: raw_ids(partition.replicas.iter().copied()),
+            isr_nodes: raw_ids(partition.isr.iter().copied()),
+            offline_replicas: offline_replicas(image, partition, &call.origin.listener),
         }
     });
     MetadataResponseTopic {
@@ -127,36 +127,36 @@ pub fn serve(service: &mut Service, call: Call, mut input: Reader) -> Dispatched
     // Defer the lookup until earlier requests on the connection complete, because one of them may create the topic.
     Dispatched::Later(Box::pin(async move {
         let (key, version, correlation_id) = (call.key, call.version, call.correlation_id);
-        let question = question(&broker, &call, input.rest());
-        if let Some(body) = broker.response_cache.get(broker.stamped_image().1, &question) {
-            return Answer::Send(Response::of_body(body, key, version, correlation_id));
+        let lookup_key = cache_key(&broker, &call, input.rest());
+        if let Some(body) = broker.response_cache.get(broker.stamped_image().1, &lookup_key) {
+            return Reply::Send(Response::of_body(body, key, version, correlation_id));
         }
         let request = match MetadataRequest::read(&mut input, version) {
             Ok(request) => request,
-            Err(e) => return Answer::Close(format!("{key} version {version}: {e}")),
+            Err(e) => return Reply::Close(format!("{key} version {version}: {e}")),
         };
         // Boxed, so that cache hits do not pay for the size of this future.
         let (response, stamp) = Box::pin(metadata(&broker, call, request)).await;
         let body = response.to_bytes(version);
         // Do not cache topic errors: auto-creation can change the result without a change to the image.
         if response.topics.iter().all(|topic| topic.error_code == ErrorCode::None.code()) {
-            broker.response_cache.put(stamp, &question, body.clone());
+            broker.response_cache.put(stamp, &lookup_key, body.clone());
         }
-        Answer::Send(Response::of_body(body, key, version, correlation_id))
+        Reply::Send(Response::of_body(body, key, version, correlation_id))
     }))
 }
 
 /// Returns the response cache key. With an authorizer it includes the principal and host, so that clients never share
 /// responses.
-fn question(broker: &Broker, call: &Call, body: Bytes) -> Question {
+fn cache_key(broker: &Broker, call: &Call, body: Bytes) -> CacheKey {
     if !broker.access.is_on() {
-        return call.question(body);
+        return call.cache_key(body);
     }
     let (principal, host) = (call.origin.principal.to_string(), call.origin.peer.ip().to_string());
     let lengths = [principal.len(), host.len()].map(|len| u32::try_from(len).unwrap_or(u32::MAX).to_be_bytes());
     let is_own = [u8::from(call.origin.is_own)];
-    let asked = [&is_own[..], &lengths.concat(), principal.as_bytes(), host.as_bytes(), &body].concat();
-    call.question(asked.into())
+    let key = [&is_own[..], &lengths.concat(), principal.as_bytes(), host.as_bytes(), &body].concat();
+    call.cache_key(key.into())
 }
 
 /// Builds the response, and returns the stamp of the image that it is based on.
@@ -172,19 +172,23 @@ async fn metadata(broker: &Arc<Broker>, call: Call, request: MetadataRequest) ->
         errors = create_missing(broker, &call, wanted).await;
     }
     let (image, stamp) = broker.stamped_image();
-    let rights = broker.access.rights(&image, &call.origin);
-    let look =
-        Look { image: &image, call: &call, rights: &rights, tells_rights: request.include_topic_authorized_operations };
+    let rights = broker.access.permissions(&image, &call.origin);
+    let view = TopicView {
+        image: &image,
+        call: &call,
+        rights: &rights,
+        include_operations: request.include_topic_authorized_operations,
+    };
     let topics = match &wanted {
         None => image
             .topics()
-            .filter(|topic| look.may_describe(topic.name.as_str()))
-            .map(|topic| look.topic(topic))
+            .filter(|topic| view.may_describe(topic.name.as_str()))
+            .map(|topic| view.topic(topic))
             .collect(),
-        Some(wanted) => wanted.iter().map(|topic| look.wanted(topic, &errors)).collect(),
+        Some(wanted) => wanted.iter().map(|topic| view.describe_requested(topic, &errors)).collect(),
     };
     let response = MetadataResponse {
-        brokers: named_brokers(&image, &call.origin.listener),
+        brokers: advertised_brokers(&image, &call.origin.listener),
         cluster_id: Some(broker.metadata.cluster_id().to_owned()),
         controller_id: reachable_controller(&image, stamp.controller, &call.origin.listener),
         topics,
@@ -199,49 +203,53 @@ async fn metadata(broker: &Arc<Broker>, call: Call, request: MetadataRequest) ->
 }
 
 /// The topics as one client is authorized to see them.
-struct Look<'a> {
+struct TopicView<'a> {
     image: &'a MetadataImage,
     call: &'a Call,
-    rights: &'a Rights,
+    rights: &'a Permissions,
     /// Whether the client requested its authorized operations.
-    tells_rights: bool,
+    include_operations: bool,
 }
 
-impl Look<'_> {
+impl TopicView<'_> {
     fn may_describe(&self, topic: &str) -> bool {
         self.rights.allow(Operation::Describe, ResourceType::Topic, topic)
     }
 
     /// Like `may_describe`, for a topic that the client explicitly requested by name or id.
-    fn shows(&self, topic: &str) -> bool {
+    fn authorize_describe(&self, topic: &str) -> bool {
         self.rights.grant(Operation::Describe, ResourceType::Topic, topic)
     }
 
     fn operations(&self, topic: &str) -> i32 {
-        if self.tells_rights { self.rights.operations(ResourceType::Topic, topic) } else { NO_OPERATIONS }
+        if self.include_operations { self.rights.operations(ResourceType::Topic, topic) } else { NO_OPERATIONS }
     }
 
     fn topic(&self, topic: &TopicImage) -> MetadataResponseTopic {
-        topic_answer(self.image, topic, self.call, self.operations(topic.name.as_str()))
+        topic_response(self.image, topic, self.call, self.operations(topic.name.as_str()))
     }
 
     /// Describes a requested topic. For an unauthorized topic, the result reveals neither whether it exists nor the
     /// name behind an id.
-    fn wanted(&self, wanted: &MetadataRequestTopic, errors: &BTreeMap<String, ErrorCode>) -> MetadataResponseTopic {
+    fn describe_requested(
+        &self,
+        wanted: &MetadataRequestTopic,
+        errors: &BTreeMap<String, ErrorCode>,
+    ) -> MetadataResponseTopic {
         let (by_id, version) = (!wanted.topic_id.is_zero(), self.call.version);
         match &wanted.name {
             // Topic ids were added in version 10, but are only usable since version 12 (KIP-516).
             _ if by_id && version < 12 => topic_error(wanted.name.clone(), wanted.topic_id, ErrorCode::InvalidRequest),
             None if !by_id && version < 12 => topic_error(Some(String::new()), Uuid::ZERO, ErrorCode::InvalidRequest),
             _ if by_id => match self.image.topic_by_id(wanted.topic_id) {
-                Some(topic) if !self.shows(topic.name.as_str()) => {
+                Some(topic) if !self.authorize_describe(topic.name.as_str()) => {
                     topic_error(None, wanted.topic_id, ErrorCode::TopicAuthorizationFailed)
                 }
                 Some(topic) => self.topic(topic),
                 None => topic_error(None, wanted.topic_id, ErrorCode::UnknownTopicId),
             },
             None => topic_error(None, Uuid::ZERO, ErrorCode::UnknownTopicId),
-            Some(name) if !self.shows(name) => MetadataResponseTopic {
+            Some(name) if !self.authorize_describe(name) => MetadataResponseTopic {
                 is_internal: false,
                 ..topic_error(Some(name.clone()), Uuid::ZERO, ErrorCode::TopicAuthorizationFailed)
             },
@@ -256,8 +264,8 @@ impl Look<'_> {
                         ErrorCode::TopicAuthorizationFailed => NO_OPERATIONS,
                         _ => self.operations(name),
                     };
-                    let told = topic_error(Some(name.clone()), Uuid::ZERO, unknown);
-                    MetadataResponseTopic { topic_authorized_operations, ..told }
+                    let error = topic_error(Some(name.clone()), Uuid::ZERO, unknown);
+                    MetadataResponseTopic { topic_authorized_operations, ..error }
                 }
             },
         }
@@ -280,18 +288,18 @@ async fn create_missing(
         let names = wanted.iter().filter(|topic| topic.topic_id.is_zero()).filter_map(|topic| topic.name.as_ref());
         names.filter(|name| TopicName::new(name).is_ok() && image.topic(name).is_none()).cloned().collect()
     };
-    let rights = broker.rights(&call.origin);
+    let rights = broker.permissions(&call.origin);
     let may = |operation, name: &str| rights.allow(operation, ResourceType::Topic, name);
     let seen = missing.into_iter().filter(|name| may(Operation::Describe, name));
     let may_create_all = rights.allow_cluster(Operation::Create);
-    let (made, barred): (Vec<String>, Vec<String>) =
+    let (allowed, denied): (Vec<String>, Vec<String>) =
         seen.partition(|name| may_create_all || rights.grant(Operation::Create, ResourceType::Topic, name));
     let mut errors: BTreeMap<String, ErrorCode> =
-        made.iter().map(|name| (name.clone(), ErrorCode::UnknownTopicOrPartition)).collect();
-    if !made.is_empty() {
-        errors.extend(create_on_demand(broker, call, made).await);
+        allowed.iter().map(|name| (name.clone(), ErrorCode::UnknownTopicOrPartition)).collect();
+    if !allowed.is_empty() {
+        errors.extend(create_on_demand(broker, call, allowed).await);
     }
-    errors.extend(barred.into_iter().map(|name| (name, ErrorCode::TopicAuthorizationFailed)));
+    errors.extend(denied.into_iter().map(|name| (name, ErrorCode::TopicAuthorizationFailed)));
     errors
 }
 
@@ -317,9 +325,9 @@ pub async fn describe_topic_partitions(
         return DescribeTopicPartitionsResponse { topics, ..DescribeTopicPartitionsResponse::default() };
     }
     let image = broker.metadata.image();
-    let rights = broker.access.rights(&image, &call.origin);
-    let asks_for_all = request.topics.is_empty();
-    let mut names: Vec<String> = if asks_for_all {
+    let rights = broker.access.permissions(&image, &call.origin);
+    let wants_all = request.topics.is_empty();
+    let mut names: Vec<String> = if wants_all {
         image.topics().map(|topic| topic.name.to_string()).collect()
     } else {
         request.topics.into_iter().map(|topic| topic.name).collect()
@@ -327,14 +335,14 @@ pub async fn describe_topic_partitions(
     names.sort();
     names.dedup();
     let may_describe = |name: &String| {
-        let asks = if asks_for_all { Rights::allow } else { Rights::grant };
-        asks(&rights, Operation::Describe, ResourceType::Topic, name)
+        let authorize = if wants_all { Permissions::allow } else { Permissions::grant };
+        authorize(&rights, Operation::Describe, ResourceType::Topic, name)
     };
-    let (names, barred): (Vec<String>, Vec<String>) = names.into_iter().partition(may_describe);
+    let (names, denied): (Vec<String>, Vec<String>) = names.into_iter().partition(may_describe);
     let (from_topic, from_partition) =
         request.cursor.map_or((String::new(), 0), |cursor| (cursor.topic_name, cursor.partition_index));
-    let most = broker.config.max_request_partition_size_limit().min(request.response_partition_limit).max(1);
-    let mut left = usize::try_from(most).unwrap_or(1);
+    let limit = broker.config.max_request_partition_size_limit().min(request.response_partition_limit).max(1);
+    let mut left = usize::try_from(limit).unwrap_or(1);
     let mut response = DescribeTopicPartitionsResponse::default();
     for name in names.into_iter().filter(|name| *name >= from_topic) {
         let first = if name == from_topic { usize::try_from(from_partition).unwrap_or(0) } else { 0 };
@@ -380,8 +388,8 @@ pub async fn describe_topic_partitions(
         name: Some(name),
         ..DescribeTopicPartitionsResponseTopic::default()
     };
-    let told = barred.into_iter().filter(|name| !asks_for_all && *name >= from_topic);
-    response.topics.extend(told.map(refused));
+    let reported = denied.into_iter().filter(|name| !wants_all && *name >= from_topic);
+    response.topics.extend(reported.map(refused));
     response
 }
 
@@ -397,11 +405,11 @@ fn partition_description(
         partition_index: at as i32,
         leader_id: if error == ErrorCode::None { partition.leader.get() } else { BrokerId::NONE.get() },
         leader_epoch: partition.leader_epoch.get(),
-        replica_nodes: raw(partition.replicas.iter().copied()),
-        isr_nodes: raw(partition.isr.iter().copied()),
-        eligible_leader_replicas: Some(raw(partition.elr().iter().copied())),
-        last_known_elr: Some(raw(partition.last_known_elr().iter().copied())),
-        offline_replicas: offline(image, partition, listener),
+        replica_nodes: raw_ids(partition.replicas.iter().copied()),
+        isr_nodes: raw_ids(partition.isr.iter().copied()),
+        eligible_leader_replicas: Some(raw_ids(partition.elr().iter().copied())),
+        last_known_elr: Some(raw_ids(partition.last_known_elr().iter().copied())),
+        offline_replicas: offline_replicas(image, partition, listener),
     }
 }
 
@@ -419,7 +427,7 @@ mod tests {
             let record = RegisterBrokerRecord { broker_id: id, end_points, fenced, ..Default::default() };
             image.apply(&MetadataRecord::RegisterBrokerRecord(record), &mut MetadataChanges::default()).unwrap();
         }
-        named_brokers(&image, "PLAINTEXT").into_iter().map(|broker| broker.node_id).collect()
+        advertised_brokers(&image, "PLAINTEXT").into_iter().map(|broker| broker.node_id).collect()
     }
 
     #[test]

@@ -11,7 +11,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::call::Call;
 use crate::runtime::broker::Broker;
-use crate::runtime::quorum::{FollowerFetch, Stretch};
+use crate::runtime::quorum::{FollowerFetch, MetadataFetchResult};
 use logbus_log::LogError;
 use logbus_log::storage::{CheckpointName, METADATA_DIR};
 use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset, Uuid};
@@ -27,7 +27,7 @@ use logbus_wire::messages::fetch_snapshot::{
 /// The only topic that controllers serve.
 const METADATA_TOPIC: &str = "__cluster_metadata";
 /// Maximum number of bytes in one response.
-const MOST: usize = 8 << 20;
+const MAX_RESPONSE_BYTES: usize = 8 << 20;
 
 fn host_and_port(address: &str) -> Option<(String, i32)> {
     let (host, port) = address.rsplit_once(':')?;
@@ -65,10 +65,10 @@ pub async fn fetch(broker: Arc<Broker>, call: Call, request: FetchRequest) -> Fe
         let (host, port) = host_and_port(&address)?;
         Some(NodeEndpoint { node_id: id.get(), host, port, rack: None })
     });
-    let answer =
+    let result =
         FetchableTopicResponse { topic: topic.topic.clone(), topic_id: topic.topic_id, partitions: vec![data] };
     FetchResponse {
-        responses: vec![answer],
+        responses: vec![result],
         node_endpoints: endpoint.into_iter().collect(),
         ..FetchResponse::default()
     }
@@ -76,25 +76,27 @@ pub async fn fetch(broker: Arc<Broker>, call: Call, request: FetchRequest) -> Fe
 
 /// Checks the request's leader epoch. A newer epoch is one that this node has not learned of yet.
 fn check_epoch(partition: &FetchPartition, leader: &LeaderIdAndEpoch) -> Result<(), ErrorCode> {
-    let asked = partition.current_leader_epoch;
-    if asked >= 0 && asked < leader.leader_epoch {
+    let requested = partition.current_leader_epoch;
+    if requested >= 0 && requested < leader.leader_epoch {
         return Err(ErrorCode::FencedLeaderEpoch);
     }
-    if asked > leader.leader_epoch {
+    if requested > leader.leader_epoch {
         return Err(ErrorCode::UnknownLeaderEpoch);
     }
     Ok(())
 }
 
 async fn read(broker: &Broker, request: &FetchRequest, partition: &FetchPartition, data: &mut PartitionData) {
-    let asker =
+    let replica =
         if request.replica_state.replica_id >= 0 { request.replica_state.replica_id } else { request.replica_id };
     let fetch = FollowerFetch {
-        id: BrokerId(asker),
+        id: BrokerId(replica),
         directory_id: partition.replica_directory_id,
         from: Offset(partition.fetch_offset.max(0)),
         last_epoch: LeaderEpoch(partition.last_fetched_epoch),
-        most: usize::try_from(partition.partition_max_bytes.min(request.max_bytes)).unwrap_or(0).clamp(1, MOST),
+        most: usize::try_from(partition.partition_max_bytes.min(request.max_bytes))
+            .unwrap_or(0)
+            .clamp(1, MAX_RESPONSE_BYTES),
     };
     let wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0));
     let deadline = Instant::now() + wait;
@@ -104,10 +106,10 @@ async fn read(broker: &Broker, request: &FetchRequest, partition: &FetchPartitio
         leadership.borrow_and_update();
         let stretch = match quorum.read_committed(&fetch) {
             Ok(stretch) => stretch,
-            Err(fault) => return failed(data, &fault),
+            Err(error) => return set_storage_error(data, &error),
         };
         match stretch {
-            Stretch::Batches { bytes, high_watermark, log_start } => {
+            MetadataFetchResult::Batches { bytes, high_watermark, log_start } => {
                 if bytes.is_empty() && Instant::now() < deadline {
                     // Applied records are published, so the image's offset signals that more are available.
                     let more = broker.metadata.wait_published(fetch.from.max(high_watermark));
@@ -123,23 +125,23 @@ async fn read(broker: &Broker, request: &FetchRequest, partition: &FetchPartitio
                 data.high_watermark = high_watermark.get();
                 data.log_start_offset = log_start.get();
             }
-            Stretch::Diverging { epoch, end } => {
+            MetadataFetchResult::Diverging { epoch, end } => {
                 data.diverging_epoch = EpochEndOffset { epoch: epoch.get(), end_offset: end.get() };
                 data.high_watermark = 0;
             }
-            Stretch::Snapshot(name) => {
+            MetadataFetchResult::Snapshot(name) => {
                 data.snapshot_id = SnapshotId { end_offset: name.end.get(), epoch: name.epoch.get() };
                 data.high_watermark = 0;
             }
-            Stretch::NotHere => data.error_code = ErrorCode::NotLeaderOrFollower.code(),
+            MetadataFetchResult::NotHere => data.error_code = ErrorCode::NotLeaderOrFollower.code(),
         }
         data.current_leader = leader(broker);
         return;
     }
 }
 
-fn failed(data: &mut PartitionData, fault: &LogError) {
-    tracing::error!("cannot read the metadata log: {fault}");
+fn set_storage_error(data: &mut PartitionData, error: &LogError) {
+    tracing::error!("cannot read the metadata log: {error}");
     data.error_code = ErrorCode::KafkaStorageError.code();
 }
 
@@ -153,7 +155,7 @@ pub async fn fetch_snapshot(broker: Arc<Broker>, _: Call, request: FetchSnapshot
     let [topic] = &request.topics[..] else { return refuse(ErrorCode::InvalidRequest) };
     let [partition] = &topic.partitions[..] else { return refuse(ErrorCode::InvalidRequest) };
     let now = leader(&broker);
-    let mut answer = FetchSnapshotResponsePartitionSnapshot {
+    let mut result = FetchSnapshotResponsePartitionSnapshot {
         index: partition.partition,
         snapshot_id: FetchSnapshotResponseSnapshotId {
             end_offset: partition.snapshot_id.end_offset,
@@ -163,35 +165,38 @@ pub async fn fetch_snapshot(broker: Arc<Broker>, _: Call, request: FetchSnapshot
         position: partition.position,
         ..FetchSnapshotResponsePartitionSnapshot::default()
     };
-    let most = usize::try_from(request.max_bytes).unwrap_or(0).clamp(1, MOST);
+    let limit = usize::try_from(request.max_bytes).unwrap_or(0).clamp(1, MAX_RESPONSE_BYTES);
     let outcome = if topic.name != METADATA_TOPIC || partition.partition != 0 {
         Err(ErrorCode::UnknownTopicOrPartition)
     } else if !broker.controller.leadership().borrow().active {
         Err(ErrorCode::NotLeaderOrFollower)
     } else {
-        piece(&broker, partition, most)
+        read_snapshot_chunk(&broker, partition, limit)
     };
     match outcome {
-        Ok((size, bytes)) => (answer.size, answer.unaligned_records) = (size, bytes),
-        Err(code) => answer.error_code = code.code(),
+        Ok((size, bytes)) => (result.size, result.unaligned_records) = (size, bytes),
+        Err(code) => result.error_code = code.code(),
     }
-    let topics = vec![FetchSnapshotResponseTopicSnapshot { name: topic.name.clone(), partitions: vec![answer] }];
+    let topics = vec![FetchSnapshotResponseTopicSnapshot { name: topic.name.clone(), partitions: vec![result] }];
     FetchSnapshotResponse { topics, ..FetchSnapshotResponse::default() }
 }
 
-fn piece(
+fn read_snapshot_chunk(
     broker: &Broker,
-    asked: &FetchSnapshotRequestPartitionSnapshot,
-    most: usize,
+    requested: &FetchSnapshotRequestPartitionSnapshot,
+    max_bytes: usize,
 ) -> Result<(i64, Bytes), ErrorCode> {
-    let name =
-        CheckpointName { end: Offset(asked.snapshot_id.end_offset), epoch: LeaderEpoch(asked.snapshot_id.epoch) };
+    let name = CheckpointName {
+        end: Offset(requested.snapshot_id.end_offset),
+        epoch: LeaderEpoch(requested.snapshot_id.epoch),
+    };
     let path = broker.config.metadata_log_dir().join(METADATA_DIR).join(name.file_name());
     // The snapshot may have been replaced by a newer one. The observer then starts over with a Fetch.
     let file = File::open(&path).map_err(|_| ErrorCode::SnapshotNotFound)?;
     let size = file.metadata().map_err(|_| ErrorCode::KafkaStorageError)?.len();
-    let position = u64::try_from(asked.position).ok().filter(|at| *at < size).ok_or(ErrorCode::PositionOutOfRange)?;
-    let mut bytes = vec![0; usize::try_from(size - position).unwrap_or(usize::MAX).min(most)];
+    let position =
+        u64::try_from(requested.position).ok().filter(|at| *at < size).ok_or(ErrorCode::PositionOutOfRange)?;
+    let mut bytes = vec![0; usize::try_from(size - position).unwrap_or(usize::MAX).min(max_bytes)];
     file.read_exact_at(&mut bytes, position).map_err(|_| ErrorCode::KafkaStorageError)?;
     Ok((i64::try_from(size).unwrap_or(i64::MAX), bytes.into()))
 }

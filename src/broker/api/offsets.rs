@@ -34,28 +34,28 @@ pub async fn offset_commit(
     request: OffsetCommitRequest,
 ) -> OffsetCommitResponse {
     let by_id = cx.api_version >= BY_ID;
-    let barred = cx.rights.check(Operation::Read, ResourceType::Group, &request.group_id).err();
+    let denied = cx.rights.check(Operation::Read, ResourceType::Group, &request.group_id).err();
     let mut response = OffsetCommitResponse::default();
     let mut offsets = Vec::new();
     // The (topic, partition) index in the response of each offset.
-    let mut places = Vec::new();
+    let mut slots = Vec::new();
     for topic in request.topics {
-        let found = if by_id { named(topics, topic.topic_id) } else { identified(topics, &topic.name) };
+        let found = if by_id { resolve_id(topics, topic.topic_id) } else { resolve_name(topics, &topic.name) };
         let unknown = if by_id { ErrorCode::UnknownTopicId } else { ErrorCode::UnknownTopicOrPartition };
         let name = found.as_ref().map_or(&*topic.name, |(name, _)| name);
         let may_read = || cx.rights.check(Operation::Read, ResourceType::Topic, name).err();
-        let barred = barred.or_else(|| if by_id && found.is_none() { None } else { may_read() });
+        let denied = denied.or_else(|| if by_id && found.is_none() { None } else { may_read() });
         let at = response.topics.len();
         let mut partitions = Vec::with_capacity(topic.partitions.len());
         for (index, part) in topic.partitions.into_iter().enumerate() {
             let refused = match &found {
-                _ if barred.is_some() => barred.unwrap_or(unknown),
+                _ if denied.is_some() => denied.unwrap_or(unknown),
                 None => unknown,
                 Some((name, _)) if !topics.has_partition(name, part.partition_index) => {
                     ErrorCode::UnknownTopicOrPartition
                 }
                 Some((name, topic_id)) => {
-                    places.push((at, index));
+                    slots.push((at, index));
                     offsets.push(PartitionCommit {
                         topic: Arc::clone(name),
                         topic_id: *topic_id,
@@ -88,20 +88,20 @@ pub async fn offset_commit(
             offsets,
         })
         .await;
-    for ((topic, partition), code) in places.into_iter().zip(codes) {
+    for ((topic, partition), code) in slots.into_iter().zip(codes) {
         response.topics[topic].partitions[partition].error_code = code as i16;
     }
     response
 }
 
 /// Resolves a topic id to its name and id.
-fn named(topics: &dyn TopicLookup, topic_id: Uuid) -> Option<(Arc<str>, Uuid)> {
+fn resolve_id(topics: &dyn TopicLookup, topic_id: Uuid) -> Option<(Arc<str>, Uuid)> {
     topics.topic_name(topic_id).map(|name| (name, topic_id))
 }
 
 /// Resolves a topic name to its name and id. The id ties the offset to the current topic, not to a later one with the
 /// same name.
-fn identified(topics: &dyn TopicLookup, name: &str) -> Option<(Arc<str>, Uuid)> {
+fn resolve_name(topics: &dyn TopicLookup, name: &str) -> Option<(Arc<str>, Uuid)> {
     topics.topic_id(name).map(|topic_id| (name.into(), topic_id))
 }
 
@@ -158,18 +158,18 @@ async fn fetch_group(
 ) -> OffsetFetchResponseGroup {
     let version = cx.api_version;
     let may_describe = |topic: &str| cx.rights.check(Operation::Describe, ResourceType::Topic, topic);
-    let OffsetFetchRequestGroup { group_id, topics: asked, .. } = request;
+    let OffsetFetchRequestGroup { group_id, topics: requested, .. } = request;
     let mut response = OffsetFetchResponseGroup { group_id, ..OffsetFetchResponseGroup::default() };
-    let barred = cx.rights.check(Operation::Describe, ResourceType::Group, &response.group_id).err();
-    if let Some(code) = barred.filter(|_| version >= TOP_LEVEL_ERROR || asked.is_none()) {
+    let denied = cx.rights.check(Operation::Describe, ResourceType::Group, &response.group_id).err();
+    if let Some(code) = denied.filter(|_| version >= TOP_LEVEL_ERROR || requested.is_none()) {
         response.error_code = code.code();
         return response;
     }
-    let Some(asked) = asked else {
+    let Some(requested) = requested else {
         match coordinator.all_offsets(&response.group_id, stable).await {
             Ok(mut offsets) => {
                 offsets.retain(|offset| may_describe(&offset.topic).is_ok());
-                response.topics = everything(topics, version, offsets);
+                response.topics = group_by_topic(topics, version, offsets);
             }
             Err(error) => response.error_code = error as i16,
         }
@@ -178,32 +178,32 @@ async fn fetch_group(
     let mut wanted: Vec<(Arc<str>, PartitionId)> = Vec::new();
     // The topic id of each requested partition. Offsets committed for an earlier topic with the same name are ignored.
     let mut ids: Vec<Uuid> = Vec::new();
-    for topic in &asked {
+    for topic in &requested {
         let name = if version >= BY_ID { topics.topic_name(topic.topic_id) } else { Some(topic.name.as_str().into()) };
-        let barred = barred.or_else(|| may_describe(name.as_ref()?).err());
-        if let Some(name) = name.as_ref().filter(|_| barred.is_none()) {
+        let denied = denied.or_else(|| may_describe(name.as_ref()?).err());
+        if let Some(name) = name.as_ref().filter(|_| denied.is_none()) {
             let topic_id = if version >= BY_ID { Some(topic.topic_id) } else { topics.topic_id(name) };
             wanted.extend(topic.partition_indexes.iter().map(|partition| (Arc::clone(name), *partition)));
             ids.resize(wanted.len(), topic_id.unwrap_or(Uuid::ZERO));
         }
-        let code = if name.is_none() { ErrorCode::UnknownTopicId } else { barred.unwrap_or(ErrorCode::None) };
+        let code = if name.is_none() { ErrorCode::UnknownTopicId } else { denied.unwrap_or(ErrorCode::None) };
         response.topics.push(OffsetFetchResponseTopics {
             name: topic.name.clone(),
             topic_id: topic.topic_id,
-            partitions: topic.partition_indexes.iter().map(|index| nothing(*index, code)).collect(),
+            partitions: topic.partition_indexes.iter().map(|index| no_offset(*index, code)).collect(),
         });
     }
     match coordinator.offsets(&response.group_id, &wanted, stable).await {
         Ok(offsets) => {
-            let places = response.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
-            let known = places.filter(|place| place.error_code == 0);
-            for ((place, topic_id), committed) in known.zip(ids).zip(offsets) {
+            let slots = response.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
+            let known = slots.filter(|slot| slot.error_code == 0);
+            for ((slot, topic_id), committed) in known.zip(ids).zip(offsets) {
                 match committed {
                     Ok(Some(committed)) if committed.is_of(topic_id) => {
-                        *place = something(place.partition_index, &committed);
+                        *slot = committed_partition(slot.partition_index, &committed);
                     }
                     Ok(_) => {}
-                    Err(code) => place.error_code = code.code(),
+                    Err(code) => slot.error_code = code.code(),
                 }
             }
         }
@@ -212,8 +212,8 @@ async fn fetch_group(
             response.topics.clear();
         }
         Err(error) => {
-            for place in response.topics.iter_mut().flat_map(|t| t.partitions.iter_mut()) {
-                place.error_code = error as i16;
+            for slot in response.topics.iter_mut().flat_map(|t| t.partitions.iter_mut()) {
+                slot.error_code = error as i16;
             }
         }
     }
@@ -222,17 +222,21 @@ async fn fetch_group(
 
 /// Groups all of a group's offsets by topic, omitting those committed for an earlier topic with the same name. Versions
 /// that use topic ids also omit deleted topics.
-fn everything(topics: &dyn TopicLookup, version: i16, offsets: Vec<FetchedOffset>) -> Vec<OffsetFetchResponseTopics> {
+fn group_by_topic(
+    topics: &dyn TopicLookup,
+    version: i16,
+    offsets: Vec<FetchedOffset>,
+) -> Vec<OffsetFetchResponseTopics> {
     let mut response: Vec<OffsetFetchResponseTopics> = Vec::new();
     for same_topic in offsets.chunk_by(|a, b| a.topic == b.topic) {
         let Some(first) = same_topic.first() else { continue };
         let topic_id = topics.topic_id(&first.topic).unwrap_or(Uuid::ZERO);
-        let its_own = same_topic.iter().filter(|offset| offset.committed.is_of(topic_id));
+        let current = same_topic.iter().filter(|offset| offset.committed.is_of(topic_id));
         let position = |offset: &FetchedOffset| match offset.is_unstable {
-            true => nothing(offset.partition, ErrorCode::UnstableOffsetCommit),
-            false => something(offset.partition, &offset.committed),
+            true => no_offset(offset.partition, ErrorCode::UnstableOffsetCommit),
+            false => committed_partition(offset.partition, &offset.committed),
         };
-        let partitions: Vec<_> = its_own.map(position).collect();
+        let partitions: Vec<_> = current.map(position).collect();
         if partitions.is_empty() || (version >= BY_ID && topic_id.is_zero()) {
             continue;
         }
@@ -241,7 +245,7 @@ fn everything(topics: &dyn TopicLookup, version: i16, offsets: Vec<FetchedOffset
     response
 }
 
-fn nothing(partition_index: PartitionId, code: ErrorCode) -> OffsetFetchResponsePartitions {
+fn no_offset(partition_index: PartitionId, code: ErrorCode) -> OffsetFetchResponsePartitions {
     OffsetFetchResponsePartitions {
         partition_index,
         committed_offset: Offset::NONE.get(),
@@ -251,7 +255,7 @@ fn nothing(partition_index: PartitionId, code: ErrorCode) -> OffsetFetchResponse
     }
 }
 
-fn something(partition_index: PartitionId, committed: &CommittedOffset) -> OffsetFetchResponsePartitions {
+fn committed_partition(partition_index: PartitionId, committed: &CommittedOffset) -> OffsetFetchResponsePartitions {
     OffsetFetchResponsePartitions {
         partition_index,
         committed_offset: committed.offset.get(),
@@ -274,29 +278,29 @@ pub async fn offset_delete(
         return response;
     }
     let mut partitions = Vec::new();
-    let mut places = Vec::new();
+    let mut slots = Vec::new();
     for topic in request.topics {
         let (at, name) = (response.topics.len(), Arc::<str>::from(topic.name.as_str()));
-        let barred = cx.rights.check(Operation::Read, ResourceType::Topic, &name).err();
-        let mut answers = Vec::with_capacity(topic.partitions.len());
-        for (index, asked) in topic.partitions.iter().enumerate() {
-            let partition_index = asked.partition_index;
-            let code = match barred {
+        let denied = cx.rights.check(Operation::Read, ResourceType::Topic, &name).err();
+        let mut results = Vec::with_capacity(topic.partitions.len());
+        for (index, requested) in topic.partitions.iter().enumerate() {
+            let partition_index = requested.partition_index;
+            let code = match denied {
                 Some(code) => code,
                 None if !topics.has_partition(&name, partition_index) => ErrorCode::UnknownTopicOrPartition,
                 None => {
                     partitions.push((Arc::clone(&name), partition_index));
-                    places.push((at, index));
+                    slots.push((at, index));
                     ErrorCode::None
                 }
             };
-            answers.push(OffsetDeleteResponsePartition { partition_index, error_code: code as i16 });
+            results.push(OffsetDeleteResponsePartition { partition_index, error_code: code as i16 });
         }
-        response.topics.push(OffsetDeleteResponseTopic { name: topic.name, partitions: answers });
+        response.topics.push(OffsetDeleteResponseTopic { name: topic.name, partitions: results });
     }
     match coordinator.delete_offsets(DeleteOffsets { group: request.group_id, partitions }).await {
         Ok(codes) => {
-            for ((topic, partition), code) in places.into_iter().zip(codes) {
+            for ((topic, partition), code) in slots.into_iter().zip(codes) {
                 response.topics[topic].partitions[partition].error_code = code as i16;
             }
         }
@@ -373,8 +377,9 @@ mod tests {
     async fn fetches_single_and_batched_groups() {
         let coordinator = coordinator().await;
         commit(&coordinator, 9, vec![commit_topic("t", Uuid::ZERO, &[0])]).await;
-        let asked = vec![OffsetFetchRequestTopic { name: "t".into(), partition_indexes: vec![0, 1] }];
-        let request = OffsetFetchRequest { group_id: "g".into(), topics: Some(asked), ..OffsetFetchRequest::default() };
+        let requested = vec![OffsetFetchRequestTopic { name: "t".into(), partition_indexes: vec![0, 1] }];
+        let request =
+            OffsetFetchRequest { group_id: "g".into(), topics: Some(requested), ..OffsetFetchRequest::default() };
         let old = offset_fetch(&coordinator, &OneTopic, &context(5), request).await;
         let parts = &old.topics[0].partitions;
         assert_eq!((parts[0].committed_offset, parts[0].committed_leader_epoch), (100, 5));
@@ -429,20 +434,21 @@ mod tests {
             let groups = vec![group(Some(vec![topic])), group(None)];
             let request = OffsetFetchRequest { groups, ..OffsetFetchRequest::default() };
             let fetched = offset_fetch(&coordinator, &OneTopic, &context(version), request).await.groups;
-            let told = |group: usize| {
+            let offsets_of = |group: usize| {
                 let partitions = &fetched[group].topics[0].partitions;
                 partitions.iter().map(|p| (p.partition_index, p.committed_offset)).collect::<Vec<_>>()
             };
-            assert_eq!(told(0), [(0, -1), (1, 5)], "an offset stored without a topic id matches any id");
-            assert_eq!(told(1), [(1, 5)]);
+            assert_eq!(offsets_of(0), [(0, -1), (1, 5)], "an offset stored without a topic id matches any id");
+            assert_eq!(offsets_of(1), [(1, 5)]);
         }
     }
 
     #[tokio::test]
     async fn not_coordinator_error_placement_depends_on_the_version() {
         let nowhere = GroupCoordinator::new(Arc::new(MemoryLog::new()), CoordinatorSettings::default());
-        let asked = vec![OffsetFetchRequestTopic { name: "t".into(), partition_indexes: vec![0] }];
-        let request = OffsetFetchRequest { group_id: "g".into(), topics: Some(asked), ..OffsetFetchRequest::default() };
+        let requested = vec![OffsetFetchRequestTopic { name: "t".into(), partition_indexes: vec![0] }];
+        let request =
+            OffsetFetchRequest { group_id: "g".into(), topics: Some(requested), ..OffsetFetchRequest::default() };
         let v1 = offset_fetch(&nowhere, &OneTopic, &context(1), request.clone()).await;
         assert_eq!((v1.error_code, v1.topics[0].partitions[0].error_code), (0, 16));
         let v2 = offset_fetch(&nowhere, &OneTopic, &context(2), request).await;

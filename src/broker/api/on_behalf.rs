@@ -10,9 +10,9 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 
-use super::call::{Answer, Call, Dispatched, Service, close, later};
-use super::gate::{Session, Worked};
+use super::call::{Call, Dispatched, Reply, Service, close, later};
 use super::log_limit::limited;
+use super::pipeline::{CompletedRequest, Session};
 use super::response::{Chunk, Response};
 use crate::runtime::broker::Broker;
 use crate::runtime::controller_link::sender;
@@ -26,16 +26,16 @@ use logbus_wire::messages::envelope::{EnvelopeRequest, EnvelopeResponse};
 /// Handles Envelope from other brokers. For any other client it closes the connection, as Kafka does for this API key.
 pub(super) fn serve(service: &mut Service, call: Call, input: Reader) -> Dispatched {
     let broker = &service.broker;
-    let is_brokers_own = broker.config.inter_broker_listener_name() == *call.origin.listener;
-    if !is_brokers_own || !broker.allows(&call.origin, Operation::ClusterAction, ResourceType::Cluster, CLUSTER) {
+    let is_inter_broker = broker.config.inter_broker_listener_name() == *call.origin.listener;
+    if !is_inter_broker || !broker.allows(&call.origin, Operation::ClusterAction, ResourceType::Cluster, CLUSTER) {
         return close(format!("API key {} is not supported", call.key.code()));
     }
-    later(service, call, input, answer)
+    later(service, call, input, handle)
 }
 
-async fn answer(broker: Arc<Broker>, call: Call, envelope: EnvelopeRequest) -> EnvelopeResponse {
-    let refused = |why: &dyn std::fmt::Display| {
-        limited!(warn, "rejected an Envelope request from another broker: {why}");
+async fn handle(broker: Arc<Broker>, call: Call, envelope: EnvelopeRequest) -> EnvelopeResponse {
+    let refused = |cause: &dyn std::fmt::Display| {
+        limited!(warn, "rejected an Envelope request from another broker: {cause}");
         EnvelopeResponse { response_data: None, error_code: ErrorCode::InvalidRequest.code() }
     };
     let (principal, client) = match sender(&envelope) {
@@ -49,48 +49,48 @@ async fn answer(broker: Arc<Broker>, call: Call, envelope: EnvelopeRequest) -> E
     // impersonation.
     let principal = if broker.access.is_on() { principal } else { call.origin.principal.clone() };
     let (listener, peer) = (Arc::clone(&call.origin.listener), SocketAddr::new(client, 0));
-    let mut session = Session::known(broker, listener, peer, principal);
-    let (answer, pause) = served(&mut session, envelope.request_data).await;
+    let mut session = Session::authenticated(broker, listener, peer, principal);
+    let (reply, throttle_time) = dispatch_and_wait(&mut session, envelope.request_data).await;
     // Apply the throttle time here, because the client's next request may go to another broker.
-    tokio::time::sleep(pause).await;
-    match answer {
-        Answer::Send(response) | Answer::Exempt(response) | Answer::Held(Some(response), _) => {
-            match whole(response).await {
+    tokio::time::sleep(throttle_time).await;
+    match reply {
+        Reply::Send(response) | Reply::Exempt(response) | Reply::Held(Some(response), _) => {
+            match response_bytes(response).await {
                 // Skip the length prefix.
                 Ok(bytes) => EnvelopeResponse { response_data: Some(bytes.slice(4..)), error_code: 0 },
                 Err(e) => refused(&e),
             }
         }
-        Answer::Nothing | Answer::Held(None, _) => EnvelopeResponse { response_data: None, error_code: 0 },
-        Answer::Close(reason) => refused(&reason),
-        Answer::Last(_) => refused(&"the client is not authenticated"),
+        Reply::Nothing | Reply::Held(None, _) => EnvelopeResponse { response_data: None, error_code: 0 },
+        Reply::Close(reason) => refused(&reason),
+        Reply::Last(_) => refused(&"the client is not authenticated"),
     }
 }
 
 /// Dispatches one frame and waits for its reply, for callers that do not pipeline requests. Also returns the throttle
 /// time.
-pub async fn served(session: &mut Session, frame: Bytes) -> (Answer, Duration) {
+pub async fn dispatch_and_wait(session: &mut Session, frame: Bytes) -> (Reply, Duration) {
     let word = |at: usize| frame.get(at..at + 2).map_or(0, |two| i16::from_be_bytes([two[0], two[1]]));
     let (key, version, began) = (word(0), word(2), Instant::now());
     let mut dispatched = session.dispatch(frame);
     let time = began.elapsed();
-    let mut answer = loop {
+    let mut reply = loop {
         match dispatched {
-            Dispatched::Now(answer) => break answer,
-            Dispatched::Later(answering) => break session.counted(answering).await,
+            Dispatched::Now(reply) => break reply,
+            Dispatched::Later(future) => break session.counted(future).await,
             Dispatched::First(work) => dispatched = work.await,
         }
     };
     let has_quotas = session.has_quotas();
-    let ms = if has_quotas { session.pause_after(Worked { key, version, time }, &mut answer) } else { 0 };
-    (answer, Duration::from_millis(ms.into()))
+    let ms = if has_quotas { session.apply_quotas(CompletedRequest { key, version, time }, &mut reply) } else { 0 };
+    (reply, Duration::from_millis(ms.into()))
 }
 
 /// Returns a response as contiguous bytes, including its length prefix.
-async fn whole(response: Response) -> io::Result<Bytes> {
+async fn response_bytes(response: Response) -> io::Result<Bytes> {
     let mut bytes = Vec::with_capacity(response.len());
     for chunk in response.chunks {
-        bytes.extend_from_slice(&bytes_of(chunk).await?);
+        bytes.extend_from_slice(&chunk_bytes(chunk).await?);
     }
     Ok(bytes.into())
 }
@@ -99,7 +99,7 @@ async fn whole(response: Response) -> io::Result<Bytes> {
 ///
 /// # Errors
 /// Returns an error if a log segment cannot be read.
-pub async fn bytes_of(chunk: Chunk) -> io::Result<Bytes> {
+pub async fn chunk_bytes(chunk: Chunk) -> io::Result<Bytes> {
     match chunk {
         Chunk::Bytes(bytes) => Ok(bytes),
         // The range may not be in the page cache, so keep the read off the async workers.

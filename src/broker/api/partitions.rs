@@ -37,7 +37,7 @@ mod special {
 }
 
 /// How often DeleteRecords checks whether the followers have advanced their log start offsets.
-const LOW_WATERMARK_LOOK: Duration = Duration::from_millis(20);
+const LOW_WATERMARK_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The `replica_id` of a consumer.
 const CONSUMER: i32 = -1;
@@ -46,14 +46,14 @@ const DEBUGGING_REPLICA: i32 = -2;
 
 /// The options of a ListOffsets request.
 #[derive(Clone, Copy)]
-struct Asker {
+struct ListOptions {
     isolation: Isolation,
     leader_only: bool,
     version: i16,
 }
 
 /// Returns the first version that supports a special timestamp.
-const fn needs_version(timestamp: i64) -> i16 {
+const fn min_version(timestamp: i64) -> i16 {
     match timestamp {
         special::MAX_TIMESTAMP => 7,
         special::EARLIEST_LOCAL => 8,
@@ -67,11 +67,13 @@ impl Broker {
     /// Returns a local partition that is online, or the error to report.
     fn partition(&self, topic: &str, partition: i32) -> Result<Arc<Partition>, ErrorCode> {
         let found = self.replicas.by_name(topic, partition);
-        found.and_then(|found| found.check_online().map(|()| found)).map_err(|code| self.gone(topic, partition, code))
+        found
+            .and_then(|found| found.check_online().map(|()| found))
+            .map_err(|code| self.missing_partition_error(topic, partition, code))
     }
 
     /// Refines the error for a partition that this broker does not host, because another broker may lead it.
-    fn gone(&self, topic: &str, partition: i32, code: ErrorCode) -> ErrorCode {
+    fn missing_partition_error(&self, topic: &str, partition: i32, code: ErrorCode) -> ErrorCode {
         match code {
             ErrorCode::UnknownTopicOrPartition => self.leader_elsewhere(topic, Uuid::ZERO, partition).unwrap_or(code),
             code => code,
@@ -86,25 +88,26 @@ pub async fn list_offsets(broker: Arc<Broker>, call: Call, request: ListOffsetsR
         (CONSUMER, _) => Isolation::ReadUncommitted,
         _ => Isolation::Replica,
     };
-    let asker = Asker { isolation, leader_only: request.replica_id != DEBUGGING_REPLICA, version: call.version };
-    let rights = broker.rights(&call.origin);
+    let options =
+        ListOptions { isolation, leader_only: request.replica_id != DEBUGGING_REPLICA, version: call.version };
+    let rights = broker.permissions(&call.origin);
     let mut topics = Vec::with_capacity(request.topics.len());
     for topic in &request.topics {
-        let barred = rights.check(Operation::Describe, ResourceType::Topic, &topic.name).err();
+        let denied = rights.check(Operation::Describe, ResourceType::Topic, &topic.name).err();
         let mut partitions = Vec::with_capacity(topic.partitions.len());
-        let mut asked_for: HashMap<i32, usize> = HashMap::with_capacity(topic.partitions.len());
-        for asked in &topic.partitions {
-            *asked_for.entry(asked.partition_index).or_default() += 1;
+        let mut occurrences: HashMap<i32, usize> = HashMap::with_capacity(topic.partitions.len());
+        for requested in &topic.partitions {
+            *occurrences.entry(requested.partition_index).or_default() += 1;
         }
-        for asked in &topic.partitions {
-            let index = asked.partition_index;
-            let twice = asked_for.get(&index).is_some_and(|times| *times > 1);
-            let found = match barred {
+        for requested in &topic.partitions {
+            let index = requested.partition_index;
+            let is_duplicate = occurrences.get(&index).is_some_and(|times| *times > 1);
+            let found = match denied {
                 Some(code) => Err(code),
-                None if twice => Err(ErrorCode::InvalidRequest),
-                None => {
-                    broker.partition(&topic.name, index).and_then(|p| heard(&broker, &p, list_one(&p, asked, asker)))
-                }
+                None if is_duplicate => Err(ErrorCode::InvalidRequest),
+                None => broker
+                    .partition(&topic.name, index)
+                    .and_then(|p| check_storage_error(&broker, &p, list_one(&p, requested, options))),
             };
             partitions.push(match found {
                 Ok((offset, timestamp, epoch)) => ListOffsetsPartitionResponse {
@@ -127,45 +130,53 @@ pub async fn list_offsets(broker: Arc<Broker>, call: Call, request: ListOffsetsR
 }
 
 /// Passes a partition's result through, and takes its whole log directory offline on a storage error.
-fn heard<T>(broker: &Broker, partition: &Partition, said: Result<T, ErrorCode>) -> Result<T, ErrorCode> {
-    if matches!(said, Err(ErrorCode::KafkaStorageError)) {
+fn check_storage_error<T>(
+    broker: &Broker,
+    partition: &Partition,
+    result: Result<T, ErrorCode>,
+) -> Result<T, ErrorCode> {
+    if matches!(result, Err(ErrorCode::KafkaStorageError)) {
         broker.replicas.partition_failed(partition);
     }
-    said
+    result
 }
 
 type Listed = (Offset, TimestampMs, LeaderEpoch);
 
 /// The result when no offset matches: offset -1, timestamp -1 and no error.
-const NOTHING: Listed = (Offset::NONE, TimestampMs::NONE, LeaderEpoch::NONE);
+const NO_OFFSET: Listed = (Offset::NONE, TimestampMs::NONE, LeaderEpoch::NONE);
 
-fn list_one(partition: &Partition, asked: &ListOffsetsPartition, asker: Asker) -> Result<Listed, ErrorCode> {
+fn list_one(
+    partition: &Partition,
+    requested: &ListOffsetsPartition,
+    options: ListOptions,
+) -> Result<Listed, ErrorCode> {
     let inner = partition.lock();
-    if asker.leader_only {
-        inner.state.check_leader(LeaderEpoch(asked.current_leader_epoch))?;
+    if options.leader_only {
+        inner.state.check_leader(LeaderEpoch(requested.current_leader_epoch))?;
     } else {
-        inner.state.check_epoch(LeaderEpoch(asked.current_leader_epoch))?;
+        inner.state.check_epoch(LeaderEpoch(requested.current_leader_epoch))?;
     }
-    if asked.timestamp < special::EARLIEST_PENDING_UPLOAD || asker.version < needs_version(asked.timestamp) {
+    if requested.timestamp < special::EARLIEST_PENDING_UPLOAD || options.version < min_version(requested.timestamp) {
         return Err(ErrorCode::UnsupportedVersion);
     }
     // A new leader does not know its high watermark yet (KIP-207), and a stale offset would move a consumer backwards.
-    let known = match asker.isolation {
+    let known = match options.isolation {
         Isolation::Replica => Ok(()),
         _ if inner.state.knows_high_watermark() => Ok(()),
-        _ if asker.version >= 5 => Err(ErrorCode::OffsetNotAvailable),
+        _ if options.version >= 5 => Err(ErrorCode::OffsetNotAvailable),
         _ => Err(ErrorCode::LeaderNotAvailable),
     };
-    let end = inner.readable_end(asker.isolation);
+    let end = inner.readable_end(options.isolation);
     let epoch_at = |offset: Offset| inner.log.epoch_at(offset).unwrap_or(LeaderEpoch::NONE);
-    let found = match asked.timestamp {
+    let found = match requested.timestamp {
         special::LATEST => return known.map(|()| (end, TimestampMs::NONE, inner.state.assignment().leader_epoch)),
         special::EARLIEST | special::EARLIEST_LOCAL => {
             let start = inner.log.start_offset();
             return Ok((start, TimestampMs::NONE, epoch_at(start)));
         }
         // There is no tiered storage, so there are no remote offsets and no pending uploads.
-        special::LATEST_TIERED | special::EARLIEST_PENDING_UPLOAD => return Ok(NOTHING),
+        special::LATEST_TIERED | special::EARLIEST_PENDING_UPLOAD => return Ok(NO_OFFSET),
         special::MAX_TIMESTAMP => inner.log.offset_of_max_timestamp(),
         timestamp => inner.log.offset_for_timestamp(TimestampMs(timestamp)),
     };
@@ -175,29 +186,30 @@ fn list_one(partition: &Partition, asked: &ListOffsetsPartition, asker: Asker) -
         Some(found) if found.offset < end => {
             Ok((found.offset, found.timestamp, found.epoch.unwrap_or(LeaderEpoch::NONE)))
         }
-        _ => known.map(|()| NOTHING),
+        _ => known.map(|()| NO_OFFSET),
     }
 }
 
 /// Handles DeleteRecords. A partition's result is ready once its low watermark has reached the requested offset.
 pub async fn delete_records(broker: Arc<Broker>, call: Call, request: DeleteRecordsRequest) -> DeleteRecordsResponse {
-    let rights = broker.rights(&call.origin);
+    let rights = broker.permissions(&call.origin);
     let deadline = Instant::now() + Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
     let mut deleted = Vec::new();
     for topic in &request.topics {
-        let barred = rights.check(Operation::Delete, ResourceType::Topic, &topic.name).err();
-        for asked in &topic.partitions {
-            let found = if let Some(code) = barred {
+        let denied = rights.check(Operation::Delete, ResourceType::Topic, &topic.name).err();
+        for requested in &topic.partitions {
+            let found = if let Some(code) = denied {
                 Err(code)
             // Internal topics hold the state of groups and transactions.
             } else if TopicName::new(&topic.name).is_ok_and(|name| name.is_internal()) {
-                let is_known = broker.leader_of(&topic.name, Uuid::ZERO, asked.partition_index).is_some();
+                let is_known = broker.leader_of(&topic.name, Uuid::ZERO, requested.partition_index).is_some();
                 Err(if is_known { ErrorCode::InvalidTopicException } else { ErrorCode::UnknownTopicOrPartition })
             } else {
-                broker.partition(&topic.name, asked.partition_index)
+                broker.partition(&topic.name, requested.partition_index)
             };
-            deleted
-                .push(found.and_then(|p| heard(&broker, &p, p.delete_records(asked.offset)).map(|start| (p, start))));
+            deleted.push(found.and_then(|p| {
+                check_storage_error(&broker, &p, p.delete_records(requested.offset)).map(|start| (p, start))
+            }));
         }
     }
     broker.replicas.note_log_starts(deleted.iter().flatten().map(|(partition, _)| &**partition));
@@ -205,16 +217,16 @@ pub async fn delete_records(broker: Arc<Broker>, call: Call, request: DeleteReco
     let mut topics = Vec::with_capacity(request.topics.len());
     for topic in request.topics {
         let mut partitions = Vec::with_capacity(topic.partitions.len());
-        for (asked, deleted) in topic.partitions.iter().zip(deleted.by_ref()) {
+        for (requested, deleted) in topic.partitions.iter().zip(deleted.by_ref()) {
             let outcome = match deleted {
-                Ok((partition, start)) => everywhere(&partition, start, deadline).await,
+                Ok((partition, start)) => wait_for_low_watermark(&partition, start, deadline).await,
                 Err(code) => Err(code),
             };
             let (low_watermark, error_code) = match outcome {
                 Ok(low_watermark) => (low_watermark.get(), ErrorCode::None.code()),
-                Err(code) => (-1, broker.gone(&topic.name, asked.partition_index, code).code()),
+                Err(code) => (-1, broker.missing_partition_error(&topic.name, requested.partition_index, code).code()),
             };
-            let partition_index = asked.partition_index;
+            let partition_index = requested.partition_index;
             partitions.push(DeleteRecordsPartitionResult { partition_index, low_watermark, error_code });
         }
         topics.push(DeleteRecordsTopicResult { partitions, name: topic.name });
@@ -223,7 +235,7 @@ pub async fn delete_records(broker: Arc<Broker>, call: Call, request: DeleteReco
 }
 
 /// Waits until the low watermark reaches `start`. Followers learn the new log start offset from their next fetch.
-async fn everywhere(partition: &Partition, start: Offset, deadline: Instant) -> Result<Offset, ErrorCode> {
+async fn wait_for_low_watermark(partition: &Partition, start: Offset, deadline: Instant) -> Result<Offset, ErrorCode> {
     loop {
         partition.check_online()?;
         let low_watermark = partition.low_watermark()?;
@@ -233,7 +245,7 @@ async fn everywhere(partition: &Partition, start: Offset, deadline: Instant) -> 
         if Instant::now() >= deadline {
             return Err(ErrorCode::RequestTimedOut);
         }
-        tokio::time::sleep(LOW_WATERMARK_LOOK).await;
+        tokio::time::sleep(LOW_WATERMARK_POLL_INTERVAL).await;
     }
 }
 
@@ -243,24 +255,24 @@ pub async fn offset_for_leader_epoch(
     call: Call,
     request: OffsetForLeaderEpochRequest,
 ) -> OffsetForLeaderEpochResponse {
-    let rights = broker.rights(&call.origin);
+    let rights = broker.permissions(&call.origin);
     let is_broker = rights.allow_cluster(Operation::ClusterAction);
     let topics = request.topics.into_iter().map(|topic| {
         let may_describe = || rights.check(Operation::Describe, ResourceType::Topic, &topic.topic);
-        let barred = if is_broker { None } else { may_describe().err() };
-        let partitions = topic.partitions.iter().map(|asked| {
-            let partition = barred.map_or_else(|| broker.partition(&topic.topic, asked.partition), Err);
+        let denied = if is_broker { None } else { may_describe().err() };
+        let partitions = topic.partitions.iter().map(|requested| {
+            let partition = denied.map_or_else(|| broker.partition(&topic.topic, requested.partition), Err);
             let found = partition.and_then(|partition| {
                 let inner = partition.lock();
-                inner.state.check_leader(LeaderEpoch(asked.current_leader_epoch))?;
+                inner.state.check_leader(LeaderEpoch(requested.current_leader_epoch))?;
                 let current = inner.state.assignment().leader_epoch;
                 // The current epoch ends at the log end offset, even if it has no records yet.
-                if LeaderEpoch(asked.leader_epoch) == current {
+                if LeaderEpoch(requested.leader_epoch) == current {
                     return Ok((current, inner.log.end_offset()));
                 }
-                Ok(inner.log.end_offset_for_epoch(LeaderEpoch(asked.leader_epoch)))
+                Ok(inner.log.end_offset_for_epoch(LeaderEpoch(requested.leader_epoch)))
             });
-            let partition = asked.partition;
+            let partition = requested.partition;
             match found {
                 Ok((epoch, end)) => {
                     EpochEndOffset { partition, leader_epoch: epoch.get(), end_offset: end.get(), ..Default::default() }
@@ -279,15 +291,15 @@ pub async fn describe_producers(
     call: Call,
     request: DescribeProducersRequest,
 ) -> DescribeProducersResponse {
-    let rights = broker.rights(&call.origin);
+    let rights = broker.permissions(&call.origin);
     let topics = request.topics.into_iter().map(|topic| {
         let unknown = match TopicName::new(&topic.name) {
             Err(reason) => Some((ErrorCode::InvalidTopicException, format!("Topic name is invalid: {reason}"))),
             Ok(_) => {
                 let is_known = broker.metadata.peek().topic(&topic.name).is_some();
                 let unknown = || if is_known { None } else { Some(ErrorCode::UnknownTopicOrPartition) };
-                let barred = rights.check(Operation::Read, ResourceType::Topic, &topic.name).err();
-                barred.or_else(unknown).map(|code| (code, code.message().to_owned()))
+                let denied = rights.check(Operation::Read, ResourceType::Topic, &topic.name).err();
+                denied.or_else(unknown).map(|code| (code, code.message().to_owned()))
             }
         };
         let partitions = topic.partition_indexes.iter().map(|&partition_index| {

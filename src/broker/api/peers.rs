@@ -5,19 +5,19 @@ use std::sync::Arc;
 use bytes::Bytes;
 use smallvec::smallvec;
 
-use super::call::{Answer, Dispatched};
+use super::call::{Dispatched, Reply};
 use super::response::{Chunk, Response};
 use crate::runtime::broker::Broker;
 
 /// Handles a message from another voter. The response header is only a correlation id.
-pub fn answer(broker: &Arc<Broker>, correlation_id: i32, body: Bytes) -> Dispatched {
+pub fn handle(broker: &Arc<Broker>, correlation_id: i32, body: Bytes) -> Dispatched {
     let broker = Arc::clone(broker);
     Dispatched::Later(Box::pin(async move {
-        let answer = broker.controller.quorum().answer_peer(body).await;
+        let response = broker.controller.quorum().answer_peer(body).await;
         // The cast is safe: voter responses are only a few bytes long.
-        let len = (answer.len() + 4) as u32;
+        let len = (response.len() + 4) as u32;
         let head = [len.to_be_bytes(), correlation_id.to_be_bytes()].concat();
-        let chunks = smallvec![Chunk::Bytes(head.into()), Chunk::Bytes(answer)];
-        Answer::Send(Response { chunks, errors: None })
+        let chunks = smallvec![Chunk::Bytes(head.into()), Chunk::Bytes(response)];
+        Reply::Send(Response { chunks, errors: None })
     }))
 }

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use smallvec::SmallVec;
 use tokio::time::{Duration, Instant, timeout};
 
-use super::call::{Answer, Call, Dispatched, Service, close};
-use super::produce_codec::{PartitionAnswer, PartitionView, ProduceView, TopicView, write_answer};
-use super::produce_transactions::{Terms, ask, look};
+use super::call::{Call, Dispatched, Reply, Service, close};
+use super::produce_codec::{PartitionResult, PartitionView, ProduceView, TopicView, encode_response};
+use super::produce_transactions::{Terms, check_txn, verify_txn};
 use crate::runtime::broker::Broker;
 use crate::runtime::partition::{Appended, Appending, Partition, Produced};
 use crate::runtime::waiters::Settled;
@@ -32,41 +32,41 @@ const MAGIC_AT: usize = 16;
 const ATTRIBUTES_END: usize = 22;
 
 /// A batch whose result is still pending.
-struct Waiting {
-    place: Place,
+struct PendingBatch {
+    position: BatchPosition,
     handle: Arc<Partition>,
     wait: Wait,
 }
 
 /// The position of a batch: its topic's index in the request, and its index in the results.
 #[derive(Clone, Copy)]
-struct Place {
+struct BatchPosition {
     topic: usize,
-    at: usize,
+    index: usize,
 }
 
 enum Wait {
     /// Another task is appending the batch.
     Append { size: u64, appending: Appending },
     /// The batch is appended, but not yet durable or committed.
-    Safety(Safety),
+    Acks(PendingAcks),
 }
 
 /// Futures that resolve when an append is durable and when it is committed.
-struct Safety {
+struct PendingAcks {
     durable: Option<Settled>,
     commit: Option<Settled>,
 }
 
 /// The placeholder for a result that is not known yet.
-const PENDING: PartitionAnswer =
-    PartitionAnswer::Accepted { index: -1, base_offset: -1, log_append_time_ms: -1, log_start_offset: -1 };
+const PENDING: PartitionResult =
+    PartitionResult::Accepted { index: -1, base_offset: -1, log_append_time_ms: -1, log_start_offset: -1 };
 
 /// The results collected so far.
 #[derive(Default)]
 struct Results {
     topics: SmallVec<[TopicView; 2]>,
-    partitions: SmallVec<[PartitionAnswer; 4]>,
+    partitions: SmallVec<[PartitionResult; 4]>,
     nodes: Vec<NodeEndpoint>,
     /// The request size, which counts against the produce quota.
     size: usize,
@@ -84,21 +84,21 @@ pub fn serve(service: &mut Service, call: Call, mut input: Reader) -> Dispatched
 fn handle(broker: &Arc<Broker>, call: &Call, mut request: ProduceView) -> Dispatched {
     let is_transactional = is_transactional(&request);
     if broker.access.is_on()
-        && let Err(refusal) = bar(broker, call, &mut request, is_transactional)
+        && let Err(refusal) = authorize(broker, call, &mut request, is_transactional)
     {
         return append_all(broker, call, request, Err(refusal));
     }
     if !is_transactional {
         return append_all(broker, call, request, Ok(Terms::new()));
     }
-    match look(broker, call.version, &request) {
+    match check_txn(broker, call.version, &request) {
         Ok((terms, None)) => append_all(broker, call, request, Ok(terms)),
         Err(refusal) => append_all(broker, call, request, Err(refusal)),
         // Block later requests: the producer's next batch may need no verification, and must not overtake this one.
-        Ok((mut terms, Some(unknown))) => {
+        Ok((mut terms, Some(unverified))) => {
             let (broker, call) = (Arc::clone(broker), call.clone());
             Dispatched::First(Box::pin(async move {
-                ask(&broker, call.version, unknown, &mut terms).await;
+                verify_txn(&broker, call.version, unverified, &mut terms).await;
                 append_all(&broker, &call, request, Ok(terms))
             }))
         }
@@ -109,10 +109,15 @@ fn handle(broker: &Arc<Broker>, call: &Call, mut request: ProduceView) -> Dispat
 ///
 /// # Errors
 /// Fails the whole request if the client is not authorized for its transactional id.
-fn bar(broker: &Broker, call: &Call, request: &mut ProduceView, is_transactional: bool) -> Result<(), ProduceRefusal> {
-    let rights = broker.rights(&call.origin);
+fn authorize(
+    broker: &Broker,
+    call: &Call,
+    request: &mut ProduceView,
+    is_transactional: bool,
+) -> Result<(), ProduceRefusal> {
+    let rights = broker.permissions(&call.origin);
     if let Some(id) = request.transactional_id().filter(|_| is_transactional) {
-        rights.check(Operation::Write, ResourceType::TransactionalId, id).map_err(refusal_of)?;
+        rights.check(Operation::Write, ResourceType::TransactionalId, id).map_err(produce_error)?;
     }
     if rights.are_bounded() {
         let image = broker.metadata.peek();
@@ -137,66 +142,67 @@ fn append_all(
 ) -> Dispatched {
     let now = TimestampMs::now();
     let acks = Acks::from_wire(request.acks);
-    let judged = acks.map_err(refusal_of).and_then(|acks| Ok((acks, terms?)));
+    let validated = acks.map_err(produce_error).and_then(|acks| Ok((acks, terms?)));
     let ProduceView { topics, partitions, timeout_ms, size, .. } = request;
     let mut results = Results { topics, size, ..Default::default() };
-    let mut waiting: SmallVec<[Waiting; 4]> = SmallVec::new();
+    let mut waiting: SmallVec<[PendingBatch; 4]> = SmallVec::new();
     let mut parts = partitions.into_iter();
     for t in 0..results.topics.len() {
         for part in parts.by_ref().take(results.topics[t].partitions) {
             let index = part.index;
             let size = part.records.len() as u64;
-            let outcome = match (&judged, results.topics[t].denied) {
-                (Ok(_), Some(code)) => Err(refusal_of(code)),
+            let outcome = match (&validated, results.topics[t].denied) {
+                (Ok(_), Some(code)) => Err(produce_error(code)),
                 (Ok((acks, terms)), None) => {
                     let terms = terms.get(results.partitions.len()).cloned().unwrap_or_else(|| Ok(Default::default()));
                     terms.and_then(|terms| append(broker, call, &results.topics[t], part, (*acks, terms), now))
                 }
                 (Err(refusal), _) => Err(refusal.clone()),
             };
-            let place = Place { topic: t, at: results.partitions.len() };
-            let answer = match outcome {
+            let place = BatchPosition { topic: t, index: results.partitions.len() };
+            let result = match outcome {
                 Ok((handle, Produced::Now(appended))) => {
                     broker.metrics.produced(size, appended.records as u64);
-                    let answer = accepted(index, &appended);
-                    if let Some(safety) = Safety::of(appended) {
-                        waiting.push(Waiting { place, handle, wait: Wait::Safety(safety) });
+                    let result = accepted(index, &appended);
+                    if let Some(pending_acks) = PendingAcks::from_appended(appended) {
+                        waiting.push(PendingBatch { position: place, handle, wait: Wait::Acks(pending_acks) });
                     }
-                    answer
+                    result
                 }
                 Ok((handle, Produced::Soon(appending))) => {
-                    waiting.push(Waiting { place, handle, wait: Wait::Append { size, appending } });
+                    waiting.push(PendingBatch { position: place, handle, wait: Wait::Append { size, appending } });
                     PENDING
                 }
                 Err(refusal) => {
                     broker.metrics.produce_failed(refusal.code);
-                    PartitionAnswer::Refused(Box::new(results.refused(broker, call, t, index, refusal)))
+                    PartitionResult::Refused(Box::new(results.refused(broker, call, t, index, refusal)))
                 }
             };
-            results.partitions.push(answer);
+            results.partitions.push(result);
         }
     }
     if waiting.is_empty() {
-        return Dispatched::Now(results.answer(broker, call, acks));
+        return Dispatched::Now(results.make_reply(broker, call, acks));
     }
     let (broker, call) = (Arc::clone(broker), call.clone());
     let wait = Duration::from_millis(u64::try_from(timeout_ms).unwrap_or(0));
     Dispatched::Later(Box::pin(async move {
         // Wait for the local append and sync without a timeout. The client's timeout applies only to replication.
-        let mut durable: SmallVec<[(Place, Settled); 4]> = SmallVec::new();
-        for Waiting { place, handle, wait } in waiting {
-            let safety = match wait {
-                Wait::Safety(safety) => Some(safety),
+        let mut durable: SmallVec<[(BatchPosition, Settled); 4]> = SmallVec::new();
+        for PendingBatch { position: place, handle, wait } in waiting {
+            let pending_acks = match wait {
+                Wait::Acks(pending_acks) => Some(pending_acks),
                 Wait::Append { size, appending } => {
-                    let outcome = appending.await.unwrap_or_else(|_| Err(refusal_of(ErrorCode::NotLeaderOrFollower)));
+                    let outcome =
+                        appending.await.unwrap_or_else(|_| Err(produce_error(ErrorCode::NotLeaderOrFollower)));
                     results.appended(&broker, &call, place, size, &handle, outcome)
                 }
             };
-            let Some(Safety { durable: sync, commit }) = safety else { continue };
+            let Some(PendingAcks { durable: sync, commit }) = pending_acks else { continue };
             match (settled(sync).await, commit) {
                 (Ok(()), Some(commit)) => durable.push((place, commit)),
                 (Ok(()), None) => {}
-                (Err(code), _) => results.take_back(&broker, &call, place, code),
+                (Err(code), _) => results.fail(&broker, &call, place, code),
             }
         }
         let deadline = Instant::now() + wait;
@@ -205,20 +211,20 @@ fn append_all(
             // The outcome was fixed when the high watermark passed the append, however long other partitions take.
             let outcome = timeout(left, settled(Some(commit))).await.unwrap_or(Err(ErrorCode::RequestTimedOut));
             if let Err(code) = outcome {
-                results.take_back(&broker, &call, place, code);
+                results.fail(&broker, &call, place, code);
             }
         }
-        results.answer(&broker, &call, acks)
+        results.make_reply(&broker, &call, acks)
     }))
 }
 
 /// Returns whether a request has transactional records (`RequestUtils.hasTransactionalRecords`).
 fn is_transactional(request: &ProduceView) -> bool {
-    let of_transaction = |part: &PartitionView| match part.records.get(MAGIC_AT..=ATTRIBUTES_END) {
+    let is_transactional_batch = |part: &PartitionView| match part.records.get(MAGIC_AT..=ATTRIBUTES_END) {
         Some(&[2, .., high, low]) => Attributes(i16::from_be_bytes([high, low])).is_transactional(),
         _ => false,
     };
-    request.partitions.iter().any(of_transaction)
+    request.partitions.iter().any(is_transactional_batch)
 }
 
 /// Waits for one stage of an append, if it is pending.
@@ -229,34 +235,34 @@ async fn settled(wait: Option<Settled>) -> Result<(), ErrorCode> {
     }
 }
 
-impl Safety {
+impl PendingAcks {
     /// Returns the stages of an append that are still pending, if any.
-    fn of(Appended { durable, commit, .. }: Appended) -> Option<Safety> {
-        (durable.is_some() || commit.is_some()).then_some(Safety { durable, commit })
+    fn from_appended(Appended { durable, commit, .. }: Appended) -> Option<PendingAcks> {
+        (durable.is_some() || commit.is_some()).then_some(PendingAcks { durable, commit })
     }
 }
 
 impl Results {
-    fn answer(&self, broker: &Broker, call: &Call, acks: Result<Acks, ErrorCode>) -> Answer {
-        let answer = self.written(call, acks);
-        match (broker.quotas.produced(&call.origin, self.size), answer) {
-            (0, answer) => answer,
-            (pause, Answer::Send(response)) => Answer::Held(Some(response), pause),
-            (pause, Answer::Nothing) => Answer::Held(None, pause),
-            (_, answer) => answer,
+    fn make_reply(&self, broker: &Broker, call: &Call, acks: Result<Acks, ErrorCode>) -> Reply {
+        let reply = self.encode(call, acks);
+        match (broker.quotas.produced(&call.origin, self.size), reply) {
+            (0, reply) => reply,
+            (throttle_ms, Reply::Send(response)) => Reply::Held(Some(response), throttle_ms),
+            (throttle_ms, Reply::Nothing) => Reply::Held(None, throttle_ms),
+            (_, reply) => reply,
         }
     }
 
-    fn written(&self, call: &Call, acks: Result<Acks, ErrorCode>) -> Answer {
+    fn encode(&self, call: &Call, acks: Result<Acks, ErrorCode>) -> Reply {
         let Results { topics, partitions, nodes, .. } = self;
         if acks == Ok(Acks::None) {
             // There is no response to carry an error, so closing the connection is the only way to signal it.
-            return match partitions.iter().find_map(PartitionAnswer::refused) {
-                None => Answer::Nothing,
-                Some(p) => Answer::Close(format!("produce with acks=0 failed: {}", ErrorCode::from_code(p.error_code))),
+            return match partitions.iter().find_map(PartitionResult::refused) {
+                None => Reply::Nothing,
+                Some(p) => Reply::Close(format!("produce with acks=0 failed: {}", ErrorCode::from_code(p.error_code))),
             };
         }
-        Answer::Send(write_answer(call.version, call.correlation_id, topics, partitions, nodes))
+        Reply::Send(encode_response(call.version, call.correlation_id, topics, partitions, nodes))
     }
 
     /// Records the result of a batch that another task appended, and returns its pending stages.
@@ -264,32 +270,38 @@ impl Results {
         &mut self,
         broker: &Broker,
         call: &Call,
-        Place { topic, at }: Place,
+        BatchPosition { topic, index: at }: BatchPosition,
         size: u64,
         handle: &Partition,
         outcome: Result<Appended, ProduceRefusal>,
-    ) -> Option<Safety> {
+    ) -> Option<PendingAcks> {
         let index = handle.name().partition;
         match outcome {
             Ok(appended) => {
                 broker.metrics.produced(size, appended.records as u64);
                 self.partitions[at] = accepted(index, &appended);
-                Safety::of(appended)
+                PendingAcks::from_appended(appended)
             }
             Err(refusal) => {
-                tell_of_failure(broker, handle, &refusal);
+                record_failure(broker, handle, &refusal);
                 broker.metrics.produce_failed(refusal.code);
                 let refused = self.refused(broker, call, topic, index, refusal);
-                self.partitions[at] = PartitionAnswer::Refused(Box::new(refused));
+                self.partitions[at] = PartitionResult::Refused(Box::new(refused));
                 None
             }
         }
     }
 
     /// Replaces a successful result with an error, because the batch did not become durable or committed.
-    fn take_back(&mut self, broker: &Broker, call: &Call, Place { topic, at }: Place, code: ErrorCode) {
-        let refused = self.refused(broker, call, topic, self.partitions[at].index(), refusal_of(code));
-        self.partitions[at] = PartitionAnswer::Refused(Box::new(refused));
+    fn fail(
+        &mut self,
+        broker: &Broker,
+        call: &Call,
+        BatchPosition { topic, index: at }: BatchPosition,
+        code: ErrorCode,
+    ) {
+        let refused = self.refused(broker, call, topic, self.partitions[at].index(), produce_error(code));
+        self.partitions[at] = PartitionResult::Refused(Box::new(refused));
     }
 
     /// Builds an error result, with the current leader if the client sent the batch to the wrong broker (KIP-951). That
@@ -308,17 +320,17 @@ impl Results {
         {
             refusal.code = broker.leader_elsewhere(topic.name(), topic.id, index).unwrap_or(refusal.code);
         }
-        let mut answer = refused(index, refusal);
-        if answer.error_code == ErrorCode::NotLeaderOrFollower.code() {
-            answer.current_leader = current_leader(broker, topic.name(), topic.id, index);
-            let node_id = answer.current_leader.leader_id;
+        let mut result = refused(index, refusal);
+        if result.error_code == ErrorCode::NotLeaderOrFollower.code() {
+            result.current_leader = current_leader(broker, topic.name(), topic.id, index);
+            let node_id = result.current_leader.leader_id;
             if self.nodes.iter().all(|n| n.node_id != node_id)
                 && let Some((host, port, rack)) = broker.endpoint_of(node_id, &call.origin.listener)
             {
                 self.nodes.push(NodeEndpoint { node_id, host, port, rack });
             }
         }
-        answer
+        result
     }
 }
 
@@ -335,33 +347,33 @@ fn append(
     } else {
         broker.replicas.by_name(topic.name(), data.index)
     };
-    let partition = found.map_err(refusal_of)?;
+    let partition = found.map_err(produce_error)?;
     if partition.name().topic.is_internal() && call.origin.client_id.as_deref() != Some(ADMIN_CLIENT_ID) {
-        return Err(refusal_of(ErrorCode::InvalidTopicException));
+        return Err(produce_error(ErrorCode::InvalidTopicException));
     }
     match partition.produce_under(data.records, terms, acks, call.version, now) {
         Ok(produced) => Ok((partition, produced)),
         Err(refusal) => {
-            tell_of_failure(broker, &partition, &refusal);
+            record_failure(broker, &partition, &refusal);
             Err(refusal)
         }
     }
 }
 
 /// Counts a failed append, and takes the whole log directory offline on a storage error.
-fn tell_of_failure(broker: &Broker, partition: &Partition, refusal: &ProduceRefusal) {
+fn record_failure(broker: &Broker, partition: &Partition, refusal: &ProduceRefusal) {
     broker.metrics.refused_of(&partition.name().topic, |refused| refused.produce += 1);
     if refusal.code == ErrorCode::KafkaStorageError {
         broker.replicas.partition_failed(partition);
     }
 }
 
-fn refusal_of(code: ErrorCode) -> ProduceRefusal {
+fn produce_error(code: ErrorCode) -> ProduceRefusal {
     ProduceRefusal::new(code, "")
 }
 
-fn accepted(index: i32, appended: &Appended) -> PartitionAnswer {
-    PartitionAnswer::Accepted {
+fn accepted(index: i32, appended: &Appended) -> PartitionResult {
+    PartitionResult::Accepted {
         index,
         base_offset: appended.base_offset.get(),
         log_append_time_ms: appended.log_append_time.get(),
@@ -388,7 +400,7 @@ fn refused(index: i32, refusal: ProduceRefusal) -> PartitionProduceResponse {
 
 /// Returns the current leader hint for a response (KIP-951).
 fn current_leader(broker: &Broker, topic: &str, topic_id: Uuid, partition: i32) -> LeaderIdAndEpoch {
-    broker.leader_to_name(topic, topic_id, partition).map_or_else(LeaderIdAndEpoch::default, |(id, epoch)| {
+    broker.leader_hint(topic, topic_id, partition).map_or_else(LeaderIdAndEpoch::default, |(id, epoch)| {
         LeaderIdAndEpoch { leader_id: id.get(), leader_epoch: epoch.get() }
     })
 }

@@ -121,7 +121,7 @@ fn text(input: &mut Reader, len: usize) -> Result<Bytes, DecodeError> {
 
 /// The result for one partition.
 #[derive(Clone, Debug)]
-pub enum PartitionAnswer {
+pub enum PartitionResult {
     /// The batch was appended.
     Accepted {
         /// The partition index.
@@ -137,36 +137,36 @@ pub enum PartitionAnswer {
     Refused(Box<PartitionProduceResponse>),
 }
 
-impl PartitionAnswer {
+impl PartitionResult {
     /// Returns the partition index.
     pub const fn index(&self) -> i32 {
         match self {
-            PartitionAnswer::Accepted { index, .. } => *index,
-            PartitionAnswer::Refused(refused) => refused.index,
+            PartitionResult::Accepted { index, .. } => *index,
+            PartitionResult::Refused(refused) => refused.index,
         }
     }
 
     /// Returns the error response, if the batch failed.
     pub fn refused(&self) -> Option<&PartitionProduceResponse> {
         match self {
-            PartitionAnswer::Accepted { .. } => None,
-            PartitionAnswer::Refused(refused) => Some(refused),
+            PartitionResult::Accepted { .. } => None,
+            PartitionResult::Refused(refused) => Some(refused),
         }
     }
 }
 
 /// Encodes a response. `results` covers the partitions of all topics, in request order.
-pub fn write_answer(
+pub fn encode_response(
     version: i16,
     correlation_id: i32,
     topics: &[TopicView],
-    answers: &[PartitionAnswer],
+    results: &[PartitionResult],
     nodes: &[NodeEndpoint],
 ) -> Response {
     let flexible = ProduceResponse::is_flexible(version);
     let mut out = Response::begin(ApiKey::Produce, version, correlation_id);
     out.put_array_len(Some(topics.len()), flexible);
-    let mut rest = answers;
+    let mut rest = results;
     for topic in topics {
         if version >= 13 {
             out.put(&topic.id.0.to_be_bytes());
@@ -176,10 +176,10 @@ pub fn write_answer(
         out.put_array_len(Some(topic.partitions), flexible);
         let (mine, others) = rest.split_at(topic.partitions.min(rest.len()));
         rest = others;
-        for answer in mine {
-            match answer {
-                PartitionAnswer::Refused(refused) => refused.encode(&mut out, ProduceResponse::ctx(version)),
-                PartitionAnswer::Accepted { index, base_offset, log_append_time_ms, log_start_offset } => {
+        for result in mine {
+            match result {
+                PartitionResult::Refused(refused) => refused.encode(&mut out, ProduceResponse::ctx(version)),
+                PartitionResult::Accepted { index, base_offset, log_append_time_ms, log_start_offset } => {
                     out.put(&index.to_be_bytes());
                     out.put(&0i16.to_be_bytes());
                     out.put(&base_offset.to_be_bytes());
@@ -249,17 +249,17 @@ mod tests {
     #[test]
     fn decodes_like_the_schema_in_every_version() {
         for version in ProduceRequest::VERSIONS {
-            let wanted = request(version);
-            let frame = Bytes::from(wanted.to_bytes(version).to_vec());
+            let original = request(version);
+            let frame = Bytes::from(original.to_bytes(version).to_vec());
             let view = ProduceView::read(&mut Reader::new(frame.clone()), version).unwrap();
             assert_eq!((view.transactional_id(), view.acks, view.timeout_ms), (Some("t"), -1, 1500));
             let mut parts = view.partitions.iter();
-            for (topic, wanted) in view.topics.iter().zip(&wanted.topic_data) {
-                assert_eq!((topic.name(), topic.id), (wanted.name.as_str(), wanted.topic_id));
-                assert_eq!(topic.partitions, wanted.partition_data.len());
-                for (part, wanted) in parts.by_ref().take(topic.partitions).zip(&wanted.partition_data) {
-                    assert_eq!(part.index, wanted.index);
-                    assert_eq!(part.records, wanted.records.clone().unwrap_or_default());
+            for (topic, original) in view.topics.iter().zip(&original.topic_data) {
+                assert_eq!((topic.name(), topic.id), (original.name.as_str(), original.topic_id));
+                assert_eq!(topic.partitions, original.partition_data.len());
+                for (part, original) in parts.by_ref().take(topic.partitions).zip(&original.partition_data) {
+                    assert_eq!(part.index, original.index);
+                    assert_eq!(part.records, original.records.clone().unwrap_or_default());
                 }
             }
             assert_eq!((view.topics.len(), view.partitions.len()), (3, 3));
@@ -284,7 +284,7 @@ mod tests {
             ..Default::default()
         };
         let accepted =
-            PartitionAnswer::Accepted { index: 0, base_offset: 42, log_append_time_ms: 7, log_start_offset: 3 };
+            PartitionResult::Accepted { index: 0, base_offset: 42, log_append_time_ms: 7, log_start_offset: 3 };
         let taken = PartitionProduceResponse {
             index: 0,
             base_offset: 42,
@@ -297,8 +297,8 @@ mod tests {
             for nodes in [vec![], vec![node.clone()]] {
                 let frame = Bytes::from(request(version).to_bytes(version).to_vec());
                 let view = ProduceView::read(&mut Reader::new(frame), version).unwrap();
-                let answers = [accepted.clone(), PartitionAnswer::Refused(Box::new(refusal.clone())), accepted.clone()];
-                let written = write_answer(version, 11, &view.topics, &answers, &nodes);
+                let results = [accepted.clone(), PartitionResult::Refused(Box::new(refusal.clone())), accepted.clone()];
+                let written = encode_response(version, 11, &view.topics, &results, &nodes);
                 let part = |list: Vec<PartitionProduceResponse>, t: &TopicView| TopicProduceResponse {
                     name: t.name().to_owned(),
                     topic_id: t.id,

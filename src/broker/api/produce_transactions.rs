@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::produce_codec::ProduceView;
 use crate::runtime::broker::Broker;
 use crate::runtime::partition::Partition;
-use crate::runtime::transactions::{Asker, vouch};
+use crate::runtime::transactions::{TransactionalProducer, verify_transaction};
 use logbus_model::ErrorCode;
 use logbus_state::produce::{ProduceRefusal, TransactionTerms};
 use logbus_state::transactions::Producer;
@@ -16,8 +16,8 @@ use logbus_wire::batch::BatchHeader;
 pub(super) type Terms = Vec<Result<TransactionTerms, ProduceRefusal>>;
 
 /// The partitions that need verification by the coordinator, with their indexes in the request.
-pub(super) struct Unknown {
-    asker: Asker,
+pub(super) struct Unverified {
+    asker: TransactionalProducer,
     partitions: Vec<(usize, Arc<Partition>)>,
 }
 
@@ -25,11 +25,11 @@ pub(super) struct Unknown {
 ///
 /// # Errors
 /// Returns the error that fails the whole request.
-pub(super) fn look(
+pub(super) fn check_txn(
     broker: &Broker,
     version: i16,
     request: &ProduceView,
-) -> Result<(Terms, Option<Unknown>), ProduceRefusal> {
+) -> Result<(Terms, Option<Unverified>), ProduceRefusal> {
     let refuse = |code: ErrorCode| ProduceRefusal::new(code, "");
     let id = request.transactional_id().ok_or_else(|| refuse(ErrorCode::TransactionalIdAuthorizationFailed))?;
     let joins = version >= 12;
@@ -38,16 +38,16 @@ pub(super) fn look(
     let mut parts = request.partitions.iter();
     for topic in &request.topics {
         for part in parts.by_ref().take(topic.partitions) {
-            let mut own = TransactionTerms { ends_epochs: joins, ticket: None };
+            let mut batch_terms = TransactionTerms { ends_epochs: joins, ticket: None };
             // Malformed and unauthorized batches are rejected later, in `append_all`.
             let header = BatchHeader::parse(&part.records).ok().filter(BatchHeader::is_transactional);
             let header = header.filter(|_| topic.denied.is_none());
             let Some(header) = header else {
-                terms.push(Ok(own));
+                terms.push(Ok(batch_terms));
                 continue;
             };
-            let writes = Producer { id: header.producer_id, epoch: header.producer_epoch };
-            if *producer.get_or_insert(writes) != writes {
+            let writer = Producer { id: header.producer_id, epoch: header.producer_epoch };
+            if *producer.get_or_insert(writer) != writer {
                 return Err(refuse(ErrorCode::InvalidProducerIdMapping));
             }
             let found = if version >= 13 {
@@ -56,41 +56,43 @@ pub(super) fn look(
                 broker.replicas.by_name(topic.name(), part.index)
             };
             // A partition that is not hosted here fails later, like any other batch.
-            terms.push(match found.map(|held| (held.needs_word_for(writes.id, writes.epoch), held)) {
-                Ok((Ok(Some(ticket)), held)) => {
-                    partitions.push((terms.len(), held));
-                    own.ticket = Some(ticket);
-                    Ok(own)
-                }
-                Ok((Err(code), _)) => Err(refuse(code)),
-                Ok((Ok(None), _)) | Err(_) => Ok(own),
-            });
+            terms.push(
+                match found.map(|partition| (partition.start_txn_verification(writer.id, writer.epoch), partition)) {
+                    Ok((Ok(Some(ticket)), partition)) => {
+                        partitions.push((terms.len(), partition));
+                        batch_terms.ticket = Some(ticket);
+                        Ok(batch_terms)
+                    }
+                    Ok((Err(code), _)) => Err(refuse(code)),
+                    Ok((Ok(None), _)) | Err(_) => Ok(batch_terms),
+                },
+            );
         }
     }
-    let is_asked = joins || broker.in_force.load().transaction_partition_verification_enable();
-    let unknown = producer
-        .filter(|_| is_asked && !partitions.is_empty())
-        .map(|producer| Unknown { asker: Asker { id: id.into(), producer, joins }, partitions });
-    Ok((terms, unknown))
+    let must_verify = joins || broker.in_force.load().transaction_partition_verification_enable();
+    let unverified = producer
+        .filter(|_| must_verify && !partitions.is_empty())
+        .map(|producer| Unverified { asker: TransactionalProducer { id: id.into(), producer, joins }, partitions });
+    Ok((terms, unverified))
 }
 
 /// Verifies the partitions with the coordinator, and replaces the terms of those that fail with an error.
-pub(super) async fn ask(broker: &Arc<Broker>, version: i16, unknown: Unknown, terms: &mut Terms) {
-    let Unknown { asker, partitions } = unknown;
-    let (places, partitions): (Vec<usize>, Vec<Arc<Partition>>) = partitions.into_iter().unzip();
-    let told = vouch(broker, &asker, &partitions).await;
-    for (place, told) in places.into_iter().zip(told) {
-        match (told, &mut terms[place]) {
-            (Ok(ticket), Ok(own)) => own.ticket = ticket,
-            (Err(code), own) => *own = Err(refusal(code, version)),
+pub(super) async fn verify_txn(broker: &Arc<Broker>, version: i16, unverified: Unverified, terms: &mut Terms) {
+    let Unverified { asker, partitions } = unverified;
+    let (indexes, partitions): (Vec<usize>, Vec<Arc<Partition>>) = partitions.into_iter().unzip();
+    let verified = verify_transaction(broker, &asker, &partitions).await;
+    for (index, verified) in indexes.into_iter().zip(verified) {
+        match (verified, &mut terms[index]) {
+            (Ok(ticket), Ok(batch_terms)) => batch_terms.ticket = ticket,
+            (Err(code), batch_terms) => *batch_terms = Err(verification_error(code, version)),
             (Ok(_), Err(_)) => {}
         }
     }
 }
 
 /// Maps a verification error to the error for the producer (`AddPartitionsToTxnManager`, `ReplicaManager`).
-fn refusal(code: ErrorCode, version: i16) -> ProduceRefusal {
-    let unsure = || {
+fn verification_error(code: ErrorCode, version: i16) -> ProduceRefusal {
+    let unable_to_verify = || {
         let message = format!(
             "Unable to verify the partition has been added to the transaction. Underlying error: {}",
             code.name()
@@ -106,8 +108,8 @@ fn refusal(code: ErrorCode, version: i16) -> ProduceRefusal {
         ErrorCode::NetworkException
         | ErrorCode::CoordinatorLoadInProgress
         | ErrorCode::CoordinatorNotAvailable
-        | ErrorCode::NotCoordinator => unsure(),
-        ErrorCode::ConcurrentTransactions if version < 12 => unsure(),
+        | ErrorCode::NotCoordinator => unable_to_verify(),
+        ErrorCode::ConcurrentTransactions if version < 12 => unable_to_verify(),
         code => ProduceRefusal::new(code, ""),
     }
 }

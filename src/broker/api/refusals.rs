@@ -214,7 +214,7 @@ impl Refusable for FetchRequest {
         let named = self.topics.iter().filter(|topic| !topic.topic.is_empty());
         let responses = named.map(|topic| FetchableTopicResponse {
             topic: topic.topic.clone(),
-            partitions: topic.partitions.iter().map(|asked| partition(asked.partition)).collect(),
+            partitions: topic.partitions.iter().map(|requested| partition(requested.partition)).collect(),
             ..FetchableTopicResponse::default()
         });
         FetchResponse {

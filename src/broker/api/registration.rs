@@ -3,10 +3,10 @@
 
 use std::sync::Arc;
 
-use super::call::{Call, Dispatched, Service, answer_later, decoded};
+use super::call::{Call, Dispatched, Service, decoded, respond_later};
 use super::log_limit::limited;
 use crate::runtime::broker::Broker;
-use crate::runtime::controller::{Controller, Lifeline};
+use crate::runtime::controller::{Controller, HeartbeatGuard};
 use crate::runtime::controller_link::record_of;
 use logbus_model::{BrokerId, ErrorCode};
 use logbus_state::controller::Refusal;
@@ -96,9 +96,9 @@ pub fn serve_heartbeat(service: &mut Service, call: Call, input: Reader) -> Disp
         let id = BrokerId(request.broker_id);
         if service.lifeline.as_ref().is_none_or(|held| held.broker() != id) {
             let local = service.broker.controller.local();
-            service.lifeline = local.map(|controller| Lifeline::new(controller.clone(), id));
+            service.lifeline = local.map(|controller| HeartbeatGuard::new(controller.clone(), id));
         }
-        answer_later(service, call, request, heartbeat)
+        respond_later(service, call, request, heartbeat)
     })
 }
 
@@ -108,10 +108,10 @@ async fn heartbeat(broker: Arc<Broker>, _: Call, request: BrokerHeartbeatRequest
         Err(refusal) => Err(refusal),
     };
     match outcome {
-        Ok(told) => BrokerHeartbeatResponse {
-            is_caught_up: told.caught_up,
-            is_fenced: told.fenced,
-            should_shut_down: told.should_shut_down,
+        Ok(state) => BrokerHeartbeatResponse {
+            is_caught_up: state.caught_up,
+            is_fenced: state.fenced,
+            should_shut_down: state.should_shut_down,
             ..BrokerHeartbeatResponse::default()
         },
         Err(refusal) => {

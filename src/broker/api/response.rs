@@ -51,7 +51,7 @@ impl Response {
     pub fn encode<M: Message>(message: &M, key: ApiKey, version: i16, correlation_id: i32) -> Response {
         let mut out = Self::begin(key, version, correlation_id);
         message.write(&mut out, version);
-        Response { errors: errors_of(message), ..Self::finish(out, std::iter::empty()) }
+        Response { errors: distinct_errors(message), ..Self::finish(out, std::iter::empty()) }
     }
 
     /// Creates a response from an encoded body, which may be shared with other responses.
@@ -96,7 +96,7 @@ impl Response {
 }
 
 /// Returns the distinct error codes in a message. Unlike `AbstractResponse.errorCounts`, it does not count them.
-fn errors_of<M: Message>(message: &M) -> Option<Box<[ErrorCode]>> {
+fn distinct_errors<M: Message>(message: &M) -> Option<Box<[ErrorCode]>> {
     let mut found: SmallVec<[ErrorCode; 4]> = SmallVec::new();
     message.error_codes(false, &mut |code| {
         let code = ErrorCode::from_code(code);

@@ -9,9 +9,9 @@ use std::hash::Hash;
 use std::sync::Arc;
 
 use super::call::Call;
-use crate::runtime::access::Rights;
+use crate::runtime::access::Permissions;
 use crate::runtime::broker::Broker;
-use crate::runtime::controller::Answered;
+use crate::runtime::controller::ControllerReply;
 use crate::runtime::controller_link::Forwarded;
 use crate::runtime::origin::Origin;
 use logbus_model::acl::{Operation, ResourceType};
@@ -42,14 +42,14 @@ impl<A> Screening<A> {
     ///
     /// # Errors
     /// Returns the error of `decide`.
-    pub async fn run<F>(self, decide: impl FnOnce() -> F) -> Result<Answered<A>, Refusal>
+    pub async fn run<F>(self, decide: impl FnOnce() -> F) -> Result<ControllerReply<A>, Refusal>
     where
-        F: Future<Output = Result<Answered<A>, Refusal>>,
+        F: Future<Output = Result<ControllerReply<A>, Refusal>>,
     {
         let complete = match self {
             Screening::Allowed => None,
             Screening::Partial(complete) => Some(complete),
-            Screening::Denied(answer) => return Ok(Answered { answer, offset: Offset::NONE }),
+            Screening::Denied(answer) => return Ok(ControllerReply { answer, offset: Offset::NONE }),
         };
         let mut done = decide().await?;
         if let Some(complete) = complete {
@@ -62,14 +62,19 @@ impl<A> Screening<A> {
 /// A forwarded request whose authorization depends on its contents.
 pub trait Screened: Forwarded + Send {
     /// Removes the entries that `principal` is not authorized for.
-    fn screen(&mut self, principal: &Principal, rights: &Rights, image: &MetadataImage) -> Screening<Self::Response>;
+    fn screen(
+        &mut self,
+        principal: &Principal,
+        rights: &Permissions,
+        image: &MetadataImage,
+    ) -> Screening<Self::Response>;
 }
 
 /// Screens a request, unless its principal has unrestricted access.
 pub fn screen<R: Screened>(
     request: &mut R,
     principal: &Principal,
-    rights: &Rights,
+    rights: &Permissions,
     image: &MetadataImage,
 ) -> Screening<R::Response> {
     if rights.are_bounded() { request.screen(principal, rights, image) } else { Screening::Allowed }
@@ -84,16 +89,16 @@ pub async fn forward<R: Screened>(
     broker: &Broker,
     call: &Call,
     mut request: R,
-) -> Result<Answered<R::Response>, Refusal> {
-    let rights = rights_here(broker, &call.origin);
+) -> Result<ControllerReply<R::Response>, Refusal> {
+    let rights = locally_enforced_rights(broker, &call.origin);
     let screening = screen(&mut request, &call.origin.principal, &rights, &broker.metadata.image());
     screening.run(|| broker.controller.forward_in(call.version, &call.origin, request)).await
 }
 
 /// Returns the permissions that this node enforces on controller requests. They are unrestricted on a broker that is
 /// not a controller, because the controller authorizes those requests.
-pub fn rights_here(broker: &Broker, origin: &Arc<Origin>) -> Rights {
-    if broker.controller.local().is_some() { broker.rights(origin) } else { Rights::ALL }
+pub fn locally_enforced_rights(broker: &Broker, origin: &Arc<Origin>) -> Permissions {
+    if broker.controller.local().is_some() { broker.permissions(origin) } else { Permissions::ALL }
 }
 
 /// The entries that were removed from a request, in their order.
@@ -123,7 +128,7 @@ impl<K: Clone + Eq + Hash> Rejected<K> {
 }
 
 impl Screened for CreateTopicsRequest {
-    fn screen(&mut self, _: &Principal, rights: &Rights, _: &MetadataImage) -> Screening<CreateTopicsResponse> {
+    fn screen(&mut self, _: &Principal, rights: &Permissions, _: &MetadataImage) -> Screening<CreateTopicsResponse> {
         let mut rejected = Rejected::new(DUPLICATE_NAME);
         if !rights.allow_cluster(Operation::Create) {
             self.topics.retain(|topic| {
@@ -133,17 +138,19 @@ impl Screened for CreateTopicsRequest {
         }
         let is_hidden = |name: &&String| !rights.allow(Operation::DescribeConfigs, ResourceType::Topic, name);
         let hidden: HashSet<String> = self.topics.iter().map(|topic| &topic.name).filter(is_hidden).cloned().collect();
-        Screening::Partial(Box::new(move |answer| {
-            for made in answer.topics.iter_mut().filter(|topic| topic.error_code == 0 && hidden.contains(&topic.name)) {
-                *made = CreatableTopicResult {
-                    name: std::mem::take(&mut made.name),
-                    topic_id: made.topic_id,
+        Screening::Partial(Box::new(move |response| {
+            for created in
+                response.topics.iter_mut().filter(|topic| topic.error_code == 0 && hidden.contains(&topic.name))
+            {
+                *created = CreatableTopicResult {
+                    name: std::mem::take(&mut created.name),
+                    topic_id: created.topic_id,
                     error_message: None,
                     topic_config_error_code: ErrorCode::TopicAuthorizationFailed.code(),
                     ..CreatableTopicResult::default()
                 };
             }
-            answer.topics.extend(rejected.entries.into_iter().map(|(name, refusal)| CreatableTopicResult {
+            response.topics.extend(rejected.entries.into_iter().map(|(name, refusal)| CreatableTopicResult {
                 name,
                 error_code: refusal.code.code(),
                 error_message: Some(refusal.text()),
@@ -154,7 +161,7 @@ impl Screened for CreateTopicsRequest {
 }
 
 /// Authorizes the deletion of a topic by name. Only a client that may describe the topic learns whether it exists.
-fn authorize_delete(rights: &Rights, image: &MetadataImage, name: &str) -> Result<(), ErrorCode> {
+fn authorize_delete(rights: &Permissions, image: &MetadataImage, name: &str) -> Result<(), ErrorCode> {
     rights.check(Operation::Describe, ResourceType::Topic, name)?;
     if image.topic(name).is_none() && !rights.allow(Operation::Delete, ResourceType::Topic, name) {
         return Err(ErrorCode::UnknownTopicOrPartition);
@@ -163,7 +170,12 @@ fn authorize_delete(rights: &Rights, image: &MetadataImage, name: &str) -> Resul
 }
 
 impl Screened for DeleteTopicsRequest {
-    fn screen(&mut self, _: &Principal, rights: &Rights, image: &MetadataImage) -> Screening<DeleteTopicsResponse> {
+    fn screen(
+        &mut self,
+        _: &Principal,
+        rights: &Permissions,
+        image: &MetadataImage,
+    ) -> Screening<DeleteTopicsResponse> {
         if rights.allow_cluster(Operation::Delete) {
             return Screening::Allowed;
         }
@@ -196,12 +208,17 @@ impl Screened for DeleteTopicsRequest {
             let name = image.topic_by_id(id).map(|topic| topic.name.to_string());
             result(name.filter(|name| rights.allow(Operation::Describe, ResourceType::Topic, name)), id, refusal)
         }));
-        Screening::Partial(Box::new(move |answer| answer.responses.extend(results)))
+        Screening::Partial(Box::new(move |response| response.responses.extend(results)))
     }
 }
 
 impl Screened for CreatePartitionsRequest {
-    fn screen(&mut self, _: &Principal, rights: &Rights, _: &MetadataImage) -> Screening<CreatePartitionsResponse> {
+    fn screen(
+        &mut self,
+        _: &Principal,
+        rights: &Permissions,
+        _: &MetadataImage,
+    ) -> Screening<CreatePartitionsResponse> {
         let mut rejected = Rejected::new(DUPLICATE_NAME);
         self.topics.retain(|topic| {
             let authorized = rights.check(Operation::Alter, ResourceType::Topic, &topic.name);
@@ -212,7 +229,7 @@ impl Screened for CreatePartitionsRequest {
             error_code: refusal.code.code(),
             error_message: refusal.message,
         });
-        Screening::Partial(Box::new(move |answer| answer.results.extend(results)))
+        Screening::Partial(Box::new(move |response| response.results.extend(results)))
     }
 }
 
@@ -220,7 +237,7 @@ impl Screened for CreatePartitionsRequest {
 ///
 /// # Errors
 /// Returns the authorization error for the resource type.
-pub fn may_alter_configs(rights: &Rights, kind: ConfigKind, name: &str) -> Result<(), ErrorCode> {
+pub fn may_alter_configs(rights: &Permissions, kind: ConfigKind, name: &str) -> Result<(), ErrorCode> {
     may_configure(rights, Operation::AlterConfigs, kind, name)
 }
 
@@ -228,11 +245,11 @@ pub fn may_alter_configs(rights: &Rights, kind: ConfigKind, name: &str) -> Resul
 ///
 /// # Errors
 /// Fails like [`may_alter_configs`].
-pub fn may_describe_configs(rights: &Rights, kind: ConfigKind, name: &str) -> Result<(), ErrorCode> {
+pub fn may_describe_configs(rights: &Permissions, kind: ConfigKind, name: &str) -> Result<(), ErrorCode> {
     may_configure(rights, Operation::DescribeConfigs, kind, name)
 }
 
-fn may_configure(rights: &Rights, operation: Operation, kind: ConfigKind, name: &str) -> Result<(), ErrorCode> {
+fn may_configure(rights: &Permissions, operation: Operation, kind: ConfigKind, name: &str) -> Result<(), ErrorCode> {
     match kind {
         ConfigKind::Topic => rights.check(operation, ResourceType::Topic, name),
         ConfigKind::Group => rights.check(operation, ResourceType::Group, name),
@@ -241,7 +258,7 @@ fn may_configure(rights: &Rights, operation: Operation, kind: ConfigKind, name: 
     }
 }
 
-fn authorize_alter_configs(rights: &Rights, resource_type: i8, name: &str) -> Result<(), Refusal> {
+fn authorize_alter_configs(rights: &Permissions, resource_type: i8, name: &str) -> Result<(), Refusal> {
     let unknown = || Refusal::new(ErrorCode::InvalidRequest, format!("Unknown resource type {resource_type}"));
     let kind = ConfigKind::from_code(resource_type).ok_or_else(unknown)?;
     may_alter_configs(rights, kind, name).map_err(Refusal::bare)
@@ -251,7 +268,7 @@ fn authorize_alter_configs(rights: &Rights, resource_type: i8, name: &str) -> Re
 macro_rules! screened_configs {
     ($($module:ident :: $request:ident;)*) => {$(
         impl Screened for $module::$request {
-            fn screen(&mut self, _: &Principal, rights: &Rights, _: &MetadataImage) -> Screening<Self::Response> {
+            fn screen(&mut self, _: &Principal, rights: &Permissions, _: &MetadataImage) -> Screening<Self::Response> {
                 let mut rejected = Rejected::new("Duplicate resource.");
                 self.resources.retain(|resource| {
                     let key = (resource.resource_type, resource.resource_name.clone());

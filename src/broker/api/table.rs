@@ -10,22 +10,22 @@ pub use self::row::{Api, Quota};
 pub(super) use self::row::{Authorization, ThrottleField};
 use super::broker_topics::{CoordinatorTopics, context};
 use super::call::{Call, later};
-use super::gate::rewrite;
+use super::pipeline::rewrite;
 use super::{
     acls, api_versions, brokers, changes, client_quotas, cluster, configs, coordinators, elections, envelopes,
-    features, fetch, groups, log_dirs, login, metadata, metadata_log, offsets, on_behalf, partitions, produce,
-    reassignments, refusals, registration, tokens, topics, transactional_offsets, transactions, users, voters,
+    features, fetch, groups, log_dirs, metadata, metadata_log, offsets, on_behalf, partitions, produce, reassignments,
+    refusals, registration, sasl, tokens, topics, transactional_offsets, transactions, users, voters,
 };
 use crate::runtime::broker::Broker;
-use crate::runtime::origin::Face;
+use crate::runtime::origin::ListenerRole;
 use logbus_model::acl::{Operation, ResourceType};
 use logbus_wire::api::ApiKey;
 use logbus_wire::messages;
 use logbus_wire::schema::Request;
 
-const BROKER: &[Face] = &[Face::Broker];
-const CONTROLLER: &[Face] = &[Face::Controller];
-const BOTH: &[Face] = &[Face::Broker, Face::Controller];
+const BROKER: &[ListenerRole] = &[ListenerRole::Broker];
+const CONTROLLER: &[ListenerRole] = &[ListenerRole::Controller];
+const BOTH: &[ListenerRole] = &[ListenerRole::Broker, ListenerRole::Controller];
 
 /// All supported APIs, in key order.
 pub const TABLE: &[Api] = apis! {
@@ -107,7 +107,7 @@ pub const TABLE: &[Api] = apis! {
     }
     sasl_handshake::SaslHandshakeRequest on BOTH {
         acls: open[], quota: Exempt, audit: none, route: local,
-        serve: later login::no_handshake,
+        serve: later sasl::no_handshake,
     }
     api_versions::ApiVersionsRequest on BOTH {
         acls: open[], quota: Time later, audit: none, route: local,
@@ -188,7 +188,7 @@ pub const TABLE: &[Api] = apis! {
     }
     sasl_authenticate::SaslAuthenticateRequest on BOTH {
         acls: open[], quota: Exempt, audit: none, route: local,
-        serve: later login::no_authentication,
+        serve: later sasl::no_authentication,
     }
     create_partitions::CreatePartitionsRequest on BOTH {
         acls: handler[Alter Topic], quota: Mutations first(0), audit: changes, route: controller,
@@ -359,7 +359,7 @@ static ON_BEHALF: &[Api] = apis! {
 /// The rows of one listener role, indexed by API key for constant-time lookup.
 type Index = [Option<&'static Api>; 128];
 
-const fn index(face: Face) -> Index {
+const fn index(face: ListenerRole) -> Index {
     let mut index: Index = [None; 128];
     let mut row = 0;
     while row < TABLE.len() {
@@ -377,30 +377,30 @@ const fn index(face: Face) -> Index {
     index
 }
 
-static OF_BROKER: Index = index(Face::Broker);
-static OF_CONTROLLER: Index = index(Face::Controller);
+static BROKER_INDEX: Index = index(ListenerRole::Broker);
+static CONTROLLER_INDEX: Index = index(ListenerRole::Controller);
 
-const fn rows(face: Face) -> &'static Index {
+const fn rows(face: ListenerRole) -> &'static Index {
     match face {
-        Face::Broker => &OF_BROKER,
-        Face::Controller => &OF_CONTROLLER,
+        ListenerRole::Broker => &BROKER_INDEX,
+        ListenerRole::Controller => &CONTROLLER_INDEX,
     }
 }
 
 /// Returns the row for an API key on a listener role.
-pub fn find(face: Face, key: i16) -> Option<&'static Api> {
+pub fn find(face: ListenerRole, key: i16) -> Option<&'static Api> {
     let advertised = rows(face).get(usize::try_from(key).ok()?).copied().flatten();
-    advertised.or_else(|| ON_BEHALF.iter().find(|own| face == Face::Broker && key == own.key.code()))
+    advertised.or_else(|| ON_BEHALF.iter().find(|own| face == ListenerRole::Broker && key == own.key.code()))
 }
 
 /// Returns the APIs advertised on a listener role, in key order.
-pub fn served(face: Face) -> impl Iterator<Item = ApiKey> {
+pub fn served(face: ListenerRole) -> impl Iterator<Item = ApiKey> {
     rows(face).iter().flatten().map(|api| api.key)
 }
 
 /// Returns the row of an API that brokers may forward.
 fn forwarded(key: ApiKey) -> Option<&'static Api> {
-    find(Face::Controller, key.code()).filter(|api| api.decide.is_some())
+    find(ListenerRole::Controller, key.code()).filter(|api| api.decide.is_some())
 }
 
 #[cfg(test)]
@@ -417,7 +417,7 @@ mod tests {
     #[test]
     fn every_api_that_only_controllers_serve_is_authorized_before_its_handler_runs() {
         for api in TABLE.iter().filter(|api| api.faces == CONTROLLER) {
-            assert!(api.gate_right().is_some(), "{}", api.key);
+            assert!(api.required_cluster_operation().is_some(), "{}", api.key);
         }
     }
 }

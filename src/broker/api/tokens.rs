@@ -10,7 +10,7 @@ use bytes::Bytes;
 
 use super::call::{Call, Dispatched, decoded, now};
 use super::screening::{Screened, Screening};
-use crate::runtime::access::Rights;
+use crate::runtime::access::Permissions;
 use crate::runtime::broker::Broker;
 use crate::runtime::origin::Origin;
 use logbus_config::SecurityProtocol;
@@ -32,15 +32,15 @@ use logbus_wire::records::metadata::DelegationTokenRecord;
 use logbus_wire::schema::Request;
 
 const NOT_ALLOWED: i16 = ErrorCode::DelegationTokenRequestNotAllowed.code();
-const OFF: i16 = ErrorCode::DelegationTokenAuthDisabled.code();
+const AUTH_DISABLED: i16 = ErrorCode::DelegationTokenAuthDisabled.code();
 /// The timestamp in an error response (`DelegationTokenManager.ErrorTimestamp`).
 const NO_TIME: i64 = -1;
 /// Maximum time to wait for a new token to reach this node's metadata.
-const NEWS: Duration = Duration::from_secs(1);
+const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Returns whether a connection may be used for token requests. It must be authenticated, because a token is a
 /// credential.
-fn may_ask(broker: &Broker, origin: &Origin) -> bool {
+fn allows_token_requests(broker: &Broker, origin: &Origin) -> bool {
     let listener = broker.config.listeners().iter().find(|listener| *listener.name == *origin.listener);
     match listener.map(|listener| listener.protocol) {
         Some(SecurityProtocol::SaslPlaintext | SecurityProtocol::SaslSsl) => true,
@@ -50,25 +50,25 @@ fn may_ask(broker: &Broker, origin: &Origin) -> bool {
 }
 
 /// Returns the owner named in a request, which defaults to the requester.
-fn owner_of(request: &CreateDelegationTokenRequest, who: &Principal) -> Principal {
+fn requested_owner(request: &CreateDelegationTokenRequest, caller: &Principal) -> Principal {
     match (&request.owner_principal_type, &request.owner_principal_name) {
         (Some(kind), Some(name)) if !name.is_empty() => Principal { kind: kind.clone(), name: name.clone() },
-        _ => who.clone(),
+        _ => caller.clone(),
     }
 }
 
 fn not_created(
     code: ErrorCode,
     request: &CreateDelegationTokenRequest,
-    who: &Principal,
+    caller: &Principal,
 ) -> CreateDelegationTokenResponse {
-    let owner = owner_of(request, who);
+    let owner = requested_owner(request, caller);
     CreateDelegationTokenResponse {
         error_code: code.code(),
         principal_type: owner.kind,
         principal_name: owner.name,
-        token_requester_principal_type: who.kind.clone(),
-        token_requester_principal_name: who.name.clone(),
+        token_requester_principal_type: caller.kind.clone(),
+        token_requester_principal_name: caller.name.clone(),
         issue_timestamp_ms: NO_TIME,
         expiry_timestamp_ms: NO_TIME,
         max_timestamp_ms: NO_TIME,
@@ -112,13 +112,13 @@ pub(super) fn refuse<R: TokenRequest>(call: &Call, input: Reader) -> Dispatched 
 }
 
 /// Returns whether `principal` may create the token. A token for another owner needs CreateTokens on that user.
-fn may_create(request: &CreateDelegationTokenRequest, principal: &Principal, rights: &Rights) -> bool {
-    let owner = owner_of(request, principal);
+fn may_create(request: &CreateDelegationTokenRequest, principal: &Principal, rights: &Permissions) -> bool {
+    let owner = requested_owner(request, principal);
     owner == *principal || rights.grant(Operation::CreateTokens, ResourceType::User, &owner.to_string())
 }
 
 impl Screened for CreateDelegationTokenRequest {
-    fn screen(&mut self, principal: &Principal, rights: &Rights, _: &MetadataImage) -> Screening<Self::Response> {
+    fn screen(&mut self, principal: &Principal, rights: &Permissions, _: &MetadataImage) -> Screening<Self::Response> {
         if may_create(self, principal, rights) {
             return Screening::Allowed;
         }
@@ -128,14 +128,14 @@ impl Screened for CreateDelegationTokenRequest {
 
 impl Screened for RenewDelegationTokenRequest {
     /// No ACL applies: the controller checks the principal against the token's owner and renewers.
-    fn screen(&mut self, _: &Principal, _: &Rights, _: &MetadataImage) -> Screening<Self::Response> {
+    fn screen(&mut self, _: &Principal, _: &Permissions, _: &MetadataImage) -> Screening<Self::Response> {
         Screening::Allowed
     }
 }
 
 impl Screened for ExpireDelegationTokenRequest {
     /// No ACL applies: the controller checks the principal against the token's owner and renewers.
-    fn screen(&mut self, _: &Principal, _: &Rights, _: &MetadataImage) -> Screening<Self::Response> {
+    fn screen(&mut self, _: &Principal, _: &Permissions, _: &MetadataImage) -> Screening<Self::Response> {
         Screening::Allowed
     }
 }
@@ -146,12 +146,12 @@ pub async fn create(
     call: Call,
     request: CreateDelegationTokenRequest,
 ) -> CreateDelegationTokenResponse {
-    let who = &call.origin.principal;
-    let refused = |code| not_created(code, &request, who);
-    if !may_ask(&broker, &call.origin) {
+    let caller = &call.origin.principal;
+    let refused = |code| not_created(code, &request, caller);
+    if !allows_token_requests(&broker, &call.origin) {
         return refused(ErrorCode::DelegationTokenRequestNotAllowed);
     }
-    if !may_create(&request, who, &broker.rights(&call.origin)) {
+    if !may_create(&request, caller, &broker.permissions(&call.origin)) {
         return refused(ErrorCode::DelegationTokenAuthorizationFailed);
     }
     if request.renewers.iter().any(|renewer| renewer.principal_type != "User") {
@@ -162,7 +162,7 @@ pub async fn create(
     }
     match broker.controller.forward(&call.origin, request.clone()).await {
         Ok(done) if done.answer.error_code == 0 => {
-            know(&broker, &done.answer.token_id).await;
+            wait_for_token(&broker, &done.answer.token_id).await;
             let hmac = broker.logins.token_hmac(&done.answer.token_id).unwrap_or_default().into();
             CreateDelegationTokenResponse { hmac, ..done.answer }
         }
@@ -172,23 +172,23 @@ pub async fn create(
 }
 
 /// Waits until a new token is in this node's metadata, so that the client can use it here immediately.
-async fn know(broker: &Broker, id: &str) {
+async fn wait_for_token(broker: &Broker, id: &str) {
     let is_there = |image: &MetadataImage| image.delegation_tokens().any(|token| token.token_id == id);
     let (image, mut updates) = broker.metadata.subscribe();
-    let news = async { while !is_there(&broker.metadata.image()) && updates.recv().await.is_some() {} };
+    let propagated = async { while !is_there(&broker.metadata.image()) && updates.recv().await.is_some() {} };
     if !is_there(&image) {
-        let _ = tokio::time::timeout(NEWS, news).await;
+        let _ = tokio::time::timeout(PROPAGATION_TIMEOUT, propagated).await;
     }
 }
 
 /// Returns the id of the token with this HMAC. The controller expects it in place of the HMAC.
-fn id_of(broker: &Broker, hmac: &[u8]) -> Result<Bytes, ErrorCode> {
+fn token_id_for_hmac(broker: &Broker, hmac: &[u8]) -> Result<Bytes, ErrorCode> {
     if !broker.logins.has_tokens() {
         return Err(ErrorCode::DelegationTokenAuthDisabled);
     }
     let image = broker.metadata.image();
-    let is_it = |token: &&DelegationTokenRecord| broker.logins.token_hmac(&token.token_id).as_deref() == Some(hmac);
-    let token = image.delegation_tokens().find(is_it).ok_or(ErrorCode::DelegationTokenNotFound)?;
+    let has_hmac = |token: &&DelegationTokenRecord| broker.logins.token_hmac(&token.token_id).as_deref() == Some(hmac);
+    let token = image.delegation_tokens().find(has_hmac).ok_or(ErrorCode::DelegationTokenNotFound)?;
     Ok(token.token_id.clone().into())
 }
 
@@ -202,10 +202,10 @@ pub async fn renew(
     call: Call,
     request: RenewDelegationTokenRequest,
 ) -> RenewDelegationTokenResponse {
-    if !may_ask(&broker, &call.origin) {
+    if !allows_token_requests(&broker, &call.origin) {
         return not_renewed(NOT_ALLOWED, NO_TIME);
     }
-    let hmac = match id_of(&broker, &request.hmac) {
+    let hmac = match token_id_for_hmac(&broker, &request.hmac) {
         Ok(id) => id,
         Err(code) => return not_renewed(code.code(), 0),
     };
@@ -223,10 +223,10 @@ pub async fn expire(
     call: Call,
     request: ExpireDelegationTokenRequest,
 ) -> ExpireDelegationTokenResponse {
-    if !may_ask(&broker, &call.origin) {
+    if !allows_token_requests(&broker, &call.origin) {
         return not_expired(NOT_ALLOWED, NO_TIME);
     }
-    let hmac = match id_of(&broker, &request.hmac) {
+    let hmac = match token_id_for_hmac(&broker, &request.hmac) {
         Ok(id) => id,
         Err(code) => return not_expired(code.code(), 0),
     };
@@ -242,30 +242,30 @@ pub async fn describe(
     request: DescribeDelegationTokenRequest,
 ) -> DescribeDelegationTokenResponse {
     let refused = |error_code| DescribeDelegationTokenResponse { error_code, ..Default::default() };
-    if !may_ask(&broker, &call.origin) {
+    if !allows_token_requests(&broker, &call.origin) {
         return refused(NOT_ALLOWED);
     }
     if !broker.logins.has_tokens() {
-        return refused(OFF);
+        return refused(AUTH_DISABLED);
     }
     let owners: Option<Vec<String>> =
         request.owners.map(|all| all.iter().map(|o| format!("{}:{}", o.principal_type, o.principal_name)).collect());
-    let who = call.origin.principal.to_string();
-    let is_of = |token: &DelegationTokenRecord, who: &String| {
-        token.owner == *who || token.requester == *who || token.renewers.contains(who)
+    let caller = call.origin.principal.to_string();
+    let involves = |token: &DelegationTokenRecord, caller: &String| {
+        token.owner == *caller || token.requester == *caller || token.renewers.contains(caller)
     };
-    let rights = broker.rights(&call.origin);
+    let rights = broker.permissions(&call.origin);
     let may_see = |token: &DelegationTokenRecord| {
         rights.allow(Operation::Describe, ResourceType::DelegationToken, &token.token_id)
             || rights.allow(Operation::DescribeTokens, ResourceType::User, &token.owner)
     };
     let image = broker.metadata.image();
-    let asked = image.delegation_tokens().filter(|token| {
-        owners.as_ref().is_none_or(|owners| owners.iter().any(|owner| is_of(token, owner)))
-            && (is_of(token, &who) || may_see(token))
+    let matching = image.delegation_tokens().filter(|token| {
+        owners.as_ref().is_none_or(|owners| owners.iter().any(|owner| involves(token, owner)))
+            && (involves(token, &caller) || may_see(token))
     });
     let hmac = |token: &DelegationTokenRecord| broker.logins.token_hmac(&token.token_id).unwrap_or_default();
-    let tokens = asked.map(|token| described(token, hmac(token))).collect();
+    let tokens = matching.map(|token| described(token, hmac(token))).collect();
     DescribeDelegationTokenResponse { tokens, ..Default::default() }
 }
 

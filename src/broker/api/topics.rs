@@ -21,16 +21,16 @@ use logbus_wire::messages::create_topics::{
 use logbus_wire::messages::delete_topics::{DeletableTopicResult, DeleteTopicsRequest, DeleteTopicsResponse};
 
 /// Upper bound on the request's timeout when waiting for a change to apply locally.
-const LONGEST_WAIT: Duration = Duration::from_secs(60);
+const MAX_APPLY_WAIT: Duration = Duration::from_secs(60);
 
 /// How long a Metadata request waits for the controller to auto-create topics. It is short because later requests on
 /// the connection wait behind it, and the client retries anyway.
-const ON_DEMAND_MS: i32 = 1_000;
+const AUTO_CREATE_TIMEOUT_MS: i32 = 1_000;
 
 /// Waits until this broker has applied the metadata up to `offset`, at most for the client's timeout. The change is
 /// committed either way, so opening the logs late is not an error.
-async fn served(broker: &Broker, offset: Offset, timeout_ms: i32) {
-    let wait = u64::try_from(timeout_ms).map_or(Duration::ZERO, Duration::from_millis).min(LONGEST_WAIT);
+async fn wait_until_applied(broker: &Broker, offset: Offset, timeout_ms: i32) {
+    let wait = u64::try_from(timeout_ms).map_or(Duration::ZERO, Duration::from_millis).min(MAX_APPLY_WAIT);
     let _ = tokio::time::timeout(wait, broker.metadata.wait_served(offset)).await;
 }
 
@@ -40,7 +40,7 @@ pub async fn create(broker: Arc<Broker>, call: Call, request: CreateTopicsReques
     let timeout = request.timeout_ms;
     match forward(&broker, &call, request).await {
         Ok(done) => {
-            served(&broker, done.offset, timeout).await;
+            wait_until_applied(&broker, done.offset, timeout).await;
             done.answer
         }
         Err(refusal) => {
@@ -79,7 +79,7 @@ pub async fn delete(broker: Arc<Broker>, call: Call, request: DeleteTopicsReques
     let timeout = request.timeout_ms;
     match forward(&broker, &call, request).await {
         Ok(done) => {
-            served(&broker, done.offset, timeout).await;
+            wait_until_applied(&broker, done.offset, timeout).await;
             done.answer
         }
         Err(refusal) => refuse(refusal),
@@ -96,7 +96,7 @@ pub async fn create_partitions(
     let timeout = request.timeout_ms;
     match forward(&broker, &call, request).await {
         Ok(done) => {
-            served(&broker, done.offset, timeout).await;
+            wait_until_applied(&broker, done.offset, timeout).await;
             done.answer
         }
         Err(refusal) => {
@@ -119,27 +119,27 @@ pub async fn create_on_demand(broker: &Arc<Broker>, call: &Call, names: Vec<Stri
         .into_iter()
         .map(|name| internal_topics::spec(&name, &broker.config).unwrap_or_else(|| ordinary(name)))
         .collect();
-    let request = CreateTopicsRequest { topics, timeout_ms: ON_DEMAND_MS, validate_only: false };
+    let request = CreateTopicsRequest { topics, timeout_ms: AUTO_CREATE_TIMEOUT_MS, validate_only: false };
     let wanted: Vec<String> = request.topics.iter().map(|topic| topic.name.clone()).collect();
-    let watch = changes::watch(broker, call, &request);
+    let audit = changes::begin_audit(broker, call, &request);
     match broker.controller.forward(&call.origin, request).await {
         Ok(done) => {
-            if let Some(watch) = watch {
+            if let Some(audit) = audit {
                 // Clients repeat a failed auto-creation with every metadata refresh, which would flood the audit log.
                 let topics = done.answer.topics.iter().filter(|topic| topic.error_code == 0).cloned().collect();
-                watch.tell(&CreateTopicsResponse { topics, ..CreateTopicsResponse::default() });
+                audit.finish(&CreateTopicsResponse { topics, ..CreateTopicsResponse::default() });
             }
-            served(broker, done.offset, 30_000).await;
+            wait_until_applied(broker, done.offset, 30_000).await;
             let failed = done.answer.topics.into_iter().filter_map(|topic| {
                 let error = ErrorCode::from_code(topic.error_code);
-                let fine = matches!(error, ErrorCode::None | ErrorCode::TopicAlreadyExists);
+                let exists = matches!(error, ErrorCode::None | ErrorCode::TopicAlreadyExists);
                 // Report permanent errors unchanged, and all others as the retriable unknown topic error
                 // (`AutoTopicCreationManager`).
-                let told = match error {
+                let reported = match error {
                     ErrorCode::InvalidReplicationFactor | ErrorCode::InvalidTopicException => error,
                     _ => ErrorCode::UnknownTopicOrPartition,
                 };
-                (!fine).then_some((topic.name, told))
+                (!exists).then_some((topic.name, reported))
             });
             failed.collect()
         }

@@ -6,7 +6,7 @@ use super::call::Call;
 use super::group_context::TopicLookup as _;
 use crate::runtime::broker::Broker;
 use crate::runtime::coordinator::Transaction;
-use crate::runtime::transactions::{Asker, vouch};
+use crate::runtime::transactions::{TransactionalProducer, verify_transaction};
 use logbus_model::acl::{Operation, ResourceType};
 use logbus_model::{ErrorCode, LeaderEpoch, OFFSETS_TOPIC, Offset, ProducerEpoch, ProducerId};
 use logbus_state::groups::{Commit, PartitionCommit};
@@ -20,19 +20,19 @@ use logbus_wire::messages::txn_offset_commit::{
 const BY_ID: i16 = 6;
 /// The first version in which the offsets partition is added to the transaction implicitly, without AddOffsetsToTxn
 /// (KIP-890).
-const JOINS: i16 = 5;
+const IMPLICIT_ADD_VERSION: i16 = 5;
 
 /// Handles TxnOffsetCommit. An unknown topic or partition fails without affecting the others.
 pub async fn commit(broker: Arc<Broker>, call: Call, request: TxnOffsetCommitRequest) -> TxnOffsetCommitResponse {
     let by_id = call.version >= BY_ID;
-    let rights = broker.rights(&call.origin);
-    let barred = rights
+    let rights = broker.permissions(&call.origin);
+    let denied = rights
         .check(Operation::Write, ResourceType::TransactionalId, &request.transactional_id)
         .and_then(|()| rights.check(Operation::Read, ResourceType::Group, &request.group_id))
         .err();
     let mut response = TxnOffsetCommitResponse::default();
     // The (topic, partition) index in the response of each offset.
-    let (mut offsets, mut places) = (Vec::new(), Vec::new());
+    let (mut offsets, mut slots) = (Vec::new(), Vec::new());
     for topic in request.topics {
         let found = if by_id {
             broker.topic_name(topic.topic_id).map(|name| (name, topic.topic_id))
@@ -42,18 +42,18 @@ pub async fn commit(broker: Arc<Broker>, call: Call, request: TxnOffsetCommitReq
         let unknown = if by_id { ErrorCode::UnknownTopicId } else { ErrorCode::UnknownTopicOrPartition };
         let name = found.as_ref().map_or(&*topic.name, |(name, _)| name);
         let may_read = || rights.check(Operation::Read, ResourceType::Topic, name).err();
-        let barred = barred.or_else(|| if by_id && found.is_none() { None } else { may_read() });
+        let denied = denied.or_else(|| if by_id && found.is_none() { None } else { may_read() });
         let at = response.topics.len();
         let mut partitions = Vec::with_capacity(topic.partitions.len());
         for (index, part) in topic.partitions.into_iter().enumerate() {
             let refused = match &found {
-                _ if barred.is_some() => barred.unwrap_or(unknown),
+                _ if denied.is_some() => denied.unwrap_or(unknown),
                 None => unknown,
                 Some((name, _)) if !broker.has_partition(name, part.partition_index) => {
                     ErrorCode::UnknownTopicOrPartition
                 }
                 Some((name, topic_id)) => {
-                    places.push((at, index));
+                    slots.push((at, index));
                     offsets.push(PartitionCommit {
                         topic: Arc::clone(name),
                         topic_id: *topic_id,
@@ -83,16 +83,16 @@ pub async fn commit(broker: Arc<Broker>, call: Call, request: TxnOffsetCommitReq
         unknown_group,
         offsets,
     };
-    let asker = Asker {
+    let asker = TransactionalProducer {
         id: request.transactional_id.into(),
         producer: Producer { id: ProducerId(request.producer_id), epoch: ProducerEpoch(request.producer_epoch) },
-        joins: call.version >= JOINS,
+        joins: call.version >= IMPLICIT_ADD_VERSION,
     };
-    let codes = match admitted(&broker, call.version, asker, &commit.group).await {
+    let codes = match verify_offsets_partition(&broker, call.version, asker, &commit.group).await {
         Ok(transaction) => broker.groups.commit_in(transaction, commit).await,
-        Err(code) => vec![code; places.len()],
+        Err(code) => vec![code; slots.len()],
     };
-    for ((topic, partition), code) in places.into_iter().zip(codes) {
+    for ((topic, partition), code) in slots.into_iter().zip(codes) {
         let code = match code {
             // Clients before version 2 retry only on COORDINATOR_NOT_AVAILABLE.
             ErrorCode::CoordinatorLoadInProgress if call.version < 2 => ErrorCode::CoordinatorNotAvailable,
@@ -104,15 +104,20 @@ pub async fn commit(broker: Arc<Broker>, call: Call, request: TxnOffsetCommitReq
 }
 
 /// Verifies the transaction with its coordinator, and returns it in the form that the group's offsets log needs.
-async fn admitted(broker: &Arc<Broker>, version: i16, asker: Asker, group: &str) -> Result<Transaction, ErrorCode> {
+async fn verify_offsets_partition(
+    broker: &Arc<Broker>,
+    version: i16,
+    asker: TransactionalProducer,
+    group: &str,
+) -> Result<Transaction, ErrorCode> {
     let partition = broker.groups.engine().partition_of(group);
     let Producer { id: producer, epoch } = asker.producer;
     let offsets = broker.replicas.by_name(OFFSETS_TOPIC, partition).map_err(|_| ErrorCode::NotCoordinator)?;
-    let mut ticket = offsets.needs_word_for(producer, epoch)?;
-    let is_asked = asker.joins || broker.in_force.load().transaction_partition_verification_enable();
-    if ticket.is_some() && is_asked {
-        let told = vouch(broker, &asker, &[offsets]).await;
-        ticket = match told.into_iter().next().unwrap_or(Err(ErrorCode::UnknownServerError)) {
+    let mut ticket = offsets.start_txn_verification(producer, epoch)?;
+    let must_verify = asker.joins || broker.in_force.load().transaction_partition_verification_enable();
+    if ticket.is_some() && must_verify {
+        let verified = verify_transaction(broker, &asker, &[offsets]).await;
+        ticket = match verified.into_iter().next().unwrap_or(Err(ErrorCode::UnknownServerError)) {
             Ok(ticket) => ticket,
             Err(ErrorCode::ProducerFenced) => return Err(ErrorCode::InvalidProducerEpoch),
             // Older clients do not retry on these errors.

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use tokio::sync::oneshot;
 
 use super::call::Call;
-use crate::runtime::access::Rights;
+use crate::runtime::access::Permissions;
 use crate::runtime::broker::Broker;
 use crate::runtime::transactions::write_markers;
 use logbus_java_regex::Re2Regex;
@@ -41,7 +41,7 @@ const fn producer(id: i64, epoch: i16) -> Producer {
 
 /// Returns the error code for a client's version. Before version `first`, PRODUCER_FENCED becomes
 /// INVALID_PRODUCER_EPOCH.
-fn known_to(code: ErrorCode, version: i16, first: i16) -> i16 {
+fn compatible_error(code: ErrorCode, version: i16, first: i16) -> i16 {
     if code == ErrorCode::ProducerFenced && version < first { ErrorCode::InvalidProducerEpoch } else { code }.code()
 }
 
@@ -52,7 +52,7 @@ pub async fn init(
     id: &str,
     request: &InitProducerIdRequest,
 ) -> InitProducerIdResponse {
-    let answer = if id.is_empty() {
+    let result = if id.is_empty() {
         Err(ErrorCode::InvalidRequest)
     } else if request.enable2_pc {
         Err(ErrorCode::TransactionalIdAuthorizationFailed)
@@ -61,14 +61,14 @@ pub async fn init(
     } else {
         begin(broker, id, request).await
     };
-    match answer {
+    match result {
         Ok(Producer { id, epoch }) => InitProducerIdResponse {
             producer_id: id.get(),
             producer_epoch: epoch.get(),
             ..InitProducerIdResponse::default()
         },
         Err(code) => InitProducerIdResponse {
-            error_code: known_to(code, version, 4),
+            error_code: compatible_error(code, version, 4),
             producer_id: -1,
             producer_epoch: -1,
             ..InitProducerIdResponse::default()
@@ -91,7 +91,7 @@ async fn begin(broker: &Arc<Broker>, id: &str, request: &InitProducerIdRequest) 
     begun.ok_or(ErrorCode::UnknownServerError)
 }
 
-fn named(topics: &[AddPartitionsToTxnTopic]) -> Vec<Partition> {
+fn flatten_partitions(topics: &[AddPartitionsToTxnTopic]) -> Vec<Partition> {
     let partitions = |topic: &AddPartitionsToTxnTopic| {
         let name: Arc<str> = topic.name.as_str().into();
         let of_name = move |partition: &PartitionId| (Arc::clone(&name), *partition);
@@ -106,7 +106,7 @@ pub async fn add_partitions(
     call: Call,
     request: AddPartitionsToTxnRequest,
 ) -> AddPartitionsToTxnResponse {
-    let rights = broker.rights(&call.origin);
+    let rights = broker.permissions(&call.origin);
     if call.version >= BATCHED {
         if !rights.grant_cluster(Operation::ClusterAction) {
             let error_code = ErrorCode::ClusterAuthorizationFailed.code();
@@ -114,7 +114,7 @@ pub async fn add_partitions(
         }
         let mut results = Vec::with_capacity(request.transactions.len());
         for transaction in request.transactions {
-            results.push(add_to(&broker, &Rights::ALL, call.version, transaction).await);
+            results.push(add_to(&broker, &Permissions::ALL, call.version, transaction).await);
         }
         return AddPartitionsToTxnResponse { results_by_transaction: results, ..Default::default() };
     }
@@ -131,16 +131,16 @@ pub async fn add_partitions(
 
 async fn add_to(
     broker: &Arc<Broker>,
-    rights: &Rights,
+    rights: &Permissions,
     version: i16,
     transaction: AddPartitionsToTxnTransaction,
 ) -> AddPartitionsToTxnResult {
     let AddPartitionsToTxnTransaction { transactional_id, producer_id, producer_epoch, verify_only, topics } =
         transaction;
-    let (partitions, producer) = (named(&topics), producer(producer_id, producer_epoch));
+    let (partitions, producer) = (flatten_partitions(&topics), producer(producer_id, producer_epoch));
     let is_internal = |topic: &str| TopicName::new(topic).is_ok_and(|name| name.is_internal());
     // Brokers may add the partitions of internal topics, such as a group's offsets partition. Clients may not.
-    let barred: Vec<&str> = topics
+    let denied: Vec<&str> = topics
         .iter()
         .map(|topic| topic.name.as_str())
         .filter(|topic| {
@@ -148,7 +148,7 @@ async fn add_to(
         })
         .collect();
     let check = |(topic, partition): &Partition| match broker.metadata.peek().partition(topic, *partition) {
-        _ if barred.contains(&&**topic) => Err(ErrorCode::TopicAuthorizationFailed),
+        _ if denied.contains(&&**topic) => Err(ErrorCode::TopicAuthorizationFailed),
         None => Err(ErrorCode::UnknownTopicOrPartition),
         Some(_) => Ok(()),
     };
@@ -168,7 +168,7 @@ async fn add_to(
     let topic = |topic: AddPartitionsToTxnTopic| {
         let result = |(partition_index, code)| AddPartitionsToTxnPartitionResult {
             partition_index,
-            partition_error_code: known_to(code, version, 2),
+            partition_error_code: compatible_error(code, version, 2),
         };
         let results_by_partition = topic.partitions.into_iter().zip(codes.by_ref()).map(result).collect();
         AddPartitionsToTxnTopicResult { name: topic.name, results_by_partition }
@@ -179,11 +179,11 @@ async fn add_to(
 
 /// Handles AddOffsetsToTxn, which adds a group's offsets partition to the transaction.
 pub async fn add_offsets(broker: Arc<Broker>, call: Call, request: AddOffsetsToTxnRequest) -> AddOffsetsToTxnResponse {
-    let rights = broker.rights(&call.origin);
-    let barred = rights
+    let rights = broker.permissions(&call.origin);
+    let authorized = rights
         .check(Operation::Write, ResourceType::TransactionalId, &request.transactional_id)
         .and_then(|()| rights.check(Operation::Read, ResourceType::Group, &request.group_id));
-    if let Err(code) = barred {
+    if let Err(code) = authorized {
         return AddOffsetsToTxnResponse { error_code: code.code(), ..Default::default() };
     }
     let partition = broker.groups.engine().partition_of(&request.group_id);
@@ -194,13 +194,16 @@ pub async fn add_offsets(broker: Arc<Broker>, call: Call, request: AddOffsetsToT
         level: Level(0),
     };
     let code = broker.transactions.add_partitions(add).await;
-    AddOffsetsToTxnResponse { error_code: known_to(code, call.version, 2), ..Default::default() }
+    AddOffsetsToTxnResponse { error_code: compatible_error(code, call.version, 2), ..Default::default() }
 }
 
 /// Handles EndTxn.
 pub async fn end(broker: Arc<Broker>, call: Call, request: EndTxnRequest) -> EndTxnResponse {
-    let may_write =
-        broker.rights(&call.origin).check(Operation::Write, ResourceType::TransactionalId, &request.transactional_id);
+    let may_write = broker.permissions(&call.origin).check(
+        Operation::Write,
+        ResourceType::TransactionalId,
+        &request.transactional_id,
+    );
     if let Err(code) = may_write {
         return EndTxnResponse { error_code: code.code(), ..Default::default() };
     }
@@ -223,21 +226,21 @@ pub async fn end(broker: Arc<Broker>, call: Call, request: EndTxnRequest) -> End
         Ok(Producer { id, epoch }) => {
             EndTxnResponse { producer_id: id.get(), producer_epoch: epoch.get(), ..Default::default() }
         }
-        Err(code) => EndTxnResponse { error_code: known_to(code, call.version, 2), ..Default::default() },
+        Err(code) => EndTxnResponse { error_code: compatible_error(code, call.version, 2), ..Default::default() },
     }
 }
 
 /// Handles WriteTxnMarkers.
 pub async fn markers(broker: Arc<Broker>, call: Call, request: WriteTxnMarkersRequest) -> WriteTxnMarkersResponse {
-    let rights = broker.rights(&call.origin);
+    let rights = broker.permissions(&call.origin);
     if rights.allow_cluster(Operation::Alter) || rights.grant_cluster(Operation::ClusterAction) {
         write_markers(&broker, request).await
     } else {
-        no_markers(request)
+        markers_denied(request)
     }
 }
 
-fn no_markers(request: WriteTxnMarkersRequest) -> WriteTxnMarkersResponse {
+fn markers_denied(request: WriteTxnMarkersRequest) -> WriteTxnMarkersResponse {
     let error_code = ErrorCode::ClusterAuthorizationFailed.code();
     let partition = |partition_index| WritableTxnMarkerPartitionResult { partition_index, error_code };
     let markers = request.markers.into_iter().map(|marker| WritableTxnMarkerResult {
@@ -260,7 +263,7 @@ pub async fn describe(
     call: Call,
     request: DescribeTransactionsRequest,
 ) -> DescribeTransactionsResponse {
-    let rights = broker.rights(&call.origin);
+    let rights = broker.permissions(&call.origin);
     let state = |id: String| {
         let described = match rights.check(Operation::Describe, ResourceType::TransactionalId, &id) {
             Ok(()) if id.is_empty() => Err(ErrorCode::InvalidRequest),
@@ -269,7 +272,7 @@ pub async fn describe(
         };
         match described {
             Ok(transaction) => {
-                let mut state = state_of(id, &transaction);
+                let mut state = transaction_state(id, &transaction);
                 state.topics.retain(|topic| rights.allow(Operation::Describe, ResourceType::Topic, &topic.topic));
                 state
             }
@@ -286,7 +289,7 @@ pub async fn describe(
     }
 }
 
-fn state_of(transactional_id: String, transaction: &Transaction) -> describe_transactions::TransactionState {
+fn transaction_state(transactional_id: String, transaction: &Transaction) -> describe_transactions::TransactionState {
     let mut topics: BTreeMap<&str, Vec<PartitionId>> = BTreeMap::new();
     for (topic, partition) in &transaction.partitions {
         topics.entry(topic).or_default().push(*partition);
@@ -306,7 +309,7 @@ fn state_of(transactional_id: String, transaction: &Transaction) -> describe_tra
 
 /// Handles ListTransactions.
 pub async fn list(broker: Arc<Broker>, call: Call, request: ListTransactionsRequest) -> ListTransactionsResponse {
-    let rights = broker.rights(&call.origin);
+    let rights = broker.permissions(&call.origin);
     let refuse = |code: ErrorCode| ListTransactionsResponse { error_code: code.code(), ..Default::default() };
     let all = match broker.transactions.list() {
         Ok(all) => all,

@@ -31,21 +31,21 @@ pub async fn describe(
         credential_infos,
         ..Default::default()
     };
-    let asked: Vec<String> = request.users.unwrap_or_default().into_iter().map(|user| user.name).collect();
+    let requested: Vec<String> = request.users.unwrap_or_default().into_iter().map(|user| user.name).collect();
     let refused = |user: &str, code: ErrorCode, text: String| DescribeUserScramCredentialsResult {
         error_code: code.code(),
         error_message: Some(text),
         ..found(user, Vec::new())
     };
-    let results = if asked.is_empty() {
+    let results = if requested.is_empty() {
         known.into_iter().map(|(user, infos)| found(user, infos)).collect()
     } else {
         let mut results: Vec<DescribeUserScramCredentialsResult> = Vec::new();
-        for user in &asked {
+        for user in &requested {
             if results.iter().any(|result| result.user == *user) {
                 continue;
             }
-            results.push(if asked.iter().filter(|other| *other == user).count() > 1 {
+            results.push(if requested.iter().filter(|other| *other == user).count() > 1 {
                 let text =
                     format!("Cannot describe SCRAM credentials for the same user twice in a single request: {user}");
                 refused(user, ErrorCode::DuplicateResource, text)

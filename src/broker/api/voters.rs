@@ -12,8 +12,8 @@ use logbus_wire::messages::add_raft_voter::{AddRaftVoterRequest, AddRaftVoterRes
 use logbus_wire::messages::remove_raft_voter::{RemoveRaftVoterRequest, RemoveRaftVoterResponse};
 use logbus_wire::messages::update_raft_voter::{UpdateRaftVoterRequest, UpdateRaftVoterResponse};
 
-fn check_cluster(broker: &Broker, asked: Option<&str>) -> Result<(), Refusal> {
-    match asked {
+fn check_cluster(broker: &Broker, requested: Option<&str>) -> Result<(), Refusal> {
+    match requested {
         Some(id) if id != broker.cluster_id => Err(Refusal::new(
             ErrorCode::InconsistentClusterId,
             format!("The request is for another cluster. This node belongs to cluster {}.", broker.cluster_id),
@@ -49,9 +49,9 @@ pub async fn add(broker: Arc<Broker>, _: Call, request: AddRaftVoterRequest) -> 
         }),
         Err(refusal) => return refused(refusal),
     };
-    let code = |answer: &AddRaftVoterResponse| answer.error_code;
+    let code = |response: &AddRaftVoterResponse| response.error_code;
     match broker.controller.change_voters(request, change, code).await {
-        Ok(Some(answer)) => answer,
+        Ok(Some(response)) => response,
         Ok(None) => AddRaftVoterResponse { error_message: None, ..AddRaftVoterResponse::default() },
         Err(refusal) => refused(refusal),
     }
@@ -68,9 +68,9 @@ pub async fn remove(broker: Arc<Broker>, _: Call, request: RemoveRaftVoterReques
         return refused(refusal);
     }
     let change = VoterChange::Remove { id: BrokerId(request.voter_id), directory_id: request.voter_directory_id };
-    let code = |answer: &RemoveRaftVoterResponse| answer.error_code;
+    let code = |response: &RemoveRaftVoterResponse| response.error_code;
     match broker.controller.change_voters(request, change, code).await {
-        Ok(Some(answer)) => answer,
+        Ok(Some(response)) => response,
         Ok(None) => RemoveRaftVoterResponse { error_message: None, ..RemoveRaftVoterResponse::default() },
         Err(refusal) => refused(refusal),
     }
@@ -94,9 +94,9 @@ pub async fn update(broker: Arc<Broker>, _: Call, request: UpdateRaftVoterReques
         }),
         Err(refusal) => return refused(refusal),
     };
-    let code = |answer: &UpdateRaftVoterResponse| answer.error_code;
+    let code = |response: &UpdateRaftVoterResponse| response.error_code;
     match broker.controller.change_voters(request, change, code).await {
-        Ok(Some(answer)) => answer,
+        Ok(Some(response)) => response,
         Ok(None) => UpdateRaftVoterResponse::default(),
         Err(refusal) => refused(refusal),
     }

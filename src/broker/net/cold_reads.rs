@@ -14,7 +14,7 @@ use logbus_log::{CachedRange, FileSlice};
 /// Number of reader threads.
 const THREADS: usize = 4;
 /// Maximum number of queued ranges. Further callers wait for a slot.
-const PLACES: usize = 64;
+const QUEUE_SLOTS: usize = 64;
 /// Size of one read, in bytes.
 const CHUNK: usize = 128 * 1024;
 
@@ -27,19 +27,19 @@ struct Job {
 #[derive(Debug)]
 pub(super) struct ColdReads {
     workers: Workers<Job>,
-    places: Semaphore,
+    slots: Semaphore,
     page_cache: Option<Arc<PageCacheBound>>,
 }
 
 impl ColdReads {
     pub(super) fn new(page_cache: Option<Arc<PageCacheBound>>) -> ColdReads {
-        ColdReads { workers: Workers::new(THREADS, read), places: Semaphore::new(PLACES), page_cache }
+        ColdReads { workers: Workers::new(THREADS, read), slots: Semaphore::new(QUEUE_SLOTS), page_cache }
     }
 
     /// Reads the range into the page cache.
     pub(super) async fn warm(&self, slice: FileSlice) -> io::Result<()> {
         // The semaphore grants slots in FIFO order.
-        let _place = self.places.acquire().await.map_err(io::Error::other)?;
+        let _slot = self.slots.acquire().await.map_err(io::Error::other)?;
         if let Some(page_cache) = &self.page_cache {
             page_cache.read(CachedRange::from(&slice));
         }
@@ -81,7 +81,7 @@ mod tests {
         let mut file = tempfile::tempfile().unwrap();
         io::Write::write_all(&mut file, &vec![7; 1 << 20]).unwrap();
         let (file, cold) = (Arc::new(file), Arc::new(ColdReads::new(None)));
-        let readers: Vec<_> = (0..PLACES as u64 * 3)
+        let readers: Vec<_> = (0..QUEUE_SLOTS as u64 * 3)
             .map(|n| {
                 let (cold, slice) = (Arc::clone(&cold), slice(&file, n * 1000, 300_000));
                 tokio::spawn(async move { cold.warm(slice).await })

@@ -21,10 +21,10 @@ use tokio::time::{Instant, sleep_until};
 use super::frames::{FrameError, Frames, SMALL_FRAME};
 use super::listener::NetContext;
 use super::outbox::{Outbox, Progress};
-use super::stopwatch::{Asked, Stopwatch};
+use super::stopwatch::{RequestTiming, Stopwatch};
 use super::transport::Transport;
-use crate::api::call::{Answer, Dispatched};
-use crate::api::gate::{Session, Worked};
+use crate::api::call::{Dispatched, Reply};
+use crate::api::pipeline::{CompletedRequest, Session};
 
 /// Maximum number of in-flight requests per connection.
 const MAX_IN_FLIGHT: usize = 64;
@@ -35,13 +35,13 @@ const MAX_LOGGED_CLIENT_ID: usize = 200;
 
 /// The reason why a connection was closed.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum Ended {
+pub(super) enum CloseReason {
     #[error("client closed the connection")]
     ByClient,
     #[error("idle for longer than connections.max.idle.ms")]
     Idle,
     #[error("authentication failed or timed out")]
-    Login,
+    Unauthenticated,
     #[error("broker is shutting down")]
     Shutdown,
     #[error("{0}")]
@@ -52,38 +52,38 @@ pub(super) enum Ended {
     Io(#[from] io::Error),
 }
 
-impl Ended {
+impl CloseReason {
     /// Returns whether to log a warning, because the peer violated the protocol.
     pub(super) fn is_notable(&self) -> bool {
         match self {
-            Ended::Frame(_) | Ended::Request(_) => true,
+            CloseReason::Frame(_) | CloseReason::Request(_) => true,
             // A TLS record was corrupt or forged.
-            Ended::Io(error) => error.kind() == io::ErrorKind::InvalidData,
+            CloseReason::Io(error) => error.kind() == io::ErrorKind::InvalidData,
             _ => false,
         }
     }
 }
 
 enum Slot {
-    Ready(Answer),
-    Waiting(Pin<Box<dyn Future<Output = Answer> + Send>>),
+    Ready(Reply),
+    Waiting(Pin<Box<dyn Future<Output = Reply> + Send>>),
 }
 
 /// A request whose work must finish before later requests are dispatched, with the memory permit of its frame.
-struct First {
+struct Barrier {
     work: Pin<Box<dyn Future<Output = Dispatched> + Send>>,
-    asked: Asked,
-    memory: Memory,
+    timing: RequestTiming,
+    memory: MemoryPermit,
 }
 
 struct InFlight {
     slot: Slot,
-    asked: Asked,
-    _memory: Memory,
+    timing: RequestTiming,
+    _memory: MemoryPermit,
 }
 
 /// A large frame's share of the broker's request memory. `None` for small frames.
-type Memory = Option<OwnedSemaphorePermit>;
+type MemoryPermit = Option<OwnedSemaphorePermit>;
 
 pub(super) struct Connection<T> {
     stream: T,
@@ -93,27 +93,27 @@ pub(super) struct Connection<T> {
     /// A large request that is waiting for memory.
     parked: Option<Bytes>,
     /// Memory permit of the large frame that is parked or being received.
-    memory: Memory,
+    memory: MemoryPermit,
     /// The pending acquisition of that permit, while request memory is exhausted.
-    wanted: Option<Pin<Box<dyn Future<Output = Memory> + Send>>>,
+    pending_memory: Option<Pin<Box<dyn Future<Output = MemoryPermit> + Send>>>,
     in_flight: VecDeque<InFlight>,
     /// The latest request, if it blocks the dispatch of later ones.
-    first: Option<First>,
+    barrier: Option<Barrier>,
     outbox: Outbox,
     stopwatch: Stopwatch,
     /// End of the quota throttle. No requests are read until then (KIP-219).
-    pause: Option<Instant>,
+    throttled_until: Option<Instant>,
     /// Whether authentication is in progress, which limits the frame size.
-    is_login: bool,
+    is_authenticating: bool,
     /// Whether the final response has been queued.
-    is_over: bool,
+    is_closing: bool,
 }
 
 impl<T: Transport> Connection<T> {
     pub(super) fn new(stream: T, context: Arc<NetContext>, session: Session) -> Connection<T> {
-        let most = context.limits.max_frame_bytes;
-        let bound = session.most_bytes().and_then(|bytes| i32::try_from(bytes).ok());
-        let frames = bound.map_or_else(|| Frames::new(most), |bound| Frames::of_stranger(bound.min(most)));
+        let max = context.limits.max_frame_bytes;
+        let bound = session.max_frame_bytes().and_then(|bytes| i32::try_from(bytes).ok());
+        let frames = bound.map_or_else(|| Frames::new(max), |bound| Frames::unauthenticated(bound.min(max)));
         Connection {
             stream,
             context,
@@ -121,56 +121,58 @@ impl<T: Transport> Connection<T> {
             frames,
             parked: None,
             memory: None,
-            wanted: None,
+            pending_memory: None,
             in_flight: VecDeque::new(),
-            first: None,
+            barrier: None,
             outbox: Outbox::default(),
             stopwatch: Stopwatch::new(),
-            pause: None,
-            is_login: bound.is_some(),
-            is_over: false,
+            throttled_until: None,
+            is_authenticating: bound.is_some(),
+            is_closing: false,
         }
     }
 
     /// Serves requests until the client disconnects or violates the protocol, or the broker shuts down.
-    pub(super) async fn serve(&mut self, mut stop: watch::Receiver<bool>) -> Ended {
+    pub(super) async fn serve(&mut self, mut stop: watch::Receiver<bool>) -> CloseReason {
         let idle = self.context.limits.max_idle;
         let mut deadline = Instant::now() + idle;
         // Reads only move the deadline. The timer is reset when it fires, so a busy connection avoids a reset per read.
-        let next = |session: &Session, deadline| session.login_deadline().map_or(deadline, |login| login.min(deadline));
+        let next = |session: &Session, deadline| {
+            session.authentication_deadline().map_or(deadline, |login| login.min(deadline))
+        };
         let mut alarm = std::pin::pin!(sleep_until(next(&self.session, deadline)));
         // One future for the connection's lifetime. Recreating it in each iteration would register the waker again.
         let mut stopping = std::pin::pin!(async move { drop(stop.wait_for(|stop| *stop).await) });
         let mut is_stopping = false;
         loop {
-            if let Err(ended) = self.turn().await {
-                return ended;
+            if let Err(reason) = self.process().await {
+                return reason;
             }
-            let want_write = !self.outbox.is_empty() || self.stream.holds_back();
-            if self.is_over && !want_write {
-                return Ended::Login;
+            let want_write = !self.outbox.is_empty() || self.stream.has_unsent();
+            if self.is_closing && !want_write {
+                return CloseReason::Unauthenticated;
             }
             if self.is_idle() && !want_write && is_stopping {
-                return Ended::Shutdown;
+                return CloseReason::Shutdown;
             }
             if self.parked.is_none() {
                 self.frames.detach(&self.context.buffers);
-                if let Some(len) = self.frames.large()
+                if let Some(len) = self.frames.large_frame_memory()
                     && self.memory.is_none()
                 {
-                    self.claim(len);
+                    self.acquire_memory(len);
                 }
             }
-            let want_read = self.has_room() && self.parked.is_none() && self.wanted.is_none();
+            let want_read = self.can_dispatch() && self.parked.is_none() && self.pending_memory.is_none();
             tokio::select! {
                 biased;
-                (answer, asked) = front(&mut self.in_flight), if !self.in_flight.is_empty() => {
-                    if let Err(ended) = self.take(answer, asked) {
+                (answer, asked) = next_response(&mut self.in_flight), if !self.in_flight.is_empty() => {
+                    if let Err(ended) = self.queue_response(answer, asked) {
                         return ended;
                     }
                 }
-                (dispatched, first) = done(&mut self.first), if self.first.is_some() => {
-                    if let Err(ended) = self.settle(dispatched, first.asked, first.memory) {
+                (dispatched, first) = barrier_done(&mut self.barrier), if self.barrier.is_some() => {
+                    if let Err(ended) = self.handle_dispatched(dispatched, first.timing, first.memory) {
                         return ended;
                     }
                 }
@@ -189,23 +191,23 @@ impl<T: Transport> Connection<T> {
                         Err(ended) => return ended,
                     }
                 }
-                memory = granted(&mut self.wanted), if self.wanted.is_some() => {
-                    (self.memory, self.wanted) = (memory, None);
+                memory = memory_granted(&mut self.pending_memory), if self.pending_memory.is_some() => {
+                    (self.memory, self.pending_memory) = (memory, None);
                     deadline = Instant::now() + idle;
                 }
-                () = over(self.pause), if self.pause.is_some() => {
-                    self.pause = None;
+                () = throttle_ended(self.throttled_until), if self.throttled_until.is_some() => {
+                    self.throttled_until = None;
                     deadline = Instant::now() + idle;
                 }
                 () = &mut stopping, if !is_stopping => is_stopping = true,
                 () = &mut alarm => {
                     let now = Instant::now();
-                    if self.is_over || self.session.login_deadline().is_some_and(|deadline| now >= deadline) {
-                        return Ended::Login;
+                    if self.is_closing || self.session.authentication_deadline().is_some_and(|deadline| now >= deadline) {
+                        return CloseReason::Unauthenticated;
                     }
                     if now >= deadline {
-                        if self.is_idle() && !want_write && self.wanted.is_none() {
-                            return Ended::Idle;
+                        if self.is_idle() && !want_write && self.pending_memory.is_none() {
+                            return CloseReason::Idle;
                         }
                         deadline = now + idle;
                     }
@@ -216,13 +218,13 @@ impl<T: Transport> Connection<T> {
     }
 
     /// Reads from the socket and returns the receive time, or `None` if no data was available.
-    fn receive(&mut self) -> Result<Option<Instant>, Ended> {
+    fn receive(&mut self) -> Result<Option<Instant>, CloseReason> {
         self.frames.attach(&self.context.buffers);
         match self.stream.receive(self.frames.spare()) {
-            Ok(0) => Err(Ended::ByClient),
+            Ok(0) => Err(CloseReason::ByClient),
             Ok(n) => {
                 self.context.metrics.network_bytes_in(n as u64);
-                Ok(Some(self.stopwatch.came()))
+                Ok(Some(self.stopwatch.received_at()))
             }
             Err(e) if matches!(e.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::Interrupted) => Ok(None),
             Err(e) => Err(e.into()),
@@ -231,64 +233,64 @@ impl<T: Transport> Connection<T> {
 
     /// Returns whether no request is in progress.
     fn is_idle(&self) -> bool {
-        self.in_flight.is_empty() && self.first.is_none()
+        self.in_flight.is_empty() && self.barrier.is_none()
     }
 
     /// Returns whether another request may be dispatched.
-    fn has_room(&self) -> bool {
-        !self.is_over
-            && self.pause.is_none()
-            && self.first.is_none()
+    fn can_dispatch(&self) -> bool {
+        !self.is_closing
+            && self.throttled_until.is_none()
+            && self.barrier.is_none()
             && self.in_flight.len() < MAX_IN_FLIGHT
             && self.outbox.unsent() < MAX_UNSENT
     }
 
     /// Dispatches all complete frames, queues the responses that are next in order, and writes them.
-    async fn turn(&mut self) -> Result<(), Ended> {
+    async fn process(&mut self) -> Result<(), CloseReason> {
         loop {
-            let all = self.dispatch()?;
+            let all_dispatched = self.dispatch()?;
             while !self.in_flight.is_empty()
-                && let Some((answer, asked)) = poll_front_once(&mut self.in_flight).await
+                && let Some((answer, timing)) = poll_front_once(&mut self.in_flight).await
             {
-                self.take(answer, asked)?;
+                self.queue_response(answer, timing)?;
             }
-            let answered = self.stopwatch.sends();
+            let answered = self.stopwatch.start_send();
             self.write().await?;
             if let Some(since) = answered {
-                let took = self.stopwatch.sent(since, &self.context.metrics);
+                let took = self.stopwatch.finish_send(since, &self.context.metrics);
                 self.session.count(took);
             }
             // Frames that can only now be dispatched are already buffered, so no socket event would announce them.
-            let may_claim = self.parked.is_some() && self.in_flight.is_empty() && self.wanted.is_none();
-            if (all && !may_claim) || !self.has_room() {
+            let may_claim = self.parked.is_some() && self.in_flight.is_empty() && self.pending_memory.is_none();
+            if (all_dispatched && !may_claim) || !self.can_dispatch() {
                 return Ok(());
             }
         }
     }
 
     /// Acquires memory for a frame, or starts waiting for it.
-    fn claim(&mut self, len: usize) {
-        let most = self.context.frame_memory_kib;
-        let kib = u32::try_from(len.div_ceil(1024)).unwrap_or(u32::MAX).min(most);
+    fn acquire_memory(&mut self, len: usize) {
+        let max = self.context.frame_memory_kib;
+        let kib = u32::try_from(len.div_ceil(1024)).unwrap_or(u32::MAX).min(max);
         let budget = Arc::clone(&self.context.request_memory);
         match Arc::clone(&budget).try_acquire_many_owned(kib) {
             Ok(memory) => self.memory = Some(memory),
-            Err(_) => self.wanted = Some(Box::pin(async move { budget.acquire_many_owned(kib).await.ok() })),
+            Err(_) => self.pending_memory = Some(Box::pin(async move { budget.acquire_many_owned(kib).await.ok() })),
         }
     }
 
     /// Returns the memory permit for a complete frame, which is held until the response is ready. Returns `None` if the
     /// frame must wait for memory.
-    fn memory_of(&mut self, frame: &Bytes) -> Option<Memory> {
-        if frame.len() <= SMALL_FRAME || self.is_login {
+    fn memory_for(&mut self, frame: &Bytes) -> Option<MemoryPermit> {
+        if frame.len() <= SMALL_FRAME || self.is_authenticating {
             return Some(None);
         }
         // In-flight requests release memory when they complete, so they go first. Only a connection that holds no
         // memory may wait for it.
-        if self.memory.is_none() && self.wanted.is_none() {
-            self.claim(frame.len());
+        if self.memory.is_none() && self.pending_memory.is_none() {
+            self.acquire_memory(frame.len());
             if !self.in_flight.is_empty() {
-                self.wanted = None;
+                self.pending_memory = None;
             }
         }
         let mut memory = self.memory.take()?;
@@ -314,42 +316,47 @@ impl<T: Transport> Connection<T> {
     }
 
     /// Dispatches complete frames. Returns `false` if it stopped because no more requests may be dispatched.
-    fn dispatch(&mut self) -> Result<bool, Ended> {
-        while self.has_room() {
+    fn dispatch(&mut self) -> Result<bool, CloseReason> {
+        while self.can_dispatch() {
             let Some(frame) = self.parked.take().map_or_else(|| self.next_frame(), |frame| Ok(Some(frame)))? else {
                 return Ok(true);
             };
-            let Some(memory) = self.memory_of(&frame) else {
+            let Some(memory) = self.memory_for(&frame) else {
                 self.parked = Some(frame);
                 return Ok(true);
             };
-            let asked = self.stopwatch.begin(&frame);
+            let timing = self.stopwatch.begin(&frame);
             let dispatched = self.session.dispatch(frame);
-            if self.is_login && self.session.most_bytes().is_none() {
-                self.is_login = false;
-                self.frames.welcome(self.context.limits.max_frame_bytes);
+            if self.is_authenticating && self.session.max_frame_bytes().is_none() {
+                self.is_authenticating = false;
+                self.frames.set_authenticated(self.context.limits.max_frame_bytes);
             }
-            self.settle(dispatched, asked, memory)?;
+            self.handle_dispatched(dispatched, timing, memory)?;
         }
         Ok(false)
     }
 
     /// Handles the result of a dispatch: sends the response, queues it in order, or installs a barrier.
-    fn settle(&mut self, dispatched: Dispatched, mut asked: Asked, memory: Memory) -> Result<(), Ended> {
+    fn handle_dispatched(
+        &mut self,
+        dispatched: Dispatched,
+        mut timing: RequestTiming,
+        memory: MemoryPermit,
+    ) -> Result<(), CloseReason> {
         let slot = match dispatched {
-            Dispatched::Now(answer) if self.in_flight.is_empty() => return self.take(answer, asked),
+            Dispatched::Now(answer) if self.in_flight.is_empty() => return self.queue_response(answer, timing),
             Dispatched::Now(answer) => Slot::Ready(answer),
             Dispatched::Later(future) => {
-                asked.waits();
+                timing.start_waiting();
                 Slot::Waiting(self.session.counted(future))
             }
             Dispatched::First(work) => {
-                asked.waits();
-                self.first = Some(First { work, asked, memory });
+                timing.start_waiting();
+                self.barrier = Some(Barrier { work, timing, memory });
                 return Ok(());
             }
         };
-        self.in_flight.push_back(InFlight { slot, asked, _memory: memory });
+        self.in_flight.push_back(InFlight { slot, timing, _memory: memory });
         Ok(())
     }
 
@@ -370,32 +377,36 @@ impl<T: Transport> Connection<T> {
     }
 
     /// Throttles the client after this response if it exceeded a quota.
-    fn pause_after(&mut self, answer: &mut Answer, asked: &Asked) {
-        let worked = Worked { key: asked.api(), version: asked.version(), time: self.stopwatch.work(asked) };
-        let ms = self.session.pause_after(worked, answer);
+    fn throttle_after(&mut self, answer: &mut Reply, timing: &RequestTiming) {
+        let worked = CompletedRequest {
+            key: timing.api(),
+            version: timing.version(),
+            time: self.stopwatch.processing_time(timing),
+        };
+        let ms = self.session.apply_quotas(worked, answer);
         if ms > 0 {
             // With several requests in flight, the latest end time applies.
-            self.pause = self.pause.max(Some(Instant::now() + Duration::from_millis(ms.into())));
+            self.throttled_until = self.throttled_until.max(Some(Instant::now() + Duration::from_millis(ms.into())));
         }
     }
 
-    fn take(&mut self, mut answer: Answer, asked: Asked) -> Result<(), Ended> {
+    fn queue_response(&mut self, mut answer: Reply, timing: RequestTiming) -> Result<(), CloseReason> {
         if self.session.has_quotas() {
-            self.pause_after(&mut answer, &asked);
+            self.throttle_after(&mut answer, &timing);
         }
-        self.stopwatch.answered(asked);
+        self.stopwatch.completed(timing);
         match answer {
-            Answer::Send(response) | Answer::Exempt(response) | Answer::Held(Some(response), _) => {
+            Reply::Send(response) | Reply::Exempt(response) | Reply::Held(Some(response), _) => {
                 if let Some(errors) = &response.errors {
-                    self.context.metrics.errors(asked.api(), errors.iter().copied());
+                    self.context.metrics.errors(timing.api(), errors.iter().copied());
                 }
                 self.context.metrics.network_bytes_out(response.len() as u64);
                 Ok(self.outbox.push(response)?)
             }
-            Answer::Nothing | Answer::Held(None, _) => Ok(()),
-            Answer::Close(reason) => Err(Ended::Request(reason)),
-            Answer::Last(response) => {
-                self.is_over = true;
+            Reply::Nothing | Reply::Held(None, _) => Ok(()),
+            Reply::Close(reason) => Err(CloseReason::Request(reason)),
+            Reply::Last(response) => {
+                self.is_closing = true;
                 response.map_or(Ok(()), |response| Ok(self.outbox.push(response)?))
             }
         }
@@ -403,15 +414,15 @@ impl<T: Transport> Connection<T> {
 }
 
 /// Resolves when the throttle ends.
-async fn over(pause: Option<Instant>) {
-    match pause {
+async fn throttle_ended(until_time: Option<Instant>) {
+    match until_time {
         Some(until) => sleep_until(until).await,
         None => std::future::pending().await,
     }
 }
 
 /// Resolves when the requested memory is granted.
-async fn granted(wanted: &mut Option<Pin<Box<dyn Future<Output = Memory> + Send>>>) -> Memory {
+async fn memory_granted(wanted: &mut Option<Pin<Box<dyn Future<Output = MemoryPermit> + Send>>>) -> MemoryPermit {
     match wanted {
         Some(wanted) => wanted.await,
         None => std::future::pending().await,
@@ -419,7 +430,7 @@ async fn granted(wanted: &mut Option<Pin<Box<dyn Future<Output = Memory> + Send>
 }
 
 /// Resolves with the dispatch result when the barrier's work is done.
-async fn done(first: &mut Option<First>) -> (Dispatched, First) {
+async fn barrier_done(first: &mut Option<Barrier>) -> (Dispatched, Barrier) {
     poll_fn(|cx| {
         let Some(mut done) = first.take() else { return Poll::Pending };
         match done.work.as_mut().poll(cx) {
@@ -434,7 +445,7 @@ async fn done(first: &mut Option<First>) -> (Dispatched, First) {
 }
 
 /// Resolves with the response at the front of the queue.
-async fn front(in_flight: &mut VecDeque<InFlight>) -> (Answer, Asked) {
+async fn next_response(in_flight: &mut VecDeque<InFlight>) -> (Reply, RequestTiming) {
     poll_fn(|cx| {
         let Some(first) = in_flight.front_mut() else { return Poll::Pending };
         if let Slot::Waiting(future) = &mut first.slot {
@@ -444,7 +455,7 @@ async fn front(in_flight: &mut VecDeque<InFlight>) -> (Answer, Asked) {
             }
         }
         match in_flight.pop_front() {
-            Some(InFlight { slot: Slot::Ready(answer), asked, .. }) => Poll::Ready((answer, asked)),
+            Some(InFlight { slot: Slot::Ready(answer), timing, .. }) => Poll::Ready((answer, timing)),
             _ => Poll::Pending,
         }
     })
@@ -452,8 +463,8 @@ async fn front(in_flight: &mut VecDeque<InFlight>) -> (Answer, Asked) {
 }
 
 /// Returns the response at the front of the queue if it is ready.
-async fn poll_front_once(in_flight: &mut VecDeque<InFlight>) -> Option<(Answer, Asked)> {
-    let mut waiting = std::pin::pin!(front(in_flight));
+async fn poll_front_once(in_flight: &mut VecDeque<InFlight>) -> Option<(Reply, RequestTiming)> {
+    let mut waiting = std::pin::pin!(next_response(in_flight));
     poll_fn(|cx| match waiting.as_mut().poll(cx) {
         Poll::Ready(answer) => Poll::Ready(Some(answer)),
         Poll::Pending => Poll::Ready(None),

@@ -31,38 +31,38 @@ pub(super) enum FrameError {
 pub(super) struct Frames {
     buffer: BytesMut,
     /// Capacity of the buffer, measured from the start of its allocation.
-    whole: usize,
+    full_capacity: usize,
     max_frame: i32,
     /// Memory permit of the pooled buffer. Without one, reads are small.
-    share: Option<OwnedSemaphorePermit>,
+    pool_permit: Option<OwnedSemaphorePermit>,
     /// Whether the client has yet to authenticate. Until it does, the connection uses no shared memory: its buffer
     /// grows with the bytes received, up to the size of one frame.
-    is_stranger: bool,
+    is_unauthenticated: bool,
 }
 
 /// Frames above this size hold request memory until their response is ready.
 pub(super) const SMALL_FRAME: usize = 16 * 1024;
 /// Frames up to this size are received into one allocation. Larger ones grow as their bytes arrive, so that a length
 /// prefix alone cannot force a large allocation.
-const TRUSTED_FRAME: usize = 1024 * 1024;
+const MAX_PREALLOCATED_FRAME: usize = 1024 * 1024;
 /// Buffers above the pool's size are rounded up to a multiple of this, so that frames of similar size can reuse one.
-const GRAIN: usize = 64 * 1024;
+const SIZE_GRANULARITY: usize = 64 * 1024;
 /// Minimum read size. Moving this many bytes is cheaper than a separate read.
-const WORTH_A_READ: usize = 32 * 1024;
+const MIN_READ: usize = 32 * 1024;
 
 impl Frames {
     pub(super) fn new(max_frame: i32) -> Frames {
-        Frames { buffer: BytesMut::new(), whole: 0, max_frame, share: None, is_stranger: false }
+        Frames { buffer: BytesMut::new(), full_capacity: 0, max_frame, pool_permit: None, is_unauthenticated: false }
     }
 
     /// Creates the decoder for a connection that has not authenticated yet.
-    pub(super) fn of_stranger(max_frame: i32) -> Frames {
-        Frames { is_stranger: true, ..Frames::new(max_frame) }
+    pub(super) fn unauthenticated(max_frame: i32) -> Frames {
+        Frames { is_unauthenticated: true, ..Frames::new(max_frame) }
     }
 
     /// Marks the client as authenticated and sets the size limit for later frames.
-    pub(super) fn welcome(&mut self, max_frame: i32) {
-        (self.max_frame, self.is_stranger) = (max_frame, false);
+    pub(super) fn set_authenticated(&mut self, max_frame: i32) {
+        (self.max_frame, self.is_unauthenticated) = (max_frame, false);
     }
 
     /// Returns the next complete frame, without its length prefix.
@@ -87,13 +87,13 @@ impl Frames {
     }
 
     /// Returns the memory needed by the next frame, if it is partly received and exceeds the connection's own buffer.
-    pub(super) fn large(&self) -> Option<usize> {
-        if self.is_stranger {
+    pub(super) fn large_frame_memory(&self) -> Option<usize> {
+        if self.is_unauthenticated {
             return None;
         }
-        let at_hand = if self.share.is_some() { BUFFER_SIZE } else { SMALL_FRAME };
+        let available = if self.pool_permit.is_some() { BUFFER_SIZE } else { SMALL_FRAME };
         let len = 4 + self.pending_len().ok().flatten()?;
-        (len > at_hand && self.buffer.len() < len).then(|| len.max(self.whole).max(BUFFER_SIZE))
+        (len > available && self.buffer.len() < len).then(|| len.max(self.full_capacity).max(BUFFER_SIZE))
     }
 
     /// Returns the space for the next read. A read stops at the end of a large frame, because any bytes of the
@@ -104,17 +104,17 @@ impl Frames {
             Ok(Some(frame)) => (4 + frame).saturating_sub(len),
             _ => 0,
         };
-        let step = if self.is_stranger {
+        let step = if self.is_unauthenticated {
             missing.min(len)
-        } else if missing <= TRUSTED_FRAME {
+        } else if missing <= MAX_PREALLOCATED_FRAME {
             missing
         } else {
-            len.clamp(TRUSTED_FRAME, missing)
+            len.clamp(MAX_PREALLOCATED_FRAME, missing)
         };
-        self.make_room(len + step.max(4096));
-        let most = if missing == 0 { BUFFER_SIZE } else { missing.max(WORTH_A_READ) };
-        let room = self.buffer.capacity() - self.buffer.len();
-        (&mut self.buffer).limit(most.min(room))
+        self.reserve(len + step.max(4096));
+        let max_read = if missing == 0 { BUFFER_SIZE } else { missing.max(MIN_READ) };
+        let free = self.buffer.capacity() - self.buffer.len();
+        (&mut self.buffer).limit(max_read.min(free))
     }
 
     /// Ensures that the buffer can hold `wanted` bytes, including its contents. Between frames it rewinds to the front,
@@ -122,23 +122,27 @@ impl Frames {
     ///
     /// The buffer must never grow implicitly. Its full capacity would then be unknown, and a half-consumed buffer would
     /// be mistaken for a small one.
-    fn make_room(&mut self, wanted: usize) {
+    fn reserve(&mut self, wanted: usize) {
         let len = self.buffer.len();
-        let has_some = self.is_stranger && self.buffer.capacity() > len;
-        if len > 0 && (self.buffer.capacity() >= wanted || has_some) {
+        let has_free_space = self.is_unauthenticated && self.buffer.capacity() > len;
+        if len > 0 && (self.buffer.capacity() >= wanted || has_free_space) {
             return;
         }
         // Rewind to the front. This fails if a pending request still holds part of the buffer.
-        let is_whole = self.buffer.try_reclaim(self.whole - len);
-        if !is_whole || self.whole < wanted {
-            let least = if self.share.is_some() || self.large().is_some() { BUFFER_SIZE } else { SMALL_FRAME };
+        let is_reclaimed = self.buffer.try_reclaim(self.full_capacity - len);
+        if !is_reclaimed || self.full_capacity < wanted {
+            let min_size = if self.pool_permit.is_some() || self.large_frame_memory().is_some() {
+                BUFFER_SIZE
+            } else {
+                SMALL_FRAME
+            };
             let size = match wanted {
-                _ if self.is_stranger => wanted,
-                _ if wanted <= least => least,
-                _ => wanted.next_multiple_of(GRAIN),
+                _ if self.is_unauthenticated => wanted,
+                _ if wanted <= min_size => min_size,
+                _ => wanted.next_multiple_of(SIZE_GRANULARITY),
             };
             let mut larger = BytesMut::with_capacity(size);
-            self.whole = larger.capacity();
+            self.full_capacity = larger.capacity();
             larger.extend_from_slice(&self.buffer);
             self.buffer = larger;
         }
@@ -146,27 +150,32 @@ impl Frames {
 
     /// Moves the received bytes into a pooled buffer, unless a large frame has its own memory or the pool is exhausted.
     pub(super) fn attach(&mut self, pool: &BufferPool) {
-        if self.share.is_none()
-            && !self.is_stranger
-            && self.large().is_none()
+        if self.pool_permit.is_none()
+            && !self.is_unauthenticated
+            && self.large_frame_memory().is_none()
             && let Some((mut buffer, share)) = pool.take()
         {
             buffer.extend_from_slice(&self.buffer);
-            (self.whole, self.buffer, self.share) = (buffer.capacity(), buffer, Some(share));
+            (self.full_capacity, self.buffer, self.pool_permit) = (buffer.capacity(), buffer, Some(share));
         }
     }
 
     /// Returns the buffer to the pool before the connection waits. A partial small frame is copied to an allocation of
     /// its own size. A partial large frame stays in place and remains accounted for.
     pub(super) fn detach(&mut self, pool: &BufferPool) {
-        let is_small = self.share.is_none() && !self.buffer.is_empty() && self.buffer.capacity() <= 2 * SMALL_FRAME;
-        if self.buffer.capacity() == 0 || is_small || self.buffer.len() > SMALL_FRAME || self.large().is_some() {
+        let is_small =
+            self.pool_permit.is_none() && !self.buffer.is_empty() && self.buffer.capacity() <= 2 * SMALL_FRAME;
+        if self.buffer.capacity() == 0
+            || is_small
+            || self.buffer.len() > SMALL_FRAME
+            || self.large_frame_memory().is_some()
+        {
             return;
         }
         let kept = BytesMut::from(&self.buffer[..]);
-        pool.put(std::mem::replace(&mut self.buffer, kept), self.whole);
-        self.whole = self.buffer.capacity();
-        self.share = None;
+        pool.put(std::mem::replace(&mut self.buffer, kept), self.full_capacity);
+        self.full_capacity = self.buffer.capacity();
+        self.pool_permit = None;
     }
 }
 
@@ -198,7 +207,7 @@ mod tests {
         while received < 4 + len {
             let mut spare = frames.spare();
             let n = spare.remaining_mut();
-            assert!(n <= (4 + len - received).max(WORTH_A_READ), "{n} bytes at {received}");
+            assert!(n <= (4 + len - received).max(MIN_READ), "{n} bytes at {received}");
             let n = n.min(100_000).min(4 + len - received);
             spare.put_bytes(7, n);
             received += n;
@@ -224,7 +233,7 @@ mod tests {
         frames.spare().put_slice(&[0, 0, 0, 3, 1, 2]);
         assert_eq!(frames.next(), Ok(None));
         frames.detach(&pool);
-        assert!(frames.buffer.capacity() < 100 && frames.share.is_none());
+        assert!(frames.buffer.capacity() < 100 && frames.pool_permit.is_none());
         frames.attach(&pool);
         frames.spare().put_slice(&[3]);
         assert_eq!(frames.next(), Ok(Some(Bytes::from_static(&[1, 2, 3]))));
@@ -238,26 +247,28 @@ mod tests {
         let (mut first, mut second) = (Frames::new(1 << 20), Frames::new(1 << 20));
         first.attach(&pool);
         second.attach(&pool);
-        assert!(first.share.is_some() && second.share.is_none(), "the pool has memory for only one buffer");
+        assert!(first.pool_permit.is_some() && second.pool_permit.is_none(), "the pool has memory for only one buffer");
         for frames in [&mut first, &mut second] {
             frames.spare().put_slice(&20_000i32.to_be_bytes());
         }
-        assert_eq!((first.large(), second.large()), (None, Some(BUFFER_SIZE)));
+        assert_eq!((first.large_frame_memory(), second.large_frame_memory()), (None, Some(BUFFER_SIZE)));
         assert!(second.buffer.capacity() <= 2 * SMALL_FRAME);
         first.detach(&pool);
         second.detach(&pool);
         assert!(second.buffer.len() == 4, "the partial frame is kept");
         second.attach(&pool);
-        assert!(second.share.is_none(), "it gets its own memory, not the pool's");
+        assert!(second.pool_permit.is_none(), "it gets its own memory, not the pool's");
     }
 
     #[test]
     fn unauthenticated_client_uses_no_shared_memory() {
         let (pool, len) = (BufferPool::new(4, 1 << 20), 65_536);
-        let mut frames = Frames::of_stranger(len);
+        let mut frames = Frames::unauthenticated(len);
         frames.attach(&pool);
         frames.spare().put_slice(&len.to_be_bytes());
-        assert!(frames.share.is_none() && frames.large().is_none() && frames.buffer.capacity() <= 4096);
+        assert!(
+            frames.pool_permit.is_none() && frames.large_frame_memory().is_none() && frames.buffer.capacity() <= 4096
+        );
         let mut received = 4;
         while received < 4 + len as usize {
             let mut spare = frames.spare();
@@ -269,9 +280,9 @@ mod tests {
             assert!(frames.buffer.capacity() <= (2 * received + 4096).min(65_540 + 4096), "{received}");
         }
         assert_eq!(frames.next().map(|frame| frame.map(|bytes| bytes.len())), Ok(Some(65_536)));
-        frames.welcome(1 << 20);
+        frames.set_authenticated(1 << 20);
         frames.attach(&pool);
-        assert!(frames.share.is_some());
+        assert!(frames.pool_permit.is_some());
     }
 
     #[test]

@@ -9,9 +9,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream};
 
-use crate::api::call::Answer;
-use crate::api::gate::Session;
-use crate::api::on_behalf::{bytes_of, served};
+use crate::api::call::Reply;
+use crate::api::on_behalf::{chunk_bytes, dispatch_and_wait};
+use crate::api::pipeline::Session;
 use crate::runtime::broker::Broker;
 use crate::runtime::controller_link::enclose;
 use logbus_client::{ClientConfig, ClientError, Connection};
@@ -20,11 +20,11 @@ use logbus_model::Principal;
 /// Buffer size of the stream in each direction, in bytes.
 const BUFFER: usize = 64 * 1024;
 /// Timeout for another broker's response. The caller's own timeout is shorter.
-const PATIENCE: Duration = Duration::from_secs(60);
+const FORWARD_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A user who has authenticated with the admin daemon.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Asker {
+pub struct ClientIdentity {
     /// The user's principal.
     pub principal: Principal,
     /// The user's remote address.
@@ -34,39 +34,43 @@ pub struct Asker {
 /// Opens a stream to the broker. Responses list the broker endpoints of `listener`. The session ends when the stream is
 /// dropped.
 pub fn connect(broker: &Arc<Broker>, listener: &Arc<str>) -> DuplexStream {
-    begin(Session::own(Arc::clone(broker), Arc::clone(listener)))
+    spawn_session(Session::in_process(Arc::clone(broker), Arc::clone(listener)))
 }
 
 /// Opens a stream to the broker on behalf of `caller`, whose ACLs apply.
-pub fn connect_for(broker: &Arc<Broker>, listener: &Arc<str>, asker: &Asker) -> DuplexStream {
-    let (listener, principal) = (Arc::clone(listener), asker.principal.clone());
-    begin(Session::known(Arc::clone(broker), listener, asker.peer, principal))
+pub fn connect_for(broker: &Arc<Broker>, listener: &Arc<str>, caller: &ClientIdentity) -> DuplexStream {
+    let (listener, principal) = (Arc::clone(listener), caller.principal.clone());
+    spawn_session(Session::authenticated(Arc::clone(broker), listener, caller.peer, principal))
 }
 
 /// Opens a stream to another broker, which serves the requests as if `caller` had authenticated with it.
 ///
 /// # Errors
 /// Fails if the broker is unreachable.
-pub async fn reach_for(broker: &Arc<Broker>, asker: &Asker, address: &str) -> Result<DuplexStream, ClientError> {
+pub async fn connect_remote_for(
+    broker: &Arc<Broker>,
+    caller: &ClientIdentity,
+    address: &str,
+) -> Result<DuplexStream, ClientError> {
     let config = ClientConfig {
         client_id: format!("broker-{}", broker.id),
         security: broker.peers.security(),
         ..ClientConfig::new(vec![address.to_owned()]).impatient()
     };
     let connection = Connection::open(address, &config).await?;
-    let (ours, theirs) = tokio::io::duplex(BUFFER);
-    let asker = asker.clone();
-    tokio::spawn(async move { tell_end(pass_on(&connection, &asker, theirs).await) });
-    Ok(ours)
+    let (client, server) = tokio::io::duplex(BUFFER);
+    let caller = caller.clone();
+    tokio::spawn(async move { log_close(forward(&connection, &caller, server).await) });
+    Ok(client)
 }
 
-fn begin(session: Session) -> DuplexStream {
-    let (ours, theirs) = tokio::io::duplex(BUFFER);
-    tokio::spawn(async move { tell_end(serve(session, theirs).await) });
-    ours
+fn spawn_session(session: Session) -> DuplexStream {
+    let (client, server) = tokio::io::duplex(BUFFER);
+    tokio::spawn(async move { log_close(serve(session, server).await) });
+    client
 }
 
-fn tell_end(outcome: io::Result<()>) {
+fn log_close(outcome: io::Result<()>) {
     if let Err(e) = outcome
         && e.kind() != io::ErrorKind::UnexpectedEof
     {
@@ -74,7 +78,7 @@ fn tell_end(outcome: io::Result<()>) {
     }
 }
 
-async fn frame(stream: &mut DuplexStream) -> io::Result<Bytes> {
+async fn read_frame(stream: &mut DuplexStream) -> io::Result<Bytes> {
     let len = stream.read_u32().await?;
     let mut frame = vec![0; len as usize];
     stream.read_exact(&mut frame).await?;
@@ -84,35 +88,35 @@ async fn frame(stream: &mut DuplexStream) -> io::Result<Bytes> {
 /// Serves requests one at a time. Callers open a separate stream for requests that may block.
 async fn serve(mut session: Session, mut stream: DuplexStream) -> io::Result<()> {
     loop {
-        let frame = frame(&mut stream).await?;
-        let (answer, pause) = served(&mut session, frame).await;
-        match answer {
-            Answer::Send(response) | Answer::Exempt(response) | Answer::Held(Some(response), _) => {
+        let frame = read_frame(&mut stream).await?;
+        let (reply, pause) = dispatch_and_wait(&mut session, frame).await;
+        match reply {
+            Reply::Send(response) | Reply::Exempt(response) | Reply::Held(Some(response), _) => {
                 for chunk in response.chunks {
-                    stream.write_all(&bytes_of(chunk).await?).await?;
+                    stream.write_all(&chunk_bytes(chunk).await?).await?;
                 }
             }
-            Answer::Nothing | Answer::Held(None, _) => {}
-            Answer::Close(reason) => return Err(io::Error::other(reason)),
-            Answer::Last(_) => return Err(io::Error::other("authentication failed")),
+            Reply::Nothing | Reply::Held(None, _) => {}
+            Reply::Close(reason) => return Err(io::Error::other(reason)),
+            Reply::Last(_) => return Err(io::Error::other("authentication failed")),
         }
         tokio::time::sleep(pause).await;
     }
 }
 
 /// Forwards each request to another broker, in an Envelope request that identifies the caller.
-async fn pass_on(connection: &Connection, asker: &Asker, mut stream: DuplexStream) -> io::Result<()> {
+async fn forward(connection: &Connection, caller: &ClientIdentity, mut stream: DuplexStream) -> io::Result<()> {
     loop {
-        let envelope = enclose(&asker.principal, asker.peer.ip(), frame(&mut stream).await?);
+        let envelope = enclose(&caller.principal, caller.peer.ip(), read_frame(&mut stream).await?);
         // Brokers do not advertise Envelope in ApiVersions.
-        let answer = connection.send_in(&envelope, 0, PATIENCE).await.map_err(io::Error::other)?;
-        match answer.response_data {
+        let reply = connection.send_in(&envelope, 0, FORWARD_TIMEOUT).await.map_err(io::Error::other)?;
+        match reply.response_data {
             Some(data) => {
                 // The data arrived inside a frame, so its length fits.
                 stream.write_u32(data.len() as u32).await?;
                 stream.write_all(&data).await?;
             }
-            None if answer.error_code == 0 => {}
+            None if reply.error_code == 0 => {}
             None => return Err(io::Error::other(format!("{} rejected the Envelope request", connection.address()))),
         }
     }

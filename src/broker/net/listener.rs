@@ -17,14 +17,14 @@ use tracing::{debug, warn};
 use super::buffers::BufferPool;
 use super::cold_reads::ColdReads;
 use super::connection::Connection;
-use super::pace::Pace;
-use super::places::{Place, Places};
-use super::refusals::Refusals;
-use super::tls::{KernelStream, KernelTls, Secured, TlsStream, is_about_certificate, reason_of};
+use super::connection_rate::ConnectionRateLimiter;
+use super::connection_slots::{ConnectionSlot, ConnectionSlots};
+use super::failure_log::FailureLogLimiter;
+use super::tls::{KernelStream, KernelTls, TlsConnection, TlsStream, describe_handshake_error, is_certificate_error};
 use super::transport::Transport;
-use crate::api::gate::Session;
 use crate::api::log_limit::limited;
-use crate::api::login;
+use crate::api::pipeline::Session;
+use crate::api::sasl;
 use crate::runtime::broker::Broker;
 use crate::runtime::metrics::Metrics;
 use crate::runtime::page_cache::PageCacheBound;
@@ -33,7 +33,7 @@ use logbus_model::{Principal, TimestampMs};
 use logbus_state::quotas::Span;
 
 /// Timeout for a client to complete the TLS handshake.
-const HANDSHAKE: Duration = Duration::from_secs(10);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Broker-wide connection limits.
 #[derive(Clone, Debug)]
@@ -81,18 +81,18 @@ pub struct NetContext {
     pub(super) cold_reads: ColdReads,
     pub(super) metrics: Arc<Metrics>,
     /// Slots for the broker-wide `max.connections`.
-    places: Places,
-    per_ip: AtomicUsize,
-    pace: Mutex<Pace>,
-    listeners: HashMap<String, OfListener>,
-    open: Mutex<HashMap<IpAddr, usize>>,
+    slots: ConnectionSlots,
+    max_per_ip: AtomicUsize,
+    rate_limiter: Mutex<ConnectionRateLimiter>,
+    listeners: HashMap<String, ListenerQuota>,
+    connections_per_ip: Mutex<HashMap<IpAddr, usize>>,
 }
 
 /// Quota state shared by the connections of one listener.
 #[derive(Debug)]
-struct OfListener {
-    places: Places,
-    pace: Mutex<Pace>,
+struct ListenerQuota {
+    slots: ConnectionSlots,
+    rate_limiter: Mutex<ConnectionRateLimiter>,
     is_for_nodes: bool,
 }
 
@@ -100,13 +100,13 @@ impl NetContext {
     /// Updates `max.connections`, `max.connections.per.ip` and `max.connection.creation.rate`, including the
     /// per-listener values. Open connections are not closed.
     pub fn set_connections(&self, limits: &ConnectionLimits) {
-        self.pace.lock().set_rate(limits.max_creation_rate);
-        self.places.set(limits.max_connections);
-        self.per_ip.store(limits.max_connections_per_ip, Ordering::Relaxed);
-        for of_listener in &limits.listeners {
-            if let Some(bounds) = self.listeners.get(&*of_listener.name) {
-                bounds.pace.lock().set_rate(of_listener.max_creation_rate);
-                bounds.places.set(of_listener.max_connections);
+        self.rate_limiter.lock().set_rate(limits.max_creation_rate);
+        self.slots.resize(limits.max_connections);
+        self.max_per_ip.store(limits.max_connections_per_ip, Ordering::Relaxed);
+        for per_listener in &limits.listeners {
+            if let Some(bounds) = self.listeners.get(&*per_listener.name) {
+                bounds.rate_limiter.lock().set_rate(per_listener.max_creation_rate);
+                bounds.slots.resize(per_listener.max_connections);
             }
         }
     }
@@ -127,79 +127,83 @@ impl NetContext {
         let for_frames = (limits.request_memory - for_buffers).max(largest).div_ceil(1024);
         let frame_memory_kib = u32::try_from(for_frames).unwrap_or(u32::MAX >> 4);
         let request_memory = Arc::new(Semaphore::new(frame_memory_kib as usize));
-        let pace = |rate| Mutex::new(Pace::new(limits.span, rate));
-        let of_listener = |of: &ListenerLimits| OfListener {
-            places: Places::new(of.max_connections),
-            pace: pace(of.max_creation_rate),
-            is_for_nodes: of.is_for_nodes,
+        let pace = |rate| Mutex::new(ConnectionRateLimiter::new(limits.span, rate));
+        let per_listener = |entry: &ListenerLimits| ListenerQuota {
+            slots: ConnectionSlots::new(entry.max_connections),
+            rate_limiter: pace(entry.max_creation_rate),
+            is_for_nodes: entry.is_for_nodes,
         };
         NetContext {
-            places: Places::new(limits.max_connections),
-            per_ip: AtomicUsize::new(limits.max_connections_per_ip),
-            pace: pace(limits.max_creation_rate),
-            listeners: limits.listeners.iter().map(|of| (of.name.clone(), of_listener(of))).collect(),
+            slots: ConnectionSlots::new(limits.max_connections),
+            max_per_ip: AtomicUsize::new(limits.max_connections_per_ip),
+            rate_limiter: pace(limits.max_creation_rate),
+            listeners: limits.listeners.iter().map(|entry| (entry.name.clone(), per_listener(entry))).collect(),
             limits,
             buffers: BufferPool::new(64, for_buffers),
             request_memory,
             frame_memory_kib,
             cold_reads: ColdReads::new(page_cache),
             metrics,
-            open: Mutex::new(HashMap::new()),
+            connections_per_ip: Mutex::new(HashMap::new()),
         }
     }
 
     /// Records a new connection and returns how long the creation rate quota delays it.
-    fn turn(&self, listener: &str) -> Duration {
-        let (now, of_listener) = (TimestampMs::steady(), self.listeners.get(listener));
-        let own = of_listener.map_or(Duration::ZERO, |of| of.pace.lock().turn(now));
-        if of_listener.is_some_and(|of| of.is_for_nodes) { own } else { own.max(self.pace.lock().turn(now)) }
+    fn throttle_time(&self, listener: &str) -> Duration {
+        let (now, per_listener) = (TimestampMs::steady(), self.listeners.get(listener));
+        let own = per_listener.map_or(Duration::ZERO, |entry| entry.rate_limiter.lock().record(now));
+        if per_listener.is_some_and(|entry| entry.is_for_nodes) {
+            own
+        } else {
+            own.max(self.rate_limiter.lock().record(now))
+        }
     }
 
     /// Acquires a slot under the listener's and the broker's `max.connections`. Waits if none is free, like Kafka's
     /// `ConnectionQuotas.waitForConnectionSlot`.
-    async fn place(&self, peer: SocketAddr, listener: &str) -> Option<Taken> {
-        let of_listener = self.listeners.get(listener);
+    async fn acquire_slots(&self, peer: SocketAddr, listener: &str) -> Option<HeldSlots> {
+        let per_listener = self.listeners.get(listener);
         let full =
             || limited!(info, %peer, listener, "max.connections reached; new connections must wait for a free slot");
-        let wait = async |places: &Places| match places.look() {
-            Some(place) => Some(place),
+        let wait = async |slots: &ConnectionSlots| match slots.try_acquire() {
+            Some(slot) => Some(slot),
             None => {
                 full();
-                places.wait().await
+                slots.acquire().await
             }
         };
-        let own = match of_listener {
-            Some(of) => Some(wait(&of.places).await?),
+        let listener_slot = match per_listener {
+            Some(entry) => Some(wait(&entry.slots).await?),
             None => None,
         };
-        let place = match of_listener {
-            Some(of) if of.is_for_nodes => self.places.look(),
-            _ => Some(wait(&self.places).await?),
+        let slot = match per_listener {
+            Some(entry) if entry.is_for_nodes => self.slots.try_acquire(),
+            _ => Some(wait(&self.slots).await?),
         };
-        Some(Taken { place, own })
+        Some(HeldSlots { broker_slot: slot, listener_slot })
     }
 
-    fn admit(self: &Arc<Self>, ip: IpAddr, listener: &Arc<str>, taken: Taken) -> Result<Admitted, &'static str> {
-        let most = self.per_ip.load(Ordering::Relaxed);
-        let mut open = self.open.lock();
+    fn admit(self: &Arc<Self>, ip: IpAddr, listener: &Arc<str>, slots: HeldSlots) -> Result<Admitted, &'static str> {
+        let max = self.max_per_ip.load(Ordering::Relaxed);
+        let mut open = self.connections_per_ip.lock();
         let count = open.entry(ip).or_default();
-        if *count >= most {
+        if *count >= max {
             return Err("max.connections.per.ip reached");
         }
         *count += 1;
         drop(open);
         self.metrics.connection_opened(listener);
-        Ok(Admitted { context: Arc::clone(self), ip, listener: Arc::clone(listener), taken })
+        Ok(Admitted { context: Arc::clone(self), ip, listener: Arc::clone(listener), slots })
     }
 }
 
 /// The slots that a connection holds.
 #[derive(Debug, Default)]
-struct Taken {
+struct HeldSlots {
     /// The broker-wide slot. A connection from another node may have none.
-    place: Option<Place>,
+    broker_slot: Option<ConnectionSlot>,
     /// The listener's slot.
-    own: Option<Place>,
+    listener_slot: Option<ConnectionSlot>,
 }
 
 /// Guard that counts a connection against the limits until it is dropped.
@@ -207,20 +211,20 @@ struct Admitted {
     context: Arc<NetContext>,
     ip: IpAddr,
     listener: Arc<str>,
-    taken: Taken,
+    slots: HeldSlots,
 }
 
 impl Drop for Admitted {
     fn drop(&mut self) {
         self.context.metrics.connection_closed(&self.listener);
-        let Taken { place, own } = std::mem::take(&mut self.taken);
+        let HeldSlots { broker_slot: place, listener_slot: own } = std::mem::take(&mut self.slots);
         if let Some(place) = place {
-            self.context.places.leave(place);
+            self.context.slots.release(place);
         }
-        if let (Some(own), Some(of)) = (own, self.context.listeners.get(&*self.listener)) {
-            of.places.leave(own);
+        if let (Some(own), Some(entry)) = (own, self.context.listeners.get(&*self.listener)) {
+            entry.slots.release(own);
         }
-        let mut open = self.context.open.lock();
+        let mut open = self.context.connections_per_ip.lock();
         if let Some(count) = open.get_mut(&self.ip) {
             *count -= 1;
             if *count == 0 {
@@ -240,7 +244,7 @@ pub struct Listener {
 }
 
 /// State shared by the connections of a listener.
-struct Door {
+struct Acceptor {
     name: Arc<str>,
     broker: Arc<Broker>,
     context: Arc<NetContext>,
@@ -248,9 +252,9 @@ struct Door {
     /// TLS config for new connections. `None` for a plaintext listener.
     tls: Option<Arc<ArcSwap<ListenerTls>>>,
     kernel: Option<KernelTls>,
-    refusals: Mutex<Refusals>,
+    handshake_failures: Mutex<FailureLogLimiter>,
     /// Limits the logging of protocol violations.
-    breaches: Mutex<Refusals>,
+    protocol_violations: Mutex<FailureLogLimiter>,
 }
 
 impl Listener {
@@ -281,17 +285,17 @@ impl Listener {
 
     /// Accepts connections until `stop` is set.
     pub async fn run(self, broker: Arc<Broker>, context: Arc<NetContext>, mut stop: watch::Receiver<bool>) {
-        let door = Arc::new(Door {
+        let acceptor = Arc::new(Acceptor {
             name: self.name.into(),
             broker,
             context,
             stop: stop.clone(),
             tls: self.tls,
             kernel: self.kernel,
-            refusals: Mutex::default(),
-            breaches: Mutex::default(),
+            handshake_failures: Mutex::default(),
+            protocol_violations: Mutex::default(),
         });
-        let (name, context) = (&door.name, &door.context);
+        let (name, context) = (&acceptor.name, &acceptor.context);
         loop {
             let accepted = tokio::select! {
                 accepted = self.socket.accept() => accepted,
@@ -299,24 +303,24 @@ impl Listener {
             };
             match accepted {
                 Ok((stream, peer)) => {
-                    let is_node = context.listeners.get(&**name).is_some_and(|of| of.is_for_nodes);
-                    if !is_node && let Some(wait) = door.broker.quotas.addresses().turn_away(peer.ip()) {
-                        door.keep_out(stream, peer, wait);
+                    let is_node = context.listeners.get(&**name).is_some_and(|entry| entry.is_for_nodes);
+                    if !is_node && let Some(wait) = acceptor.broker.quotas.addresses().turn_away(peer.ip()) {
+                        acceptor.close_throttled(stream, peer, wait);
                         continue;
                     }
-                    let wait = context.turn(name);
+                    let wait = context.throttle_time(name);
                     if !wait.is_zero() {
                         tokio::select! {
                             () = tokio::time::sleep(wait) => {}
                             _ = stop.wait_for(|stop| *stop) => return,
                         }
                     }
-                    let taken = tokio::select! {
-                        taken = context.place(peer, name) => taken,
+                    let slots = tokio::select! {
+                        taken = context.acquire_slots(peer, name) => taken,
                         _ = stop.wait_for(|stop| *stop) => return,
                     };
-                    if let Some(taken) = taken {
-                        door.open(stream, peer, taken);
+                    if let Some(slots) = slots {
+                        acceptor.open(stream, peer, slots);
                     }
                 }
                 Err(e) => {
@@ -329,22 +333,22 @@ impl Listener {
     }
 }
 
-impl Door {
+impl Acceptor {
     /// Closes a connection that exceeded its IP's connection rate quota, after a delay. Without the delay, the client
     /// would reconnect immediately.
-    fn keep_out(&self, stream: TcpStream, peer: SocketAddr, wait: Duration) {
+    fn close_throttled(&self, stream: TcpStream, peer: SocketAddr, wait: Duration) {
         debug!(%peer, listener = %self.name, "rejected connection: the IP address exceeded its connection_creation_rate quota");
-        if let Some(place) = self.context.places.look() {
+        if let Some(slot) = self.context.slots.try_acquire() {
             tokio::spawn(async move {
                 tokio::time::sleep(wait).await;
-                drop((stream, place));
+                drop((stream, slot));
             });
         }
     }
 
-    fn open(self: &Arc<Self>, stream: TcpStream, peer: SocketAddr, taken: Taken) {
-        let place = match self.context.admit(peer.ip(), &self.name, taken) {
-            Ok(place) => place,
+    fn open(self: &Arc<Self>, stream: TcpStream, peer: SocketAddr, slots: HeldSlots) {
+        let admitted = match self.context.admit(peer.ip(), &self.name, slots) {
+            Ok(admitted) => admitted,
             Err(reason) => {
                 limited!(info, %peer, listener = %self.name, reason, "rejected connection");
                 return;
@@ -353,18 +357,19 @@ impl Door {
         if let Err(e) = stream.set_nodelay(true) {
             debug!(%peer, error = %e, "cannot set TCP_NODELAY");
         }
-        let (door, tls, came) = (Arc::clone(self), self.tls.as_ref().map(|tls| tls.load_full()), Instant::now());
+        let (acceptor, tls, accepted_at) =
+            (Arc::clone(self), self.tls.as_ref().map(|tls| tls.load_full()), Instant::now());
         match tls {
             None => drop(tokio::spawn(async move {
-                let _place = place;
-                door.serve(stream, peer, Principal::anonymous(), came).await;
+                let _admitted = admitted;
+                acceptor.serve(stream, peer, Principal::anonymous(), accepted_at).await;
             })),
             Some(tls) => drop(tokio::spawn(async move {
-                let _place = place;
-                let Some((connection, principal)) = door.shake_hands(stream, peer, tls).await else { return };
-                let connection = match door.kernel {
-                    Some(kernel) => match KernelStream::take(connection, kernel) {
-                        Ok(Ok(stream)) => return door.serve(stream, peer, principal, came).await,
+                let _admitted = admitted;
+                let Some((connection, principal)) = acceptor.handshake(stream, peer, tls).await else { return };
+                let connection = match acceptor.kernel {
+                    Some(kernel) => match KernelStream::offload(connection, kernel) {
+                        Ok(Ok(stream)) => return acceptor.serve(stream, peer, principal, accepted_at).await,
                         Ok(Err(connection)) => connection,
                         Err(error) => {
                             return limited!(warn, %peer, %error, "cannot install the connection's keys for kernel TLS");
@@ -372,20 +377,25 @@ impl Door {
                     },
                     None => connection,
                 };
-                door.serve(TlsStream::new(connection), peer, principal, came).await;
+                acceptor.serve(TlsStream::new(connection), peer, principal, accepted_at).await;
             })),
         }
     }
 
     /// Serves a client until the connection closes.
-    async fn serve<T: Transport>(&self, stream: T, peer: SocketAddr, principal: Principal, came: Instant) {
-        let session = Session::new(Arc::clone(&self.broker), Arc::clone(&self.name), peer, principal).since(came);
+    async fn serve<T: Transport>(&self, stream: T, peer: SocketAddr, principal: Principal, accepted_at: Instant) {
+        let session =
+            Session::new(Arc::clone(&self.broker), Arc::clone(&self.name), peer, principal).accepted_at(accepted_at);
         let mut connection = Connection::new(stream, Arc::clone(&self.context), session);
         let ended = connection.serve(self.stop.clone()).await;
         let client_id = connection.client_id();
         drop(connection);
         let cause = || (peer.ip(), &client_id, ended.to_string());
-        let line = if ended.is_notable() { self.breaches.lock().note_once(cause(), Instant::now()) } else { None };
+        let line = if ended.is_notable() {
+            self.protocol_violations.lock().record_once(cause(), Instant::now())
+        } else {
+            None
+        };
         match line {
             Some(0) => warn!(%peer, client_id, reason = %ended, "connection closed"),
             Some(untold) => warn!(%peer, client_id, reason = %ended, untold, "connection closed"),
@@ -394,24 +404,24 @@ impl Door {
     }
 
     /// Performs the TLS handshake and returns the connection with the client's principal.
-    async fn shake_hands(
+    async fn handshake(
         &self,
         stream: TcpStream,
         peer: SocketAddr,
         tls: Arc<ListenerTls>,
-    ) -> Option<(Secured, Principal)> {
+    ) -> Option<(TlsConnection, Principal)> {
         let mut stop = self.stop.clone();
-        let accept = Secured::accept(stream, Arc::clone(&tls.config), self.kernel.is_some());
-        let shaken = tokio::select! {
-            shaken = tokio::time::timeout(HANDSHAKE, accept) => shaken,
+        let accept = TlsConnection::accept(stream, Arc::clone(&tls.config), self.kernel.is_some());
+        let result = tokio::select! {
+            shaken = tokio::time::timeout(HANDSHAKE_TIMEOUT, accept) => shaken,
             _ = stop.wait_for(|stop| *stop) => return None,
         };
-        let reason = match shaken {
+        let reason = match result {
             Ok(Ok(connection)) => match tls.principal(connection.client_certificate()) {
                 Ok(principal) => {
                     debug!(%peer, listener = %self.name, %principal, "connected over TLS");
                     if connection.client_certificate().is_some() {
-                        login::by_certificate(&self.broker, &self.name, peer, Ok(&principal));
+                        sasl::audit_certificate_authentication(&self.broker, &self.name, peer, Ok(&principal));
                     }
                     return Some((connection, principal));
                 }
@@ -427,15 +437,15 @@ impl Door {
                 return None;
             }
             Ok(Err(error)) => {
-                let reason = reason_of(&error);
-                if is_about_certificate(&error) {
-                    login::by_certificate(&self.broker, &self.name, peer, Err(&reason));
+                let reason = describe_handshake_error(&error);
+                if is_certificate_error(&error) {
+                    sasl::audit_certificate_authentication(&self.broker, &self.name, peer, Err(&reason));
                 }
                 reason
             }
-            Err(_) => format!("the client did not complete the handshake within {} s", HANDSHAKE.as_secs()),
+            Err(_) => format!("the client did not complete the handshake within {} s", HANDSHAKE_TIMEOUT.as_secs()),
         };
-        if let Some(untold) = self.refusals.lock().note(Instant::now()) {
+        if let Some(untold) = self.handshake_failures.lock().record(Instant::now()) {
             let untold = Some(untold).filter(|count| *count > 0);
             warn!(%peer, listener = %self.name, reason, untold, "TLS handshake failed");
         }

@@ -15,11 +15,11 @@ use logbus_log::FileSlice;
 
 /// File ranges up to this size are copied into memory and sent with the surrounding bytes, in one write instead of
 /// three.
-const COPY_AT_MOST: usize = 16 * 1024;
+const MAX_COPIED_RANGE: usize = 16 * 1024;
 /// Maximum number of bytes sent before yielding to other tasks. Also the size of one disk read.
-pub(super) const TURN: usize = 1024 * 1024;
+pub(super) const WRITE_QUANTUM: usize = 1024 * 1024;
 /// Maximum number of slices in one vectored write.
-const MAX_PIECES: usize = 32;
+const MAX_IO_SLICES: usize = 32;
 
 /// Queue of response data that has not been sent yet.
 #[derive(Debug, Default)]
@@ -58,7 +58,7 @@ impl Outbox {
     pub(super) fn push(&mut self, response: Response) -> io::Result<()> {
         for chunk in response.chunks {
             match chunk {
-                Chunk::File(slice) if slice.len <= COPY_AT_MOST => {
+                Chunk::File(slice) if slice.len <= MAX_COPIED_RANGE => {
                     let copy = slice.read_if_resident()?;
                     self.queue(copy.map_or(Chunk::File(slice), |copy| Chunk::Bytes(copy.into())));
                 }
@@ -92,12 +92,12 @@ impl Outbox {
     pub(super) fn write_counted(&mut self, stream: &TcpStream, total: &mut u64) -> io::Result<Progress> {
         let mut sent = 0;
         while let Some(front) = self.chunks.front() {
-            if sent >= TURN {
+            if sent >= WRITE_QUANTUM {
                 return Ok(Progress::Yield);
             }
             let result = match front {
                 Chunk::File(slice) => {
-                    if let Some(cold) = look_ahead(&mut self.warm, slice) {
+                    if let Some(cold) = find_cold_range(&mut self.warm, slice) {
                         return Ok(Progress::Cold(cold));
                     }
                     Self::send_file(stream, &slice.first(self.warm))
@@ -121,24 +121,24 @@ impl Outbox {
 
     /// Moves queued data, including file ranges, into `buf`, for transports that cannot use `sendfile`. Returns the
     /// number of bytes. If that is zero, also returns the range that must be read from disk first.
-    pub(super) fn take(&mut self, room: &mut [u8]) -> io::Result<(usize, Option<FileSlice>)> {
+    pub(super) fn take(&mut self, buf: &mut [u8]) -> io::Result<(usize, Option<FileSlice>)> {
         let mut taken = 0;
         while let Some(front) = self.chunks.front()
-            && taken < room.len()
+            && taken < buf.len()
         {
-            let room = &mut room[taken..];
+            let buf = &mut buf[taken..];
             let n = match front {
                 Chunk::Bytes(bytes) => {
-                    let n = bytes.len().min(room.len());
-                    room[..n].copy_from_slice(&bytes[..n]);
+                    let n = bytes.len().min(buf.len());
+                    buf[..n].copy_from_slice(&bytes[..n]);
                     n
                 }
                 Chunk::File(slice) => {
-                    if let Some(cold) = look_ahead(&mut self.warm, slice) {
+                    if let Some(cold) = find_cold_range(&mut self.warm, slice) {
                         return Ok((taken, (taken == 0).then_some(cold)));
                     }
-                    let n = self.warm.min(slice.len).min(room.len());
-                    slice.read_exact_at(&mut room[..n], 0)?;
+                    let n = self.warm.min(slice.len).min(buf.len());
+                    slice.read_exact_at(&mut buf[..n], 0)?;
                     n
                 }
             };
@@ -163,8 +163,8 @@ impl Outbox {
                 Ok(rustix::net::send(stream.as_fd(), one, SendFlags::MORE | SendFlags::NOSIGNAL)?)
             }),
             _ => {
-                let mut pieces = SmallVec::<[IoSlice<'_>; MAX_PIECES]>::new();
-                for chunk in self.chunks.iter().take(MAX_PIECES) {
+                let mut pieces = SmallVec::<[IoSlice<'_>; MAX_IO_SLICES]>::new();
+                for chunk in self.chunks.iter().take(MAX_IO_SLICES) {
                     let Chunk::Bytes(bytes) = chunk else { break };
                     pieces.push(IoSlice::new(bytes));
                 }
@@ -202,9 +202,9 @@ impl Outbox {
 
 /// Checks that the start of `slice` is in the page cache. Returns the range to read from disk if it is not.
 #[inline]
-fn look_ahead(warm: &mut usize, slice: &FileSlice) -> Option<FileSlice> {
+fn find_cold_range(warm: &mut usize, slice: &FileSlice) -> Option<FileSlice> {
     if *warm == 0 {
-        let next = slice.first(TURN);
+        let next = slice.first(WRITE_QUANTUM);
         if !next.is_resident() {
             return Some(next);
         }

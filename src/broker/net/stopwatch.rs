@@ -11,15 +11,15 @@ use crate::runtime::request_times::RequestTime;
 
 /// The timestamps of one request.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Asked {
+pub(super) struct RequestTiming {
     api: i16,
     version: i16,
-    came: Instant,
-    begun: Instant,
-    waits_since: Option<Instant>,
+    received_at: Instant,
+    started_at: Instant,
+    waiting_since: Option<Instant>,
 }
 
-impl Asked {
+impl RequestTiming {
     pub(super) const fn api(&self) -> i16 {
         self.api
     }
@@ -29,74 +29,83 @@ impl Asked {
     }
 
     /// Marks the start of the request's remote time.
-    pub(super) fn waits(&mut self) {
-        self.waits_since.get_or_insert_with(Instant::now);
+    pub(super) fn start_waiting(&mut self) {
+        self.waiting_since.get_or_insert_with(Instant::now);
     }
 }
 
 #[derive(Debug)]
 pub(super) struct Stopwatch {
-    came: Instant,
-    read: Instant,
+    received_at: Instant,
+    last_reading: Instant,
     /// Time up to which [`Stopwatch::processing_time`] has already counted.
-    counted: Instant,
-    answered: SmallVec<[Asked; 1]>,
+    counted_until: Instant,
+    completed: SmallVec<[RequestTiming; 1]>,
 }
 
 impl Stopwatch {
     pub(super) fn new() -> Stopwatch {
         let now = Instant::now();
-        Stopwatch { came: now, read: now, counted: now, answered: SmallVec::new() }
+        Stopwatch { received_at: now, last_reading: now, counted_until: now, completed: SmallVec::new() }
     }
 
     /// Records that bytes were received, and returns the current time.
-    pub(super) fn came(&mut self) -> Instant {
-        self.came = Instant::now();
-        self.read = self.came;
-        self.came
+    pub(super) fn received_at(&mut self) -> Instant {
+        self.received_at = Instant::now();
+        self.last_reading = self.received_at;
+        self.received_at
     }
 
     /// Starts timing a request. The frame begins with the API key and version.
-    pub(super) fn begin(&self, frame: &[u8]) -> Asked {
+    pub(super) fn begin(&self, frame: &[u8]) -> RequestTiming {
         let first = frame.first_chunk().map_or(-1, |first| i32::from_be_bytes(*first));
         let (api, version) = ((first >> 16) as i16, first as i16);
-        Asked { api, version, came: self.came, begun: self.read, waits_since: None }
+        RequestTiming {
+            api,
+            version,
+            received_at: self.received_at,
+            started_at: self.last_reading,
+            waiting_since: None,
+        }
     }
 
     /// Returns the worker time spent on a request that has just completed. Time shared by requests that arrived
     /// together is counted only once.
-    pub(super) fn work(&mut self, asked: &Asked) -> Duration {
-        let (from, until) = (asked.begun.max(self.counted), asked.waits_since.unwrap_or_else(Instant::now));
-        self.counted = self.counted.max(until);
+    pub(super) fn processing_time(&mut self, timing: &RequestTiming) -> Duration {
+        let (from, until) =
+            (timing.started_at.max(self.counted_until), timing.waiting_since.unwrap_or_else(Instant::now));
+        self.counted_until = self.counted_until.max(until);
         until.saturating_duration_since(from)
     }
 
     /// Records that the request's response is ready to send.
-    pub(super) fn answered(&mut self, asked: Asked) {
-        self.answered.push(asked);
+    pub(super) fn completed(&mut self, timing: RequestTiming) {
+        self.completed.push(timing);
     }
 
     /// Marks the start of sending. Returns the current time, or `None` if no response is ready.
-    pub(super) fn sends(&mut self) -> Option<Instant> {
-        if self.answered.is_empty() {
+    pub(super) fn start_send(&mut self) -> Option<Instant> {
+        if self.completed.is_empty() {
             return None;
         }
-        self.read = Instant::now();
-        Some(self.read)
+        self.last_reading = Instant::now();
+        Some(self.last_reading)
     }
 
     /// Records the metrics of the responses that were sent, and returns the send time.
-    pub(super) fn sent(&mut self, since: Instant, metrics: &Metrics) -> Duration {
-        self.read = Instant::now();
-        for Asked { api, came, begun, waits_since, .. } in self.answered.drain(..) {
+    pub(super) fn finish_send(&mut self, since: Instant, metrics: &Metrics) -> Duration {
+        self.last_reading = Instant::now();
+        for RequestTiming { api, received_at: came, started_at: begun, waiting_since: waits_since, .. } in
+            self.completed.drain(..)
+        {
             let time = RequestTime {
                 queue: begun - came,
                 local: waits_since.unwrap_or(since) - begun,
                 remote: waits_since.map_or_else(Default::default, |waits| since - waits),
-                send: self.read - since,
+                send: self.last_reading - since,
             };
             metrics.answered(api, time);
         }
-        self.read - since
+        self.last_reading - since
     }
 }

@@ -17,21 +17,21 @@ use rustls::server::UnbufferedServerConnection;
 use rustls::unbuffered::{ConnectionState, UnbufferedStatus};
 use tokio::net::TcpStream;
 
-use self::incoming::{Incoming, Opens, RECORD, Step};
+use self::incoming::{Decrypt, Incoming, MAX_RECORD, Step};
 pub(super) use self::kernel::KernelStream;
 pub use self::kernel::KernelTls;
-use super::outbox::{Outbox, Progress, TURN};
+use super::outbox::{Outbox, Progress, WRITE_QUANTUM};
 use super::transport::Transport;
 use logbus_credentials::tls::describe_error;
 
 /// Number of response bytes encrypted at a time. This is also the most that is buffered for a client that does not
 /// read.
-const PIECE: usize = 64 * 1024;
+const CHUNK_SIZE: usize = 64 * 1024;
 /// Maximum size of the client's handshake messages, which consist mostly of its certificates.
-const HANDSHAKE: usize = 64 * 1024;
+const MAX_HANDSHAKE_BYTES: usize = 64 * 1024;
 
 /// Timeout for delivering the alert to a client whose handshake failed.
-const LAST_WORD: Duration = Duration::from_secs(1);
+const ALERT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Per-worker scratch buffers. No connection keeps data in them across an await.
 #[derive(Default)]
@@ -58,9 +58,9 @@ impl Outgoing {
     }
 
     /// Calls `write` to append to the buffer, with at least `min_space` bytes available.
-    fn add<E>(&mut self, least: usize, write: impl FnOnce(&mut [u8]) -> Result<usize, E>) -> Result<(), E> {
-        if self.storage.len() < self.end + least {
-            self.storage.resize(self.end + least, 0);
+    fn add<E>(&mut self, min_space: usize, write: impl FnOnce(&mut [u8]) -> Result<usize, E>) -> Result<(), E> {
+        if self.storage.len() < self.end + min_space {
+            self.storage.resize(self.end + min_space, 0);
         }
         self.end += write(&mut self.storage[self.end..])?;
         Ok(())
@@ -81,7 +81,7 @@ impl Outgoing {
     }
 
     /// Moves the unsent bytes to an allocation of their own size, and returns the old buffer.
-    fn settle(&mut self) -> Vec<u8> {
+    fn shrink(&mut self) -> Vec<u8> {
         let rest = self.storage[self.sent..self.end].to_vec();
         (self.sent, self.end) = (0, rest.len());
         std::mem::replace(&mut self.storage, rest)
@@ -89,7 +89,7 @@ impl Outgoing {
 }
 
 /// Describes a handshake failure for the broker log.
-pub(super) fn reason_of(error: &io::Error) -> String {
+pub(super) fn describe_handshake_error(error: &io::Error) -> String {
     let Some(tls) = error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>()) else {
         return error.to_string();
     };
@@ -116,129 +116,133 @@ pub(super) fn reason_of(error: &io::Error) -> String {
 }
 
 /// Returns whether the handshake failed because the client certificate was missing or invalid.
-pub(super) fn is_about_certificate(error: &io::Error) -> bool {
+pub(super) fn is_certificate_error(error: &io::Error) -> bool {
     let tls = error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>());
     matches!(tls, Some(rustls::Error::NoCertificatesPresented | rustls::Error::InvalidCertificate(_)))
 }
 
 /// The TLS session of a connection and its encrypted output.
-struct Keys {
+struct TlsSession {
     session: Box<UnbufferedServerConnection>,
     outgoing: Outgoing,
     has_failed: bool,
 }
 
-impl Keys {
+impl TlsSession {
     /// Processes records until application data is found, which is passed to `take`. If the records end first, encrypts
     /// `plain`.
     fn advance(&mut self, records: &mut [u8], plain: &[u8], mut take: impl FnMut(&[u8])) -> io::Result<Step> {
         let mut step = Step::default();
         loop {
-            let UnbufferedStatus { discard, state } = self.session.process_tls_records(&mut records[step.used..]);
-            let mut rests = false;
+            let UnbufferedStatus { discard, state } = self.session.process_tls_records(&mut records[step.consumed..]);
+            let mut is_done = false;
             match state {
                 Ok(ConnectionState::ReadTraffic(mut traffic)) => {
                     while let Some(record) = traffic.next_record() {
                         let record = record.map_err(io::Error::other)?;
                         take(record.payload);
-                        step.used += record.discard;
+                        step.consumed += record.discard;
                     }
-                    (step.came, rests) = (true, true);
+                    (step.has_data, is_done) = (true, true);
                 }
                 Ok(ConnectionState::EncodeTlsData(mut message)) => {
-                    self.outgoing.add(RECORD, |room| message.encode(room)).map_err(io::Error::other)?;
+                    self.outgoing.add(MAX_RECORD, |buf| message.encode(buf)).map_err(io::Error::other)?;
                 }
                 Ok(ConnectionState::TransmitTlsData(message)) => message.done(),
-                Ok(ConnectionState::PeerClosed) => step.ended = true,
-                Ok(ConnectionState::Closed) => (step.ended, rests) = (true, true),
+                Ok(ConnectionState::PeerClosed) => step.is_closed = true,
+                Ok(ConnectionState::Closed) => (step.is_closed, is_done) = (true, true),
                 Ok(ConnectionState::WriteTraffic(mut traffic)) => {
                     if !plain.is_empty() {
                         // A record adds about 20 bytes to its data, and a pending TLS reply to the client may precede
                         // it.
-                        let least = plain.len() + plain.len() / 256 + RECORD;
-                        self.outgoing.add(least, |room| traffic.encrypt(plain, room)).map_err(io::Error::other)?;
+                        let min_space = plain.len() + plain.len() / 256 + MAX_RECORD;
+                        self.outgoing.add(min_space, |buf| traffic.encrypt(plain, buf)).map_err(io::Error::other)?;
                     }
-                    rests = true;
+                    is_done = true;
                 }
-                Ok(ConnectionState::BlockedHandshake) => rests = true,
+                Ok(ConnectionState::BlockedHandshake) => is_done = true,
                 Ok(other) => return Err(io::Error::other(format!("unexpected TLS connection state: {other:?}"))),
                 Err(error) => {
-                    step.used += discard;
-                    self.tell_why(&mut records[step.used..]);
+                    step.consumed += discard;
+                    self.queue_alert(&mut records[step.consumed..]);
                     return Err(io::Error::new(io::ErrorKind::InvalidData, error));
                 }
             }
-            step.used += discard;
-            if rests {
+            step.consumed += discard;
+            if is_done {
                 return Ok(step);
             }
         }
     }
 
     /// Queues the alert for an error. The session must not be used afterwards.
-    fn tell_why(&mut self, records: &mut [u8]) {
+    fn queue_alert(&mut self, records: &mut [u8]) {
         self.has_failed = true;
         while self.session.wants_write()
             && let Ok(ConnectionState::EncodeTlsData(mut alert)) = self.session.process_tls_records(records).state
-            && self.outgoing.add(RECORD, |room| alert.encode(room)).is_ok()
+            && self.outgoing.add(MAX_RECORD, |buf| alert.encode(buf)).is_ok()
         {}
     }
 }
 
-impl Opens for Keys {
-    fn open(&mut self, records: &mut [u8], take: impl FnMut(&[u8])) -> io::Result<Step> {
+impl Decrypt for TlsSession {
+    fn decrypt(&mut self, records: &mut [u8], take: impl FnMut(&[u8])) -> io::Result<Step> {
         self.advance(records, &[], take)
     }
 }
 
 /// A TLS connection during or after its handshake.
-pub(super) struct Secured {
+pub(super) struct TlsConnection {
     socket: TcpStream,
-    keys: Keys,
+    keys: TlsSession,
     incoming: Incoming,
 }
 
-impl Secured {
+impl TlsConnection {
     /// Performs the handshake. With `may_offload`, nothing past its end is read, so that the keys can be handed to the
     /// kernel.
     ///
     /// # Errors
     /// Returns a socket error, or an I/O error that wraps a [`rustls::Error`].
-    pub(super) async fn accept(socket: TcpStream, config: Arc<ServerConfig>, may_offload: bool) -> io::Result<Secured> {
+    pub(super) async fn accept(
+        socket: TcpStream,
+        config: Arc<ServerConfig>,
+        may_offload: bool,
+    ) -> io::Result<TlsConnection> {
         let session = Box::new(UnbufferedServerConnection::new(config).map_err(io::Error::other)?);
-        let keys = Keys { session, outgoing: Outgoing::default(), has_failed: false };
-        let mut connection = Secured { socket, keys, incoming: Incoming::default() };
-        let outcome = connection.shake_hands(may_offload).await;
+        let keys = TlsSession { session, outgoing: Outgoing::default(), has_failed: false };
+        let mut connection = TlsConnection { socket, keys, incoming: Incoming::default() };
+        let outcome = connection.handshake(may_offload).await;
         if outcome.is_err() {
-            let _ = tokio::time::timeout(LAST_WORD, connection.say_last()).await;
+            let _ = tokio::time::timeout(ALERT_TIMEOUT, connection.send_alert()).await;
         }
         outcome.map(|()| connection)
     }
 
     /// Sends the alert that reports the handshake failure to the client.
-    async fn say_last(&mut self) {
+    async fn send_alert(&mut self) {
         if self.flush().await.is_ok() {
             self.linger().await;
         }
     }
 
-    async fn shake_hands(&mut self, may_offload: bool) -> io::Result<()> {
+    async fn handshake(&mut self, may_offload: bool) -> io::Result<()> {
         while self.keys.session.is_handshaking() {
             self.socket.readable().await?;
-            let sealed = &mut self.incoming.sealed;
-            let most = if may_offload { missing(sealed) } else { 4096 };
-            sealed.reserve(most);
-            match self.socket.try_read_buf(&mut sealed.limit(most)) {
+            let ciphertext = &mut self.incoming.ciphertext;
+            let max_read = if may_offload { missing_record_bytes(ciphertext) } else { 4096 };
+            ciphertext.reserve(max_read);
+            match self.socket.try_read_buf(&mut ciphertext.limit(max_read)) {
                 Ok(0) => return Err(io::ErrorKind::UnexpectedEof.into()),
                 Ok(_) => {}
                 Err(e) if matches!(e.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::Interrupted) => continue,
                 Err(e) => return Err(e),
             }
-            let opened = &mut self.incoming.opened;
-            let step = self.keys.open(&mut self.incoming.sealed, |data| opened.put_slice(data))?;
-            self.incoming.sealed.advance(step.used);
-            self.incoming.ended |= step.ended;
-            if self.incoming.sealed.len() > HANDSHAKE {
+            let plaintext = &mut self.incoming.plaintext;
+            let step = self.keys.decrypt(&mut self.incoming.ciphertext, |data| plaintext.put_slice(data))?;
+            self.incoming.ciphertext.advance(step.consumed);
+            self.incoming.is_closed |= step.is_closed;
+            if self.incoming.ciphertext.len() > MAX_HANDSHAKE_BYTES {
                 return Err(io::Error::other("the client's handshake messages are too large"));
             }
             self.flush().await?;
@@ -246,9 +250,9 @@ impl Secured {
         // A client that uses Nagle's algorithm would wait for a delayed ACK before sending its first request.
         let _ = rustix::net::sockopt::set_tcp_quickack(&self.socket, true);
         // Data that arrived with the end of the handshake triggers no further socket event.
-        self.incoming.has_more = !self.incoming.sealed.is_empty();
+        self.incoming.has_more = !self.incoming.ciphertext.is_empty();
         // Free the spare capacity that was reserved for the handshake.
-        self.incoming.sealed = self.incoming.sealed[..].into();
+        self.incoming.ciphertext = self.incoming.ciphertext[..].into();
         Ok(())
     }
 
@@ -287,14 +291,14 @@ impl Secured {
     }
 
     /// Encrypts one chunk of a response.
-    fn seal(&mut self, plain: &[u8]) -> io::Result<()> {
+    fn encrypt(&mut self, plain: &[u8]) -> io::Result<()> {
         loop {
             // The session may be in the middle of a message, and must be given the buffered part again.
-            let Incoming { sealed, opened, ended, .. } = &mut self.incoming;
-            let step = self.keys.advance(sealed, plain, |data| opened.put_slice(data))?;
-            sealed.advance(step.used);
-            *ended |= step.ended;
-            if !step.came {
+            let Incoming { ciphertext, plaintext, is_closed: ended, .. } = &mut self.incoming;
+            let step = self.keys.advance(ciphertext, plain, |data| plaintext.put_slice(data))?;
+            ciphertext.advance(step.consumed);
+            *ended |= step.is_closed;
+            if !step.has_data {
                 return Ok(());
             }
         }
@@ -302,8 +306,8 @@ impl Secured {
 }
 
 /// Returns the number of bytes needed to complete the partly received record.
-fn missing(sealed: &[u8]) -> usize {
-    match sealed {
+fn missing_record_bytes(ciphertext: &[u8]) -> usize {
+    match ciphertext {
         [_, _, _, high, low, rest @ ..] => {
             usize::from(u16::from_be_bytes([*high, *low])).saturating_sub(rest.len()).max(1)
         }
@@ -312,27 +316,27 @@ fn missing(sealed: &[u8]) -> usize {
 }
 
 /// A TLS stream that is encrypted in user space.
-pub(super) struct TlsStream(Secured);
+pub(super) struct TlsStream(TlsConnection);
 
 impl TlsStream {
-    pub(super) const fn new(connection: Secured) -> TlsStream {
+    pub(super) const fn new(connection: TlsConnection) -> TlsStream {
         TlsStream(connection)
     }
 }
 
 impl Transport for TlsStream {
     fn readable(&self) -> impl Future<Output = io::Result<()>> + Send {
-        let has_some = self.0.incoming.has_some();
-        async move { if has_some { Ok(()) } else { self.0.socket.readable().await } }
+        let has_buffered = self.0.incoming.has_buffered();
+        async move { if has_buffered { Ok(()) } else { self.0.socket.readable().await } }
     }
 
     fn writable(&self) -> impl Future<Output = io::Result<()>> + Send {
         self.0.socket.writable()
     }
 
-    fn receive(&mut self, room: impl BufMut) -> io::Result<usize> {
-        let Secured { socket, keys, incoming } = &mut self.0;
-        incoming.receive(socket, keys, room)
+    fn receive(&mut self, buf: impl BufMut) -> io::Result<usize> {
+        let TlsConnection { socket, keys, incoming } = &mut self.0;
+        incoming.receive(socket, keys, buf)
     }
 
     fn send(&mut self, outbox: &mut Outbox) -> io::Result<Progress> {
@@ -347,19 +351,19 @@ impl Transport for TlsStream {
                 connection.keys.outgoing = Outgoing::default();
                 return Ok(Progress::Done);
             }
-            if sent >= TURN {
+            if sent >= WRITE_QUANTUM {
                 return Ok(Progress::Yield);
             }
             let cold = SCRATCH.with_borrow_mut(|scratch| {
-                scratch.plain.resize(PIECE, 0);
+                scratch.plain.resize(CHUNK_SIZE, 0);
                 let (taken, cold) = outbox.take(&mut scratch.plain)?;
                 if taken == 0 {
                     return Ok::<_, io::Error>(cold);
                 }
                 connection.keys.outgoing = Outgoing { storage: std::mem::take(&mut scratch.outgoing), sent: 0, end: 0 };
-                let sealed = connection.seal(&scratch.plain[..taken]);
-                let written = sealed.and_then(|()| connection.keys.outgoing.write(&connection.socket));
-                scratch.outgoing = connection.keys.outgoing.settle();
+                let ciphertext = connection.encrypt(&scratch.plain[..taken]);
+                let written = ciphertext.and_then(|()| connection.keys.outgoing.write(&connection.socket));
+                scratch.outgoing = connection.keys.outgoing.shrink();
                 sent += taken;
                 written.map(|()| None)
             })?;
@@ -369,7 +373,7 @@ impl Transport for TlsStream {
         }
     }
 
-    fn holds_back(&self) -> bool {
+    fn has_unsent(&self) -> bool {
         !self.0.keys.outgoing.is_empty()
     }
 }
@@ -377,13 +381,13 @@ impl Transport for TlsStream {
 impl Drop for TlsStream {
     /// Sends `close_notify` or the pending alert, if the socket accepts it without blocking.
     fn drop(&mut self) {
-        let Secured { socket, keys, incoming } = &mut self.0;
+        let TlsConnection { socket, keys, incoming } = &mut self.0;
         if keys.outgoing.is_empty()
             && !keys.has_failed
             && let Ok(ConnectionState::WriteTraffic(mut traffic)) =
-                keys.session.process_tls_records(&mut incoming.sealed).state
+                keys.session.process_tls_records(&mut incoming.ciphertext).state
         {
-            let _ = keys.outgoing.add(RECORD, |room| traffic.queue_close_notify(room));
+            let _ = keys.outgoing.add(MAX_RECORD, |buf| traffic.queue_close_notify(buf));
         }
         let _ = keys.outgoing.write(socket);
     }

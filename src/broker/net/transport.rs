@@ -24,7 +24,7 @@ pub(super) trait Transport: Send + Sync + 'static {
     fn send(&mut self, outbox: &mut Outbox) -> io::Result<Progress>;
 
     /// Returns whether the transport holds bytes that have left the outbox but have not been written to the socket.
-    fn holds_back(&self) -> bool;
+    fn has_unsent(&self) -> bool;
 }
 
 impl Transport for TcpStream {
@@ -37,8 +37,8 @@ impl Transport for TcpStream {
     }
 
     #[inline]
-    fn receive(&mut self, room: impl BufMut) -> io::Result<usize> {
-        read_some(self, room)
+    fn receive(&mut self, buf: impl BufMut) -> io::Result<usize> {
+        read_some(self, buf)
     }
 
     #[inline]
@@ -47,7 +47,7 @@ impl Transport for TcpStream {
     }
 
     #[inline]
-    fn holds_back(&self) -> bool {
+    fn has_unsent(&self) -> bool {
         false
     }
 }
@@ -55,12 +55,12 @@ impl Transport for TcpStream {
 /// Reads as much as fits into `buf`. A short read means that the socket is drained, so readiness is cleared
 /// immediately, which saves a read that would return `WouldBlock`. Data that arrives in the meantime raises a newer
 /// event, which is not lost.
-pub(super) fn read_some(stream: &TcpStream, mut room: impl BufMut) -> io::Result<usize> {
+pub(super) fn read_some(stream: &TcpStream, mut buf: impl BufMut) -> io::Result<usize> {
     let mut got = None;
     let outcome = stream.try_io(Interest::READABLE, || {
-        let n = stream.try_read_buf(&mut room)?;
+        let n = stream.try_read_buf(&mut buf)?;
         got = Some(n);
-        if n > 0 && room.has_remaining_mut() { Err(io::ErrorKind::WouldBlock.into()) } else { Ok(n) }
+        if n > 0 && buf.has_remaining_mut() { Err(io::ErrorKind::WouldBlock.into()) } else { Ok(n) }
     });
     got.map_or(outcome, Ok)
 }

@@ -13,7 +13,7 @@ use super::origin::Origin;
 use logbus_config::BrokerConfig;
 use logbus_model::acl::{Operation, ResourceType};
 use logbus_model::{ErrorCode, Offset, Uuid};
-use logbus_state::access::{CLUSTER, Whose};
+use logbus_state::access::{CLUSTER, ResolvedPrincipal};
 use logbus_state::metadata::MetadataImage;
 
 /// The authorization logic, re-exported for tools that explain its results.
@@ -24,21 +24,21 @@ pub use logbus_state::access::{AccessPolicy, AccessRules, OPEN_WITHOUT_ENTRIES, 
 pub struct Access {
     /// The authorizer's config. `None` if `authorizer.class.name` is not set, in which case every operation is allowed.
     policy: Option<AccessPolicy>,
-    sorted: ArcSwap<Sorted>,
+    acl_index: ArcSwap<AclIndex>,
     /// Receives every authorization result.
     audit: Arc<Audit>,
 }
 
 /// The ACLs of a metadata image, indexed for lookup.
 #[derive(Debug, Default)]
-struct Sorted {
+struct AclIndex {
     /// Kept alive so that no later image can allocate different ACLs at the same addresses.
     image: Arc<MetadataImage>,
     rules: Arc<AccessRules>,
 }
 
 /// Returns whether two images share their ACLs, in which case the first ACL has the same address in both.
-fn has_same_entries(one: &MetadataImage, other: &MetadataImage) -> bool {
+fn has_same_acls(one: &MetadataImage, other: &MetadataImage) -> bool {
     let first = |image: &MetadataImage| image.acls().next().map(std::ptr::from_ref);
     first(one) == first(other)
 }
@@ -49,7 +49,7 @@ impl Access {
         let is_on = config.authorizer_class_name().is_some_and(|class| !class.is_empty());
         let policy =
             || AccessPolicy::parse(config.raw(SUPER_USERS), config.raw(OPEN_WITHOUT_ENTRIES)).unwrap_or_default();
-        Access { policy: is_on.then(policy), sorted: ArcSwap::default(), audit }
+        Access { policy: is_on.then(policy), acl_index: ArcSwap::default(), audit }
     }
 
     /// Returns whether an authorizer is configured.
@@ -59,33 +59,33 @@ impl Access {
 
     /// Returns the permissions of a client under the ACLs of an image. This is cheap unless the ACLs changed since the
     /// last call.
-    pub fn rights(&self, image: &Arc<MetadataImage>, origin: &Arc<Origin>) -> Rights {
-        let Some(policy) = self.policy.as_ref().filter(|_| !origin.is_own) else { return Rights::ALL };
+    pub fn permissions(&self, image: &Arc<MetadataImage>, origin: &Arc<Origin>) -> Permissions {
+        let Some(policy) = self.policy.as_ref().filter(|_| !origin.is_own) else { return Permissions::ALL };
         let is_super_user = policy.is_super_user(&origin.principal);
         if is_super_user && !self.audit.wants(audit::Kind::Allowed) {
-            return Rights::ALL;
+            return Permissions::ALL;
         }
         let rules = self.rules(image);
-        let whose = rules.whose(&origin.principal, origin.peer.ip());
+        let subject = rules.resolve(&origin.principal, origin.peer.ip());
         // Until it has loaded metadata, a node does not know which resources are protected.
         let is_open = policy.is_open && image.offset() >= Offset::ZERO;
-        let witness = Witness { audit: Arc::clone(&self.audit), origin: Arc::clone(origin) };
-        Rights(Some(Bounds { rules, whose, is_open, is_super_user, witness }))
+        let audit_context = AuditContext { audit: Arc::clone(&self.audit), origin: Arc::clone(origin) };
+        Permissions(Some(PrincipalAcls { rules, subject, is_open, is_super_user, audit_context }))
     }
 
     fn rules(&self, image: &Arc<MetadataImage>) -> Arc<AccessRules> {
-        let sorted = self.sorted.load();
-        if Arc::ptr_eq(&sorted.image, image) {
-            return Arc::clone(&sorted.rules);
+        let index = self.acl_index.load();
+        if Arc::ptr_eq(&index.image, image) {
+            return Arc::clone(&index.rules);
         }
-        let rules = if has_same_entries(&sorted.image, image) {
-            Arc::clone(&sorted.rules)
+        let rules = if has_same_acls(&index.image, image) {
+            Arc::clone(&index.rules)
         } else {
             Arc::new(AccessRules::new(image.acls()))
         };
         // A request may still be using an older image.
-        if image.position() >= sorted.image.position() {
-            self.sorted.store(Arc::new(Sorted { image: Arc::clone(image), rules: Arc::clone(&rules) }));
+        if image.position() >= index.image.position() {
+            self.acl_index.store(Arc::new(AclIndex { image: Arc::clone(image), rules: Arc::clone(&rules) }));
         }
         rules
     }
@@ -93,36 +93,36 @@ impl Access {
 
 /// The permissions of a client. Resolved once per request, then checked for each resource in the request.
 #[derive(Clone, Debug, Default)]
-pub struct Rights(Option<Bounds>);
+pub struct Permissions(Option<PrincipalAcls>);
 
 #[derive(Clone, Debug)]
-struct Bounds {
+struct PrincipalAcls {
     rules: Arc<AccessRules>,
-    whose: Whose,
+    subject: ResolvedPrincipal,
     is_open: bool,
     /// Whether the principal is a super user. ACLs are evaluated for super users only if allowed operations are
     /// audited.
     is_super_user: bool,
-    witness: Witness,
+    audit_context: AuditContext,
 }
 
 /// The context needed to record authorization results in the audit log.
 #[derive(Clone, Debug)]
-struct Witness {
+struct AuditContext {
     audit: Arc<Audit>,
     origin: Arc<Origin>,
 }
 
-impl Bounds {
+impl PrincipalAcls {
     fn allow(&self, operation: Operation, kind: ResourceType, name: &str) -> bool {
-        self.is_super_user || self.rules.judge(self.whose, operation, kind, name).allows(self.is_open)
+        self.is_super_user || self.rules.authorize(self.subject, operation, kind, name).allows(self.is_open)
     }
 
     /// Authorizes an operation and records the result in the audit log.
-    fn decide(&self, operation: Operation, kind: ResourceType, name: &str) -> bool {
-        let verdict = self.rules.judge(self.whose, operation, kind, name);
+    fn authorize(&self, operation: Operation, kind: ResourceType, name: &str) -> bool {
+        let verdict = self.rules.authorize(self.subject, operation, kind, name);
         let is_allowed = self.is_super_user || verdict.allows(self.is_open);
-        let Witness { audit, origin } = &self.witness;
+        let AuditContext { audit, origin } = &self.audit_context;
         if audit.wants(if is_allowed { audit::Kind::Allowed } else { audit::Kind::Denied }) {
             let (entry, reason) = match verdict {
                 _ if self.is_super_user => (None, "the principal is in super.users"),
@@ -144,9 +144,9 @@ impl Bounds {
     }
 }
 
-impl Rights {
+impl Permissions {
     /// Permissions that allow every operation.
-    pub const ALL: Rights = Rights(None);
+    pub const ALL: Permissions = Permissions(None);
 
     /// Returns whether any operation may be denied.
     pub const fn are_bounded(&self) -> bool {
@@ -156,12 +156,12 @@ impl Rights {
     /// Returns whether `operation` is allowed on the named resource, without auditing (Kafka's `logIfDenied=false`).
     /// Use it to filter a response, or when the operation is one of several that would suffice.
     pub fn allow(&self, operation: Operation, kind: ResourceType, name: &str) -> bool {
-        self.0.as_ref().is_none_or(|bounds| bounds.allow(operation, kind, name))
+        self.0.as_ref().is_none_or(|acls| acls.allow(operation, kind, name))
     }
 
     /// Authorizes an operation that the client requested, and records the result in the audit log.
     pub fn grant(&self, operation: Operation, kind: ResourceType, name: &str) -> bool {
-        self.0.as_ref().is_none_or(|bounds| bounds.decide(operation, kind, name))
+        self.0.as_ref().is_none_or(|acls| acls.authorize(operation, kind, name))
     }
 
     /// Authorizes an operation on the cluster, and records the result in the audit log.
@@ -176,8 +176,8 @@ impl Rights {
 
     /// Returns whether `operation` may be allowed on at least one resource of this type.
     pub fn allow_somewhere(&self, operation: Operation, kind: ResourceType) -> bool {
-        let allows = |bounds: &Bounds| {
-            bounds.is_super_user || bounds.rules.allows_somewhere(bounds.whose, operation, kind, bounds.is_open)
+        let allows = |acls: &PrincipalAcls| {
+            acls.is_super_user || acls.rules.allows_somewhere(acls.subject, operation, kind, acls.is_open)
         };
         self.0.as_ref().is_none_or(allows)
     }
@@ -187,7 +187,7 @@ impl Rights {
     /// # Errors
     /// The authorization error of the resource type.
     pub fn check(&self, operation: Operation, kind: ResourceType, name: &str) -> Result<(), ErrorCode> {
-        if self.grant(operation, kind, name) { Ok(()) } else { Err(refusal_about(kind)) }
+        if self.grant(operation, kind, name) { Ok(()) } else { Err(authorization_error(kind)) }
     }
 
     /// Authorizes an operation on a topic that a request names by id. An id never changes its name, so the caller may act on
@@ -214,7 +214,7 @@ impl Rights {
 }
 
 /// Returns the authorization error code for a resource type.
-const fn refusal_about(kind: ResourceType) -> ErrorCode {
+const fn authorization_error(kind: ResourceType) -> ErrorCode {
     match kind {
         ResourceType::Topic => ErrorCode::TopicAuthorizationFailed,
         ResourceType::Group => ErrorCode::GroupAuthorizationFailed,
@@ -226,13 +226,13 @@ const fn refusal_about(kind: ResourceType) -> ErrorCode {
 
 impl Broker {
     /// Returns the current permissions of the client that sent a request.
-    pub fn rights(&self, origin: &Arc<Origin>) -> Rights {
-        if self.access.is_on() { self.access.rights(&self.metadata.image(), origin) } else { Rights::ALL }
+    pub fn permissions(&self, origin: &Arc<Origin>) -> Permissions {
+        if self.access.is_on() { self.access.permissions(&self.metadata.image(), origin) } else { Permissions::ALL }
     }
 
     /// Authorizes `operation` on the named resource for the client that sent a request.
     pub fn allows(&self, origin: &Arc<Origin>, operation: Operation, kind: ResourceType, name: &str) -> bool {
-        self.rights(origin).grant(operation, kind, name)
+        self.permissions(origin).grant(operation, kind, name)
     }
 }
 
@@ -247,7 +247,7 @@ pub(crate) mod testing {
 
     pub(super) fn access(super_users: &str, is_open: bool) -> Access {
         let policy = AccessPolicy::parse(Some(super_users), Some(&is_open.to_string())).unwrap();
-        Access { policy: Some(policy), sorted: ArcSwap::default(), audit: Arc::new(Audit::to_log()) }
+        Access { policy: Some(policy), acl_index: ArcSwap::default(), audit: Arc::new(Audit::without_file()) }
     }
 
     /// Returns the image that results from applying one more record.
@@ -279,14 +279,14 @@ pub(crate) mod testing {
     }
 
     /// Returns the permissions of the anonymous user under the ACLs of an image.
-    pub(crate) fn rights_of(image: &Arc<MetadataImage>) -> Rights {
-        access("", false).rights(image, &Arc::new(Origin::someone()))
+    pub(crate) fn permissions_for(image: &Arc<MetadataImage>) -> Permissions {
+        access("", false).permissions(image, &Arc::new(Origin::anonymous()))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::testing::{access, acl, image_with, next, rights_of};
+    use super::testing::{access, acl, image_with, next, permissions_for};
     use super::*;
     use logbus_wire::records::metadata::{MetadataRecord, TopicRecord};
 
@@ -298,14 +298,14 @@ mod tests {
     fn permissions_follow_the_image_and_acls_are_reindexed_only_when_they_change() {
         let access = access("", false);
         let may_read = |image, topic| {
-            access.rights(image, &Arc::new(Origin::someone())).allow(Operation::Read, ResourceType::Topic, topic)
+            access.permissions(image, &Arc::new(Origin::anonymous())).allow(Operation::Read, ResourceType::Topic, topic)
         };
         let first = next(&Arc::default(), entry(1, "a"));
         assert!(may_read(&first, "a") && !may_read(&first, "b"));
-        let sorted = Arc::clone(&access.sorted.load().rules);
+        let index = Arc::clone(&access.acl_index.load().rules);
         let topic = TopicRecord { name: "b".into(), topic_id: Uuid(1000) };
         let second = next(&first, MetadataRecord::TopicRecord(topic));
-        assert!(may_read(&second, "a") && Arc::ptr_eq(&sorted, &access.sorted.load().rules));
+        assert!(may_read(&second, "a") && Arc::ptr_eq(&index, &access.acl_index.load().rules));
         let third = next(&second, entry(2, "b"));
         assert!(may_read(&third, "b"));
         assert!(!may_read(&first, "b"), "a request that uses an older image is authorized against that image");
@@ -315,7 +315,7 @@ mod tests {
     #[test]
     fn authorizes_topic_ids_by_name_and_rejects_unknown_ids() {
         let image = image_with(&[("a", Operation::Read)], &[("a", Uuid(1000)), ("b", Uuid(1001))]);
-        let rights = rights_of(&image);
+        let rights = permissions_for(&image);
         let results = [1000, 1001, 1002, 0].map(|id| rights.check_topic_id(Operation::Read, &image, Uuid(id)));
         let unknown = Err(ErrorCode::UnknownTopicId);
         assert_eq!(results, [Ok(()), Err(ErrorCode::TopicAuthorizationFailed), unknown, unknown]);
@@ -323,18 +323,19 @@ mod tests {
 
     #[test]
     fn only_internal_requests_and_super_users_are_allowed_before_metadata_is_loaded() {
-        let (image, someone) = (Arc::<MetadataImage>::default(), Arc::new(Origin::someone()));
-        let may = |access: &Access, origin: &Arc<Origin>| access.rights(&image, origin).allow_cluster(Operation::Alter);
+        let (image, someone) = (Arc::<MetadataImage>::default(), Arc::new(Origin::anonymous()));
+        let may =
+            |access: &Access, origin: &Arc<Origin>| access.permissions(&image, origin).allow_cluster(Operation::Alter);
         assert!(!may(&access("User:admin", true), &someone));
         assert!(may(&access("User:ANONYMOUS", false), &someone));
-        assert!(may(&access("", false), &Arc::new(Origin { is_own: true, ..Origin::someone() })));
+        assert!(may(&access("", false), &Arc::new(Origin { is_own: true, ..Origin::anonymous() })));
         let open = access("", true);
-        assert!(open.rights(&next(&image, entry(1, "a")), &someone).allow_cluster(Operation::Alter));
+        assert!(open.permissions(&next(&image, entry(1, "a")), &someone).allow_cluster(Operation::Alter));
     }
 
     #[test]
     fn full_permissions_set_every_authorized_operations_bit() {
         let bits = [ResourceType::Topic, ResourceType::Cluster, ResourceType::Group];
-        assert_eq!(bits.map(|kind| Rights::ALL.operations(kind, "x")), [3576, 8096, 3400]);
+        assert_eq!(bits.map(|kind| Permissions::ALL.operations(kind, "x")), [3576, 8096, 3400]);
     }
 }

@@ -17,50 +17,50 @@ use foldhash::fast::RandomState;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-pub use self::event::{Access, Change, Event, Kind, Login, What, entry_json, is_denial};
+pub use self::event::{Access, Change, Event, EventDetails, Kind, Login, entry_json, is_denial};
 use self::writer::{Target, Writer};
+use super::log_rate_limiter::LogRateLimiter;
 use super::origin::Origin;
-use super::ration::Ration;
 use logbus_config::BrokerConfig;
 use logbus_model::TimestampMs;
 use logbus_wire::api::ApiKey;
 
 /// Maximum number of events queued for the writer.
-const MOST_WAITING: usize = 8192;
+const QUEUE_CAPACITY: usize = 8192;
 const MINUTE: Duration = Duration::from_secs(60);
 /// Rate limit for denials in the broker log (lines per interval), used if no audit file is configured.
-const IN_LOG: (u32, Duration) = (20, Duration::from_secs(10));
+const BROKER_LOG_RATE_LIMIT: (u32, Duration) = (20, Duration::from_secs(10));
 /// Interval within which repeats of the same allowed access are recorded only once.
-const ONCE_IN: Duration = Duration::from_secs(3600);
+const DEDUP_INTERVAL: Duration = Duration::from_secs(3600);
 /// Maximum number of allowed accesses tracked for deduplication. Beyond it, some are recorded again.
-const MOST_MET: usize = 100_000;
+const MAX_RECENT_ACCESSES: usize = 100_000;
 /// How long shutdown waits for the last lines to be written. The reader of the output may be gone.
-const LAST_LINES: Duration = Duration::from_secs(5);
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The audit log of this node.
 #[derive(Debug)]
 pub struct Audit {
-    wanted: [bool; Kind::ALL.len()],
+    enabled: [bool; Kind::ALL.len()],
     trail: Option<Arc<Shared>>,
-    in_log: Mutex<Ration>,
-    met: Mutex<Met>,
+    log_limiter: Mutex<LogRateLimiter>,
+    recent: Mutex<RecentAccesses>,
     writer: Mutex<Option<std::thread::JoinHandle<()>>>,
 }
 
 /// State shared between the threads that record events and the writer.
 #[derive(Debug)]
-struct Shared(Mutex<Way>);
+struct Shared(Mutex<EventSender>);
 
 /// The sending side of the writer's queue, with a rate limiter for each kind of event.
 #[derive(Debug)]
-struct Way {
-    queue: Option<SyncSender<Note>>,
-    rations: [Ration; Kind::ALL.len()],
+struct EventSender {
+    queue: Option<SyncSender<QueuedEvent>>,
+    limiters: [LogRateLimiter; Kind::ALL.len()],
 }
 
 /// An event queued for the writer.
 #[derive(Debug)]
-struct Note {
+struct QueuedEvent {
     time: TimestampMs,
     /// Number of events of the same kind that were dropped before this one.
     left_out: u64,
@@ -69,43 +69,48 @@ struct Note {
 
 /// Allowed accesses that were recorded recently.
 #[derive(Debug, Default)]
-struct Met {
+struct RecentAccesses {
     since: Option<Instant>,
     hasher: RandomState,
     seen: HashSet<u64, RandomState>,
 }
 
-impl Met {
+impl RecentAccesses {
     /// Returns whether an access has not been recorded recently.
     fn is_new(&mut self, origin: &Origin, access: &Access, now: Instant) -> bool {
-        if self.seen.len() >= MOST_MET || self.since.is_none_or(|since| now.duration_since(since) >= ONCE_IN) {
+        if self.seen.len() >= MAX_RECENT_ACCESSES
+            || self.since.is_none_or(|since| now.duration_since(since) >= DEDUP_INTERVAL)
+        {
             self.since = Some(now);
             self.seen.clear();
         }
-        let of = (&origin.principal, origin.peer.ip(), access.operation, access.kind, access.name.as_str());
-        self.seen.insert(self.hasher.hash_one(of))
+        let key = (&origin.principal, origin.peer.ip(), access.operation, access.kind, access.name.as_str());
+        self.seen.insert(self.hasher.hash_one(key))
     }
 }
 
 impl Shared {
     /// Returns the number of dropped events by kind: for completed minutes, or all of them if `is_last`.
-    fn left_out(&self, is_last: bool) -> Vec<(Kind, u64)> {
-        let (mut way, now) = (self.0.lock(), Instant::now());
-        let counts = way.rations.iter_mut().map(|ration| if is_last { ration.settle() } else { ration.owed(now) });
+    fn take_dropped_counts(&self, is_last: bool) -> Vec<(Kind, u64)> {
+        let (mut sender, now) = (self.0.lock(), Instant::now());
+        let counts = sender
+            .limiters
+            .iter_mut()
+            .map(|limiter| if is_last { limiter.take_suppressed() } else { limiter.take_expired_suppressed(now) });
         Kind::ALL.into_iter().zip(counts).filter(|(_, count)| *count > 0).collect()
     }
 
-    fn note(&self, event: Event) {
-        let (kind, mut way) = (event.kind(), self.0.lock());
-        let Way { queue, rations } = &mut *way;
-        let ration = &mut rations[kind as usize];
+    fn enqueue(&self, event: Event) {
+        let (kind, mut sender) = (event.kind(), self.0.lock());
+        let EventSender { queue, limiters } = &mut *sender;
+        let limiter = &mut limiters[kind as usize];
         // Changes are not rate-limited, so that one cannot be hidden behind a flood of others. They are dropped only if
         // the disk falls behind.
-        let line = if kind == Kind::Changes { Some(0) } else { ration.take(Instant::now()) };
+        let line = if kind == Kind::Changes { Some(0) } else { limiter.try_log(Instant::now()) };
         let Some(left_out) = line else { return };
-        let note = Note { time: TimestampMs::now(), left_out, event };
-        if queue.as_ref().is_some_and(|queue| queue.try_send(note).is_err()) {
-            ration.leave_out(left_out + 1);
+        let queued = QueuedEvent { time: TimestampMs::now(), left_out, event };
+        if queue.as_ref().is_some_and(|queue| queue.try_send(queued).is_err()) {
+            limiter.add_suppressed(left_out + 1);
         }
     }
 }
@@ -118,31 +123,31 @@ impl Audit {
     pub fn begin(config: &BrokerConfig) -> Result<Arc<Audit>, String> {
         let name = config.audit_file();
         if name.is_empty() {
-            return Ok(Arc::new(Audit::to_log()));
+            return Ok(Arc::new(Audit::without_file()));
         }
         let failed = |why: std::io::Error| {
             format!("cannot write to logbus.audit.file={name}: {why}; create its directory, or leave the setting empty")
         };
         let target = Target::open(name).map_err(failed)?;
-        let most = u32::try_from(config.audit_lines_per_minute()).unwrap_or(u32::MAX);
-        let (sender, queue) = sync_channel(MOST_WAITING);
-        let rations = Kind::ALL.map(|_| Ration::new(most, MINUTE));
-        let shared = Arc::new(Shared(Mutex::new(Way { queue: Some(sender), rations })));
+        let max_per_minute = u32::try_from(config.audit_lines_per_minute()).unwrap_or(u32::MAX);
+        let (sender, queue) = sync_channel(QUEUE_CAPACITY);
+        let limiters = Kind::ALL.map(|_| LogRateLimiter::new(max_per_minute, MINUTE));
+        let shared = Arc::new(Shared(Mutex::new(EventSender { queue: Some(sender), limiters })));
         let writer = Writer { node: config.node_id(), target, queue, shared: Arc::downgrade(&shared), lost: 0 };
         let thread =
             std::thread::Builder::new().name("audit".to_owned()).spawn(move || writer.run()).map_err(failed)?;
-        let wanted = Kind::ALL.map(|kind| config.audit_events().iter().any(|word| word == kind.word()));
+        let enabled = Kind::ALL.map(|kind| config.audit_events().iter().any(|word| word == kind.word()));
         let writer = Mutex::new(Some(thread));
-        Ok(Arc::new(Audit { wanted, trail: Some(shared), writer, ..Audit::to_log() }))
+        Ok(Arc::new(Audit { enabled, trail: Some(shared), writer, ..Audit::without_file() }))
     }
 
     /// Creates an instance without an audit file, which writes denials to the broker log.
-    pub(super) fn to_log() -> Audit {
+    pub(super) fn without_file() -> Audit {
         Audit {
-            wanted: Kind::ALL.map(|kind| kind == Kind::Denied),
+            enabled: Kind::ALL.map(|kind| kind == Kind::Denied),
             trail: None,
-            in_log: Mutex::new(Ration::new(IN_LOG.0, IN_LOG.1)),
-            met: Mutex::default(),
+            log_limiter: Mutex::new(LogRateLimiter::new(BROKER_LOG_RATE_LIMIT.0, BROKER_LOG_RATE_LIMIT.1)),
+            recent: Mutex::default(),
             writer: Mutex::default(),
         }
     }
@@ -150,16 +155,16 @@ impl Audit {
     /// Returns whether events of this kind are recorded.
     #[inline]
     pub const fn wants(&self, kind: Kind) -> bool {
-        self.wanted[kind as usize]
+        self.enabled[kind as usize]
     }
 
     /// Records an authorization result without delaying the response.
     pub fn access(&self, origin: &Arc<Origin>, access: Access) {
-        if access.is_allowed && !self.met.lock().is_new(origin, &access, Instant::now()) {
+        if access.is_allowed && !self.recent.lock().is_new(origin, &access, Instant::now()) {
             return;
         }
         match &self.trail {
-            Some(trail) => trail.note(Event { origin: Arc::clone(origin), what: What::Access(access) }),
+            Some(trail) => trail.enqueue(Event { origin: Arc::clone(origin), what: EventDetails::Access(access) }),
             None => self.log(origin, &access),
         }
     }
@@ -167,19 +172,19 @@ impl Audit {
     /// Records the changes that a request made or failed to make.
     pub fn changes(&self, origin: &Arc<Origin>, api: ApiKey, changes: Vec<Change>) {
         if let Some(trail) = self.trail.as_ref().filter(|_| !changes.is_empty()) {
-            trail.note(Event { origin: Arc::clone(origin), what: What::Changes(api, changes) });
+            trail.enqueue(Event { origin: Arc::clone(origin), what: EventDetails::Changes(api, changes) });
         }
     }
 
     /// Records an authentication attempt.
     pub fn login(&self, origin: &Arc<Origin>, login: Login) {
         if let Some(trail) = self.trail.as_ref().filter(|_| self.wants(Kind::Logins)) {
-            trail.note(Event { origin: Arc::clone(origin), what: What::Login(login) });
+            trail.enqueue(Event { origin: Arc::clone(origin), what: EventDetails::Login(login) });
         }
     }
 
     fn log(&self, origin: &Origin, access: &Access) {
-        let Some(left_out) = self.in_log.lock().take(Instant::now()) else { return };
+        let Some(left_out) = self.log_limiter.lock().try_log(Instant::now()) else { return };
         let Access { operation, kind, name, reason, .. } = access;
         tracing::info!(
             principal = %origin.principal,
@@ -200,7 +205,7 @@ impl Audit {
         if let Some(trail) = &self.trail {
             trail.0.lock().queue = None;
         }
-        let end = Instant::now() + LAST_LINES;
+        let end = Instant::now() + FLUSH_TIMEOUT;
         while !thread.is_finished() && Instant::now() < end {
             std::thread::sleep(Duration::from_millis(5));
         }

@@ -7,18 +7,18 @@ use parking_lot::Mutex;
 
 use super::access::Access;
 use super::audit::Audit;
+use super::authentication::Authenticator;
 use super::cleaner::Cleaner;
-use super::config_rules::in_force;
+use super::config_rules::effective_config;
 use super::controller_link::ControllerLink;
 use super::directory_reports::DirectoryReports;
 use super::groups::GroupCoordinator;
-use super::logins::Logins;
 use super::metadata::MetadataCache;
 use super::metrics::Metrics;
 use super::moves::mover::Mover;
 use super::partition::{Partition, PartitionConfig};
 use super::peers::Peers;
-use super::producer_ids::ProducerIdStock;
+use super::producer_ids::ProducerIdManager;
 use super::quotas::Quotas;
 use super::replicas::{Placement, Replicas};
 use super::replication::{IsrContext, Replication};
@@ -85,7 +85,7 @@ pub struct Broker {
     /// Connections to other brokers.
     pub peers: Peers,
     /// Producer ids allocated to this broker and not yet used.
-    pub producer_ids: ProducerIdStock,
+    pub producer_ids: ProducerIdManager,
     /// The broker's start time.
     pub started: TimestampMs,
     /// Fetch sessions.
@@ -95,7 +95,7 @@ pub struct Broker {
     /// The audit log.
     pub audit: Arc<Audit>,
     /// The authentication config and credentials.
-    pub logins: Logins,
+    pub logins: Authenticator,
     /// Client quotas.
     pub quotas: Quotas,
     /// Broker metrics.
@@ -129,7 +129,7 @@ impl Broker {
     /// Returns the current leader to include in a response to a client that contacted the wrong broker (KIP-951).
     /// Returns `None` for a partition without a leader, because librdkafka up to 2.16 crashes if one of several
     /// partitions has leader -1.
-    pub fn leader_to_name(&self, topic: &str, topic_id: Uuid, partition: i32) -> Option<(BrokerId, LeaderEpoch)> {
+    pub fn leader_hint(&self, topic: &str, topic_id: Uuid, partition: i32) -> Option<(BrokerId, LeaderEpoch)> {
         self.leader_of(topic, topic_id, partition).filter(|(leader, _)| *leader != BrokerId::NONE)
     }
 
@@ -144,8 +144,8 @@ impl Broker {
     }
 
     /// Returns a broker's epoch and whether it is active, according to the current metadata.
-    pub fn standing(&self, id: BrokerId) -> ReplicaEligibility {
-        standing(&self.metadata.peek(), id)
+    pub fn replica_eligibility(&self, id: BrokerId) -> ReplicaEligibility {
+        replica_eligibility(&self.metadata.peek(), id)
     }
 
     /// Returns the host, port and rack of a broker for clients of `listener`.
@@ -184,8 +184,8 @@ impl Broker {
     }
 
     /// Applies the dynamic broker configs of an image.
-    fn take_dynamic(&self, image: &MetadataImage) {
-        let (config, dropped) = in_force(&self.config, image, self.id);
+    fn apply_dynamic_configs(&self, image: &MetadataImage) {
+        let (config, dropped) = effective_config(&self.config, image, self.id);
         for (name, why) in dropped {
             tracing::warn!(name, "ignoring invalid dynamic config, using the next value in order of precedence: {why}");
         }
@@ -194,13 +194,13 @@ impl Broker {
     }
 
     /// Reports a replica's log directory to the controller if the metadata has a different one.
-    fn tell_of_directory(&self, topic_id: Uuid, partition: i32, state: &PartitionImage) {
-        let known = state.directory_of(self.id);
-        let Ok(held) = self.replicas.by_id(topic_id, partition) else { return };
-        let Some(log_dir) = self.replicas.dirs().at(&held.log_dir()) else { return };
+    fn report_directory(&self, topic_id: Uuid, partition: i32, state: &PartitionImage) {
+        let assigned = state.directory_of(self.id);
+        let Ok(replica) = self.replicas.by_id(topic_id, partition) else { return };
+        let Some(log_dir) = self.replicas.dirs().at(&replica.log_dir()) else { return };
         let dir = log_dir.id();
         if let Some(future) = self.replicas.futures().of((topic_id, partition))
-            && (known == Some(dir) || known == Some(future.to()))
+            && (assigned == Some(dir) || assigned == Some(future.to()))
         {
             // The replica is moving between log directories. The mover reports the new directory and waits for this
             // update.
@@ -209,13 +209,13 @@ impl Broker {
         }
         let is_gone = |id| !DirectoryId::is_reserved(id) && self.replicas.dirs().by_id(id).is_none();
         let is_led_elsewhere = state.leader != BrokerId::NONE && state.leader != self.id;
-        let has_log = || log_dir.partition_path(held.name()).is_dir();
-        if known.is_some_and(is_gone) && !is_led_elsewhere && state.relies_on(self.id) && !has_log() {
+        let has_log = || log_dir.partition_path(replica.name()).is_dir();
+        if assigned.is_some_and(is_gone) && !is_led_elsewhere && state.relies_on(self.id) && !has_log() {
             // The disk was replaced with an empty one. Do not report the new directory until the replica has caught up:
             // the controller would assume that it still has its data, and could elect it leader.
             if !state.relies_on_others_than(self.id) {
-                let TopicPartition { topic, partition } = held.name();
-                tracing::error!(partition = %held.name(), "the last in-sync replica is offline because its log directory is missing. Restore the \
+                let TopicPartition { topic, partition } = replica.name();
+                tracing::error!(partition = %replica.name(), "the last in-sync replica is offline because its log directory is missing. Restore the \
                      directory, or accept data loss with `logbus partitions elect {topic}:{partition} --unclean \
                      --yes`");
             }
@@ -224,7 +224,7 @@ impl Broker {
             if !self.replicas.has_started() {
                 self.directories.forget((topic_id, partition));
             }
-        } else if known == Some(dir) {
+        } else if assigned == Some(dir) {
             self.directories.forget((topic_id, partition));
         } else {
             self.directories.submit((topic_id, partition), dir);
@@ -235,7 +235,7 @@ impl Broker {
     /// controller as lost, which removes it from the ISR and from leadership. It then fetches the corrupt part again.
     /// The last in-sync replica keeps its data, and so does an eligible leader replica (KIP-966). Returns whether
     /// another replica can serve the partition.
-    pub fn damaged(&self, partition: &Arc<Partition>) -> bool {
+    pub fn handle_corrupt_replica(&self, partition: &Arc<Partition>) -> bool {
         let (topic_id, index) = partition.key();
         let image = self.metadata.image();
         let Some(state) = image.topic_by_id(topic_id).and_then(|topic| topic.partition(index)) else { return false };
@@ -270,8 +270,8 @@ impl Broker {
 
     /// Starts or stops acting as coordinator for a partition of an internal topic. `leader_epoch` is set if this broker
     /// is its leader.
-    fn coordinate(&self, topic: &str, partition: i32, leads: Option<LeaderEpoch>) {
-        match (topic, leads) {
+    fn update_coordinator(&self, topic: &str, partition: i32, leader_epoch: Option<LeaderEpoch>) {
+        match (topic, leader_epoch) {
             (OFFSETS_TOPIC, Some(epoch)) => self.groups.engine().on_leadership(partition, epoch),
             (OFFSETS_TOPIC, None) => self.groups.engine().on_resign(partition),
             (TRANSACTIONS_TOPIC, Some(epoch)) => self.transactions.engine().on_leadership(partition, epoch),
@@ -282,20 +282,20 @@ impl Broker {
 
     /// Applies a metadata update to this broker's partitions.
     pub fn apply(&self, update: &MetadataUpdate) {
-        let of_brokers = [ConfigResource::all_brokers(), ConfigResource::broker(self.id)];
-        let has_new_defaults = of_brokers.iter().any(|resource| update.changes.configs.contains(resource));
+        let broker_resources = [ConfigResource::all_brokers(), ConfigResource::broker(self.id)];
+        let has_new_defaults = broker_resources.iter().any(|resource| update.changes.configs.contains(resource));
         if has_new_defaults {
-            self.take_dynamic(&update.new);
+            self.apply_dynamic_configs(&update.new);
         }
         let mut configs: std::collections::HashMap<String, Arc<PartitionConfig>> = std::collections::HashMap::new();
         let mut config_of = |topic: &str| {
-            if let Some(made) = configs.get(topic) {
-                return Arc::clone(made);
+            if let Some(partition_config) = configs.get(topic) {
+                return Arc::clone(partition_config);
             }
             let topic_config = self.topic_config(&update.new, topic);
-            let made = Arc::new(PartitionConfig::from_topic(&topic_config, &self.in_force.load()));
-            configs.insert(topic.to_owned(), Arc::clone(&made));
-            made
+            let partition_config = Arc::new(PartitionConfig::from_topic(&topic_config, &self.in_force.load()));
+            configs.insert(topic.to_owned(), Arc::clone(&partition_config));
+            partition_config
         };
         let partitions = |topic| {
             let topic = update.new.topic(topic)?;
@@ -314,18 +314,18 @@ impl Broker {
                 | LocalChange::Follow { topic, topic_id, partition, state } => {
                     let config = config_of(topic.as_str());
                     let directory = state.directory_of(self.id);
-                    let is_given_up = leads_anew(&state, self.id);
+                    let is_given_up = is_leader_after_data_loss(&state, self.id);
                     let assignment = assignment(&state);
-                    let leads = state.leader == self.id;
+                    let is_leader = state.leader == self.id;
                     let name = TopicPartition::new(topic.clone(), partition);
                     self.replicas.place(Placement { name, topic_id, assignment, directory, is_given_up, config });
-                    self.tell_of_directory(topic_id, partition, &state);
-                    self.set_source(topic_id, partition, &state);
-                    self.look_after_broken(topic_id, partition);
-                    self.coordinate(topic.as_str(), partition, leads.then_some(state.leader_epoch));
+                    self.report_directory(topic_id, partition, &state);
+                    self.update_fetcher(topic_id, partition, &state);
+                    self.schedule_reopen_if_broken(topic_id, partition);
+                    self.update_coordinator(topic.as_str(), partition, is_leader.then_some(state.leader_epoch));
                 }
                 LocalChange::Remove { topic, topic_id, partition } => {
-                    self.coordinate(topic.as_str(), partition, None);
+                    self.update_coordinator(topic.as_str(), partition, None);
                     self.replication.leave((topic_id, partition));
                     self.directories.forget((topic_id, partition));
                     // Also delete the log of a replica that was reassigned to other brokers, to free its space.
@@ -343,7 +343,7 @@ impl Broker {
         if !deleted.is_empty() && self.replicas.has_started() {
             self.groups.on_topics_deleted(deleted);
         }
-        self.tell_of_brokers(update);
+        self.notify_broker_changes(update);
         if update.changes.quotas {
             self.quotas.update(&update.new);
         }
@@ -383,7 +383,7 @@ impl Broker {
 
 impl Broker {
     /// Starts fetching from a partition's leader if that is another broker, and stops fetching otherwise.
-    fn set_source(&self, topic_id: Uuid, partition: i32, state: &PartitionImage) {
+    fn update_fetcher(&self, topic_id: Uuid, partition: i32, state: &PartitionImage) {
         let leads_or_waits = state.leader == self.id || state.leader == BrokerId::NONE;
         match self.replicas.by_id(topic_id, partition) {
             Ok(follower) if !leads_or_waits => {
@@ -395,7 +395,7 @@ impl Broker {
 
     /// Schedules another attempt to open a log that failed to open. It can be rebuilt once this replica has left the
     /// ISR. That reads the whole log, so it runs in the background.
-    fn look_after_broken(&self, topic_id: Uuid, partition: i32) {
+    fn schedule_reopen_if_broken(&self, topic_id: Uuid, partition: i32) {
         if let Ok(broken) = self.replicas.by_id(topic_id, partition)
             && broken.is_broken()
         {
@@ -405,9 +405,10 @@ impl Broker {
 
     /// Applies the log directory configs, set either for this broker or as cluster-wide defaults.
     pub fn configure_directories(&self, image: &MetadataImage) {
-        let of = |resource, name: &str| image.config(&resource).and_then(|all| all.get(name).cloned());
-        let dynamic =
-            |name: &str| of(ConfigResource::broker(self.id), name).or_else(|| of(ConfigResource::all_brokers(), name));
+        let lookup = |resource, name: &str| image.config(&resource).and_then(|all| all.get(name).cloned());
+        let dynamic = |name: &str| {
+            lookup(ConfigResource::broker(self.id), name).or_else(|| lookup(ConfigResource::all_brokers(), name))
+        };
         let rate = dynamic("replica.alter.log.dirs.io.max.bytes.per.second").and_then(|text| text.trim().parse().ok());
         let rate = rate.unwrap_or_else(|| self.config.replica_alter_log_dirs_io_max_bytes_per_second());
         self.replicas.futures().throttle().lock().set_rate(rate, TimestampMs::now());
@@ -419,7 +420,7 @@ impl Broker {
     }
 
     /// Notifies partition leaders of brokers that were fenced or unfenced.
-    fn tell_of_brokers(&self, update: &MetadataUpdate) {
+    fn notify_broker_changes(&self, update: &MetadataUpdate) {
         let others: Vec<_> = update.changes.brokers.iter().filter(|id| **id != self.id).collect();
         if others.is_empty() {
             return;
@@ -427,13 +428,13 @@ impl Broker {
         let now = TimestampMs::steady();
         for partition in self.replicas.all() {
             for id in &others {
-                partition.broker_changed(**id, standing(&update.new, **id), now);
+                partition.broker_changed(**id, replica_eligibility(&update.new, **id), now);
             }
         }
     }
 }
 
-fn standing(image: &MetadataImage, id: BrokerId) -> ReplicaEligibility {
+fn replica_eligibility(image: &MetadataImage, id: BrokerId) -> ReplicaEligibility {
     image.broker(id).map_or_else(ReplicaEligibility::default, |registration| ReplicaEligibility {
         epoch: Some(registration.epoch),
         active: registration.is_active(),
@@ -441,7 +442,7 @@ fn standing(image: &MetadataImage, id: BrokerId) -> ReplicaEligibility {
 }
 
 /// Returns whether the broker is the only replica of a partition and was elected leader although its records are lost.
-fn leads_anew(state: &PartitionImage, id: BrokerId) -> bool {
+fn is_leader_after_data_loss(state: &PartitionImage, id: BrokerId) -> bool {
     state.leader == id && state.recovery == RecoveryState::Recovering && *state.replicas == [id]
 }
 

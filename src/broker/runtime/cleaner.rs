@@ -5,12 +5,12 @@
 //! retained records to new segment files without holding the log's lock, and swaps the files in under the lock. A log
 //! that was truncated, trimmed or moved in the meantime is left unchanged and is cleaned later.
 
-mod pace;
 mod pass;
+mod selection;
 #[cfg(test)]
 mod tests;
 pub mod threads;
-mod turn;
+mod throttler;
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use self::pace::Pace;
+use self::throttler::Throttler;
 use super::durations::Durations;
 use super::partition::Partition;
 use super::pending_maintenance::PartitionKey;
@@ -27,17 +27,17 @@ use logbus_model::TopicPartition;
 /// State shared by the cleaner threads.
 #[derive(Debug, Default)]
 pub struct Cleaner {
-    pace: Pace,
+    throttler: Throttler,
     /// Partitions that are being cleaned.
-    taken: Mutex<HashSet<PartitionKey>>,
+    in_progress: Mutex<HashSet<PartitionKey>>,
     /// Partitions marked as uncleanable.
-    set_aside: Mutex<BTreeMap<TopicPartition, PartitionKey>>,
-    work: CleanerWork,
+    uncleanable: Mutex<BTreeMap<TopicPartition, PartitionKey>>,
+    work: CleanerStats,
 }
 
 /// Cleaner statistics since the broker started.
 #[derive(Debug, Default)]
-pub struct CleanerWork {
+pub struct CleanerStats {
     /// Durations of the compactions.
     pub runs: Durations,
     /// Size of the compacted segments before compaction, in bytes.
@@ -46,7 +46,7 @@ pub struct CleanerWork {
     pub bytes_after: AtomicU64,
 }
 
-impl CleanerWork {
+impl CleanerStats {
     fn add(&self, took: Duration, before: u64, after: u64) {
         self.runs.add(took);
         self.bytes_before.fetch_add(before, Ordering::Relaxed);
@@ -56,17 +56,17 @@ impl CleanerWork {
 
 impl Cleaner {
     /// Returns whether the partition is uncleanable because its log is corrupt.
-    pub fn is_set_aside(&self, partition: &Partition) -> bool {
-        self.set_aside.lock().get(partition.name()).is_some_and(|key| *key == partition.key())
+    pub fn is_uncleanable(&self, partition: &Partition) -> bool {
+        self.uncleanable.lock().get(partition.name()).is_some_and(|key| *key == partition.key())
     }
 
     /// Returns the statistics since the broker started.
-    pub const fn work(&self) -> &CleanerWork {
+    pub const fn work(&self) -> &CleanerStats {
         &self.work
     }
 
     /// Stops the threads after their current read or write.
     pub fn stop(&self) {
-        self.pace.stop();
+        self.throttler.stop();
     }
 }

@@ -6,8 +6,9 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 
 use logbus_config::{
-    BrokerConfig, ConfigError, ConfigRefusal, Role, Scope, Type, describe, has_placeholder, is_provider_setting, table,
-    validate_broker_config, validate_client_metrics_config, validate_group_configs, validate_topic_configs,
+    BrokerConfig, ConfigError, ConfigValidationError, Role, Scope, Type, describe, has_placeholder,
+    is_provider_setting, table, validate_broker_config, validate_client_metrics_config, validate_group_configs,
+    validate_topic_configs,
 };
 use logbus_java_regex::JavaRegex;
 use logbus_model::{BrokerId, ErrorCode};
@@ -20,14 +21,14 @@ use logbus_wire::messages::create_topics::CreatableTopicConfigs;
 pub struct TableRules {
     config: BrokerConfig,
     node_id: BrokerId,
-    laid: Mutex<Option<Laid>>,
+    merged: Mutex<Option<MergedConfig>>,
 }
 
 /// The last merged config and the dynamic configs that it was built from. Cached because one request may need it
 /// thousands of times.
 #[derive(Debug)]
-struct Laid {
-    from: [Option<Arc<Settings>>; 2],
+struct MergedConfig {
+    sources: [Option<Arc<Settings>>; 2],
     config: BrokerConfig,
 }
 
@@ -50,34 +51,39 @@ fn pairs(settings: &Settings) -> impl Iterator<Item = (&str, &str)> {
     settings.iter().map(|(name, value)| (name.as_str(), value.as_str()))
 }
 
-fn set_on(image: &MetadataImage, resource: &ConfigResource) -> Settings {
+fn dynamic_configs(image: &MetadataImage, resource: &ConfigResource) -> Settings {
     image.config(resource).map_or_else(Settings::new, |settings| (**settings).clone())
 }
 
 /// Returns a broker's config overlaid with the dynamic configs of an image.
 pub(crate) fn with_dynamic(config: &BrokerConfig, image: &MetadataImage, node: BrokerId) -> BrokerConfig {
-    in_force(config, image, node).0
+    effective_config(config, image, node).0
 }
 
 /// Like [`with_dynamic`], but also returns the dynamic configs that were ignored. An earlier release may have accepted
 /// a value that this one rejects, and that must not invalidate the other configs.
-pub(crate) fn in_force(config: &BrokerConfig, image: &MetadataImage, node: BrokerId) -> (BrokerConfig, Vec<Dropped>) {
-    let (all, own) = (set_on(image, &ConfigResource::all_brokers()), set_on(image, &ConfigResource::broker(node)));
+pub(crate) fn effective_config(
+    config: &BrokerConfig,
+    image: &MetadataImage,
+    node: BrokerId,
+) -> (BrokerConfig, Vec<Dropped>) {
+    let (all, own) =
+        (dynamic_configs(image, &ConfigResource::all_brokers()), dynamic_configs(image, &ConfigResource::broker(node)));
     if all.is_empty() && own.is_empty() {
         return (config.clone(), Vec::new());
     }
-    let (kept, dropped) = fitting(config, [all, own]);
-    (lay(config, &kept).unwrap_or_else(|_| config.clone()), dropped)
+    let (kept, dropped) = split_valid(config, [all, own]);
+    (overlay(config, &kept).unwrap_or_else(|_| config.clone()), dropped)
 }
 
 /// Overlays the cluster-wide dynamic configs, then the per-broker ones.
-fn lay(config: &BrokerConfig, [all, own]: &[Settings; 2]) -> Result<BrokerConfig, ConfigError> {
+fn overlay(config: &BrokerConfig, [all, own]: &[Settings; 2]) -> Result<BrokerConfig, ConfigError> {
     config.with_dynamic(pairs(all), pairs(own))
 }
 
 /// Splits dynamic configs into those that are valid together and those that must be ignored.
-fn fitting(config: &BrokerConfig, settings: [Settings; 2]) -> ([Settings; 2], Vec<Dropped>) {
-    if lay(config, &settings).is_ok() {
+fn split_valid(config: &BrokerConfig, settings: [Settings; 2]) -> ([Settings; 2], Vec<Dropped>) {
+    if overlay(config, &settings).is_ok() {
         return (settings, Vec::new());
     }
     let (mut kept, mut dropped) = (<[Settings; 2]>::default(), Vec::new());
@@ -87,7 +93,7 @@ fn fitting(config: &BrokerConfig, settings: [Settings; 2]) -> ([Settings; 2], Ve
         settings.sort_by_key(|(name, _)| !is_provider_setting(name));
         for (name, value) in settings {
             kept[layer].insert(name.clone(), value);
-            if let Err(why) = lay(config, &kept) {
+            if let Err(why) = overlay(config, &kept) {
                 kept[layer].remove(&name);
                 dropped.push((name, why));
             }
@@ -100,31 +106,31 @@ impl TableRules {
     /// Creates the rules from this node's config.
     pub fn new(config: BrokerConfig) -> Arc<TableRules> {
         let node_id = config.node_id();
-        Arc::new(TableRules { config, node_id, laid: Mutex::default() })
+        Arc::new(TableRules { config, node_id, merged: Mutex::default() })
     }
 
-    fn in_force(&self, image: &MetadataImage) -> BrokerConfig {
+    fn effective_config(&self, image: &MetadataImage) -> BrokerConfig {
         let from = [ConfigResource::all_brokers(), ConfigResource::broker(self.node_id)];
         let from = from.map(|resource| image.config(&resource).cloned());
         let is_same = |a: &Option<Arc<Settings>>, b: &Option<Arc<Settings>>| match (a, b) {
             (Some(a), Some(b)) => Arc::ptr_eq(a, b),
             (a, b) => a.is_none() && b.is_none(),
         };
-        let mut laid = self.laid.lock();
-        match &*laid {
-            Some(known) if known.from.iter().zip(&from).all(|(a, b)| is_same(a, b)) => known.config.clone(),
+        let mut merged = self.merged.lock();
+        match &*merged {
+            Some(known) if known.sources.iter().zip(&from).all(|(a, b)| is_same(a, b)) => known.config.clone(),
             _ => {
                 let config = with_dynamic(&self.config, image, self.node_id);
-                *laid = Some(Laid { from, config: config.clone() });
+                *merged = Some(MergedConfig { sources: from, config: config.clone() });
                 config
             }
         }
     }
 }
 
-fn refusal(kind: ConfigKind, why: &ConfigRefusal) -> Refusal {
+fn refusal(kind: ConfigKind, why: &ConfigValidationError) -> Refusal {
     let is_bad_request = match why {
-        ConfigRefusal::UnknownClientMetrics(_) | ConfigRefusal::MetricsInterval(_) => true,
+        ConfigValidationError::UnknownClientMetrics(_) | ConfigValidationError::MetricsInterval(_) => true,
         // KAFKA-13609.
         _ => kind == ConfigKind::Broker,
     };
@@ -141,7 +147,7 @@ fn check_broker(
     resource: &ConfigResource,
     values: &Settings,
 ) -> Result<(), Refusal> {
-    let before = set_on(image, resource);
+    let before = dynamic_configs(image, resource);
     // Other providers may resolve an unchanged placeholder differently, or not at all.
     let providers_changed = before
         .keys()
@@ -163,12 +169,12 @@ fn check_broker(
     if new.is_empty() || !(for_all || *resource == ConfigResource::broker(node)) {
         return Ok(());
     }
-    let own = set_on(image, &ConfigResource::broker(node));
-    let others = if for_all { [known, own] } else { [set_on(image, &ConfigResource::all_brokers()), known] };
-    let (mut kept, _) = fitting(config, others);
+    let own = dynamic_configs(image, &ConfigResource::broker(node));
+    let others = if for_all { [known, own] } else { [dynamic_configs(image, &ConfigResource::all_brokers()), known] };
+    let (mut kept, _) = split_valid(config, others);
     kept[usize::from(!for_all)].extend(new);
-    let bad = |why: ConfigError| Refusal::new(ErrorCode::InvalidRequest, why.as_kafka_says());
-    lay(config, &kept).map(drop).map_err(bad)
+    let bad = |why: ConfigError| Refusal::new(ErrorCode::InvalidRequest, why.kafka_message());
+    overlay(config, &kept).map(drop).map_err(bad)
 }
 
 /// Validates a topic's configs on top of the broker's defaults.
@@ -177,24 +183,28 @@ fn check_topic(
     image: &MetadataImage,
     resource: &ConfigResource,
     values: &Settings,
-) -> Result<(), ConfigRefusal> {
+) -> Result<(), ConfigValidationError> {
     const REMOTE: &str = "remote.storage.enable";
     validate_topic_configs(config, pairs(values))?;
-    let asks =
+    let enables_remote_storage =
         |settings: &Settings| settings.get(REMOTE).is_some_and(|value| value.trim().eq_ignore_ascii_case("true"));
     // Tiered storage is not supported. A value set before this check existed has no effect and may stay.
-    if asks(values) && !asks(&set_on(image, resource)) { Err(ConfigRefusal::NoRemoteStorage) } else { Ok(()) }
+    if enables_remote_storage(values) && !enables_remote_storage(&dynamic_configs(image, resource)) {
+        Err(ConfigValidationError::NoRemoteStorage)
+    } else {
+        Ok(())
+    }
 }
 
 /// Validates a config of a client metrics subscription. As in Kafka, `match` takes patterns in Java's syntax. The broker stores
 /// them but never runs them.
-fn check_client_metrics(name: &str, value: &str) -> Result<(), ConfigRefusal> {
+fn check_client_metrics(name: &str, value: &str) -> Result<(), ConfigValidationError> {
     validate_client_metrics_config(name, value)?;
     let is_invalid = |entry: &&str| {
         name == "match" && entry.split('=').nth(1).is_some_and(|regex| JavaRegex::check_syntax(regex.trim()).is_err())
     };
     let invalid = value.split(',').map(str::trim).find(is_invalid);
-    invalid.map_or(Ok(()), |entry| Err(ConfigRefusal::MetricsPattern(entry.to_owned())))
+    invalid.map_or(Ok(()), |entry| Err(ConfigValidationError::MetricsPattern(entry.to_owned())))
 }
 
 impl ConfigRules for TableRules {
@@ -206,8 +216,8 @@ impl ConfigRules for TableRules {
     ) -> Result<(), Refusal> {
         let checked = match resource.kind {
             ConfigKind::Broker => return check_broker(&self.config, image, self.node_id, resource, values),
-            ConfigKind::Topic => check_topic(&self.in_force(image), image, resource, values),
-            ConfigKind::Group => validate_group_configs(&self.in_force(image), pairs(values)),
+            ConfigKind::Topic => check_topic(&self.effective_config(image), image, resource, values),
+            ConfigKind::Group => validate_group_configs(&self.effective_config(image), pairs(values)),
             ConfigKind::ClientMetrics => pairs(values).try_for_each(|(name, value)| check_client_metrics(name, value)),
         };
         checked.map_err(|why| refusal(resource.kind, &why))
@@ -228,7 +238,7 @@ impl ConfigRules for TableRules {
     }
 
     fn topic_configs(&self, image: &MetadataImage, overrides: &BTreeMap<String, String>) -> Vec<CreatableTopicConfigs> {
-        let config = self.in_force(image);
+        let config = self.effective_config(image);
         let mut entries =
             describe::describe_topic(&config, overrides.iter().map(|(name, value)| (name.as_str(), value.as_str())));
         entries.sort_by(|a, b| a.name.cmp(&b.name));
@@ -295,9 +305,9 @@ mod tests {
         pairs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
     }
 
-    fn image(of: &[(ConfigResource, &str, &str)]) -> MetadataImage {
+    fn image(configs: &[(ConfigResource, &str, &str)]) -> MetadataImage {
         let mut image = MetadataImage::default();
-        for (resource, name, value) in of {
+        for (resource, name, value) in configs {
             let record = MetadataRecord::ConfigRecord(ConfigRecord {
                 resource_type: resource.kind.code(),
                 resource_name: resource.name.to_string(),
@@ -313,14 +323,14 @@ mod tests {
     fn rejects_zero_retention_as_cluster_default_and_per_broker() {
         let rules = TableRules::new(BrokerConfig::standalone());
         for resource in [ConfigResource::all_brokers(), ConfigResource::broker(BrokerId(1))] {
-            let said = |name: &str, value: &str| {
+            let validate = |name: &str, value: &str| {
                 let outcome = rules.validate(&MetadataImage::default(), &resource, &settings(&[(name, value)]));
                 outcome.map_err(|refusal| refusal.text())
             };
             let zero = "requirement failed: log.retention.ms must be unlimited (-1) or, greater than or equal to 1";
-            assert_eq!(said("log.retention.ms", "0"), Err(zero.to_owned()));
-            assert!(said("log.roll.ms", "0").is_err());
-            assert_eq!(said("log.retention.ms", "-1"), Ok(()));
+            assert_eq!(validate("log.retention.ms", "0"), Err(zero.to_owned()));
+            assert!(validate("log.roll.ms", "0").is_err());
+            assert_eq!(validate("log.retention.ms", "-1"), Ok(()));
         }
     }
 
@@ -330,16 +340,16 @@ mod tests {
         let own = |value| (ConfigResource::broker(BrokerId(1)), "min.insync.replicas", value);
         let file = Properties::parse_str("min.insync.replicas=4");
         let (file, _) = BrokerConfig::from_properties(&file).unwrap();
-        let held =
+        let effective =
             |set: &[(ConfigResource, &str, &str)]| with_dynamic(&file, &image(set), BrokerId(1)).min_insync_replicas();
-        assert_eq!([held(&[]), held(&[all("2")]), held(&[all("2"), own("3")])], [4, 2, 3]);
+        assert_eq!([effective(&[]), effective(&[all("2")]), effective(&[all("2"), own("3")])], [4, 2, 3]);
     }
 
     #[test]
     fn invalid_stored_config_does_not_affect_other_configs_or_block_changes() {
         let all = ConfigResource::all_brokers();
         let image = image(&[(all.clone(), "log.retention.ms", "0"), (all.clone(), "min.insync.replicas", "2")]);
-        let (config, dropped) = in_force(&BrokerConfig::standalone(), &image, BrokerId(1));
+        let (config, dropped) = effective_config(&BrokerConfig::standalone(), &image, BrokerId(1));
         assert_eq!((config.log_retention_ms(), config.min_insync_replicas()), (604_800_000, 2));
         assert_eq!(dropped.iter().map(|(name, _)| name.as_str()).collect::<Vec<_>>(), ["log.retention.ms"]);
         let rules = TableRules::new(BrokerConfig::standalone());
@@ -368,7 +378,7 @@ mod tests {
         }
 
         stored.push((all.clone(), "log.cleaner.threads", "${dir:/nowhere:threads}"));
-        let (config, dropped) = in_force(&BrokerConfig::standalone(), &image(&stored), BrokerId(1));
+        let (config, dropped) = effective_config(&BrokerConfig::standalone(), &image(&stored), BrokerId(1));
         assert_eq!((config.raw("background.threads"), config.log_cleaner_threads(), dropped.len()), (Some("4"), 1, 1));
 
         let controller = Properties::parse_str("process.roles=controller\nlisteners=CONTROLLER://:9093");

@@ -6,10 +6,10 @@ mod activation;
 mod broker_liveness;
 mod client_quotas;
 mod cluster;
-mod desk;
+mod event_loop;
+mod periodic_tasks;
 mod tokens;
 mod topics;
-mod upkeep;
 mod users;
 mod wire;
 
@@ -20,8 +20,8 @@ use std::time::{Duration, Instant};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 
-pub use self::broker_liveness::Lifeline;
-use self::desk::{Active, Desk, run};
+pub use self::broker_liveness::HeartbeatGuard;
+use self::event_loop::{Active, EventLoop, run};
 use super::durations::Durations;
 use super::metadata::MetadataCache;
 use super::quorum::Quorum;
@@ -53,14 +53,14 @@ pub struct ControllerSettings {
 
 /// A response, and the metadata offset that this node's image must reach before the client can see the change.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Answered<A> {
+pub struct ControllerReply<A> {
     /// The response.
     pub answer: A,
     /// The offset of the command's last record. The image has reached it by the time this is returned.
     pub offset: Offset,
 }
 
-type Job = Box<dyn FnOnce(&mut Desk) + Send>;
+type Job = Box<dyn FnOnce(&mut EventLoop) + Send>;
 
 /// Latencies of controller commands.
 #[derive(Debug, Default)]
@@ -104,7 +104,7 @@ impl Controller {
         // 500 ms with the default session timeout.
         let heartbeat_wait = Duration::from_millis(settings.session_timeout_ms.unsigned_abs() / 18);
         let times: Arc<ControllerTimes> = Arc::default();
-        let desk = Desk {
+        let event_loop = EventLoop {
             times: Arc::clone(&times),
             jobs: jobs.downgrade(),
             settings,
@@ -117,7 +117,7 @@ impl Controller {
             proposals: Arc::default(),
             last_proposal: None,
         };
-        let task = tokio::spawn(run(desk, queue));
+        let task = tokio::spawn(run(event_loop, queue));
         (Controller { jobs, metadata, quorum, times, node_id, heartbeat_wait }, task)
     }
 
@@ -138,22 +138,22 @@ impl Controller {
 
     /// Runs `decide` on the controller task, and returns once its records are committed and applied to this node's
     /// image.
-    async fn decide<A: Send + 'static>(
+    async fn execute<A: Send + 'static>(
         &self,
         decide: impl FnOnce(&mut Active, TimestampMs) -> Result<Decision<A>, Refusal> + Send + 'static,
-    ) -> Result<Answered<A>, Refusal> {
+    ) -> Result<ControllerReply<A>, Refusal> {
         let (send, receive) = oneshot::channel();
-        let asked = Instant::now();
-        let job: Job = Box::new(move |desk| {
-            let began = Instant::now();
-            desk.times.queue.add(began - asked);
-            desk.work(decide, send);
-            desk.times.decision.add(began.elapsed());
+        let enqueued = Instant::now();
+        let job: Job = Box::new(move |event_loop| {
+            let started = Instant::now();
+            event_loop.times.queue.add(started - enqueued);
+            event_loop.process(decide, send);
+            event_loop.times.decision.add(started.elapsed());
         });
         self.jobs.send(job).await.map_err(|_| stopped())?;
-        let answered = receive.await.map_err(|_| stopped())??;
-        self.metadata.wait_published(answered.offset).await;
-        Ok(answered)
+        let reply = receive.await.map_err(|_| stopped())??;
+        self.metadata.wait_published(reply.offset).await;
+        Ok(reply)
     }
 
     /// Alters configs and returns one result per change.
@@ -164,8 +164,8 @@ impl Controller {
         &self,
         changes: Vec<AlterConfigs>,
         validate_only: bool,
-    ) -> Result<Answered<Vec<Result<(), Refusal>>>, Refusal> {
-        self.decide(move |active, _| Ok(alter_configs(&active.ctx(), &changes, validate_only))).await
+    ) -> Result<ControllerReply<Vec<Result<(), Refusal>>>, Refusal> {
+        self.execute(move |active, _| Ok(alter_configs(&active.ctx(), &changes, validate_only))).await
     }
 
     /// Allocates a block of producer ids to a broker.
@@ -173,7 +173,7 @@ impl Controller {
     /// # Errors
     /// `NOT_CONTROLLER`, `STALE_BROKER_EPOCH`, `BROKER_ID_NOT_REGISTERED`.
     pub async fn allocate_producer_ids(&self, broker: BrokerId, epoch: i64) -> Result<ProducerIdBlock, Refusal> {
-        self.decide(move |active, _| allocate_producer_ids(&active.ctx(), broker, epoch)).await.map(|a| a.answer)
+        self.execute(move |active, _| allocate_producer_ids(&active.ctx(), broker, epoch)).await.map(|a| a.answer)
     }
 
     /// Registers a broker and returns its broker epoch.
@@ -181,7 +181,7 @@ impl Controller {
     /// # Errors
     /// `NOT_CONTROLLER`, or the reason that the registration was rejected.
     pub async fn register_broker(&self, request: BrokerRegistrationRequest) -> Result<i64, Refusal> {
-        let decided = self.decide(move |active, now| {
+        let pending = self.execute(move |active, now| {
             let id = BrokerId(request.broker_id);
             let next = active.tip.offset().next();
             let decision =
@@ -190,7 +190,7 @@ impl Controller {
             active.sessions.touch(id, true, Offset::NONE, now);
             Ok(decision)
         });
-        decided.await.map(|a| a.answer)
+        pending.await.map(|a| a.answer)
     }
 
     /// Handles a broker heartbeat.
@@ -198,22 +198,23 @@ impl Controller {
     /// # Errors
     /// `NOT_CONTROLLER`, `STALE_BROKER_EPOCH`, `BROKER_ID_NOT_REGISTERED`.
     pub async fn heartbeat(&self, request: BrokerHeartbeatRequest) -> Result<HeartbeatAnswer, Refusal> {
-        let (id, epoch, seen) = (BrokerId(request.broker_id), request.broker_epoch, request.current_metadata_offset);
-        let decided = self.decide(move |active, now| {
+        let (id, epoch, broker_offset) =
+            (BrokerId(request.broker_id), request.broker_epoch, request.current_metadata_offset);
+        let pending = self.execute(move |active, now| {
             let end = active.tip.offset().next();
             let ctx = Context { image: &active.tip, rules: &*active.rules, defaults: active.settings.defaults };
             broker_heartbeat(&ctx, &mut active.sessions, &request, end, now)
         });
-        let mut decided = std::pin::pin!(decided);
-        if let Ok(result) = tokio::time::timeout(self.heartbeat_wait, &mut decided).await {
+        let mut pending = std::pin::pin!(pending);
+        if let Ok(result) = tokio::time::timeout(self.heartbeat_wait, &mut pending).await {
             return result.map(|a| a.answer);
         }
         // A broker sends no heartbeat while it waits for this response, so its session would expire behind a slow commit.
         // It gets its committed state now, and any change with a later heartbeat.
         let fenced = self.metadata.peek().broker(id).filter(|broker| broker.epoch == epoch).map(|broker| broker.fenced);
         match fenced {
-            Some(fenced) => Ok(HeartbeatAnswer { caught_up: seen >= epoch, fenced, should_shut_down: false }),
-            None => decided.await.map(|a| a.answer),
+            Some(fenced) => Ok(HeartbeatAnswer { caught_up: broker_offset >= epoch, fenced, should_shut_down: false }),
+            None => pending.await.map(|a| a.answer),
         }
     }
 
@@ -221,8 +222,8 @@ impl Controller {
     ///
     /// # Errors
     /// `NOT_CONTROLLER`, `BROKER_ID_NOT_REGISTERED`.
-    pub async fn unregister_broker(&self, id: BrokerId) -> Result<Answered<()>, Refusal> {
-        self.decide(move |active, _| {
+    pub async fn unregister_broker(&self, id: BrokerId) -> Result<ControllerReply<()>, Refusal> {
+        self.execute(move |active, _| {
             let decision = unregister_broker(&active.ctx(), id)?;
             active.sessions.remove(id);
             Ok(decision)
@@ -251,7 +252,7 @@ fn not_controller(leader: Option<BrokerId>) -> Refusal {
 ///
 /// With `padded`, a NoOpRecord goes first. A snapshot may end before any command, and Apache Kafka's controller cannot
 /// start from a snapshot that is directly followed by a BeginTransactionRecord.
-fn wrapped(records: Vec<MetadataRecord>, padded: bool) -> impl Iterator<Item = MetadataRecord> {
+fn wrap_in_transaction(records: Vec<MetadataRecord>, padded: bool) -> impl Iterator<Item = MetadataRecord> {
     let many = records.len() > 1;
     let begin = many.then(|| MetadataRecord::BeginTransactionRecord(BeginTransactionRecord::default()));
     let end = many.then(|| MetadataRecord::EndTransactionRecord(EndTransactionRecord::default()));

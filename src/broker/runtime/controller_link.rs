@@ -3,13 +3,13 @@
 //! Client requests are forwarded in an Envelope (KIP-590), and the broker's own requests are sent directly. Both are
 //! retried while there is no leader or the leader changes.
 
-mod absence;
-mod enrol;
+mod directory_id;
 mod envelope;
 mod forwarded;
+mod outage;
 mod own_vote;
+mod registration;
 mod requests;
-mod tell_directory;
 
 use std::future::Future;
 use std::pin::Pin;
@@ -20,38 +20,38 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::controller::{Answered, Controller};
+use super::controller::{Controller, ControllerReply};
 use super::origin::Origin;
 use super::peers::security::Outbound;
 use super::quorum::{Leadership, Quorum};
-use logbus_client::{ClientConfig, ClientError, Connection, Work};
+use logbus_client::{BoxFuture, ClientConfig, ClientError, Connection};
 use logbus_model::{BrokerId, ErrorCode, Offset};
 use logbus_state::controller::{Absence, Refusal};
 use logbus_wire::messages::broker_heartbeat::BrokerHeartbeatRequest;
 use logbus_wire::schema::Request;
 
-pub use enrol::record_of;
 pub use envelope::{EnvelopeError, Enveloped, enclose, sender};
 pub use forwarded::Forwarded;
 pub use own_vote::OwnVote;
+pub use registration::record_of;
 
 /// Timeout for a client request forwarded to the controller.
-const DECISION: Duration = Duration::from_secs(30);
+const FORWARD_TIMEOUT: Duration = Duration::from_secs(30);
 /// Extra time that in-flight requests to the previous leader get once there is no known leader.
-const LAST_WORD: Duration = Duration::from_secs(1);
+const LEADER_LOSS_GRACE: Duration = Duration::from_secs(1);
 /// Backoff before a retry, unless leadership changes first.
-const PAUSE: Duration = Duration::from_millis(20);
+const RETRY_BACKOFF: Duration = Duration::from_millis(20);
 
 /// The future of a controller response.
-pub type Deciding<A> = Pin<Box<dyn Future<Output = Result<Answered<A>, Refusal>> + Send>>;
+pub type Deciding<A> = Pin<Box<dyn Future<Output = Result<ControllerReply<A>, Refusal>> + Send>>;
 
 /// How a request is sent to a remote controller.
 #[derive(Clone, Copy)]
-enum Manner<'a> {
+enum SendMode<'a> {
     /// In an Envelope on behalf of a client, with a maximum request version.
     Forwarded(&'a Origin, i16),
     /// Directly, on behalf of this broker.
-    Own,
+    Direct,
 }
 
 /// A handle to the active controller. Cloning it is cheap.
@@ -79,10 +79,10 @@ impl std::fmt::Debug for ControllerLink {
 }
 
 /// The location of the active controller.
-enum Seat {
-    Here(Controller),
-    At(BrokerId, String),
-    Nowhere,
+enum ControllerLocation {
+    Local(Controller),
+    Remote(BrokerId, String),
+    Unknown,
 }
 
 fn unavailable(why: impl Into<String>) -> Refusal {
@@ -91,7 +91,7 @@ fn unavailable(why: impl Into<String>) -> Refusal {
 
 /// Maps a connection failure to a retriable error. As with any Kafka client, the request may or may not have been
 /// processed.
-fn lost(address: &str, why: &ClientError) -> Refusal {
+fn connection_failed(address: &str, why: &ClientError) -> Refusal {
     unavailable(format!("The controller at {address} did not respond: {why}"))
 }
 
@@ -142,18 +142,22 @@ impl ControllerLink {
         self.inner.quorum.leadership()
     }
 
-    fn seat(&self) -> Seat {
+    fn locate(&self) -> ControllerLocation {
         let now = *self.inner.quorum.leadership().borrow();
         match (&self.inner.local, self.inner.quorum.leader_endpoint(&self.inner.listener)) {
-            (Some(local), _) if now.active => Seat::Here(local.clone()),
+            (Some(local), _) if now.active => ControllerLocation::Local(local.clone()),
             // This node is the quorum leader but is not active yet.
-            (Some(local), Some((id, _))) if local.node_id() == id => Seat::Nowhere,
-            (_, Some((id, address))) => Seat::At(id, address),
-            (_, None) => Seat::Nowhere,
+            (Some(local), Some((id, _))) if local.node_id() == id => ControllerLocation::Unknown,
+            (_, Some((id, address))) => ControllerLocation::Remote(id, address),
+            (_, None) => ControllerLocation::Unknown,
         }
     }
 
-    fn connection<'a>(&'a self, address: &'a str, is_heartbeat: bool) -> Work<'a, Result<Connection, ClientError>> {
+    fn connection<'a>(
+        &'a self,
+        address: &'a str,
+        is_heartbeat: bool,
+    ) -> BoxFuture<'a, Result<Connection, ClientError>> {
         Box::pin(async move {
             let slot = if is_heartbeat { &self.inner.heartbeat_connection } else { &self.inner.connection };
             let mut slot = slot.lock().await;
@@ -168,78 +172,80 @@ impl ControllerLink {
 
     /// Sends a request to the active controller, calling `handle_local` if that is in this process. `code` extracts the
     /// top-level error code of a response. Retries until `timeout` expires.
-    async fn ask<R, H, C>(
+    async fn send_with_retries<R, H, C>(
         &self,
-        manner: Manner<'_>,
-        patience: Duration,
+        mode: SendMode<'_>,
+        timeout: Duration,
         request: R,
-        here: H,
+        handle_local: H,
         code: C,
-    ) -> Result<Answered<R::Response>, Refusal>
+    ) -> Result<ControllerReply<R::Response>, Refusal>
     where
         R: Request + Clone,
         H: Fn(Controller, R) -> Deciding<R::Response>,
         C: Fn(&R::Response) -> i16,
     {
-        let deadline = Instant::now() + patience;
+        let deadline = Instant::now() + timeout;
         let mut leadership = self.leadership();
         loop {
             leadership.borrow_and_update();
-            let refusal = match self.seat() {
-                Seat::Here(controller) => {
-                    match self.while_leads(controller.node_id(), here(controller, request.clone())).await {
+            let refusal = match self.locate() {
+                ControllerLocation::Local(controller) => {
+                    match self.while_leader(controller.node_id(), handle_local(controller, request.clone())).await {
                         Err(refusal) if refusal.code == ErrorCode::NotController => refusal,
                         outcome => return outcome,
                     }
                 }
-                Seat::At(id, address) => match self.while_leads(id, self.send(manner, &address, &request)).await {
-                    Ok(answer) if code(&answer) == ErrorCode::NotController.code() => {
-                        unavailable(format!("Node {id} is no longer the active controller."))
+                ControllerLocation::Remote(id, address) => {
+                    match self.while_leader(id, self.send(mode, &address, &request)).await {
+                        Ok(response) if code(&response) == ErrorCode::NotController.code() => {
+                            unavailable(format!("Node {id} is no longer the active controller."))
+                        }
+                        Ok(response) => return Ok(ControllerReply { answer: response, offset: Offset::NONE }),
+                        Err(refusal) if refusal.code == ErrorCode::NotController => refusal,
+                        Err(refusal) => return Err(refusal),
                     }
-                    Ok(answer) => return Ok(Answered { answer, offset: Offset::NONE }),
-                    Err(refusal) if refusal.code == ErrorCode::NotController => refusal,
-                    Err(refusal) => return Err(refusal),
-                },
-                Seat::Nowhere => self.nobody(),
+                }
+                ControllerLocation::Unknown => self.no_active_controller(),
             };
-            self.pause(manner, deadline, &mut leadership, refusal).await?;
+            self.back_off(mode, deadline, &mut leadership, refusal).await?;
         }
     }
 
     /// Waits before a retry, or returns the last error if the deadline has passed.
-    async fn pause(
+    async fn back_off(
         &self,
-        manner: Manner<'_>,
+        mode: SendMode<'_>,
         deadline: Instant,
         leadership: &mut watch::Receiver<Leadership>,
         refusal: Refusal,
     ) -> Result<(), Refusal> {
         let now = Instant::now();
         if now >= deadline {
-            return Err(self.undecided(manner, refusal));
+            return Err(self.timed_out(mode, refusal));
         }
         tokio::select! {
             changed = leadership.changed() => changed.map_err(|_| refusal),
-            () = tokio::time::sleep_until(deadline.min(now + PAUSE)) => Ok(()),
+            () = tokio::time::sleep_until(deadline.min(now + RETRY_BACKOFF)) => Ok(()),
         }
     }
 
     /// Waits for a response, but gives up when the node loses leadership. It may be hung or partitioned, and then would
     /// never respond.
-    async fn while_leads<A>(
+    async fn while_leader<A>(
         &self,
         id: BrokerId,
-        answer: impl Future<Output = Result<A, Refusal>>,
+        response: impl Future<Output = Result<A, Refusal>>,
     ) -> Result<A, Refusal> {
         tokio::select! {
             biased;
-            answer = answer => answer,
-            refusal = self.deposed(id) => Err(refusal),
+            answer = response => answer,
+            refusal = self.leadership_lost(id) => Err(refusal),
         }
     }
 
     /// Resolves when a node loses leadership. Boxed so that it is compiled once rather than for every request type.
-    fn deposed(&self, id: BrokerId) -> Work<'_, Refusal> {
+    fn leadership_lost(&self, id: BrokerId) -> BoxFuture<'_, Refusal> {
         Box::pin(async move {
             let mut leadership = self.leadership();
             loop {
@@ -247,28 +253,28 @@ impl ControllerLink {
                     return std::future::pending().await;
                 };
                 if now.leader.is_none() {
-                    tokio::time::sleep(LAST_WORD).await;
+                    tokio::time::sleep(LEADER_LOSS_GRACE).await;
                 }
                 if leadership.borrow().leader != Some(id) {
-                    return self.nobody();
+                    return self.no_active_controller();
                 }
             }
         })
     }
 
-    async fn send<R: Request>(&self, manner: Manner<'_>, address: &str, request: &R) -> Result<R::Response, Refusal> {
-        let lost = |e: ClientError| lost(address, &e);
+    async fn send<R: Request>(&self, mode: SendMode<'_>, address: &str, request: &R) -> Result<R::Response, Refusal> {
+        let lost = |e: ClientError| connection_failed(address, &e);
         let connection = self.connection(address, R::KEY == BrokerHeartbeatRequest::KEY).await.map_err(lost)?;
-        match manner {
-            Manner::Own => connection.send(request).await.map_err(lost),
-            Manner::Forwarded(origin, most) => {
-                let version = connection.version_of::<R>().map_err(lost)?.min(most);
+        match mode {
+            SendMode::Direct => connection.send(request).await.map_err(lost),
+            SendMode::Forwarded(origin, max_version) => {
+                let version = connection.version_of::<R>().map_err(lost)?.min(max_version);
                 let wrapped = envelope::wrap(origin, request, version);
-                let answer = connection.send_within(&wrapped, DECISION).await.map_err(lost)?;
-                if answer.error_code != 0 {
-                    return Err(Refusal::bare(ErrorCode::from_code(answer.error_code)));
+                let response = connection.send_within(&wrapped, FORWARD_TIMEOUT).await.map_err(lost)?;
+                if response.error_code != 0 {
+                    return Err(Refusal::bare(ErrorCode::from_code(response.error_code)));
                 }
-                envelope::unwrap::<R>(answer, version)
+                envelope::unwrap::<R>(response, version)
                     .map_err(|e| unavailable(format!("The controller at {address} sent a malformed response: {e}")))
             }
         }

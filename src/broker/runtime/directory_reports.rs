@@ -18,72 +18,82 @@ use logbus_wire::messages::assign_replicas_to_dirs::{
 };
 
 /// Maximum number of replicas per request (`AssignmentsManager.MAX_ASSIGNMENTS_PER_REQUEST`).
-const MOST: usize = 2_250;
+const MAX_ASSIGNMENTS_PER_REQUEST: usize = 2_250;
 /// Backoff after a failed request.
-const PAUSE: Duration = Duration::from_millis(500);
+const RETRY_BACKOFF: Duration = Duration::from_millis(500);
 
 /// Directory assignments that have not been sent to the controller yet.
 #[derive(Debug, Default)]
 pub struct DirectoryReports {
-    waiting: Mutex<BTreeMap<ReplicaKey, Uuid>>,
+    pending: Mutex<BTreeMap<ReplicaKey, Uuid>>,
     wake: Notify,
 }
 
 impl DirectoryReports {
     /// Queues the assignment of a replica to a directory.
     pub fn submit(&self, replica: ReplicaKey, directory: Uuid) {
-        self.waiting.lock().insert(replica, directory);
+        self.pending.lock().insert(replica, directory);
         self.wake.notify_one();
     }
 
     /// Drops the pending assignment of a removed replica.
     pub fn forget(&self, replica: ReplicaKey) {
-        self.waiting.lock().remove(&replica);
+        self.pending.lock().remove(&replica);
     }
 
-    fn next(&self) -> Vec<(ReplicaKey, Uuid)> {
-        self.waiting.lock().iter().take(MOST).map(|(replica, directory)| (*replica, *directory)).collect()
+    fn next_batch(&self) -> Vec<(ReplicaKey, Uuid)> {
+        self.pending
+            .lock()
+            .iter()
+            .take(MAX_ASSIGNMENTS_PER_REQUEST)
+            .map(|(replica, directory)| (*replica, *directory))
+            .collect()
     }
 
     /// Removes the assignments that were sent, unless they have changed since.
-    fn told(&self, news: &[(ReplicaKey, Uuid)]) {
-        let mut waiting = self.waiting.lock();
-        for (replica, directory) in news {
-            if waiting.get(replica) == Some(directory) {
-                waiting.remove(replica);
+    fn mark_sent(&self, sent: &[(ReplicaKey, Uuid)]) {
+        let mut pending = self.pending.lock();
+        for (replica, directory) in sent {
+            if pending.get(replica) == Some(directory) {
+                pending.remove(replica);
             }
         }
     }
 }
 
 /// Sends pending assignments to the controller until the task is cancelled.
-pub async fn run(news: Arc<DirectoryReports>, me: BrokerId, metadata: Arc<MetadataCache>, controller: ControllerLink) {
+pub async fn run(
+    reports: Arc<DirectoryReports>,
+    broker_id: BrokerId,
+    metadata: Arc<MetadataCache>,
+    controller: ControllerLink,
+) {
     loop {
-        let batch = news.next();
+        let batch = reports.next_batch();
         if batch.is_empty() {
-            news.wake.notified().await;
+            reports.wake.notified().await;
             continue;
         }
-        let epoch = metadata.peek().broker(me).map(|broker| broker.epoch);
-        let asked = match epoch {
-            Some(epoch) => controller.assign_replicas_to_dirs(request(me, epoch, &batch)).await,
+        let epoch = metadata.peek().broker(broker_id).map(|broker| broker.epoch);
+        let result = match epoch {
+            Some(epoch) => controller.assign_replicas_to_dirs(request(broker_id, epoch, &batch)).await,
             None => Err(ErrorCode::BrokerIdNotRegistered.into()),
         };
-        match asked {
+        match result {
             // A partition-level error means that the partition was reassigned in the meantime, which the metadata will
             // show.
-            Ok(_) => news.told(&batch),
+            Ok(_) => reports.mark_sent(&batch),
             Err(refusal) => {
                 tracing::debug!("AssignReplicasToDirs request failed: {}", refusal.text());
-                tokio::time::sleep(PAUSE).await;
+                tokio::time::sleep(RETRY_BACKOFF).await;
             }
         }
     }
 }
 
-fn request(me: BrokerId, broker_epoch: i64, news: &[(ReplicaKey, Uuid)]) -> AssignReplicasToDirsRequest {
+fn request(broker_id: BrokerId, broker_epoch: i64, assignments: &[(ReplicaKey, Uuid)]) -> AssignReplicasToDirsRequest {
     let mut directories: BTreeMap<Uuid, BTreeMap<Uuid, Vec<i32>>> = BTreeMap::new();
-    for ((topic, partition), directory) in news {
+    for ((topic, partition), directory) in assignments {
         directories.entry(*directory).or_default().entry(*topic).or_default().push(*partition);
     }
     let topic = |(topic_id, partitions): (Uuid, Vec<i32>)| AssignReplicasToDirsRequestTopicData {
@@ -94,7 +104,7 @@ fn request(me: BrokerId, broker_epoch: i64, news: &[(ReplicaKey, Uuid)]) -> Assi
             .collect(),
     };
     AssignReplicasToDirsRequest {
-        broker_id: me.get(),
+        broker_id: broker_id.get(),
         broker_epoch,
         directories: directories
             .into_iter()
@@ -115,12 +125,12 @@ mod tests {
         let news = DirectoryReports::default();
         news.submit((Uuid(1000), 0), Uuid(7));
         news.submit((Uuid(1000), 1), Uuid(7));
-        let batch = news.next();
+        let batch = news.next_batch();
         news.submit((Uuid(1000), 1), Uuid(8));
-        news.told(&batch);
-        assert_eq!(news.next(), [((Uuid(1000), 1), Uuid(8))]);
+        news.mark_sent(&batch);
+        assert_eq!(news.next_batch(), [((Uuid(1000), 1), Uuid(8))]);
         news.forget((Uuid(1000), 1));
-        assert!(news.next().is_empty());
+        assert!(news.next_batch().is_empty());
     }
 
     #[test]

@@ -10,7 +10,7 @@ use logbus_config::BrokerConfig;
 
 /// Enforces `log.retention.disk.usage.percent`. While a disk is above the limit, deletes its oldest closed segment
 /// across all partitions.
-pub(super) fn relieve_disks(broker: &Broker, config: &BrokerConfig) {
+pub(super) fn enforce_disk_usage_limit(broker: &Broker, config: &BrokerConfig) {
     let limit = config.log_retention_disk_usage_percent();
     if limit >= 100 {
         return;
@@ -48,8 +48,8 @@ fn delete_oldest_in(broker: &Broker, dir: &LogDir, used: i32, limit: i32) -> boo
             true
         }
         Ok(None) => false,
-        Err(fault) => {
-            partition.fault(&fault);
+        Err(error) => {
+            partition.fault(&error);
             broker.replicas.partition_failed(partition);
             false
         }

@@ -41,7 +41,7 @@ fn bucket_of(micros: u64) -> usize {
 }
 
 /// Returns the exclusive upper bound of a bucket, in microseconds.
-const fn end_of(bucket: usize) -> u64 {
+const fn upper_bound(bucket: usize) -> u64 {
     match bucket.checked_sub(STEPS) {
         None => bucket as u64 + 1,
         Some(above) => ((STEPS + above % STEPS + 1) as u64) << (above / STEPS),
@@ -50,18 +50,18 @@ const fn end_of(bucket: usize) -> u64 {
 
 /// A snapshot of one or more histograms.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Spread {
+pub struct DurationsSnapshot {
     counts: [u64; BUCKETS],
     micros: u64,
 }
 
-impl Default for Spread {
-    fn default() -> Spread {
-        Spread { counts: [0; BUCKETS], micros: 0 }
+impl Default for DurationsSnapshot {
+    fn default() -> DurationsSnapshot {
+        DurationsSnapshot { counts: [0; BUCKETS], micros: 0 }
     }
 }
 
-impl Spread {
+impl DurationsSnapshot {
     /// Adds the current counts of a histogram.
     pub fn read(&mut self, durations: &Durations) {
         for (sum, count) in self.counts.iter_mut().zip(&durations.counts) {
@@ -71,7 +71,7 @@ impl Spread {
     }
 
     /// Pads the snapshot with zero durations until it has `count` samples.
-    pub(super) fn fill_up(&mut self, count: u64) {
+    pub(super) fn pad_with_zeros(&mut self, count: u64) {
         self.counts[0] += count.saturating_sub(self.count());
     }
 
@@ -87,7 +87,7 @@ impl Spread {
 
     /// Returns the samples recorded since an earlier snapshot.
     #[must_use]
-    pub fn since(&self, earlier: &Spread) -> Spread {
+    pub fn since(&self, earlier: &DurationsSnapshot) -> DurationsSnapshot {
         let mut rest = self.clone();
         for (count, before) in rest.counts.iter_mut().zip(&earlier.counts) {
             *count = count.saturating_sub(*before);
@@ -104,14 +104,14 @@ impl Spread {
             seen += count;
             seen >= rank
         });
-        found.map(|bucket| Duration::from_micros(end_of(bucket) - 1))
+        found.map(|bucket| Duration::from_micros(upper_bound(bucket) - 1))
     }
 
     /// Returns cumulative counts for each power of two of microseconds from 64 µs to 33 s, as `(limit, count)`.
     pub fn by_limit(&self) -> impl Iterator<Item = (Duration, u64)> {
         (6..=25).map(|doublings| {
             let limit = 1 << doublings;
-            let below = self.counts.iter().enumerate().filter(|(bucket, _)| end_of(*bucket) <= limit);
+            let below = self.counts.iter().enumerate().filter(|(bucket, _)| upper_bound(*bucket) <= limit);
             (Duration::from_micros(limit), below.map(|(_, count)| count).sum())
         })
     }
@@ -121,8 +121,8 @@ impl Spread {
 mod tests {
     use super::*;
 
-    fn spread(micros: impl IntoIterator<Item = u64>) -> Spread {
-        let (durations, mut spread) = (Durations::default(), Spread::default());
+    fn snapshot_of(micros: impl IntoIterator<Item = u64>) -> DurationsSnapshot {
+        let (durations, mut spread) = (Durations::default(), DurationsSnapshot::default());
         micros.into_iter().for_each(|micros| durations.add(Duration::from_micros(micros)));
         spread.read(&durations);
         spread
@@ -131,7 +131,7 @@ mod tests {
     #[test]
     fn bucket_bound_is_within_a_quarter_of_the_duration() {
         for micros in (0..100_000).chain([1 << 20, (1 << 24) - 1]) {
-            let end = end_of(bucket_of(micros));
+            let end = upper_bound(bucket_of(micros));
             assert!(micros < end && end <= micros + 1 + micros / 4, "{micros} {end}");
         }
         assert_eq!(bucket_of(u64::MAX), BUCKETS - 1);
@@ -140,19 +140,19 @@ mod tests {
     #[test]
     fn computes_quantiles_since_an_earlier_snapshot() {
         let (earlier, now) =
-            (spread(vec![5_000_000; 1000]), spread([vec![5_000_000; 1000], (1..=1000).collect()].concat()));
+            (snapshot_of(vec![5_000_000; 1000]), snapshot_of([vec![5_000_000; 1000], (1..=1000).collect()].concat()));
         let new = now.since(&earlier);
         assert_eq!((new.count(), new.sum()), (1000, Duration::from_micros(500_500)));
         for (quantile, expected) in [(0.5, 500.0), (0.99, 990.0), (0.999, 999.0)] {
             let found = new.quantile(quantile).unwrap().as_micros() as f64;
             assert!((expected..expected * 1.25).contains(&found), "{quantile}: {found}");
         }
-        assert_eq!(Spread::default().quantile(0.5), None);
+        assert_eq!(DurationsSnapshot::default().quantile(0.5), None);
     }
 
     #[test]
     fn counts_by_limit_are_cumulative() {
-        let found: Vec<_> = spread([10, 63, 64, 200, 90_000_000]).by_limit().collect();
+        let found: Vec<_> = snapshot_of([10, 63, 64, 200, 90_000_000]).by_limit().collect();
         assert_eq!(
             found[..3].iter().map(|(limit, n)| (limit.as_micros(), *n)).collect::<Vec<_>>(),
             [(64, 2), (128, 3), (256, 4)]

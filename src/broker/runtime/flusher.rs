@@ -16,21 +16,21 @@ pub const SYNCS_AT_ONCE: usize = 8;
 pub struct Flusher {
     workers: Workers<Arc<Partition>>,
     /// Number of submitted partitions whose sync has not started.
-    under_way: Arc<AtomicUsize>,
+    pending: Arc<AtomicUsize>,
 }
 
 impl Flusher {
     /// Creates a flusher with at most `threads` threads. `on_fault` is called for each partition whose sync failed,
     /// after its waiters have been completed.
     pub fn new(threads: usize, on_fault: impl Fn(&Partition) + Send + Sync + 'static) -> Flusher {
-        let under_way = Arc::new(AtomicUsize::new(0));
-        let left = Arc::clone(&under_way);
+        let pending = Arc::new(AtomicUsize::new(0));
+        let queued = Arc::clone(&pending);
         let sync = move |partition: Arc<Partition>| {
             // Wait for more appends only if no other partition needs this thread.
-            if left.load(Ordering::Relaxed) <= threads {
+            if queued.load(Ordering::Relaxed) <= threads {
                 partition.gather();
             }
-            left.fetch_sub(1, Ordering::Relaxed);
+            queued.fetch_sub(1, Ordering::Relaxed);
             if let Err(fault) = partition.sync(TimestampMs::now(), |_| Ok(()))
                 // A partition that was deleted in the meantime may be missing its files. That is not a disk failure.
                 && !partition.is_offline()
@@ -39,12 +39,12 @@ impl Flusher {
                 on_fault(&partition);
             }
         };
-        Flusher { workers: Workers::new(threads, sync), under_way }
+        Flusher { workers: Workers::new(threads, sync), pending }
     }
 
     /// Queues a partition whose appends are waiting for a sync.
     pub fn submit(&self, partition: Arc<Partition>) {
-        self.under_way.fetch_add(1, Ordering::Relaxed);
+        self.pending.fetch_add(1, Ordering::Relaxed);
         self.workers.submit("flusher", partition);
     }
 

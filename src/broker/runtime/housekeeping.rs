@@ -10,10 +10,10 @@ use tokio::runtime::Handle;
 use tracing::{error, info, warn};
 
 use super::broker::Broker;
-use super::disk_usage::relieve_disks;
+use super::disk_usage::enforce_disk_usage_limit;
 use super::moves::mover::Mover;
 use super::offset_checkpoints::OffsetCheckpoints;
-use super::page_cache::TELL_SOMETIMES;
+use super::page_cache::MIN_REPORT_BYTES;
 use super::partition::Partition;
 use super::pending_maintenance::PartitionKey;
 use super::replicas::{Replicas, log_start_line};
@@ -24,28 +24,28 @@ use logbus_model::{Offset, TimestampMs};
 /// Interval for checking whether a task is due.
 const TICK: Duration = Duration::from_millis(500);
 /// Interval for releasing the files and indexes of idle logs.
-const RELEASE_IDLE_EVERY: Duration = Duration::from_secs(60);
+const RELEASE_IDLE_INTERVAL: Duration = Duration::from_secs(60);
 /// Maximum interval between disk usage checks while the limit is enabled.
-const DISK_CHECK_EVERY: Duration = Duration::from_secs(10);
+const DISK_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// Minimum interval between leadership handovers of a replica on a full disk. The new leader's disk may be full too.
-const HAND_OVER_EVERY: Duration = Duration::from_secs(30);
+const HANDOVER_INTERVAL: Duration = Duration::from_secs(30);
 /// Maximum number of logs synced per recovery point checkpoint. Each takes three syncs. Syncing 10,000 logs would keep
 /// the disk and this thread busy most of the time, only to shorten recovery after a system crash.
-const SYNCED_A_ROUND: usize = 500;
+const MAX_SYNCS_PER_ROUND: usize = 500;
 
 /// The schedule of a periodic task.
-struct Every {
+struct Schedule {
     period: Duration,
     next: Instant,
 }
 
-impl Every {
-    fn new(period: Duration, first: Duration) -> Every {
-        Every { period: period.max(TICK), next: Instant::now() + first }
+impl Schedule {
+    fn new(period: Duration, first: Duration) -> Schedule {
+        Schedule { period: period.max(TICK), next: Instant::now() + first }
     }
 
-    fn of_ms(period: i64, first: Duration) -> Every {
-        Every::new(every_ms(period), first)
+    fn from_ms(period: i64, first: Duration) -> Schedule {
+        Schedule::new(period_from_ms(period), first)
     }
 
     fn is_due(&mut self) -> bool {
@@ -58,58 +58,58 @@ impl Every {
     }
 }
 
-fn every_ms(period: i64) -> Duration {
+fn period_from_ms(period: i64) -> Duration {
     Duration::from_millis(u64::try_from(period).unwrap_or(u64::MAX >> 20))
 }
 
 /// Active partitions, each with its log end offset at the last idle check.
-type Stirred = HashMap<PartitionKey, (Arc<Partition>, Option<Offset>)>;
+type ActivePartitions = HashMap<PartitionKey, (Arc<Partition>, Option<Offset>)>;
 
 /// Maintains the logs until the broker shuts down. Meanwhile, recovery threads open the logs that no request has opened
 /// yet. Tasks on `runtime` take over the logs that turn out to be corrupt.
 pub fn run(broker: &Broker, runtime: &Handle) {
     std::thread::scope(|scope| {
         let mut housekeeper = Housekeeper::new(broker);
-        while broker.replicas.maintenance().wait(housekeeper.next_look()) {
+        while broker.replicas.maintenance().wait(housekeeper.next_round()) {
             if broker.replicas.take_has_unopened() {
                 for _ in 0..recovery_threads(broker) {
                     scope.spawn(|| {
                         let _runtime = runtime.enter();
                         let stopping = || broker.replicas.maintenance().is_stopping();
                         broker.replicas.open_waiting(stopping, |partition| {
-                            broker.damaged(partition);
+                            broker.handle_corrupt_replica(partition);
                         });
                     });
                 }
             }
-            housekeeper.round(TimestampMs::now());
+            housekeeper.run_round(TimestampMs::now());
         }
     });
 }
 
 /// Returns the number of cores, unless `num.recovery.threads.per.data.dir` is set.
 fn recovery_threads(broker: &Broker) -> usize {
-    let chosen = broker.config.chosen("num.recovery.threads.per.data.dir");
-    match chosen {
-        Some(each) => each as usize * broker.replicas.dirs().iter().count(),
+    let configured = broker.config.non_default_u32("num.recovery.threads.per.data.dir");
+    match configured {
+        Some(per_dir) => per_dir as usize * broker.replicas.dirs().iter().count(),
         None => std::thread::available_parallelism().map_or(1, usize::from),
     }
 }
 
 struct Housekeeper<'a> {
     broker: &'a Broker,
-    stirred: Stirred,
-    next_look: Instant,
-    next_marks: Instant,
-    retention: Every,
-    flush: Every,
-    high_watermarks: Every,
-    recovery_points: Every,
-    log_starts: Every,
-    producers: Every,
-    disks: Every,
-    room: Every,
-    rest: Every,
+    active: ActivePartitions,
+    next_round: Instant,
+    next_written_checkpoint: Instant,
+    retention: Schedule,
+    flush: Schedule,
+    high_watermarks: Schedule,
+    recovery_points: Schedule,
+    log_starts: Schedule,
+    producers: Schedule,
+    disks: Schedule,
+    free_space: Schedule,
+    idle_check: Schedule,
     /// Time of each replica's last leadership handover because of a full disk.
     handed_over: HashMap<PartitionKey, Instant>,
 }
@@ -119,76 +119,76 @@ impl<'a> Housekeeper<'a> {
         let config = &broker.config;
         let initial = Duration::from_millis(u64::try_from(config.log_initial_task_delay_ms()).unwrap_or(30_000));
         // Check disk usage at least as often as retention.
-        let disk_check = DISK_CHECK_EVERY.min(every_ms(config.log_retention_check_interval_ms()));
+        let disk_check = DISK_CHECK_INTERVAL.min(period_from_ms(config.log_retention_check_interval_ms()));
         Housekeeper {
             broker,
-            stirred: Stirred::new(),
-            next_look: Instant::now(),
-            next_marks: Instant::now(),
-            retention: Every::of_ms(config.log_retention_check_interval_ms(), initial),
-            flush: Every::of_ms(config.log_flush_scheduler_interval_ms().min(1000), TICK),
-            high_watermarks: Every::of_ms(config.replica_high_watermark_checkpoint_interval_ms(), Duration::ZERO),
-            recovery_points: Every::of_ms(i64::from(config.log_flush_offset_checkpoint_interval_ms()), initial),
-            log_starts: Every::of_ms(i64::from(config.log_flush_start_offset_checkpoint_interval_ms()), initial),
-            producers: Every::of_ms(i64::from(config.producer_id_expiration_check_interval_ms()), initial),
-            disks: Every::new(disk_check, disk_check),
-            room: Every::new(TICK, Duration::ZERO),
+            active: ActivePartitions::new(),
+            next_round: Instant::now(),
+            next_written_checkpoint: Instant::now(),
+            retention: Schedule::from_ms(config.log_retention_check_interval_ms(), initial),
+            flush: Schedule::from_ms(config.log_flush_scheduler_interval_ms().min(1000), TICK),
+            high_watermarks: Schedule::from_ms(config.replica_high_watermark_checkpoint_interval_ms(), Duration::ZERO),
+            recovery_points: Schedule::from_ms(i64::from(config.log_flush_offset_checkpoint_interval_ms()), initial),
+            log_starts: Schedule::from_ms(i64::from(config.log_flush_start_offset_checkpoint_interval_ms()), initial),
+            producers: Schedule::from_ms(i64::from(config.producer_id_expiration_check_interval_ms()), initial),
+            disks: Schedule::new(disk_check, disk_check),
+            free_space: Schedule::new(TICK, Duration::ZERO),
             handed_over: HashMap::new(),
-            rest: Every::new(RELEASE_IDLE_EVERY, RELEASE_IDLE_EVERY),
+            idle_check: Schedule::new(RELEASE_IDLE_INTERVAL, RELEASE_IDLE_INTERVAL),
         }
     }
 
     /// Returns the time of the next round. A log that needs a written-offset checkpoint wakes the thread earlier.
-    const fn next_look(&self) -> Instant {
-        self.next_look
+    const fn next_round(&self) -> Instant {
+        self.next_round
     }
 
     /// Runs the tasks that are due.
-    fn round(&mut self, now: TimestampMs) {
-        self.take_due();
-        if Instant::now() < self.next_look {
+    fn run_round(&mut self, now: TimestampMs) {
+        self.process_pending();
+        if Instant::now() < self.next_round {
             return;
         }
-        self.next_look = Instant::now() + TICK;
+        self.next_round = Instant::now() + TICK;
         let broker = self.broker;
         if self.flush.is_due() {
-            self.each_stirred(|partition| flush_if_due(partition, now));
-            self.each_stirred(|partition| partition.tell_appended(TELL_SOMETIMES));
+            self.for_each_active(|partition| flush_if_due(partition, now));
+            self.for_each_active(|partition| partition.tell_appended(MIN_REPORT_BYTES));
         }
         if self.retention.is_due() {
-            each(broker, |partition| retain(partition, now));
+            for_each_open(broker, |partition| retain(partition, now));
         }
         if self.disks.is_due() {
-            relieve_disks(broker, &broker.in_force.load());
+            enforce_disk_usage_limit(broker, &broker.in_force.load());
         }
-        if self.room.is_due() {
-            self.look_for_room(now);
+        if self.free_space.is_due() {
+            self.check_free_space(now);
         }
         if self.recovery_points.is_due() {
-            self.sync_in_turn(now);
-            self.note_all();
+            self.sync_oldest(now);
+            self.update_all_checkpoints();
             write_checkpoints(&broker.replicas, OffsetCheckpoints::write_recovery_points);
             write_checkpoints(&broker.replicas, OffsetCheckpoints::write_written);
         }
         if self.high_watermarks.is_due() {
-            self.note_all();
+            self.update_all_checkpoints();
             write_checkpoints(&broker.replicas, OffsetCheckpoints::write_high_watermarks);
         }
         if self.log_starts.is_due() {
-            self.note_all();
+            self.update_all_checkpoints();
             write_checkpoints(&broker.replicas, OffsetCheckpoints::write_log_starts);
             write_checkpoints(&broker.replicas, OffsetCheckpoints::write_compacted);
         }
         if self.producers.is_due() {
-            each(broker, |partition| {
+            for_each_open(broker, |partition| {
                 if let Some(log) = partition.lock().log.made_mut() {
                     log.expire_producers(now);
                 }
                 Ok(())
             });
         }
-        if self.rest.is_due() {
-            self.let_rest();
+        if self.idle_check.is_due() {
+            self.release_idle();
         }
         broker.replicas.remove_deleted_dirs(now);
     }
@@ -196,108 +196,110 @@ impl<'a> Housekeeper<'a> {
     /// Starts tracking the partitions that became active, and checkpoints the written offset of the logs that requested
     /// it. The delay between two such checkpoints grows with the time that one takes, which bounds the cost with many
     /// busy logs.
-    fn take_due(&mut self) {
+    fn process_pending(&mut self) {
         let replicas = &self.broker.replicas;
         let due = replicas.maintenance().take();
         for key in due.stirred {
             if let Ok(partition) = replicas.by_id(key.0, key.1) {
-                self.stirred.insert(key, (partition, None));
+                self.active.insert(key, (partition, None));
             }
         }
         if due.unmarked.is_empty() {
             return;
         }
-        if let Some(wait) = self.next_marks.checked_duration_since(Instant::now()) {
+        if let Some(wait) = self.next_written_checkpoint.checked_duration_since(Instant::now()) {
             replicas.maintenance().pause(wait);
         }
         let began = Instant::now();
         for (topic, index) in due.unmarked {
             let Ok(partition) = replicas.by_id(topic, index) else { continue };
             match partition.mark() {
-                Ok(_) => note(&self.broker.replicas, &partition),
-                Err(fault) => failed(&self.broker.replicas, &partition, &fault),
+                Ok(_) => update_checkpoints(&self.broker.replicas, &partition),
+                Err(fault) => handle_log_error(&self.broker.replicas, &partition, &fault),
             }
         }
         write_checkpoints(&self.broker.replicas, OffsetCheckpoints::write_written);
-        self.next_marks = Instant::now() + 10 * began.elapsed();
+        self.next_written_checkpoint = Instant::now() + 10 * began.elapsed();
     }
 
     /// Checks the free space of each disk. On a full disk, deletes everything that is eligible immediately.
-    fn look_for_room(&mut self, now: TimestampMs) {
+    fn check_free_space(&mut self, now: TimestampMs) {
         let broker = self.broker;
-        let mut is_one_full = false;
+        let mut any_full = false;
         for dir in broker.replicas.dirs().iter().filter(|dir| !dir.is_offline()) {
             let Ok(space) = Space::of(dir.path()) else { continue };
-            if space.is_full(dir.room().is_full()) {
-                dir.room().ran_out(dir.path());
-                is_one_full = true;
+            if space.is_full(dir.disk_space().is_full()) {
+                dir.disk_space().mark_full(dir.path());
+                any_full = true;
             } else {
-                if dir.room().is_full() {
+                if dir.disk_space().is_full() {
                     // Checkpoint entries that could not be lowered on the full disk must be written before appends
                     // resume.
                     broker.replicas.write_lowered(dir);
                 }
-                dir.room().came_back(dir.path());
+                dir.disk_space().mark_available(dir.path());
             }
         }
         // This must follow the check above, so that space released from the reserve is not used for records.
-        tend_reserve(&broker.config.metadata_log_dir());
-        if !is_one_full {
+        maintain_reserve(&broker.config.metadata_log_dir());
+        if !any_full {
             return;
         }
-        self.handed_over.retain(|_, at| at.elapsed() < HAND_OVER_EVERY);
-        let turned_away = broker.replicas.dirs().iter().flat_map(|dir| dir.room().take_turned_away());
-        for key in turned_away.filter(|key| !self.handed_over.contains_key(key)).collect::<Vec<_>>() {
+        self.handed_over.retain(|_, at| at.elapsed() < HANDOVER_INTERVAL);
+        let rejected = broker.replicas.dirs().iter().flat_map(|dir| dir.disk_space().take_turned_away());
+        for key in rejected.filter(|key| !self.handed_over.contains_key(key)).collect::<Vec<_>>() {
             self.handed_over.insert(key, Instant::now());
             broker.hand_over(key);
         }
         for partition in broker.replicas.all() {
-            if broker.replicas.dirs().at(&partition.log_dir()).is_some_and(|dir| dir.room().is_full()) {
-                attempt(broker, &partition, &|partition: &Arc<Partition>| retain(partition, now));
+            if broker.replicas.dirs().at(&partition.log_dir()).is_some_and(|dir| dir.disk_space().is_full()) {
+                run_task(broker, &partition, &|partition: &Arc<Partition>| retain(partition, now));
             }
         }
         broker.replicas.remove_deleted_dirs(TimestampMs(i64::MAX));
     }
 
     /// Advances the recovery points of the logs that have been unsynced the longest.
-    fn sync_in_turn(&self, now: TimestampMs) {
-        let serving = self.stirred.values().map(|(partition, _)| partition).filter(|partition| !partition.is_offline());
+    fn sync_oldest(&self, now: TimestampMs) {
+        let serving = self.active.values().map(|(partition, _)| partition).filter(|partition| !partition.is_offline());
         let unsynced =
             serving.filter_map(|partition| Some((partition.lock().log.made()?.unsynced_since()?, partition)));
         for partition in longest_waiting(unsynced.collect()) {
-            attempt(self.broker, partition, &|partition: &Arc<Partition>| partition.sync(now, Log::prepare_checkpoint));
+            run_task(self.broker, partition, &|partition: &Arc<Partition>| {
+                partition.sync(now, Log::prepare_checkpoint)
+            });
         }
     }
 
-    fn each_stirred(&self, task: impl Fn(&Arc<Partition>) -> Result<(), LogError>) {
-        for (partition, _) in self.stirred.values() {
-            attempt(self.broker, partition, &task);
+    fn for_each_active(&self, task: impl Fn(&Arc<Partition>) -> Result<(), LogError>) {
+        for (partition, _) in self.active.values() {
+            run_task(self.broker, partition, &task);
         }
     }
 
     /// Updates the checkpoint entries of all active partitions.
-    fn note_all(&self) {
-        for (partition, _) in self.stirred.values() {
-            note(&self.broker.replicas, partition);
+    fn update_all_checkpoints(&self) {
+        for (partition, _) in self.active.values() {
+            update_checkpoints(&self.broker.replicas, partition);
         }
     }
 
     /// Stops tracking partitions that have become idle, once their checkpoint entries are final.
-    fn let_rest(&mut self) {
+    fn release_idle(&mut self) {
         let broker = self.broker;
-        self.stirred.retain(|_, (partition, seen)| {
+        self.active.retain(|_, (partition, seen)| {
             if partition.is_offline() {
                 return false;
             }
             match partition.rest(*seen) {
                 Ok(end) => {
                     // Update the entries after the partition became idle. Any later change reports it as active again.
-                    note(&broker.replicas, partition);
+                    update_checkpoints(&broker.replicas, partition);
                     *seen = end;
                     end.is_some()
                 }
                 Err(fault) => {
-                    failed(&broker.replicas, partition, &fault);
+                    handle_log_error(&broker.replicas, partition, &fault);
                     false
                 }
             }
@@ -308,27 +310,27 @@ impl<'a> Housekeeper<'a> {
 /// Returns the [`MAX_SYNCS_PER_ROUND`] entries that have waited longest.
 fn longest_waiting<T>(mut waiting: Vec<(TimestampMs, T)>) -> impl Iterator<Item = T> {
     waiting.sort_unstable_by_key(|(since, _)| *since);
-    waiting.into_iter().take(SYNCED_A_ROUND).map(|(_, one)| one)
+    waiting.into_iter().take(MAX_SYNCS_PER_ROUND).map(|(_, one)| one)
 }
 
 /// Runs a task on every partition with an open log. An I/O error takes only that partition's directory offline.
-fn each(broker: &Broker, task: impl Fn(&Arc<Partition>) -> Result<(), LogError>) {
+fn for_each_open(broker: &Broker, task: impl Fn(&Arc<Partition>) -> Result<(), LogError>) {
     for partition in broker.replicas.all() {
-        attempt(broker, &partition, &task);
+        run_task(broker, &partition, &task);
     }
 }
 
-fn attempt(broker: &Broker, partition: &Arc<Partition>, task: &impl Fn(&Arc<Partition>) -> Result<(), LogError>) {
+fn run_task(broker: &Broker, partition: &Arc<Partition>, task: &impl Fn(&Arc<Partition>) -> Result<(), LogError>) {
     if !partition.is_offline()
         && !partition.is_unopened()
         && let Err(fault) = task(partition)
     {
-        failed(&broker.replicas, partition, &fault);
+        handle_log_error(&broker.replicas, partition, &fault);
     }
 }
 
 /// Maintains the disk space reserved for the metadata log, and releases it when the disk is full.
-fn tend_reserve(dir: &Path) {
+fn maintain_reserve(dir: &Path) {
     let Ok(space) = Space::of(dir) else { return };
     if space.is_full(false) {
         spend_reserve(dir);
@@ -338,11 +340,11 @@ fn tend_reserve(dir: &Path) {
 }
 
 /// Handles an error from a maintenance task.
-pub(super) fn failed(replicas: &Replicas, partition: &Partition, fault: &LogError) {
+pub(super) fn handle_log_error(replicas: &Replicas, partition: &Partition, fault: &LogError) {
     if fault.is_full() {
         // The task is retried when there is free space.
         if let Some(dir) = replicas.dirs().at(&partition.log_dir()) {
-            dir.room().ran_out(dir.path());
+            dir.disk_space().mark_full(dir.path());
         }
         return;
     }
@@ -370,7 +372,7 @@ fn retain(partition: &Partition, now: TimestampMs) -> Result<(), LogError> {
 }
 
 /// Copies a partition's offsets into the checkpoints of its log directory.
-pub(super) fn note(replicas: &Replicas, partition: &Partition) {
+pub(super) fn update_checkpoints(replicas: &Replicas, partition: &Partition) {
     if partition.is_unopened() {
         return;
     }
@@ -381,14 +383,14 @@ pub(super) fn note(replicas: &Replicas, partition: &Partition) {
         return;
     }
     let Some(dir) = replicas.dirs().at(&partition.log_dir()).filter(|_| !inner.has_lost_end()) else { return };
-    let cut = inner.log.made_mut().and_then(Log::take_cut);
+    let truncated_to = inner.log.made_mut().and_then(Log::take_truncation_offset);
     let log_start = inner.log.made().map_or(Offset::ZERO, log_start_line);
     let mut checkpoints = dir.checkpoints().lock();
     checkpoints.recovery_points.set(partition.name(), inner.log.recovery_point());
     checkpoints.high_watermarks.set(partition.name(), inner.state.high_watermark());
     checkpoints.log_starts.set(partition.name(), log_start);
     checkpoints.written.set(partition.name(), inner.log.marked());
-    checkpoints.compacted_up_to(partition.name(), cut);
+    checkpoints.compacted_up_to(partition.name(), truncated_to);
 }
 
 /// Writes one checkpoint file in every directory where its entries have changed.
@@ -399,7 +401,7 @@ fn write_checkpoints(replicas: &Replicas, write: impl Fn(&mut OffsetCheckpoints,
             if !fault.is_full() {
                 error!(error = %fault, "cannot write a checkpoint file");
             }
-            replicas.judge_fault(dir, &fault);
+            replicas.handle_dir_error(dir, &fault);
         }
     }
 }
@@ -408,7 +410,7 @@ fn write_checkpoints(replicas: &Replicas, write: impl Fn(&mut OffsetCheckpoints,
 /// marker if some of its logs have not been recovered since the last unclean shutdown. Shutdown does not wait for their
 /// recovery.
 pub fn close(broker: &Broker) {
-    if broker.replicas.dirs().iter().any(|dir| dir.room().is_full()) {
+    if broker.replicas.dirs().iter().any(|dir| dir.disk_space().is_full()) {
         spend_reserve(&broker.config.metadata_log_dir());
     }
     let epoch = broker.metadata.peek().broker(broker.id).map_or(-1, |registration| registration.epoch);
@@ -418,30 +420,30 @@ pub fn close(broker: &Broker) {
 /// Closes all logs and future logs, and writes the clean shutdown markers with broker epoch `epoch`.
 pub(super) fn close_logs(mover: &Mover, epoch: i64) {
     let (replicas, now) = (&*mover.replicas, TimestampMs::now());
-    let mut unsound = HashSet::new();
+    let mut unclean = HashSet::new();
     for partition in replicas.all() {
         // An unopened log that was closed cleanly is still clean. A log that failed to open must be recovered at the
         // next start.
         if partition.is_broken() || partition.unopened().is_some_and(|unopened| !unopened.spec.clean_shutdown) {
-            unsound.insert(partition.log_dir());
+            unclean.insert(partition.log_dir());
         }
         if !partition.is_offline()
             && !partition.is_unopened()
             && let Err(fault) = partition.close_clean(now)
         {
-            unsound.insert(partition.log_dir());
-            failed(replicas, &partition, &fault);
+            unclean.insert(partition.log_dir());
+            handle_log_error(replicas, &partition, &fault);
         }
-        note(replicas, &partition);
+        update_checkpoints(replicas, &partition);
     }
-    close_copies(mover, now);
+    close_future_logs(mover, now);
     write_checkpoints(replicas, OffsetCheckpoints::write_recovery_points);
     write_checkpoints(replicas, OffsetCheckpoints::write_written);
     write_checkpoints(replicas, OffsetCheckpoints::write_high_watermarks);
     write_checkpoints(replicas, OffsetCheckpoints::write_log_starts);
     write_checkpoints(replicas, OffsetCheckpoints::write_compacted);
     for dir in replicas.dirs().iter().filter(|dir| !dir.is_offline()) {
-        if unsound.contains(dir.path()) {
+        if unclean.contains(dir.path()) {
             info!(dir = %dir.path().display(), "not writing the clean shutdown marker: some logs have not been recovered yet; recovery continues at \
                  the next start");
             continue;
@@ -453,13 +455,13 @@ pub(super) fn close_logs(mover: &Mover, epoch: i64) {
 }
 
 /// Closes the future logs. Their moves resume at the next start.
-fn close_copies(mover: &Mover, now: TimestampMs) {
+fn close_future_logs(mover: &Mover, now: TimestampMs) {
     let replicas = &mover.replicas;
     for future in replicas.futures().all() {
         let Some(dir) = replicas.dirs().at(future.log_dir()).filter(|dir| !dir.is_offline()) else { continue };
         if let Err(fault) = mover.close(&future, now) {
             error!(partition = %future.partition().name(), error = %fault, "cannot close the future log");
-            replicas.judge_fault(dir, &fault);
+            replicas.handle_dir_error(dir, &fault);
         }
     }
 }
@@ -470,10 +472,10 @@ mod tests {
 
     #[test]
     fn syncs_all_busy_logs_in_rotation() {
-        let mut synced = vec![TimestampMs(0); 3 * SYNCED_A_ROUND];
+        let mut synced = vec![TimestampMs(0); 3 * MAX_SYNCS_PER_ROUND];
         for round in 1..=3 {
             let turn: Vec<usize> = longest_waiting(synced.iter().copied().zip(0..).collect()).collect();
-            assert_eq!(turn.len(), SYNCED_A_ROUND);
+            assert_eq!(turn.len(), MAX_SYNCS_PER_ROUND);
             turn.into_iter().for_each(|log| synced[log] = TimestampMs(round));
         }
         assert!(!synced.contains(&TimestampMs(0)));

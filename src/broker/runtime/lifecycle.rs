@@ -41,7 +41,7 @@ pub struct Lifecycle {
     id: BrokerId,
     epoch: AtomicI64,
     state: watch::Sender<BrokerState>,
-    stop: AtomicBool,
+    shutdown_requested: AtomicBool,
     wake: Notify,
     /// The source of log directory failures. `None` in tests.
     replicas: Option<Arc<Replicas>>,
@@ -59,7 +59,7 @@ impl Lifecycle {
             id: BrokerId(settings.registration.broker_id),
             epoch: AtomicI64::new(-1),
             state: watch::Sender::new(BrokerState::Starting),
-            stop: AtomicBool::new(false),
+            shutdown_requested: AtomicBool::new(false),
             wake: Notify::new(),
             replicas,
         });
@@ -80,7 +80,7 @@ impl Lifecycle {
     /// Starts controlled shutdown, in which the controller moves partition leadership away, and waits for it to
     /// complete. The caller applies a timeout.
     pub async fn leave(&self) {
-        self.stop.store(true, Ordering::Release);
+        self.shutdown_requested.store(true, Ordering::Release);
         self.wake.notify_one();
         let _ = self.state.subscribe().wait_for(|state| *state == BrokerState::MayStop).await;
     }
@@ -97,11 +97,11 @@ impl Lifecycle {
             if leadership.wait_for(|now| now.leader.is_some()).await.is_err() {
                 return;
             }
-            let pause = match self.once(&settings, &controller, &metadata).await {
+            let pause = match self.send_heartbeat(&settings, &controller, &metadata).await {
                 Ok(true) => return,
                 // Skip the heartbeat interval until the broker is unfenced.
                 Ok(false) if *self.state.borrow() == BrokerState::Starting => Duration::from_millis(1),
-                Ok(false) if self.stop.load(Ordering::Acquire) => Duration::from_millis(10),
+                Ok(false) if self.shutdown_requested.load(Ordering::Acquire) => Duration::from_millis(10),
                 Ok(false) => settings.heartbeat_interval,
                 Err(refusal) => {
                     // The controller becomes active shortly after the quorum elects it, so retry soon.
@@ -133,7 +133,7 @@ impl Lifecycle {
     }
 
     /// Registers if necessary and sends one heartbeat. Returns `true` when controlled shutdown is complete.
-    async fn once(
+    async fn send_heartbeat(
         &self,
         settings: &LifecycleSettings,
         controller: &ControllerLink,
@@ -154,19 +154,19 @@ impl Lifecycle {
             broker_epoch: self.epoch(),
             current_metadata_offset: metadata.peek().offset().get(),
             want_fence: false,
-            want_shut_down: self.stop.load(Ordering::Acquire),
+            want_shut_down: self.shutdown_requested.load(Ordering::Acquire),
             cordoned_log_dirs: self.replicas.as_ref().map(|replicas| replicas.cordoned_dirs()),
             offline_log_dirs: self.replicas.as_ref().map(|replicas| replicas.failed_dirs()).unwrap_or_default(),
         };
-        let answer = controller.heartbeat(request).await?;
-        if answer.should_shut_down {
+        let response = controller.heartbeat(request).await?;
+        if response.should_shut_down {
             self.state.send_replace(BrokerState::MayStop);
             return Ok(true);
         }
-        let next = if answer.fenced { BrokerState::Starting } else { BrokerState::Running };
+        let next = if response.fenced { BrokerState::Starting } else { BrokerState::Running };
         if *self.state.borrow() != next {
             self.state.send_replace(next);
-            let fencing = if answer.fenced { "fenced" } else { "unfenced" };
+            let fencing = if response.fenced { "fenced" } else { "unfenced" };
             tracing::info!(broker = self.id.get(), state = ?next, "broker is {fencing}");
         }
         Ok(false)

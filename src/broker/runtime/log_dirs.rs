@@ -15,7 +15,7 @@ pub(crate) use self::tiered::refuse_tiered_topics;
 use super::durations::Durations;
 use super::offset_checkpoints::OffsetCheckpoints;
 use super::pending_maintenance::PartitionKey;
-use logbus_log::files::{DirKind, DirLock, MetaProperties, make_room_to_start, take_clean_shutdown};
+use logbus_log::files::{DirKind, DirLock, MetaProperties, free_space_for_startup, take_clean_shutdown};
 use logbus_log::{FoundLog, LogError, RecoverySpec, scan_log_dir};
 use logbus_model::{BrokerId, Offset, TopicPartition, Uuid};
 
@@ -50,17 +50,17 @@ pub enum LogDirError {
 
 /// Tracks whether the disk of a log directory is full.
 #[derive(Debug, Default)]
-pub struct Room {
+pub struct DiskSpace {
     is_full: AtomicBool,
     /// Time of the last "disk is full" warning, and whether it was logged for the current occurrence.
-    told: Mutex<(Option<Instant>, bool)>,
+    last_warning: Mutex<(Option<Instant>, bool)>,
     /// Partitions whose appends were rejected. Another replica may have free space for them.
     turned_away: Mutex<HashSet<PartitionKey>>,
 }
 
-impl Room {
+impl DiskSpace {
     /// Minimum interval between "disk is full" warnings. A disk may alternate between full and not full.
-    const TOLD_EVERY: Duration = Duration::from_secs(60);
+    const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
     /// Returns whether the disk is full, so that appends are rejected.
     pub fn is_full(&self) -> bool {
@@ -68,13 +68,13 @@ impl Room {
     }
 
     /// Marks the disk as full.
-    pub fn ran_out(&self, dir: &Path) {
+    pub fn mark_full(&self, dir: &Path) {
         if self.is_full.swap(true, Ordering::Relaxed) {
             return;
         }
-        let mut told = self.told.lock();
-        if told.0.is_none_or(|at| at.elapsed() >= Self::TOLD_EVERY) {
-            *told = (Some(Instant::now()), true);
+        let mut last_warning = self.last_warning.lock();
+        if last_warning.0.is_none_or(|at| at.elapsed() >= Self::WARNING_INTERVAL) {
+            *last_warning = (Some(Instant::now()), true);
             warn!(dir = %dir.display(), "the disk is full (No space left on device); rejecting appends until space is freed, reads are still \
                  served");
         }
@@ -91,8 +91,8 @@ impl Room {
     }
 
     /// Marks the disk as having free space again.
-    pub fn came_back(&self, dir: &Path) {
-        if self.is_full.swap(false, Ordering::Relaxed) && std::mem::take(&mut self.told.lock().1) {
+    pub fn mark_available(&self, dir: &Path) {
+        if self.is_full.swap(false, Ordering::Relaxed) && std::mem::take(&mut self.last_warning.lock().1) {
             info!(dir = %dir.display(), "the disk has free space again; accepting appends");
         }
     }
@@ -106,7 +106,7 @@ pub struct LogDir {
     /// The broker epoch from the clean shutdown marker. `None` after an unclean shutdown.
     clean_epoch: Option<i64>,
     offline: AtomicBool,
-    room: Arc<Room>,
+    disk_space: Arc<DiskSpace>,
     syncs: Arc<Durations>,
     partitions: AtomicUsize,
     checkpoints: Mutex<OffsetCheckpoints>,
@@ -139,7 +139,7 @@ impl LogDir {
             id: meta.directory_id.unwrap_or(Uuid::ZERO),
             clean_epoch,
             offline: AtomicBool::new(false),
-            room: Arc::default(),
+            disk_space: Arc::default(),
             syncs: Arc::default(),
             partitions: AtomicUsize::new(0),
             checkpoints: Mutex::new(OffsetCheckpoints::open(path)),
@@ -191,8 +191,8 @@ impl LogDir {
     }
 
     /// Returns the free space status of its disk.
-    pub const fn room(&self) -> &Arc<Room> {
-        &self.room
+    pub const fn disk_space(&self) -> &Arc<DiskSpace> {
+        &self.disk_space
     }
 
     /// Returns the offset checkpoints of its partitions.
@@ -315,10 +315,10 @@ impl LogDirs {
     fn open_one(path: &Path) -> Result<(LogDir, MetaProperties), LogDirError> {
         let lock = DirLock::try_acquire(path)?.ok_or_else(|| LogDirError::InUse(path.to_owned()))?;
         let meta = MetaProperties::read(path)?.ok_or_else(|| LogDirError::NotFormatted(path.to_owned()))?;
-        let is_full = make_room_to_start(path);
+        let is_full = free_space_for_startup(path);
         let dir = LogDir::open(path, &meta, lock)?;
         if is_full {
-            dir.room().ran_out(path);
+            dir.disk_space().mark_full(path);
         }
         Ok((dir, meta))
     }
@@ -350,9 +350,9 @@ impl LogDirs {
     /// partitions. Cordoned directories are used only if there is no other.
     pub fn place(&self, wanted: Option<Uuid>) -> Option<&LogDir> {
         let online = || self.dirs.iter().filter(|dir| !dir.is_offline());
-        wanted
-            .and_then(|id| online().find(|dir| dir.id == id))
-            .or_else(|| online().min_by_key(|dir| (dir.is_cordoned(), dir.room().is_full(), dir.partition_count())))
+        wanted.and_then(|id| online().find(|dir| dir.id == id)).or_else(|| {
+            online().min_by_key(|dir| (dir.is_cordoned(), dir.disk_space().is_full(), dir.partition_count()))
+        })
     }
 
     /// Returns the directory that holds a partition's unclaimed log. Kafka can leave two if it is killed at the end of
@@ -385,7 +385,7 @@ impl LogDirs {
     }
 
     /// Returns whether all configured directories are online.
-    pub fn is_whole(&self) -> bool {
+    pub fn all_online(&self) -> bool {
         self.left_out.is_empty() && !self.dirs.iter().any(LogDir::is_offline)
     }
 

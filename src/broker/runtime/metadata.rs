@@ -101,9 +101,9 @@ impl MetadataCache {
     /// the task that applies updates.
     pub fn served_up_to(&self, offset: Offset) {
         self.served.send_if_modified(|at| {
-            let moves = *at < offset;
+            let advanced = *at < offset;
             *at = offset.max(*at);
-            moves
+            advanced
         });
     }
 

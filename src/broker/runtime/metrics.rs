@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 use parking_lot::Mutex;
 
-use super::request_times::{RequestSpread, RequestTime, RequestTimes};
+use super::request_times::{RequestTime, RequestTimes, RequestTimesSnapshot};
 use logbus_model::{ErrorCode, TopicName};
 use logbus_wire::api::ApiKey;
 
@@ -56,14 +56,14 @@ pub struct Metrics {
     stripes: [Stripe; STRIPES],
     /// Behind a lock, because errors are rare and not latency-critical.
     errors: Mutex<BTreeMap<(i16, ErrorCode), u64>>,
-    refused: Mutex<BTreeMap<TopicName, Refused>>,
+    refused: Mutex<BTreeMap<TopicName, FailedRequests>>,
     /// Open connections by listener.
     connections: Mutex<BTreeMap<Arc<str>, u64>>,
 }
 
 /// Number of failed partition requests of a topic.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Refused {
+pub struct FailedRequests {
     /// Failed produce requests.
     pub produce: u64,
     /// Failed fetch requests.
@@ -76,7 +76,7 @@ pub struct MetricsSnapshot {
     /// Request counts by API, for the APIs that have received a request.
     pub requests: Vec<(ApiKey, u64)>,
     /// Request times, in the same order.
-    pub times: Vec<(ApiKey, RequestSpread)>,
+    pub times: Vec<(ApiKey, RequestTimesSnapshot)>,
     /// Error counts in responses, by API and error code.
     pub errors: Vec<(ApiKey, ErrorCode, u64)>,
     /// Bytes received on all sockets.
@@ -100,7 +100,7 @@ pub struct MetricsSnapshot {
 }
 
 impl Metrics {
-    fn mine(&self) -> &Stripe {
+    fn stripe(&self) -> &Stripe {
         static NEXT: AtomicUsize = AtomicUsize::new(0);
         thread_local! {
             static MINE: usize = NEXT.fetch_add(1, Ordering::Relaxed) % STRIPES;
@@ -111,14 +111,14 @@ impl Metrics {
 
     /// Counts a request.
     pub fn request(&self, key: ApiKey) {
-        if let Some(counter) = self.mine().requests.get(key.code() as usize) {
+        if let Some(counter) = self.stripe().requests.get(key.code() as usize) {
             counter.fetch_add(1, Ordering::Relaxed);
         }
     }
 
     /// Records the times of a completed request.
     pub fn answered(&self, api: i16, time: RequestTime) {
-        self.mine().times.add(api, time);
+        self.stripe().times.add(api, time);
     }
 
     /// Counts the errors in a response.
@@ -131,51 +131,51 @@ impl Metrics {
 
     /// Counts bytes received.
     pub fn network_bytes_in(&self, n: u64) {
-        self.mine().network_in.fetch_add(n, Ordering::Relaxed);
+        self.stripe().network_in.fetch_add(n, Ordering::Relaxed);
     }
 
     /// Counts bytes queued for sending.
     pub fn network_bytes_out(&self, n: u64) {
-        self.mine().network_out.fetch_add(n, Ordering::Relaxed);
+        self.stripe().network_out.fetch_add(n, Ordering::Relaxed);
     }
 
     /// Counts an append.
     pub fn produced(&self, bytes: u64, records: u64) {
-        let mine = self.mine();
-        mine.bytes_in.fetch_add(bytes, Ordering::Relaxed);
-        mine.records_in.fetch_add(records, Ordering::Relaxed);
+        let stripe = self.stripe();
+        stripe.bytes_in.fetch_add(bytes, Ordering::Relaxed);
+        stripe.records_in.fetch_add(records, Ordering::Relaxed);
     }
 
     /// Counts a failed partition in a produce request.
     pub fn produce_failed(&self, code: ErrorCode) {
-        self.mine().failed_produce.fetch_add(1, Ordering::Relaxed);
+        self.stripe().failed_produce.fetch_add(1, Ordering::Relaxed);
         self.errors(ApiKey::Produce.code(), [code]);
     }
 
     /// Updates the failure counts of a topic that has a partition on this broker.
-    pub fn refused_of(&self, topic: &TopicName, what: impl FnOnce(&mut Refused)) {
-        what(self.refused.lock().entry(topic.clone()).or_default());
+    pub fn refused_of(&self, topic: &TopicName, update: impl FnOnce(&mut FailedRequests)) {
+        update(self.refused.lock().entry(topic.clone()).or_default());
     }
 
     /// Returns the failure counts by topic.
-    pub fn refused(&self) -> BTreeMap<TopicName, Refused> {
+    pub fn refused(&self) -> BTreeMap<TopicName, FailedRequests> {
         self.refused.lock().clone()
     }
 
     /// Counts the record bytes of a fetch response.
     pub fn fetched(&self, bytes: u64) {
-        self.mine().bytes_out.fetch_add(bytes, Ordering::Relaxed);
+        self.stripe().bytes_out.fetch_add(bytes, Ordering::Relaxed);
     }
 
     /// Counts a failed partition in a fetch request.
     pub fn fetch_failed(&self, code: ErrorCode) {
-        self.mine().failed_fetch.fetch_add(1, Ordering::Relaxed);
+        self.stripe().failed_fetch.fetch_add(1, Ordering::Relaxed);
         self.errors(ApiKey::Fetch.code(), [code]);
     }
 
     /// Counts a new connection.
     pub fn connection_opened(&self, listener: &Arc<str>) {
-        self.mine().connections_total.fetch_add(1, Ordering::Relaxed);
+        self.stripe().connections_total.fetch_add(1, Ordering::Relaxed);
         *self.connections.lock().entry(Arc::clone(listener)).or_default() += 1;
     }
 
@@ -188,15 +188,16 @@ impl Metrics {
 
     /// Returns a snapshot of all counters.
     pub fn snapshot(&self) -> MetricsSnapshot {
-        let sum = |of: fn(&Stripe) -> &AtomicU64| self.stripes.iter().map(|s| of(s).load(Ordering::Relaxed)).sum();
+        let sum =
+            |counter: fn(&Stripe) -> &AtomicU64| self.stripes.iter().map(|s| counter(s).load(Ordering::Relaxed)).sum();
         let count = |key: &ApiKey| -> u64 {
-            let of = |s: &Stripe| s.requests.get(key.code() as usize).map_or(0, |c| c.load(Ordering::Relaxed));
-            self.stripes.iter().map(of).sum()
+            let counter = |s: &Stripe| s.requests.get(key.code() as usize).map_or(0, |c| c.load(Ordering::Relaxed));
+            self.stripes.iter().map(counter).sum()
         };
         let requests: Vec<(ApiKey, u64)> =
             ApiKey::ALL.iter().map(|key| (*key, count(key))).filter(|(_, n)| *n > 0).collect();
         let times = |key: ApiKey| {
-            let mut sum = RequestSpread::default();
+            let mut sum = RequestTimesSnapshot::default();
             self.stripes.iter().for_each(|stripe| stripe.times.read(key, &mut sum));
             (key, sum)
         };

@@ -20,7 +20,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex, MutexGuard};
 
-use super::partition::{Home, Partition};
+use super::partition::{LogDirContext, Partition};
 use logbus_log::Log;
 use logbus_model::{Offset, TopicPartition, Uuid};
 use logbus_state::moves::Move;
@@ -30,19 +30,19 @@ use logbus_state::replication::{ReplicaKey, Throttle};
 #[derive(Debug)]
 pub struct FutureReplica {
     partition: Arc<Partition>,
-    home: Arc<Home>,
+    home: Arc<LogDirContext>,
     to: Uuid,
     path: PathBuf,
     /// Whether the move has completed or was cancelled. No further steps are run.
-    over: AtomicBool,
+    finished: AtomicBool,
     end: AtomicI64,
     size: AtomicU64,
-    work: Mutex<Work>,
+    work: Mutex<MoveState>,
 }
 
 /// The state that a mover thread works on.
 #[derive(Debug)]
-struct Work {
+struct MoveState {
     moving: Move,
     /// The future log, once it is open.
     log: Option<Box<Log>>,
@@ -53,10 +53,10 @@ struct Work {
 }
 
 impl FutureReplica {
-    fn new(partition: Arc<Partition>, home: Arc<Home>, to: Uuid, path: PathBuf) -> FutureReplica {
-        let work = Mutex::new(Work { moving: Move::new(to), log: None, truncations: None, done: false });
+    fn new(partition: Arc<Partition>, home: Arc<LogDirContext>, to: Uuid, path: PathBuf) -> FutureReplica {
+        let work = Mutex::new(MoveState { moving: Move::new(to), log: None, truncations: None, done: false });
         let (over, end, size) = (AtomicBool::new(false), AtomicI64::new(0), AtomicU64::new(0));
-        FutureReplica { partition, home, to, path, over, end, size, work }
+        FutureReplica { partition, home, to, path, finished: over, end, size, work }
     }
 
     /// Returns the partition that is being moved.
@@ -91,7 +91,7 @@ impl FutureReplica {
 
     /// Returns whether the move has completed or was cancelled.
     pub fn is_over(&self) -> bool {
-        self.over.load(Ordering::Acquire)
+        self.finished.load(Ordering::Acquire)
     }
 
     /// Waits for the running step and closes the future log. Returns the state of the move and the future log's end
@@ -103,18 +103,18 @@ impl FutureReplica {
         (!was_done).then(|| (work.moving.clone(), self.end()))
     }
 
-    fn show(&self, log: &Log) {
+    fn publish_progress(&self, log: &Log) {
         self.end.store(log.end_offset().get(), Ordering::Relaxed);
         self.size.store(log.size(), Ordering::Relaxed);
     }
 }
 
 #[derive(Debug, Default)]
-struct Desk {
+struct MoveQueue {
     moves: HashMap<ReplicaKey, Arc<FutureReplica>>,
     /// Scheduled steps by due time. The sequence number breaks ties.
     queue: BTreeMap<(Instant, u64), Arc<FutureReplica>>,
-    numbers: u64,
+    sequence: u64,
     /// Preferred directories for replicas that do not exist here yet (`LogManager.preferredLogDirs`).
     preferred: HashMap<TopicPartition, Uuid>,
     stopping: bool,
@@ -122,8 +122,8 @@ struct Desk {
 
 /// The future replicas of this broker.
 #[derive(Debug, Default)]
-pub struct Futures {
-    desk: Mutex<Desk>,
+pub struct FutureReplicas {
+    moves: Mutex<MoveQueue>,
     due: Condvar,
     /// `replica.alter.log.dirs.io.max.bytes.per.second`.
     throttle: Mutex<Throttle>,
@@ -131,7 +131,7 @@ pub struct Futures {
     changes: Mutex<()>,
 }
 
-impl Futures {
+impl FutureReplicas {
     /// Takes the lock that must be held to start or cancel a move.
     pub fn change(&self) -> MutexGuard<'_, ()> {
         self.changes.lock()
@@ -144,80 +144,80 @@ impl Futures {
 
     /// Returns the future replica of a replica, if it has one.
     pub fn of(&self, key: ReplicaKey) -> Option<Arc<FutureReplica>> {
-        self.desk.lock().moves.get(&key).cloned()
+        self.moves.lock().moves.get(&key).cloned()
     }
 
     /// Returns all future replicas.
     pub fn all(&self) -> Vec<Arc<FutureReplica>> {
-        self.desk.lock().moves.values().cloned().collect()
+        self.moves.lock().moves.values().cloned().collect()
     }
 
     /// Starts or resumes a move, with the future log in `path`.
-    pub fn begin(&self, partition: Arc<Partition>, home: Arc<Home>, to: Uuid, path: PathBuf) {
+    pub fn begin(&self, partition: Arc<Partition>, home: Arc<LogDirContext>, to: Uuid, path: PathBuf) {
         let key = partition.replica_key();
         let future = Arc::new(FutureReplica::new(partition, home, to, path));
-        self.desk.lock().moves.insert(key, Arc::clone(&future));
-        self.again(future, Duration::ZERO);
+        self.moves.lock().moves.insert(key, Arc::clone(&future));
+        self.schedule(future, Duration::ZERO);
     }
 
     /// Stops scheduling steps for a move. A step that is already running may still finish.
     pub fn forget(&self, key: ReplicaKey) -> Option<Arc<FutureReplica>> {
-        let gone = self.desk.lock().moves.remove(&key)?;
-        gone.over.store(true, Ordering::Release);
-        Some(gone)
+        let future = self.moves.lock().moves.remove(&key)?;
+        future.finished.store(true, Ordering::Release);
+        Some(future)
     }
 
     /// Schedules an immediate step, because the replica's metadata has changed.
     pub fn nudge(&self, key: ReplicaKey) {
         if let Some(future) = self.of(key) {
-            self.again(future, Duration::ZERO);
+            self.schedule(future, Duration::ZERO);
         }
     }
 
     /// Records the preferred directory for a replica that may be created later.
     pub fn prefer(&self, name: TopicPartition, dir: Uuid) {
-        self.desk.lock().preferred.insert(name, dir);
+        self.moves.lock().preferred.insert(name, dir);
     }
 
     /// Removes and returns the preferred directory of a new replica.
     pub fn take_preferred(&self, name: &TopicPartition) -> Option<Uuid> {
-        self.desk.lock().preferred.remove(name)
+        self.moves.lock().preferred.remove(name)
     }
 
     /// Signals shutdown and wakes the mover threads.
     pub fn stop(&self) {
-        self.desk.lock().stopping = true;
+        self.moves.lock().stopping = true;
         self.due.notify_all();
     }
 
     /// Waits for the next move that is due. Returns `None` on shutdown.
     fn next(&self) -> Option<Arc<FutureReplica>> {
-        let mut desk = self.desk.lock();
+        let mut moves = self.moves.lock();
         loop {
-            if desk.stopping {
+            if moves.stopping {
                 return None;
             }
-            match desk.queue.first_key_value().map(|(key, _)| *key) {
+            match moves.queue.first_key_value().map(|(key, _)| *key) {
                 Some((due, _)) if due <= Instant::now() => {
-                    let (_, future) = desk.queue.pop_first()?;
+                    let (_, future) = moves.queue.pop_first()?;
                     if !future.is_over() {
                         return Some(future);
                     }
                 }
-                Some((due, _)) => drop(self.due.wait_until(&mut desk, due)),
-                None => self.due.wait(&mut desk),
+                Some((due, _)) => drop(self.due.wait_until(&mut moves, due)),
+                None => self.due.wait(&mut moves),
             }
         }
     }
 
     /// Schedules the next step of a move after `delay`.
-    fn again(&self, future: Arc<FutureReplica>, pause: Duration) {
-        let mut desk = self.desk.lock();
-        desk.numbers += 1;
-        let at = (Instant::now() + pause, desk.numbers);
-        desk.queue.retain(|_, queued| !Arc::ptr_eq(queued, &future));
-        desk.queue.insert(at, future);
-        drop(desk);
+    fn schedule(&self, future: Arc<FutureReplica>, delay: Duration) {
+        let mut moves = self.moves.lock();
+        moves.sequence += 1;
+        let at = (Instant::now() + delay, moves.sequence);
+        moves.queue.retain(|_, queued| !Arc::ptr_eq(queued, &future));
+        moves.queue.insert(at, future);
+        drop(moves);
         self.due.notify_one();
     }
 }

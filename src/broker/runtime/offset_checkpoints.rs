@@ -23,7 +23,7 @@ pub struct CheckpointedOffsets {
 }
 
 impl CheckpointedOffsets {
-    fn of(offsets: BTreeMap<TopicPartition, Offset>) -> CheckpointedOffsets {
+    fn new(offsets: BTreeMap<TopicPartition, Offset>) -> CheckpointedOffsets {
         CheckpointedOffsets { offsets, changed: false, lowered: false }
     }
 
@@ -53,9 +53,9 @@ impl CheckpointedOffsets {
         self.set(name, self.get(name).min(limit));
     }
 
-    fn retain(&mut self, held: &impl Fn(&TopicPartition) -> bool) {
+    fn retain(&mut self, is_hosted: &impl Fn(&TopicPartition) -> bool) {
         let before = self.offsets.len();
-        self.offsets.retain(|name, _| held(name));
+        self.offsets.retain(|name, _| is_hosted(name));
         self.lowered |= self.offsets.len() != before;
         self.changed |= self.lowered;
     }
@@ -93,7 +93,7 @@ impl OffsetCheckpoints {
     pub fn open(dir: &Path) -> OffsetCheckpoints {
         let read = |name: &str| {
             let read = read_offsets(&dir.join(name));
-            CheckpointedOffsets::of(
+            CheckpointedOffsets::new(
                 read.inspect_err(|fault| warn!(error = %fault, "ignoring unreadable checkpoint file"))
                     .unwrap_or_default(),
             )
@@ -102,7 +102,7 @@ impl OffsetCheckpoints {
             recovery_points: read(RECOVERY_POINT_CHECKPOINT),
             high_watermarks: read(REPLICATION_OFFSET_CHECKPOINT),
             log_starts: read(LOG_START_OFFSET_CHECKPOINT),
-            written: CheckpointedOffsets::of(read_written(dir)),
+            written: CheckpointedOffsets::new(read_written(dir)),
             compacted: read(CLEANER_OFFSET_CHECKPOINT),
         }
     }
@@ -113,8 +113,8 @@ impl OffsetCheckpoints {
     }
 
     /// Keeps only the entries of the partitions for which `is_hosted` returns `true`.
-    pub fn retain(&mut self, held: impl Fn(&TopicPartition) -> bool) {
-        self.all().into_iter().for_each(|checkpoint| checkpoint.retain(&held));
+    pub fn retain(&mut self, is_hosted: impl Fn(&TopicPartition) -> bool) {
+        self.all().into_iter().for_each(|checkpoint| checkpoint.retain(&is_hosted));
     }
 
     fn all(&mut self) -> [&mut CheckpointedOffsets; 5] {
@@ -124,9 +124,9 @@ impl OffsetCheckpoints {
 
     /// Returns the offset up to which a log is compacted. If the log was truncated, first lowers the entry to
     /// `truncated_to`.
-    pub fn compacted_up_to(&mut self, name: &TopicPartition, cut: Option<Offset>) -> Offset {
-        if let Some(cut) = cut.filter(|cut| *cut < self.compacted.get(name)) {
-            self.compacted.set(name, cut);
+    pub fn compacted_up_to(&mut self, name: &TopicPartition, truncated_to: Option<Offset>) -> Offset {
+        if let Some(truncated_to) = truncated_to.filter(|truncated_to| *truncated_to < self.compacted.get(name)) {
+            self.compacted.set(name, truncated_to);
         }
         self.compacted.get(name)
     }
@@ -134,13 +134,13 @@ impl OffsetCheckpoints {
     /// Lowers a partition's entries to match its log, after the log was opened or truncated.
     pub(crate) fn lower_to(&mut self, name: &TopicPartition, log: &mut Log) {
         let end = log.end_offset();
-        self.compacted.lower(name, log.take_cut().map_or(end, |cut| cut.min(end)));
+        self.compacted.lower(name, log.take_truncation_offset().map_or(end, |cut| cut.min(end)));
         // If all segments were lost, the other entries are the only record of where the log ended.
         if log.lost_end() <= end {
             self.recovery_points.lower(name, log.recovery_point());
             self.high_watermarks.lower(name, end);
             self.log_starts.lower(name, log.start_offset());
-            self.written.lower(name, log.marked());
+            self.written.lower(name, log.written_offset());
         }
     }
 

@@ -8,7 +8,7 @@ use logbus_wire::api::ApiKey;
 
 /// The role that a listener serves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Face {
+pub enum ListenerRole {
     /// A broker listener, used by clients.
     Broker,
     /// A controller listener, used by brokers, other controllers and `--bootstrap-controller`.
@@ -27,7 +27,7 @@ pub struct Origin {
     /// The listener name. Responses give the brokers' endpoints for this listener.
     pub listener: Arc<str>,
     /// The role of the listener.
-    pub face: Face,
+    pub face: ListenerRole,
     /// Whether the request comes from this process, and so needs no authentication or authorization.
     pub is_own: bool,
     /// The API of the request, for the audit log.
@@ -36,7 +36,7 @@ pub struct Origin {
 
 impl Origin {
     /// Sets the API of the current request. Requests already in flight keep their value.
-    pub fn names(this: &mut Arc<Origin>, api: ApiKey) {
+    pub fn set_api(this: &mut Arc<Origin>, api: ApiKey) {
         if this.api != Some(api) {
             Arc::make_mut(this).api = Some(api);
         }
@@ -47,7 +47,7 @@ impl Origin {
     /// Returns whether client quotas apply. They do not apply on a controller listener, where throttling could get a
     /// node fenced.
     pub fn is_client(&self) -> bool {
-        !self.is_own && self.face == Face::Broker
+        !self.is_own && self.face == ListenerRole::Broker
     }
 }
 
@@ -63,7 +63,7 @@ pub struct Requester {
 #[cfg(test)]
 impl Requester {
     /// Returns the requester of internal requests.
-    pub(crate) fn own() -> Requester {
+    pub(crate) fn internal() -> Requester {
         Requester { principal: Principal::anonymous(), client: None }
     }
 }
@@ -71,9 +71,9 @@ impl Requester {
 #[cfg(test)]
 impl Origin {
     /// Returns an anonymous client.
-    pub(crate) fn someone() -> Origin {
+    pub(crate) fn anonymous() -> Origin {
         let (principal, peer) = (Principal::anonymous(), ([127, 0, 0, 1], 9).into());
-        let (listener, face) = ("PLAINTEXT".into(), Face::Broker);
+        let (listener, face) = ("PLAINTEXT".into(), ListenerRole::Broker);
         Origin { principal, client_id: None, peer, listener, face, is_own: false, api: None }
     }
 }

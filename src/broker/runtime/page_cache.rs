@@ -15,26 +15,26 @@ use logbus_log::CachedRange;
 /// Divisor of total memory that gives the default limit when the host reclaims free memory. Reusing a recently freed
 /// page costs the guest a fifth as much as getting one from the host. A smaller limit saves nothing more once the cache
 /// is full, and leaves less for consumers that lag slightly.
-const PART_WHERE_THE_HOST_TAKES_BACK: u64 = 4;
+const DEFAULT_LIMIT_DIVISOR: u64 = 4;
 /// Divisor of the limit that gives the share of lagging consumers. It is small because they read everything only once.
-const PART_FOR_READERS: u64 = 16;
+const READ_SHARE_DIVISOR: u64 = 16;
 /// Divisor of the limit that gives the size of the second eviction queue. Most of its pages are already evicted, so it
 /// wastes little of the limit.
-const PART_GOING: u64 = 16;
+const EVICTING_SHARE_DIVISOR: u64 = 16;
 /// Minimum size of the second eviction queue, capped at half of the limit. With a small limit, pages are still dirty at
 /// their first eviction.
-const GOING_AT_LEAST: u64 = 256 << 20;
+const MIN_EVICTING_BYTES: u64 = 256 << 20;
 /// The virtio device id of a memory balloon, and the feature bit for free page reporting (`VIRTIO_BALLOON_F_REPORTING`,
 /// Virtio 1.2 §5.5.3).
 const BALLOON: &str = "0x0005";
 const REPORTS_FREE_PAGES: usize = 5;
 
 /// Returns the limit for a value of `log.cache.bytes`. With -1, there is a limit only if the host reclaims free memory.
-pub fn bound(setting: i64, host_takes_back: bool, memory: u64) -> Option<u64> {
+pub fn bound(setting: i64, host_reclaims: bool, memory: u64) -> Option<u64> {
     match u64::try_from(setting) {
         Ok(0) => None,
         Ok(bytes) => Some(bytes),
-        Err(_) => host_takes_back.then_some(memory / PART_WHERE_THE_HOST_TAKES_BACK),
+        Err(_) => host_reclaims.then_some(memory / DEFAULT_LIMIT_DIVISOR),
     }
 }
 
@@ -55,18 +55,18 @@ pub fn host_takes_back_free_memory(devices: &Path) -> bool {
 
 /// Number of bytes that a partition appends before it reports them to the page cache limit. This keeps calls rare and
 /// disk writes large.
-pub const TELL_EVERY: u64 = 4 << 20;
+pub const REPORT_BYTES: u64 = 4 << 20;
 /// Minimum number of appended bytes that periodic maintenance reports for a slow partition.
-pub const TELL_SOMETIMES: u64 = 64 << 10;
+pub const MIN_REPORT_BYTES: u64 = 64 << 10;
 
 /// Tracks cached ranges in FIFO order and evicts the oldest ones.
 #[derive(Debug)]
 pub struct PageCacheBound {
-    worker: Workers<CameIn>,
+    worker: Workers<CacheEvent>,
 }
 
 /// How a range entered the page cache.
-enum CameIn {
+enum CacheEvent {
     /// It was appended, and may not be on disk yet.
     Written(CachedRange),
     /// It was read from disk.
@@ -76,55 +76,60 @@ enum CameIn {
 /// A size-limited queue of ranges, oldest first.
 #[derive(Debug)]
 struct Fifo {
-    most: u64,
+    max_bytes: u64,
     bytes: u64,
     ranges: VecDeque<CachedRange>,
 }
 
 impl Fifo {
-    const fn new(most: u64) -> Fifo {
-        Fifo { most, bytes: 0, ranges: VecDeque::new() }
+    const fn new(max_bytes: u64) -> Fifo {
+        Fifo { max_bytes, bytes: 0, ranges: VecDeque::new() }
     }
 
     /// Adds a range and returns the oldest ranges that no longer fit.
     fn push(&mut self, range: CachedRange) -> Vec<CachedRange> {
         self.bytes += range.len();
         self.ranges.push_back(range);
-        let mut over = Vec::new();
-        while self.bytes > self.most
+        let mut evicted = Vec::new();
+        while self.bytes > self.max_bytes
             && let Some(oldest) = self.ranges.pop_front()
         {
             self.bytes -= oldest.len();
-            over.push(oldest);
+            evicted.push(oldest);
         }
-        over
+        evicted
     }
 }
 
 /// The ranges that are kept in the page cache.
 #[derive(Debug)]
-struct Kept {
+struct CachedRanges {
     read: Fifo,
     written: Fifo,
     /// Ranges to evict a second time, because a busy disk may not have written their pages by the first eviction.
-    going: Fifo,
+    evicting: Fifo,
 }
 
-impl Kept {
-    fn new(bytes: u64) -> Kept {
-        let (for_readers, again) = (bytes / PART_FOR_READERS, (bytes / PART_GOING).max(GOING_AT_LEAST).min(bytes / 2));
-        Kept { read: Fifo::new(for_readers), written: Fifo::new(bytes - for_readers - again), going: Fifo::new(again) }
+impl CachedRanges {
+    fn new(bytes: u64) -> CachedRanges {
+        let (for_readers, evicting_bytes) =
+            (bytes / READ_SHARE_DIVISOR, (bytes / EVICTING_SHARE_DIVISOR).max(MIN_EVICTING_BYTES).min(bytes / 2));
+        CachedRanges {
+            read: Fifo::new(for_readers),
+            written: Fifo::new(bytes - for_readers - evicting_bytes),
+            evicting: Fifo::new(evicting_bytes),
+        }
     }
 
-    fn take(&mut self, came_in: CameIn) {
-        match came_in {
-            CameIn::Read(range) => self.read.push(range).iter().for_each(CachedRange::release),
-            CameIn::Written(range) => {
+    fn record(&mut self, event: CacheEvent) {
+        match event {
+            CacheEvent::Read(range) => self.read.push(range).iter().for_each(CachedRange::release),
+            CacheEvent::Written(range) => {
                 // Do not start writeback yet: the advice that starts it also drops the pages that a fast disk has
                 // already written.
                 for range in self.written.push(range) {
                     range.release();
-                    self.going.push(range).iter().for_each(CachedRange::release);
+                    self.evicting.push(range).iter().for_each(CachedRange::release);
                 }
             }
         }
@@ -134,21 +139,21 @@ impl Kept {
 impl PageCacheBound {
     /// Creates a limit that keeps at most `bytes` of the reported ranges cached.
     pub fn new(bytes: u64) -> PageCacheBound {
-        let kept = Mutex::new(Kept::new(bytes));
+        let kept = Mutex::new(CachedRanges::new(bytes));
         // A single thread preserves the order.
-        PageCacheBound { worker: Workers::new(1, move |came_in| kept.lock().take(came_in)) }
+        PageCacheBound { worker: Workers::new(1, move |came_in| kept.lock().record(came_in)) }
     }
 
     /// Records appended ranges.
     pub fn written(&self, ranges: impl IntoIterator<Item = CachedRange>) {
         for range in ranges.into_iter().filter(|range| !range.is_empty()) {
-            self.worker.submit("page-cache", CameIn::Written(range));
+            self.worker.submit("page-cache", CacheEvent::Written(range));
         }
     }
 
     /// Records a range that is being read from disk.
     pub fn read(&self, range: CachedRange) {
-        self.worker.submit("page-cache", CameIn::Read(range));
+        self.worker.submit("page-cache", CacheEvent::Read(range));
     }
 }
 
@@ -220,11 +225,11 @@ mod tests {
     fn evicts_only_pages_over_the_limit() {
         // Use the source tree, because the temporary directory may be a tmpfs, whose pages are never evicted.
         let file = Arc::new(tempfile::tempfile_in(env!("CARGO_MANIFEST_DIR")).unwrap());
-        std::os::unix::fs::FileExt::write_all_at(&*file, &vec![7; 5 * TELL_EVERY as usize], 0).unwrap();
+        std::os::unix::fs::FileExt::write_all_at(&*file, &vec![7; 5 * REPORT_BYTES as usize], 0).unwrap();
         file.sync_data().unwrap();
-        let ranges: Vec<FileSlice> = (0..5).map(|n| slice(&file, n * TELL_EVERY, TELL_EVERY as usize)).collect();
-        let mut kept = Kept::new(3 * TELL_EVERY * PART_FOR_READERS);
-        ranges.iter().for_each(|range| kept.take(CameIn::Read(range.into())));
+        let ranges: Vec<FileSlice> = (0..5).map(|n| slice(&file, n * REPORT_BYTES, REPORT_BYTES as usize)).collect();
+        let mut kept = CachedRanges::new(3 * REPORT_BYTES * READ_SHARE_DIVISOR);
+        ranges.iter().for_each(|range| kept.record(CacheEvent::Read(range.into())));
         // Check from the end, so that read-ahead only affects ranges that were already checked.
         let kept: Vec<bool> = ranges.iter().rev().map(|range| read_from_disk(range) == 0).collect();
         assert_eq!(kept, [true, true, true, false, false]);
@@ -233,13 +238,13 @@ mod tests {
     #[test]
     fn keeps_clean_pages_within_the_limit() {
         let file = Arc::new(tempfile::tempfile_in(env!("CARGO_MANIFEST_DIR")).unwrap());
-        let mut kept = Kept::new(100 * TELL_EVERY);
-        let ranges: Vec<FileSlice> = (0..4).map(|n| slice(&file, n * TELL_EVERY, TELL_EVERY as usize)).collect();
+        let mut kept = CachedRanges::new(100 * REPORT_BYTES);
+        let ranges: Vec<FileSlice> = (0..4).map(|n| slice(&file, n * REPORT_BYTES, REPORT_BYTES as usize)).collect();
         for range in &ranges {
             std::os::unix::fs::FileExt::write_all_at(&*file, &vec![7; range.len], range.position).unwrap();
             // With a fast disk or `flush.messages`, the pages are already clean when they are reported.
             file.sync_data().unwrap();
-            kept.take(CameIn::Written(range.into()));
+            kept.record(CacheEvent::Written(range.into()));
         }
         assert!(ranges.iter().all(|range| read_from_disk(range) == 0), "the tail of the log is still cached");
     }
@@ -248,11 +253,11 @@ mod tests {
     fn tracks_written_and_read_ranges_separately() {
         let file = Arc::new(tempfile::tempfile().unwrap());
         let range = |len| CachedRange::from(&slice(&file, 0, len));
-        let mut kept = Kept::new(1600);
-        (0..100).for_each(|_| kept.take(CameIn::Written(range(50))));
-        assert_eq!((kept.written.bytes, kept.going.bytes, kept.read.bytes), (700, 800, 0));
-        (0..100).for_each(|_| kept.take(CameIn::Read(range(50))));
-        let kept = (kept.written.bytes, kept.going.bytes, kept.read.bytes);
+        let mut kept = CachedRanges::new(1600);
+        (0..100).for_each(|_| kept.record(CacheEvent::Written(range(50))));
+        assert_eq!((kept.written.bytes, kept.evicting.bytes, kept.read.bytes), (700, 800, 0));
+        (0..100).for_each(|_| kept.record(CacheEvent::Read(range(50))));
+        let kept = (kept.written.bytes, kept.evicting.bytes, kept.read.bytes);
         assert_eq!(kept, (700, 800, 100), "a lagging consumer does not evict the tail");
     }
 }

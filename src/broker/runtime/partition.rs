@@ -9,21 +9,21 @@ use parking_lot::{Condvar, Mutex, MutexGuard};
 use tokio::sync::oneshot;
 use tracing::error;
 
-use self::batched_append::LeftBatch;
+use self::batched_append::QueuedBatch;
 use self::combine::Combiner;
-use self::condition::{Condition, CurrentCondition, Event};
+use self::condition::{AtomicCondition, Condition, Event};
 pub use self::config::PartitionConfig;
-pub use self::following::{Followed, LeaderAnswer};
+pub use self::following::{FollowerOutcome, LeaderResponse};
 pub use self::log::PartitionLog;
-pub use self::moving::{COPIED_AT_ONCE, CopyError, Look, Swapped};
-pub(crate) use self::opening::off_the_worker;
-pub use self::read::{FetchWait, FollowerRead, ReadAnswer, ReadRequest};
-use self::times::Belief;
+pub use self::moving::{COPIED_AT_ONCE, CopyError, MoveProgress, Swapped};
+pub(crate) use self::opening::run_blocking;
+pub use self::read::{FetchWait, FollowerRead, ReadRequest, ReadResult};
+use self::timestamps::TimestampTrust;
 pub use self::traffic::Traffic;
 use super::durations::Durations;
 use super::flusher::Flusher;
 use super::isr_proposals::IsrProposals;
-use super::log_dirs::Room;
+use super::log_dirs::DiskSpace;
 use super::page_cache::PageCacheBound;
 use super::pending_maintenance::{PartitionKey, PendingMaintenance};
 use super::waiters::{Settled, Waiters};
@@ -31,7 +31,7 @@ use logbus_log::files::TopicIds;
 use logbus_log::{LogError, RecoverySpec};
 use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset, TimestampMs, TopicPartition, Uuid};
 use logbus_state::group_commit::GroupCommit;
-use logbus_state::partition::{Assigned, Assignment, PartitionState, TurnedAway, Verifications};
+use logbus_state::partition::{Assigned, Assignment, PartitionState, RejectedBatches, Verifications};
 use logbus_state::produce::ProduceRefusal;
 
 mod appending;
@@ -43,13 +43,13 @@ mod following;
 mod inner;
 mod leading;
 mod log;
+mod maintenance;
 mod moving;
 mod opening;
 mod read;
-mod times;
+mod timestamps;
 mod traffic;
 mod transactional;
-mod upkeep;
 
 #[cfg(test)]
 mod tests;
@@ -108,13 +108,13 @@ pub enum LogPresence {
 
 /// The log directory of a partition and its services, shared by all partitions in that directory.
 #[derive(Debug)]
-pub struct Home {
+pub struct LogDirContext {
     /// The log directory (`log.dirs` entry).
     pub log_dir: Arc<Path>,
     /// Syncs appends that must be durable.
     pub flusher: Arc<Flusher>,
     /// Free space status of the disk.
-    pub room: Arc<Room>,
+    pub room: Arc<DiskSpace>,
     /// Sync latencies in this directory.
     pub syncs: Arc<Durations>,
     /// Writes the topic id into the directories of new logs.
@@ -134,12 +134,12 @@ pub struct Background {
 
 /// Per-partition client state: traffic counters, and what is known about batches that are yet to arrive.
 #[derive(Debug, Default)]
-struct Clients {
+struct ClientState {
     traffic: Traffic,
     /// Verifications of transactions that were not open here when their coordinator was queried.
     verifications: Verifications,
     /// Rejected batches that their producers will retry.
-    turned_away: TurnedAway,
+    rejected: RejectedBatches,
 }
 
 /// The state behind the partition lock.
@@ -155,10 +155,10 @@ pub struct Inner {
     waiters: Waiters,
     unopened: Option<Box<Unopened>>,
     /// Whether the leader advanced the log start offset and it has not been checkpointed yet.
-    start_raised: bool,
-    stirred: bool,
-    asked_for_mark: bool,
-    clients: Option<Box<Clients>>,
+    log_start_advanced: bool,
+    is_active: bool,
+    mark_requested: bool,
+    clients: Option<Box<ClientState>>,
 }
 
 /// A partition hosted by this broker. Its log is opened on first use.
@@ -168,11 +168,11 @@ pub struct Partition {
     topic_id: Uuid,
     background: Arc<Background>,
     /// Replaced under `syncing` and `inner` when a move to another log directory completes.
-    home: ArcSwap<Home>,
+    home: ArcSwap<LogDirContext>,
     /// Whether the partition is online.
-    condition: CurrentCondition,
+    condition: AtomicCondition,
     /// Whether its directory has the topic id.
-    identified: AtomicBool,
+    has_topic_id: AtomicBool,
     /// Held while the log is opened, so that only one caller opens it.
     opening: Mutex<()>,
     /// Held for the whole of a sync. The kernel reports a failed write only once, so with two concurrent syncs one
@@ -183,9 +183,9 @@ pub struct Partition {
     /// A lock-free copy of the topic's config, so that batches can be validated while others are written.
     config: ArcSwap<PartitionConfig>,
     /// Selects the task that appends produced batches. Acquired before `inner`, and held across several locks of it.
-    combiner: Combiner<LeftBatch>,
+    combiner: Combiner<QueuedBatch>,
     /// Whether the timestamps in producers' batch headers are trusted.
-    belief: Belief,
+    timestamp_trust: TimestampTrust,
     inner: Mutex<Inner>,
 }
 
@@ -197,7 +197,7 @@ impl Partition {
         presence: LogPresence,
         state: PartitionState,
         config: Arc<PartitionConfig>,
-        home: Arc<Home>,
+        home: Arc<LogDirContext>,
         background: Arc<Background>,
     ) -> Partition {
         let unopened = match presence {
@@ -205,7 +205,7 @@ impl Partition {
             LogPresence::OnDisk(unopened) => Some(Box::new(unopened)),
         };
         let log = PartitionLog::new(Arc::clone(&home.log_dir), name.clone(), Arc::clone(&config.log), Offset::ZERO);
-        let condition = if unopened.is_some() { Condition::Unopened } else { Condition::Serves };
+        let condition = if unopened.is_some() { Condition::Unopened } else { Condition::Online };
         let current = ArcSwap::new(Arc::clone(&config));
         let mut inner = Inner {
             log,
@@ -214,27 +214,27 @@ impl Partition {
             commits: GroupCommit::default(),
             waiters: Waiters::default(),
             unopened,
-            start_raised: false,
-            stirred: false,
-            asked_for_mark: false,
+            log_start_advanced: false,
+            is_active: false,
+            mark_requested: false,
             clients: None,
         };
         if inner.unopened.is_none() {
-            inner.settle(TimestampMs::steady());
+            inner.init_state(TimestampMs::steady());
         }
         Partition {
             name,
             topic_id,
             background,
             home: ArcSwap::new(home),
-            condition: CurrentCondition::new(condition),
-            identified: AtomicBool::new(false),
+            condition: AtomicCondition::new(condition),
+            has_topic_id: AtomicBool::new(false),
             opening: Mutex::new(()),
             syncing: Mutex::new(()),
             gathered: Condvar::new(),
             config: current,
             combiner: Combiner::default(),
-            belief: Belief::default(),
+            timestamp_trust: TimestampTrust::default(),
             inner: Mutex::new(inner),
         }
     }
@@ -276,7 +276,7 @@ impl Partition {
                 return inner;
             }
             drop(inner);
-            off_the_worker(|| self.open());
+            run_blocking(|| self.open());
         }
     }
 
@@ -305,7 +305,7 @@ impl Partition {
     /// Returns whether the partition is offline.
     #[inline]
     pub fn is_offline(&self) -> bool {
-        self.condition.get().is_out()
+        self.condition.get().is_offline()
     }
 
     /// Returns whether the partition is offline because it was deleted or reassigned, and not because of a disk
@@ -322,21 +322,21 @@ impl Partition {
     /// Marks the partition as removed, so that its log is no longer opened. Returns whether the log is being opened
     /// right now, which can take long for a large log. [`Partition::go_offline_with`] waits for that to finish.
     pub fn begin_to_go(&self) -> bool {
-        self.condition.take(Event::Went);
+        self.condition.apply(Event::Removed);
         self.opening.try_lock().is_none()
     }
 
     /// Takes the partition offline, for example because it was deleted or reassigned. All waiters fail with `error`.
     pub fn go_offline_with(&self, error: ErrorCode) {
-        let goes = error != ErrorCode::KafkaStorageError;
-        let before = self.condition.take(if goes { Event::Went } else { Event::DiskFailed });
+        let is_removed = error != ErrorCode::KafkaStorageError;
+        let before = self.condition.apply(if is_removed { Event::Removed } else { Event::DiskFailed });
         // Wait for a concurrent open, because the log's files may be renamed after this call.
-        let _opened = goes.then(|| self.opening.lock());
-        if !before.is_out() || goes {
+        let _opened = is_removed.then(|| self.opening.lock());
+        if !before.is_offline() || is_removed {
             // Appends check the flag under this lock, so all current waiters are failed and no new ones can be added.
             let mut inner = self.inner.lock();
             inner.waiters.fail(error);
-            if let Some(log) = inner.log.made_mut().filter(|_| goes) {
+            if let Some(log) = inner.log.made_mut().filter(|_| is_removed) {
                 // Maintenance tasks that still hold the partition would otherwise write to its files by path.
                 log.retire();
             }
@@ -352,7 +352,7 @@ impl Partition {
     pub fn check_online(&self) -> Result<(), ErrorCode> {
         loop {
             return match self.condition.get() {
-                Condition::Serves => Ok(()),
+                Condition::Online => Ok(()),
                 Condition::Unopened => {
                     drop(self.lock());
                     continue;
@@ -373,7 +373,7 @@ impl Partition {
         let now = TimestampMs::steady();
         let mut inner = self.inner.lock();
         let epoch = assignment.leader_epoch;
-        let led = inner.state.is_leader();
+        let was_leader = inner.state.is_leader();
         if inner.unopened.is_some() {
             // The log end offset and the leader epoch are set when the log is opened.
             inner.state.assign(assignment, Offset::ZERO, now);
@@ -381,19 +381,19 @@ impl Partition {
         }
         if inner.has_lost_end() && inner.state.leads_in(&assignment) {
             let lost_end = inner.log.lost_end();
-            self.go_on_behind(&mut inner, lost_end)?;
+            self.resume_after_lost_end(&mut inner, lost_end)?;
         }
         let end = inner.log.end_offset();
         let assigned = inner.state.assign(assignment, end, now);
         if assigned == Assigned::Leads {
             inner.log.begin_epoch(epoch)?;
         }
-        if led && !inner.state.is_leader() {
+        if was_leader && !inner.state.is_leader() {
             inner.waiters.fail(ErrorCode::NotLeaderOrFollower);
         } else if matches!(assigned, Assigned::Leads | Assigned::Follows) {
             inner.waiters.wake_fetches();
         }
-        inner.after_move(0, now);
+        inner.maybe_advance_high_watermark(0, now);
         Ok(())
     }
 
@@ -405,35 +405,35 @@ impl Partition {
         let lowers_min_isr = config.min_insync < inner.config.min_insync;
         inner.config = config;
         if lowers_min_isr && inner.unopened.is_none() && !self.is_offline() {
-            inner.after_move(0, TimestampMs::steady());
-            self.stir(&mut inner);
+            inner.maybe_advance_high_watermark(0, TimestampMs::steady());
+            self.mark_active(&mut inner);
         }
     }
 
     /// Handles an I/O error: takes the partition offline until a restart and fails all its waiters.
     pub fn fault(&self, fault: &LogError) -> ErrorCode {
-        self.fault_under(&mut self.inner.lock(), fault)
+        self.fault_locked(&mut self.inner.lock(), fault)
     }
 
-    fn fault_under(&self, inner: &mut Inner, fault: &LogError) -> ErrorCode {
+    fn fault_locked(&self, inner: &mut Inner, fault: &LogError) -> ErrorCode {
         if self.is_gone() {
             // The files were removed while they were still in use. That is not a disk failure.
             return ErrorCode::UnknownTopicOrPartition;
         }
         error!(partition = %self.name, error = %fault, "storage error; taking the partition offline");
-        self.take_out(inner)
+        self.take_offline(inner)
     }
 
     /// Takes only this partition offline, until its log is reopened.
-    fn break_down(&self, inner: &mut Inner) {
-        self.condition.take(Event::Broke);
-        self.take_out(inner);
+    fn mark_broken(&self, inner: &mut Inner) {
+        self.condition.apply(Event::Corrupted);
+        self.take_offline(inner);
         // Maintenance stops tracking offline partitions, so it must be notified again later.
-        (inner.stirred, inner.asked_for_mark) = (false, false);
+        (inner.is_active, inner.mark_requested) = (false, false);
     }
 
-    fn take_out(&self, inner: &mut Inner) -> ErrorCode {
-        self.condition.take(Event::DiskFailed);
+    fn take_offline(&self, inner: &mut Inner) -> ErrorCode {
+        self.condition.apply(Event::DiskFailed);
         inner.waiters.fail(ErrorCode::KafkaStorageError);
         ErrorCode::KafkaStorageError
     }

@@ -33,7 +33,7 @@ pub struct Peers {
     client: ClientConfig,
     /// By broker and API key, so that stuck markers cannot use up the connections for verifications.
     connections: Mutex<HashMap<(BrokerId, i16), Pool<Connection>>>,
-    shown: OnceLock<ListenersTls>,
+    listener_tls: OnceLock<ListenersTls>,
 }
 
 impl Peers {
@@ -48,23 +48,23 @@ impl Peers {
             ..ClientConfig::new(Vec::new())
         };
         let listener = config.inter_broker_listener_name();
-        Peers { metadata, listener, client, connections: Mutex::default(), shown: OnceLock::new() }
+        Peers { metadata, listener, client, connections: Mutex::default(), listener_tls: OnceLock::new() }
     }
 
     /// Sets the TLS state of this node's listeners. Only the first call takes effect.
-    pub fn show(&self, listeners: ListenersTls) {
-        let _ = self.shown.set(listeners);
+    pub fn set_listener_tls(&self, listeners: ListenersTls) {
+        let _ = self.listener_tls.set(listeners);
     }
 
     /// Returns the current certificate of each TLS listener.
     pub fn certificates(&self) -> Vec<(String, Certificate)> {
-        let listeners = self.shown.get().into_iter().flatten();
+        let listeners = self.listener_tls.get().into_iter().flatten();
         listeners.map(|(name, tls)| (name.clone(), tls.load().certificate.clone())).collect()
     }
 
     /// Returns the TLS state of one of this node's listeners, or `None` if it does not use TLS.
     pub fn tls_of(&self, listener: &str) -> Option<Arc<ArcSwap<ListenerTls>>> {
-        self.shown.get()?.iter().find(|(name, _)| name == listener).map(|(_, tls)| Arc::clone(tls))
+        self.listener_tls.get()?.iter().find(|(name, _)| name == listener).map(|(_, tls)| Arc::clone(tls))
     }
 
     /// Returns the security settings for connections to other brokers.
@@ -76,13 +76,13 @@ impl Peers {
     ///
     /// # Errors
     /// Fails if the broker is unreachable or does not respond.
-    pub async fn ask<R: Request>(&self, id: BrokerId, request: &R) -> Result<R::Response, ClientError> {
-        self.ask_about(id, (), request).await
+    pub async fn send<R: Request>(&self, id: BrokerId, request: &R) -> Result<R::Response, ClientError> {
+        self.send_keyed(id, (), request).await
     }
 
     /// Sends a request that can wait for `subject` at the broker, such as a set of partitions. Responses arrive in order, so
     /// requests share a connection only if they have the same subject.
-    pub(crate) async fn ask_about<R: Request>(
+    pub(crate) async fn send_keyed<R: Request>(
         &self,
         id: BrokerId,
         subject: impl Hash,

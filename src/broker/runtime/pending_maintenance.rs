@@ -39,7 +39,7 @@ pub struct PendingMaintenance {
 
 impl PendingMaintenance {
     /// Creates the queue for the partitions of `replicas`.
-    pub(super) fn of(replicas: Weak<Replicas>) -> PendingMaintenance {
+    pub(super) fn new(replicas: Weak<Replicas>) -> PendingMaintenance {
         PendingMaintenance { replicas, ..PendingMaintenance::default() }
     }
 

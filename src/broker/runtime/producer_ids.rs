@@ -9,26 +9,26 @@ use logbus_state::controller::{ProducerIdBlock, Refusal};
 
 /// Hands out producer ids from blocks that the controller allocates.
 #[derive(Debug)]
-pub struct ProducerIdStock {
+pub struct ProducerIdManager {
     broker: BrokerId,
-    left: Mutex<ProducerIdBlock>,
+    remaining: Mutex<ProducerIdBlock>,
     refill: tokio::sync::Mutex<()>,
 }
 
-impl ProducerIdStock {
+impl ProducerIdManager {
     /// Creates a manager without any ids. The first request for an id fetches a block.
-    pub fn new(broker: BrokerId) -> ProducerIdStock {
-        let left = Mutex::new(ProducerIdBlock { first: 0, count: 0 });
-        ProducerIdStock { broker, left, refill: tokio::sync::Mutex::new(()) }
+    pub fn new(broker: BrokerId) -> ProducerIdManager {
+        let remaining = Mutex::new(ProducerIdBlock { first: 0, count: 0 });
+        ProducerIdManager { broker, remaining, refill: tokio::sync::Mutex::new(()) }
     }
 
     fn take(&self) -> Option<ProducerId> {
-        let mut left = self.left.lock();
-        if left.count == 0 {
+        let mut remaining = self.remaining.lock();
+        if remaining.count == 0 {
             return None;
         }
-        let id = left.first;
-        *left = ProducerIdBlock { first: id + 1, count: left.count - 1 };
+        let id = remaining.first;
+        *remaining = ProducerIdBlock { first: id + 1, count: remaining.count - 1 };
         Some(ProducerId(id))
     }
 
@@ -40,7 +40,7 @@ impl ProducerIdStock {
     pub async fn next(&self, controller: &ControllerLink, metadata: &MetadataCache) -> Result<ProducerId, ErrorCode> {
         let registration = metadata.peek().broker(self.broker).map(|registration| registration.epoch);
         let epoch = registration.ok_or(ErrorCode::CoordinatorLoadInProgress)?;
-        self.next_of(controller, epoch).await.map_err(|refusal| {
+        self.next_with_epoch(controller, epoch).await.map_err(|refusal| {
             // Controller outages are logged elsewhere, not once per producer.
             if refusal.code != ErrorCode::NotController {
                 tracing::warn!("failed to allocate producer ids from the controller: {}", refusal.text());
@@ -49,15 +49,19 @@ impl ProducerIdStock {
         })
     }
 
-    pub(super) async fn next_of(&self, controller: &ControllerLink, broker_epoch: i64) -> Result<ProducerId, Refusal> {
+    pub(super) async fn next_with_epoch(
+        &self,
+        controller: &ControllerLink,
+        broker_epoch: i64,
+    ) -> Result<ProducerId, Refusal> {
         loop {
             if let Some(id) = self.take() {
                 return Ok(id);
             }
             let _one_at_a_time = self.refill.lock().await;
-            if self.left.lock().count == 0 {
+            if self.remaining.lock().count == 0 {
                 let block = controller.allocate_producer_ids(self.broker, broker_epoch).await?;
-                *self.left.lock() = block;
+                *self.remaining.lock() = block;
             }
         }
     }

@@ -115,7 +115,7 @@ pub struct QuorumStatus {
 
 /// The result of reading the committed metadata log for a Fetch request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Stretch {
+pub enum MetadataFetchResult {
     /// Zero or more complete batches, starting at the fetch offset.
     Batches {
         /// The concatenated batches.
@@ -217,7 +217,7 @@ pub trait Quorum: Send + Sync + 'static {
     ///
     /// # Errors
     /// [`LogError`] if the disk fails.
-    fn read_committed(&self, fetch: &FollowerFetch) -> Result<Stretch, LogError>;
+    fn read_committed(&self, fetch: &FollowerFetch) -> Result<MetadataFetchResult, LogError>;
 
     /// Resolves with the reason when the quorum has failed permanently. The broker must then stop.
     fn failed(&self) -> Pin<Box<dyn Future<Output = String> + Send>>;

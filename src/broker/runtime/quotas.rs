@@ -22,23 +22,23 @@ use super::origin::Origin;
 use logbus_config::BrokerConfig;
 use logbus_model::TimestampMs;
 use logbus_state::metadata::MetadataImage;
-use logbus_state::quotas::{Accounts, Holder, Limits, Span};
+use logbus_state::quotas::{Accounts, Limits, QuotaKey, Span};
 
 pub use logbus_state::quotas::{Reading, Resource};
 
 /// Number of shards of the usage accounts, to reduce lock contention.
 const SHARDS: usize = 16;
 /// Maximum number of users and clients tracked in each shard.
-const MOST: usize = 1_024;
+const MAX_ACCOUNTS_PER_SHARD: usize = 1_024;
 
 /// The quotas of this broker's clients.
 #[derive(Debug)]
 pub struct Quotas {
     /// One bit for each resource that has at least one quota.
-    held: AtomicU8,
+    enabled: AtomicU8,
     limits: ArcSwap<[Limits; Resource::ALL.len()]>,
     accounts: [[Mutex<Accounts>; SHARDS]; Resource::ALL.len()],
-    numbers: RandomState,
+    hasher: RandomState,
     span: Span,
     addresses: Arc<Addresses>,
 }
@@ -62,12 +62,12 @@ impl Quotas {
     /// Creates an instance without quotas. No client is throttled until metadata is loaded.
     pub fn new(config: &BrokerConfig) -> Quotas {
         let span = span(config);
-        let accounts = || Mutex::new(Accounts::new(span, MOST));
+        let accounts = || Mutex::new(Accounts::new(span, MAX_ACCOUNTS_PER_SHARD));
         Quotas {
-            held: AtomicU8::new(0),
+            enabled: AtomicU8::new(0),
             limits: ArcSwap::default(),
             accounts: array::from_fn(|_| array::from_fn(|_| accounts())),
-            numbers: RandomState::new(),
+            hasher: RandomState::new(),
             span,
             addresses: Arc::new(Addresses::new(span)),
         }
@@ -81,61 +81,61 @@ impl Quotas {
     /// Applies the quotas of an image.
     pub fn update(&self, image: &MetadataImage) {
         let limits = Resource::ALL.map(|resource| Limits::new(resource, image.quotas()));
-        let mut held = 0;
+        let mut enabled = 0;
         for (resource, limits) in Resource::ALL.into_iter().zip(&limits) {
             if limits.is_empty() {
                 let accounts = self.accounts[resource as usize].iter();
-                accounts.for_each(|accounts| *accounts.lock() = Accounts::new(self.span, MOST));
+                accounts.for_each(|accounts| *accounts.lock() = Accounts::new(self.span, MAX_ACCOUNTS_PER_SHARD));
             } else {
-                held |= 1 << resource as u8;
+                enabled |= 1 << resource as u8;
             }
         }
         self.limits.store(Arc::new(limits));
-        self.held.store(held, Ordering::Release);
+        self.enabled.store(enabled, Ordering::Release);
         self.addresses.update(image);
     }
 
     /// Returns whether any quota is configured.
     #[inline]
     pub fn hold_anybody(&self) -> bool {
-        self.held.load(Ordering::Relaxed) != 0
+        self.enabled.load(Ordering::Relaxed) != 0
     }
 
     /// Returns whether any quota is configured for a resource.
     #[inline]
     pub fn hold(&self, resource: Resource) -> bool {
-        self.held.load(Ordering::Relaxed) & (1 << resource as u8) != 0
+        self.enabled.load(Ordering::Relaxed) & (1 << resource as u8) != 0
     }
 
     /// Calls `inspect` with the usage account of the client. Returns `None` if no quota applies to it.
-    fn account<T>(
+    fn with_account<T>(
         &self,
         resource: Resource,
         origin: &Origin,
-        look: impl FnOnce(&mut Accounts, u64, Holder<'_>, f64, TimestampMs) -> T,
+        inspect: impl FnOnce(&mut Accounts, u64, QuotaKey<'_>, f64, TimestampMs) -> T,
     ) -> Option<T> {
         if !self.hold(resource) || !origin.is_client() {
             return None;
         }
         let limits = self.limits.load();
         let client_id = origin.client_id.as_deref().unwrap_or_default();
-        let (holder, limit) = limits[resource as usize].of(&origin.principal.name, client_id)?;
-        let number = self.numbers.hash_one(holder);
-        let mut accounts = self.accounts[resource as usize][number as usize % SHARDS].lock();
-        Some(look(&mut accounts, number, holder, limit, TimestampMs::steady()))
+        let (holder, limit) = limits[resource as usize].lookup(&origin.principal.name, client_id)?;
+        let hash = self.hasher.hash_one(holder);
+        let mut accounts = self.accounts[resource as usize][hash as usize % SHARDS].lock();
+        Some(inspect(&mut accounts, hash, holder, limit, TimestampMs::steady()))
     }
 
     /// Records usage and returns the throttle time in milliseconds.
     fn charge(&self, resource: Resource, origin: &Origin, used: f64) -> u32 {
-        let most = if resource == Resource::Request { self.span.sample_ms() } else { i64::from(i32::MAX) };
-        let charge = |accounts: &mut Accounts, number, holder: Holder<'_>, limit, now| {
-            let ms = accounts.charge(number, holder, limit, used, now).min(most);
+        let max_throttle_ms = if resource == Resource::Request { self.span.sample_ms() } else { i64::from(i32::MAX) };
+        let charge = |accounts: &mut Accounts, hash, holder: QuotaKey<'_>, limit, now| {
+            let ms = accounts.charge(hash, holder, limit, used, now).min(max_throttle_ms);
             if ms > 0 {
-                accounts.paused(number, holder, limit, ms, now);
+                accounts.paused(hash, holder, limit, ms, now);
             }
             u32::try_from(ms).unwrap_or(0)
         };
-        self.account(resource, origin, charge).unwrap_or(0)
+        self.with_account(resource, origin, charge).unwrap_or(0)
     }
 
     /// Records a produce request of `bytes` bytes, and returns the throttle time in milliseconds.
@@ -147,26 +147,27 @@ impl Quotas {
     /// Records a fetch of `bytes` bytes, and returns whether the client may receive them now.
     #[inline]
     pub fn fetched(&self, origin: &Origin, bytes: impl FnOnce() -> usize) -> Share {
-        if self.hold_anybody() { self.fetched_by_held(origin, bytes() as f64) } else { Share::Whole(0) }
+        if self.hold_anybody() { self.charge_fetch(origin, bytes() as f64) } else { Share::Whole(0) }
     }
 
-    fn fetched_by_held(&self, origin: &Origin, bytes: f64) -> Share {
-        let owed = |accounts: &mut Accounts, number, _: Holder<'_>, limit, now| accounts.owed(number, limit, now);
-        let of_time = self.account(Resource::Request, origin, owed).unwrap_or(0).min(self.span.sample_ms());
-        let of_time = u32::try_from(of_time).unwrap_or(0);
-        let is_idle = |accounts: &mut Accounts, number, _: Holder<'_>, _, now| accounts.is_idle(number, now);
-        let was_idle = self.account(Resource::Fetch, origin, is_idle).unwrap_or(true);
-        let pause = self.charge(Resource::Fetch, origin, bytes);
-        if was_idle && of_time == 0 {
-            return Share::Whole(pause);
+    fn charge_fetch(&self, origin: &Origin, bytes: f64) -> Share {
+        let owed = |accounts: &mut Accounts, hash, _: QuotaKey<'_>, limit, now| accounts.owed(hash, limit, now);
+        let request_throttle_ms =
+            self.with_account(Resource::Request, origin, owed).unwrap_or(0).min(self.span.sample_ms());
+        let request_throttle_ms = u32::try_from(request_throttle_ms).unwrap_or(0);
+        let is_idle = |accounts: &mut Accounts, hash, _: QuotaKey<'_>, _, now| accounts.is_idle(hash, now);
+        let was_idle = self.with_account(Resource::Fetch, origin, is_idle).unwrap_or(true);
+        let throttle_ms = self.charge(Resource::Fetch, origin, bytes);
+        if was_idle && request_throttle_ms == 0 {
+            return Share::Whole(throttle_ms);
         }
-        match pause.max(of_time) {
+        match throttle_ms.max(request_throttle_ms) {
             0 => Share::Whole(0),
-            pause => {
-                self.account(Resource::Fetch, origin, |accounts, number, _, _, now| {
-                    accounts.take_back(number, bytes, now);
+            throttle_ms => {
+                self.with_account(Resource::Fetch, origin, |accounts, hash, _, _, now| {
+                    accounts.take_back(hash, bytes, now);
                 });
-                Share::Nothing(pause)
+                Share::Nothing(throttle_ms)
             }
         }
     }
@@ -178,9 +179,10 @@ impl Quotas {
         if !self.hold(Resource::Fetch) {
             return usize::MAX;
         }
-        let most = self.account(Resource::Fetch, origin, |_, _, _, limit, _| limit * self.span.burst_seconds());
+        let max_bytes =
+            self.with_account(Resource::Fetch, origin, |_, _, _, limit, _| limit * self.span.burst_seconds());
         // A window of one sample allows no burst. Return any amount in that case, and throttle afterwards.
-        most.filter(|bytes| *bytes > 0.0).map_or(usize::MAX, |bytes| bytes as usize)
+        max_bytes.filter(|bytes| *bytes > 0.0).map_or(usize::MAX, |bytes| bytes as usize)
     }
 
     /// Records time spent on a client's requests, and returns the throttle time in milliseconds.
@@ -191,15 +193,15 @@ impl Quotas {
     /// Records time spent on a client's requests that have no response yet.
     pub fn worked_on(&self, origin: &Origin, time: Duration) {
         let percent = time.as_secs_f64() * 100.0;
-        self.account(Resource::Request, origin, |accounts, number, holder, limit, now| {
-            accounts.charge(number, holder, limit, percent, now);
+        self.with_account(Resource::Request, origin, |accounts, hash, holder, limit, now| {
+            accounts.charge(hash, holder, limit, percent, now);
         });
     }
 
     /// Records a throttle time that the controller imposed on a client.
     pub fn paused_by_controller(&self, origin: &Origin, ms: u32) {
-        self.account(Resource::Mutations, origin, |accounts, number, holder, limit, now| {
-            accounts.paused(number, holder, limit, i64::from(ms), now);
+        self.with_account(Resource::Mutations, origin, |accounts, hash, holder, limit, now| {
+            accounts.paused(hash, holder, limit, i64::from(ms), now);
         });
     }
 
@@ -209,11 +211,11 @@ impl Quotas {
             return Vec::new();
         }
         let now = TimestampMs::steady();
-        let of = |resource: Resource| {
+        let readings = |resource: Resource| {
             let shards = self.accounts[resource as usize].iter();
             shards.flat_map(move |accounts| accounts.lock().read(now)).map(move |reading| (resource, reading))
         };
-        Resource::ALL.into_iter().flat_map(of).collect()
+        Resource::ALL.into_iter().flat_map(readings).collect()
     }
 }
 
@@ -237,7 +239,7 @@ mod tests {
     }
 
     fn client(id: &str) -> Origin {
-        Origin { client_id: Some(id.into()), ..Origin::someone() }
+        Origin { client_id: Some(id.into()), ..Origin::anonymous() }
     }
 
     #[test]
@@ -270,7 +272,7 @@ mod tests {
             let share = quotas.fetched(&client, || 9_000);
             assert!(matches!(share, Share::Nothing(1..=9_000)), "{share:?}: the throttle time does not accumulate");
         }
-        assert_eq!(quotas.fetch_at_most(&Origin::someone()), usize::MAX);
+        assert_eq!(quotas.fetch_at_most(&Origin::anonymous()), usize::MAX);
     }
 
     #[test]

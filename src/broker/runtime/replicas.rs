@@ -22,9 +22,9 @@ pub use self::moving::log_start_line;
 use super::flusher::{Flusher, SYNCS_AT_ONCE};
 use super::isr_proposals::IsrProposals;
 use super::log_dirs::{LogDir, LogDirs};
-use super::moves::Futures;
+use super::moves::FutureReplicas;
 use super::page_cache::PageCacheBound;
-use super::partition::{Background, Home, LogPresence, Partition, PartitionConfig, Unopened};
+use super::partition::{Background, LogDirContext, LogPresence, Partition, PartitionConfig, Unopened};
 use super::pending_maintenance::PendingMaintenance;
 use logbus_log::LogError;
 use logbus_log::files::TopicIds;
@@ -44,13 +44,13 @@ struct Index {
 /// All partitions on this broker.
 #[derive(Debug)]
 pub struct Replicas {
-    myself: Weak<Replicas>,
-    me: BrokerId,
+    weak_self: Weak<Replicas>,
+    broker_id: BrokerId,
     dirs: LogDirs,
     /// The shared context of each log directory.
-    homes: HashMap<PathBuf, Arc<Home>>,
+    dir_contexts: HashMap<PathBuf, Arc<LogDirContext>>,
     background: Arc<Background>,
-    futures: Futures,
+    futures: FutureReplicas,
     index: RwLock<Index>,
     maintenance: Arc<PendingMaintenance>,
     page_cache: Option<Arc<PageCacheBound>>,
@@ -63,7 +63,7 @@ pub struct Replicas {
     deleted_dirs: Mutex<Vec<(TimestampMs, PathBuf)>>,
     /// Threads that are removing partitions whose logs were being opened. Each thread owns its partition's directory
     /// until it ends.
-    leaving: Mutex<HashMap<TopicPartition, JoinHandle<()>>>,
+    removals: Mutex<HashMap<TopicPartition, JoinHandle<()>>>,
 }
 
 /// The metadata of a partition that has a replica on this broker.
@@ -85,22 +85,28 @@ pub struct Placement {
 
 impl Replicas {
     /// Creates an empty set of replicas. `page_cache` limits how much of their logs stays cached.
-    pub fn new(me: BrokerId, dirs: LogDirs, page_cache: Option<Arc<PageCacheBound>>) -> Arc<Replicas> {
-        Arc::new_cyclic(|myself: &Weak<Replicas>| {
-            let maintenance = Arc::new(PendingMaintenance::of(Weak::clone(myself)));
+    pub fn new(broker_id: BrokerId, dirs: LogDirs, page_cache: Option<Arc<PageCacheBound>>) -> Arc<Replicas> {
+        Arc::new_cyclic(|weak_self: &Weak<Replicas>| {
+            let maintenance = Arc::new(PendingMaintenance::new(Weak::clone(weak_self)));
             let proposals = Arc::new(IsrProposals::default());
             let home = |dir: &LogDir| {
-                let replicas = Weak::clone(myself);
+                let replicas = Weak::clone(weak_self);
                 let on_fault = move |partition: &Partition| {
                     if let Some(replicas) = replicas.upgrade() {
                         replicas.partition_failed(partition);
                     }
                 };
                 let flusher = Arc::new(Flusher::new(SYNCS_AT_ONCE, on_fault));
-                let (room, syncs) = (Arc::clone(dir.room()), Arc::clone(dir.syncs()));
+                let (room, syncs) = (Arc::clone(dir.disk_space()), Arc::clone(dir.syncs()));
                 (
                     dir.path().to_owned(),
-                    Arc::new(Home { log_dir: dir.shared_path(), flusher, room, syncs, topic_ids: TopicIds::default() }),
+                    Arc::new(LogDirContext {
+                        log_dir: dir.shared_path(),
+                        flusher,
+                        room,
+                        syncs,
+                        topic_ids: TopicIds::default(),
+                    }),
                 )
             };
             let homes = dirs.iter().map(home).collect();
@@ -112,12 +118,12 @@ impl Replicas {
             let left_over = dirs.iter().flat_map(LogDir::leftovers);
             let deleted_dirs = left_over.map(|path| (TimestampMs::NONE, path.clone())).collect();
             Replicas {
-                myself: Weak::clone(myself),
-                me,
+                weak_self: Weak::clone(weak_self),
+                broker_id,
                 dirs,
-                homes,
+                dir_contexts: homes,
                 background,
-                futures: Futures::default(),
+                futures: FutureReplicas::default(),
                 index: RwLock::new(Index::default()),
                 maintenance,
                 page_cache,
@@ -127,7 +133,7 @@ impl Replicas {
                 has_unopened: AtomicBool::new(false),
                 has_started: AtomicBool::new(false),
                 deleted_dirs: Mutex::new(deleted_dirs),
-                leaving: Mutex::default(),
+                removals: Mutex::default(),
             }
         })
     }
@@ -148,7 +154,7 @@ impl Replicas {
     }
 
     /// Returns the future replicas.
-    pub const fn futures(&self) -> &Futures {
+    pub const fn futures(&self) -> &FutureReplicas {
         &self.futures
     }
 
@@ -202,7 +208,7 @@ impl Replicas {
         let Placement { name, topic_id, assignment, directory, is_given_up, config } = placement;
         let mut lost_end = Offset::ZERO;
         if let Ok(existing) = self.by_id(topic_id, name.partition) {
-            if !is_given_up || !self.is_beyond_reach(&existing, directory) {
+            if !is_given_up || !self.can_leave_failed_dir(&existing, directory) {
                 return existing.assign(assignment);
             }
             warn!(partition = %name, "recreating the replica with an empty log in another directory: its log directory failed and its \
@@ -210,7 +216,7 @@ impl Replicas {
             lost_end = existing.last_end();
             self.remove(topic_id, name.partition, false);
         }
-        self.wait_for_leaving(&name);
+        self.wait_for_removal(&name);
         let Some(dir) = self.dir_for(&name, topic_id, directory) else {
             warn!(partition = %name, "the replica is offline because its log directory is not available");
             return Ok(());
@@ -227,8 +233,8 @@ impl Replicas {
             }
             LogPresence::New
         };
-        let state = PartitionState::new(self.me, assignment, Offset::ZERO);
-        let (home, background) = (Arc::clone(&self.homes[dir.path()]), Arc::clone(&self.background));
+        let state = PartitionState::new(self.broker_id, assignment, Offset::ZERO);
+        let (home, background) = (Arc::clone(&self.dir_contexts[dir.path()]), Arc::clone(&self.background));
         let partition = Partition::new(name, topic_id, presence, state, config, home, background);
         let partition = Arc::new(partition);
         if lost_end > Offset::ZERO {
@@ -245,12 +251,12 @@ impl Replicas {
 
     /// Returns whether the log is in a failed directory, and the controller has assigned an online one or left the
     /// choice to this broker.
-    fn is_beyond_reach(&self, partition: &Partition, named: Option<Uuid>) -> bool {
-        let has_place = match named {
+    fn can_leave_failed_dir(&self, partition: &Partition, assigned: Option<Uuid>) -> bool {
+        let has_other_dir = match assigned {
             Some(DirectoryId::UNASSIGNED) => self.dirs.iter().any(|dir| !dir.is_offline()),
-            named => named.is_some_and(|id| self.dirs.is_online(id)),
+            assigned => assigned.is_some_and(|id| self.dirs.is_online(id)),
         };
-        has_place
+        has_other_dir
             && self.dirs.at(&partition.log_dir()).is_some_and(LogDir::is_offline)
             && self.futures.of(partition.replica_key()).is_none()
     }
@@ -292,7 +298,7 @@ impl Replicas {
         for dir in self.dirs.iter() {
             dir.checkpoints().lock().retain(|name| self.by_name(name.topic.as_str(), name.partition).is_ok());
         }
-        self.bury_orphaned_copies();
+        self.delete_orphaned_future_logs();
     }
 
     /// Returns whether [`Replicas::started`] was called.
@@ -301,14 +307,14 @@ impl Replicas {
     }
 
     fn insert(&self, partition: Arc<Partition>) {
-        for replaced in self.index_it(partition).into_iter().flatten() {
+        for replaced in self.add_to_index(partition).into_iter().flatten() {
             // Code that still holds the old partition must not use the new partition's directory.
             replaced.go_offline_with(ErrorCode::UnknownTopicOrPartition);
         }
     }
 
     /// Adds a partition to the index. Returns the partitions of an earlier topic with the same name, which it replaces.
-    fn index_it(&self, partition: Arc<Partition>) -> TopicSlots {
+    fn add_to_index(&self, partition: Arc<Partition>) -> TopicSlots {
         let mut index = self.index.write();
         let name = partition.name().clone();
         index.names.insert(partition.topic_id(), name.topic.clone());
@@ -316,11 +322,11 @@ impl Replicas {
         let earlier = std::mem::replace(id, partition.topic_id());
         // The topic was deleted and recreated between two metadata images.
         let replaced = if earlier == *id { TopicSlots::new() } else { std::mem::take(slots) };
-        let at = name.partition as usize;
-        if slots.len() <= at {
-            slots.resize(at + 1, None);
+        let position = name.partition as usize;
+        if slots.len() <= position {
+            slots.resize(position + 1, None);
         }
-        slots[at] = Some(partition);
+        slots[position] = Some(partition);
         if !replaced.is_empty() {
             index.names.remove(&earlier);
         }
@@ -351,9 +357,9 @@ impl Replicas {
     }
 
     /// Handles an error in a log directory: marks its disk as full, or takes the directory offline after an I/O error.
-    pub fn judge_fault(&self, dir: &LogDir, fault: &LogError) {
+    pub fn handle_dir_error(&self, dir: &LogDir, fault: &LogError) {
         if fault.is_full() {
-            return dir.room().ran_out(dir.path());
+            return dir.disk_space().mark_full(dir.path());
         }
         if matches!(fault, LogError::Io { .. } | LogError::Fenced { .. }) && dir.fail() {
             self.fail_partitions_in(dir.path());

@@ -87,11 +87,11 @@ impl ReplicationSettings {
 
 /// The followed partitions and their fetchers.
 #[derive(Debug, Default)]
-struct Desk {
+struct FetcherRegistry {
     /// The leader and leader epoch of each followed partition.
     followed: HashMap<ReplicaKey, Following>,
     /// The current value of `num.replica.fetchers`.
-    fetchers_each: usize,
+    fetchers_per_leader: usize,
     /// The fetcher tasks, by leader and fetcher id.
     fetchers: HashMap<(BrokerId, usize), (mpsc::UnboundedSender<Command>, JoinHandle<()>)>,
     started: bool,
@@ -112,7 +112,7 @@ pub struct Replication {
     security: Security,
     replicas: Arc<Replicas>,
     metadata: Arc<MetadataCache>,
-    desk: Mutex<Desk>,
+    registry: Mutex<FetcherRegistry>,
     throttles: Arc<Throttles>,
 }
 
@@ -134,24 +134,25 @@ impl Replication {
         metadata: Arc<MetadataCache>,
     ) -> Arc<Replication> {
         let throttles = Arc::default();
-        let desk = Mutex::new(Desk { fetchers_each: settings.fetchers, ..Desk::default() });
-        Arc::new(Replication { settings: Arc::new(settings), security, replicas, metadata, desk, throttles })
+        let registry =
+            Mutex::new(FetcherRegistry { fetchers_per_leader: settings.fetchers, ..FetcherRegistry::default() });
+        Arc::new(Replication { settings: Arc::new(settings), security, replicas, metadata, registry, throttles })
     }
 
     /// Changes the number of fetchers per leader and redistributes the partitions.
     pub fn set_fetchers(&self, fetchers: usize) {
-        let mut desk = self.desk.lock();
-        if fetchers == 0 || fetchers == desk.fetchers_each {
+        let mut registry = self.registry.lock();
+        if fetchers == 0 || fetchers == registry.fetchers_per_leader {
             return;
         }
-        let all: Vec<_> = desk.followed.values().map(|f| (f.leader, f.epoch, Arc::clone(&f.partition))).collect();
+        let all: Vec<_> = registry.followed.values().map(|f| (f.leader, f.epoch, Arc::clone(&f.partition))).collect();
         for (leader, _, partition) in &all {
-            self.tell(&mut desk, *leader, partition, None);
+            self.send_command(&mut registry, *leader, partition, None);
         }
-        desk.fetchers_each = fetchers;
-        if desk.started {
+        registry.fetchers_per_leader = fetchers;
+        if registry.started {
             for (leader, epoch, partition) in &all {
-                self.tell(&mut desk, *leader, partition, Some(*epoch));
+                self.send_command(&mut registry, *leader, partition, Some(*epoch));
             }
         }
     }
@@ -159,30 +160,32 @@ impl Replication {
     /// Follows `leader` in `epoch`, from the local log end offset. Does nothing if it already does.
     pub fn follow(&self, partition: &Arc<Partition>, leader: BrokerId, epoch: LeaderEpoch) {
         let key = partition.replica_key();
-        let mut desk = self.desk.lock();
-        if desk.stopped {
+        let mut registry = self.registry.lock();
+        if registry.stopped {
             return;
         }
-        if desk.followed.get(&key).is_some_and(|now| now.epoch > epoch) {
+        if registry.followed.get(&key).is_some_and(|now| now.epoch > epoch) {
             // The caller's leader epoch is stale.
             return;
         }
         let following = Following { leader, epoch, partition: Arc::clone(partition) };
-        match desk.followed.insert(key, following) {
+        match registry.followed.insert(key, following) {
             Some(before) if before.leader == leader && before.epoch == epoch => return,
-            Some(before) if before.leader != leader => self.tell(&mut desk, before.leader, &before.partition, None),
+            Some(before) if before.leader != leader => {
+                self.send_command(&mut registry, before.leader, &before.partition, None)
+            }
             _ => {}
         }
-        if desk.started {
-            self.tell(&mut desk, leader, partition, Some(epoch));
+        if registry.started {
+            self.send_command(&mut registry, leader, partition, Some(epoch));
         }
     }
 
     /// Stops following a partition, because this broker leads it, it has no leader, or it was removed.
     pub fn leave(&self, key: ReplicaKey) {
-        let mut desk = self.desk.lock();
-        if let Some(before) = desk.followed.remove(&key) {
-            self.tell(&mut desk, before.leader, &before.partition, None);
+        let mut registry = self.registry.lock();
+        if let Some(before) = registry.followed.remove(&key) {
+            self.send_command(&mut registry, before.leader, &before.partition, None);
         }
     }
 
@@ -191,21 +194,21 @@ impl Replication {
     /// Call it only after this broker has registered. Leaders identify followers by their broker epoch, and an earlier
     /// incarnation of this broker may have had a longer log (KIP-903).
     pub fn start(&self) {
-        let mut desk = self.desk.lock();
-        desk.started = true;
-        let all: Vec<_> = desk.followed.values().map(|f| (f.leader, f.epoch, Arc::clone(&f.partition))).collect();
+        let mut registry = self.registry.lock();
+        registry.started = true;
+        let all: Vec<_> = registry.followed.values().map(|f| (f.leader, f.epoch, Arc::clone(&f.partition))).collect();
         for (leader, epoch, partition) in all {
-            self.tell(&mut desk, leader, &partition, Some(epoch));
+            self.send_command(&mut registry, leader, &partition, Some(epoch));
         }
     }
 
     /// Stops the fetchers and waits until they no longer append.
     pub async fn shutdown(&self) {
         let fetchers = {
-            let mut desk = self.desk.lock();
-            desk.stopped = true;
-            desk.followed.clear();
-            std::mem::take(&mut desk.fetchers)
+            let mut registry = self.registry.lock();
+            registry.stopped = true;
+            registry.followed.clear();
+            std::mem::take(&mut registry.fetchers)
         };
         for (_, (_, task)) in fetchers {
             // The task stops only at an await point, never between an append and its bookkeeping.
@@ -226,32 +229,39 @@ impl Replication {
             ("leader.replication.throttled.rate", &self.throttles.leader),
             ("follower.replication.throttled.rate", &self.throttles.follower),
         ] {
-            let of = |resource| image.config(&resource).and_then(|all| all.get(name)?.trim().parse().ok());
-            let rate = of(ConfigResource::broker(self.settings.me)).or_else(|| of(ConfigResource::all_brokers()));
+            let rate_of = |resource| image.config(&resource).and_then(|all| all.get(name)?.trim().parse().ok());
+            let rate =
+                rate_of(ConfigResource::broker(self.settings.me)).or_else(|| rate_of(ConfigResource::all_brokers()));
             throttle.lock().set_rate(rate.unwrap_or(i64::MAX), now);
         }
     }
 
     /// Returns the number of partitions that this broker follows.
     pub fn followed(&self) -> usize {
-        self.desk.lock().followed.len()
+        self.registry.lock().followed.len()
     }
 
-    fn tell(&self, desk: &mut Desk, leader: BrokerId, partition: &Arc<Partition>, epoch: Option<LeaderEpoch>) {
-        let number = fetcher_of(partition, desk.fetchers_each);
+    fn send_command(
+        &self,
+        registry: &mut FetcherRegistry,
+        leader: BrokerId,
+        partition: &Arc<Partition>,
+        epoch: Option<LeaderEpoch>,
+    ) {
+        let fetcher_id = fetcher_of(partition, registry.fetchers_per_leader);
         let command = match epoch {
             Some(epoch) => Command::Follow(Arc::clone(partition), epoch),
             None => Command::Leave(partition.replica_key()),
         };
-        if let Some((commands, _)) = desk.fetchers.get(&(leader, number)) {
+        if let Some((commands, _)) = registry.fetchers.get(&(leader, fetcher_id)) {
             // The task only ends early if the runtime is shutting down.
             let _ = commands.send(command);
         } else if epoch.is_some() {
             let (commands, queue) = mpsc::unbounded_channel();
             let _ = commands.send(command);
-            let fetcher = Fetcher::new(self, leader, number, queue);
+            let fetcher = Fetcher::new(self, leader, fetcher_id, queue);
             let task = tokio::spawn(fetcher.run());
-            desk.fetchers.insert((leader, number), (commands, task));
+            registry.fetchers.insert((leader, fetcher_id), (commands, task));
         }
     }
 }

@@ -3,7 +3,7 @@
 use std::sync::OnceLock;
 use std::time::Duration;
 
-use super::durations::{Durations, Spread};
+use super::durations::{Durations, DurationsSnapshot};
 use logbus_wire::api::ApiKey;
 
 /// The phases of a request, from the arrival of its last byte until its response is sent.
@@ -55,7 +55,7 @@ impl<const KEYS: usize> RequestTimes<KEYS> {
         times.total.add(time.queue + time.local + time.remote + time.send);
     }
 
-    pub(super) fn read(&self, key: ApiKey, sum: &mut RequestSpread) {
+    pub(super) fn read(&self, key: ApiKey, sum: &mut RequestTimesSnapshot) {
         let Some(times) = self.0.get(key.code() as usize).and_then(OnceLock::get) else { return };
         sum.queue.read(&times.queue);
         sum.local.read(&times.local);
@@ -63,27 +63,27 @@ impl<const KEYS: usize> RequestTimes<KEYS> {
         sum.send.read(&times.send);
         sum.total.read(&times.total);
         let count = sum.total.count();
-        sum.queue.fill_up(count);
-        sum.remote.fill_up(count);
+        sum.queue.pad_with_zeros(count);
+        sum.remote.pad_with_zeros(count);
     }
 }
 
 /// A snapshot of one API's request times. The phases are those of [`RequestTime`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[allow(missing_docs)]
-pub struct RequestSpread {
-    pub queue: Spread,
-    pub local: Spread,
-    pub remote: Spread,
-    pub send: Spread,
-    pub total: Spread,
+pub struct RequestTimesSnapshot {
+    pub queue: DurationsSnapshot,
+    pub local: DurationsSnapshot,
+    pub remote: DurationsSnapshot,
+    pub send: DurationsSnapshot,
+    pub total: DurationsSnapshot,
 }
 
-impl RequestSpread {
+impl RequestTimesSnapshot {
     /// Returns the samples recorded since an earlier snapshot.
     #[must_use]
-    pub fn since(&self, earlier: &RequestSpread) -> RequestSpread {
-        RequestSpread {
+    pub fn since(&self, earlier: &RequestTimesSnapshot) -> RequestTimesSnapshot {
+        RequestTimesSnapshot {
             queue: self.queue.since(&earlier.queue),
             local: self.local.since(&earlier.local),
             remote: self.remote.since(&earlier.remote),

@@ -16,7 +16,7 @@ use logbus_state::metadata::LogPosition;
 use logbus_wire::api::ApiKey;
 
 /// Maximum total size of the cached responses and their keys, in bytes.
-const MOST_BYTES: usize = 16 << 20;
+const MAX_BYTES: usize = 16 << 20;
 
 /// The metadata that a response was built from. A new image or a new quorum leader invalidates the response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
@@ -29,7 +29,7 @@ pub struct Stamp {
 
 /// The parts of a request that determine its response.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Question {
+pub struct CacheKey {
     /// The API.
     pub api: ApiKey,
     /// The API version.
@@ -41,47 +41,47 @@ pub struct Question {
 }
 
 #[derive(Debug, Default)]
-struct Kept {
+struct Entries {
     stamp: Stamp,
-    answers: HashMap<Question, Bytes, RandomState>,
+    responses: HashMap<CacheKey, Bytes, RandomState>,
     bytes: usize,
 }
 
 /// The cached responses, which all have the same [`Stamp`].
 #[derive(Debug, Default)]
 pub struct ResponseCache {
-    kept: Mutex<Kept>,
+    entries: Mutex<Entries>,
 }
 
 impl ResponseCache {
     /// Returns the cached response body for this request and stamp, if there is one.
-    pub fn get(&self, stamp: Stamp, question: &Question) -> Option<Bytes> {
-        let kept = self.kept.lock();
-        if kept.stamp == stamp { kept.answers.get(question).cloned() } else { None }
+    pub fn get(&self, stamp: Stamp, key: &CacheKey) -> Option<Bytes> {
+        let entries = self.entries.lock();
+        if entries.stamp == stamp { entries.responses.get(key).cloned() } else { None }
     }
 
     /// Caches a response that was built from `stamp`. A new stamp clears the cache. A response from an older image is
     /// not cached.
-    pub fn put(&self, stamp: Stamp, question: &Question, answer: Bytes) {
-        let size = question.body.len() + answer.len();
-        let mut kept = self.kept.lock();
-        if kept.stamp != stamp {
-            if stamp.image < kept.stamp.image {
+    pub fn put(&self, stamp: Stamp, key: &CacheKey, response: Bytes) {
+        let size = key.body.len() + response.len();
+        let mut entries = self.entries.lock();
+        if entries.stamp != stamp {
+            if stamp.image < entries.stamp.image {
                 return;
             }
-            *kept = Kept { stamp, ..Kept::default() };
+            *entries = Entries { stamp, ..Entries::default() };
         }
-        if size > MOST_BYTES {
+        if size > MAX_BYTES {
             return;
         }
-        if kept.bytes + size > MOST_BYTES {
+        if entries.bytes + size > MAX_BYTES {
             // Clear everything instead of tracking usage. Popular requests are cached again quickly.
-            *kept = Kept { stamp, ..Kept::default() };
+            *entries = Entries { stamp, ..Entries::default() };
         }
         // Copy the body, so that the key does not keep a receive buffer alive.
-        let question = Question { body: Bytes::copy_from_slice(&question.body), ..question.clone() };
-        if kept.answers.insert(question, answer).is_none() {
-            kept.bytes += size;
+        let key = CacheKey { body: Bytes::copy_from_slice(&key.body), ..key.clone() };
+        if entries.responses.insert(key, response).is_none() {
+            entries.bytes += size;
         }
     }
 }
@@ -96,45 +96,45 @@ mod tests {
         Stamp { image, controller: Some(BrokerId(controller)) }
     }
 
-    fn question(version: i16, listener: &str, body: &'static [u8]) -> Question {
-        Question { api: ApiKey::Metadata, version, listener: Arc::from(listener), body: Bytes::from_static(body) }
+    fn cache_key(version: i16, listener: &str, body: &'static [u8]) -> CacheKey {
+        CacheKey { api: ApiKey::Metadata, version, listener: Arc::from(listener), body: Bytes::from_static(body) }
     }
 
     #[test]
     fn hits_only_for_the_same_request_and_image() {
         let cache = ResponseCache::default();
-        let asked = question(12, "A", b"all");
-        cache.put(stamp(5, 1, 1), &asked, Bytes::from_static(b"answer"));
-        assert_eq!(cache.get(stamp(5, 1, 1), &asked).as_deref(), Some(&b"answer"[..]));
-        for other in [question(11, "A", b"all"), question(12, "B", b"all"), question(12, "A", b"one")] {
+        let key = cache_key(12, "A", b"all");
+        cache.put(stamp(5, 1, 1), &key, Bytes::from_static(b"answer"));
+        assert_eq!(cache.get(stamp(5, 1, 1), &key).as_deref(), Some(&b"answer"[..]));
+        for other in [cache_key(11, "A", b"all"), cache_key(12, "B", b"all"), cache_key(12, "A", b"one")] {
             assert_eq!(cache.get(stamp(5, 1, 1), &other), None);
         }
         for other in [stamp(6, 1, 1), stamp(4, 1, 1), stamp(5, 2, 1), stamp(5, 1, 2)] {
-            assert_eq!(cache.get(other, &asked), None);
+            assert_eq!(cache.get(other, &key), None);
         }
     }
 
     #[test]
     fn does_not_cache_a_response_from_an_older_image() {
         let cache = ResponseCache::default();
-        let asked = question(12, "A", b"all");
-        cache.put(stamp(5, 1, 1), &asked, Bytes::from_static(b"new"));
-        cache.put(stamp(4, 1, 1), &asked, Bytes::from_static(b"old"));
-        assert_eq!(cache.get(stamp(4, 1, 1), &asked), None);
-        assert_eq!(cache.get(stamp(5, 1, 1), &asked).as_deref(), Some(&b"new"[..]));
-        cache.put(stamp(6, 1, 1), &question(12, "A", b"one"), Bytes::new());
-        assert_eq!(cache.get(stamp(5, 1, 1), &asked), None, "a newer image clears the cache");
+        let key = cache_key(12, "A", b"all");
+        cache.put(stamp(5, 1, 1), &key, Bytes::from_static(b"new"));
+        cache.put(stamp(4, 1, 1), &key, Bytes::from_static(b"old"));
+        assert_eq!(cache.get(stamp(4, 1, 1), &key), None);
+        assert_eq!(cache.get(stamp(5, 1, 1), &key).as_deref(), Some(&b"new"[..]));
+        cache.put(stamp(6, 1, 1), &cache_key(12, "A", b"one"), Bytes::new());
+        assert_eq!(cache.get(stamp(5, 1, 1), &key), None, "a newer image clears the cache");
     }
 
     #[test]
     fn memory_is_bounded() {
         let cache = ResponseCache::default();
-        let large = Bytes::from(vec![0; MOST_BYTES / 2 + 1]);
+        let large = Bytes::from(vec![0; MAX_BYTES / 2 + 1]);
         for version in 0..4 {
-            cache.put(stamp(5, 1, 1), &question(version, "A", b""), large.clone());
+            cache.put(stamp(5, 1, 1), &cache_key(version, "A", b""), large.clone());
         }
-        assert_eq!(cache.kept.lock().answers.len(), 1);
-        cache.put(stamp(5, 1, 1), &question(9, "A", b""), Bytes::from(vec![0; MOST_BYTES + 1]));
-        assert_eq!(cache.get(stamp(5, 1, 1), &question(9, "A", b"")), None);
+        assert_eq!(cache.entries.lock().responses.len(), 1);
+        cache.put(stamp(5, 1, 1), &cache_key(9, "A", b""), Bytes::from(vec![0; MAX_BYTES + 1]));
+        assert_eq!(cache.get(stamp(5, 1, 1), &cache_key(9, "A", b"")), None);
     }
 }

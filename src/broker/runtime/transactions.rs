@@ -11,12 +11,12 @@
 //! wait for the marker in the group's state machine (`state/groups/open_transactions`).
 
 mod codec;
+mod completion;
 mod coordinator;
-mod ending;
 mod markers;
-mod vouching;
+mod verification;
 
+pub use completion::end_decided;
 pub use coordinator::TransactionCoordinator;
-pub use ending::end_decided;
 pub use markers::write_markers;
-pub use vouching::{Asker, vouch};
+pub use verification::{TransactionalProducer, verify_transaction};

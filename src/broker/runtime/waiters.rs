@@ -16,8 +16,8 @@ pub struct FetchWaiter {
     missing: AtomicI64,
     done: AtomicBool,
     woken: Notify,
-    has_news: AtomicBool,
-    told: Notify,
+    has_new_high_watermark: AtomicBool,
+    high_watermark_changed: Notify,
 }
 
 impl FetchWaiter {
@@ -27,8 +27,8 @@ impl FetchWaiter {
             missing: AtomicI64::new(missing.max(1)),
             done: AtomicBool::new(false),
             woken: Notify::new(),
-            has_news: AtomicBool::new(false),
-            told: Notify::new(),
+            has_new_high_watermark: AtomicBool::new(false),
+            high_watermark_changed: Notify::new(),
         })
     }
 
@@ -53,14 +53,14 @@ impl FetchWaiter {
 
     /// Notifies a follower's fetch of a new high watermark.
     pub fn tell(&self) {
-        if !self.has_news.swap(true, Ordering::AcqRel) {
-            self.told.notify_one();
+        if !self.has_new_high_watermark.swap(true, Ordering::AcqRel) {
+            self.high_watermark_changed.notify_one();
         }
     }
 
     /// Resolves when there is a new high watermark.
     pub async fn wait_for_news(&self) {
-        self.told.notified().await;
+        self.high_watermark_changed.notified().await;
     }
 
     fn is_done(&self) -> bool {
@@ -105,12 +105,12 @@ struct Lists {
     followers: Vec<Arc<FetchWaiter>>,
     /// Follower sessions, with the partition's slot in each. They stay registered and are notified of every change.
     watchers: Vec<(Weak<SessionChanges>, usize)>,
-    commits: Vec<Waiting>,
-    syncs: Vec<Waiting>,
+    commits: Vec<OffsetWaiter>,
+    syncs: Vec<OffsetWaiter>,
 }
 
 /// A waiter for the log to be committed or durable up to an offset.
-type Waiting = (Offset, oneshot::Sender<Result<(), ErrorCode>>);
+type OffsetWaiter = (Offset, oneshot::Sender<Result<(), ErrorCode>>);
 
 /// Resolves when an append is committed or durable.
 pub type Settled = oneshot::Receiver<Result<(), ErrorCode>>;
@@ -118,7 +118,7 @@ pub type Settled = oneshot::Receiver<Result<(), ErrorCode>>;
 /// Appends that have become durable. Completing them wakes tasks, so it is done outside the partition lock.
 #[derive(Debug, Default)]
 #[must_use]
-pub struct Durable(Vec<Waiting>);
+pub struct Durable(Vec<OffsetWaiter>);
 
 impl Durable {
     /// Completes the appends.
@@ -131,27 +131,27 @@ impl Durable {
 }
 
 impl Waiters {
-    fn made(&mut self) -> &mut Lists {
+    fn lists(&mut self) -> &mut Lists {
         self.0.get_or_insert_default()
     }
 
     /// Adds a fetch. Completed fetches are removed here, so that they do not accumulate on an idle partition.
     pub fn add_fetch(&mut self, waiter: Arc<FetchWaiter>) {
-        let fetches = &mut self.made().fetches;
+        let fetches = &mut self.lists().fetches;
         fetches.retain(|w| !w.is_done());
         fetches.push(waiter);
     }
 
     /// Adds a follower's fetch.
     pub fn add_follower(&mut self, waiter: Arc<FetchWaiter>) {
-        let followers = &mut self.made().followers;
+        let followers = &mut self.lists().followers;
         followers.retain(|w| !w.is_done());
         followers.push(waiter);
     }
 
     /// Adds a follower's session, in which this partition has `slot`. Sessions that have ended are removed here.
     pub fn watch(&mut self, session_changes: &Arc<SessionChanges>, slot: usize) {
-        let watchers = &mut self.made().watchers;
+        let watchers = &mut self.lists().watchers;
         watchers.retain(|(watcher, _)| watcher.strong_count() > 0 && watcher.as_ptr() != Arc::as_ptr(session_changes));
         watchers.push((Arc::downgrade(session_changes), slot));
     }
@@ -159,14 +159,14 @@ impl Waiters {
     /// Adds an acks=all append that is committed once the high watermark reaches `end`.
     pub fn add_commit(&mut self, end: Offset) -> Settled {
         let (done, receiver) = oneshot::channel();
-        self.made().commits.push((end, done));
+        self.lists().commits.push((end, done));
         receiver
     }
 
     /// Adds an append that completes once the log is durable up to `end`.
     pub fn add_sync(&mut self, end: Offset) -> Settled {
         let (done, receiver) = oneshot::channel();
-        self.made().syncs.push((end, done));
+        self.lists().syncs.push((end, done));
         receiver
     }
 
@@ -192,14 +192,14 @@ impl Waiters {
     pub fn log_grew(&mut self) {
         if let Some(lists) = &mut self.0 {
             lists.followers.drain(..).for_each(|waiter| waiter.wake());
-            lists.tell_watchers();
+            lists.notify_sessions();
         }
     }
 
     /// Notifies follower sessions of another change that affects their response, such as the log start offset.
     pub fn tell_watchers(&self) {
         if let Some(lists) = &self.0 {
-            lists.tell_watchers();
+            lists.notify_sessions();
         }
     }
 
@@ -208,7 +208,7 @@ impl Waiters {
         if let Some(lists) = &mut self.0 {
             lists.followers.retain(|waiter| !waiter.is_done());
             lists.followers.iter().for_each(|waiter| waiter.tell());
-            lists.tell_watchers();
+            lists.notify_sessions();
         }
     }
 
@@ -216,7 +216,7 @@ impl Waiters {
     pub fn wake_fetches(&mut self) {
         if let Some(lists) = &mut self.0 {
             lists.fetches.drain(..).chain(lists.followers.drain(..)).for_each(|waiter| waiter.wake());
-            lists.tell_watchers();
+            lists.notify_sessions();
         }
     }
 
@@ -238,7 +238,7 @@ impl Waiters {
     pub fn fail(&mut self, error: ErrorCode) {
         let Some(lists) = self.0.take() else { return };
         // The sessions get an error response, and subscribe again if they still fetch the partition.
-        lists.tell_watchers();
+        lists.notify_sessions();
         for (_, done) in lists.commits.into_iter().chain(lists.syncs) {
             let _ = done.send(Err(error));
         }
@@ -249,7 +249,7 @@ impl Waiters {
 }
 
 impl Lists {
-    fn tell_watchers(&self) {
+    fn notify_sessions(&self) {
         for (session_changes, slot) in &self.watchers {
             if let Some(session_changes) = session_changes.upgrade() {
                 session_changes.put(*slot);
@@ -271,7 +271,7 @@ mod tests {
         assert!(!waiter.is_done());
         waiters.readable(4);
         waiter.wait().await;
-        assert!(waiters.made().fetches.is_empty());
+        assert!(waiters.lists().fetches.is_empty());
     }
 
     #[test]
@@ -283,7 +283,7 @@ mod tests {
         drop((consumer, follower));
         waiters.add_fetch(FetchWaiter::new(1));
         waiters.add_follower(FetchWaiter::new(1));
-        assert_eq!((waiters.made().fetches.len(), waiters.made().followers.len()), (1, 1));
+        assert_eq!((waiters.lists().fetches.len(), waiters.lists().followers.len()), (1, 1));
     }
 
     #[tokio::test]
@@ -298,7 +298,7 @@ mod tests {
         assert!(!waiter.is_done());
         waiters.log_grew();
         waiter.wait().await;
-        assert!(waiters.made().followers.is_empty());
+        assert!(waiters.lists().followers.is_empty());
     }
 
     #[test]
@@ -314,8 +314,8 @@ mod tests {
             |waiters| waiters.tell_watchers(),
             |waiters| waiters.fail(ErrorCode::NotLeaderOrFollower),
         ];
-        for told in moves {
-            told(&mut waiters);
+        for change in moves {
+            change(&mut waiters);
             assert_eq!(session_changes.take(), [3], "the session stays registered with its new slot");
         }
         waiters.log_grew();
@@ -324,7 +324,7 @@ mod tests {
         drop(session_changes);
         waiters.log_grew();
         waiters.watch(&Arc::new(SessionChanges::default()), 0);
-        assert_eq!(waiters.made().watchers.len(), 1, "the ended session was removed");
+        assert_eq!(waiters.lists().watchers.len(), 1, "the ended session was removed");
     }
 
     #[tokio::test]

@@ -14,7 +14,7 @@ pub struct Workers<J> {
 
 struct Shared<J> {
     queue: Mutex<Queue<J>>,
-    more: Condvar,
+    job_available: Condvar,
     work: Box<dyn Fn(J) + Send + Sync>,
 }
 
@@ -35,7 +35,7 @@ impl<J: Send + 'static> Workers<J> {
     /// Creates a pool of at most `threads` threads, which call `work` for each job.
     pub fn new(threads: usize, work: impl Fn(J) + Send + Sync + 'static) -> Workers<J> {
         let queue = Queue { jobs: VecDeque::new(), threads: 0, idle: 0, closed: false };
-        let shared = Shared { queue: Mutex::new(queue), more: Condvar::new(), work: Box::new(work) };
+        let shared = Shared { queue: Mutex::new(queue), job_available: Condvar::new(), work: Box::new(work) };
         Workers { threads, shared: Arc::new(shared) }
     }
 
@@ -45,7 +45,7 @@ impl<J: Send + 'static> Workers<J> {
         queue.jobs.push_back(job);
         if queue.idle >= queue.jobs.len() || queue.threads >= self.threads {
             drop(queue);
-            self.shared.more.notify_one();
+            self.shared.job_available.notify_one();
             return;
         }
         queue.threads += 1;
@@ -74,7 +74,7 @@ impl<J: Send + 'static> Workers<J> {
 impl<J> Drop for Workers<J> {
     fn drop(&mut self) {
         self.shared.queue.lock().closed = true;
-        self.shared.more.notify_all();
+        self.shared.job_available.notify_all();
     }
 }
 
@@ -90,7 +90,7 @@ impl<J> Shared<J> {
                 return;
             } else {
                 queue.idle += 1;
-                self.more.wait(&mut queue);
+                self.job_available.wait(&mut queue);
                 queue.idle -= 1;
             }
         }

@@ -5,7 +5,7 @@ use logbus_config::BrokerConfig;
 use logbus_state::access::{AccessPolicy, OPEN_WITHOUT_ENTRIES, STANDARD_AUTHORIZER, SUPER_USERS};
 
 /// Rejects an unsupported or invalid authorizer config, so that the broker never appears protected when it is not.
-pub(super) fn refuse_unserved(config: &BrokerConfig) -> Result<(), StartError> {
+pub(super) fn validate_authorizer(config: &BrokerConfig) -> Result<(), StartError> {
     match config.authorizer_class_name().filter(|class| !class.is_empty()) {
         None => Ok(()),
         Some(STANDARD_AUTHORIZER) => AccessPolicy::parse(config.raw(SUPER_USERS), config.raw(OPEN_WITHOUT_ENTRIES))
@@ -25,7 +25,7 @@ mod tests {
 
     fn refusal(settings: &str) -> Option<String> {
         let file = Properties::parse_str(&format!("process.roles=broker,controller\nnode.id=1\n{settings}\n"));
-        refuse_unserved(&BrokerConfig::from_properties(&file).unwrap().0).err().map(|e| e.to_string())
+        validate_authorizer(&BrokerConfig::from_properties(&file).unwrap().0).err().map(|e| e.to_string())
     }
 
     #[test]

@@ -13,7 +13,7 @@ use super::StartError;
 use crate::runtime::broker::Broker;
 use crate::runtime::peers::ListenersTls;
 use crate::runtime::peers::listeners::{renewed, settings_of};
-use crate::runtime::peers::security::{Outbound, Toward};
+use crate::runtime::peers::security::{Outbound, PeerKind};
 use logbus_client as client;
 use logbus_config::{BrokerConfig, Listener, Role, SecurityProtocol};
 use logbus_credentials::ListenerTls;
@@ -21,40 +21,40 @@ use logbus_model::Properties;
 use logbus_state::metadata::ConfigKind;
 
 /// Interval between checks of the keystores and truststores for changes.
-const LOOK_EVERY: Duration = Duration::from_secs(3);
+const POLL_INTERVAL: Duration = Duration::from_secs(3);
 
 /// A file's modification time, size and inode when it was read.
-type Stamp = Option<(SystemTime, u64, u64)>;
+type FileStamp = Option<(SystemTime, u64, u64)>;
 
 /// The TLS state of this node's listeners and outgoing connections. It must not be printed, because the settings
 /// include passwords.
 pub(super) struct Certificates {
-    listeners: Vec<Kept>,
-    ways: Vec<(Toward, Outbound, client::Properties, [Stamp; 2])>,
+    listeners: Vec<ListenerState>,
+    outgoing: Vec<(PeerKind, Outbound, client::Properties, [FileStamp; 2])>,
 }
 
 /// A listener's TLS state, and the settings and files that it was built from.
-struct Kept {
+struct ListenerState {
     listener: Listener,
     tls: Arc<ArcSwap<ListenerTls>>,
     settings: Properties,
-    stamps: [Stamp; 2],
+    stamps: [FileStamp; 2],
     /// Whether the latest settings or stores failed to load.
-    is_behind: bool,
+    reload_failed: bool,
 }
 
 /// Returns the current stamps of the configured keystore and truststore.
-fn stamps<'a>(get: impl Fn(&'static str) -> Option<&'a str>) -> [Stamp; 2] {
+fn stamps<'a>(get: impl Fn(&'static str) -> Option<&'a str>) -> [FileStamp; 2] {
     ["ssl.keystore.location", "ssl.truststore.location"].map(|name| {
         let file = std::fs::metadata(get(name)?).ok()?;
         Some((file.modified().ok()?, file.len(), file.ino()))
     })
 }
 
-impl Kept {
+impl ListenerState {
     /// Reloads the settings and stores if they have changed. Existing connections are not affected. While the listener
     /// accepts clients (`is_open`), the certificate's DN and SANs may change only if the config allows it.
-    fn look(&mut self, config: &BrokerConfig, is_open: bool) {
+    fn reload_if_changed(&mut self, config: &BrokerConfig, is_open: bool) {
         let settings = settings_of(&self.listener, config);
         let stamps = stamps(|name| settings.get(name));
         if settings == self.settings && stamps == self.stamps {
@@ -65,10 +65,10 @@ impl Kept {
             Ok(new) => {
                 info!(listener = %name, subject = %new.subject, until = %new.certificate.expiry(), "reloaded the TLS config; new connections will use it");
                 self.tls.store(Arc::new(new));
-                self.is_behind = false;
+                self.reload_failed = false;
             }
             Err(error) => {
-                self.is_behind = true;
+                self.reload_failed = true;
                 warn!(listener = %name, %error, "failed to reload the TLS config; keeping the previous one");
             }
         }
@@ -92,28 +92,28 @@ impl Certificates {
             let tls = ListenerTls::new(&settings)
                 .map_err(|error| StartError::Security(format!("listener {}: {error}", listener.name)))?;
             let tls = Arc::new(ArcSwap::from_pointee(tls));
-            listeners.push(Kept { listener: listener.clone(), tls, settings, stamps, is_behind: false });
+            listeners.push(ListenerState { listener: listener.clone(), tls, settings, stamps, reload_failed: false });
         }
-        let certificates = Certificates { listeners, ways: Vec::new() };
-        let mut ways = Vec::new();
-        for toward in Toward::all(config) {
-            let properties = toward.properties(config);
+        let certificates = Certificates { listeners, outgoing: Vec::new() };
+        let mut outgoing = Vec::new();
+        for peer_kind in PeerKind::all(config) {
+            let properties = peer_kind.properties(config);
             let stamps = stamps(|name| properties.get(name));
-            let own = certificates.of(&toward.listener(config)).map(|tls| tls.load_full());
-            let outbound = Outbound::new(toward, config, own.as_deref()).map_err(StartError::Security)?;
-            ways.push((toward, outbound, properties, stamps));
+            let own = certificates.for_listener(&peer_kind.listener(config)).map(|tls| tls.load_full());
+            let outbound = Outbound::new(peer_kind, config, own.as_deref()).map_err(StartError::Security)?;
+            outgoing.push((peer_kind, outbound, properties, stamps));
         }
-        Ok(Certificates { ways, ..certificates })
+        Ok(Certificates { outgoing, ..certificates })
     }
 
     /// Returns the TLS state of a listener, or `None` if it does not use TLS.
-    pub(super) fn of(&self, listener: &str) -> Option<Arc<ArcSwap<ListenerTls>>> {
-        self.listeners.iter().find(|kept| kept.listener.name == listener).map(|kept| Arc::clone(&kept.tls))
+    pub(super) fn for_listener(&self, listener: &str) -> Option<Arc<ArcSwap<ListenerTls>>> {
+        self.listeners.iter().find(|state| state.listener.name == listener).map(|state| Arc::clone(&state.tls))
     }
 
     /// Returns the settings for connections to `kind`. A node that is only a controller never connects to brokers.
-    pub(super) fn outbound(&self, kind: Toward) -> Outbound {
-        self.ways
+    pub(super) fn outbound(&self, kind: PeerKind) -> Outbound {
+        self.outgoing
             .iter()
             .find(|(other, ..)| *other == kind)
             .map(|(_, outbound, ..)| outbound.clone())
@@ -122,43 +122,43 @@ impl Certificates {
 
     /// Returns the TLS state of all listeners.
     pub(super) fn all(&self) -> ListenersTls {
-        self.listeners.iter().map(|kept| (kept.listener.name.clone(), Arc::clone(&kept.tls))).collect()
+        self.listeners.iter().map(|state| (state.listener.name.clone(), Arc::clone(&state.tls))).collect()
     }
 
     /// Reloads whatever has changed. Reads files.
-    pub(super) fn look(&mut self, config: &BrokerConfig, is_open: bool) {
-        self.listeners.iter_mut().for_each(|kept| kept.look(config, is_open));
-        for (toward, outbound, before, known) in &mut self.ways {
-            let properties = toward.properties(config);
+    pub(super) fn reload_if_changed(&mut self, config: &BrokerConfig, is_open: bool) {
+        self.listeners.iter_mut().for_each(|state| state.reload_if_changed(config, is_open));
+        for (peer_kind, outbound, before, known) in &mut self.outgoing {
+            let properties = peer_kind.properties(config);
             let stamps = stamps(|name| properties.get(name));
             if properties == *before && stamps == *known {
                 continue;
             }
             // Stores that were rejected for the listener are not used for outgoing connections either.
-            let listener = toward.listener(config);
-            let is_behind = self.listeners.iter().any(|kept| kept.is_behind && kept.listener.name == listener);
+            let listener = peer_kind.listener(config);
+            let is_behind = self.listeners.iter().any(|state| state.reload_failed && state.listener.name == listener);
             if !is_behind && let Err(error) = outbound.reload(&properties) {
                 let error = config.redact("ssl.", error);
-                warn!(%error, "failed to reload the TLS config for connections to other {toward}; keeping the previous one");
+                warn!(%error, "failed to reload the TLS config for connections to other {peer_kind}; keeping the previous one");
             }
             (*before, *known) = (properties, stamps);
         }
     }
 
     /// Checks for changes periodically, and whenever a broker config changes.
-    pub(super) async fn follow(mut self, broker: Arc<Broker>) {
+    pub(super) async fn watch(mut self, broker: Arc<Broker>) {
         let (image, mut updates) = broker.metadata.subscribe();
         broker.metadata.wait_served(image.offset()).await;
         drop(image);
         loop {
             let config = broker.in_force.load_full();
-            let looked = tokio::task::spawn_blocking(move || {
-                self.look(&config, true);
+            let reloaded = tokio::task::spawn_blocking(move || {
+                self.reload_if_changed(&config, true);
                 self
             });
-            let Ok(certificates) = looked.await else { return };
+            let Ok(certificates) = reloaded.await else { return };
             self = certificates;
-            let next = Instant::now() + LOOK_EVERY;
+            let next = Instant::now() + POLL_INTERVAL;
             loop {
                 tokio::select! {
                     () = tokio::time::sleep_until(next) => break,

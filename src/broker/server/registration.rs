@@ -14,16 +14,16 @@ pub fn host_name() -> String {
 }
 
 /// Returns the advertised host and port of a listener. Port 0 is replaced with the bound port.
-fn reached_at(listener: &config::Listener, bound: &[Address]) -> (String, u16) {
-    let has_host = !listener.host.is_empty() && !listener.is_on_every_address();
-    let got = bound.iter().find(|(name, _)| *name == listener.name).map_or(0, |(_, address)| address.port());
-    let port = if listener.port == 0 { got } else { listener.port };
+fn advertised_endpoint(listener: &config::Listener, bound: &[Address]) -> (String, u16) {
+    let has_host = !listener.host.is_empty() && !listener.is_wildcard();
+    let bound_port = bound.iter().find(|(name, _)| *name == listener.name).map_or(0, |(_, address)| address.port());
+    let port = if listener.port == 0 { bound_port } else { listener.port };
     (if has_host { listener.host.clone() } else { host_name() }, port)
 }
 
 pub(super) fn controller_registration(config: &BrokerConfig, bound: &[Address]) -> RegisterControllerRecord {
     let endpoint = |l: &config::Listener| {
-        let (host, port) = reached_at(l, bound);
+        let (host, port) = advertised_endpoint(l, bound);
         ControllerEndpoint { name: l.name.clone(), host, port, security_protocol: l.protocol.id() }
     };
     let controllers = config.advertised_controller_listeners().into_iter();
@@ -47,7 +47,7 @@ pub(super) fn controller_registration(config: &BrokerConfig, bound: &[Address]) 
 pub(super) fn advertised(config: &BrokerConfig, bound: &[Address]) -> Vec<broker_registration::Listener> {
     let listeners = config.advertised_listeners().iter().filter(|l| !config.is_controller_listener(&l.name));
     let listener = |l: &config::Listener| {
-        let (host, port) = reached_at(l, bound);
+        let (host, port) = advertised_endpoint(l, bound);
         broker_registration::Listener { name: l.name.clone(), host, port, security_protocol: l.protocol.id() }
     };
     listeners.map(listener).collect()
@@ -93,14 +93,14 @@ mod tests {
         vec![(name.to_owned(), ([0, 0, 0, 0], port).into())]
     }
 
-    fn told(config: &BrokerConfig, bound: &[Address]) -> Vec<String> {
+    fn advertised_addresses(config: &BrokerConfig, bound: &[Address]) -> Vec<String> {
         advertised(config, bound).iter().map(|l| address(&l.host, l.port)).collect()
     }
 
     #[test]
     fn listener_without_a_host_advertises_the_host_name_and_bound_port() {
         let config = config("listeners=PLAINTEXT://:0,CONTROLLER://:9093");
-        assert_eq!(told(&config, &bound("PLAINTEXT", 4711)), [format!("{}:4711", host_name())]);
+        assert_eq!(advertised_addresses(&config, &bound("PLAINTEXT", 4711)), [format!("{}:4711", host_name())]);
         assert!(!host_name().is_empty());
     }
 
@@ -109,7 +109,7 @@ mod tests {
         let config = config(
             "listeners=PLAINTEXT://0.0.0.0:9092,CONTROLLER://[::]:0\nadvertised.listeners=PLAINTEXT://[fd00::7]:19092",
         );
-        assert_eq!(told(&config, &bound("PLAINTEXT", 9092)), ["[fd00::7]:19092"]);
+        assert_eq!(advertised_addresses(&config, &bound("PLAINTEXT", 9092)), ["[fd00::7]:19092"]);
         let endpoints = controller_registration(&config, &bound("CONTROLLER", 9093)).end_points;
         assert_eq!(endpoints.iter().map(|e| (e.host.clone(), e.port)).collect::<Vec<_>>(), [(host_name(), 9093)]);
     }

@@ -43,8 +43,8 @@ pub(super) fn file_limit() -> usize {
 }
 
 pub(super) fn page_cache_bound(config: &BrokerConfig) -> Option<Arc<PageCacheBound>> {
-    let takes_back = page_cache::host_takes_back_free_memory(Path::new("/sys/bus/virtio/devices"));
-    let bytes = page_cache::bound(config.log_cache_bytes(), takes_back, page_cache::machine_memory())?;
+    let host_reclaims_memory = page_cache::host_takes_back_free_memory(Path::new("/sys/bus/virtio/devices"));
+    let bytes = page_cache::bound(config.log_cache_bytes(), host_reclaims_memory, page_cache::machine_memory())?;
     if config.log_cache_bytes() < 0 {
         info!(
             bytes,
@@ -83,7 +83,7 @@ pub(super) fn own_vote(config: &BrokerConfig, settings: &QuorumSettings, own: &R
             directory_id: settings.directory_id,
             endpoints: own.end_points.iter().map(endpoint).collect(),
         },
-        is_stated: config.advertised_controller_listeners().iter().all(|l| !l.is_on_every_address() && l.port != 0),
+        is_stated: config.advertised_controller_listeners().iter().all(|l| !l.is_wildcard() && l.port != 0),
         joins: config.controller_quorum_auto_join_enable(),
         bootstrap: config.controller_quorum_bootstrap_servers().to_vec(),
         cluster_id: settings.cluster_id.clone(),
@@ -107,7 +107,7 @@ pub(super) fn quorum_settings(config: &BrokerConfig, cluster_id: &str, directory
 }
 
 /// Returns this node's static voter entry with its directory id, if it is a static voter.
-pub(super) fn named_by_files(settings: &QuorumSettings) -> Option<Voter> {
+pub(super) fn static_voter_entry(settings: &QuorumSettings) -> Option<Voter> {
     let own = settings.static_voters.iter().find(|voter| voter.id == settings.node_id)?;
     Some(Voter { directory_id: settings.directory_id, ..own.clone() })
 }
@@ -116,18 +116,18 @@ pub(super) fn connection_limits(config: &BrokerConfig) -> ConnectionLimits {
     let count = |n: i32| usize::try_from(n).unwrap_or(usize::MAX);
     let rate = |n: i32| u32::try_from(n).ok().filter(|n| *n < i32::MAX as u32);
     // Keep some file descriptors for logs, because failing to open a log counts as a disk failure.
-    let most_connections = file_limit() / 8 * 7;
-    let of_brokers = config.listeners().iter().filter(|l| !config.is_controller_listener(&l.name)).count();
-    let between = config.inter_broker_listener_name();
+    let connection_cap = file_limit() / 8 * 7;
+    let broker_listeners = config.listeners().iter().filter(|l| !config.is_controller_listener(&l.name)).count();
+    let inter_broker = config.inter_broker_listener_name();
     let listener = |l: &logbus_config::Listener| {
         let number =
-            |name| config.of_listener(&l.name, name).and_then(|text| text.trim().parse().ok()).unwrap_or(i32::MAX);
+            |name| config.listener_value(&l.name, name).and_then(|text| text.trim().parse().ok()).unwrap_or(i32::MAX);
         ListenerLimits {
             name: l.name.clone(),
-            max_connections: count(number("max.connections")).min(most_connections),
+            max_connections: count(number("max.connections")).min(connection_cap),
             max_creation_rate: rate(number("max.connection.creation.rate")),
             is_for_nodes: config.is_controller_listener(&l.name)
-                || (of_brokers > 1 && l.name.eq_ignore_ascii_case(&between)),
+                || (broker_listeners > 1 && l.name.eq_ignore_ascii_case(&inter_broker)),
         }
     };
     // In Kafka, -1 means unlimited request memory. Here it means 256 MiB, so that no load can grow the process without
@@ -135,7 +135,7 @@ pub(super) fn connection_limits(config: &BrokerConfig) -> ConnectionLimits {
     let memory = u64::try_from(config.queued_max_request_bytes()).unwrap_or(256 << 20);
     ConnectionLimits {
         max_frame_bytes: config.socket_request_max_bytes(),
-        max_connections: count(config.max_connections()).min(most_connections),
+        max_connections: count(config.max_connections()).min(connection_cap),
         max_connections_per_ip: count(config.max_connections_per_ip()),
         max_creation_rate: rate(config.max_connection_creation_rate()),
         listeners: config.listeners().iter().map(listener).collect(),
@@ -148,13 +148,13 @@ pub(super) fn connection_limits(config: &BrokerConfig) -> ConnectionLimits {
 /// Applies dynamic changes to the connection limits.
 pub(super) async fn follow_connection_limits(broker: Arc<Broker>, context: Arc<NetContext>) {
     let (image, mut updates) = broker.metadata.subscribe();
-    let mut at = image.offset();
+    let mut offset = image.offset();
     drop(image);
     loop {
-        broker.metadata.wait_served(at).await;
+        broker.metadata.wait_served(offset).await;
         let limits = connection_limits(&broker.in_force.load());
         context.set_connections(&limits);
-        at = loop {
+        offset = loop {
             let Some(update) = updates.recv().await else { return };
             if update.changes.configs.iter().any(|resource| resource.kind == ConfigKind::Broker) {
                 break update.new.offset();

@@ -1,15 +1,15 @@
 //! ACL authorization, based on the ACL records in the cluster metadata.
 
-mod by_name;
 mod filter;
 mod hosts;
+mod pattern_index;
 mod policy;
 mod rules;
 
 pub use filter::AclFilter;
 pub use hosts::{Hosts, address_text, check_host};
 pub use policy::{AccessPolicy, OPEN_WITHOUT_ENTRIES, STANDARD_AUTHORIZER, SUPER_USERS};
-pub use rules::{AccessRules, Verdict, Whose};
+pub use rules::{AccessRules, ResolvedPrincipal, Verdict};
 
 /// Name of the only cluster resource (`Resource.CLUSTER_NAME`).
 pub const CLUSTER: &str = "kafka-cluster";

@@ -23,10 +23,10 @@ mod partitions;
 mod placement;
 mod producer_ids;
 mod reassignments;
+mod scram;
 mod sessions;
 mod tokens;
 mod topics;
-mod users;
 
 pub use absence::{Absence, Moment, Notice, Span};
 pub use acls::{create_acls, delete_acls};
@@ -46,10 +46,10 @@ pub use partitions::create_partitions;
 pub use placement::{Placer, UsableBroker};
 pub use producer_ids::{PRODUCER_ID_BLOCK, ProducerIdBlock, allocate_producer_ids};
 pub use reassignments::{alter_partition_reassignments, list_partition_reassignments};
+pub use scram::alter_scram_credentials;
 pub use sessions::BrokerSessions;
 pub use tokens::{create_token, expire_token, remove_expired_tokens, renew_token};
 pub use topics::{create_topics, delete_topics};
-pub use users::alter_scram_credentials;
 
 #[cfg(test)]
 mod testing;

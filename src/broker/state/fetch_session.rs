@@ -14,15 +14,15 @@ use foldhash::fast::RandomState;
 use logbus_model::{ErrorCode, TimestampMs, Uuid};
 
 /// Maximum interval between full scans of a follower's session.
-const LOOK_AT_ALL_MS: i64 = 500;
+const MAX_FULL_SCAN_INTERVAL_MS: i64 = 500;
 
 /// Returns the interval between full scans of a follower's session. A follower that waits `fetch_wait_ms` on an idle
 /// leader is then seen within half of the remaining `lag_max_ms` (`replica.lag.time.max.ms`).
-pub const fn look_at_all_ms(lag_max_ms: i64, fetch_wait_ms: i64) -> i64 {
+pub const fn full_scan_interval_ms(lag_max_ms: i64, fetch_wait_ms: i64) -> i64 {
     match (lag_max_ms - fetch_wait_ms) / 2 {
-        ms @ 0..LOOK_AT_ALL_MS => ms,
+        ms @ 0..MAX_FULL_SCAN_INTERVAL_MS => ms,
         ms if ms < 0 => 0,
-        _ => LOOK_AT_ALL_MS,
+        _ => MAX_FULL_SCAN_INTERVAL_MS,
     }
 }
 
@@ -39,7 +39,7 @@ pub struct FetchKey {
 
 /// The client's fetch parameters for one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct FetchWant {
+pub struct PartitionFetchParams {
     /// The leader epoch the client knows, or -1.
     pub current_leader_epoch: i32,
     /// Offset to read from.
@@ -54,7 +54,7 @@ pub struct FetchWant {
 
 /// Partition fields of a fetch response that a session tracks.
 #[derive(Clone, Copy, Debug)]
-pub struct Says {
+pub struct PartitionFetchStatus {
     /// Error code.
     pub error: ErrorCode,
     /// High watermark.
@@ -65,7 +65,7 @@ pub struct Says {
 
 /// Partition state last sent to the client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Told {
+struct SentState {
     high_watermark: i64,
     log_start: i64,
     error: bool,
@@ -73,10 +73,10 @@ struct Told {
 
 /// Reason why the next fetch reads a partition, which also sets the read order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum Due {
+enum ReadPriority {
     /// Read only in a full scan.
     #[default]
-    Not,
+    Idle,
     /// Read first: it had records that did not fit in the response.
     Starved,
     /// The request listed it, or it changed.
@@ -86,11 +86,11 @@ enum Due {
 }
 
 #[derive(Clone, Debug)]
-struct Cached {
+struct CachedPartition {
     key: FetchKey,
-    want: FetchWant,
-    told: Option<Told>,
-    due: Due,
+    params: PartitionFetchParams,
+    last_sent: Option<SentState>,
+    priority: ReadPriority,
     /// Whether the partition has not been read since it was added.
     is_new: bool,
 }
@@ -100,15 +100,15 @@ struct Cached {
 struct Session<A> {
     epoch: i32,
     by_id: bool,
-    slots: Vec<Option<Cached>>,
+    slots: Vec<Option<CachedPartition>>,
     free: Vec<usize>,
-    found: HashMap<FetchKey, usize, RandomState>,
+    slot_by_key: HashMap<FetchKey, usize, RandomState>,
     /// Slots by [`ReadPriority`], in read order.
     starved: Vec<usize>,
     touched: Vec<usize>,
     served: Vec<usize>,
     last_used: TimestampMs,
-    looked_at_all: TimestampMs,
+    last_full_scan: TimestampMs,
     privileged: bool,
     attached: A,
 }
@@ -143,7 +143,7 @@ pub struct SessionRequest<'a> {
     /// fetch.
     pub epoch: i32,
     /// Partitions listed in the request, in order.
-    pub wants: &'a [(FetchKey, FetchWant)],
+    pub wants: &'a [(FetchKey, PartitionFetchParams)],
     /// Partitions to remove from the session.
     pub forgotten: &'a [FetchKey],
     /// Whether the request uses topic IDs.
@@ -161,7 +161,7 @@ pub struct Planned {
     /// Topic and partition.
     pub key: FetchKey,
     /// Fetch parameters.
-    pub want: FetchWant,
+    pub want: PartitionFetchParams,
     /// Slot in the session.
     pub slot: usize,
     /// High watermark last sent to the client. `None` if nothing was sent yet, or the last response was an error.
@@ -173,7 +173,7 @@ pub struct Planned {
 
 /// Result of reading one partition in a fetch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Looked {
+pub enum PartitionReadOutcome {
     /// Nothing to return until the partition changes.
     Quiet,
     /// It had records that did not fit in the response.
@@ -191,7 +191,7 @@ pub struct FetchSessions<A = ()> {
     sessions: HashMap<i32, Session<A>>,
     capacity: usize,
     evict_after_ms: i64,
-    look_at_all_ms: i64,
+    full_scan_ms: i64,
     /// Time until which no session can be idle long enough for a consumer to evict it.
     none_stale_until: TimestampMs,
 }
@@ -199,9 +199,9 @@ pub struct FetchSessions<A = ()> {
 impl<A: Default> FetchSessions<A> {
     /// Creates a cache for `capacity` sessions (`max.incremental.fetch.session.cache.slots`). A session idle for
     /// `evict_after_ms` can be evicted. The last argument is the interval from [`full_scan_interval_ms`].
-    pub fn new(capacity: usize, evict_after_ms: i64, look_at_all_ms: i64) -> FetchSessions<A> {
+    pub fn new(capacity: usize, evict_after_ms: i64, full_scan_ms: i64) -> FetchSessions<A> {
         let none_stale_until = TimestampMs::NONE;
-        FetchSessions { sessions: HashMap::new(), capacity, evict_after_ms, look_at_all_ms, none_stale_until }
+        FetchSessions { sessions: HashMap::new(), capacity, evict_after_ms, full_scan_ms, none_stale_until }
     }
 
     /// Returns the state attached to a session, if the session exists.
@@ -229,10 +229,10 @@ impl<A: Default> FetchSessions<A> {
             self.sessions.remove(&request.id);
             if request.epoch < 0
                 || request.wants.is_empty()
-                || !self.make_room(request.privileged, now)
+                || !self.try_evict(request.privileged, now)
                 || self.sessions.contains_key(&fresh_id)
             {
-                let planned = |(key, want): &(FetchKey, FetchWant)| Planned {
+                let planned = |(key, want): &(FetchKey, PartitionFetchParams)| Planned {
                     key: key.clone(),
                     want: *want,
                     slot: usize::MAX,
@@ -259,11 +259,11 @@ impl<A: Default> FetchSessions<A> {
         session.epoch = if session.epoch == i32::MAX { 1 } else { session.epoch + 1 };
         session.last_used = now;
         session.update(request);
-        Ok((FetchMode::Incremental(request.id), session.plan(now, self.look_at_all_ms)))
+        Ok((FetchMode::Incremental(request.id), session.plan(now, self.full_scan_ms)))
     }
 
     /// Returns the partitions for slots that changed while a fetch was waiting.
-    pub fn look(&mut self, mode: FetchMode, changed: &[usize]) -> Vec<Planned> {
+    pub fn plan_changed(&mut self, mode: FetchMode, changed: &[usize]) -> Vec<Planned> {
         let Some(session) = self.sessions.get_mut(&mode.session_id()) else { return Vec::new() };
         changed.iter().for_each(|slot| session.touch(*slot));
         changed.iter().filter_map(|slot| session.planned(*slot, false)).collect()
@@ -272,19 +272,29 @@ impl<A: Default> FetchSessions<A> {
     /// Returns whether the response must include a partition, and caches the state sent
     /// (`CachedPartition.maybeUpdateResponseData`). `has_data` is set for records, a diverging epoch or a preferred
     /// read replica.
-    pub fn tell(&mut self, mode: FetchMode, planned: (usize, &FetchKey), has_news: bool, says: Says) -> bool {
+    pub fn must_respond(
+        &mut self,
+        mode: FetchMode,
+        planned: (usize, &FetchKey),
+        has_data: bool,
+        status: PartitionFetchStatus,
+    ) -> bool {
         let (FetchMode::Full(id) | FetchMode::Incremental(id)) = mode else { return true };
         let (slot, key) = planned;
         let cached = self.sessions.get_mut(&id).and_then(|session| session.slots.get_mut(slot)?.as_mut());
         // The session may have advanced while its previous response was in flight.
         let Some(cached) = cached.filter(|cached| cached.key == *key) else { return true };
-        let now = Told { high_watermark: says.high_watermark, log_start: says.log_start, error: !says.error.is_ok() };
-        let changed = cached.told != Some(now);
+        let sent = SentState {
+            high_watermark: status.high_watermark,
+            log_start: status.log_start,
+            error: !status.error.is_ok(),
+        };
+        let changed = cached.last_sent != Some(sent);
         // An error is repeated until it clears, and the first result after it counts as a change.
-        cached.told = if now.error { None } else { Some(now) };
+        cached.last_sent = if sent.error { None } else { Some(sent) };
         // The partition may not have existed, so rebuild its cached state on the next read.
-        cached.is_new |= now.error;
-        matches!(mode, FetchMode::Full(_)) || has_news || changed
+        cached.is_new |= sent.error;
+        matches!(mode, FetchMode::Full(_)) || has_data || changed
     }
 
     /// Removes a session whose ID never reached the client.
@@ -294,16 +304,16 @@ impl<A: Default> FetchSessions<A> {
 
     /// Records the read outcomes of a response, in plan order. To prevent starvation, partitions that did not fit are
     /// read first next time, and those that returned data last.
-    pub fn settle(&mut self, mode: FetchMode, looked: impl IntoIterator<Item = (usize, Looked)>) {
+    pub fn settle(&mut self, mode: FetchMode, outcome: impl IntoIterator<Item = (usize, PartitionReadOutcome)>) {
         let (FetchMode::Full(id) | FetchMode::Incremental(id)) = mode else { return };
         if let Some(session) = self.sessions.get_mut(&id) {
-            session.settle(looked);
+            session.settle(outcome);
         }
     }
 
     /// Ensures capacity for one more session (`FetchSessionCacheShard.tryEvict`). Evicts a stale session or, for a
     /// follower, the least recently used consumer session.
-    fn make_room(&mut self, privileged: bool, now: TimestampMs) -> bool {
+    fn try_evict(&mut self, privileged: bool, now: TimestampMs) -> bool {
         if self.sessions.len() < self.capacity {
             return true;
         }
@@ -315,13 +325,13 @@ impl<A: Default> FetchSessions<A> {
             let candidates = self.sessions.iter().filter(|(_, session)| !(consumers_only && session.privileged));
             candidates.min_by_key(|(_, session)| session.last_used).map(|(id, session)| (*id, session.last_used))
         };
-        let unused_longest = oldest(false);
-        let stale = unused_longest.filter(|(_, used)| now - *used > self.evict_after_ms);
-        let gone = if privileged { stale.or_else(|| oldest(true)) } else { stale };
-        if let Some((_, used)) = unused_longest {
+        let least_recent = oldest(false);
+        let stale = least_recent.filter(|(_, used)| now - *used > self.evict_after_ms);
+        let victim = if privileged { stale.or_else(|| oldest(true)) } else { stale };
+        if let Some((_, used)) = least_recent {
             self.none_stale_until = used + self.evict_after_ms;
         }
-        gone.is_some_and(|(id, _)| self.sessions.remove(&id).is_some())
+        victim.is_some_and(|(id, _)| self.sessions.remove(&id).is_some())
     }
 }
 
@@ -332,12 +342,12 @@ impl<A: Default> Session<A> {
             by_id: request.by_id,
             slots: Vec::with_capacity(request.wants.len()),
             free: Vec::new(),
-            found: HashMap::default(),
+            slot_by_key: HashMap::default(),
             starved: Vec::new(),
             touched: Vec::new(),
             served: Vec::new(),
             last_used: now,
-            looked_at_all: now,
+            last_full_scan: now,
             privileged: request.privileged,
             attached: A::default(),
         }
@@ -345,7 +355,7 @@ impl<A: Default> Session<A> {
 
     fn update(&mut self, request: &SessionRequest<'_>) {
         for key in request.forgotten {
-            if let Some(slot) = self.found.remove(key) {
+            if let Some(slot) = self.slot_by_key.remove(key) {
                 self.slots[slot] = None;
                 self.free.push(slot);
             }
@@ -357,14 +367,20 @@ impl<A: Default> Session<A> {
             }
         }
         for (key, want) in request.wants {
-            if let Some(&slot) = self.found.get(key) {
+            if let Some(&slot) = self.slot_by_key.get(key) {
                 if let Some(cached) = &mut self.slots[slot] {
-                    cached.want = *want;
+                    cached.params = *want;
                 }
                 self.touch(slot);
                 continue;
             }
-            let cached = Cached { key: key.clone(), want: *want, told: None, due: Due::Touched, is_new: true };
+            let cached = CachedPartition {
+                key: key.clone(),
+                params: *want,
+                last_sent: None,
+                priority: ReadPriority::Touched,
+                is_new: true,
+            };
             let slot = match self.free.pop() {
                 Some(slot) => {
                     self.slots[slot] = Some(cached);
@@ -376,59 +392,60 @@ impl<A: Default> Session<A> {
                 }
             };
             self.touched.push(slot);
-            self.found.insert(key.clone(), slot);
+            self.slot_by_key.insert(key.clone(), slot);
         }
     }
 
     fn touch(&mut self, slot: usize) {
         if let Some(Some(cached)) = self.slots.get_mut(slot)
-            && cached.due == Due::Not
+            && cached.priority == ReadPriority::Idle
         {
-            cached.due = Due::Touched;
+            cached.priority = ReadPriority::Touched;
             self.touched.push(slot);
         }
     }
 
-    fn settle(&mut self, looked: impl IntoIterator<Item = (usize, Looked)>) {
+    fn settle(&mut self, outcome: impl IntoIterator<Item = (usize, PartitionReadOutcome)>) {
         let due = self.starved.drain(..).chain(self.touched.drain(..)).chain(self.served.drain(..));
         for slot in due {
             if let Some(cached) = &mut self.slots[slot] {
-                cached.due = Due::Not;
+                cached.priority = ReadPriority::Idle;
             }
         }
-        for (slot, looked) in looked {
+        for (slot, outcome) in outcome {
             let Some(Some(cached)) = self.slots.get_mut(slot) else { continue };
-            let (due, list) = match looked {
-                Looked::Quiet => continue,
-                Looked::Starved => (Due::Starved, &mut self.starved),
-                Looked::Served => (Due::Served, &mut self.served),
+            let (due, list) = match outcome {
+                PartitionReadOutcome::Quiet => continue,
+                PartitionReadOutcome::Starved => (ReadPriority::Starved, &mut self.starved),
+                PartitionReadOutcome::Served => (ReadPriority::Served, &mut self.served),
             };
-            if cached.due == Due::Not {
-                cached.due = due;
+            if cached.priority == ReadPriority::Idle {
+                cached.priority = due;
                 list.push(slot);
             }
         }
     }
 
-    fn plan(&mut self, now: TimestampMs, look_at_all_ms: i64) -> Vec<Planned> {
-        let all = !self.privileged || now - self.looked_at_all >= look_at_all_ms || now < self.looked_at_all;
+    fn plan(&mut self, now: TimestampMs, full_scan_ms: i64) -> Vec<Planned> {
+        let is_full_scan = !self.privileged || now - self.last_full_scan >= full_scan_ms || now < self.last_full_scan;
         let mut slots = self.starved.clone();
-        if all {
-            self.looked_at_all = now;
-            let between = |cached: &Cached| matches!(cached.due, Due::Not | Due::Touched);
+        if is_full_scan {
+            self.last_full_scan = now;
+            let between =
+                |cached: &CachedPartition| matches!(cached.priority, ReadPriority::Idle | ReadPriority::Touched);
             slots.extend((0..self.slots.len()).filter(|slot| self.slots[*slot].as_ref().is_some_and(between)));
         } else {
             slots.extend(&self.touched);
         }
         slots.extend(&self.served);
-        slots.into_iter().filter_map(|slot| self.planned(slot, all)).collect()
+        slots.into_iter().filter_map(|slot| self.planned(slot, is_full_scan)).collect()
     }
 
-    fn planned(&mut self, slot: usize, all: bool) -> Option<Planned> {
+    fn planned(&mut self, slot: usize, is_full_scan: bool) -> Option<Planned> {
         let cached = self.slots.get_mut(slot)?.as_mut()?;
-        let is_fresh = std::mem::take(&mut cached.is_new) || all;
-        let told = cached.told.map(|told| told.high_watermark);
-        Some(Planned { key: cached.key.clone(), want: cached.want, slot, told, is_fresh })
+        let is_fresh = std::mem::take(&mut cached.is_new) || is_full_scan;
+        let told = cached.last_sent.map(|told| told.high_watermark);
+        Some(Planned { key: cached.key.clone(), want: cached.params, slot, told, is_fresh })
     }
 }
 

@@ -12,13 +12,13 @@ use std::time::{Duration, Instant};
 use logbus_model::Offset;
 
 /// Maximum linger time, even after a disk stall.
-const GATHERING_AT_MOST: Duration = Duration::from_millis(20);
+const MAX_LINGER: Duration = Duration::from_millis(20);
 /// Number of syncs that skip lingering after more than a quarter of the expected appends failed to arrive.
-const SYNCS_WITHOUT_GATHERING: u8 = 32;
+const LINGER_BACKOFF_SYNCS: u8 = 32;
 
 /// Contiguous offset range from the first to the last waiting append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Span {
+struct PendingRange {
     first: Offset,
     end: Offset,
     /// Bytes that become visible to consumers when the range is synced.
@@ -57,29 +57,29 @@ pub struct GroupCommit(Option<Box<Commits>>);
 #[derive(Clone, Debug, Default)]
 struct Commits {
     /// Appends that no sync covers yet.
-    waiting: Option<Span>,
+    waiting: Option<PendingRange>,
     /// Appends covered by the sync in progress.
-    syncing: Option<Span>,
+    syncing: Option<PendingRange>,
     /// Whether a flusher was notified of `waiting`, or a running sync will report it on completion.
     announced: bool,
     /// End offset of the last append that requested a sync. `flush.messages` counts from here.
-    asked: Offset,
-    gathering: Gathering,
+    sync_requested_at: Offset,
+    linger: Linger,
 }
 
 /// State for delaying the next sync until the expected appends arrive.
 #[derive(Clone, Copy, Debug, Default)]
-struct Gathering {
+struct Linger {
     /// Start time of the last sync.
-    begun: Option<Instant>,
+    sync_started: Option<Instant>,
     /// Linger deadline.
     until: Option<Instant>,
     /// Number of appends that the last sync covered, plus those that arrived during it.
     expected: u32,
     /// Whether a flusher is lingering.
-    is_under_way: bool,
+    is_active: bool,
     /// Number of syncs that will skip lingering.
-    pause: u8,
+    backoff_syncs: u8,
 }
 
 /// The notification that an append requires.
@@ -94,7 +94,7 @@ pub enum Announcement {
 }
 
 impl GroupCommit {
-    fn made(&mut self) -> &mut Commits {
+    fn get_or_init(&mut self) -> &mut Commits {
         self.0.get_or_insert_default()
     }
 
@@ -109,11 +109,11 @@ impl GroupCommit {
     /// (`flush.messages`) messages, counted from `durable` or from the last sync request, whichever is later.
     pub fn appended(&mut self, append: Append, durable: Offset, every: Option<u64>) -> bool {
         if let Some(every) = every {
-            let commits = self.made();
-            let unsynced = u64::try_from(append.end - commits.asked.max(durable)).unwrap_or(0);
+            let commits = self.get_or_init();
+            let unsynced = u64::try_from(append.end - commits.sync_requested_at.max(durable)).unwrap_or(0);
             if unsynced >= every {
-                commits.asked = append.end;
-                let none = Span { first: append.first, end: append.end, bytes: 0, appends: 0 };
+                commits.sync_requested_at = append.end;
+                let none = PendingRange { first: append.first, end: append.end, bytes: 0, appends: 0 };
                 let span = commits.waiting.get_or_insert(none);
                 span.end = append.end;
                 span.bytes += append.bytes;
@@ -140,8 +140,8 @@ impl GroupCommit {
     /// queued sync handles later appends.
     pub fn announce(&mut self) -> Announcement {
         let Some(commits) = &mut self.0 else { return Announcement::Nobody };
-        if commits.gathering.is_under_way && commits.lacking() == 0 {
-            commits.gathering.is_under_way = false;
+        if commits.linger.is_active && commits.missing_appends() == 0 {
+            commits.linger.is_active = false;
             return Announcement::Gathered;
         }
         if commits.waiting.is_some() && !std::mem::replace(&mut commits.announced, true) {
@@ -151,37 +151,35 @@ impl GroupCommit {
     }
 
     /// Returns the time until which the next sync should linger for more appends, or `None` if it should start.
-    pub fn gathers(&mut self, now: Instant) -> Option<Instant> {
-        let commits = self.made();
-        let lacking = commits.lacking();
-        let until = commits.gathering.until.filter(|_| commits.gathering.pause == 0 && lacking > 0);
+    pub fn linger_until(&mut self, now: Instant) -> Option<Instant> {
+        let commits = self.get_or_init();
+        let missing = commits.missing_appends();
+        let until = commits.linger.until.filter(|_| commits.linger.backoff_syncs == 0 && missing > 0);
         let waits = until.filter(|until| now < *until);
-        if waits.is_none()
-            && until.is_some()
-            && commits.gathering.is_under_way
-            && lacking > commits.gathering.expected / 4
-        {
-            commits.gathering.pause = SYNCS_WITHOUT_GATHERING;
+        if waits.is_none() && until.is_some() && commits.linger.is_active && missing > commits.linger.expected / 4 {
+            commits.linger.backoff_syncs = LINGER_BACKOFF_SYNCS;
         }
-        commits.gathering.is_under_way = waits.is_some();
+        commits.linger.is_active = waits.is_some();
         waits
     }
 
     /// Starts a sync, which covers everything now in the log.
     pub fn sync_begins(&mut self, now: Instant) {
-        let commits = self.made();
+        let commits = self.get_or_init();
         commits.syncing = commits.waiting.take();
         commits.announced = true;
-        commits.gathering.begun = Some(now);
+        commits.linger.sync_started = Some(now);
     }
 
     /// Completes a successful sync. After a failed sync no method is called again, so its appends stay invisible and
     /// unacknowledged.
     pub fn sync_succeeded(&mut self, now: Instant) -> Covered {
-        let commits = self.made();
+        let commits = self.get_or_init();
         let covered = commits.syncing.take();
         commits.announced = commits.waiting.is_some();
-        commits.gathering.ended(now, [covered, commits.waiting].iter().flatten().map(|span| span.appends).sum());
+        commits
+            .linger
+            .on_sync_completed(now, [covered, commits.waiting].iter().flatten().map(|span| span.appends).sum());
         Covered {
             up_to: covered.map(|span| span.end),
             bytes: covered.map_or(0, |span| span.bytes),
@@ -192,25 +190,25 @@ impl GroupCommit {
     /// Handles a truncation to `end`. Records written at or above it later are not covered by an earlier sync.
     pub fn truncated(&mut self, end: Offset) {
         let Some(commits) = &mut self.0 else { return };
-        commits.asked = commits.asked.min(end);
+        commits.sync_requested_at = commits.sync_requested_at.min(end);
         for span in [&mut commits.waiting, &mut commits.syncing] {
-            *span = span.filter(|span| span.first < end).map(|span| Span { end: span.end.min(end), ..span });
+            *span = span.filter(|span| span.first < end).map(|span| PendingRange { end: span.end.min(end), ..span });
         }
     }
 }
 
 impl Commits {
     /// Returns the number of expected appends that have not arrived yet.
-    fn lacking(&self) -> u32 {
-        self.waiting.map_or(0, |span| self.gathering.expected.saturating_sub(span.appends))
+    fn missing_appends(&self) -> u32 {
+        self.waiting.map_or(0, |span| self.linger.expected.saturating_sub(span.appends))
     }
 }
 
-impl Gathering {
-    fn ended(&mut self, now: Instant, expected: u32) {
-        self.until = self.begun.map(|begun| now + now.saturating_duration_since(begun).min(GATHERING_AT_MOST));
+impl Linger {
+    fn on_sync_completed(&mut self, now: Instant, expected: u32) {
+        self.until = self.sync_started.map(|begun| now + now.saturating_duration_since(begun).min(MAX_LINGER));
         self.expected = expected;
-        self.pause = self.pause.saturating_sub(1);
+        self.backoff_syncs = self.backoff_syncs.saturating_sub(1);
     }
 }
 
@@ -342,7 +340,7 @@ mod tests {
     }
 
     /// Returns the state after a sync that lasted `took` and acknowledged four producers.
-    fn answered(began: Instant, took: Duration) -> GroupCommit {
+    fn after_sync(began: Instant, took: Duration) -> GroupCommit {
         let mut commits = GroupCommit::default();
         (0..4).for_each(|n| _ = commits.appended(append(n, n + 1), Offset(0), EACH));
         commits.announce();
@@ -355,15 +353,15 @@ mod tests {
     fn sync_lingers_for_acknowledged_producers() {
         let began = now();
         let at = |tenths: u64| began + Duration::from_micros(100 * tenths);
-        let mut commits = answered(began, Duration::from_millis(10));
+        let mut commits = after_sync(began, Duration::from_millis(10));
         commits.appended(append(4, 5), Offset(4), EACH);
         assert_eq!(commits.announce(), Announcement::Flusher);
-        assert_eq!(commits.gathers(at(110)), Some(at(200)));
+        assert_eq!(commits.linger_until(at(110)), Some(at(200)));
         (5..7).for_each(|n| _ = commits.appended(append(n, n + 1), Offset(4), EACH));
         assert_eq!(commits.announce(), Announcement::Nobody);
         commits.appended(append(7, 8), Offset(4), EACH);
         assert_eq!(commits.announce(), Announcement::Gathered, "all four producers appended again");
-        assert_eq!(commits.gathers(at(120)), None);
+        assert_eq!(commits.linger_until(at(120)), None);
         commits.sync_begins(at(120));
         assert_eq!(commits.sync_succeeded(at(220)), covered(8, 40, false));
     }
@@ -372,26 +370,26 @@ mod tests {
     fn lingering_is_bounded_and_backs_off() {
         let began = now();
         let at = |tenths: u64| began + Duration::from_micros(100 * tenths);
-        let mut commits = answered(began, Duration::from_millis(10));
+        let mut commits = after_sync(began, Duration::from_millis(10));
         let mut offsets = 4..;
         let mut more = |commits: &mut GroupCommit, count| {
             offsets.by_ref().take(count).for_each(|n| _ = commits.appended(append(n, n + 1), Offset(4), EACH));
         };
         more(&mut commits, 1);
-        assert_eq!(commits.gathers(at(110)), Some(at(200)));
-        assert_eq!(commits.gathers(at(200)), None);
-        for sync in 1..=u64::from(SYNCS_WITHOUT_GATHERING) {
+        assert_eq!(commits.linger_until(at(110)), Some(at(200)));
+        assert_eq!(commits.linger_until(at(200)), None);
+        for sync in 1..=u64::from(LINGER_BACKOFF_SYNCS) {
             commits.sync_begins(at(200 * sync));
             commits.sync_succeeded(at(200 * sync + 100));
-            let is_last = sync == u64::from(SYNCS_WITHOUT_GATHERING);
+            let is_last = sync == u64::from(LINGER_BACKOFF_SYNCS);
             more(&mut commits, 1);
-            assert_eq!(commits.gathers(at(200 * sync + 101)), None);
+            assert_eq!(commits.linger_until(at(200 * sync + 101)), None);
             more(&mut commits, if is_last { 3 } else { 0 });
         }
         commits.sync_begins(at(10_000));
         commits.sync_succeeded(at(10_100));
         more(&mut commits, 1);
-        assert!(commits.gathers(at(10_101)).is_some(), "lingering is retried periodically");
+        assert!(commits.linger_until(at(10_101)).is_some(), "lingering is retried periodically");
     }
 
     #[test]
@@ -400,18 +398,18 @@ mod tests {
         let mut commits = GroupCommit::default();
         for n in 0..3 {
             commits.appended(append(n, n + 1), Offset(n), EACH);
-            assert_eq!(commits.gathers(began), None);
+            assert_eq!(commits.linger_until(began), None);
             commits.sync_begins(began);
             commits.sync_succeeded(began + Duration::from_millis(100));
         }
-        let mut commits = answered(began, Duration::from_millis(10));
+        let mut commits = after_sync(began, Duration::from_millis(10));
         commits.appended(append(4, 5), Offset(4), EACH);
-        assert_eq!(commits.gathers(began + Duration::from_secs(1)), None);
-        let (mut commits, ended) = (answered(began, Duration::from_secs(5)), began + Duration::from_secs(5));
+        assert_eq!(commits.linger_until(began + Duration::from_secs(1)), None);
+        let (mut commits, ended) = (after_sync(began, Duration::from_secs(5)), began + Duration::from_secs(5));
         commits.appended(append(4, 5), Offset(4), EACH);
         assert_eq!(
-            commits.gathers(ended),
-            Some(ended + GATHERING_AT_MOST),
+            commits.linger_until(ended),
+            Some(ended + MAX_LINGER),
             "a disk stall does not extend the linger time"
         );
     }

@@ -15,17 +15,17 @@ mod request;
 #[cfg(test)]
 mod tests;
 
-pub use request::{Destination, Hosted, Verdict, judge};
+pub use request::{Destination, Hosted, Verdict, validate_move};
 
 use crate::replication::ReplicaLog;
 use logbus_model::{LeaderEpoch, Offset, TimestampMs, Uuid};
 
 /// Delay before the directory assignment is sent to the controller again, in case it was lost or rejected.
-const TELL_AGAIN_MS: i64 = 5_000;
+const ASSIGNMENT_RETRY_MS: i64 = 5_000;
 /// Poll interval while there is nothing to copy.
 const IDLE_MS: i64 = 20;
 /// Maximum wait for the throttle, because its rate may change in the meantime.
-const MOST_THROTTLED_MS: i64 = 1_000;
+const MAX_THROTTLE_WAIT_MS: i64 = 1_000;
 
 /// Offset range of a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,7 +38,7 @@ pub struct Span {
 
 /// Whether the controller has assigned the replica to the destination directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Told {
+pub enum DirAssignmentState {
     /// It has, so the replica stays online if the source directory fails.
     Yes,
     /// It has another directory, or none.
@@ -49,7 +49,7 @@ pub enum Told {
 
 /// The inputs for choosing the next step of a move.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Seen {
+pub struct MoveStatus {
     /// The current log, which serves requests.
     pub current: Span,
     /// The future log.
@@ -59,7 +59,7 @@ pub struct Seen {
     /// Whether the remainder fits in one copy step, which the swap performs under the partition lock.
     pub near: bool,
     /// State of the directory assignment on the controller.
-    pub told: Told,
+    pub told: DirAssignmentState,
     /// Delay required by the throttle.
     pub throttled_ms: i64,
 }
@@ -87,13 +87,13 @@ pub enum Step {
 #[derive(Clone, Debug)]
 pub struct Move {
     to: Uuid,
-    told_at: Option<TimestampMs>,
+    assignment_sent_at: Option<TimestampMs>,
 }
 
 impl Move {
     /// Starts a move, or resumes one after a restart.
     pub const fn new(to: Uuid) -> Move {
-        Move { to, told_at: None }
+        Move { to, assignment_sent_at: None }
     }
 
     /// Returns the destination directory.
@@ -102,26 +102,26 @@ impl Move {
     }
 
     /// Returns the next step.
-    pub fn next(&mut self, seen: &Seen, now: TimestampMs) -> Step {
-        let Seen { current, copy, .. } = *seen;
-        if let Some(step) = repair(seen) {
+    pub fn next(&mut self, status: &MoveStatus, now: TimestampMs) -> Step {
+        let MoveStatus { current, copy, .. } = *status;
+        if let Some(step) = repair(status) {
             return step;
         }
-        let has_all = copy.end >= current.end;
-        if has_all || seen.near {
-            match seen.told {
-                Told::Yes | Told::NeedNot => return Step::Swap,
-                Told::No if self.told_at.is_none_or(|at| now - at >= TELL_AGAIN_MS) => {
-                    self.told_at = Some(now);
+        let is_caught_up = copy.end >= current.end;
+        if is_caught_up || status.near {
+            match status.told {
+                DirAssignmentState::Yes | DirAssignmentState::NeedNot => return Step::Swap,
+                DirAssignmentState::No if self.assignment_sent_at.is_none_or(|at| now - at >= ASSIGNMENT_RETRY_MS) => {
+                    self.assignment_sent_at = Some(now);
                     return Step::Tell;
                 }
-                Told::No => {}
+                DirAssignmentState::No => {}
             }
         }
-        if has_all {
+        if is_caught_up {
             Step::Wait(IDLE_MS)
-        } else if seen.throttled_ms > 0 {
-            Step::Wait(seen.throttled_ms.min(MOST_THROTTLED_MS))
+        } else if status.throttled_ms > 0 {
+            Step::Wait(status.throttled_ms.min(MAX_THROTTLE_WAIT_MS))
         } else {
             Step::Copy
         }
@@ -129,14 +129,14 @@ impl Move {
 
     /// Returns whether the controller may have assigned the replica to the destination. If so, the assignment must be
     /// reverted when the move ends without a swap.
-    pub fn was_told(&self, told: Told) -> bool {
-        self.told_at.is_some() || told == Told::Yes
+    pub fn was_told(&self, assignment: DirAssignmentState) -> bool {
+        self.assignment_sent_at.is_some() || assignment == DirAssignmentState::Yes
     }
 }
 
 /// Returns the step that makes the future log consistent with the current log, if one is needed.
-fn repair(seen: &Seen) -> Option<Step> {
-    let Seen { current, copy, parted, .. } = *seen;
+fn repair(status: &MoveStatus) -> Option<Step> {
+    let MoveStatus { current, copy, parted, .. } = *status;
     if copy.end < current.start || copy.start > current.start {
         // The future log ends before the current log starts, or lacks its first records.
         return Some(Step::StartOver(current.start));
@@ -150,22 +150,22 @@ fn repair(seen: &Seen) -> Option<Step> {
 /// Returns the offset to truncate the future log to, or `None` if it matches the current log. Call it again after
 /// truncating, because the logs may also diverge earlier (`AbstractFetcherThread.getOffsetTruncationState`, with the
 /// current log as the leader).
-pub fn parting(copy: &impl ReplicaLog, current: &impl ReplicaLog) -> Option<Offset> {
+pub fn divergence_offset(copy: &impl ReplicaLog, current: &impl ReplicaLog) -> Option<Offset> {
     let latest = copy.latest_epoch();
     let shorter = (copy.end() > current.end()).then(|| current.end());
     if latest == LeaderEpoch::NONE {
         return shorter;
     }
-    let (known, ends) = match current.end_offset_for_epoch(latest) {
+    let (common_epoch, current_end) = match current.end_offset_for_epoch(latest) {
         // The future log has a leader epoch that the current log no longer has.
         (LeaderEpoch::NONE, _) if current.latest_epoch() == LeaderEpoch::NONE => return shorter,
         (LeaderEpoch::NONE, _) => (current.latest_epoch(), current.end()),
-        known => known,
+        common_epoch => common_epoch,
     };
-    if known == latest {
-        return (copy.end() > ends).then_some(ends);
+    if common_epoch == latest {
+        return (copy.end() > current_end).then_some(current_end);
     }
-    let (_, own) = copy.end_offset_for_epoch(known);
-    let own = if own == Offset::NONE { copy.end() } else { own };
-    Some(own.min(ends).min(copy.end()))
+    let (_, copy_end) = copy.end_offset_for_epoch(common_epoch);
+    let copy_end = if copy_end == Offset::NONE { copy.end() } else { copy_end };
+    Some(copy_end.min(current_end).min(copy.end()))
 }

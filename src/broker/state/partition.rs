@@ -16,17 +16,17 @@
 
 mod isr;
 mod leader;
+mod rejected_batches;
 #[cfg(test)]
 mod tests;
-mod turned_away;
 mod verification;
 
 pub use isr::{AlterOutcome, Altered, IsrProposal};
 pub use leader::{Follower, FollowerFetch, LogEnds, ReplicaEligibility};
-pub use turned_away::TurnedAway;
-pub use verification::{Ticket, Verifications};
+pub use rejected_batches::RejectedBatches;
+pub use verification::{VerificationGuard, Verifications};
 
-use self::leader::Leading;
+use self::leader::LeaderState;
 use crate::metadata::Replicas;
 use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset, TimestampMs};
 
@@ -107,17 +107,17 @@ pub enum Assigned {
 /// Replication state of a partition on its leader or a follower.
 #[derive(Clone, Debug)]
 pub struct PartitionState {
-    me: BrokerId,
+    local_id: BrokerId,
     assignment: Assignment,
     high_watermark: Offset,
     /// `None` unless this broker leads and there are other replicas.
-    leading: Option<Box<Leading>>,
+    leader_state: Option<Box<LeaderState>>,
 }
 
 impl PartitionState {
     /// Creates the state from the controller's assignment and the checkpointed high watermark.
-    pub const fn new(me: BrokerId, assignment: Assignment, high_watermark: Offset) -> PartitionState {
-        PartitionState { me, assignment, high_watermark, leading: None }
+    pub const fn new(local_id: BrokerId, assignment: Assignment, high_watermark: Offset) -> PartitionState {
+        PartitionState { local_id, assignment, high_watermark, leader_state: None }
     }
 
     /// Returns the current assignment, including accepted AlterPartition responses.
@@ -127,12 +127,12 @@ impl PartitionState {
 
     /// Returns whether this broker is the leader in `assignment`.
     pub fn leads_in(&self, assignment: &Assignment) -> bool {
-        assignment.leader == self.me
+        assignment.leader == self.local_id
     }
 
     /// Returns whether this broker is the leader.
     pub fn is_leader(&self) -> bool {
-        self.assignment.leader == self.me
+        self.assignment.leader == self.local_id
     }
 
     /// Returns the high watermark, the first offset that consumers may not read yet.
@@ -142,30 +142,30 @@ impl PartitionState {
 
     /// Returns whether this broker is in the ISR, according to its latest metadata.
     pub fn is_in_sync(&self) -> bool {
-        self.assignment.isr.contains(&self.me)
+        self.assignment.isr.contains(&self.local_id)
     }
 
     /// Starts the initial leader epoch, once the log end offset is known.
     pub fn begin(&mut self, log_end: Offset, now: TimestampMs) {
-        self.lead(&Replicas::new(), true, log_end, now);
+        self.update_leader_state(&Replicas::new(), true, log_end, now);
     }
 
     /// Applies an assignment from the controller, unless it is stale. An equal partition epoch is accepted, because an
     /// AlterPartition response may have arrived first.
     pub fn assign(&mut self, assignment: Assignment, log_end: Offset, now: TimestampMs) -> Assigned {
-        let known = &self.assignment;
-        if assignment.partition_epoch < known.partition_epoch || assignment.leader_epoch < known.leader_epoch {
+        let current = &self.assignment;
+        if assignment.partition_epoch < current.partition_epoch || assignment.leader_epoch < current.leader_epoch {
             return Assigned::Stale;
         }
-        let new_term = assignment.leader_epoch > known.leader_epoch;
-        let is_news = new_term || assignment.partition_epoch > known.partition_epoch;
+        let new_epoch = assignment.leader_epoch > current.leader_epoch;
+        let is_newer = new_epoch || assignment.partition_epoch > current.partition_epoch;
         let before = std::mem::replace(&mut self.assignment, assignment);
-        if is_news && let Some(leading) = &mut self.leading {
+        if is_newer && let Some(leader_state) = &mut self.leader_state {
             // The partition epoch moved on, so any pending proposal was either applied or rejected.
-            leading.settle();
+            leader_state.clear_proposal();
         }
-        self.lead(&before.isr, new_term, log_end, now);
-        match (new_term, self.is_leader()) {
+        self.update_leader_state(&before.isr, new_epoch, log_end, now);
+        match (new_epoch, self.is_leader()) {
             (false, _) => Assigned::Updated,
             (true, true) => Assigned::Leads,
             (true, false) => Assigned::Follows,
@@ -173,15 +173,15 @@ impl PartitionState {
     }
 
     /// Creates, updates or drops the follower state, which only a leader with followers has.
-    fn lead(&mut self, isr_before: &Replicas, new_term: bool, log_end: Offset, now: TimestampMs) {
+    fn update_leader_state(&mut self, isr_before: &Replicas, new_epoch: bool, log_end: Offset, now: TimestampMs) {
         if !self.is_leader() || self.assignment.replicas.len() < 2 {
-            self.leading = None;
+            self.leader_state = None;
             return;
         }
-        let (fresh, new_term) = (self.leading.is_none(), new_term || self.leading.is_none());
-        let leading = self.leading.get_or_insert_with(|| Box::new(Leading::new(log_end)));
+        let (fresh, new_epoch) = (self.leader_state.is_none(), new_epoch || self.leader_state.is_none());
+        let leader_state = self.leader_state.get_or_insert_with(|| Box::new(LeaderState::new(log_end)));
         let isr_before = if fresh { &self.assignment.isr } else { isr_before };
-        leading.assigned(self.me, &self.assignment, isr_before, new_term.then_some(log_end), now);
+        leader_state.update_assignment(self.local_id, &self.assignment, isr_before, new_epoch.then_some(log_end), now);
     }
 
     /// Validates a client's leader epoch (KIP-320). -1 skips the check.
@@ -209,7 +209,7 @@ impl PartitionState {
     }
 
     /// Returns the ISR size that an acks=all append needs, capped at the replication factor.
-    fn required_in_sync(&self, min_insync: usize) -> usize {
+    fn effective_min_isr(&self, min_insync: usize) -> usize {
         min_insync.min(self.assignment.replicas.len())
     }
 
@@ -217,11 +217,11 @@ impl PartitionState {
     ///
     /// # Errors
     /// NOT_LEADER_OR_FOLLOWER, or NOT_ENOUGH_REPLICAS for acks=all while the ISR is below the minimum.
-    pub fn judge_append(&self, acks: Acks, min_insync: usize) -> Result<LeaderEpoch, ErrorCode> {
+    pub fn validate_append(&self, acks: Acks, min_insync: usize) -> Result<LeaderEpoch, ErrorCode> {
         if !self.is_leader() {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
-        if acks == Acks::All && self.assignment.isr.len() < self.required_in_sync(min_insync) {
+        if acks == Acks::All && self.assignment.isr.len() < self.effective_min_isr(min_insync) {
             return Err(ErrorCode::NotEnoughReplicas);
         }
         Ok(self.assignment.leader_epoch)
@@ -232,9 +232,10 @@ impl PartitionState {
     ///
     /// # Errors
     /// NOT_ENOUGH_REPLICAS_AFTER_APPEND if the ISR has shrunk below the minimum.
-    pub fn judge_committed(&self, min_insync: usize) -> Result<(), ErrorCode> {
-        let joining = self.leading.as_ref().map_or(0, |leading| leading.joining(&self.assignment.isr));
-        if self.assignment.isr.len() + joining < self.required_in_sync(min_insync) {
+    pub fn check_enough_replicas(&self, min_insync: usize) -> Result<(), ErrorCode> {
+        let joining =
+            self.leader_state.as_ref().map_or(0, |leader_state| leader_state.pending_additions(&self.assignment.isr));
+        if self.assignment.isr.len() + joining < self.effective_min_isr(min_insync) {
             return Err(ErrorCode::NotEnoughReplicasAfterAppend);
         }
         Ok(())
@@ -247,12 +248,12 @@ impl PartitionState {
     /// A recently caught-up follower outside the ISR also holds it back. Otherwise that follower could never catch up
     /// with a leader that is alone in the ISR (`maybeIncrementLeaderHW`).
     pub fn advance(&mut self, log_end: Offset, rules: IsrRules, now: TimestampMs) -> bool {
-        if !self.is_leader() || self.assignment.isr.len() < self.required_in_sync(rules.min_insync) {
+        if !self.is_leader() || self.assignment.isr.len() < self.effective_min_isr(rules.min_insync) {
             return false;
         }
-        let committed = match &self.leading {
+        let committed = match &self.leader_state {
             None => log_end,
-            Some(leading) => leading.committed(&self.assignment.isr, log_end, rules, now),
+            Some(leader_state) => leader_state.committed_offset(&self.assignment.isr, log_end, rules, now),
         };
         let moved = committed > self.high_watermark;
         self.high_watermark = self.high_watermark.max(committed);
@@ -261,7 +262,7 @@ impl PartitionState {
 
     /// Returns whether the leader's high watermark has reached the start of its epoch (KIP-207).
     pub fn knows_high_watermark(&self) -> bool {
-        self.leading.as_ref().is_none_or(|leading| leading.epoch_start() <= self.high_watermark)
+        self.leader_state.as_ref().is_none_or(|leader_state| leader_state.epoch_start() <= self.high_watermark)
     }
 
     /// Handles a follower fetch with a valid epoch and offset. Updates the follower's position, proposes an ISR
@@ -273,56 +274,56 @@ impl PartitionState {
     pub fn follower_fetched(
         &mut self,
         fetch: &FollowerFetch,
-        standing: ReplicaEligibility,
+        eligibility: ReplicaEligibility,
         log: LogEnds,
         rules: IsrRules,
         now: TimestampMs,
     ) -> Result<Fetched, ErrorCode> {
-        let stranger = match fetch.knows_epoch {
+        let unknown_replica = match fetch.knows_epoch {
             true => ErrorCode::UnknownLeaderEpoch,
             false => ErrorCode::NotLeaderOrFollower,
         };
-        let leading = self.leading.as_mut().ok_or(stranger)?;
-        leading.note(fetch, standing, log.end, now).ok_or(stranger)??;
-        let proposal = leading.expand(fetch.follower, self.me, &self.assignment, self.high_watermark);
+        let leader_state = self.leader_state.as_mut().ok_or(unknown_replica)?;
+        leader_state.record_fetch(fetch, eligibility, log.end, now).ok_or(unknown_replica)??;
+        let proposal = leader_state.expand(fetch.follower, self.local_id, &self.assignment, self.high_watermark);
         let advanced = self.advance(log.counted, rules, now);
         Ok(Fetched { advanced, proposal })
     }
 
     /// Updates a broker that was fenced or has a new epoch. If this returns `true`, call [`PartitionState::advance`].
-    pub fn broker_changed(&mut self, broker: BrokerId, standing: ReplicaEligibility) -> bool {
-        self.leading.as_mut().is_some_and(|leading| leading.broker_changed(broker, standing))
+    pub fn broker_changed(&mut self, broker: BrokerId, eligibility: ReplicaEligibility) -> bool {
+        self.leader_state.as_mut().is_some_and(|leader_state| leader_state.broker_changed(broker, eligibility))
     }
 
     /// Proposes an ISR without the replicas that have not caught up within `replica.lag.time.max.ms`.
     pub fn shrink(&mut self, log_end: Offset, rules: IsrRules, now: TimestampMs) -> Option<IsrProposal> {
-        self.leading.as_mut()?.shrink(self.me, &self.assignment, log_end, rules.max_lag_ms, now)
+        self.leader_state.as_mut()?.shrink(self.local_id, &self.assignment, log_end, rules.max_lag_ms, now)
     }
 
     /// Handles the controller's response to a proposal (`handleAlterPartitionUpdate`, `handleAlterPartitionError`).
     pub fn altered(&mut self, sent: &IsrProposal, outcome: &AlterOutcome) -> Altered {
-        let Some(leading) = &mut self.leading else { return Altered::Late };
-        if !leading.is_pending(sent, &self.assignment) {
+        let Some(leader_state) = &mut self.leader_state else { return Altered::Late };
+        if !leader_state.is_pending(sent, &self.assignment) {
             return Altered::Late;
         }
         match outcome {
             AlterOutcome::Accepted { leader_epoch, partition_epoch, isr } => {
-                let known = &mut self.assignment;
-                if *leader_epoch != known.leader_epoch || *partition_epoch < known.partition_epoch {
+                let current = &mut self.assignment;
+                if *leader_epoch != current.leader_epoch || *partition_epoch < current.partition_epoch {
                     return Altered::Late;
                 }
-                known.isr.clone_from(isr);
-                known.partition_epoch = *partition_epoch;
-                leading.settle();
+                current.isr.clone_from(isr);
+                current.partition_epoch = *partition_epoch;
+                leader_state.clear_proposal();
                 Altered::Committed
             }
-            AlterOutcome::Refused(code) => leading.refused(*code),
+            AlterOutcome::Refused(code) => leader_state.handle_error(*code),
         }
     }
 
     /// Returns the state of the followers. Empty unless this broker is the leader.
     pub fn followers(&self) -> &[Follower] {
-        self.leading.as_ref().map_or(&[], |leading| leading.followers())
+        self.leader_state.as_ref().map_or(&[], |leader_state| leader_state.followers())
     }
 
     /// Returns the in-sync followers that can serve `offset`, for fetching from the closest replica (KIP-392).

@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 
-use crate::partition::Ticket;
+use crate::partition::VerificationGuard;
 use logbus_model::{ErrorCode, Offset, TimestampMs};
 use logbus_wire::batch::{
     Attributes, BatchBuilder, BatchError, BatchHeader, BuilderOptions, HEADER_LEN, LOG_OVERHEAD, RecordToWrite,
@@ -36,7 +36,7 @@ pub struct ProduceRules {
 
 impl ProduceRules {
     /// Returns the log append time, if the topic uses `LogAppendTime`.
-    fn stamp(&self, now: TimestampMs) -> Option<TimestampMs> {
+    fn log_append_time(&self, now: TimestampMs) -> Option<TimestampMs> {
         (self.timestamp_type == TimestampType::LogAppendTime).then_some(now)
     }
 }
@@ -71,7 +71,7 @@ pub struct TransactionTerms {
     /// Whether the producer epoch is bumped after every transaction (`transaction.version` 2).
     pub ends_epochs: bool,
     /// Verification guard, for the first batch of a transaction.
-    pub ticket: Option<Ticket>,
+    pub ticket: Option<VerificationGuard>,
 }
 
 /// A validated batch, ready to be appended.
@@ -91,13 +91,13 @@ pub struct AcceptedBatch {
 ///
 /// # Errors
 /// Returns the same error codes as Kafka.
-pub fn judge_record_set(
+pub fn validate_record_set(
     records: Bytes,
     rules: &ProduceRules,
     api_version: i16,
     now: TimestampMs,
 ) -> Result<AcceptedBatch, ProduceRefusal> {
-    let header = one_batch(&records)?;
+    let header = single_batch_header(&records)?;
     if header.size_in_bytes() > rules.max_message_bytes {
         return Err(too_large(header.size_in_bytes(), rules.max_message_bytes));
     }
@@ -128,7 +128,7 @@ pub fn judge_record_set(
         _ => AcceptedBatch {
             header,
             bytes: records,
-            log_append_time: rules.stamp(now),
+            log_append_time: rules.log_append_time(now),
             terms: TransactionTerms::default(),
         },
     };
@@ -152,7 +152,7 @@ fn invalid(message: impl Into<String>) -> ProduceRefusal {
 }
 
 /// Checks that the records are exactly one v2 batch, and returns its header.
-fn one_batch(records: &Bytes) -> Result<BatchHeader, ProduceRefusal> {
+fn single_batch_header(records: &Bytes) -> Result<BatchHeader, ProduceRefusal> {
     if records.is_empty() {
         return Err(invalid("Produce requests must have exactly one record batch per partition, but this has none"));
     }
@@ -206,12 +206,12 @@ fn check_header(
 }
 
 fn check_timestamp(header: &BatchHeader, rules: &ProduceRules, now: TimestampMs) -> Result<(), ProduceRefusal> {
-    let refuse = |message: String| {
+    let reject = |message: String| {
         let records = vec![(0, message.clone())];
         Err(ProduceRefusal { code: ErrorCode::InvalidTimestamp, message, records })
     };
     if header.timestamp_type() == TimestampType::LogAppendTime {
-        return refuse("Invalid timestamp type in message: producers do not set LogAppendTime".to_owned());
+        return reject("Invalid timestamp type in message: producers do not set LogAppendTime".to_owned());
     }
     if rules.timestamp_type == TimestampType::LogAppendTime {
         return Ok(());
@@ -224,7 +224,7 @@ fn check_timestamp(header: &BatchHeader, rules: &ProduceRules, now: TimestampMs)
     let too_new = newest.get().saturating_sub(now.get()) > rules.timestamp_after_max_ms;
     if too_old || too_new {
         let bad = if too_old { oldest } else { newest };
-        return refuse(format!(
+        return reject(format!(
             "Timestamp {bad} of message with offset 0 is out of range. The timestamp should be within [{}, {}]",
             now.get().saturating_sub(rules.timestamp_before_max_ms),
             now.get().saturating_add(rules.timestamp_after_max_ms)
@@ -234,7 +234,7 @@ fn check_timestamp(header: &BatchHeader, rules: &ProduceRules, now: TimestampMs)
 }
 
 /// Decompresses a batch's records, up to the size limit.
-fn body(header: &BatchHeader, records: &Bytes, rules: &ProduceRules) -> Result<Vec<u8>, ProduceRefusal> {
+fn decompress_body(header: &BatchHeader, records: &Bytes, rules: &ProduceRules) -> Result<Vec<u8>, ProduceRefusal> {
     let mut out = Vec::new();
     compression::decompress(header.codec()?, &records[HEADER_LEN..], rules.decompressed_limit, &mut out)
         .map_err(|error| ProduceRefusal::new(ErrorCode::CorruptMessage, error.to_string()))?;
@@ -242,7 +242,7 @@ fn body(header: &BatchHeader, records: &Bytes, rules: &ProduceRules) -> Result<V
 }
 
 fn check_keys(header: &BatchHeader, records: &Bytes, rules: &ProduceRules) -> Result<(), ProduceRefusal> {
-    let body = body(header, records, rules)?;
+    let body = decompress_body(header, records, rules)?;
     let mut keyless = Vec::new();
     for (index, record) in RecordsIter::new(header, &body).enumerate() {
         if record?.key.is_none() {
@@ -264,7 +264,7 @@ fn recompress(
     target: Compression,
     now: TimestampMs,
 ) -> Result<AcceptedBatch, ProduceRefusal> {
-    let body = body(header, records, rules)?;
+    let body = decompress_body(header, records, rules)?;
     if target.codec == Codec::None && HEADER_LEN + body.len() > rules.max_message_bytes {
         return Err(too_large(HEADER_LEN + body.len(), rules.max_message_bytes));
     }
@@ -285,7 +285,7 @@ fn recompress(
     Ok(AcceptedBatch {
         header: BatchHeader::parse(&rebuilt)?,
         bytes: rebuilt.into(),
-        log_append_time: rules.stamp(now),
+        log_append_time: rules.log_append_time(now),
         terms: TransactionTerms::default(),
     })
 }
@@ -353,33 +353,33 @@ mod tests {
     }
 
     fn code(records: Bytes, rules: &ProduceRules) -> ErrorCode {
-        judge_record_set(records, rules, 9, NOW).unwrap_err().code
+        validate_record_set(records, rules, 9, NOW).unwrap_err().code
     }
 
     #[test]
     fn valid_batch_is_accepted_unchanged() {
         let records = batch(Codec::Lz4, &[None, None], NOW);
-        let accepted = judge_record_set(records.clone(), &rules(), 9, NOW).unwrap();
+        let accepted = validate_record_set(records.clone(), &rules(), 9, NOW).unwrap();
         assert_eq!(accepted.bytes.as_ptr(), records.as_ptr(), "no copy");
         assert_eq!(accepted.header.record_count, 2);
     }
 
     #[test]
     fn a_flipped_bit_is_corruption_and_two_batches_are_invalid() {
-        let sound = batch(Codec::None, &[None], NOW);
-        let mut flipped = sound.to_vec();
+        let valid = batch(Codec::None, &[None], NOW);
+        let mut flipped = valid.to_vec();
         *flipped.last_mut().unwrap() ^= 1;
         assert_eq!(code(flipped.into(), &rules()), ErrorCode::CorruptMessage);
-        assert_eq!(code([&sound[..], &sound[..]].concat().into(), &rules()), ErrorCode::InvalidRecord);
+        assert_eq!(code([&valid[..], &valid[..]].concat().into(), &rules()), ErrorCode::InvalidRecord);
         assert_eq!(code(Bytes::new(), &rules()), ErrorCode::InvalidRecord);
-        assert_eq!(code(sound.slice(..20), &rules()), ErrorCode::CorruptMessage);
+        assert_eq!(code(valid.slice(..20), &rules()), ErrorCode::CorruptMessage);
     }
 
     #[test]
     fn compacted_topics_name_each_keyless_record() {
         let rules = ProduceRules { compacted: true, ..rules() };
         let records = batch(Codec::Gzip, &[Some(b"k"), None, Some(b"k"), None], NOW);
-        let refusal = judge_record_set(records, &rules, 9, NOW).unwrap_err();
+        let refusal = validate_record_set(records, &rules, 9, NOW).unwrap_err();
         assert_eq!(refusal.code, ErrorCode::InvalidRecord);
         assert_eq!(refusal.records.iter().map(|r| r.0).collect::<Vec<_>>(), [1, 3]);
     }
@@ -387,7 +387,7 @@ mod tests {
     #[test]
     fn recompresses_with_the_topics_codec() {
         let rules = ProduceRules { compression: Some(Compression::of(Codec::Zstd)), ..rules() };
-        let accepted = judge_record_set(batch(Codec::Gzip, &[None; 9], NOW), &rules, 9, NOW).unwrap();
+        let accepted = validate_record_set(batch(Codec::Gzip, &[None; 9], NOW), &rules, 9, NOW).unwrap();
         assert_eq!(accepted.header.codec(), Ok(Codec::Zstd));
         assert_eq!(accepted.header.record_count, 9);
         assert_eq!(compute_crc(&accepted.bytes), accepted.header.crc);
@@ -404,7 +404,7 @@ mod tests {
         let sent = batch(Codec::Gzip, &[Some(b"a"), None, Some(b"c")], NOW);
         for codec in [Codec::None, Codec::Snappy, Codec::Lz4, Codec::Zstd] {
             let rules = ProduceRules { compression: Some(Compression::of(codec)), ..rules() };
-            let accepted = judge_record_set(sent.clone(), &rules, 9, NOW).unwrap();
+            let accepted = validate_record_set(sent.clone(), &rules, 9, NOW).unwrap();
             assert_eq!(read(&accepted.bytes), read(&sent), "{}", codec.name());
         }
     }
@@ -421,7 +421,7 @@ mod tests {
         let crc = compute_crc(&sent);
         sent[17..21].copy_from_slice(&crc.to_be_bytes());
         let rules = ProduceRules { compression: Some(Compression::of(Codec::Zstd)), ..rules() };
-        let accepted = judge_record_set(sent.into(), &rules, 9, NOW).unwrap();
+        let accepted = validate_record_set(sent.into(), &rules, 9, NOW).unwrap();
         let mut scratch = Vec::new();
         let records = RecordsIter::of(&accepted.header, &accepted.bytes, &mut scratch, 1000).unwrap();
         assert_eq!(records.map(|r| r.unwrap().offset_delta).collect::<Vec<_>>(), [0, 1]);
@@ -439,7 +439,7 @@ mod tests {
     #[test]
     fn log_append_time_is_the_brokers() {
         let rules = ProduceRules { timestamp_type: TimestampType::LogAppendTime, ..rules() };
-        let accepted = judge_record_set(batch(Codec::None, &[None], TimestampMs(5)), &rules, 9, NOW).unwrap();
+        let accepted = validate_record_set(batch(Codec::None, &[None], TimestampMs(5)), &rules, 9, NOW).unwrap();
         assert_eq!(accepted.log_append_time, Some(NOW));
     }
 

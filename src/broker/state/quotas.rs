@@ -8,8 +8,8 @@ mod mutations;
 mod window;
 
 pub use accounts::{Accounts, Reading};
-pub use limits::{Holder, Limits};
-pub use mutations::{Asker, MutationQuotas};
+pub use limits::{Limits, QuotaKey};
+pub use mutations::{MutationQuotas, QuotaClient};
 pub use window::{Span, Window};
 
 /// The resource that a client quota limits.

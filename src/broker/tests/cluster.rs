@@ -16,7 +16,7 @@ struct Node {
 pub(super) struct Cluster {
     pub(super) metadata: Mutex<Metadata>,
     nodes: Mutex<Vec<Node>>,
-    pub(super) deaf: Mutex<BTreeSet<i32>>,
+    pub(super) isolated: Mutex<BTreeSet<i32>>,
     /// Timeout of a produce with acks=all.
     timeout: Duration,
     _controller_dir: tempfile::TempDir,
@@ -128,14 +128,14 @@ async fn start_node(id: i32, controller: ControllerLink, max_lag_ms: u64) -> (No
         groups,
         transactions: TransactionCoordinator::new(Arc::new(transactions_log), &config),
         peers,
-        producer_ids: ProducerIdStock::new(me),
+        producer_ids: ProducerIdManager::new(me),
         fetch_sessions: Mutex::new(FetchSessions::new(100, 120_000, 500)),
         metrics: Arc::new(Metrics::default()),
         response_cache: ResponseCache::default(),
         cleaner: Cleaner::default(),
         access: Access::new(&config, Audit::begin(&config).unwrap()),
         audit: Audit::begin(&config).unwrap(),
-        logins: Logins::begin(&config).await.unwrap(),
+        logins: Authenticator::begin(&config).await.unwrap(),
         quotas: Quotas::new(&config),
         started: TimestampMs::now(),
         in_force: arc_swap::ArcSwap::from(Arc::clone(&config)),
@@ -192,14 +192,14 @@ impl Cluster {
         let cluster = Arc::new(Cluster {
             metadata: Mutex::default(),
             nodes: Mutex::new(nodes),
-            deaf: Mutex::default(),
+            isolated: Mutex::default(),
             timeout,
             _controller_dir: controller_dir,
         });
         cluster.publish(&records);
         cluster.each(|node| {
             node.broker.replication.start();
-            let controller: Arc<dyn AlterPartitions> = Arc::new(Decides(Arc::clone(&cluster)));
+            let controller: Arc<dyn AlterPartitions> = Arc::new(FakeController(Arc::clone(&cluster)));
             node.tasks.push(tokio::spawn(isr::run(node.broker.isr_context(), controller)));
         });
         cluster.publish(&[
@@ -238,42 +238,42 @@ impl Cluster {
     }
 
     pub(super) fn publish(&self, records: &[MetadataRecord]) {
-        self.publish_under(&mut self.metadata.lock(), records);
+        self.publish_locked(&mut self.metadata.lock(), records);
     }
 
-    fn publish_under(&self, metadata: &mut Metadata, records: &[MetadataRecord]) {
+    fn publish_locked(&self, metadata: &mut Metadata, records: &[MetadataRecord]) {
         for (n, record) in (1..).zip(records) {
             metadata.loader.load(metadata.image.offset() + n, LeaderEpoch(1), record).unwrap();
         }
         let update = metadata.loader.publish().unwrap();
         metadata.image = Arc::clone(&update.new);
-        let deaf = self.deaf.lock().clone();
-        for id in (1..=3).filter(|id| !deaf.contains(id)) {
-            self.tell(id, update.clone());
+        let isolated = self.isolated.lock().clone();
+        for id in (1..=3).filter(|id| !isolated.contains(id)) {
+            self.deliver(id, update.clone());
         }
     }
 
-    fn tell(&self, id: i32, update: MetadataUpdate) {
+    fn deliver(&self, id: i32, update: MetadataUpdate) {
         let broker = self.broker(id);
         broker.metadata.publish(update.clone());
         tokio::task::block_in_place(|| broker.apply(&update));
     }
 
     /// Isolates a broker: it gets no more metadata updates and stops fetching.
-    pub(super) fn part(&self, id: i32) {
+    pub(super) fn isolate(&self, id: i32) {
         // Wait for any update that is being published, which could restart the fetcher.
         let _metadata = self.metadata.lock();
-        self.deaf.lock().insert(id);
+        self.isolated.lock().insert(id);
         self.broker(id).replication.leave((TOPIC, 0));
     }
 
     /// Reconnects an isolated broker, which then catches up.
     pub(super) fn heal(&self, id: i32) {
         let metadata = self.metadata.lock();
-        self.deaf.lock().remove(&id);
+        self.isolated.lock().remove(&id);
         let old = self.broker(id).metadata.image();
         let changes = MetadataChanges::between(&old, &metadata.image);
-        self.tell(id, MetadataUpdate { old, new: Arc::clone(&metadata.image), changes });
+        self.deliver(id, MetadataUpdate { old, new: Arc::clone(&metadata.image), changes });
         let state = metadata.partition();
         if state.leader.get() != id {
             self.broker(id).replication.follow(&self.partition(id), state.leader, state.leader_epoch);
@@ -300,7 +300,7 @@ impl Cluster {
     pub(super) async fn wait_for_isr(&self, wanted: &[i32]) {
         let began = Instant::now();
         while self.isr() != wanted {
-            assert!(began.elapsed() < PATIENCE, "the ISR is {:?}, expected {wanted:?}", self.isr());
+            assert!(began.elapsed() < TEST_TIMEOUT, "the ISR is {:?}, expected {wanted:?}", self.isr());
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     }
@@ -332,7 +332,7 @@ impl Cluster {
         let began = Instant::now();
         while ids.iter().any(|id| self.ends(*id) != wanted) {
             let all: Vec<_> = ids.iter().map(|id| (*id, self.ends(*id))).collect();
-            assert!(began.elapsed() < PATIENCE, "{all:?}, not {wanted:?}");
+            assert!(began.elapsed() < TEST_TIMEOUT, "{all:?}, not {wanted:?}");
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     }
@@ -347,9 +347,9 @@ impl Cluster {
     }
 }
 
-struct Decides(Arc<Cluster>);
+struct FakeController(Arc<Cluster>);
 
-impl AlterPartitions for Decides {
+impl AlterPartitions for FakeController {
     fn alter_partition(&self, request: AlterPartitionRequest) -> AlterReply<'_> {
         Box::pin(async move { Ok::<_, Refusal>(self.0.alter(&request)) })
     }
@@ -357,16 +357,20 @@ impl AlterPartitions for Decides {
 
 impl Cluster {
     fn alter(&self, request: &AlterPartitionRequest) -> AlterPartitionResponse {
-        let asked = &request.topics[0].partitions[0];
+        let requested = &request.topics[0].partitions[0];
         let mut metadata = self.metadata.lock();
-        let known = metadata.partition();
-        let mut answer = AlterPartitionResponsePartitionData { partition_index: 0, ..Default::default() };
-        if known.partition_epoch != asked.partition_epoch || known.leader_epoch.get() != asked.leader_epoch {
-            answer.error_code = ErrorCode::InvalidUpdateVersion.code();
+        let current = metadata.partition();
+        let mut response = AlterPartitionResponsePartitionData { partition_index: 0, ..Default::default() };
+        if current.partition_epoch != requested.partition_epoch || current.leader_epoch.get() != requested.leader_epoch
+        {
+            response.error_code = ErrorCode::InvalidUpdateVersion.code();
         } else {
-            let isr = asked.new_isr_with_epochs.iter().map(|broker| broker.broker_id).collect();
-            assert!(asked.new_isr_with_epochs.iter().all(|broker| matches!(broker.broker_epoch, 1 | -1)), "{asked:?}");
-            self.publish_under(
+            let isr = requested.new_isr_with_epochs.iter().map(|broker| broker.broker_id).collect();
+            assert!(
+                requested.new_isr_with_epochs.iter().all(|broker| matches!(broker.broker_epoch, 1 | -1)),
+                "{requested:?}"
+            );
+            self.publish_locked(
                 &mut metadata,
                 &[MetadataRecord::PartitionChangeRecord(PartitionChangeRecord {
                     partition_id: 0,
@@ -376,12 +380,12 @@ impl Cluster {
                 })],
             );
             let now = metadata.partition();
-            answer.leader_id = now.leader.get();
-            answer.leader_epoch = now.leader_epoch.get();
-            answer.partition_epoch = now.partition_epoch;
-            answer.isr = now.isr.iter().map(|id| id.get()).collect();
+            response.leader_id = now.leader.get();
+            response.leader_epoch = now.leader_epoch.get();
+            response.partition_epoch = now.partition_epoch;
+            response.isr = now.isr.iter().map(|id| id.get()).collect();
         }
-        let topic = AlterPartitionResponseTopicData { topic_id: TOPIC, partitions: vec![answer] };
+        let topic = AlterPartitionResponseTopicData { topic_id: TOPIC, partitions: vec![response] };
         AlterPartitionResponse { topics: vec![topic], ..Default::default() }
     }
 }

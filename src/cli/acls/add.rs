@@ -52,9 +52,9 @@ pub struct Args {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        let wanted = self.wanted()?;
+        let wanted = self.requested_acls()?;
         self.output.validate(&[(); 0], |_, _| table(&[]))?;
-        let (cluster, side) = self.connect.cluster_or(&self.controllers)?;
+        let (cluster, side) = self.connect.cluster_or_controllers(&self.controllers)?;
         if self.dry_run {
             return self.preview(&cluster, side, &wanted);
         }
@@ -80,39 +80,39 @@ impl Args {
 
     fn preview(&self, cluster: &Cluster, side: Side, wanted: &[Acl]) -> Result<Exit, CliError> {
         // This fails on a cluster without an authorizer, as adding the ACLs would.
-        let there = block_on(acls::list(cluster, side, &Filter::default()))??;
+        let existing = block_on(acls::list(cluster, side, &Filter::default()))??;
         if !self.output.is_table() {
             self.output.show("acls_to_add", wanted, || names(wanted), |_, _| table(wanted))?;
             return Ok(Exit::Done);
         }
         for acl in wanted {
-            let known = if there.contains(acl) { " (already exists)" } else { "" };
-            say(&format!("would add {}{known}\n", line(acl)))?;
+            let suffix = if existing.contains(acl) { " (already exists)" } else { "" };
+            say(&format!("would add {}{suffix}\n", line(acl)))?;
         }
         say("Nothing was changed: leave out --dry-run to add.\n")?;
         Ok(Exit::Done)
     }
 
-    fn wanted(&self) -> Result<Vec<Acl>, CliError> {
+    fn requested_acls(&self) -> Result<Vec<Acl>, CliError> {
         let pattern = if self.prefixed { PatternType::Prefixed } else { PatternType::Literal };
-        let things = self.resources.patterns(pattern);
-        if things.is_empty() {
+        let resources = self.resources.patterns(pattern);
+        if resources.is_empty() {
             return Err(CliError::usage("no resource was specified").with_hint(
                 "use --topic NAME, --group NAME, --transactional-id ID, --cluster, --token ID or --user PRINCIPAL",
             ));
         }
         let mut needed = Vec::new();
         if self.producer {
-            needed.extend(acls::producer(&things, self.idempotent, &self.allow, &self.hosts));
+            needed.extend(acls::producer(&resources, self.idempotent, &self.allow, &self.hosts));
         }
         if self.consumer {
-            needed.extend(acls::consumer(&things, &self.allow, &self.hosts));
+            needed.extend(acls::consumer(&resources, &self.allow, &self.hosts));
         }
         if !self.producer && !self.consumer {
             let operations = if self.operations.is_empty() { &[Operation::All][..] } else { &self.operations };
             let mut entries = Entry::of(&self.allow, &self.hosts, operations, Permission::Allow);
             entries.extend(Entry::of(&self.deny, &self.hosts, operations, Permission::Deny));
-            needed.extend(things.into_iter().map(|thing| (thing, entries.clone())));
+            needed.extend(resources.into_iter().map(|resource| (resource, entries.clone())));
         }
         let mut wanted = BTreeSet::new();
         for (pattern, entries) in needed {

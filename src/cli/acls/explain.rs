@@ -13,7 +13,7 @@ use logbus_broker::runtime::access::{
 };
 use logbus_model::{Principal, SuggestedCommand};
 use logbus_ops::acls::{Acl, Entry, Operation, Pattern, PatternType, Permission, ResourceType};
-use logbus_ops::rights::{self, Known, Seen};
+use logbus_ops::authorization::{self, Known, Seen};
 use logbus_wire::records::metadata::AccessControlEntryRecord;
 
 /// Explain why an operation is allowed or denied (exit code 5 if denied)
@@ -47,7 +47,7 @@ pub struct Args {
 /// Reason that an operation is allowed or denied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
-enum Because {
+enum DecisionReason {
     /// The cluster has no authorizer.
     NoAuthorizer,
     /// The principal is a super user.
@@ -68,7 +68,7 @@ struct Explanation {
     #[serde(flatten)]
     resource: Pattern,
     allowed: bool,
-    because: Because,
+    because: DecisionReason,
     /// ACL that decides the result.
     entry: Option<Acl>,
     /// ACL that would allow the operation.
@@ -90,19 +90,25 @@ impl Args {
         }
         resource.kind.check(self.operation).map_err(CliError::usage)?;
         self.output.validate(&(), |_, _| table(&[]))?;
-        let asked = resource.clone();
+        let requested = resource.clone();
         let known = self.connect.run(|cluster| async move {
-            rights::about(&cluster, &asked, &[SUPER_USERS, OPEN_WITHOUT_ENTRIES]).await
+            authorization::about(&cluster, &requested, &[SUPER_USERS, OPEN_WITHOUT_ENTRIES]).await
         })?;
-        let told = self.explain(&resource, &known)?;
-        let entries: Vec<Acl> = told.entry.iter().cloned().collect();
-        let names = || vec![yes_or_no(&told).to_owned()];
-        self.output.show_pages("acl-explanation", &told, names, |_| self.text(&told), |_, _| table(&entries))?;
-        if told.allowed {
+        let explanation = self.explain(&resource, &known)?;
+        let entries: Vec<Acl> = explanation.entry.iter().cloned().collect();
+        let names = || vec![decision_label(&explanation).to_owned()];
+        self.output.show_pages(
+            "acl-explanation",
+            &explanation,
+            names,
+            |_| self.text(&explanation),
+            |_, _| table(&entries),
+        )?;
+        if explanation.allowed {
             return Ok(Exit::Done);
         }
         let error = format!("{} is not authorized to {} {resource}", self.principal, self.operation.typed());
-        Err(CliError::failed(error).with_exit(Exit::ConditionFails).with_hint(self.hint(&told)))
+        Err(CliError::failed(error).with_exit(Exit::ConditionFails).with_hint(self.hint(&explanation)))
     }
 
     fn resource(&self) -> Result<Pattern, CliError> {
@@ -127,21 +133,21 @@ impl Args {
         };
         let policy = AccessPolicy::parse(value(super_users).as_deref(), value(is_open).as_deref())
             .map_err(|e| CliError::failed(e).with_hint("correct this setting in the broker configuration"))?;
-        let records: Vec<AccessControlEntryRecord> = known.entries.iter().flatten().map(record).collect();
+        let records: Vec<AccessControlEntryRecord> = known.entries.iter().flatten().map(to_record).collect();
         let rules = AccessRules::new(&records);
         // The default address matches only ACLs that apply to all hosts.
         let host = self.host.unwrap_or(IpAddr::from([0, 0, 0, 0]));
-        let verdict = rules.judge(rules.whose(&principal, host), self.operation, resource.kind, &resource.name);
+        let verdict = rules.authorize(rules.resolve(&principal, host), self.operation, resource.kind, &resource.name);
         let (allowed, because, entry) = match verdict {
-            _ if known.entries.is_none() => (true, Because::NoAuthorizer, None),
-            _ if policy.is_super_user(&principal) => (true, Because::SuperUser, None),
-            Verdict::Allowed(entry) => (true, Because::Entry, Some(acl(entry))),
-            Verdict::Denied(entry) => (false, Because::Entry, Some(acl(entry))),
-            Verdict::NotAllowed => (false, Because::NothingAllows, None),
-            Verdict::NoEntry => (policy.is_open, Because::NoEntry, None),
+            _ if known.entries.is_none() => (true, DecisionReason::NoAuthorizer, None),
+            _ if policy.is_super_user(&principal) => (true, DecisionReason::SuperUser, None),
+            Verdict::Allowed(entry) => (true, DecisionReason::Entry, Some(from_record(entry))),
+            Verdict::Denied(entry) => (false, DecisionReason::Entry, Some(from_record(entry))),
+            Verdict::NotAllowed => (false, DecisionReason::NothingAllows, None),
+            Verdict::NoEntry => (policy.is_open, DecisionReason::NoEntry, None),
         };
         let may_decide =
-            [(super_users, SUPER_USERS, !allowed), (is_open, OPEN_WITHOUT_ENTRIES, because == Because::NoEntry)];
+            [(super_users, SUPER_USERS, !allowed), (is_open, OPEN_WITHOUT_ENTRIES, because == DecisionReason::NoEntry)];
         let hidden = may_decide.into_iter().filter(|(setting, _, decides)| **setting == Seen::Hidden && *decides);
         let host = self.host.map_or_else(|| "*".to_owned(), address_text);
         let missing = (!allowed && entry.is_none()).then(|| Acl {
@@ -165,19 +171,21 @@ impl Args {
         })
     }
 
-    fn text(&self, told: &Explanation) -> String {
-        let reason = match (&told.entry, told.because) {
+    fn text(&self, explanation: &Explanation) -> String {
+        let reason = match (&explanation.entry, explanation.because) {
             (Some(entry), _) => line(entry),
-            (None, Because::NoAuthorizer) => "the cluster has no authorizer, so all operations are allowed".to_owned(),
-            (None, Because::SuperUser) => format!("{SUPER_USERS} includes {}", self.principal),
-            (None, Because::NoEntry) if told.allowed => {
+            (None, DecisionReason::NoAuthorizer) => {
+                "the cluster has no authorizer, so all operations are allowed".to_owned()
+            }
+            (None, DecisionReason::SuperUser) => format!("{SUPER_USERS} includes {}", self.principal),
+            (None, DecisionReason::NoEntry) if explanation.allowed => {
                 format!("the resource has no ACLs, and {OPEN_WITHOUT_ENTRIES} is true")
             }
-            (None, Because::NoEntry) => "the resource has no ACLs".to_owned(),
+            (None, DecisionReason::NoEntry) => "the resource has no ACLs".to_owned(),
             (None, _) => "no ACL allows the operation".to_owned(),
         };
-        let mut text = format!("{}: {reason}\n", yes_or_no(told));
-        for setting in &told.hidden_settings {
+        let mut text = format!("{}: {reason}\n", decision_label(explanation));
+        for setting in &explanation.hidden_settings {
             let otherwise = match *setting {
                 SUPER_USERS => format!("if it includes {}, all operations are allowed", self.principal),
                 _ => "if it is true, the operation is allowed".to_owned(),
@@ -188,8 +196,8 @@ impl Args {
     }
 
     /// Suggests the command that would allow the operation.
-    fn hint(&self, told: &Explanation) -> String {
-        match &told.entry {
+    fn hint(&self, explanation: &Explanation) -> String {
+        match &explanation.entry {
             Some(entry) => {
                 let remove = with_resource(SuggestedCommand::new("acls remove"), &entry.pattern)
                     .option("--principal", &entry.entry.principal)
@@ -199,8 +207,8 @@ impl Args {
                 format!("`{remove}` removes the ACL")
             }
             None => {
-                let mut add =
-                    with_resource(SuggestedCommand::new("acls add"), &told.resource).option("--allow", &self.principal);
+                let mut add = with_resource(SuggestedCommand::new("acls add"), &explanation.resource)
+                    .option("--allow", &self.principal);
                 if let Some(host) = self.host {
                     add = add.option("--host", address_text(host));
                 }
@@ -210,8 +218,8 @@ impl Args {
     }
 }
 
-const fn yes_or_no(told: &Explanation) -> &'static str {
-    if told.allowed { "allowed" } else { "not allowed" }
+const fn decision_label(explanation: &Explanation) -> &'static str {
+    if explanation.allowed { "allowed" } else { "not allowed" }
 }
 
 /// Adds the flags that select a resource.
@@ -228,7 +236,7 @@ fn with_resource(command: SuggestedCommand, pattern: &Pattern) -> SuggestedComma
     if pattern.pattern == PatternType::Prefixed { command.flag("--prefixed") } else { command }
 }
 
-fn record(acl: &Acl) -> AccessControlEntryRecord {
+fn to_record(acl: &Acl) -> AccessControlEntryRecord {
     AccessControlEntryRecord {
         resource_type: acl.pattern.kind.code(),
         resource_name: acl.pattern.name.clone(),
@@ -241,7 +249,7 @@ fn record(acl: &Acl) -> AccessControlEntryRecord {
     }
 }
 
-fn acl(record: &AccessControlEntryRecord) -> Acl {
+fn from_record(record: &AccessControlEntryRecord) -> Acl {
     Acl {
         pattern: Pattern {
             kind: ResourceType::from_code(record.resource_type),
@@ -282,9 +290,9 @@ mod tests {
             },
         };
         let entries = entries.map(|entries| entries.iter().map(entry).collect());
-        let told = args.explain(&resource, &Known { entries, settings: settings.into() }).unwrap();
-        let hint = args.hint(&told);
-        (told, hint)
+        let explanation = args.explain(&resource, &Known { entries, settings: settings.into() }).unwrap();
+        let hint = args.hint(&explanation);
+        (explanation, hint)
     }
 
     const READ: &str = "--principal User:alice --operation read --topic orders";
@@ -292,25 +300,25 @@ mod tests {
     #[test]
     fn reports_the_deciding_acl_or_suggests_the_missing_one() {
         let unset = || [Seen::Unset, Seen::Unset];
-        let (told, _) = explained(READ, Some(&[("User:alice", Permission::Allow)]), unset());
-        assert!(told.allowed && told.because == Because::Entry && told.entry.is_some());
-        let (told, hint) = explained(READ, Some(&[("User:*", Permission::Deny)]), unset());
-        assert_eq!((told.allowed, told.because), (false, Because::Entry));
+        let (explanation, _) = explained(READ, Some(&[("User:alice", Permission::Allow)]), unset());
+        assert!(explanation.allowed && explanation.because == DecisionReason::Entry && explanation.entry.is_some());
+        let (explanation, hint) = explained(READ, Some(&[("User:*", Permission::Deny)]), unset());
+        assert_eq!((explanation.allowed, explanation.because), (false, DecisionReason::Entry));
         assert!(hint.contains("acls remove --topic orders --principal 'User:*'"), "{hint}");
-        let (told, hint) = explained(READ, Some(&[("User:bob", Permission::Allow)]), unset());
-        assert_eq!((told.allowed, told.because), (false, Because::NothingAllows));
+        let (explanation, hint) = explained(READ, Some(&[("User:bob", Permission::Allow)]), unset());
+        assert_eq!((explanation.allowed, explanation.because), (false, DecisionReason::NothingAllows));
         assert_eq!(hint, "`logbus acls add --topic orders --allow User:alice --operation read` allows the operation");
         assert!(explained(READ, None, unset()).0.allowed);
     }
 
     #[test]
     fn applies_visible_configs_and_lists_hidden_ones() {
-        let told = |settings| explained(READ, Some(&[]), settings).0;
+        let explanation = |settings| explained(READ, Some(&[]), settings).0;
         let admin = Seen::Value("User:admin;User:alice".to_owned());
-        assert_eq!(told([admin, Seen::Unset]).because, Because::SuperUser);
-        let open = told([Seen::Unset, Seen::Value("true".to_owned())]);
-        assert!(open.allowed && open.because == Because::NoEntry);
-        let hidden = told([Seen::Hidden, Seen::Hidden]);
+        assert_eq!(explanation([admin, Seen::Unset]).because, DecisionReason::SuperUser);
+        let open = explanation([Seen::Unset, Seen::Value("true".to_owned())]);
+        assert!(open.allowed && open.because == DecisionReason::NoEntry);
+        let hidden = explanation([Seen::Hidden, Seen::Hidden]);
         assert!(!hidden.allowed);
         assert_eq!(hidden.hidden_settings, [SUPER_USERS, OPEN_WITHOUT_ENTRIES]);
     }

@@ -32,7 +32,7 @@ impl Args {
     }
 
     fn report(self) -> Result<Exit, CliError> {
-        let (cluster, side) = self.connect.cluster_or(&self.controllers)?;
+        let (cluster, side) = self.connect.cluster_or_controllers(&self.controllers)?;
         let pattern = if self.applying { PatternType::Match } else { PatternType::Any };
         let mut filters: Vec<Filter> = self.resources.patterns(pattern).iter().map(Filter::about).collect();
         if filters.is_empty() {

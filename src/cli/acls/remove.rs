@@ -45,14 +45,14 @@ impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         let filters = self.filters()?;
         self.output.validate(&[(); 0], |_, _| table(&[]))?;
-        let (cluster, side) = self.connect.cluster_or(&self.controllers)?;
-        let (mut found, mut refusals): (Vec<Acl>, usize) = (Vec::new(), 0);
+        let (cluster, side) = self.connect.cluster_or_controllers(&self.controllers)?;
+        let (mut found, mut failures): (Vec<Acl>, usize) = (Vec::new(), 0);
         if self.yes {
             for taken in block_on(acls::remove(&cluster, side, &filters))?? {
                 match taken {
                     Ok(taken) => found.extend(taken),
                     Err(refusal) => {
-                        refusals += 1;
+                        failures += 1;
                         CliError::from(refusal.about("the authorizer")).print();
                     }
                 }
@@ -76,7 +76,7 @@ impl Args {
             let kind = if self.yes { "removed_acls" } else { "acls_to_remove" };
             self.output.show(kind, &found, || names(&found), |_, _| table(&found))?;
         }
-        Ok(match refusals {
+        Ok(match failures {
             0 => Exit::Done,
             n if n == filters.len() => Exit::Failed,
             _ => Exit::Partly,

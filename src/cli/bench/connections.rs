@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{BrokerPid, with_bar};
+use super::{BrokerPid, run_with_progress};
 use crate::connect::Connect;
 use crate::display;
 use crate::error::{CliError, Exit};
@@ -32,17 +32,18 @@ impl Args {
         let bench =
             ConnectionsBench { connections: self.connections, hold: self.hold, broker_pid: self.broker.broker_pid };
         let total = Some(self.connections as u64);
-        let report = with_bar(&self.connect, total, "connections", |cluster, progress| async move {
+        let report = run_with_progress(&self.connect, total, "connections", |cluster, progress| async move {
             bench::connections(&cluster, &bench, &progress).await
         })?;
         self.output.show("bench-connections", &report, Vec::new, |_, style| {
             let mut columns = vec![">CONNECTIONS", ">SECONDS TO OPEN"];
-            columns.extend(report.broker.map(|_| super::partitions::GREW).into_iter().flatten());
+            columns.extend(report.broker.map(|_| super::partitions::GROWTH_COLUMNS).into_iter().flatten());
             let mut table = Table::new(&columns);
             let head = [style.grouped(report.connections as i64), format!("{:.2}", report.seconds)];
-            let each = report.bytes_per_connection;
-            let grew = report.broker.map(|g| super::partitions::grew(&g, each, report.held_seconds, style));
-            table.row(head.into_iter().chain(grew.into_iter().flatten()));
+            let per_connection = report.bytes_per_connection;
+            let growth =
+                report.broker.map(|g| super::partitions::growth_cells(&g, per_connection, report.held_seconds, style));
+            table.row(head.into_iter().chain(growth.into_iter().flatten()));
             table
         })?;
         Ok(Exit::Done)

@@ -1,6 +1,6 @@
 //! `logbus bench consume`.
 
-use super::{BrokerPid, SPENT, per_second, spent, with_bar};
+use super::{BrokerPid, USAGE_COLUMNS, per_second, run_with_progress, usage_cells};
 use crate::connect::Connect;
 use crate::display;
 use crate::error::{CliError, Exit};
@@ -39,12 +39,12 @@ impl Args {
             connections: self.connections,
             broker_pid: self.broker.broker_pid,
         };
-        let report = with_bar(&self.connect, bench.records, "records", |cluster, progress| async move {
+        let report = run_with_progress(&self.connect, bench.records, "records", |cluster, progress| async move {
             bench::consume(&cluster, &bench, &progress).await
         })?;
         self.output.show("bench-consume", &report, Vec::new, |_, style| {
             let mut columns = vec![">RECORDS", ">WIRE", ">SECONDS", ">RECORDS/S", ">WIRE RATE"];
-            columns.extend(report.broker.map(|_| SPENT).into_iter().flatten());
+            columns.extend(report.broker.map(|_| USAGE_COLUMNS).into_iter().flatten());
             let mut table = Table::new(&columns);
             let head = [
                 style.grouped(report.records as i64),
@@ -54,7 +54,8 @@ impl Args {
                 per_second(report.bytes_per_second, style),
             ];
             table.row(
-                head.into_iter().chain(report.broker.as_ref().map(|b| spent(Some(b), style)).into_iter().flatten()),
+                head.into_iter()
+                    .chain(report.broker.as_ref().map(|b| usage_cells(Some(b), style)).into_iter().flatten()),
             );
             table
         })?;

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use super::{per_second, watched};
+use super::{per_second, with_progress};
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
@@ -25,16 +25,16 @@ pub struct Args {
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         let bench = FloorBench { bytes: self.bytes, dir: self.dir };
-        let result = watched(Some(2 * self.bytes), "bytes", |progress| bench::floor(&bench, &progress));
+        let result = with_progress(Some(2 * self.bytes), "bytes", |progress| bench::floor(&bench, &progress));
         let report = result.map_err(|e| {
             CliError::failed(format!("cannot run the benchmark in {}: {e}", bench.dir.display()))
                 .with_hint("set --dir to a writable directory with enough free space for --bytes")
         })?;
         self.output.show("bench-floor", &report, Vec::new, |_, style| {
             let mut table = Table::new(&["WAY", ">BYTES", ">SECONDS", ">RATE", ">CPU S/GB"]);
-            for (way, f) in [("in: receive, CRC-32C, write", report.inward), ("out: sendfile", report.out)] {
+            for (direction, f) in [("in: receive, CRC-32C, write", report.inward), ("out: sendfile", report.out)] {
                 table.row([
-                    way.to_owned(),
+                    direction.to_owned(),
                     style.size(f.bytes as i64),
                     format!("{:.2}", f.seconds),
                     per_second(f.bytes_per_second, style),

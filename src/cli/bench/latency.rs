@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{BrokerPid, LATENCY, latencies, parse_answered_acks, parse_rate, with_bar};
+use super::{BrokerPid, LATENCY_COLUMNS, latency_cells, parse_nonzero_acks, parse_rate, run_with_progress};
 use crate::connect::Connect;
 use crate::display;
 use crate::error::{CliError, Exit};
@@ -28,7 +28,7 @@ pub struct Args {
     #[arg(short, long, value_name = "SIZE", default_value = "100", value_parser = display::parse_size)]
     size: u64,
     /// Required acknowledgements: all or 1
-    #[arg(long, value_name = "ACKS", default_value = "all", value_parser = parse_answered_acks)]
+    #[arg(long, value_name = "ACKS", default_value = "all", value_parser = parse_nonzero_acks)]
     acks: i16,
     /// Number of consumers; each reads every record over its own connection
     #[arg(long, value_name = "N", default_value = "1", value_parser = clap::value_parser!(u16).range(1..=1000))]
@@ -58,13 +58,13 @@ impl Args {
             broker_pid: self.broker.broker_pid,
         };
         let total = (self.rate * self.duration.as_secs_f64()) as u64;
-        let report = with_bar(&self.connect, Some(total), "records", |cluster, progress| async move {
+        let report = run_with_progress(&self.connect, Some(total), "records", |cluster, progress| async move {
             bench::latency(&cluster, &bench, &progress).await
         })?;
         self.output.show("bench-latency", &report, Vec::new, |_, style| {
-            let mut table = Table::new(&[&["WAY", ">RECORDS"][..], &LATENCY].concat());
+            let mut table = Table::new(&[&["WAY", ">RECORDS"][..], &LATENCY_COLUMNS].concat());
             let mut row = |way: &str, records: u64, p| {
-                table.row([way.to_owned(), style.grouped(records as i64)].into_iter().chain(latencies(p)));
+                table.row([way.to_owned(), style.grouped(records as i64)].into_iter().chain(latency_cells(p)));
             };
             row("acknowledged", report.sent, &report.ack);
             if !self.ack_only {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{BrokerPid, with_bar};
+use super::{BrokerPid, run_with_progress};
 use crate::connect::Connect;
 use crate::display;
 use crate::error::{CliError, Exit};
@@ -40,13 +40,13 @@ pub struct Args {
     output: Output,
 }
 
-pub(super) const GREW: [&str; 4] = [">RSS BEFORE", ">RSS AFTER", ">BYTES EACH", ">IDLE CPU %"];
+pub(super) const GROWTH_COLUMNS: [&str; 4] = [">RSS BEFORE", ">RSS AFTER", ">BYTES EACH", ">IDLE CPU %"];
 
-pub(super) fn grew(growth: &Growth, each: Option<f64>, held_seconds: f64, style: Style) -> [String; 4] {
+pub(super) fn growth_cells(growth: &Growth, bytes_each: Option<f64>, held_seconds: f64, style: Style) -> [String; 4] {
     [
         style.size(growth.rss_before_bytes as i64),
         style.size(growth.rss_after_bytes as i64),
-        each.map_or_else(String::new, |bytes| style.grouped(bytes as i64)),
+        bytes_each.map_or_else(String::new, |bytes| style.grouped(bytes as i64)),
         if held_seconds > 0.0 { format!("{:.2}", 100.0 * growth.cpu_seconds / held_seconds) } else { String::new() },
     ]
 }
@@ -63,7 +63,7 @@ impl Args {
             broker_pid: self.broker.broker_pid,
         };
         let total = Some(self.partitions);
-        let report = with_bar(&self.connect, total, "partitions", |cluster, progress| async move {
+        let report = run_with_progress(&self.connect, total, "partitions", |cluster, progress| async move {
             bench::partitions(&cluster, &bench, &progress).await
         })
         .map_err(|e: CliError| {
@@ -75,15 +75,16 @@ impl Args {
         })?;
         self.output.show("bench-partitions", &report, Vec::new, |_, style| {
             let mut columns = vec![">PARTITIONS", ">TOPICS", ">SECONDS TO CREATE"];
-            columns.extend(report.broker.map(|_| GREW).into_iter().flatten());
+            columns.extend(report.broker.map(|_| GROWTH_COLUMNS).into_iter().flatten());
             let mut table = Table::new(&columns);
             let head = [
                 style.grouped(report.partitions as i64),
                 style.grouped(report.topics as i64),
                 format!("{:.2}", report.seconds),
             ];
-            let grew = report.broker.map(|g| grew(&g, report.bytes_per_partition, report.held_seconds, style));
-            table.row(head.into_iter().chain(grew.into_iter().flatten()));
+            let growth =
+                report.broker.map(|g| growth_cells(&g, report.bytes_per_partition, report.held_seconds, style));
+            table.row(head.into_iter().chain(growth.into_iter().flatten()));
             table
         })?;
         Ok(Exit::Done)

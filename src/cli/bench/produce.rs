@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
-use super::{BrokerPid, LATENCY, SPENT, latencies, parse_acks, parse_codec, parse_rate, per_second, spent, with_bar};
+use super::{
+    BrokerPid, LATENCY_COLUMNS, USAGE_COLUMNS, latency_cells, parse_acks, parse_codec, parse_rate, per_second,
+    run_with_progress, usage_cells,
+};
 use crate::connect::Connect;
 use crate::display;
 use crate::error::{CliError, Exit};
@@ -67,13 +70,13 @@ impl Args {
             broker_pid: self.broker.broker_pid,
         };
         let total = bench.duration.is_none().then_some(bench.records);
-        let report = with_bar(&self.connect, total, "records", |cluster, progress| async move {
+        let report = run_with_progress(&self.connect, total, "records", |cluster, progress| async move {
             bench::produce(&cluster, &bench, &progress).await
         })?;
         self.output.show("bench-produce", &report, Vec::new, |_, style| {
             let mut columns = vec![">RECORDS", ">SECONDS", ">RECORDS/S", ">VALUES"];
-            columns.extend(LATENCY);
-            columns.extend(report.broker.map(|_| SPENT).into_iter().flatten());
+            columns.extend(LATENCY_COLUMNS);
+            columns.extend(report.broker.map(|_| USAGE_COLUMNS).into_iter().flatten());
             let mut table = Table::new(&columns);
             let head = [
                 style.grouped(report.records as i64),
@@ -81,8 +84,8 @@ impl Args {
                 style.grouped(report.records_per_second as i64),
                 per_second(report.bytes_per_second, style),
             ];
-            let broker = report.broker.as_ref().map(|b| spent(Some(b), style)).into_iter().flatten();
-            table.row(head.into_iter().chain(latencies(&report.latency)).chain(broker));
+            let broker = report.broker.as_ref().map(|b| usage_cells(Some(b), style)).into_iter().flatten();
+            table.row(head.into_iter().chain(latency_cells(&report.latency)).chain(broker));
             table
         })?;
         Ok(Exit::Done)

@@ -5,7 +5,7 @@ use std::io::IsTerminal as _;
 use tracing_subscriber::EnvFilter;
 
 use super::LogFormat;
-use logbus_cli_common::terminal::Shown;
+use logbus_cli_common::terminal::EscapingWriter;
 
 /// Log filter used unless `LOGBUS_LOG` is set. openraft's verbose output is only useful to its developers.
 const DEFAULT_FILTER: &str = "info,openraft=error";
@@ -18,7 +18,7 @@ pub(super) fn start(format: LogFormat) {
         .with_writer(|| {
             let stderr = std::io::stderr();
             let is_terminal = stderr.is_terminal();
-            Shown::log(stderr, is_terminal)
+            EscapingWriter::log(stderr, is_terminal)
         })
         .with_target(false);
     // Initializing twice in one process has no effect, so the error is ignored.

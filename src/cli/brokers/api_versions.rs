@@ -39,7 +39,7 @@ impl Args {
     }
 
     fn report(self) -> Result<Exit, CliError> {
-        let (cluster, side) = self.connect.cluster_or(&self.controllers)?;
+        let (cluster, side) = self.connect.cluster_or_controllers(&self.controllers)?;
         let all = block_on(brokers::api_versions(&cluster, side, self.broker))??;
         if all.is_empty() {
             return Err(CliError::failed("no such broker").with_hint("`logbus brokers list` lists the brokers"));
@@ -56,8 +56,15 @@ impl Args {
             .iter()
             .flat_map(|b| {
                 b.ranges().map(|(key, name, min, max)| {
-                    let ours = ApiKey::from_code(key).map(|api| *api.versions().end());
-                    Row { broker: b.id, key, name, min, max, usable: ours.map(|v| v.min(max)).filter(|v| *v >= min) }
+                    let client_max = ApiKey::from_code(key).map(|api| *api.versions().end());
+                    Row {
+                        broker: b.id,
+                        key,
+                        name,
+                        min,
+                        max,
+                        usable: client_max.map(|v| v.min(max)).filter(|v| *v >= min),
+                    }
                 })
             })
             .collect();

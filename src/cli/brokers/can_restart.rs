@@ -68,7 +68,7 @@ fn table(verdict: &Verdict) -> Table {
     if verdict.reasons.is_empty() {
         row(String::new());
     }
-    verdict.reasons.iter().for_each(|reason| row(sentence(reason)));
+    verdict.reasons.iter().for_each(|reason| row(describe_reason(reason)));
     table
 }
 
@@ -80,11 +80,11 @@ fn text(verdict: &Verdict) -> String {
     } else {
         format!("no: broker {broker} cannot be restarted safely\n")
     };
-    let lines = reasons.iter().map(sentence).chain(untold.iter().cloned());
+    let lines = reasons.iter().map(describe_reason).chain(untold.iter().cloned());
     head + &lines.map(|line| format!("  {line}\n")).collect::<String>()
 }
 
-fn sentence(reason: &Reason) -> String {
+fn describe_reason(reason: &Reason) -> String {
     match reason {
         Reason::OnlyReplica { topic, partition } => {
             format!("{topic}-{partition}: this is the only replica, so the partition would be offline")

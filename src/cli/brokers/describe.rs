@@ -26,7 +26,7 @@ pub struct Args {
 }
 
 #[derive(Serialize)]
-struct Described {
+struct BrokerDescription {
     #[serde(flatten)]
     broker: BrokerSummary,
     log_dirs: Vec<LogDirDescription>,
@@ -47,13 +47,13 @@ impl Args {
             &described,
             names,
             |_| text(&described),
-            |_, style| directories(&described, style),
+            |_, style| log_dirs_table(&described, style),
         )?;
         Ok(Exit::Done)
     }
 }
 
-async fn describe(cluster: &Cluster, id: i32) -> Result<Described, CliError> {
+async fn describe(cluster: &Cluster, id: i32) -> Result<BrokerDescription, CliError> {
     let all = brokers::list(cluster).await?;
     let known: Vec<String> = all.brokers.iter().map(|broker| broker.id.to_string()).collect();
     let mut broker = all.brokers.into_iter().find(|broker| broker.id == id).ok_or_else(|| {
@@ -63,13 +63,13 @@ async fn describe(cluster: &Cluster, id: i32) -> Result<Described, CliError> {
     // The log directories are reported in full in a separate field.
     broker.log_dirs.clear();
     let directories = if broker.fenced { None } else { log_dirs::describe(cluster, &[id]).await.remove(&id) };
-    let mut out = isr::out_of_sync(cluster, None).await?;
-    out.retain(|replica| replica.replica == id);
+    let mut out_of_sync = isr::out_of_sync(cluster, None).await?;
+    out_of_sync.retain(|replica| replica.replica == id);
     let log_dirs = directories.transpose()?.unwrap_or_default();
-    Ok(Described { broker, log_dirs, out_of_sync_replicas: out })
+    Ok(BrokerDescription { broker, log_dirs, out_of_sync_replicas: out_of_sync })
 }
 
-fn directories(described: &Described, style: Style) -> Table {
+fn log_dirs_table(described: &BrokerDescription, style: Style) -> Table {
     let mut table = Table::new(&["DIR", ">REPLICAS", ">SIZE", ">DISK", ">DISK FREE", "STATE"]);
     for dir in &described.log_dirs {
         table.row([
@@ -84,7 +84,7 @@ fn directories(described: &Described, style: Style) -> Table {
     table
 }
 
-fn text(described: &Described) -> String {
+fn text(described: &BrokerDescription) -> String {
     let b = &described.broker;
     let rack = b.rack.as_ref().map(|rack| format!("   rack {rack}")).unwrap_or_default();
     let state = if b.fenced { "fenced" } else { "active" };
@@ -93,7 +93,7 @@ fn text(described: &Described) -> String {
         b.id, b.host, b.port, b.leaders, b.replicas, b.out_of_sync
     );
     if !described.log_dirs.is_empty() {
-        text.push_str(&format!("\n{}", directories(described, Style::Human).render()));
+        text.push_str(&format!("\n{}", log_dirs_table(described, Style::Human).render()));
     }
     if !described.out_of_sync_replicas.is_empty() {
         let mut table = Table::new(&["OUT OF SYNC", ">P", ">LEADER", ">BEHIND REC", ">BEHIND BYTES"]);

@@ -4,7 +4,7 @@ use super::leaders;
 use crate::connect::Connect;
 use crate::error::{CliError, Exit};
 use crate::output::{Output, say};
-use crate::partitions::carry_out::{self, Carrying};
+use crate::partitions::execute::{self, ExecuteArgs};
 use logbus_ops::OpsError;
 use logbus_ops::reassign::leaders::even_leaders;
 use logbus_ops::reassign::{Layout, Plan, apply, balance, gather};
@@ -17,7 +17,7 @@ pub struct DrainArgs {
     #[arg(value_name = "ID")]
     broker: i32,
     #[command(flatten)]
-    common: Common,
+    common: CommonArgs,
 }
 
 /// Balance replicas and disk usage across brokers
@@ -35,11 +35,11 @@ pub struct RebalanceArgs {
     #[arg(long, requires = "leaders")]
     replicas: bool,
     #[command(flatten)]
-    common: Common,
+    common: CommonArgs,
 }
 
 #[derive(Debug, clap::Args)]
-struct Common {
+struct CommonArgs {
     /// Apply the change; without this flag, only show it
     #[arg(short = 'y', long, visible_alias = "yes")]
     execute: bool,
@@ -47,7 +47,7 @@ struct Common {
     #[arg(long, conflicts_with = "execute")]
     dry_run: bool,
     #[command(flatten)]
-    carrying: Carrying,
+    carrying: ExecuteArgs,
     #[command(flatten)]
     connect: Connect,
     #[command(flatten)]
@@ -80,7 +80,7 @@ impl RebalanceArgs {
         }
         let plan = even_leaders(&layout, &plan);
         if !common.execute {
-            carry_out::show(&plan, &common.output)?;
+            execute::show(&plan, &common.output)?;
             let elects = leaders::preview(&layout, &plan, &common.output)?;
             if (elects || !plan.moves.is_empty()) && common.output.is_table() {
                 say("Nothing was changed: add --execute to balance the leaders.\n")?;
@@ -97,7 +97,7 @@ impl RebalanceArgs {
     }
 }
 
-impl Common {
+impl CommonArgs {
     fn layout(&self) -> Result<Layout, CliError> {
         self.connect.run(|cluster| async move {
             apply::nothing_moves(&cluster).await?;
@@ -105,11 +105,11 @@ impl Common {
         })
     }
 
-    fn run(&self, what: &str, plan: &Plan) -> Result<Exit, CliError> {
+    fn run(&self, operation: &str, plan: &Plan) -> Result<Exit, CliError> {
         if self.execute {
-            return self.carrying.carry_out(&self.connect, &self.output, plan, &carry_out::undo_file(what));
+            return self.carrying.execute(&self.connect, &self.output, plan, &execute::undo_file(operation));
         }
-        carry_out::show(plan, &self.output)?;
+        execute::show(plan, &self.output)?;
         if !plan.moves.is_empty() && self.output.is_table() {
             say("Nothing was changed: add --execute to start the reassignment.\n")?;
         }

@@ -16,9 +16,9 @@ use logbus_ops::reassign::{Layout, Plan};
 use logbus_watch::format::plural;
 
 /// Partitions per request; a controller rejects more than 10,000.
-const BATCH: usize = 2_000;
+const BATCH_SIZE: usize = 2_000;
 /// Maximum time to wait for the brokers' metadata to catch up with the controller.
-const PROPAGATION: Duration = Duration::from_secs(5);
+const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Prints the leader count that each broker would have. Returns whether any election is needed.
 pub(super) fn preview(layout: &Layout, plan: &Plan, output: &Output) -> Result<bool, CliError> {
@@ -34,13 +34,13 @@ pub(super) fn elect(connect: &Connect, layout: &Layout, plan: &Plan, output: &Ou
     let (results, counts) = connect.run(|cluster| async move {
         let partitions: Vec<At> = wanted.keys().cloned().collect();
         let mut results = Vec::new();
-        for batch in partitions.chunks(BATCH) {
+        for batch in partitions.chunks(BATCH_SIZE) {
             results.extend(elections::elect(&cluster, ElectionType::Preferred, Some(batch)).await?);
         }
         let counts = observed_counts(&cluster, wanted, &results).await?;
         Ok::<_, OpsError>((results, counts))
     })?;
-    let refused: Vec<CliError> = results.iter().filter_map(elect::refusal_of).collect();
+    let refused: Vec<CliError> = results.iter().filter_map(elect::election_error).collect();
     let summary = format!("{} got a new leader", plural(results.len() - refused.len(), "partition", "partitions"));
     report(layout, plan, &counts, &summary, output)?;
     refused.iter().for_each(CliError::print);
@@ -53,7 +53,7 @@ async fn observed_counts(
     wanted: &BTreeMap<At, i32>,
     results: &[Election],
 ) -> Result<BTreeMap<i32, usize>, OpsError> {
-    let deadline = Instant::now() + PROPAGATION;
+    let deadline = Instant::now() + PROPAGATION_TIMEOUT;
     loop {
         let metadata = cluster.metadata(Topics::All).await?;
         let is_visible = |election: &Election| {
@@ -93,8 +93,8 @@ fn report(
     } else {
         note!("{summary}");
     }
-    if let (Some((fewest, id)), Some((most, _))) = (counts.iter().min(), counts.iter().max())
-        && most - fewest > 1
+    if let (Some((min, id)), Some((max, _))) = (counts.iter().min(), counts.iter().max())
+        && max - min > 1
     {
         note!(
             "warning: leaders are still unbalanced: broker {id} has too few in-sync replicas to lead more partitions"

@@ -4,7 +4,7 @@ use crate::connect::Connect;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
-use crate::partial_answer::PartialAnswer;
+use crate::partial_result::PartialResult;
 use crate::style::Style;
 use crate::table::Table;
 use logbus_model::{address, plural};
@@ -26,25 +26,26 @@ impl Args {
 
     fn report(self) -> Result<Exit, CliError> {
         let operation = |cluster| async move { brokers::list(&cluster).await };
-        let (cluster, evidence) = self.connect.run_proven("querying all brokers", operation)?;
+        let (cluster, evidence) = self.connect.run_with_evidence("querying all brokers", operation)?;
         let names = || cluster.brokers.iter().map(|b| b.id.to_string()).collect();
-        self.output.show("brokers", &cluster, names, |wide, style| table(&cluster, evidence.is_led(), wide, style))?;
-        Ok(PartialAnswer::of(&evidence).end(true))
+        self.output
+            .show("brokers", &cluster, names, |wide, style| table(&cluster, evidence.has_controller(), wide, style))?;
+        Ok(PartialResult::from_evidence(&evidence).finish(true))
     }
 }
 
 /// Returns the STATE cell. Without an active controller the ISR is unknown, so no broker is "ok".
-fn state(broker: &BrokerSummary, is_led: bool) -> String {
+fn state(broker: &BrokerSummary, has_controller: bool) -> String {
     match (broker.fenced, &broker.silent, broker.out_of_sync) {
         (true, ..) => "fenced".into(),
-        (false, Some(why), _) => format!("unreachable: {why}"),
-        (false, None, 0) if is_led => "ok".into(),
+        (false, Some(cause), _) => format!("unreachable: {cause}"),
+        (false, None, 0) if has_controller => "ok".into(),
         (false, None, 0) => "answers".into(),
         (false, None, n) => format!("{} out of sync", plural(n, "replica")),
     }
 }
 
-fn table(cluster: &ClusterSummary, is_led: bool, wide: bool, style: Style) -> Table {
+fn table(cluster: &ClusterSummary, has_controller: bool, wide: bool, style: Style) -> Table {
     let mut columns = vec![">ID", "ADDRESS", "RACK", ">LEADERS", ">REPLICAS", ">SIZE", ">DISK FREE", "STATE"];
     if wide {
         columns.push("LOG DIRS");
@@ -60,7 +61,7 @@ fn table(cluster: &ClusterSummary, is_led: bool, wide: bool, style: Style) -> Ta
             b.replicas.to_string(),
             display::or_empty(b.bytes, |bytes| style.size(bytes)),
             display::or_empty(free.filter(|_| !b.log_dirs.is_empty()), |bytes| style.size(bytes)),
-            state(b, is_led),
+            state(b, has_controller),
         ];
         if wide {
             row.push(b.log_dirs.iter().map(|d| d.path.as_str()).collect::<Vec<_>>().join(","));

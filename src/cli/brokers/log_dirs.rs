@@ -41,24 +41,24 @@ impl Args {
         let found = self.connect.run(|cluster| async move {
             let known = cluster.metadata(Topics::None).await?.brokers;
             let all: Vec<i32> = known.keys().copied().collect();
-            let asked = if wanted.is_empty() { all } else { wanted };
-            if let Some(strange) = asked.iter().find(|id| !known.contains_key(id)) {
-                return Err(CliError::failed(format!("broker {strange} is fenced or not registered"))
+            let queried = if wanted.is_empty() { all } else { wanted };
+            if let Some(unknown) = queried.iter().find(|id| !known.contains_key(id)) {
+                return Err(CliError::failed(format!("broker {unknown} is fenced or not registered"))
                     .with_hint("`logbus brokers list` lists the brokers"));
             }
-            Ok(log_dirs::describe(&cluster, &asked).await)
+            Ok(log_dirs::describe(&cluster, &queried).await)
         })?;
         let (mut rows, mut failed) = (Vec::new(), 0);
-        let asked = found.len();
+        let queried = found.len();
         for (broker, directories) in found {
             match directories {
                 Ok(directories) => rows.extend(directories.into_iter().map(|dir| Row { broker, dir })),
                 Err(e) => {
                     failed += 1;
                     let error = CliError::from(e);
-                    let told = error.has_hint();
+                    let has_hint = error.has_hint();
                     let hint = "`logbus brokers list` lists the brokers";
-                    if told { error.print() } else { error.with_hint(hint).print() }
+                    if has_hint { error.print() } else { error.with_hint(hint).print() }
                 }
             }
         }
@@ -66,7 +66,7 @@ impl Args {
         self.output.show("log-dirs", &rows, names, |_, style| table(&rows, style))?;
         Ok(match failed {
             0 => Exit::Done,
-            n if n == asked => Exit::Failed,
+            n if n == queried => Exit::Failed,
             _ => Exit::Partly,
         })
     }
@@ -79,7 +79,7 @@ fn state(dir: &LogDirDescription) -> String {
     }
     let lags: Vec<i64> = dir.replicas.iter().filter(|r| r.is_future).map(|r| r.offset_lag).collect();
     match lags.iter().max() {
-        Some(most) => format!("ok, {} moving in, max lag {most}", lags.len()),
+        Some(max_lag) => format!("ok, {} moving in, max lag {max_lag}", lags.len()),
         None => "ok".to_owned(),
     }
 }

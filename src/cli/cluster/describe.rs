@@ -32,7 +32,7 @@ struct Id {
     cluster_id: String,
 }
 
-fn ask(connect: &Connect) -> Result<Nodes, CliError> {
+fn fetch_nodes(connect: &Connect) -> Result<Nodes, CliError> {
     connect.run(|cluster| async move { nodes(&cluster, Side::Brokers, true).await })
 }
 
@@ -42,7 +42,7 @@ impl DescribeArgs {
     }
 
     fn report(self) -> Result<Exit, CliError> {
-        let found = ask(&self.connect)?;
+        let found = fetch_nodes(&self.connect)?;
         let names = || vec![found.cluster_id.clone()];
         let page = |_| format!("cluster {}\n\n{}", found.cluster_id, table(&found).render());
         self.output.show_pages("cluster", &found, names, page, |_, _| table(&found))?;
@@ -52,7 +52,7 @@ impl DescribeArgs {
 
 impl IdArgs {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        let cluster_id = ask(&self.connect)?.cluster_id;
+        let cluster_id = fetch_nodes(&self.connect)?.cluster_id;
         if self.output.is_table() && !self.output.is_arranged() {
             say(&format!("{cluster_id}\n"))?;
             return Ok(Exit::Done);

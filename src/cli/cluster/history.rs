@@ -11,7 +11,7 @@ use crate::output::Output;
 use crate::style::Style;
 use crate::table::Table;
 use logbus_model::TimestampMs;
-use logbus_offline::history::{Broker, Change, History, HistoryError, Partition, Subject, Wanted, read};
+use logbus_offline::history::{Broker, Change, ChangeFilter, History, HistoryError, Partition, Subject, read};
 
 /// Show leader, ISR and config changes from a metadata log (offline)
 #[derive(Debug, clap::Args)]
@@ -40,15 +40,15 @@ pub struct Args {
 
 /// State of a topic at a point in time.
 #[derive(Serialize)]
-struct TopicThen {
+struct TopicAtTime {
     time_ms: i64,
     topic: String,
     configs: BTreeMap<String, String>,
-    partitions: Vec<PartitionThen>,
+    partitions: Vec<PartitionAtTime>,
 }
 
 #[derive(Serialize)]
-struct PartitionThen {
+struct PartitionAtTime {
     partition: i32,
     #[serde(flatten)]
     state: Partition,
@@ -58,7 +58,7 @@ struct PartitionThen {
 }
 
 #[derive(Serialize)]
-struct BrokerThen {
+struct BrokerAtTime {
     broker: i32,
     #[serde(flatten)]
     state: Broker,
@@ -82,24 +82,25 @@ impl Args {
             CliError::failed(error.to_string()).with_hint(hint)
         })?;
         if let Some(topic) = &self.topic {
-            let is_of = |change: &Change| match &change.subject {
+            let is_selected = |change: &Change| match &change.subject {
                 Subject::Topic { topic: name } => name == topic,
                 Subject::Partition { topic: name, partition } => {
                     name == topic && self.partition.is_none_or(|wanted| wanted == *partition)
                 }
                 Subject::Broker { .. } => false,
             };
-            if !history.changes.iter().any(is_of) {
-                let of = self.partition.map_or_else(|| topic.clone(), |partition| format!("{topic}-{partition}"));
-                return Err(CliError::failed(format!("{of} is not in this metadata log")).with_hint(reach(&history)));
+            if !history.changes.iter().any(is_selected) {
+                let label = self.partition.map_or_else(|| topic.clone(), |partition| format!("{topic}-{partition}"));
+                return Err(
+                    CliError::failed(format!("{label} is not in this metadata log")).with_hint(covered_range(&history))
+                );
             }
         }
         if let Some(at) = at {
             if history.begins_ms.is_none_or(|begins| at < begins) {
                 let then = display::time(at);
-                return Err(
-                    CliError::failed(format!("the metadata log does not go back to {then}")).with_hint(reach(&history))
-                );
+                return Err(CliError::failed(format!("the metadata log does not go back to {then}"))
+                    .with_hint(covered_range(&history)));
             }
             history.changes.retain(|change| change.time_ms <= at);
             return match self.topic.clone() {
@@ -107,12 +108,12 @@ impl Args {
                 None => self.brokers_at(&history),
             };
         }
-        let wanted = Wanted { topic: self.topic.clone(), partition: self.partition, from_ms, to_ms };
-        let rows: Vec<&Change> = history.changes.iter().filter(|change| wanted.takes(change)).collect();
+        let wanted = ChangeFilter { topic: self.topic.clone(), partition: self.partition, from_ms, to_ms };
+        let rows: Vec<&Change> = history.changes.iter().filter(|change| wanted.matches(change)).collect();
         let names = || rows.iter().map(|change| subject(&change.subject)).collect();
-        self.output.show("cluster-history", &rows, names, |wide, style| changes(&rows, wide, style))?;
+        self.output.show("cluster-history", &rows, names, |wide, style| changes_table(&rows, wide, style))?;
         if rows.is_empty() && self.output.is_table() {
-            note!("no changes in that time range; {}", reach(&history));
+            note!("no changes in that time range; {}", covered_range(&history));
         }
         Ok(Exit::Done)
     }
@@ -144,18 +145,20 @@ impl Args {
         }
         if !exists && partitions.is_empty() {
             let then = display::time(at);
-            return Err(CliError::failed(format!("topic {topic} did not exist at {then}")).with_hint(reach(history)));
+            return Err(
+                CliError::failed(format!("topic {topic} did not exist at {then}")).with_hint(covered_range(history))
+            );
         }
         let wanted = |partition: i32| self.partition.is_none_or(|wanted| wanted == partition);
         let rows = partitions.into_iter().filter(|(partition, _)| wanted(*partition));
-        let rows = rows.map(|(partition, (state, change))| PartitionThen {
+        let rows = rows.map(|(partition, (state, change))| PartitionAtTime {
             partition,
             state,
             since_ms: change.time_ms,
             what: change.what.clone(),
             why: change.why.clone(),
         });
-        let then = TopicThen { time_ms: at, topic, configs, partitions: rows.collect() };
+        let then = TopicAtTime { time_ms: at, topic, configs, partitions: rows.collect() };
         let names = || then.partitions.iter().map(|p| format!("{}-{}", then.topic, p.partition)).collect();
         self.output.show("topic-at", &then, names, |_, style| partitions_table(&then.partitions, style))?;
         if self.output.is_table() && !then.configs.is_empty() {
@@ -166,18 +169,18 @@ impl Args {
     }
 
     fn brokers_at(&self, history: &History) -> Result<Exit, CliError> {
-        let mut brokers: BTreeMap<i32, BrokerThen> = BTreeMap::new();
+        let mut brokers: BTreeMap<i32, BrokerAtTime> = BTreeMap::new();
         for change in &history.changes {
             let Subject::Broker { broker } = change.subject else { continue };
             match change.broker_state {
                 Some(state) => {
                     let (what, why) = (change.what.clone(), change.why.clone());
-                    brokers.insert(broker, BrokerThen { broker, state, since_ms: change.time_ms, what, why });
+                    brokers.insert(broker, BrokerAtTime { broker, state, since_ms: change.time_ms, what, why });
                 }
                 None => drop(brokers.remove(&broker)),
             }
         }
-        let rows: Vec<BrokerThen> = brokers.into_values().collect();
+        let rows: Vec<BrokerAtTime> = brokers.into_values().collect();
         let names = || rows.iter().map(|row| row.broker.to_string()).collect();
         self.output.show("brokers-at", &rows, names, |_, style| brokers_table(&rows, style))?;
         Ok(Exit::Done)
@@ -188,7 +191,7 @@ impl Args {
 const DELETED: &str = "deleted";
 
 /// Describes the time range that the log covers.
-fn reach(history: &History) -> String {
+fn covered_range(history: &History) -> String {
     match (history.begins_ms, history.ends_ms) {
         (Some(begins), Some(ends)) => {
             let what = if history.begins_with_snapshot { "a snapshot at" } else { "" };
@@ -211,7 +214,7 @@ fn subject(subject: &Subject) -> String {
     }
 }
 
-fn changes(rows: &[&Change], wide: bool, style: Style) -> Table {
+fn changes_table(rows: &[&Change], wide: bool, style: Style) -> Table {
     let mut columns = vec!["TIME", ">OFFSET", "OF", ">LEADER", ">EPOCH", "ISR", "WHAT", "WHY"];
     if wide {
         columns.extend(["REPLICAS", ">CONTROLLER EPOCH"]);
@@ -242,7 +245,7 @@ fn leader(state: Option<&Partition>) -> String {
     display::or_empty(state, |p| p.leader.map_or_else(|| "none".to_owned(), |id| id.to_string()))
 }
 
-fn partitions_table(rows: &[PartitionThen], style: Style) -> Table {
+fn partitions_table(rows: &[PartitionAtTime], style: Style) -> Table {
     let mut table =
         Table::new(&[">P", ">LEADER", ">EPOCH", "ISR", "REPLICAS", "ADDING", "REMOVING", "SINCE", "BY", "WHY"]);
     for row in rows {
@@ -262,7 +265,7 @@ fn partitions_table(rows: &[PartitionThen], style: Style) -> Table {
     table
 }
 
-fn brokers_table(rows: &[BrokerThen], style: Style) -> Table {
+fn brokers_table(rows: &[BrokerAtTime], style: Style) -> Table {
     let mut table = Table::new(&[">BROKER", "STATE", "SINCE", "BY", "WHY"]);
     for row in rows {
         let state = match (row.state.fenced, row.state.in_controlled_shutdown) {

@@ -1,6 +1,6 @@
 //! `logbus cluster pause` and `logbus cluster resume`.
 
-use super::{Home, sum_up};
+use super::{ClusterDir, summarize};
 use crate::error::{CliError, Exit};
 use logbus_machine::local_cluster::{LocalError, Node, Signal, lock, process_of, send};
 
@@ -11,7 +11,7 @@ pub struct PauseArgs {
     #[arg(required = true, value_name = "NODE")]
     ids: Vec<i32>,
     #[command(flatten)]
-    home: Home,
+    home: ClusterDir,
 }
 
 /// Resume paused local nodes (SIGCONT)
@@ -21,7 +21,7 @@ pub struct ResumeArgs {
     #[arg(value_name = "NODE")]
     ids: Vec<i32>,
     #[command(flatten)]
-    home: Home,
+    home: ClusterDir,
 }
 
 impl PauseArgs {
@@ -36,17 +36,17 @@ impl ResumeArgs {
     }
 }
 
-fn signal(home: &Home, ids: &[i32], signal: Signal, done: &str) -> Result<Exit, CliError> {
+fn signal(home: &ClusterDir, ids: &[i32], signal: Signal, verb: &str) -> Result<Exit, CliError> {
     let nodes = home.nodes(ids)?;
     let _lock = lock(&home.dir)?;
-    let one = |node: &Node| -> Result<String, LocalError> {
+    let signal_node = |node: &Node| -> Result<String, LocalError> {
         let Some(process) = process_of(node)? else { return Ok(format!("node {} is down", node.id)) };
         send(node, &process, signal)?;
-        Ok(format!("{done} node {}", node.id))
+        Ok(format!("{verb} node {}", node.id))
     };
-    let results = nodes.iter().map(|node| match one(node) {
-        Ok(said) => (said, Ok(())),
+    let results = nodes.iter().map(|node| match signal_node(node) {
+        Ok(message) => (message, Ok(())),
         Err(e) => (String::new(), Err(e)),
     });
-    sum_up(results.collect())
+    summarize(results.collect())
 }

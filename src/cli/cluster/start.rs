@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use super::status::table;
-use super::{Home, status::look};
+use super::{ClusterDir, status::node_statuses};
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
@@ -13,9 +13,9 @@ use logbus_machine::local_cluster::{
 };
 
 /// Default size of a new cluster: the smallest that survives the loss of one node.
-const NODES: u16 = 3;
+const DEFAULT_NODES: u16 = 3;
 /// Maximum time to wait until every node sees the others as ready.
-const SETTLES: Duration = Duration::from_secs(3);
+const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Create a local cluster, or start its stopped nodes
 #[derive(Debug, clap::Args)]
@@ -33,7 +33,7 @@ pub struct Args {
     #[arg(value_name = "NODE")]
     ids: Vec<i32>,
     #[command(flatten)]
-    home: Home,
+    home: ClusterDir,
     /// Number of nodes in a new cluster [default: 3]
     #[arg(short, long, value_name = "N")]
     nodes: Option<u16>,
@@ -68,7 +68,7 @@ impl Args {
             }
             Ok(found) => found,
             Err(LocalError::NoCluster(_)) if self.ids.is_empty() => {
-                create(&self.home.dir, &plan.unwrap_or_else(|| Plan::of(NODES)))?
+                create(&self.home.dir, &plan.unwrap_or_else(|| Plan::of(DEFAULT_NODES)))?
             }
             Err(e) => return Err(e.into()),
         };
@@ -88,9 +88,9 @@ impl Args {
                 .ok_or_else(|| CliError::usage(format!("invalid --override {pair}: expected KEY=VALUE")))?;
             settings.push((key.trim().to_owned(), value.trim().to_owned()));
         }
-        let is_asked = self.nodes.is_some() || self.controllers.is_some() || self.base_port.is_some();
-        Ok((is_asked || !settings.is_empty()).then(|| Plan {
-            nodes: self.nodes.unwrap_or(NODES),
+        let has_flags = self.nodes.is_some() || self.controllers.is_some() || self.base_port.is_some();
+        Ok((has_flags || !settings.is_empty()).then(|| Plan {
+            nodes: self.nodes.unwrap_or(DEFAULT_NODES),
             controllers: self.controllers,
             base_port: self.base_port,
             settings,
@@ -98,17 +98,17 @@ impl Args {
     }
 
     fn report(&self, all: &[Node]) -> Result<Exit, CliError> {
-        let mut found = look(all)?;
+        let mut found = node_statuses(all)?;
         // A node is ready once the controller unfences it, but the other nodes learn of that slightly later.
-        let until = Instant::now() + SETTLES;
-        while found.iter().any(|node| node.state == NodeState::NotServing) && Instant::now() < until {
+        let deadline = Instant::now() + PROPAGATION_TIMEOUT;
+        while found.iter().any(|node| node.state == NodeState::NotServing) && Instant::now() < deadline {
             std::thread::sleep(Duration::from_millis(50));
-            found = look(all)?;
+            found = node_statuses(all)?;
         }
         let servers: Vec<String> = found.iter().filter_map(|node| node.kafka.clone()).collect();
         self.output.show("local-cluster", &found, || servers.clone(), |wide, style| table(&found, wide, style))?;
         if self.output.is_table() {
-            let option = self.home.option();
+            let option = self.home.dir_flag();
             note!("\nexport LOGBUS_BOOTSTRAP_SERVER={}", servers.join(","));
             note!(
                 "stop the cluster with `logbus cluster stop{option}`; `logbus cluster kill 2{option}` simulates a \

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::Home;
+use super::ClusterDir;
 use crate::connect::block_on;
 use crate::display;
 use crate::error::{CliError, Exit};
@@ -15,14 +15,14 @@ use logbus_machine::local_cluster::{Node, NodeState, NodeStatus, QuorumRole, sta
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(flatten)]
-    home: Home,
+    home: ClusterDir,
     #[command(flatten)]
     output: Listing,
 }
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        let found = look(&self.home.nodes(&[])?)?;
+        let found = node_statuses(&self.home.nodes(&[])?)?;
         let names = || found.iter().filter_map(|node| node.kafka.clone()).collect();
         self.output.show("local-cluster", &found, names, |wide, style| table(&found, wide, style))?;
         Ok(Exit::Done)
@@ -30,7 +30,7 @@ impl Args {
 }
 
 /// Returns the current status of the nodes.
-pub(super) fn look(nodes: &[Node]) -> Result<Vec<NodeStatus>, CliError> {
+pub(super) fn node_statuses(nodes: &[Node]) -> Result<Vec<NodeStatus>, CliError> {
     Ok(block_on(status(nodes))??)
 }
 

@@ -2,13 +2,13 @@
 
 use std::time::{Duration, Instant};
 
-use super::{Home, sum_up};
+use super::{ClusterDir, summarize};
 use crate::display;
 use crate::error::{CliError, Exit};
 use logbus_machine::local_cluster::{LocalError, Node, Process, Signal, lock, process_of, send, wait_for_end};
 
 /// Maximum wait after SIGKILL. The process exits as soon as the kernel schedules it.
-const KILL_PATIENCE: Duration = Duration::from_secs(10);
+const KILL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Stop local nodes with a controlled shutdown
 #[derive(Debug, clap::Args)]
@@ -17,7 +17,7 @@ pub struct StopArgs {
     #[arg(value_name = "NODE")]
     ids: Vec<i32>,
     #[command(flatten)]
-    home: Home,
+    home: ClusterDir,
     /// Maximum time to wait for the nodes to stop
     #[arg(long, value_name = "TIME", default_value = "60s", value_parser = display::parse_duration)]
     timeout: Duration,
@@ -30,7 +30,7 @@ pub struct KillArgs {
     #[arg(required = true, value_name = "NODE")]
     ids: Vec<i32>,
     #[command(flatten)]
-    home: Home,
+    home: ClusterDir,
 }
 
 impl StopArgs {
@@ -38,7 +38,7 @@ impl StopArgs {
         let nodes = self.home.nodes(&self.ids)?;
         let _lock = lock(&self.home.dir)?;
         // A paused process only handles SIGTERM after SIGCONT.
-        end(&nodes, &[Signal::TERM, Signal::CONT], "stopped", self.timeout)
+        terminate(&nodes, &[Signal::TERM, Signal::CONT], "stopped", self.timeout)
     }
 }
 
@@ -46,12 +46,12 @@ impl KillArgs {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         let nodes = self.home.nodes(&self.ids)?;
         let _lock = lock(&self.home.dir)?;
-        end(&nodes, &[Signal::KILL], "killed", KILL_PATIENCE)
+        terminate(&nodes, &[Signal::KILL], "killed", KILL_TIMEOUT)
     }
 }
 
-fn end(nodes: &[Node], signals: &[Signal], done: &str, given: Duration) -> Result<Exit, CliError> {
-    let until = Instant::now() + given;
+fn terminate(nodes: &[Node], signals: &[Signal], verb: &str, timeout: Duration) -> Result<Exit, CliError> {
+    let deadline = Instant::now() + timeout;
     // Signal all nodes before waiting for any, because they share one timeout.
     let signal = |node: &Node| -> Result<Option<Process>, LocalError> {
         let process = process_of(node)?;
@@ -60,11 +60,11 @@ fn end(nodes: &[Node], signals: &[Signal], done: &str, given: Duration) -> Resul
         }
         Ok(process)
     };
-    let told: Vec<_> = nodes.iter().map(|node| (node, signal(node))).collect();
-    let results = told.into_iter().map(|(node, told)| match told {
+    let signalled: Vec<_> = nodes.iter().map(|node| (node, signal(node))).collect();
+    let results = signalled.into_iter().map(|(node, signalled)| match signalled {
         Ok(None) => (format!("node {} is already down", node.id), Ok(())),
-        Ok(Some(process)) => (format!("{done} node {}", node.id), wait_for_end(node, &process, until, given)),
+        Ok(Some(process)) => (format!("{verb} node {}", node.id), wait_for_end(node, &process, deadline, timeout)),
         Err(e) => (String::new(), Err(e)),
     });
-    sum_up(results.collect())
+    summarize(results.collect())
 }

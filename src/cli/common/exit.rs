@@ -22,10 +22,10 @@ pub enum Exit {
 
 impl Exit {
     /// Returns the exit code for a command in which `failed` of `total` operations failed.
-    pub const fn after(refused: usize, all: usize) -> Exit {
-        match refused {
+    pub const fn after(failed: usize, total: usize) -> Exit {
+        match failed {
             0 => Exit::Done,
-            n if n == all => Exit::Failed,
+            n if n == total => Exit::Failed,
             _ => Exit::Partly,
         }
     }

@@ -7,12 +7,12 @@ use std::path::Path;
 use tokio::sync::mpsc;
 
 use logbus_client::text_file::not_text;
-use logbus_model::text::{ByteOrder, Letters, NotText, UTF8_MARK};
+use logbus_model::text::{ByteOrder, NotText, TextEncoding, UTF8_MARK};
 
 /// Number of bytes per read.
-const CHUNK: usize = 256 << 10;
+const CHUNK_BYTES: usize = 256 << 10;
 /// Maximum number of chunks that are read ahead.
-const AHEAD: usize = 4;
+const READ_AHEAD_CHUNKS: usize = 4;
 /// Maximum line length that a terminal delivers; it drops the rest (`N_TTY_BUF_SIZE`, minus one byte for the newline).
 const TERMINAL_LINE: usize = 4095;
 
@@ -50,8 +50,10 @@ pub fn read(path: Option<&Path>, max_request_size: usize) -> io::Result<mpsc::Re
         None => Box::new(io::stdin()),
     };
     let max_line = max_request_size.saturating_add(MAX_LINE);
-    let (sender, receiver) = mpsc::channel(AHEAD);
-    std::thread::spawn(move || pump(Decoded::new(source), max_line, |chunk| sender.blocking_send(chunk).is_ok()));
+    let (sender, receiver) = mpsc::channel(READ_AHEAD_CHUNKS);
+    std::thread::spawn(move || {
+        pump(DecodingReader::new(source), max_line, |chunk| sender.blocking_send(chunk).is_ok())
+    });
     Ok(receiver)
 }
 
@@ -62,7 +64,7 @@ pub fn stdin() -> impl BufRead {
 
 /// Returns `source` as text. Reading fails on a line of more than [`MAX_LINE`] bytes.
 pub fn text(source: impl Read) -> impl BufRead {
-    BufReader::new(LineLimit { source: Decoded::new(source), line_len: 0 })
+    BufReader::new(LineLimit { source: DecodingReader::new(source), line_len: 0 })
 }
 
 struct LineLimit<R> {
@@ -82,32 +84,32 @@ impl<R: Read> Read for LineLimit<R> {
 }
 
 /// Returns whether the terminal may have truncated a typed or pasted line.
-pub fn is_cut(line: &[u8], from: Option<&Path>) -> bool {
+pub fn is_truncated(line: &[u8], from: Option<&Path>) -> bool {
     line.len() == TERMINAL_LINE && from.is_none() && io::stdin().is_terminal()
 }
 
 /// Explanation shown for a line that the terminal truncated.
-pub const CUT: &str = "the terminal truncates lines to 4,095 bytes";
+pub const TRUNCATED_BY_TERMINAL: &str = "the terminal truncates lines to 4,095 bytes";
 
-fn pump(mut source: impl Read, max_line: usize, mut give: impl FnMut(Chunk) -> bool) {
+fn pump(mut source: impl Read, max_line: usize, mut emit: impl FnMut(Chunk) -> bool) {
     let mut rest: Vec<u8> = Vec::new();
     // Whether the previous chunk ended with a CR that may be the first half of a CRLF.
-    let mut halved = false;
+    let mut pending_cr = false;
     let mut skipping = false;
     loop {
         if rest.len() > max_line {
             (rest, skipping) = (Vec::new(), true);
-            if !give(Err(LineTooLong::error(max_line))) {
+            if !emit(Err(LineTooLong::error(max_line))) {
                 return;
             }
         }
         let filled = rest.len();
-        rest.resize(filled + CHUNK, 0);
+        rest.resize(filled + CHUNK_BYTES, 0);
         match source.read(&mut rest[filled..]) {
             Ok(0) => {
                 rest.truncate(filled);
                 if !rest.is_empty() {
-                    give(Ok(rest));
+                    emit(Ok(rest));
                 }
                 return;
             }
@@ -115,27 +117,27 @@ fn pump(mut source: impl Read, max_line: usize, mut give: impl FnMut(Chunk) -> b
                 rest.truncate(filled + n);
                 if skipping {
                     let end = memchr::memchr2(b'\n', b'\r', &rest);
-                    (skipping, halved) = (end.is_none(), end.is_some_and(|end| rest[end] == b'\r'));
+                    (skipping, pending_cr) = (end.is_none(), end.is_some_and(|end| rest[end] == b'\r'));
                     rest.drain(..end.map_or(n, |end| end + 1));
                     if rest.is_empty() {
                         continue;
                     }
                 }
-                if std::mem::take(&mut halved) && rest.first() == Some(&b'\n') {
+                if std::mem::take(&mut pending_cr) && rest.first() == Some(&b'\n') {
                     rest.remove(0);
                 }
                 // The bytes from earlier reads contain no line ending.
                 if let Some(end) = memchr::memrchr2(b'\n', b'\r', &rest[filled.min(rest.len())..]) {
                     let tail = rest.split_off(filled + end + 1);
-                    halved = tail.is_empty() && rest.ends_with(b"\r");
-                    if !give(Ok(std::mem::replace(&mut rest, tail))) {
+                    pending_cr = tail.is_empty() && rest.ends_with(b"\r");
+                    if !emit(Ok(std::mem::replace(&mut rest, tail))) {
                         return;
                     }
                 }
             }
             Err(e) if e.kind() == io::ErrorKind::Interrupted => rest.truncate(filled),
             Err(e) => {
-                give(Err(e));
+                emit(Err(e));
                 return;
             }
         }
@@ -159,33 +161,33 @@ pub fn lines(chunk: &[u8]) -> impl Iterator<Item = &[u8]> {
 
 /// A reader that strips the byte order mark and converts UTF-16 to UTF-8. Other input passes through unchanged, because
 /// records may be binary.
-struct Decoded<R> {
+struct DecodingReader<R> {
     source: R,
     /// Decoded bytes to return before reading more.
     ready: Vec<u8>,
-    given: usize,
-    wide: Option<Wide>,
-    is_begun: bool,
+    position: usize,
+    utf16: Option<Utf16Decoder>,
+    is_detected: bool,
 }
 
 /// State of UTF-16 decoding.
-struct Wide {
+struct Utf16Decoder {
     order: ByteOrder,
     /// An incomplete character: an odd byte, or the first half of a surrogate pair.
     bytes: Vec<u8>,
 }
 
-impl<R: Read> Decoded<R> {
-    fn new(source: R) -> Decoded<R> {
-        Decoded { source, ready: Vec::new(), given: 0, wide: None, is_begun: false }
+impl<R: Read> DecodingReader<R> {
+    fn new(source: R) -> DecodingReader<R> {
+        DecodingReader { source, ready: Vec::new(), position: 0, utf16: None, is_detected: false }
     }
 
     /// Reads enough input to detect the encoding.
-    fn begin(&mut self, room: usize) -> io::Result<()> {
+    fn detect_encoding(&mut self, read_size: usize) -> io::Result<()> {
         let mut head = std::mem::take(&mut self.ready);
-        while !is_telling(&head) {
+        while !can_detect_encoding(&head) {
             let filled = head.len();
-            head.resize(filled + room.max(4), 0);
+            head.resize(filled + read_size.max(4), 0);
             let read = self.source.read(&mut head[filled..]);
             head.truncate(filled + *read.as_ref().unwrap_or(&0));
             match read {
@@ -197,15 +199,15 @@ impl<R: Read> Decoded<R> {
                 }
             }
         }
-        self.is_begun = true;
-        match Letters::of(&head) {
-            Letters::Unmarked => self.ready = head,
-            Letters::MarkedUtf8 => self.ready = head.split_off(UTF8_MARK.len()),
-            Letters::Utf32 => return Err(not_text(NotText::Utf32)),
-            Letters::Utf16(order, mark) => {
-                let mut wide = Wide { order, bytes: Vec::new() };
-                self.ready = wide.letters(&head[mark..])?;
-                self.wide = Some(wide);
+        self.is_detected = true;
+        match TextEncoding::of(&head) {
+            TextEncoding::Unmarked => self.ready = head,
+            TextEncoding::MarkedUtf8 => self.ready = head.split_off(UTF8_MARK.len()),
+            TextEncoding::Utf32 => return Err(not_text(NotText::Utf32)),
+            TextEncoding::Utf16(order, mark) => {
+                let mut wide = Utf16Decoder { order, bytes: Vec::new() };
+                self.ready = wide.decode(&head[mark..])?;
+                self.utf16 = Some(wide);
             }
         }
         Ok(())
@@ -214,18 +216,18 @@ impl<R: Read> Decoded<R> {
 
 /// Returns whether `head` is long enough to detect the encoding. A byte order mark has at most four bytes. Without one,
 /// the zero bytes in the first complete line decide.
-fn is_telling(head: &[u8]) -> bool {
+fn can_detect_encoding(head: &[u8]) -> bool {
     let end = head.iter().position(|&byte| byte == b'\n');
     if head.contains(&0) {
-        end.is_some_and(|at| at + 1 < head.len() || head.len().is_multiple_of(2)) || head.len() >= CHUNK
+        end.is_some_and(|at| at + 1 < head.len() || head.len().is_multiple_of(2)) || head.len() >= CHUNK_BYTES
     } else {
         end.is_some() || head.len() >= 4
     }
 }
 
-impl Wide {
+impl Utf16Decoder {
     /// Appends `more` and returns all complete characters as UTF-8.
-    fn letters(&mut self, more: &[u8]) -> io::Result<Vec<u8>> {
+    fn decode(&mut self, more: &[u8]) -> io::Result<Vec<u8>> {
         self.bytes.extend_from_slice(more);
         let mut whole = self.bytes.len() / 2 * 2;
         let unit = |at: usize| self.order.unit([self.bytes[at], self.bytes[at + 1]]);
@@ -240,26 +242,26 @@ impl Wide {
     }
 }
 
-impl<R: Read> Read for Decoded<R> {
+impl<R: Read> Read for DecodingReader<R> {
     fn read(&mut self, buf: &mut [u8]) -> io::Result<usize> {
-        if !self.is_begun {
-            self.begin(buf.len())?;
+        if !self.is_detected {
+            self.detect_encoding(buf.len())?;
         }
         loop {
-            if self.given < self.ready.len() {
-                let n = buf.len().min(self.ready.len() - self.given);
-                buf[..n].copy_from_slice(&self.ready[self.given..self.given + n]);
-                self.given += n;
+            if self.position < self.ready.len() {
+                let n = buf.len().min(self.ready.len() - self.position);
+                buf[..n].copy_from_slice(&self.ready[self.position..self.position + n]);
+                self.position += n;
                 return Ok(n);
             }
-            let Some(wide) = &mut self.wide else { return self.source.read(buf) };
+            let Some(wide) = &mut self.utf16 else { return self.source.read(buf) };
             let mut more = vec![0; buf.len().max(4)];
             let n = self.source.read(&mut more)?;
             if n == 0 {
                 return if wide.bytes.is_empty() { Ok(0) } else { Err(not_text(NotText::HalfLetter)) };
             }
-            self.ready = wide.letters(&more[..n])?;
-            self.given = 0;
+            self.ready = wide.decode(&more[..n])?;
+            self.position = 0;
         }
     }
 }
@@ -268,9 +270,9 @@ impl<R: Read> Read for Decoded<R> {
 mod tests {
     use super::*;
 
-    struct Dribble<'a>(&'a [u8], usize);
+    struct SlowReader<'a>(&'a [u8], usize);
 
-    impl Read for Dribble<'_> {
+    impl Read for SlowReader<'_> {
         fn read(&mut self, buf: &mut [u8]) -> io::Result<usize> {
             let n = self.1.min(self.0.len()).min(buf.len());
             buf[..n].copy_from_slice(&self.0[..n]);
@@ -283,7 +285,7 @@ mod tests {
     fn read(input: &[u8]) -> Vec<Vec<u8>> {
         let cut = |step: usize| {
             let mut seen: Vec<Vec<u8>> = Vec::new();
-            pump(Decoded::new(Dribble(input, step)), MAX_LINE, |chunk| {
+            pump(DecodingReader::new(SlowReader(input, step)), MAX_LINE, |chunk| {
                 seen.extend(lines(&chunk.unwrap()).map(<[u8]>::to_vec));
                 true
             });
@@ -324,7 +326,7 @@ mod tests {
         for (step, end) in [1, 2, 3, 5].into_iter().flat_map(|step| ["\n", "\r", "\r\n"].map(|end| (step, end))) {
             let input = ["one", &"x".repeat(40), "two"].join(end);
             let mut seen = Vec::new();
-            pump(Dribble(input.as_bytes(), step), 10, |chunk| {
+            pump(SlowReader(input.as_bytes(), step), 10, |chunk| {
                 match chunk {
                     Ok(chunk) => seen.extend(lines(&chunk).map(|line| String::from_utf8_lossy(line).into_owned())),
                     Err(error) => seen.push(error.to_string()),
@@ -349,7 +351,7 @@ mod tests {
     #[test]
     fn rejects_an_incomplete_character_at_the_end() {
         let mut seen = Vec::new();
-        pump(Decoded::new(&b"\xff\xfea\0\n\0b"[..]), MAX_LINE, |chunk| {
+        pump(DecodingReader::new(&b"\xff\xfea\0\n\0b"[..]), MAX_LINE, |chunk| {
             seen.push(chunk.is_ok());
             true
         });

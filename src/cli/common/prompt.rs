@@ -14,33 +14,33 @@ use super::lines;
 use logbus_offline::metadata_tree::{Reply, Shell};
 
 /// Reads and runs commands until `exit` or the end of the input.
-pub fn converse(shell: &mut Shell, prompt: &str, out: &mut dyn Write) -> Result<()> {
+pub fn run_shell(shell: &mut Shell, prompt: &str, out: &mut dyn Write) -> Result<()> {
     if io::stdin().is_terminal() && io::stdout().is_terminal() {
-        return at_terminal(shell, prompt, out);
+        return run_interactive(shell, prompt, out);
     }
     let mut input = lines::stdin();
     loop {
         out.write_all(prompt.as_bytes())?;
         out.flush()?;
         let mut line = String::new();
-        if input.read_line(&mut line)? == 0 || !answer(shell, &line, out)? {
+        if input.read_line(&mut line)? == 0 || !run_line(shell, &line, out)? {
             return Ok(());
         }
     }
 }
 
 /// Runs one line and prints its output. Returns whether the shell should continue.
-fn answer(shell: &mut Shell, line: &str, out: &mut dyn Write) -> Result<bool> {
+fn run_line(shell: &mut Shell, line: &str, out: &mut dyn Write) -> Result<bool> {
     match shell.line(line) {
         Reply::Text(text) => out.write_all(text.as_bytes()).map(|()| true),
         Reply::Exit => Ok(false),
     }
 }
 
-fn at_terminal(shell: &mut Shell, prompt: &str, out: &mut dyn Write) -> Result<()> {
+fn run_interactive(shell: &mut Shell, prompt: &str, out: &mut dyn Write) -> Result<()> {
     let config = Config::builder().completion_type(CompletionType::List).auto_add_history(true).build();
-    let mut editor = Editor::<Names<'_>, DefaultHistory>::with_config(config).map_err(io::Error::other)?;
-    editor.set_helper(Some(Names(shell)));
+    let mut editor = Editor::<ShellCompleter<'_>, DefaultHistory>::with_config(config).map_err(io::Error::other)?;
+    editor.set_helper(Some(ShellCompleter(shell)));
     loop {
         // The editor writes directly to the terminal, bypassing this stream.
         out.flush()?;
@@ -51,17 +51,17 @@ fn at_terminal(shell: &mut Shell, prompt: &str, out: &mut dyn Write) -> Result<(
             Err(ReadlineError::Interrupted) => continue,
             Err(error) => return Err(io::Error::other(error)),
         };
-        let Some(Names(shell)) = editor.helper_mut() else { return Ok(()) };
-        if !answer(shell, &line, out)? {
+        let Some(ShellCompleter(shell)) = editor.helper_mut() else { return Ok(()) };
+        if !run_line(shell, &line, out)? {
             return Ok(());
         }
     }
 }
 
 /// Tab completion for the shell.
-struct Names<'a>(&'a mut Shell);
+struct ShellCompleter<'a>(&'a mut Shell);
 
-impl Completer for Names<'_> {
+impl Completer for ShellCompleter<'_> {
     type Candidate = String;
 
     fn complete(&self, line: &str, at: usize, _: &Context<'_>) -> rustyline::Result<(usize, Vec<String>)> {
@@ -69,9 +69,9 @@ impl Completer for Names<'_> {
     }
 }
 
-impl Helper for Names<'_> {}
-impl Highlighter for Names<'_> {}
-impl Hinter for Names<'_> {
+impl Helper for ShellCompleter<'_> {}
+impl Highlighter for ShellCompleter<'_> {}
+impl Hinter for ShellCompleter<'_> {
     type Hint = String;
 }
-impl Validator for Names<'_> {}
+impl Validator for ShellCompleter<'_> {}

@@ -14,19 +14,19 @@ pub fn document(topic: &str, partition: i32, record: &Record<'_>) -> Value {
     object.insert("offset".into(), json!(record.offset.0));
     object.insert("time".into(), json!(rfc3339(record.timestamp.0)));
     object.insert("timestamp".into(), json!(record.timestamp.0));
-    put(&mut object, "key", record.key);
-    put(&mut object, "value", record.value);
+    insert_bytes(&mut object, "key", record.key);
+    insert_bytes(&mut object, "value", record.value);
     let headers = record.headers.map(|header| {
         let mut one = Map::new();
         one.insert("name".into(), json!(String::from_utf8_lossy(header.key)));
-        put(&mut one, "value", header.value);
+        insert_bytes(&mut one, "value", header.value);
         Value::Object(one)
     });
     object.insert("headers".into(), Value::Array(headers.collect()));
     Value::Object(object)
 }
 
-fn put(object: &mut Map<String, Value>, name: &str, bytes: Option<&[u8]>) {
+fn insert_bytes(object: &mut Map<String, Value>, name: &str, bytes: Option<&[u8]>) {
     match bytes.map(std::str::from_utf8) {
         None => drop(object.insert(name.into(), Value::Null)),
         Some(Ok(text)) => drop(object.insert(name.into(), json!(text))),

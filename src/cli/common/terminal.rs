@@ -7,22 +7,22 @@ use std::sync::LazyLock;
 
 use logbus_model::{visible, visible_line};
 
-static OUT: LazyLock<bool> = LazyLock::new(|| io::stdout().is_terminal());
-static ERR: LazyLock<bool> = LazyLock::new(|| io::stderr().is_terminal());
+static STDOUT_IS_TERMINAL: LazyLock<bool> = LazyLock::new(|| io::stdout().is_terminal());
+static STDERR_IS_TERMINAL: LazyLock<bool> = LazyLock::new(|| io::stderr().is_terminal());
 
 /// Escapes control characters if stdout is a terminal.
 pub fn for_out(text: &str) -> Cow<'_, str> {
-    if *OUT { visible(text) } else { Cow::Borrowed(text) }
+    if *STDOUT_IS_TERMINAL { visible(text) } else { Cow::Borrowed(text) }
 }
 
 /// Escapes a table cell, including its line breaks, if stdout is a terminal.
 pub fn cell(text: &str) -> Cow<'_, str> {
-    if *OUT { visible_line(text) } else { Cow::Borrowed(text) }
+    if *STDOUT_IS_TERMINAL { visible_line(text) } else { Cow::Borrowed(text) }
 }
 
 /// Escapes control characters if stderr is a terminal.
 pub fn for_err(text: &str) -> Cow<'_, str> {
-    if *ERR { visible(text) } else { Cow::Borrowed(text) }
+    if *STDERR_IS_TERMINAL { visible(text) } else { Cow::Borrowed(text) }
 }
 
 /// Prints to stderr. Unlike `eprint!`, it does not panic on a closed pipe, which would change the exit code.
@@ -32,17 +32,17 @@ pub fn print_err(text: &str) {
 
 /// Escapes control characters, including line breaks, if stderr is a terminal.
 pub fn line_for_err(text: &str) -> Cow<'_, str> {
-    if *ERR { visible_line(text) } else { Cow::Borrowed(text) }
+    if *STDERR_IS_TERMINAL { visible_line(text) } else { Cow::Borrowed(text) }
 }
 
 /// Returns whether stdout is a terminal that supports redrawing the screen, which `TERM=dumb` does not.
 pub fn can_draw() -> bool {
-    *OUT && !is_dumb()
+    *STDOUT_IS_TERMINAL && !is_dumb()
 }
 
 /// Returns whether stderr is a terminal that can show a progress bar.
-pub fn takes_bars() -> bool {
-    *ERR && !is_dumb()
+pub fn supports_progress_bar() -> bool {
+    *STDERR_IS_TERMINAL && !is_dumb()
 }
 
 /// Returns whether the terminal lacks support for escape sequences.
@@ -51,8 +51,8 @@ pub fn is_dumb() -> bool {
 }
 
 /// A writer that escapes control characters for a terminal, and passes bytes through unchanged otherwise.
-pub struct Shown<W> {
-    to: W,
+pub struct EscapingWriter<W> {
+    inner: W,
     is_terminal: bool,
     /// Whether ESC passes through, for the colours of our own log.
     keeps_escapes: bool,
@@ -60,57 +60,57 @@ pub struct Shown<W> {
     rest: Vec<u8>,
 }
 
-impl<W: Write> Shown<W> {
+impl<W: Write> EscapingWriter<W> {
     /// Creates a writer for records and other command output.
-    pub fn new(to: W, is_terminal: bool) -> Shown<W> {
-        Shown { to, is_terminal, keeps_escapes: false, rest: Vec::new() }
+    pub fn new(to: W, is_terminal: bool) -> EscapingWriter<W> {
+        EscapingWriter { inner: to, is_terminal, keeps_escapes: false, rest: Vec::new() }
     }
 
     /// Creates a writer for the log, which uses ESC for colours and already escapes it in messages.
-    pub fn log(to: W, is_terminal: bool) -> Shown<W> {
-        Shown { keeps_escapes: true, ..Shown::new(to, is_terminal) }
+    pub fn log(to: W, is_terminal: bool) -> EscapingWriter<W> {
+        EscapingWriter { keeps_escapes: true, ..EscapingWriter::new(to, is_terminal) }
     }
 
-    fn pass(&mut self, text: &str) -> io::Result<()> {
+    fn write_escaped(&mut self, text: &str) -> io::Result<()> {
         if !self.keeps_escapes {
-            return self.to.write_all(visible(text).as_bytes());
+            return self.inner.write_all(visible(text).as_bytes());
         }
         // Each event arrives in a single write and must stay on one line.
         let event = text.strip_suffix('\n');
         let parts: Vec<Cow<'_, str>> = event.unwrap_or(text).split('\x1b').map(visible_line).collect();
-        self.to.write_all(parts.join("\x1b").as_bytes())?;
-        if event.is_some() { self.to.write_all(b"\n") } else { Ok(()) }
+        self.inner.write_all(parts.join("\x1b").as_bytes())?;
+        if event.is_some() { self.inner.write_all(b"\n") } else { Ok(()) }
     }
 }
 
-impl<W: Write> Write for Shown<W> {
+impl<W: Write> Write for EscapingWriter<W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         if !self.is_terminal {
-            return self.to.write(bytes);
+            return self.inner.write(bytes);
         }
         let all = [std::mem::take(&mut self.rest).as_slice(), bytes].concat();
         let mut from = 0;
         for chunk in all.utf8_chunks() {
-            self.pass(chunk.valid())?;
+            self.write_escaped(chunk.valid())?;
             from += chunk.valid().len();
-            let broken = chunk.invalid();
+            let invalid = chunk.invalid();
             // Trailing bytes may start a character that the next write completes. Other invalid bytes become U+FFFD, as
             // a terminal would show them.
-            if from + broken.len() == all.len()
-                && broken.first().is_some_and(|first| *first >= 0xc2)
-                && broken.len() < 4
+            if from + invalid.len() == all.len()
+                && invalid.first().is_some_and(|first| *first >= 0xc2)
+                && invalid.len() < 4
             {
-                self.rest = broken.to_vec();
+                self.rest = invalid.to_vec();
             } else {
-                self.pass(&char::REPLACEMENT_CHARACTER.to_string().repeat(usize::from(!broken.is_empty())))?;
+                self.write_escaped(&char::REPLACEMENT_CHARACTER.to_string().repeat(usize::from(!invalid.is_empty())))?;
             }
-            from += broken.len();
+            from += invalid.len();
         }
         Ok(bytes.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        self.to.flush()
+        self.inner.flush()
     }
 }
 
@@ -120,7 +120,7 @@ mod tests {
 
     fn written(parts: &[&[u8]], is_terminal: bool) -> String {
         let mut out = Vec::new();
-        let mut shown = Shown::new(&mut out, is_terminal);
+        let mut shown = EscapingWriter::new(&mut out, is_terminal);
         parts.iter().for_each(|part| shown.write_all(part).unwrap());
         String::from_utf8_lossy(&out).into_owned()
     }
@@ -140,7 +140,7 @@ mod tests {
     #[test]
     fn log_keeps_colours_and_escapes_other_control_characters() {
         let mut out = Vec::new();
-        Shown::log(&mut out, true).write_all(b"\x1b[32mINFO\x1b[0m client \x07\rgone\nERROR\n").unwrap();
+        EscapingWriter::log(&mut out, true).write_all(b"\x1b[32mINFO\x1b[0m client \x07\rgone\nERROR\n").unwrap();
         assert_eq!(out, b"\x1b[32mINFO\x1b[0m client \\x07\\rgone\\nERROR\n");
     }
 }

@@ -1,13 +1,17 @@
 //! Completion for the Kafka-named tools that use argparse4j, which have options and subcommands.
 
 use super::Candidate;
-use super::line::{Asked, Live, Values};
+use super::line::{CompletionContext, NameKind, Values};
 use logbus_kafka_tools::grammar::argparse::{Argument, Parser, Takes};
 use logbus_kafka_tools::grammar::commands::Command;
 use logbus_model::SortRows as _;
 
 /// Works out what to complete. `words` has at least two elements and starts with the tool's name.
-pub(super) fn asked(mut parser: &'static Parser, mut commands: &'static [Command], words: &[String]) -> Asked {
+pub(super) fn parse_context(
+    mut parser: &'static Parser,
+    mut commands: &'static [Command],
+    words: &[String],
+) -> CompletionContext {
     let word = words.last().cloned().unwrap_or_default();
     let (mut given, mut pending) = (Vec::new(), None);
     for word in &words[1..words.len() - 1] {
@@ -17,7 +21,7 @@ pub(super) fn asked(mut parser: &'static Parser, mut commands: &'static [Command
             if let (Some(argument), Some(value)) = (argument, value) {
                 given.push((name(argument).to_owned(), value.to_owned()));
             }
-            pending = argument.filter(|argument| value.is_none() && takes_words(argument));
+            pending = argument.filter(|argument| value.is_none() && takes_value(argument));
         } else if let Some(argument) = pending {
             given.push((name(argument).to_owned(), word.clone()));
             pending = Some(argument).filter(|argument| argument.takes == Takes::Words);
@@ -25,23 +29,23 @@ pub(super) fn asked(mut parser: &'static Parser, mut commands: &'static [Command
             (parser, commands) = (&command.parser, &[]);
         }
     }
-    let mut asked = Asked::new(&word, given);
+    let mut context = CompletionContext::new(&word, given);
     if let Some(argument) = pending.filter(|_| !word.starts_with('-')) {
-        take_value(&mut asked, argument);
+        complete_value(&mut context, argument);
     } else if let Some((flag, _)) = word.split_once('=') {
-        if let Some(argument) = find(parser, flag).filter(|argument| takes_words(argument)) {
-            asked.before = format!("{flag}=");
-            take_value(&mut asked, argument);
+        if let Some(argument) = find(parser, flag).filter(|argument| takes_value(argument)) {
+            context.prefix = format!("{flag}=");
+            complete_value(&mut context, argument);
         }
     } else if word.starts_with('-') || (word.is_empty() && commands.is_empty()) {
-        asked.fixed.extend(parser.arguments.iter().map(|a| Candidate::new(format!("--{}", name(a)), a.help)));
-        asked.fixed.sort_rows_by(|a, b| a.value.cmp(&b.value));
+        context.fixed.extend(parser.arguments.iter().map(|a| Candidate::new(format!("--{}", name(a)), a.help)));
+        context.fixed.sort_rows_by(|a, b| a.value.cmp(&b.value));
     } else if commands.is_empty() {
-        asked.values = Values::Files;
+        context.values = Values::Files;
     } else {
-        asked.fixed.extend(commands.iter().map(|command| Candidate::new(command.name, command.help)));
+        context.fixed.extend(commands.iter().map(|command| Candidate::new(command.name, command.help)));
     }
-    asked
+    context
 }
 
 fn find(parser: &Parser, flag: &str) -> Option<&'static Argument> {
@@ -54,16 +58,16 @@ fn name(argument: &Argument) -> &'static str {
     long.unwrap_or_else(|| argument.flags[0].trim_start_matches('-'))
 }
 
-const fn takes_words(argument: &Argument) -> bool {
+const fn takes_value(argument: &Argument) -> bool {
     matches!(argument.takes, Takes::One(_) | Takes::Words)
 }
 
-fn take_value(asked: &mut Asked, argument: &Argument) {
-    asked.fixed.extend(argument.choices.iter().map(|choice| Candidate::new(*choice, "")));
-    asked.values = match name(argument) {
-        "topic" => Values::Live(Live::Topic),
-        "group-id" => Values::Live(Live::Group),
-        "broker-id" | "id" => Values::Live(Live::Broker),
+fn complete_value(context: &mut CompletionContext, argument: &Argument) {
+    context.fixed.extend(argument.choices.iter().map(|choice| Candidate::new(*choice, "")));
+    context.values = match name(argument) {
+        "topic" => Values::Live(NameKind::Topic),
+        "group-id" => Values::Live(NameKind::Group),
+        "broker-id" | "id" => Values::Live(NameKind::Broker),
         name if ["config", "file", "snapshot", "directory"].iter().any(|word| name.ends_with(word)) => Values::Files,
         _ => Values::None,
     };
@@ -75,11 +79,11 @@ mod tests {
     use super::*;
     use logbus_kafka_tools::{Grammar, find as tool};
 
-    fn at(line: &str) -> Asked {
+    fn at(line: &str) -> CompletionContext {
         let words = split(line);
         match tool(&words[0]).unwrap().grammar {
-            Grammar::Options(parser) => asked(parser, &[], &words),
-            Grammar::Commands(tool) => asked(&tool.parser, tool.commands, &words),
+            Grammar::Options(parser) => parse_context(parser, &[], &words),
+            Grammar::Commands(tool) => parse_context(&tool.parser, tool.commands, &words),
             other => panic!("{other:?}"),
         }
     }
@@ -102,13 +106,13 @@ mod tests {
     fn completes_names_files_and_choices() {
         assert_eq!(
             at("kafka-transactions --bootstrap-server a:1 describe-producers --topic ").values,
-            Values::Live(Live::Topic)
+            Values::Live(NameKind::Topic)
         );
-        assert_eq!(at("kafka-verifiable-consumer --group-id=").values, Values::Live(Live::Group));
+        assert_eq!(at("kafka-verifiable-consumer --group-id=").values, Values::Live(NameKind::Group));
         assert_eq!(at("kafka-storage format -c ").values, Values::Files);
         assert_eq!(at("kafka-metadata-shell --snapshot ").values, Values::Files);
         assert_eq!(offered("kafka-verifiable-producer --acks -"), offered("kafka-verifiable-producer -"));
-        let asked = at("kafka-producer-perf-test --bootstrap-server a:1 --topic t");
-        assert!(asked.given.contains(&("bootstrap-server".into(), "a:1".into())), "{asked:?}");
+        let context = at("kafka-producer-perf-test --bootstrap-server a:1 --topic t");
+        assert!(context.given.contains(&("bootstrap-server".into(), "a:1".into())), "{context:?}");
     }
 }

@@ -6,7 +6,7 @@ use super::Candidate;
 
 /// A kind of name that must be looked up in the cluster or in the user's files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Live {
+pub(super) enum NameKind {
     Topic,
     Group,
     Broker,
@@ -22,18 +22,18 @@ pub(super) enum Values {
     None,
     /// File names, which the shell completes.
     Files,
-    Live(Live),
+    Live(NameKind),
 }
 
 /// The completion context at the cursor.
 #[derive(Clone, Debug)]
-pub(super) struct Asked {
+pub(super) struct CompletionContext {
     /// The partial word.
     pub(super) word: String,
     /// The part of the word before the value, such as `--topic=` or `clicks,`.
-    pub(super) before: String,
+    pub(super) prefix: String,
     /// Text to append to the value, such as `=`.
-    pub(super) after: &'static str,
+    pub(super) suffix: &'static str,
     /// Static candidates.
     pub(super) fixed: Vec<Candidate>,
     pub(super) values: Values,
@@ -42,7 +42,7 @@ pub(super) struct Asked {
 }
 
 /// The options to record in [`CompletionContext::given`].
-const KEPT: &[&str] = &[
+const RECORDED_OPTIONS: &[&str] = &[
     "bootstrap-server",
     "profile",
     "command-config",
@@ -56,7 +56,7 @@ const KEPT: &[&str] = &[
 
 /// Splits a partial line as a shell does. The last word may be empty.
 pub(super) fn split(line: &str) -> Vec<String> {
-    let (mut words, mut word, mut begun) = (Vec::new(), String::new(), false);
+    let (mut words, mut word, mut in_word) = (Vec::new(), String::new(), false);
     let (mut quote, mut escaped) = (None, false);
     for c in line.chars() {
         match (quote, c) {
@@ -65,23 +65,23 @@ pub(super) fn split(line: &str) -> Vec<String> {
                 escaped = false;
             }
             (Some('\''), c) if c != '\'' => word.push(c),
-            (_, '\\') => (begun, escaped) = (true, true),
+            (_, '\\') => (in_word, escaped) = (true, true),
             (Some(q), c) if q == c => quote = None,
-            (None, '\'' | '"') => (begun, quote) = (true, Some(c)),
+            (None, '\'' | '"') => (in_word, quote) = (true, Some(c)),
             (None, c) if c.is_whitespace() => {
-                if begun {
+                if in_word {
                     words.push(std::mem::take(&mut word));
                 }
-                begun = false;
+                in_word = false;
             }
             (None, '|' | ';' | '&') => {
                 words.clear();
                 word.clear();
-                begun = false;
+                in_word = false;
             }
             (_, c) => {
                 word.push(c);
-                begun = true;
+                in_word = true;
             }
         }
     }
@@ -90,42 +90,43 @@ pub(super) fn split(line: &str) -> Vec<String> {
 }
 
 /// Works out what to complete in a native command line. `words` has at least two elements.
-pub(super) fn asked(root: &Command, words: &[String]) -> Asked {
+pub(super) fn parse_context(root: &Command, words: &[String]) -> CompletionContext {
     let mut root = root.clone();
     root.build();
     let (word, before) = (words.last().cloned().unwrap_or_default(), &words[1..words.len() - 1]);
-    let mut walk = Walk { command: &root, path: Vec::new(), places: 0, pending: None, only_places: false };
+    let mut parser =
+        LineParser { command: &root, path: Vec::new(), positionals: 0, pending: None, only_positionals: false };
     let mut given = Vec::new();
     for word in before {
-        walk.pass(word, &mut given);
+        parser.consume(word, &mut given);
     }
-    let mut asked = Asked::new(&word, given);
-    if let Some(arg) = walk.pending {
-        asked.take_value(&walk.path, arg, &word);
-        return asked;
+    let mut context = CompletionContext::new(&word, given);
+    if let Some(arg) = parser.pending {
+        context.complete_value(&parser.path, arg, &word);
+        return context;
     }
-    if !walk.only_places
+    if !parser.only_positionals
         && word.starts_with("--")
         && let Some((name, value)) = word.split_once('=')
     {
-        if let Some(arg) = walk.long(&name[2..]).filter(|arg| takes_value(arg)) {
-            asked.before = format!("{name}=");
-            asked.take_value(&walk.path, arg, value);
+        if let Some(arg) = parser.long(&name[2..]).filter(|arg| takes_value(arg)) {
+            context.prefix = format!("{name}=");
+            context.complete_value(&parser.path, arg, value);
         }
-        return asked;
+        return context;
     }
-    if !walk.only_places && word.starts_with('-') {
-        asked.fixed = walk.options();
-        return asked;
+    if !parser.only_positionals && word.starts_with('-') {
+        context.fixed = parser.options();
+        return context;
     }
-    if walk.places == 0 {
-        let visible = walk.command.get_subcommands().filter(|sub| !sub.is_hide_set());
-        asked.fixed.extend(visible.map(|sub| Candidate::new(sub.get_name(), &about(sub.get_about()))));
+    if parser.positionals == 0 {
+        let visible = parser.command.get_subcommands().filter(|sub| !sub.is_hide_set());
+        context.fixed.extend(visible.map(|sub| Candidate::new(sub.get_name(), &about(sub.get_about()))));
     }
-    if let Some(arg) = walk.place() {
-        asked.take_value(&walk.path, arg, &word);
+    if let Some(arg) = parser.positional() {
+        context.complete_value(&parser.path, arg, &word);
     }
-    asked
+    context
 }
 
 fn about(text: Option<&clap::builder::StyledStr>) -> String {
@@ -137,21 +138,21 @@ fn takes_value(arg: &Arg) -> bool {
 }
 
 /// Parser state for the words before the cursor.
-struct Walk<'a> {
+struct LineParser<'a> {
     command: &'a Command,
     path: Vec<&'a str>,
     /// Number of positional arguments so far.
-    places: usize,
+    positionals: usize,
     /// The option whose value comes next.
     pending: Option<&'a Arg>,
     /// Whether `--` has been seen.
-    only_places: bool,
+    only_positionals: bool,
 }
 
-impl<'a> Walk<'a> {
-    fn pass(&mut self, word: &str, given: &mut Vec<(String, String)>) {
+impl<'a> LineParser<'a> {
+    fn consume(&mut self, word: &str, given: &mut Vec<(String, String)>) {
         let mut keep = |arg: &Arg, value: &str| {
-            if let Some(name) = arg.get_long().filter(|name| KEPT.contains(name)) {
+            if let Some(name) = arg.get_long().filter(|name| RECORDED_OPTIONS.contains(name)) {
                 given.push((name.to_owned(), value.to_owned()));
             }
         };
@@ -159,10 +160,10 @@ impl<'a> Walk<'a> {
             keep(arg, word);
             return;
         }
-        if self.only_places {
-            self.places += 1;
+        if self.only_positionals {
+            self.positionals += 1;
         } else if word == "--" {
-            self.only_places = true;
+            self.only_positionals = true;
         } else if let Some(name) = word.strip_prefix("--") {
             let (name, value) = name.split_once('=').map_or((name, None), |(name, value)| (name, Some(value)));
             match (self.long(name), value) {
@@ -182,11 +183,11 @@ impl<'a> Walk<'a> {
                     break;
                 }
             }
-        } else if let Some(sub) = self.command.find_subcommand(word).filter(|_| self.places == 0) {
+        } else if let Some(sub) = self.command.find_subcommand(word).filter(|_| self.positionals == 0) {
             self.command = sub;
             self.path.push(sub.get_name());
         } else {
-            self.places += 1;
+            self.positionals += 1;
         }
     }
 
@@ -201,12 +202,12 @@ impl<'a> Walk<'a> {
     }
 
     /// Returns the positional argument at the cursor. The last one may take several values.
-    fn place(&self) -> Option<&'a Arg> {
+    fn positional(&self) -> Option<&'a Arg> {
         let all: Vec<&Arg> = self.command.get_positionals().collect();
         let several = |arg: &&&Arg| {
             matches!(arg.get_action(), ArgAction::Append) || arg.get_num_args().is_some_and(|n| n.max_values() > 1)
         };
-        all.get(self.places).or_else(|| all.last().filter(several)).copied()
+        all.get(self.positionals).or_else(|| all.last().filter(several)).copied()
     }
 
     fn options(&self) -> Vec<Candidate> {
@@ -220,13 +221,13 @@ fn needs_value(arg: &Arg) -> bool {
     takes_value(arg) && arg.get_num_args().is_none_or(|n| n.min_values() > 0)
 }
 
-impl Asked {
+impl CompletionContext {
     /// Creates a context with no candidates.
-    pub(super) fn new(word: &str, given: Vec<(String, String)>) -> Asked {
-        Asked {
+    pub(super) fn new(word: &str, given: Vec<(String, String)>) -> CompletionContext {
+        CompletionContext {
             word: word.to_owned(),
-            before: String::new(),
-            after: "",
+            prefix: String::new(),
+            suffix: "",
             fixed: Vec::new(),
             values: Values::None,
             given,
@@ -234,11 +235,11 @@ impl Asked {
     }
 
     /// Sets up completion of the value of `arg`, of which `so_far` has been typed.
-    fn take_value(&mut self, path: &[&str], arg: &Arg, so_far: &str) {
+    fn complete_value(&mut self, path: &[&str], arg: &Arg, so_far: &str) {
         if let Some(separator) = arg.get_value_delimiter()
             && let Some(at) = so_far.rfind(separator)
         {
-            self.before.push_str(&so_far[..at + separator.len_utf8()]);
+            self.prefix.push_str(&so_far[..at + separator.len_utf8()]);
         }
         let possible = arg.get_possible_values();
         if !possible.is_empty() {
@@ -247,8 +248,8 @@ impl Asked {
             return;
         }
         let value = arg.get_value_names().unwrap_or_default().first();
-        self.after = if value.is_some_and(|name| name.as_str() == "NAME=VALUE") { "=" } else { "" };
-        self.values = match live(path, arg) {
+        self.suffix = if value.is_some_and(|name| name.as_str() == "NAME=VALUE") { "=" } else { "" };
+        self.values = match name_kind(path, arg) {
             Some(kind) => Values::Live(kind),
             None if is_file(arg) => Values::Files,
             None => Values::None,
@@ -262,24 +263,24 @@ fn is_file(arg: &Arg) -> bool {
 }
 
 /// Returns the kind of name that an argument takes, based on its id and value name: `TOPIC` always means a topic.
-pub(super) fn live(path: &[&str], arg: &Arg) -> Option<Live> {
+pub(super) fn name_kind(path: &[&str], arg: &Arg) -> Option<NameKind> {
     let value = arg.get_value_names().unwrap_or_default().first().map(|name| name.as_str()).unwrap_or_default();
     let id = arg.get_id().as_str();
-    let in_cluster = |noun: &str| path.first() == Some(&noun);
-    if in_cluster("profiles") && matches!(id, "name" | "names") && path.get(1) != Some(&"create") {
-        return Some(Live::Profile);
+    let is_under = |noun: &str| path.first() == Some(&noun);
+    if is_under("profiles") && matches!(id, "name" | "names") && path.get(1) != Some(&"create") {
+        return Some(NameKind::Profile);
     }
     match (id, value) {
-        ("profile" | "to_profile", _) => Some(Live::Profile),
+        ("profile" | "to_profile", _) => Some(NameKind::Profile),
         // These commands work on local nodes and files, so a cluster may not be running.
-        _ if in_cluster("cluster") || in_cluster("broker") || in_cluster("storage") || in_cluster("links") => None,
+        _ if is_under("cluster") || is_under("broker") || is_under("storage") || is_under("links") => None,
         // A topic that is being created has no name to look up yet.
         ("names", "TOPIC") if path == ["topics", "create"] => None,
-        (_, "TOPIC" | "TOPIC[:PARTITION]" | "TOPIC:PARTITION") | ("topic" | "topics", _) => Some(Live::Topic),
-        (_, "GROUP") | ("group" | "groups", _) => Some(Live::Group),
-        ("broker" | "brokers" | "broker_logger", _) => Some(Live::Broker),
-        ("configs", _) => Some(Live::ConfigKey),
-        ("pairs" | "names", _) if in_cluster("configs") => Some(Live::ConfigKey),
+        (_, "TOPIC" | "TOPIC[:PARTITION]" | "TOPIC:PARTITION") | ("topic" | "topics", _) => Some(NameKind::Topic),
+        (_, "GROUP") | ("group" | "groups", _) => Some(NameKind::Group),
+        ("broker" | "brokers" | "broker_logger", _) => Some(NameKind::Broker),
+        ("configs", _) => Some(NameKind::ConfigKey),
+        ("pairs" | "names", _) if is_under("configs") => Some(NameKind::ConfigKey),
         _ => None,
     }
 }
@@ -288,8 +289,8 @@ pub(super) fn live(path: &[&str], arg: &Arg) -> Option<Live> {
 mod tests {
     use super::*;
 
-    fn at(line: &str) -> Asked {
-        asked(&crate::command(), &split(line))
+    fn at(line: &str) -> CompletionContext {
+        parse_context(&crate::command(), &split(line))
     }
 
     #[test]
@@ -301,17 +302,17 @@ mod tests {
     #[test]
     fn detects_the_kind_of_name_at_the_cursor() {
         for (line, wanted) in [
-            ("logbus topics describe ", Live::Topic),
-            ("logbus topics describe a b", Live::Topic),
-            ("logbus groups describe x", Live::Group),
-            ("logbus topics list -C ", Live::Profile),
-            ("logbus profiles use ", Live::Profile),
-            ("logbus configs describe --topic ", Live::Topic),
-            ("logbus configs set --topic t ", Live::ConfigKey),
-            ("logbus brokers describe ", Live::Broker),
-            ("logbus consume -b a:1 ", Live::Topic),
-            ("logbus partitions elect ", Live::Topic),
-            ("logbus lag ", Live::Group),
+            ("logbus topics describe ", NameKind::Topic),
+            ("logbus topics describe a b", NameKind::Topic),
+            ("logbus groups describe x", NameKind::Group),
+            ("logbus topics list -C ", NameKind::Profile),
+            ("logbus profiles use ", NameKind::Profile),
+            ("logbus configs describe --topic ", NameKind::Topic),
+            ("logbus configs set --topic t ", NameKind::ConfigKey),
+            ("logbus brokers describe ", NameKind::Broker),
+            ("logbus consume -b a:1 ", NameKind::Topic),
+            ("logbus partitions elect ", NameKind::Topic),
+            ("logbus lag ", NameKind::Group),
         ] {
             assert_eq!(at(line).values, Values::Live(wanted), "{line}");
         }
@@ -322,9 +323,9 @@ mod tests {
 
     #[test]
     fn records_connection_options() {
-        let asked = at("logbus topics describe --bootstrap-server=a:1 -C prod t");
-        assert!(asked.given.contains(&("bootstrap-server".into(), "a:1".into())), "{asked:?}");
-        assert!(asked.given.contains(&("profile".into(), "prod".into())), "{asked:?}");
-        assert_eq!(asked.values, Values::Live(Live::Topic));
+        let context = at("logbus topics describe --bootstrap-server=a:1 -C prod t");
+        assert!(context.given.contains(&("bootstrap-server".into(), "a:1".into())), "{context:?}");
+        assert!(context.given.contains(&("profile".into(), "prod".into())), "{context:?}");
+        assert_eq!(context.values, Values::Live(NameKind::Topic));
     }
 }

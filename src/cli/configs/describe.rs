@@ -1,6 +1,6 @@
 //! `logbus configs describe`.
 
-use super::Subject;
+use super::ConfigResourceArgs;
 use crate::connect::Connect;
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
@@ -14,7 +14,7 @@ use logbus_ops::configs::{self, ConfigEntry, Source};
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(flatten)]
-    subject: Subject,
+    subject: ConfigResourceArgs,
     /// Include default values
     #[arg(short, long)]
     all: bool,

@@ -46,7 +46,7 @@ pub fn inherited_from(change: &ValueChange, value: &Effective) -> Option<&'stati
 
 fn risk_lines(risk: &RecordsAtRisk) -> Vec<String> {
     let (records, total) = (display::grouped(risk.records), display::grouped(risk.total_records));
-    let why = match risk.cause {
+    let reason = match risk.cause {
         Cause::RetentionMs(ms) => format!("older than {}", display::millis(ms)),
         Cause::RetentionBytes(bytes) => format!("beyond {} per partition", display::size(bytes)),
         Cause::Compaction => "all but the latest of each key".to_owned(),
@@ -55,14 +55,14 @@ fn risk_lines(risk: &RecordsAtRisk) -> Vec<String> {
         _ => "no longer retained".to_owned(),
     };
     let bound = if matches!(risk.cause, Cause::RetentionBytes(_)) { "about" } else { "up to" };
-    let counted = format!("{}: {bound} {records} of {total} records ({why})", risk.topic);
+    let counted = format!("{}: {bound} {records} of {total} records ({reason})", risk.topic);
     let partitions = logbus_watch::format::plural(risk.uncounted_partitions, "partition", "partitions");
-    let uncounted = format!("{}: unknown number of records in {partitions} ({why})", risk.topic);
+    let uncounted = format!("{}: unknown number of records in {partitions} ({reason})", risk.topic);
     let lines = [(risk.records > 0, counted), (risk.uncounted_partitions > 0, uncounted)];
     lines.into_iter().filter_map(|(applies, line)| applies.then_some(line)).collect()
 }
 
-fn listed(mut lines: Vec<String>) -> String {
+fn indented_list(mut lines: Vec<String>) -> String {
     let more = lines.len().saturating_sub(MAX_LISTED);
     lines.truncate(MAX_LISTED);
     lines.extend((more > 0).then(|| format!("and {more} more")));
@@ -77,7 +77,7 @@ fn removal_warning(impact: &Impact) -> Option<String> {
     let lines = risks.into_iter().flat_map(risk_lines).chain(impact.uncounted.iter().cloned());
     impact
         .may_remove_records()
-        .then(|| format!("warning: this change {verb} records permanently:{}", listed(lines.collect())))
+        .then(|| format!("warning: this change {verb} records permanently:{}", indented_list(lines.collect())))
 }
 
 /// Prints the warnings of an impact. In a table preview, the records at risk are part of the result and go to stdout.
@@ -104,7 +104,7 @@ pub fn warn_min_isr(excesses: &[MinIsrExcess]) {
         "warning: min.insync.replicas exceeds the replication factor:{}\n  \
          Writes with acks=all fail while any replica is out of the ISR.\n  \
          Older Kafka versions always reject them.",
-        listed(excesses.iter().map(line).collect())
+        indented_list(excesses.iter().map(line).collect())
     );
 }
 

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::{Subject, impact};
+use super::{ConfigResourceArgs, impact};
 use crate::actions::Actions;
 use crate::confirm;
 use crate::connect::Connect;
@@ -15,7 +15,7 @@ use logbus_ops::configs::{self, Change};
 #[derive(Debug, clap::Args)]
 pub struct SetArgs {
     #[command(flatten)]
-    subject: Subject,
+    subject: ConfigResourceArgs,
     /// Configs to set; NAME+=VALUE appends to a list, NAME-=VALUE removes from it
     #[arg(required = true, value_name = "NAME=VALUE", value_parser = super::parse_pair)]
     pairs: Vec<(String, String)>,
@@ -31,7 +31,7 @@ pub struct SetArgs {
 #[derive(Debug, clap::Args)]
 pub struct UnsetArgs {
     #[command(flatten)]
-    subject: Subject,
+    subject: ConfigResourceArgs,
     /// Configs to remove
     #[arg(required = true, value_name = "NAME")]
     names: Vec<String>,
@@ -70,15 +70,15 @@ impl UnsetArgs {
 pub fn apply_pairs(
     connect: &Connect,
     output: &Output,
-    subject: &Subject,
+    subject: &ConfigResourceArgs,
     pairs: Vec<(String, String)>,
     mode: Mode,
 ) -> Result<Exit, CliError> {
-    apply(connect, output, subject, pairs.into_iter().map(change).collect(), mode)
+    apply(connect, output, subject, pairs.into_iter().map(parse_change).collect(), mode)
 }
 
 /// Parses the operation: `+=` appends to a list, `-=` subtracts from it, and `=` sets the value.
-fn change((name, value): (String, String)) -> (String, Change) {
+fn parse_change((name, value): (String, String)) -> (String, Change) {
     match (name.strip_suffix('+'), name.strip_suffix('-')) {
         (Some(name), _) => (name.to_owned(), Change::Append(value)),
         (_, Some(name)) => (name.to_owned(), Change::Subtract(value)),
@@ -89,7 +89,7 @@ fn change((name, value): (String, String)) -> (String, Change) {
 fn apply(
     connect: &Connect,
     output: &Output,
-    subject: &Subject,
+    subject: &ConfigResourceArgs,
     changes: Vec<(String, Change)>,
     Mode { dry_run, yes }: Mode,
 ) -> Result<Exit, CliError> {
@@ -103,11 +103,11 @@ fn apply(
         result.map_err(|e| if e.has_hint() { e } else { e.with_hint(hint) })
     };
     let effects =
-        connect.run_shown("checking the effect", |cluster| async move { preview(&cluster, proposed).await })?;
+        connect.run_with_spinner("checking the effect", |cluster| async move { preview(&cluster, proposed).await })?;
     let values: Vec<String> = effects.values.iter().map(|value| format!("  {}", impact::value_line(value))).collect();
     let names = changes.iter().map(|(name, _)| name.as_str()).collect::<Vec<_>>().join(", ");
-    let asks = !dry_run && impact::needs_confirmation(&effects, yes);
-    if asks {
+    let needs_prompt = !dry_run && impact::needs_confirmation(&effects, yes);
+    if needs_prompt {
         alter(true)?;
         note!("about to change {names} of {resource}\n{}", values.join("\n"));
         impact::warn(&effects, output, false)?;
@@ -116,14 +116,14 @@ fn apply(
     alter(dry_run)?;
     let verb = if dry_run { "would change" } else { "changed" };
     let name = if resource.name.is_empty() { "(default)" } else { &resource.name };
-    actions.did(name, &format!("{verb} {names} of {resource}"))?;
+    actions.succeeded(name, &format!("{verb} {names} of {resource}"))?;
     if dry_run || effects.may_remove_records() {
         actions.detail("changes", json!(effects.values));
         actions.detail("records_at_risk", json!(effects.at_risk));
         actions.detail("uncounted_risks", json!(effects.uncounted));
     }
-    if !asks {
-        values.iter().try_for_each(|line| actions.say(line))?;
+    if !needs_prompt {
+        values.iter().try_for_each(|line| actions.print(line))?;
         impact::warn(&effects, output, dry_run)?;
     }
     actions.finish("leave out --dry-run to apply the change")

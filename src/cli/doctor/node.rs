@@ -3,13 +3,13 @@
 use std::path::Path;
 
 use crate::error::{CliError, Exit};
-use logbus_broker::runtime::peers::security::Toward;
+use logbus_broker::runtime::peers::security::PeerKind;
 use logbus_client::text_file::not_text;
 use logbus_client::{ClientConfig, Properties, Security, parse_bootstrap};
 use logbus_config::{BrokerConfig, Role};
 use logbus_model::address;
 use logbus_ops::cluster::Side;
-use logbus_ops::doctor::node::Way;
+use logbus_ops::doctor::node::PeerLink;
 
 /// Reads a node's configuration, as `logbus broker --config` does.
 pub(super) fn read(path: &Path) -> Result<BrokerConfig, CliError> {
@@ -28,52 +28,62 @@ pub(super) fn read(path: &Path) -> Result<BrokerConfig, CliError> {
 ///
 /// # Errors
 /// Fails if the security configuration or an address is invalid.
-pub(super) fn ways(node: &BrokerConfig, client: &ClientConfig) -> Result<Vec<Way>, CliError> {
-    let mut toward: Vec<Toward> = Toward::all(node).collect();
+pub(super) fn peer_links(node: &BrokerConfig, client: &ClientConfig) -> Result<Vec<PeerLink>, CliError> {
+    let mut peer_kind: Vec<PeerKind> = PeerKind::all(node).collect();
     // Check the controllers first: a node cannot join without them, so other problems are secondary.
-    toward.reverse();
-    let mut ways = Vec::new();
-    for toward in toward {
-        let addresses = match toward {
-            Toward::Controllers => controllers(node)?,
-            Toward::Brokers => {
-                let listener = toward.listener(node);
+    peer_kind.reverse();
+    let mut links = Vec::new();
+    for peer_kind in peer_kind {
+        let addresses = match peer_kind {
+            PeerKind::Controllers => controllers(node)?,
+            PeerKind::Brokers => {
+                let listener = peer_kind.listener(node);
                 let own = node.advertised_listeners().iter().filter(|own| own.name == listener);
                 own.map(|own| address(&own.host, i32::from(own.port))).collect()
             }
         };
         // A single-node cluster has no other controllers.
         if !addresses.is_empty() {
-            ways.push(way(toward, addresses, node, client)?);
+            links.push(peer_link(peer_kind, addresses, node, client)?);
         }
     }
-    Ok(ways)
+    Ok(links)
 }
 
-fn way(toward: Toward, addresses: Vec<String>, node: &BrokerConfig, client: &ClientConfig) -> Result<Way, CliError> {
-    let listener = toward.listener(node);
-    let side = match toward {
-        Toward::Controllers => Side::Controllers,
-        Toward::Brokers => Side::Brokers,
+fn peer_link(
+    peer_kind: PeerKind,
+    addresses: Vec<String>,
+    node: &BrokerConfig,
+    client: &ClientConfig,
+) -> Result<PeerLink, CliError> {
+    let listener = peer_kind.listener(node);
+    let side = match peer_kind {
+        PeerKind::Controllers => Side::Controllers,
+        PeerKind::Brokers => Side::Brokers,
     };
-    let properties = toward.properties(node);
+    let properties = peer_kind.properties(node);
     let (security, without_login) = match Security::from_properties(&properties) {
         Ok(security) => (security, None),
-        Err(error) if lacks_login(&properties) => (Security::default(), Some(error.to_string())),
+        Err(error) if is_valid_without_sasl(&properties) => (Security::default(), Some(error.to_string())),
         Err(error) => {
             let failed = CliError::failed(format!(
-                "invalid configuration of listener {listener}, which is used to connect to {toward}: {error}"
+                "invalid configuration of listener {listener}, which is used to connect to {peer_kind}: {error}"
             ));
             return Err(failed
                 .with_exit(Exit::ConditionFails)
                 .with_hint("correct the setting in the node's config file"));
         }
     };
-    Ok(Way { side, listener, config: ClientConfig { bootstrap: addresses, security, ..client.clone() }, without_login })
+    Ok(PeerLink {
+        side,
+        listener,
+        config: ClientConfig { bootstrap: addresses, security, ..client.clone() },
+        without_login,
+    })
 }
 
 /// Returns whether the security configuration is valid except for SASL.
-fn lacks_login(properties: &Properties) -> bool {
+fn is_valid_without_sasl(properties: &Properties) -> bool {
     let protocol = match properties.get("security.protocol") {
         Some("SASL_SSL") => "SSL",
         Some("SASL_PLAINTEXT") => "PLAINTEXT",
@@ -117,11 +127,11 @@ mod tests {
             "listeners=IN://b:9,OUT://b:8\ninter.broker.listener.name=IN\ncontroller.quorum.voters=1@a:7,3@c:7\n\
              listener.security.protocol.map=IN:SASL_PLAINTEXT,OUT:PLAINTEXT,CTL:PLAINTEXT\n",
         );
-        let ways = ways(&node, &ClientConfig::new(Vec::new())).unwrap();
-        let told: Vec<_> =
+        let ways = peer_links(&node, &ClientConfig::new(Vec::new())).unwrap();
+        let actual: Vec<_> =
             ways.iter().map(|way| (way.side, way.listener.as_str(), &way.config.bootstrap[..])).collect();
         assert_eq!(
-            told,
+            actual,
             [
                 (Side::Controllers, "CTL", &["a:7".to_owned(), "c:7".to_owned()][..]),
                 (Side::Brokers, "IN", &["b:9".to_owned()][..])

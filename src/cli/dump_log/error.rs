@@ -7,11 +7,11 @@ use crate::error::{CliError, Exit};
 use logbus_offline::dump::DumpError;
 
 /// Prints an error and a hint for a path that could not be dumped.
-pub(super) fn tell(path: &Path, trouble: ShowError, err: &mut dyn Write) -> Exit {
-    let text = match trouble {
+pub(super) fn print_error(path: &Path, failure: ShowError, err: &mut dyn Write) -> Exit {
+    let text = match failure {
         ShowError::Dump(error) => error.to_string(),
         ShowError::Io(error) => format!("{}: {error}", path.display()),
-        ShowError::Said(text) => format!("{}: {text}", path.display()),
+        ShowError::Message(text) => format!("{}: {text}", path.display()),
         ShowError::Cli(error) => error.to_string(),
     };
     let hint = if path.exists() {
@@ -24,7 +24,7 @@ pub(super) fn tell(path: &Path, trouble: ShowError, err: &mut dyn Write) -> Exit
 }
 
 /// Strips the thread and class name from a Java exception message.
-pub(super) fn plain_words(text: &str) -> String {
+pub(super) fn exception_message(text: &str) -> String {
     let Some(rest) = text.strip_prefix("Exception in thread \"main\" ") else { return text.to_owned() };
     match rest.split_once(": ") {
         Some((class, _)) if class.ends_with("NoSuchFileException") => "no such file".to_owned(),
@@ -41,7 +41,7 @@ pub(super) fn plain_words(text: &str) -> String {
 pub(super) enum ShowError {
     Dump(DumpError),
     Io(io::Error),
-    Said(String),
+    Message(String),
     Cli(CliError),
 }
 
@@ -50,7 +50,7 @@ impl std::fmt::Display for ShowError {
         match self {
             ShowError::Dump(error) => error.fmt(f),
             ShowError::Io(error) => error.fmt(f),
-            ShowError::Said(text) => f.write_str(text),
+            ShowError::Message(text) => f.write_str(text),
             ShowError::Cli(error) => error.fmt(f),
         }
     }

@@ -6,7 +6,7 @@ use std::path::Path;
 use serde_json::{Value, json};
 
 use super::ShowError;
-use super::progress::InFile;
+use super::progress::FileProgress;
 use crate::display;
 use crate::output::{Format, Output};
 use crate::table::Table;
@@ -18,7 +18,7 @@ use logbus_offline::dump::{
 };
 
 /// Options for dumping a log segment.
-pub(super) struct Wanted<'a> {
+pub(super) struct DumpOptions<'a> {
     /// Whether to print records as well as batches.
     pub(super) deep: bool,
     /// Decoder for keys and values, if they are printed.
@@ -38,7 +38,7 @@ pub(super) fn header(output: &Output) -> Result<String, ShowError> {
     Ok(output.csv_rows(&Table::new(&COLUMNS), true)?)
 }
 
-fn put(output: &Output, value: &Value, out: &mut dyn Write) -> Result<(), ShowError> {
+fn write_value(output: &Output, value: &Value, out: &mut dyn Write) -> Result<(), ShowError> {
     match output.format {
         Format::Yaml => write!(out, "---\n{}", yaml::write(value))?,
         _ => writeln!(out, "{value}")?,
@@ -49,46 +49,46 @@ fn put(output: &Output, value: &Value, out: &mut dyn Write) -> Result<(), ShowEr
 /// Writes the batches of a log segment, and their records if requested.
 pub(super) fn log(
     path: &Path,
-    wanted: &Wanted<'_>,
-    progress: &mut InFile<'_>,
+    options: &DumpOptions<'_>,
+    progress: &mut FileProgress<'_>,
     out: &mut dyn Write,
 ) -> Result<(), ShowError> {
-    let Wanted { deep, decoder, filter, output } = *wanted;
+    let DumpOptions { deep, decoder, filter, output } = *options;
     let partition = partition_of(path);
     let for_batches = matches!(output.format, Format::Json | Format::Yaml);
     let mut entries = Entries::open(path)?;
     let mut scratch = Vec::new();
     while let Some((position, bytes)) = entries.next_entry()? {
-        progress.at(position);
-        let broken = |source| ShowError::Dump(DumpError::Batch { position, source });
-        let batch = Batch::parse(bytes).map_err(broken)?;
+        progress.set_position(position);
+        let batch_error = |source| ShowError::Dump(DumpError::Batch { position, source });
+        let batch = Batch::parse(bytes).map_err(batch_error)?;
         if !filter.may_hold(&batch) {
             continue;
         }
         // With a record filter, a batch is printed only before its first matching record.
-        let mut told = !for_batches;
-        if for_batches && !filter.asks_records() {
-            put(output, &batch_json(&partition, &batch, position), out)?;
-            told = true;
+        let mut batch_written = !for_batches;
+        if for_batches && !filter.filters_records() {
+            write_value(output, &batch_json(&partition, &batch, position), out)?;
+            batch_written = true;
         }
         if !deep && for_batches {
             continue;
         }
         let mut rows = Table::new(&COLUMNS);
-        batch.each_record(&mut scratch, DECOMPRESSED_LIMIT, broken, |record| {
-            if !filter.takes(&batch, &record) {
+        batch.each_record(&mut scratch, DECOMPRESSED_LIMIT, batch_error, |record| {
+            if !filter.matches(&batch, &record) {
                 return Ok(());
             }
             if output.format == Format::Name {
                 return Ok(writeln!(out, "{partition}:{}", record.offset.0)?);
             }
-            if !std::mem::replace(&mut told, true) {
-                put(output, &batch_json(&partition, &batch, position), out)?;
+            if !std::mem::replace(&mut batch_written, true) {
+                write_value(output, &batch_json(&partition, &batch, position), out)?;
             }
-            let control = if batch.is_control() { Some(control_record(&record).map_err(broken)?) } else { None };
-            let json = record_json(&partition, &batch, &record, control, decoder).map_err(ShowError::Said)?;
+            let control = if batch.is_control() { Some(control_record(&record).map_err(batch_error)?) } else { None };
+            let json = record_json(&partition, &batch, &record, control, decoder).map_err(ShowError::Message)?;
             if for_batches {
-                return put(output, &json, out);
+                return write_value(output, &json, out);
             }
             rows.row(cells(&partition, &batch, &record, &json));
             Ok(())
@@ -101,7 +101,7 @@ pub(super) fn log(
     if trailing > 0 && for_batches {
         let position = entries.position();
         let torn = json!({"kind": "torn_tail", "partition": partition, "position": position, "bytes": trailing});
-        put(output, &torn, out)?;
+        write_value(output, &torn, out)?;
     }
     Ok(())
 }
@@ -141,8 +141,9 @@ pub(super) fn entries(path: &Path, output: &Output, out: &mut dyn Write) -> Resu
     let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
     let (stem, extension) = name.split_once('.').unwrap_or((name, ""));
     let base = || {
-        let wrong = |e| ShowError::Said(format!("the file name does not start with the segment's base offset ({e})"));
-        stem.parse::<i64>().map_err(wrong)
+        let name_error =
+            |e| ShowError::Message(format!("the file name does not start with the segment's base offset ({e})"));
+        stem.parse::<i64>().map_err(name_error)
     };
     let lines: Vec<Value> = match extension {
         "index" => OffsetIndexFile::open(path, base()?)?
@@ -191,6 +192,6 @@ pub(super) fn entries(path: &Path, output: &Output, out: &mut dyn Write) -> Resu
             .collect(),
         _ => return Ok(false),
     };
-    lines.iter().try_for_each(|line| put(output, line, out))?;
+    lines.iter().try_for_each(|line| write_value(output, line, out))?;
     Ok(true)
 }

@@ -4,10 +4,10 @@ use std::io::{self, Write};
 
 use indicatif::{ProgressBar, ProgressStyle};
 
-use logbus_cli_common::terminal::takes_bars;
+use logbus_cli_common::terminal::supports_progress_bar;
 
 /// Minimum input size for which a progress bar is shown.
-const WORTH_A_BAR: u64 = 256 << 20;
+const MIN_BYTES_FOR_BAR: u64 = 256 << 20;
 
 /// Progress over all the bytes that one command reads.
 pub(super) struct Progress {
@@ -15,7 +15,7 @@ pub(super) struct Progress {
 }
 
 /// Progress within one file.
-pub(super) struct InFile<'a> {
+pub(super) struct FileProgress<'a> {
     bar: Option<&'a ProgressBar>,
     size: u64,
     seen: u64,
@@ -23,8 +23,8 @@ pub(super) struct InFile<'a> {
 
 impl Progress {
     /// Creates a bar for `total` bytes, if the input is large enough and stderr is a terminal.
-    pub(super) fn over(total: u64) -> Progress {
-        let shown = total >= WORTH_A_BAR && takes_bars();
+    pub(super) fn new(total: u64) -> Progress {
+        let shown = total >= MIN_BYTES_FOR_BAR && supports_progress_bar();
         Progress { bar: shown.then(|| bar(total)) }
     }
 
@@ -35,8 +35,8 @@ impl Progress {
     }
 
     /// Starts tracking a file of `size` bytes.
-    pub(super) const fn file(&self, size: u64) -> InFile<'_> {
-        InFile { bar: self.bar.as_ref(), size, seen: 0 }
+    pub(super) const fn file(&self, size: u64) -> FileProgress<'_> {
+        FileProgress { bar: self.bar.as_ref(), size, seen: 0 }
     }
 
     /// Removes the bar.
@@ -47,14 +47,14 @@ impl Progress {
     }
 
     /// Wraps a stream that shares the terminal with the bar.
-    pub(super) fn beside<W: Write>(&self, inner: W, on_terminal: bool) -> Beside<W> {
-        Beside { bar: self.bar.clone().filter(|_| on_terminal), inner, open: Vec::new() }
+    pub(super) fn wrap<W: Write>(&self, inner: W, on_terminal: bool) -> AboveBar<W> {
+        AboveBar { bar: self.bar.clone().filter(|_| on_terminal), inner, partial_line: Vec::new() }
     }
 }
 
-impl InFile<'_> {
+impl FileProgress<'_> {
     /// Records that the file has been read up to `position`.
-    pub(super) fn at(&mut self, position: u64) {
+    pub(super) fn set_position(&mut self, position: u64) {
         if let Some(bar) = self.bar
             && position > self.seen
         {
@@ -64,9 +64,9 @@ impl InFile<'_> {
     }
 }
 
-impl Drop for InFile<'_> {
+impl Drop for FileProgress<'_> {
     fn drop(&mut self) {
-        self.at(self.size);
+        self.set_position(self.size);
     }
 }
 
@@ -76,33 +76,33 @@ fn bar(total: u64) -> ProgressBar {
 }
 
 /// A writer that prints above the bar. It writes only complete lines, because the bar overwrites the cursor's line.
-pub(super) struct Beside<W: Write> {
+pub(super) struct AboveBar<W: Write> {
     bar: Option<ProgressBar>,
     inner: W,
-    open: Vec<u8>,
+    partial_line: Vec<u8>,
 }
 
-impl<W: Write> Write for Beside<W> {
+impl<W: Write> Write for AboveBar<W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let Some(bar) = self.bar.as_ref().filter(|bar| !bar.is_finished()) else {
-            self.inner.write_all(&std::mem::take(&mut self.open))?;
+            self.inner.write_all(&std::mem::take(&mut self.partial_line))?;
             return self.inner.write(bytes);
         };
         let whole = memchr::memrchr(b'\n', bytes).map_or(0, |at| at + 1);
         if whole > 0 {
             bar.suspend(|| {
-                self.inner.write_all(&std::mem::take(&mut self.open))?;
+                self.inner.write_all(&std::mem::take(&mut self.partial_line))?;
                 self.inner.write_all(&bytes[..whole])?;
                 self.inner.flush()
             })?;
         }
-        self.open.extend_from_slice(&bytes[whole..]);
+        self.partial_line.extend_from_slice(&bytes[whole..]);
         Ok(bytes.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {
         if self.bar.as_ref().is_none_or(ProgressBar::is_finished) {
-            self.inner.write_all(&std::mem::take(&mut self.open))?;
+            self.inner.write_all(&std::mem::take(&mut self.partial_line))?;
         }
         self.inner.flush()
     }
@@ -116,7 +116,7 @@ mod tests {
     fn writes_only_complete_lines_while_the_bar_is_shown() {
         let progress = Progress { bar: Some(ProgressBar::hidden()) };
         let mut written = Vec::new();
-        let mut out = progress.beside(&mut written, true);
+        let mut out = progress.wrap(&mut written, true);
         out.write_all(b"one\ntw").unwrap();
         out.flush().unwrap();
         assert_eq!(*out.inner, b"one\n");
@@ -133,9 +133,9 @@ mod tests {
         bar.set_length(30);
         let progress = Progress { bar: Some(bar.clone()) };
         let mut first = progress.file(10);
-        first.at(4);
+        first.set_position(4);
         let mut second = progress.file(20);
-        second.at(7);
+        second.set_position(7);
         drop(first);
         assert_eq!(bar.position(), 17);
     }

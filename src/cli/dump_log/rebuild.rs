@@ -17,13 +17,13 @@ use logbus_offline::reindex::{Index, lock, reindex};
 pub(super) fn run(
     partitions: &[PathBuf],
     interval: u32,
-    look_only: bool,
+    dry_run: bool,
     output: &Output,
     progress: &Progress,
     out: &mut dyn Write,
     err: &mut dyn Write,
 ) -> Result<(), ShowError> {
-    let _locks = lock(partitions).map_err(|error| ShowError::Said(error.to_string()))?;
+    let _locks = lock(partitions).map_err(|error| ShowError::Message(error.to_string()))?;
     let mut rows: Vec<Index> = Vec::new();
     let mut failed = Vec::new();
     in_order(
@@ -32,8 +32,8 @@ pub(super) fn run(
         |partition, put| {
             let bytes =
                 segments(partition).map_or(0, |logs| logs.iter().map(|(log, _)| super::bytes_to_read(log)).sum());
-            let mut heard = progress.file(bytes);
-            put(reindex(partition, interval, look_only, &mut |position| heard.at(position)));
+            let mut file_progress = progress.file(bytes);
+            put(reindex(partition, interval, dry_run, &mut |position| file_progress.set_position(position)));
         },
         |partition, done| {
             match done {
@@ -49,7 +49,7 @@ pub(super) fn run(
     out.flush()?;
     let bad = rows.iter().filter(|row| row.state != "ok").count();
     if output.is_table() {
-        match (bad, look_only) {
+        match (bad, dry_run) {
             (0, _) => writeln!(err, "nothing to rebuild: all indexes match their log segments")?,
             (bad, true) => writeln!(
                 err,
@@ -61,7 +61,7 @@ pub(super) fn run(
     }
     match failed.is_empty() {
         true => Ok(()),
-        false => Err(ShowError::Said(failed.join("; "))),
+        false => Err(ShowError::Message(failed.join("; "))),
     }
 }
 

@@ -41,8 +41,8 @@ pub(super) fn table(
         &logs,
         cores(),
         |(path, base), put| {
-            let mut heard = progress.file(super::bytes_to_read(path));
-            put(SegmentSummary::read(path, *base, &mut |position| heard.at(position)));
+            let mut file_progress = progress.file(super::bytes_to_read(path));
+            put(SegmentSummary::read(path, *base, &mut |position| file_progress.set_position(position)));
         },
         |(path, _), read| match read {
             Ok(summary) => {
@@ -60,19 +60,20 @@ pub(super) fn table(
     }
     let is_several = partitions.len() > 1;
     let names = || rows.iter().map(|row| row.file.display().to_string()).collect();
-    let text = output.render("segments", &rows, names, |wide, style| shown(&rows, is_several || wide, style))?;
+    let text =
+        output.render("segments", &rows, names, |wide, style| segment_table(&rows, is_several || wide, style))?;
     out.write_all(text.as_bytes())?;
-    if let Some(broken) = rows.iter().find(|row| row.summary.fault.is_some()).filter(|_| output.is_table()) {
+    if let Some(damaged) = rows.iter().find(|row| row.summary.fault.is_some()).filter(|_| output.is_table()) {
         out.flush()?;
-        let summary = &broken.summary;
+        let summary = &damaged.summary;
         let from = summary.last_offset.unwrap_or(summary.base_offset).saturating_sub(10).max(summary.base_offset);
-        let dump = SuggestedCommand::new("dump-log").arg(broken.file.display());
+        let dump = SuggestedCommand::new("dump-log").arg(damaged.file.display());
         writeln!(err, "next: {}", dump.flag("--print-data-log").option("--from-offset", from))?;
     }
     Ok(())
 }
 
-fn shown(rows: &[Row], with_partition: bool, style: Style) -> Table {
+fn segment_table(rows: &[Row], with_partition: bool, style: Style) -> Table {
     let mut columns = vec!["SEGMENT", ">RECORDS", ">BATCHES", ">SIZE", "FIRST", "LAST", "CODEC", "STATE"];
     if with_partition {
         columns.insert(0, "PARTITION");

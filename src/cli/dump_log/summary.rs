@@ -29,7 +29,7 @@ pub(super) enum Summary {
 }
 
 #[derive(Serialize)]
-struct In<T> {
+struct PartitionRow<T> {
     partition: String,
     #[serde(flatten)]
     row: T,
@@ -52,8 +52,8 @@ pub(super) fn print(
         |logs, put| {
             let mut activity = Activity::default();
             let all = logs.iter().try_for_each(|path| {
-                let mut heard = progress.file(super::bytes_to_read(path));
-                activity.read(path, filter, &mut |position| heard.at(position))
+                let mut file_progress = progress.file(super::bytes_to_read(path));
+                activity.read(path, filter, &mut |position| file_progress.set_position(position))
             });
             put(all.map(|()| activity));
         },
@@ -61,7 +61,7 @@ pub(super) fn print(
             let partition = logs.first().map(|log| partition_of(log)).unwrap_or_default();
             match activity {
                 Ok(activity) => read.push((partition, activity)),
-                Err(error) => failed = Some(ShowError::Said(format!("{partition}: {error}"))),
+                Err(error) => failed = Some(ShowError::Message(format!("{partition}: {error}"))),
             }
             failed.is_none()
         },
@@ -91,19 +91,24 @@ pub(super) fn print(
 /// Returns the rows of all partitions, with open transactions first.
 fn rows<T>(
     read: Vec<(String, Activity)>,
-    of: impl Fn(Activity) -> Vec<T>,
+    extract: impl Fn(Activity) -> Vec<T>,
     order: impl Fn(&T) -> (bool, i64),
-) -> Vec<In<T>> {
+) -> Vec<PartitionRow<T>> {
     let mut rows = Vec::new();
     for (partition, activity) in read {
-        rows.extend(of(activity).into_iter().map(|row| In { partition: partition.clone(), row }));
+        rows.extend(extract(activity).into_iter().map(|row| PartitionRow { partition: partition.clone(), row }));
     }
     // The sort is stable, which keeps the order within a partition.
     rows.sort_rows_by_key(|row| order(&row.row));
     rows
 }
 
-fn table_of<T>(columns: &[&str], rows: &[In<T>], with_partition: bool, cells: impl Fn(&T) -> Vec<String>) -> Table {
+fn build_table<T>(
+    columns: &[&str],
+    rows: &[PartitionRow<T>],
+    with_partition: bool,
+    cells: impl Fn(&T) -> Vec<String>,
+) -> Table {
     let mut table = Table::new(
         &with_partition.then_some("PARTITION").into_iter().chain(columns.iter().copied()).collect::<Vec<_>>(),
     );
@@ -117,7 +122,7 @@ fn time(ms: i64, style: Style) -> String {
     display::or_empty((ms >= 0).then_some(ms), |ms| style.time(ms))
 }
 
-fn producers(rows: &[In<ProducerActivity>], with_partition: bool, wide: bool, style: Style) -> Table {
+fn producers(rows: &[PartitionRow<ProducerActivity>], with_partition: bool, wide: bool, style: Style) -> Table {
     let mut columns = vec![
         ">PRODUCER",
         ">EPOCH",
@@ -130,7 +135,7 @@ fn producers(rows: &[In<ProducerActivity>], with_partition: bool, wide: bool, st
         ">OPEN SINCE OFFSET",
     ];
     columns.extend(wide.then_some([">LAST SEQ", "LAST RECORD"]).into_iter().flatten());
-    table_of(&columns, rows, with_partition, |p| {
+    build_table(&columns, rows, with_partition, |p| {
         let known = |id: i64| display::or_empty((id >= 0).then_some(id), |id| id.to_string());
         let mut cells = vec![
             known(p.producer_id),
@@ -150,7 +155,7 @@ fn producers(rows: &[In<ProducerActivity>], with_partition: bool, wide: bool, st
     })
 }
 
-fn transactions(rows: &[In<TransactionActivity>], with_partition: bool, wide: bool, style: Style) -> Table {
+fn transactions(rows: &[PartitionRow<TransactionActivity>], with_partition: bool, wide: bool, style: Style) -> Table {
     let mut columns = vec![
         "STATE",
         ">PRODUCER",
@@ -163,7 +168,7 @@ fn transactions(rows: &[In<TransactionActivity>], with_partition: bool, wide: bo
         "LAST RECORD",
     ];
     columns.extend(wide.then_some(">COORD EPOCH"));
-    table_of(&columns, rows, with_partition, |t| {
+    build_table(&columns, rows, with_partition, |t| {
         let mut cells = vec![
             t.state.name().to_owned(),
             t.producer_id.to_string(),

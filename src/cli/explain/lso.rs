@@ -8,7 +8,7 @@ use crate::style::Style;
 use crate::table::Table;
 use logbus_client::At;
 use logbus_model::{SuggestedCommand, TimestampMs};
-use logbus_ops::transactions::{self, Answer, Described, HeldBack};
+use logbus_ops::transactions::{self, Described, HeldBack, HeldBackReport};
 
 /// Show the open transactions that block read_committed consumers
 ///
@@ -31,8 +31,8 @@ impl Args {
     }
 
     fn report(self) -> Result<Exit, CliError> {
-        let targets: Vec<(String, Option<i32>)> = self.targets.iter().map(|target| read_target(target)).collect();
-        let (looked_at, Answer { held_back, untold }) = self.connect.run(|cluster| async move {
+        let targets: Vec<(String, Option<i32>)> = self.targets.iter().map(|target| parse_target(target)).collect();
+        let (checked, HeldBackReport { held_back, untold }) = self.connect.run(|cluster| async move {
             let topics: Vec<String> = targets.iter().map(|(topic, _)| topic.clone()).collect();
             let mut partitions = transactions::partitions_to_search(&cluster, &topics, None).await?;
             let is_wanted =
@@ -42,9 +42,9 @@ impl Args {
         })?;
         let now = TimestampMs::now().0;
         if held_back.is_empty() && self.output.is_table() {
-            if untold.is_empty() && looked_at > 0 {
-                let partitions = if looked_at == 1 { "partition" } else { "partitions" };
-                note!("no open transaction blocks read_committed consumers ({looked_at} {partitions} checked)");
+            if untold.is_empty() && checked > 0 {
+                let partitions = if checked == 1 { "partition" } else { "partitions" };
+                note!("no open transaction blocks read_committed consumers ({checked} {partitions} checked)");
             }
         } else {
             let names = || held_back.iter().map(|h| format!("{}:{}", h.topic, h.partition)).collect();
@@ -56,19 +56,19 @@ impl Args {
         for ((topic, partition), refusal) in &untold {
             CliError::from(refusal.clone().about(format!("{topic}-{partition}"))).print();
         }
-        if looked_at == 0 {
+        if checked == 0 {
             let error = CliError::failed(format!("partition {} does not exist", self.targets.join(", ")));
             return Err(error.with_hint("`logbus topics describe TOPIC` lists the partitions"));
         }
         Ok(match untold.len() {
             0 => Exit::Done,
-            n if n == looked_at => Exit::Failed,
+            n if n == checked => Exit::Failed,
             _ => Exit::Partly,
         })
     }
 }
 
-fn read_target(target: &str) -> (String, Option<i32>) {
+fn parse_target(target: &str) -> (String, Option<i32>) {
     let both = target.rsplit_once(':').and_then(|(topic, partition)| Some((topic, partition.parse().ok()?)));
     both.map_or_else(|| (target.to_owned(), None), |(topic, partition)| (topic.to_owned(), Some(partition)))
 }
@@ -77,13 +77,13 @@ fn table(held_back: &[HeldBack], now: i64, style: Style) -> Table {
     let mut table = Table::new(&["TOPIC", ">P", ">LSO", ">BEHIND", "TRANSACTION", "STATE", ">OPEN FOR", "ENDS"]);
     for held in held_back {
         let (transaction, producer) = (held.transaction.as_ref(), held.producer.as_ref());
-        let whose = || producer.map(|p| format!("producer {}", p.producer_id));
+        let producer_label = || producer.map(|p| format!("producer {}", p.producer_id));
         table.row([
             held.topic.clone(),
             held.partition.to_string(),
             style.grouped(held.stable_offset),
             style.grouped(held.end_offset - held.stable_offset),
-            display::or_empty(transaction.map(|t| t.transactional_id.clone()).or_else(whose), |id| id),
+            display::or_empty(transaction.map(|t| t.transactional_id.clone()).or_else(producer_label), |id| id),
             transaction
                 .map_or_else(|| if producer.is_some() { "hangs" } else { "ended" }.to_owned(), |t| t.state.clone()),
             display::or_empty(held.began_ms(), |began| style.since(began, now)),

@@ -10,7 +10,7 @@ use crate::style::Style;
 use crate::table::Table;
 use logbus_model::SuggestedCommand;
 use logbus_ops::quotas::{EntityType, Part};
-use logbus_ops::throttle::{self, Decided, Kind, Limit, NOBODY, Shared};
+use logbus_ops::throttle::{self, ANONYMOUS_USER, Decided, Kind, Limit, Shared};
 
 /// Show which quotas apply to a client and whether it is throttled
 ///
@@ -23,7 +23,7 @@ pub struct Args {
     #[arg(value_name = "CLIENT")]
     client: String,
     /// User that the client authenticates as
-    #[arg(long, value_name = "NAME", default_value = NOBODY)]
+    #[arg(long, value_name = "NAME", default_value = ANONYMOUS_USER)]
     user: String,
     #[command(flatten)]
     connect: Connect,
@@ -52,16 +52,16 @@ impl Args {
             let (user, client) = (user.clone(), client.clone());
             move |cluster| async move { throttle::explain(&cluster, &user, &client).await }
         })?;
-        let told = Explanation { client_id: &client, user: &user, quotas: &found };
+        let explanation = Explanation { client_id: &client, user: &user, quotas: &found };
         let limited: Vec<&Decided> = found.iter().filter(|decided| !decided.limits.is_empty()).collect();
         let names = || limited.iter().map(|decided| decided.quota.name().to_owned()).collect();
-        self.output.show("throttle", &told, names, |_, style| table(&found, style))?;
+        self.output.show("throttle", &explanation, names, |_, style| table(&found, style))?;
         if self.output.is_table() {
             if limited.is_empty() {
                 note!("no quota applies to client {client} of user {user}");
             }
             for decided in limited {
-                note!("next: {}", change(decided));
+                note!("next: {}", set_command(decided));
             }
             note!(
                 "other possible causes: IP quotas (`logbus quotas list`), the brokers' max.connection.creation.rate, \
@@ -76,15 +76,17 @@ fn table(found: &[Decided], style: Style) -> Table {
     let mut table = Table::new(&["QUOTA", ">LIMIT", "SET FOR", "SHARED BY", "NOW", "BEHIND IT"]);
     for decided in found {
         let first = decided.limits.first();
-        let behind =
-            decided.limits.get(1).map(|next| format!("{} {}", shown(&next.entity), amount(decided.quota, next, style)));
+        let fallback = decided
+            .limits
+            .get(1)
+            .map(|next| format!("{} {}", entity_text(&next.entity), amount(decided.quota, next, style)));
         table.row([
             decided.quota.name().to_owned(),
             display::or_empty(first, |limit| amount(decided.quota, limit, style)),
-            display::or_empty(first, |limit| shown(&limit.entity)),
-            display::or_empty(first, |limit| shared(limit.shared_by).to_owned()),
-            first.map_or_else(String::new, |_| now(decided, style)),
-            behind.unwrap_or_default(),
+            display::or_empty(first, |limit| entity_text(&limit.entity)),
+            display::or_empty(first, |limit| sharing_text(limit.shared_by).to_owned()),
+            first.map_or_else(String::new, |_| throttle_state(decided, style)),
+            fallback.unwrap_or_default(),
         ]);
     }
     table
@@ -101,7 +103,7 @@ fn amount(kind: Kind, limit: &Limit, style: Style) -> String {
     }
 }
 
-const fn shared(by: Shared) -> &'static str {
+const fn sharing_text(by: Shared) -> &'static str {
     match by {
         Shared::UserAndClient => "this user and client ID",
         Shared::User => "all clients of the user",
@@ -110,7 +112,7 @@ const fn shared(by: Shared) -> &'static str {
 }
 
 /// Returns the NOW cell: the longest throttle time that any broker currently reports.
-fn now(decided: &Decided, style: Style) -> String {
+fn throttle_state(decided: &Decided, style: Style) -> String {
     let Some(waits) = &decided.throttled_ms else { return "unknown".to_owned() };
     match waits.iter().max_by_key(|(_, ms)| **ms) {
         None => "unknown".to_owned(),
@@ -120,7 +122,7 @@ fn now(decided: &Decided, style: Style) -> String {
 }
 
 /// Formats an entity as `user alice, client (default)`.
-fn shown(entity: &[Part]) -> String {
+fn entity_text(entity: &[Part]) -> String {
     let part = |part: &Part| {
         let kind = match part.kind {
             EntityType::User => "user",
@@ -133,7 +135,7 @@ fn shown(entity: &[Part]) -> String {
 }
 
 /// Returns the command that changes the quota in effect.
-fn change(decided: &Decided) -> String {
+fn set_command(decided: &Decided) -> String {
     let with_entity = |command: SuggestedCommand, part: &Part| match (part.kind, &part.name) {
         (EntityType::User, Some(name)) => command.option("--user", name),
         (EntityType::User, None) => command.flag("--default-user"),
@@ -159,10 +161,13 @@ mod tests {
         ];
         let limit = Limit { entity, value: 1048576.0, shared_by: Shared::UserAndClient };
         let mut decided = Decided { quota: Kind::ProducerByteRate, limits: vec![limit], throttled_ms: None };
-        assert_eq!(change(&decided), "logbus quotas set --user 'al ice' --default-client producer_byte_rate=LIMIT");
-        assert_eq!(now(&decided, Style::Human), "unknown");
+        assert_eq!(
+            set_command(&decided),
+            "logbus quotas set --user 'al ice' --default-client producer_byte_rate=LIMIT"
+        );
+        assert_eq!(throttle_state(&decided, Style::Human), "unknown");
         decided.throttled_ms = Some([(1, 0), (2, 350)].into());
-        assert_eq!(now(&decided, Style::Human), "throttled 350ms by broker 2");
+        assert_eq!(throttle_state(&decided, Style::Human), "throttled 350ms by broker 2");
         assert_eq!(amount(decided.quota, &decided.limits[0], Style::Human), "1.0 MiB/s");
     }
 }

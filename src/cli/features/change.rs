@@ -11,7 +11,7 @@ use logbus_ops::features::{self, METADATA_VERSION, UpgradeType, level_text};
 
 /// Arguments shared by `upgrade` and `downgrade`.
 #[derive(Debug, clap::Args)]
-struct Change {
+struct UpdateArgs {
     /// Features and their new levels; level 0 disables a feature
     #[arg(value_name = "FEATURE=LEVEL", required_unless_present = "release", conflicts_with = "release")]
     features: Vec<String>,
@@ -36,7 +36,7 @@ struct Change {
 #[derive(Debug, clap::Args)]
 pub struct UpgradeArgs {
     #[command(flatten)]
-    change: Change,
+    change: UpdateArgs,
 }
 
 /// Downgrade features, individually or to a Kafka release
@@ -46,7 +46,7 @@ pub struct DowngradeArgs {
     #[arg(long = "unsafe")]
     unsafe_: bool,
     #[command(flatten)]
-    change: Change,
+    change: UpdateArgs,
 }
 
 impl UpgradeArgs {
@@ -61,7 +61,7 @@ impl DowngradeArgs {
     }
 }
 
-impl Change {
+impl UpdateArgs {
     fn levels(&self) -> Result<BTreeMap<String, i16>, CliError> {
         if let Some(release) = &self.release {
             let level = features::metadata_version_level(release).ok_or_else(|| {
@@ -73,13 +73,13 @@ impl Change {
             return Ok(all.chain([(METADATA_VERSION.to_owned(), level)]).collect());
         }
         let mut levels = BTreeMap::new();
-        for word in &self.features {
-            let parsed = word.split_once('=').and_then(|(name, level)| {
+        for pair in &self.features {
+            let parsed = pair.split_once('=').and_then(|(name, level)| {
                 let named = || features::metadata_version_level(level).filter(|_| name == METADATA_VERSION);
                 Some((name, level.parse().ok().or_else(named)?))
             });
             let (name, level) = parsed.ok_or_else(|| {
-                CliError::usage(format!("expected FEATURE=LEVEL, such as group.version=1, got `{word}`"))
+                CliError::usage(format!("expected FEATURE=LEVEL, such as group.version=1, got `{pair}`"))
             })?;
             if levels.insert(name.to_owned(), level).is_some() {
                 return Err(CliError::usage(format!("feature {name} is specified twice")));
@@ -90,19 +90,19 @@ impl Change {
 
     fn run(self, kind: UpgradeType) -> Result<Exit, CliError> {
         let levels = self.levels()?;
-        let (cluster, side) = self.connect.cluster_or(&self.controllers)?;
+        let (cluster, side) = self.connect.cluster_or_controllers(&self.controllers)?;
         let verb = if kind == UpgradeType::Upgrade { "upgrade" } else { "downgrade" };
         let mut actions = Actions::new(&self.output, verb, "feature", !self.execute)?;
         let outcomes = block_on(features::update(&cluster, side, &levels, kind, !self.execute))??;
         for Outcome { name, result } in &outcomes {
             let level = level_text(name, levels.get(name).copied().unwrap_or_default());
             match result {
-                Ok(()) if self.execute => actions.did(name, &format!("set {name} to {level}"))?,
-                Ok(()) => actions.did(name, &format!("would set {name} to {level}"))?,
+                Ok(()) if self.execute => actions.succeeded(name, &format!("set {name} to {level}"))?,
+                Ok(()) => actions.succeeded(name, &format!("would set {name} to {level}"))?,
                 Err(refusal) => {
                     let error = CliError::failed(format!("cannot set {name} to {level}: {}", refusal.text()))
                         .with_hint("`logbus features describe` shows the supported and finalized versions");
-                    actions.refused(name, &error);
+                    actions.failed(name, &error);
                 }
             }
         }

@@ -23,7 +23,7 @@ impl Args {
     }
 
     fn report(self) -> Result<Exit, CliError> {
-        let (cluster, side) = self.connect.cluster_or(&self.controllers)?;
+        let (cluster, side) = self.connect.cluster_or_controllers(&self.controllers)?;
         let features = block_on(features::describe(&cluster, side))??;
         let names = || features.features.iter().map(|f| f.name.clone()).collect();
         self.output.show("features", &features, names, |_, _| table(&features))?;

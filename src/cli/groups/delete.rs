@@ -56,18 +56,18 @@ impl Args {
         }
         let wanted = self.groups.clone();
         let mut actions = Actions::new(&self.output, "delete", "group", false)?;
-        let answers =
+        let results =
             self.connect.run(|cluster| async move { Ok::<_, CliError>(delete_each(&cluster, wanted).await) })?;
-        if let [(_, Err(error)), rest @ ..] = &answers[..]
-            && rest.iter().all(|(_, answer)| answer.is_err())
+        if let [(_, Err(error)), rest @ ..] = &results[..]
+            && rest.iter().all(|(_, result)| result.is_err())
         {
             return Err(error.clone().into());
         }
-        for (name, answer) in answers {
-            match answer {
-                Ok(Ok(())) => actions.did(&name, &format!("deleted group {name}"))?,
-                Ok(Err(refusal)) => actions.refused(&name, &stays(&name, &refusal)),
-                Err(error) => actions.refused(&name, &error.into()),
+        for (name, result) in results {
+            match result {
+                Ok(Ok(())) => actions.succeeded(&name, &format!("deleted group {name}"))?,
+                Ok(Err(refusal)) => actions.failed(&name, &delete_error(&name, &refusal)),
+                Err(error) => actions.failed(&name, &error.into()),
             }
         }
         actions.finish("")
@@ -75,45 +75,48 @@ impl Args {
 
     fn preview(&self) -> Result<Exit, CliError> {
         let wanted = self.groups.clone();
-        let foretold = self.connect.run(|cluster| async move { foretell(&cluster, &wanted).await })?;
+        let previews = self.connect.run(|cluster| async move { preview_deletion(&cluster, &wanted).await })?;
         let mut actions = Actions::new(&self.output, "delete", "group", true)?;
-        for (name, told) in foretold {
-            match told {
-                Ok(sentence) => actions.did(&name, &sentence)?,
-                Err(error) => actions.refused(&name, &error),
+        for (name, preview) in previews {
+            match preview {
+                Ok(sentence) => actions.succeeded(&name, &sentence)?,
+                Err(error) => actions.failed(&name, &error),
             }
         }
         actions.finish("add --yes to delete")
     }
 }
 
-type Answer = ops::Result<Result<(), Refusal>>;
+type DeleteResult = ops::Result<Result<(), Refusal>>;
 
 /// Returns, for each group, a description of its deletion or the reason that it would fail.
-pub async fn foretell(cluster: &Cluster, wanted: &[String]) -> ops::Result<Vec<(String, Result<String, CliError>)>> {
-    let told = |(name, group): (String, Result<groups::DescribedGroup, logbus_client::ClientError>)| {
-        let told = group.map_err(CliError::from).and_then(|group| {
-            groups::may_delete(&group).map_err(|refusal| stays(&name, &refusal))?;
+pub async fn preview_deletion(
+    cluster: &Cluster,
+    wanted: &[String],
+) -> ops::Result<Vec<(String, Result<String, CliError>)>> {
+    let preview = |(name, group): (String, Result<groups::DescribedGroup, logbus_client::ClientError>)| {
+        let preview = group.map_err(CliError::from).and_then(|group| {
+            groups::may_delete(&group).map_err(|refusal| delete_error(&name, &refusal))?;
             Ok(format!("would delete group {name} ({}, 0 members)", group.state))
         });
-        (name, told)
+        (name, preview)
     };
-    Ok(groups::describe_any(cluster, wanted).await?.into_iter().map(told).collect())
+    Ok(groups::describe_any(cluster, wanted).await?.into_iter().map(preview).collect())
 }
 
 /// Deletes the groups one at a time, so that earlier deletions are still reported if a coordinator does not respond.
-async fn delete_each(cluster: &Cluster, wanted: Vec<String>) -> Vec<(String, Answer)> {
-    let mut answers = Vec::with_capacity(wanted.len());
+async fn delete_each(cluster: &Cluster, wanted: Vec<String>) -> Vec<(String, DeleteResult)> {
+    let mut results = Vec::with_capacity(wanted.len());
     for group in wanted {
-        let answer = groups::delete(cluster, std::slice::from_ref(&group)).await;
-        let answer = answer.map(|outcomes| outcomes.into_iter().try_for_each(|outcome| outcome.result));
-        answers.push((group, answer));
+        let result = groups::delete(cluster, std::slice::from_ref(&group)).await;
+        let result = result.map(|outcomes| outcomes.into_iter().try_for_each(|outcome| outcome.result));
+        results.push((group, result));
     }
-    answers
+    results
 }
 
 /// Returns the error for a group that cannot be deleted.
-pub fn stays(group: &str, refusal: &Refusal) -> CliError {
+pub fn delete_error(group: &str, refusal: &Refusal) -> CliError {
     let hint = match refusal.code {
         ErrorCode::NonEmptyGroup => {
             format!("stop the group's consumers first; `{}` lists them", describe_command(group).flag("--members"))
@@ -126,7 +129,7 @@ pub fn stays(group: &str, refusal: &Refusal) -> CliError {
 impl OffsetsArgs {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         let (group, topics, yes) = (self.group.clone(), self.topics, self.yes);
-        let shown = self.group;
+        let group_name = self.group;
         let mut actions = Actions::new(&self.output, "delete", "offset", !yes)?;
         let results = self.connect.run(|cluster| async move {
             let mut partitions = Vec::new();
@@ -146,30 +149,30 @@ impl OffsetsArgs {
                 // error.
                 let mut described = groups::describe_any(&cluster, std::slice::from_ref(&group)).await?;
                 let Some((_, described)) = described.pop() else { return Ok(BTreeMap::new()) };
-                let mut said = groups::may_delete_offsets(&described?, &partitions)?;
+                let mut codes = groups::may_delete_offsets(&described?, &partitions)?;
                 let committed = cluster.committed(&group, Some(&partitions)).await?;
-                let is_there = |at: &At| matches!(committed.get(at), Some(Ok(found)) if found.offset >= 0);
-                said.retain(|at, code| !code.is_ok() || is_there(at));
-                Ok::<_, OpsError>(said)
+                let is_committed = |at: &At| matches!(committed.get(at), Some(Ok(found)) if found.offset >= 0);
+                codes.retain(|at, code| !code.is_ok() || is_committed(at));
+                Ok::<_, OpsError>(codes)
             }
         })?;
         let verb = if yes { "deleted" } else { "would delete" };
         for ((topic, partition), code) in &results {
             let name = format!("{topic}-{partition}");
             if code.is_ok() {
-                actions.did(&name, &format!("{verb} the committed offset of {name}"))?;
+                actions.succeeded(&name, &format!("{verb} the committed offset of {name}"))?;
             } else {
                 let hint = match code {
                     ErrorCode::GroupSubscribedToTopic => {
                         format!(
                             "stop the group's consumers first; `{}` lists them",
-                            describe_command(&shown).flag("--members")
+                            describe_command(&group_name).flag("--members")
                         )
                     }
-                    _ => format!("`{}` shows the group's committed offsets", describe_command(&shown)),
+                    _ => format!("`{}` shows the group's committed offsets", describe_command(&group_name)),
                 };
                 let error = CliError::failed(format!("{name}: {}", code.message())).with_hint(hint);
-                actions.refused(&name, &error);
+                actions.failed(&name, &error);
             }
         }
         actions.finish("add --yes to delete")

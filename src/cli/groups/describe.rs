@@ -6,7 +6,7 @@ use crate::connect::Connect;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
-use crate::partial_answer::PartialAnswer;
+use crate::partial_result::PartialResult;
 use crate::style::Style;
 use crate::table::Table;
 use logbus_cli_common::terminal::cell;
@@ -31,7 +31,7 @@ pub struct Args {
 }
 
 #[derive(Serialize)]
-struct Shown {
+struct GroupView {
     #[serde(flatten)]
     group: DescribedGroup,
     offsets: Vec<PartitionLag>,
@@ -50,40 +50,40 @@ impl Args {
 
     fn report(self) -> Result<Exit, CliError> {
         let wanted = self.groups.clone();
-        let (shown, untold) = self.connect.run(|cluster| async move {
-            let (mut shown, mut untold): (Vec<Shown>, PartialAnswer) = (Vec::new(), PartialAnswer::default());
+        let (shown, missing) = self.connect.run(|cluster| async move {
+            let (mut shown, mut missing): (Vec<GroupView>, PartialResult) = (Vec::new(), PartialResult::default());
             for (name, described) in groups::describe_any(&cluster, &wanted).await? {
                 let subject = format!("group {name}");
                 match described {
                     Ok(group) => {
-                        let (all, offsets_error) = match groups::whole_offsets(&cluster, &group).await {
+                        let (all, offsets_error) = match groups::all_partition_offsets(&cluster, &group).await {
                             Ok(offsets) => (offsets, None),
                             Err(e) => {
                                 let why = e.to_string();
-                                untold.add(&subject, e);
+                                missing.add(&subject, e);
                                 (Vec::new(), Some(why))
                             }
                         };
-                        untold.add_partitions(&name, &all);
+                        missing.add_partitions(&name, &all);
                         let (offsets, others): (Vec<_>, Vec<_>) = all.into_iter().partition(PartitionLag::is_of_group);
                         let uncommitted = others.into_iter().filter(|row| row.lag.is_some_and(|lag| lag > 0)).collect();
-                        shown.push(Shown { group, offsets, uncommitted, offsets_error });
+                        shown.push(GroupView { group, offsets, uncommitted, offsets_error });
                     }
-                    Err(e) => untold.add(&subject, e.into()),
+                    Err(e) => missing.add(&subject, e.into()),
                 }
             }
-            Ok::<_, OpsError>((shown, untold))
+            Ok::<_, OpsError>((shown, missing))
         })?;
         let names = || shown.iter().map(|s| s.group.group.clone()).collect();
-        let pages = |wide| shown.iter().map(|s| page(s, self.members, wide)).collect::<Vec<_>>().join("\n");
+        let pages = |wide| shown.iter().map(|s| details(s, self.members, wide)).collect::<Vec<_>>().join("\n");
         let rows =
             |wide, style| if self.members { member_table(&shown, wide) } else { offset_table(&shown, wide, style) };
         self.output.show_pages("described-groups", &shown, names, pages, rows)?;
-        Ok(untold.end(!shown.is_empty()))
+        Ok(missing.finish(!shown.is_empty()))
     }
 }
 
-fn page(shown: &Shown, members: bool, wide: bool) -> String {
+fn details(shown: &GroupView, members: bool, wide: bool) -> String {
     let group = &shown.group;
     let lag: Option<i64> = shown.offsets.iter().chain(&shown.uncommitted).filter_map(|o| o.lag).reduce(|a, b| a + b);
     let at_least = if lag.is_some() && shown.offsets.iter().any(PartitionLag::is_unknown) { "at least " } else { "" };
@@ -117,22 +117,22 @@ fn page(shown: &Shown, members: bool, wide: bool) -> String {
 }
 
 /// Returns notes on conditions that the table does not show.
-fn remarks(shown: &Shown) -> Vec<String> {
+fn remarks(shown: &GroupView) -> Vec<String> {
     let mut remarks = Vec::new();
     for row in &shown.uncommitted {
         let records = plural(display::grouped(row.lag.unwrap_or_default()), "record");
         remarks.push(format!("{}-{}: {records}, no committed offset", row.topic, row.partition));
     }
     for row in &shown.offsets {
-        let Some(standing) = row.standing() else { continue };
-        let place = format!("{}-{}", row.topic, row.partition);
-        if let Some(committed) = standing.committed.filter(|_| standing.is_past_end()) {
-            remarks.push(format!("{place}: {}", Verdict::PastEnd { committed, end: standing.end }));
+        let Some(position) = row.position() else { continue };
+        let partition = format!("{}-{}", row.topic, row.partition);
+        if let Some(committed) = position.committed.filter(|_| position.is_past_end()) {
+            remarks.push(format!("{partition}: {}", Verdict::PastEnd { committed, end: position.end }));
         }
-        if standing.deleted_unread() > 0 {
+        if position.deleted_unread() > 0 {
             remarks.push(format!(
-                "{place}: {} deleted before being consumed",
-                plural(display::grouped(standing.deleted_unread()), "record")
+                "{partition}: {} deleted before being consumed",
+                plural(display::grouped(position.deleted_unread()), "record")
             ));
         }
     }
@@ -143,7 +143,7 @@ fn host(text: &str) -> String {
     text.trim_start_matches('/').to_owned()
 }
 
-fn offset_table(all: &[Shown], wide: bool, style: Style) -> Table {
+fn offset_table(all: &[GroupView], wide: bool, style: Style) -> Table {
     let mut columns = vec!["GROUP", "TOPIC", ">P", ">COMMITTED", ">END", ">LAG", "CLIENT", "HOST"];
     if wide {
         columns.extend([">START", ">EPOCH", "MEMBER"]);
@@ -172,21 +172,21 @@ fn offset_table(all: &[Shown], wide: bool, style: Style) -> Table {
     table
 }
 
-fn member_table(all: &[Shown], wide: bool) -> Table {
+fn member_table(all: &[GroupView], wide: bool) -> Table {
     let mut columns = vec!["GROUP", "MEMBER", "CLIENT", "HOST", ">PARTITIONS", "ASSIGNMENT"];
     if wide {
         columns.extend(["INSTANCE", ">EPOCH"]);
     }
     let mut table = Table::new(&columns);
     for (group, m) in all.iter().flat_map(|shown| shown.group.members.iter().map(move |m| (&shown.group, m))) {
-        let share: Vec<String> = m.assignment.iter().map(|(topic, p)| format!("{topic}-{p}")).collect();
+        let assigned: Vec<String> = m.assignment.iter().map(|(topic, p)| format!("{topic}-{p}")).collect();
         let mut row = vec![
             group.group.clone(),
             m.id.clone(),
             m.client_id.clone(),
             host(&m.host),
-            share.len().to_string(),
-            share.join(","),
+            assigned.len().to_string(),
+            assigned.join(","),
         ];
         if wide {
             row.push(m.instance_id.clone().unwrap_or_default());

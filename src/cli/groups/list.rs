@@ -27,7 +27,7 @@ impl Args {
     }
 
     fn report(self) -> Result<Exit, CliError> {
-        let (listed, silent) =
+        let (listed, failed) =
             self.connect.run(|cluster| async move { groups::list(&cluster, &self.state, &self.kind).await })?;
         let names = || listed.iter().map(|g| g.group.clone()).collect();
         self.output.show("groups", &listed, names, |_, _| {
@@ -43,9 +43,9 @@ impl Args {
             }
             table
         })?;
-        for (broker, refusal) in &silent {
+        for (broker, refusal) in &failed {
             CliError::failed(format!("cannot list the groups on broker {broker}: {}", refusal.text())).print();
         }
-        Ok(if silent.is_empty() { Exit::Done } else { Exit::Partly })
+        Ok(if failed.is_empty() { Exit::Done } else { Exit::Partly })
     }
 }

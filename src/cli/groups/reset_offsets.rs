@@ -12,7 +12,7 @@ use crate::style::Style;
 use crate::table::Table;
 use logbus_client::read_text;
 use logbus_model::{TimestampMs, plural};
-use logbus_ops::groups::reset::{self, Move, Note, ResetPlan, ResetTo, Scope};
+use logbus_ops::groups::reset::{self, ClampReason, OffsetReset, ResetPlan, ResetTo, Scope};
 use logbus_ops::groups::{Member, describe_one};
 use logbus_ops::workflows::offset_reset::{self, ActiveMembers};
 use logbus_ops::{OpsError, times};
@@ -86,7 +86,7 @@ struct To {
     #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
     to_datetime: Option<String>,
     /// Reset to this long ago, such as 2h or, in ISO 8601, P1DT2H
-    #[arg(long, value_name = "DURATION", value_parser = times::parse_back)]
+    #[arg(long, value_name = "DURATION", value_parser = times::parse_lookback)]
     by_duration: Option<Duration>,
     /// Reset to the offsets in a CSV file of TOPIC,PARTITION,OFFSET lines
     #[arg(long, value_name = "FILE")]
@@ -133,11 +133,11 @@ impl Args {
         let (group, execute) = (self.group.clone(), self.execute || self.yes);
         let plan =
             self.connect.run(|cluster| async move { offset_reset::plan(&cluster, &group, &scope, &to).await })?;
-        let moves = plan.moves.iter().any(|m| m.change() != Some(0));
-        if execute && moves {
+        let has_changes = plan.moves.iter().any(|m| m.change() != Some(0));
+        if execute && has_changes {
             self.output.validate(&plan, |_, style| table(&plan, style))?;
             if self.evict && !self.yes {
-                return self.tell_who_would_go();
+                return self.preview_eviction();
             }
             let members = if self.evict { ActiveMembers::Evict } else { ActiveMembers::Reject };
             let (plan, backup) = (&plan, self.backup.as_deref());
@@ -157,10 +157,13 @@ impl Args {
         }
         let names = || plan.moves.iter().map(|m| format!("{}-{}", m.topic, m.partition)).collect();
         self.output.show("reset-offsets", &plan, names, |_, style| table(&plan, style))?;
-        if !execute && moves {
+        if !execute && has_changes {
             // The plan is useful before the consumers are stopped, so active members fail only an explicit --dry-run.
             let group = &plan.group;
-            match self.connect.run(|cluster| async move { Ok::<_, CliError>(reset::movable(&cluster, group).await) })? {
+            match self
+                .connect
+                .run(|cluster| async move { Ok::<_, CliError>(reset::check_inactive(&cluster, group).await) })?
+            {
                 Err(OpsError::Blocked { message, .. }) if !self.dry_run => note!("{message}"),
                 other => other?,
             }
@@ -174,7 +177,7 @@ impl Args {
 
 impl Args {
     /// Lists the members that `--evict` would remove. Like every disruptive change, it needs confirmation.
-    fn tell_who_would_go(&self) -> Result<Exit, CliError> {
+    fn preview_eviction(&self) -> Result<Exit, CliError> {
         let group = self.group.clone();
         let described =
             self.connect.run(|cluster| async move { Ok::<_, CliError>(describe_one(&cluster, &group).await?) })?;
@@ -188,7 +191,7 @@ impl Args {
     }
 }
 
-fn change(m: &Move, style: Style) -> String {
+fn change(m: &OffsetReset, style: Style) -> String {
     match m.change() {
         None => display::EMPTY.into(),
         Some(0) => "0".into(),
@@ -197,11 +200,11 @@ fn change(m: &Move, style: Style) -> String {
     }
 }
 
-fn note(m: &Move, style: Style) -> String {
+fn note(m: &OffsetReset, style: Style) -> String {
     match (m.note, m.time_ms) {
-        (Some(Note::PastEnd), _) => "clamped to the log end offset".into(),
-        (Some(Note::BeforeStart), _) => "clamped to the log start offset".into(),
-        (Some(Note::NothingThatLate), _) => "log end offset (no later record)".into(),
+        (Some(ClampReason::PastEnd), _) => "clamped to the log end offset".into(),
+        (Some(ClampReason::BeforeStart), _) => "clamped to the log start offset".into(),
+        (Some(ClampReason::NothingThatLate), _) => "log end offset (no later record)".into(),
         (None, Some(ms)) if ms >= 0 => style.time_millis(ms),
         _ => display::EMPTY.into(),
     }
@@ -224,8 +227,8 @@ pub fn table(plan: &ResetPlan, style: Style) -> Table {
 }
 
 /// Describes the effect of a reset, as a phrase that follows "would" or "done:".
-pub fn what(plan: &ResetPlan) -> String {
-    let changes = || plan.moves.iter().filter_map(Move::change);
+pub fn describe_effect(plan: &ResetPlan) -> String {
+    let changes = || plan.moves.iter().filter_map(OffsetReset::change);
     let skipped: i64 = changes().filter(|n| *n > 0).sum();
     let replayed: i64 = changes().filter(|n| *n < 0).sum();
     let moved = plan.moves.iter().filter(|m| m.change() != Some(0)).count();
@@ -244,13 +247,13 @@ pub fn what(plan: &ResetPlan) -> String {
 }
 
 fn summary(plan: &ResetPlan, executed: bool) -> String {
-    let what = what(plan);
+    let effect = describe_effect(plan);
     if executed {
-        format!("done: {what}.\n")
+        format!("done: {effect}.\n")
     } else if plan.moves.iter().all(|m| m.change() == Some(0)) {
         "would change nothing.\n".to_owned()
     } else {
-        format!("would {what}. Nothing was changed: add --execute to apply.\n")
+        format!("would {effect}. Nothing was changed: add --execute to apply.\n")
     }
 }
 
@@ -258,8 +261,8 @@ fn summary(plan: &ResetPlan, executed: bool) -> String {
 mod tests {
     use super::*;
 
-    fn one(committed: Option<i64>, new: i64) -> Move {
-        Move { topic: "t".into(), partition: 0, committed, new, time_ms: None, note: None }
+    fn one(committed: Option<i64>, new: i64) -> OffsetReset {
+        OffsetReset { topic: "t".into(), partition: 0, committed, new, time_ms: None, note: None }
     }
 
     #[test]

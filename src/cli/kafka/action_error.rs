@@ -32,11 +32,11 @@ impl From<io::Error> for ActionError {
 /// For options that are read inside the tool's catch-all handler, where an invalid value fails like any other error.
 impl From<OptionError> for ActionError {
     fn from(error: OptionError) -> ActionError {
-        Failure::of(&format!("joptsimple.{}", error.exception()), error.to_string()).into()
+        Failure::new(&format!("joptsimple.{}", error.exception()), error.to_string()).into()
     }
 }
 
 /// Returns a usage error, which is printed with the option table.
-pub(crate) fn misused(message: impl Into<String>) -> ActionError {
+pub(crate) fn usage_error(message: impl Into<String>) -> ActionError {
     ActionError::Stop(Stop::Usage(message.into()))
 }

@@ -14,10 +14,10 @@ use std::net::ToSocketAddrs;
 use std::path::Path;
 use std::time::Instant;
 
-use crate::answer;
 use crate::grammar::jopt::Options;
 use crate::grammar::usage::{Stop, Streams, log4j};
 use crate::java::millis;
+use crate::report;
 use logbus_cli_common::run_future::run_future;
 use logbus_client::security::{SaslFailure, TlsFailure};
 use logbus_client::text_file::{how_to_save, reason};
@@ -52,9 +52,9 @@ impl std::fmt::Display for Failure {
 
 impl Failure {
     /// Creates a failure with the given exception class, and records it as an error.
-    pub fn of(exception: &str, message: impl Into<String>) -> Failure {
+    pub fn new(exception: &str, message: impl Into<String>) -> Failure {
         let message = message.into();
-        answer::trouble(exception, &message);
+        report::record_error(exception, &message);
         Failure { exception: exception.to_owned(), message }
     }
 
@@ -67,46 +67,48 @@ impl Failure {
     /// have sent to each of them.
     pub fn without_brokers(error: &OpsError, request: &str) -> Failure {
         if matches!(error, OpsError::Client(error) if error.is_unreachable()) {
-            answer::unreachable();
+            report::unreachable();
         }
-        Failure::of("org.apache.kafka.common.KafkaException", format!("Failed to find brokers to send {request}"))
+        Failure::new("org.apache.kafka.common.KafkaException", format!("Failed to find brokers to send {request}"))
     }
 
     /// Creates the failure for a protocol error code.
-    pub fn of_code(code: ErrorCode, message: Option<&str>) -> Failure {
+    pub fn from_code(code: ErrorCode, message: Option<&str>) -> Failure {
         let message = message.unwrap_or(code.message());
-        Failure::of(&format!("org.apache.kafka.common.errors.{}", code.exception()), message)
+        Failure::new(&format!("org.apache.kafka.common.errors.{}", code.exception()), message)
     }
 
     /// Converts `error` to the exception that the Java admin client would throw. `call` is Java's name for the request.
-    pub fn of_error(error: &OpsError, call: &str) -> Failure {
+    pub fn from_ops_error(error: &OpsError, call: &str) -> Failure {
         const TIMEOUT: &str = "org.apache.kafka.common.errors.TimeoutException";
         match error {
             // Brokers send no message for this error, and our client's message differs from Java's.
             OpsError::Client(ClientError::Refused { code: code @ ErrorCode::UnknownTopicOrPartition, .. }) => {
-                Failure::of_code(*code, None)
+                Failure::from_code(*code, None)
             }
-            OpsError::Client(error) if is_awaited(error) => {
+            OpsError::Client(error) if is_coordinator_unavailable(error) => {
                 let now = millis();
                 // Java prints the real number of attempts, which is in the thousands when it retries without backoff.
                 let text = format!(
                     "Call(callName={call}, deadlineMs={now}, tries=1, nextAllowedTryMs={now}) timed out at {now} after 1 attempt(s)"
                 );
-                Failure::of(TIMEOUT, text)
+                Failure::new(TIMEOUT, text)
             }
-            OpsError::Client(ClientError::Refused { code, message, .. }) => Failure::of_code(*code, message.as_deref()),
+            OpsError::Client(ClientError::Refused { code, message, .. }) => {
+                Failure::from_code(*code, message.as_deref())
+            }
             OpsError::Client(error) if error.is_unreachable() => {
-                answer::unreachable();
-                Failure::of(TIMEOUT, format!("Timed out waiting for a node assignment. Call: {call}"))
+                report::unreachable();
+                Failure::new(TIMEOUT, format!("Timed out waiting for a node assignment. Call: {call}"))
             }
             OpsError::Client(ClientError::Unsupported { api, detail, .. }) => {
                 let message = match detail == ClientError::REQUEST_UNKNOWN {
                     true if *api == ApiKey::ShareGroupHeartbeat => NO_SHARE_GROUPS.to_owned(),
                     true if *api == ApiKey::ConsumerGroupHeartbeat => NO_CONSUMER_PROTOCOL.to_owned(),
-                    true => format!("The node does not support {}", screaming(api.name())),
+                    true => format!("The node does not support {}", screaming_snake_case(api.name())),
                     false => error.to_string(),
                 };
-                Failure::of("org.apache.kafka.common.errors.UnsupportedVersionException", message)
+                Failure::new("org.apache.kafka.common.errors.UnsupportedVersionException", message)
             }
             OpsError::Client(ClientError::Tls { failure, .. }) => {
                 const SSL: &str = "org.apache.kafka.common.errors.SslAuthenticationException";
@@ -115,27 +117,29 @@ impl Failure {
                     TlsFailure::Refused(_) => "Failed to process post-handshake messages",
                     _ => "SSL handshake failed",
                 };
-                Failure::of(SSL, format!("{message}\nCaused by: {failure}"))
+                Failure::new(SSL, format!("{message}\nCaused by: {failure}"))
             }
-            OpsError::Client(ClientError::Sasl { mechanism, failure, .. }) => Failure::of_login(mechanism, failure),
+            OpsError::Client(ClientError::Sasl { mechanism, failure, .. }) => {
+                Failure::from_sasl_failure(mechanism, failure)
+            }
             OpsError::Client(error @ (ClientError::Config(_) | ClientError::Security(_))) => {
-                Failure::of_settings(error, "Failed to create new KafkaAdminClient")
+                Failure::from_config_error(error, "Failed to create new KafkaAdminClient")
             }
             OpsError::Client(ClientError::Guarded { .. }) => {
-                Failure::of("org.apache.kafka.common.errors.PolicyViolationException", error.to_string())
+                Failure::new("org.apache.kafka.common.errors.PolicyViolationException", error.to_string())
             }
-            OpsError::Client(_) => Failure::of("org.apache.kafka.common.KafkaException", error.to_string()),
-            OpsError::Invalid(text) => Failure::of("java.lang.IllegalArgumentException", text),
-            OpsError::Blocked { message, .. } => Failure::of("org.apache.kafka.common.KafkaException", message),
+            OpsError::Client(_) => Failure::new("org.apache.kafka.common.KafkaException", error.to_string()),
+            OpsError::Invalid(text) => Failure::new("java.lang.IllegalArgumentException", text),
+            OpsError::Blocked { message, .. } => Failure::new("org.apache.kafka.common.KafkaException", message),
             OpsError::Leaderless { .. } => {
-                Failure::of("org.apache.kafka.common.errors.LeaderNotAvailableException", error.to_string())
+                Failure::new("org.apache.kafka.common.errors.LeaderNotAvailableException", error.to_string())
             }
         }
     }
 }
 
 /// Returns whether the coordinator is unavailable. Java clients retry these errors until they time out.
-pub fn is_awaited(error: &ClientError) -> bool {
+pub fn is_coordinator_unavailable(error: &ClientError) -> bool {
     matches!(
         error.code(),
         Some(ErrorCode::NotCoordinator | ErrorCode::CoordinatorNotAvailable | ErrorCode::CoordinatorLoadInProgress)
@@ -143,7 +147,7 @@ pub fn is_awaited(error: &ClientError) -> bool {
 }
 
 /// Converts a name such as `DescribeCluster` to a Java constant: `DESCRIBE_CLUSTER`.
-fn screaming(name: &str) -> String {
+fn screaming_snake_case(name: &str) -> String {
     let mut out = String::new();
     for c in name.chars() {
         if c.is_ascii_uppercase() && !out.is_empty() {
@@ -157,25 +161,25 @@ fn screaming(name: &str) -> String {
 impl Failure {
     /// Creates the failure for an invalid client config. For security errors, `context` is Java's message and the cause
     /// follows on the next line.
-    pub fn of_settings(error: &ClientError, made: &str) -> Failure {
+    pub fn from_config_error(error: &ClientError, context: &str) -> Failure {
         const KAFKA: &str = "org.apache.kafka.common.KafkaException";
         match error {
             ClientError::Security(text) if text == UNRESOLVABLE => {
                 let cause = format!("org.apache.kafka.common.config.ConfigException: {text}");
-                Failure::of(KAFKA, format!("{made}\nCaused by: {cause}"))
+                Failure::new(KAFKA, format!("{context}\nCaused by: {cause}"))
             }
             ClientError::Security(text) if text.starts_with(STILL_UNRESOLVED) => {
-                Failure::of("org.apache.kafka.common.errors.BootstrapResolutionException", text)
+                Failure::new("org.apache.kafka.common.errors.BootstrapResolutionException", text)
             }
-            ClientError::Security(text) => Failure::of(KAFKA, format!("{made}\nCaused by: {KAFKA}: {text}")),
+            ClientError::Security(text) => Failure::new(KAFKA, format!("{context}\nCaused by: {KAFKA}: {text}")),
             ClientError::Config(text) if text.starts_with("Invalid value ") => {
-                Failure::of("org.apache.kafka.common.config.ConfigException", text)
+                Failure::new("org.apache.kafka.common.config.ConfigException", text)
             }
-            other => Failure::of(KAFKA, other.to_string()),
+            other => Failure::new(KAFKA, other.to_string()),
         }
     }
 
-    fn of_login(mechanism: &str, failure: &SaslFailure) -> Failure {
+    fn from_sasl_failure(mechanism: &str, failure: &SaslFailure) -> Failure {
         let (class, message) = match failure {
             SaslFailure::Mechanism(offered) => (
                 "UnsupportedSaslMechanismException",
@@ -197,13 +201,13 @@ impl Failure {
                 ),
             ),
         };
-        Failure::of(&format!("org.apache.kafka.common.errors.{class}"), message)
+        Failure::new(&format!("org.apache.kafka.common.errors.{class}"), message)
     }
 }
 
 impl From<Refusal> for Failure {
     fn from(refusal: Refusal) -> Failure {
-        Failure::of_code(refusal.code, refusal.message.as_deref())
+        Failure::from_code(refusal.code, refusal.message.as_deref())
     }
 }
 
@@ -216,7 +220,7 @@ pub fn connect(options: &Options) -> Result<Cluster, Failure> {
         options
             .value(name)
             .map(|text| text.map(str::to_owned))
-            .map_err(|error| Failure::of(&format!("joptsimple.{}", error.exception()), error.to_string()))
+            .map_err(|error| Failure::new(&format!("joptsimple.{}", error.exception()), error.to_string()))
     };
     let properties = match value("command-config")? {
         Some(file) => load(&file)?,
@@ -230,7 +234,7 @@ pub fn connect(options: &Options) -> Result<Cluster, Failure> {
 ///
 /// # Errors
 /// Returns [`Stop::Exit`] if a node did not respond.
-pub async fn vouch(cluster: &Cluster, streams: &mut Streams<'_>) -> Result<(), Stop> {
+pub async fn warn_if_incomplete(cluster: &Cluster, streams: &mut Streams<'_>) -> Result<(), Stop> {
     let missing = match Evidence::gather(cluster).await {
         Ok(evidence) => evidence.missing.iter().map(ToString::to_string).collect(),
         Err(error) => vec![error.to_string()],
@@ -239,9 +243,9 @@ pub async fn vouch(cluster: &Cluster, streams: &mut Streams<'_>) -> Result<(), S
         return Ok(());
     }
     streams.out.flush()?;
-    for who in missing {
-        writeln!(streams.err, "WARNING: {who}")?;
-        answer::fails(who);
+    for warning in missing {
+        writeln!(streams.err, "WARNING: {warning}")?;
+        report::condition_failed(warning);
     }
     Err(Stop::Exit(1))
 }
@@ -253,11 +257,11 @@ pub async fn subscribed(
     settings: &ConsumerConfig,
 ) -> Result<Vec<String>, ClientError> {
     let metadata = cluster.metadata(Topics::All).await?;
-    let read = metadata.topics.into_iter().filter(|(name, topic)| {
+    let matching = metadata.topics.into_iter().filter(|(name, topic)| {
         let hidden = topic.internal && settings.exclude_internal;
         !hidden && pattern.is_match(name)
     });
-    Ok(read.map(|(name, _)| name).collect())
+    Ok(matching.map(|(name, _)| name).collect())
 }
 
 /// Builds a client config from a bootstrap server list and properties.
@@ -265,11 +269,11 @@ pub async fn subscribed(
 /// # Errors
 /// Fails like the Java client if either is invalid.
 pub fn client_config(list: Option<&str>, properties: &Properties) -> Result<ClientConfig, Failure> {
-    const MADE: &str = "Failed to create new KafkaAdminClient";
+    const CREATE_FAILED: &str = "Failed to create new KafkaAdminClient";
     if list.is_some_and(|list| parse_bootstrap(list).is_err()) {
-        return Err(Failure::of("org.apache.kafka.common.KafkaException", MADE));
+        return Err(Failure::new("org.apache.kafka.common.KafkaException", CREATE_FAILED));
     }
-    resolved(list, properties).map_err(|error| Failure::of_settings(&error, MADE))
+    resolved(list, properties).map_err(|error| Failure::from_config_error(&error, CREATE_FAILED))
 }
 
 const UNRESOLVABLE: &str = "No resolvable bootstrap urls given in bootstrap.servers";
@@ -281,12 +285,12 @@ const UNRESOLVABLE: &str = "No resolvable bootstrap urls given in bootstrap.serv
 /// Fails if the config is invalid or no server resolves.
 pub fn resolved(list: Option<&str>, properties: &Properties) -> Result<ClientConfig, ClientError> {
     let config = ClientConfig::from_properties(list, properties)?;
-    let begun = Instant::now();
-    while !has_address(&config.bootstrap) {
+    let started = Instant::now();
+    while !any_resolves(&config.bootstrap) {
         if config.resolve_timeout.is_zero() {
             return Err(ClientError::Security(UNRESOLVABLE.to_owned()));
         }
-        if begun.elapsed() >= config.resolve_timeout {
+        if started.elapsed() >= config.resolve_timeout {
             let waited = config.resolve_timeout.as_millis();
             return Err(ClientError::Security(format!(
                 "{STILL_UNRESOLVED} {waited}ms. Please check your bootstrap.servers configuration and DNS settings."
@@ -301,7 +305,7 @@ pub fn resolved(list: Option<&str>, properties: &Properties) -> Result<ClientCon
 pub const STILL_UNRESOLVED: &str = "Failed to resolve bootstrap servers after";
 
 /// Returns whether any server resolves, and warns about each one that does not.
-fn has_address(servers: &[String]) -> bool {
+fn any_resolves(servers: &[String]) -> bool {
     let mut reachable = false;
     for server in servers {
         if server.to_socket_addrs().is_ok_and(|mut addresses| addresses.next().is_some()) {
@@ -327,9 +331,9 @@ pub fn load(file: &str) -> Result<Properties, Failure> {
     let properties = properties_of(file)?;
     // Some tools report only that they failed to construct a client, so the cause is logged here.
     let unresolved = properties.resolved().err().map(|error| error.to_string());
-    for remark in properties.remarks().into_iter().chain(unresolved) {
+    for warning in properties.remarks().into_iter().chain(unresolved) {
         // Continue even if stderr is closed.
-        let _ = log4j("WARN", format!("{file}: {remark}"), &mut io::stderr());
+        let _ = log4j("WARN", format!("{file}: {warning}"), &mut io::stderr());
     }
     Ok(properties.partly_resolved())
 }
@@ -340,14 +344,14 @@ pub fn load(file: &str) -> Result<Properties, Failure> {
 /// See [`load`].
 pub fn properties_of(file: &str) -> Result<Properties, Failure> {
     if !Path::new(file).exists() {
-        return Err(Failure::of("java.nio.file.NoSuchFileException", file));
+        return Err(Failure::new("java.nio.file.NoSuchFileException", file));
     }
-    let unread = |error: io::Error| Failure::of("java.io.IOException", format!("{file}: {}", reason(&error)));
-    Properties::load(Path::new(file)).map_err(unread)
+    let read_error = |error: io::Error| Failure::new("java.io.IOException", format!("{file}: {}", reason(&error)));
+    Properties::load(Path::new(file)).map_err(read_error)
 }
 
 /// Returns the error message for an unreadable file. Includes the cause if it is the file's encoding.
-pub fn unread(file: &str, error: &io::Error) -> String {
+pub fn unreadable_file_message(file: &str, error: &io::Error) -> String {
     let cause = how_to_save(error).map(|_| format!(": {}", reason(error))).unwrap_or_default();
     format!("Unable to read file {file}{cause}")
 }
@@ -366,7 +370,7 @@ pub fn settings_of(file: &str) -> Result<Settings, Failure> {
 
 /// Runs a tool's async work to completion.
 pub fn block_on<T>(work: impl Future<Output = Result<T, Stop>>) -> Result<T, Stop> {
-    answer::asked();
+    report::started();
     run_future(work)?
 }
 
@@ -389,7 +393,7 @@ mod tests {
         let unsupported = |detail: &str| {
             let error =
                 ClientError::Unsupported { broker: "b:1".into(), api: ApiKey::DescribeAcls, detail: detail.into() };
-            Failure::of_error(&error.into(), "describeAcls").message
+            Failure::from_ops_error(&error.into(), "describeAcls").message
         };
         assert_eq!(unsupported(ClientError::REQUEST_UNKNOWN), "The node does not support DESCRIBE_ACLS");
         assert_eq!(unsupported("versions"), "b:1 does not support DescribeAcls: versions");

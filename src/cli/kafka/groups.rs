@@ -9,7 +9,7 @@ pub(super) mod resets;
 pub mod share;
 pub(super) mod share_text;
 pub mod streams;
-pub(super) mod streams_act;
+pub(super) mod streams_actions;
 pub mod streams_reset;
 pub(super) mod streams_text;
 pub(super) mod streams_topology;

@@ -12,7 +12,7 @@ use logbus_model::{SortRows as _, java_string_hash};
 use logbus_ops::quotas::Quotas;
 
 /// Flushes a prompt and reads one line from stdin. Returns `None` at end of input.
-pub fn ask(out: &mut dyn Write) -> io::Result<Option<String>> {
+pub fn read_reply(out: &mut dyn Write) -> io::Result<Option<String>> {
     out.flush()?;
     let mut line = String::new();
     let read = io::stdin().lock().read_line(&mut line)?;
@@ -35,8 +35,8 @@ pub fn hash_map_order_copied<T>(items: &mut [T], copied: usize, key: impl Fn(&T)
     if copied == 0 {
         return hash_map_order(items, key);
     }
-    let room = u32::try_from(copied * 4 / 3 + 1).unwrap_or(1 << 30);
-    by_bucket(items, room.next_power_of_two(), key);
+    let capacity = u32::try_from(copied * 4 / 3 + 1).unwrap_or(1 << 30);
+    by_bucket(items, capacity.next_power_of_two(), key);
 }
 
 /// Like [`hash_map_order`], for a set of integers.

@@ -9,7 +9,6 @@ macro_rules! note {
 }
 
 mod action_error;
-pub mod answer;
 pub mod cluster;
 pub mod console;
 pub mod grammar;
@@ -19,6 +18,7 @@ mod jvm_only;
 pub mod node;
 pub mod partitions;
 pub mod perf;
+pub mod report;
 mod run_class;
 pub mod settings;
 mod tool;
@@ -94,18 +94,18 @@ pub fn programs() -> impl Iterator<Item = &'static str> {
 
 /// Returns whether `name` is a recognized program, ignoring a directory and `.sh`.
 pub fn is_tool(name: &str) -> bool {
-    find(name).is_some() || base(name) == run_class::NAME || jvm_only::reason(base(name)).is_some()
+    find(name).is_some() || base_name(name) == run_class::NAME || jvm_only::reason(base_name(name)).is_some()
 }
 
 /// Strips the directory and `.sh` from a name.
-fn base(name: &str) -> &str {
+fn base_name(name: &str) -> &str {
     let name = name.rsplit('/').next().unwrap_or(name);
     name.strip_suffix(".sh").unwrap_or(name)
 }
 
 /// Finds a tool by name, ignoring a directory and `.sh`.
 pub fn find(name: &str) -> Option<&'static Tool> {
-    TOOLS.iter().copied().find(|tool| tool.name == base(name))
+    TOOLS.iter().copied().find(|tool| tool.name == base_name(name))
 }
 
 /// Uses the profile named by LOGBUS_PROFILE as the base config, which the tool's own config overrides.
@@ -118,12 +118,12 @@ fn use_profile() -> Result<(), ProfileError> {
 
 /// Runs a tool like its Java `main`. `args` are the arguments after the tool's name.
 pub fn run(tool_name: &str, args: Vec<OsString>) -> ExitCode {
-    if base(tool_name) == run_class::NAME {
+    if base_name(tool_name) == run_class::NAME {
         return run_by_class(args);
     }
     let Some(tool) = find(tool_name) else {
-        if let Some(reason) = jvm_only::reason(base(tool_name)) {
-            note!("{}: {reason}.", base(tool_name));
+        if let Some(reason) = jvm_only::reason(base_name(tool_name)) {
+            note!("{}: {reason}.", base_name(tool_name));
             return ExitCode::from(1);
         }
         let known: Vec<&str> = names().collect();
@@ -134,44 +134,45 @@ pub fn run(tool_name: &str, args: Vec<OsString>) -> ExitCode {
         note!("LOGBUS_PROFILE: {error}");
         return ExitCode::from(1);
     }
-    let mode = match answer::Mode::of_environment() {
+    let mode = match report::Mode::from_env() {
         Ok(mode) => mode,
-        Err(wrong) => {
-            note!("error: {wrong}\nhint: docs/kafka-tools.md has both variables");
+        Err(message) => {
+            note!("error: {message}\nhint: docs/kafka-tools.md has both variables");
             return ExitCode::from(2);
         }
     };
     let args: Vec<String> = args.into_iter().map(|arg| arg.to_string_lossy().into_owned()).collect();
-    answer::begin(tool, mode);
-    ExitCode::from(if mode.json { as_json(tool, &args) } else { as_kafka(tool, &args) })
+    report::begin(tool, mode);
+    ExitCode::from(if mode.json { run_with_json_output(tool, &args) } else { run_with_text_output(tool, &args) })
 }
 
 /// Runs a tool with the same output as Kafka's.
-fn as_kafka(tool: &Tool, args: &[String]) -> u8 {
+fn run_with_text_output(tool: &Tool, args: &[String]) -> u8 {
     let stdout = io::stdout();
     let mut out = io::BufWriter::with_capacity(64 << 10, stdout.lock());
     let mut streams = Streams { out: &mut out, err: &mut io::stderr() };
     let result = (tool.run)(args, &mut streams);
     let stop = match (result, streams.out.flush()) {
-        (Ok(()), Ok(())) => return answer::code(0, None),
+        (Ok(()), Ok(())) => return report::exit_code(0, None),
         (Err(stop), _) => stop,
         (Ok(()), Err(error)) => Stop::Io(error),
     };
-    let stop = grammar::removed_flags::explained(tool.name, args, stop);
-    answer::code(stop.finish(tool.options(), &mut streams), Some(&stop))
+    let stop = grammar::removed_flags::with_hint(tool.name, args, stop);
+    report::exit_code(stop.finish(tool.options(), &mut streams), Some(&stop))
 }
 
 /// Runs a tool with JSON output: one document on stdout, and one error object on stderr if it fails.
-fn as_json(tool: &Tool, args: &[String]) -> u8 {
+fn run_with_json_output(tool: &Tool, args: &[String]) -> u8 {
     // For a streaming tool, the only text that is ever shown is the help, which comes first.
-    let (mut out, mut err) = (Head { kept: Vec::new(), room: answer::is_lines().then_some(HELP_BYTES) }, Vec::new());
+    let (mut out, mut err) =
+        (CappedBuffer { kept: Vec::new(), limit: report::is_lines().then_some(HELP_BYTES) }, Vec::new());
     let stop = (tool.run)(args, &mut Streams { out: &mut out, err: &mut err }).err();
     let out = out.kept;
-    if answer::is_help() {
+    if report::is_help() {
         let mut streams = Streams { out: &mut io::stdout(), err: &mut io::stderr() };
         let shown = streams.out.write_all(&out).and_then(|()| streams.out.flush());
         let code = stop.as_ref().map_or(0, |stop| stop.finish(tool.options(), &mut streams));
-        return if shown.is_ok() { answer::code(code, stop.as_ref()) } else { 1 };
+        return if shown.is_ok() { report::exit_code(code, stop.as_ref()) } else { 1 };
     }
     let code = match &stop {
         None => 0,
@@ -180,9 +181,9 @@ fn as_json(tool: &Tool, args: &[String]) -> u8 {
         Some(_) => 1,
     };
     let (out, err) = (String::from_utf8_lossy(&out), String::from_utf8_lossy(&err));
-    let printed = answer::gather(code, stop.as_ref(), &out, &err);
-    answer::flush();
-    if let Some(document) = &printed.answer
+    let printed = report::json_output(code, stop.as_ref(), &out, &err);
+    report::flush();
+    if let Some(document) = &printed.document
         && let Err(error) = print_document(document)
         && error.kind() != io::ErrorKind::BrokenPipe
     {
@@ -193,22 +194,22 @@ fn as_json(tool: &Tool, args: &[String]) -> u8 {
         None if err.trim().is_empty() => {}
         None => note!("{}", err.trim()),
     }
-    answer::code(code, stop.as_ref())
+    report::exit_code(code, stop.as_ref())
 }
 
 /// Upper bound on the size of any tool's help.
 const HELP_BYTES: usize = 64 << 10;
 
 /// A writer that keeps its input up to an optional size limit, and discards the rest.
-struct Head {
+struct CappedBuffer {
     kept: Vec<u8>,
-    room: Option<usize>,
+    limit: Option<usize>,
 }
 
-impl io::Write for Head {
+impl io::Write for CappedBuffer {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let room = self.room.map_or(bytes.len(), |room| room.saturating_sub(self.kept.len()));
-        self.kept.extend_from_slice(&bytes[..bytes.len().min(room)]);
+        let remaining = self.limit.map_or(bytes.len(), |remaining| remaining.saturating_sub(self.kept.len()));
+        self.kept.extend_from_slice(&bytes[..bytes.len().min(remaining)]);
         Ok(bytes.len())
     }
 
@@ -231,7 +232,7 @@ fn run_by_class(args: Vec<OsString>) -> ExitCode {
         println!("USAGE: kafka-run-class [-daemon] [-name servicename] [-loggc] classname [opts]");
         return ExitCode::FAILURE;
     };
-    match run_class::tool_of(class).filter(|tool| is_tool(tool)) {
+    match run_class::tool_for_class(class).filter(|tool| is_tool(tool)) {
         Some(tool) => run(tool, rest.iter().map(OsString::from).collect()),
         None => {
             note!("Error: Could not find or load main class {class}");

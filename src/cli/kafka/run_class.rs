@@ -17,7 +17,7 @@ pub fn split(args: &[String]) -> Option<(&str, &[String])> {
 }
 
 /// Returns the name of the tool for a class.
-pub fn tool_of(class: &str) -> Option<&'static str> {
+pub fn tool_for_class(class: &str) -> Option<&'static str> {
     // Both JmxTool class names map to the explanation for `kafka-jmx`.
     let is_jmx = ["org.apache.kafka.tools.JmxTool", "kafka.tools.JmxTool"].contains(&class);
     let found = super::tools().find(|tool| tool.classes.contains(&class)).map(|tool| tool.name);
@@ -33,8 +33,8 @@ mod tests {
         let words: Vec<String> =
             "-name x -Xmx1g kafka.tools.GetOffsetShell --topic t".split(' ').map(str::to_owned).collect();
         let (class, rest) = split(&words).unwrap();
-        assert_eq!((tool_of(class), rest.join(" ").as_str()), (Some("kafka-get-offsets"), "--topic t"));
-        assert_eq!(tool_of("com.example.Tool"), None);
+        assert_eq!((tool_for_class(class), rest.join(" ").as_str()), (Some("kafka-get-offsets"), "--topic t"));
+        assert_eq!(tool_for_class("com.example.Tool"), None);
         assert!(split(&words[..2]).is_none());
     }
 
@@ -43,7 +43,7 @@ mod tests {
         // `kafka-metadata` is an alias of the metadata shell, and `kafka-server-stop` is only a script.
         let by_name_alone = ["kafka-metadata", "kafka-server-stop"];
         for tool in crate::tools().filter(|tool| !by_name_alone.contains(&tool.name)) {
-            assert_eq!(tool.classes.first().and_then(|class| tool_of(class)), Some(tool.name));
+            assert_eq!(tool.classes.first().and_then(|class| tool_for_class(class)), Some(tool.name));
         }
     }
 }

@@ -51,7 +51,7 @@ impl Tool {
 #[cfg(test)]
 impl Tool {
     /// Runs a command line, and returns the exit code, stdout and the first line of stderr.
-    pub(super) fn said(&self, line: &str) -> (u8, String, String) {
+    pub(super) fn run_captured(&self, line: &str) -> (u8, String, String) {
         let args: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
         let (mut out, mut err) = (Vec::new(), Vec::new());
         let mut streams = Streams { out: &mut out, err: &mut err };

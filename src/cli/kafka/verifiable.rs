@@ -10,11 +10,11 @@ use std::io::{self, Write};
 use serde_json::Value;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-use crate::answer;
 use crate::cluster::load;
-use crate::grammar::argparse::{Namespace, Parser, Refused};
+use crate::grammar::argparse::{Namespace, ParseError, Parser};
 use crate::grammar::usage::{Stop, Streams};
 use crate::java::millis;
+use crate::report;
 use logbus_client::Properties;
 
 /// Parses a tool's arguments. Without arguments, prints the help and exits with 0.
@@ -26,16 +26,16 @@ pub(crate) fn parse(parser: &Parser, args: &[String], streams: &mut Streams<'_>)
     match parser.parse(args) {
         Ok(options) => Ok(options),
         // Kafka's tools exit with 1 after printing their help.
-        Err(Refused::Help) => {
+        Err(ParseError::Help) => {
             streams.out.write_all(parser.help().as_bytes())?;
             Err(Stop::Exit(1))
         }
-        Err(Refused::Error(message, unknown)) => Err(refused(parser, &message, unknown.as_deref())),
+        Err(ParseError::Error(message, unknown)) => Err(parse_failure(parser, &message, unknown.as_deref())),
     }
 }
 
 /// Returns the error for an invalid command line.
-pub(crate) fn refused(parser: &Parser, message: &str, unknown: Option<&str>) -> Stop {
+pub(crate) fn parse_failure(parser: &Parser, message: &str, unknown: Option<&str>) -> Stop {
     Stop::Failure(parser.error(message, unknown).trim_end().to_owned())
 }
 
@@ -43,7 +43,7 @@ pub(crate) fn refused(parser: &Parser, message: &str, unknown: Option<&str>) -> 
 ///
 /// # Errors
 /// Fails if both options are given, or if the file cannot be read.
-pub(crate) fn file_settings(
+pub(crate) fn load_command_config(
     parser: &Parser,
     options: &Namespace,
     old: &str,
@@ -52,7 +52,7 @@ pub(crate) fn file_settings(
     let (file, deprecated) = match (options.value("--command-config"), options.value(old)) {
         (Some(_), Some(_)) => {
             let text = format!("Options {old} and --command-config are mutually exclusive.");
-            return Err(refused(parser, &text, None));
+            return Err(parse_failure(parser, &text, None));
         }
         (Some(file), None) => (file, false),
         (None, Some(file)) => (file, true),
@@ -64,7 +64,7 @@ pub(crate) fn file_settings(
             "Option {old} has been deprecated and will be removed in a future version. Use --command-config instead."
         )?;
     }
-    load(file).map_err(|failure| refused(parser, &failure.message, None))
+    load(file).map_err(|failure| parse_failure(parser, &failure.message, None))
 }
 
 /// A JSON object that keeps its fields in insertion order.
@@ -111,28 +111,28 @@ pub(crate) fn event(out: &mut dyn Write, name: &str, rest: Object) -> io::Result
 
 /// Prints a line of JSON, which is the same in every output format.
 pub(crate) fn print(out: &mut dyn Write, line: &str) -> io::Result<()> {
-    answer::event(line)?;
+    report::event(line)?;
     writeln!(out, "{line}")?;
     out.flush()
 }
 
 /// Listeners for SIGTERM and SIGINT.
-pub(crate) struct Told {
+pub(crate) struct ShutdownSignals {
     terminate: Signal,
     interrupt: Signal,
 }
 
-impl Told {
+impl ShutdownSignals {
     /// Starts listening for the signals.
-    pub(crate) fn listen() -> io::Result<Told> {
-        Ok(Told { terminate: signal(SignalKind::terminate())?, interrupt: signal(SignalKind::interrupt())? })
+    pub(crate) fn listen() -> io::Result<ShutdownSignals> {
+        Ok(ShutdownSignals { terminate: signal(SignalKind::terminate())?, interrupt: signal(SignalKind::interrupt())? })
     }
 
     /// Waits for a signal, and returns the exit code that a JVM would use for it.
-    pub(crate) async fn stopped(&mut self) -> u8 {
+    pub(crate) async fn recv(&mut self) -> u8 {
         tokio::select! {
-            _ = self.terminate.recv() => answer::TERMINATED,
-            _ = self.interrupt.recv() => answer::INTERRUPTED,
+            _ = self.terminate.recv() => report::TERMINATED,
+            _ = self.interrupt.recv() => report::INTERRUPTED,
         }
     }
 }

@@ -12,7 +12,7 @@ use crate::output::{Output, say};
 use logbus_client::text_file::decoded;
 use logbus_model::{SuggestedCommand, plural};
 use logbus_ops::configs::impact::Impact;
-use logbus_ops::manifest::{self, Action, Change, Declared, Done, Kinds, MAX_BYTES, Rejection, Unknown};
+use logbus_ops::manifest::{self, Action, Change, ChangeResult, Declared, Kinds, MAX_BYTES, Rejection, Unknown};
 use logbus_ops::{OpsError, Result as OpsResult};
 
 /// Maximum number of rejections listed in one error.
@@ -55,7 +55,7 @@ Examples:
   logbus plan -f cluster.yaml -o json; test $? -eq 5 && echo drift")]
 pub struct PlanArgs {
     #[command(flatten)]
-    file: File,
+    file: ManifestArgs,
     #[command(flatten)]
     connect: Connect,
     #[command(flatten)]
@@ -76,7 +76,7 @@ Examples:
   logbus apply -f cluster.yaml --prune --yes")]
 pub struct ApplyArgs {
     #[command(flatten)]
-    file: File,
+    file: ManifestArgs,
     /// Validate and show the changes, without applying them
     #[arg(long)]
     dry_run: bool,
@@ -90,7 +90,7 @@ pub struct ApplyArgs {
 }
 
 #[derive(Debug, clap::Args)]
-struct File {
+struct ManifestArgs {
     /// Manifest in YAML or JSON, or `-` for stdin
     #[arg(short = 'f', long = "file", value_name = "FILE")]
     file: PathBuf,
@@ -103,7 +103,7 @@ struct File {
     allow_unknown: bool,
 }
 
-impl File {
+impl ManifestArgs {
     fn read(&self) -> Result<Declared, CliError> {
         let text = self.text().map_err(|e| CliError::file("read", &self.file, &e))?;
         let Some(text) = text else {
@@ -147,7 +147,7 @@ impl File {
     }
 
     /// Rejects the whole manifest if it contains an unknown config or quota name.
-    fn refuse<'a>(&self, unknown: impl Iterator<Item = &'a Unknown>) -> Result<(), CliError> {
+    fn reject_unknown<'a>(&self, unknown: impl Iterator<Item = &'a Unknown>) -> Result<(), CliError> {
         let all: Vec<String> = unknown.map(Unknown::to_string).collect();
         let [first, more @ ..] = &all[..] else { return Ok(()) };
         let error = CliError::failed(format!("{}: {first}", self.file.display())).with_details(more.to_vec());
@@ -157,16 +157,16 @@ impl File {
     fn compare(&self, declared: &Declared, connect: &Connect) -> Result<Vec<Change>, CliError> {
         // A name close to a known one is a typo. Other names may be known to a cluster that is not logbus.
         let mut unknown = if self.allow_unknown { Vec::new() } else { declared.unknown_names() };
-        self.refuse(unknown.iter().filter(|unknown| unknown.nearest.is_some()))?;
+        self.reject_unknown(unknown.iter().filter(|unknown| unknown.nearest.is_some()))?;
         let (prune, wanted) = (self.prune, declared);
         let (changes, names) = connect.run(|cluster| async move {
-            let here = cluster.metadata(logbus_client::Topics::None).await?.cluster_id;
-            locked(wanted, here.as_deref())?;
+            let cluster_id = cluster.metadata(logbus_client::Topics::None).await?.cluster_id;
+            check_cluster_id(wanted, cluster_id.as_deref())?;
             let read = manifest::read(&cluster, Kinds::of(wanted)).await?;
             Ok::<_, OpsError>((manifest::diff(wanted, &read, prune), read.names))
         })?;
         unknown.retain(|unknown| !names.contains(&(unknown.kind, unknown.name.clone())));
-        self.refuse(unknown.iter())?;
+        self.reject_unknown(unknown.iter())?;
         if self.prune && declared.topics.is_some() && declared.owns.is_empty() {
             note!("note: no topics are pruned, because the manifest lists no topic prefixes in `owns`");
         }
@@ -178,12 +178,12 @@ impl File {
 }
 
 /// Fails if the manifest is for a different cluster.
-fn locked(declared: &Declared, here: Option<&str>) -> OpsResult<()> {
-    match (&declared.cluster, here) {
-        (Some(wanted), here) if Some(wanted.as_str()) != here => Err(OpsError::Blocked {
+fn check_cluster_id(declared: &Declared, cluster_id: Option<&str>) -> OpsResult<()> {
+    match (&declared.cluster, cluster_id) {
+        (Some(wanted), cluster_id) if Some(wanted.as_str()) != cluster_id => Err(OpsError::Blocked {
             message: format!(
                 "the manifest is for cluster {wanted}, but the cluster ID is {}",
-                here.unwrap_or("unknown")
+                cluster_id.unwrap_or("unknown")
             ),
             details: Vec::new(),
             hint: "use -b to connect to the right cluster, or correct `cluster:` in the manifest".into(),
@@ -205,7 +205,7 @@ fn check<'a>(changes: &'a [Change], connect: &Connect) -> Result<(Vec<Rejection<
     if changes.is_empty() {
         return Ok((Vec::new(), Impact::default()));
     }
-    connect.run_shown("validating the changes", |cluster| async move {
+    connect.run_with_spinner("validating the changes", |cluster| async move {
         let validation = manifest::validate(&cluster, changes).await?;
         let mut impact = manifest::preview(&cluster, changes).await?;
         impact.min_isr.extend(validation.min_isr);
@@ -275,13 +275,13 @@ impl ApplyArgs {
         if impact::needs_confirmation(&effects, self.yes) {
             confirm::ask("Apply these changes?")?;
         }
-        let these = &changes;
-        let apply = |cluster| async move { manifest::carry_out(&cluster, these).await };
-        let done = self.connect.run_shown("applying the changes", apply)?;
+        let to_apply = &changes;
+        let apply = |cluster| async move { manifest::apply(&cluster, to_apply).await };
+        let done = self.connect.run_with_spinner("applying the changes", apply)?;
         self.report(&done)
     }
 
-    fn report(&self, done: &[Done<'_>]) -> Result<Exit, CliError> {
+    fn report(&self, done: &[ChangeResult<'_>]) -> Result<Exit, CliError> {
         let failed: Vec<_> =
             done.iter().filter_map(|(change, result)| Some((*change, result.as_ref().err()?.as_str()))).collect();
         let count = failed.len();
@@ -312,9 +312,9 @@ mod tests {
     #[test]
     fn rejects_a_manifest_for_another_cluster() {
         let file = |text: &str| Declared::parse(text).unwrap();
-        assert!(locked(&file("cluster: abc"), Some("abc")).is_ok());
-        assert!(locked(&file("cluster: abc"), Some("xyz")).is_err());
-        assert!(locked(&file("cluster: abc"), None).is_err());
-        assert!(locked(&file("topics: {}"), Some("xyz")).is_ok());
+        assert!(check_cluster_id(&file("cluster: abc"), Some("abc")).is_ok());
+        assert!(check_cluster_id(&file("cluster: abc"), Some("xyz")).is_err());
+        assert!(check_cluster_id(&file("cluster: abc"), None).is_err());
+        assert!(check_cluster_id(&file("topics: {}"), Some("xyz")).is_ok());
     }
 }

@@ -7,7 +7,7 @@ use clap::ValueEnum;
 use crate::connect::Connect;
 use crate::error::{CliError, Exit};
 use crate::output::say;
-use crate::partial_answer::PartialAnswer;
+use crate::partial_result::PartialResult;
 use crate::yaml;
 use logbus_model::SuggestedCommand;
 use logbus_ops::manifest::{self, Kinds};
@@ -24,7 +24,7 @@ Sensitive values, such as passwords, are not exported.")]
 pub struct Args {
     /// Only export these sections [default: all that the cluster supports]
     #[arg(long, value_enum, value_name = "SECTION,…", value_delimiter = ',')]
-    only: Vec<Part>,
+    only: Vec<Section>,
     /// Only export this topic, and no other section (repeatable)
     #[arg(long = "topic", value_name = "TOPIC", conflicts_with = "only")]
     topics: Vec<String>,
@@ -39,7 +39,7 @@ pub struct Args {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum Part {
+enum Section {
     Topics,
     Configs,
     Quotas,
@@ -51,14 +51,14 @@ impl Args {
     /// Runs the command.
     pub fn run(self) -> Result<Exit, CliError> {
         let wants = |part| {
-            self.only.contains(&part) || self.only.is_empty() && (self.topics.is_empty() || part == Part::Topics)
+            self.only.contains(&part) || self.only.is_empty() && (self.topics.is_empty() || part == Section::Topics)
         };
         let kinds = Kinds {
-            topics: wants(Part::Topics),
-            configs: wants(Part::Configs),
-            quotas: wants(Part::Quotas),
-            users: wants(Part::Users),
-            acls: wants(Part::Acls),
+            topics: wants(Section::Topics),
+            configs: wants(Section::Configs),
+            quotas: wants(Section::Quotas),
+            users: wants(Section::Users),
+            acls: wants(Section::Acls),
             internal: self.internal || !self.topics.is_empty(),
             lenient: self.only.is_empty(),
             named: Vec::new(),
@@ -67,10 +67,10 @@ impl Args {
         if !self.topics.is_empty() {
             read.unread.retain(|(_, name), _| self.topics.contains(name));
         }
-        let mut untold = PartialAnswer::default();
-        read.unread.iter().for_each(|((_, name), why)| untold.add_line(&format!("skipped {name}: {why}")));
+        let mut partial = PartialResult::default();
+        read.unread.iter().for_each(|((_, name), reason)| partial.add_line(&format!("skipped {name}: {reason}")));
         if let (Some(topics), false) = (&mut read.now.topics, self.topics.is_empty()) {
-            let is_missing = |name: &&String| !topics.contains_key(*name) && untold.is_empty();
+            let is_missing = |name: &&String| !topics.contains_key(*name) && partial.is_empty();
             if let Some(missing) = self.topics.iter().find(is_missing) {
                 return Err(CliError::failed(format!("topic {missing} does not exist"))
                     .with_hint("`logbus topics list` lists the topics"));
@@ -92,6 +92,6 @@ impl Args {
             std::fs::write(&self.out, text).map_err(|e| CliError::file("write", &self.out, &e))?;
             note!("next: {}", SuggestedCommand::new("plan").option("-f", self.out.display()));
         }
-        Ok(untold.end(true))
+        Ok(partial.finish(true))
     }
 }

@@ -69,7 +69,7 @@ pub(super) fn show(changes: &[Change], impact: &Impact, output: &Output) -> Resu
     let names = || changes.iter().map(|change| change.name.clone()).collect();
     output.show("changes", &rows, names, |wide, _| {
         let table = table(&rows, output.is_table());
-        if !wide && !output.is_arranged() && terminal::can_draw() { narrowed(table, changes) } else { table }
+        if !wide && !output.is_arranged() && terminal::can_draw() { fit_to_terminal(table, changes) } else { table }
     })?;
     let count = |action| changes.iter().filter(|change| change.action == action).count();
     if output.is_table() {
@@ -82,15 +82,15 @@ pub(super) fn show(changes: &[Change], impact: &Impact, output: &Output) -> Resu
 /// Describes failed changes, one line each. The configs of one resource fail together, and share a line.
 pub(super) fn failure_lines<'a>(failures: impl IntoIterator<Item = (&'a Change, &'a str)>) -> Vec<String> {
     let failures: Vec<(&Change, &str)> = failures.into_iter().collect();
-    let mut whats: BTreeMap<(Kind, &str, &str), String> = BTreeMap::new();
+    let mut properties: BTreeMap<(Kind, &str, &str), String> = BTreeMap::new();
     for (change, reason) in &failures {
-        let what = whats.entry((change.kind, &change.name, reason)).or_default();
+        let what = properties.entry((change.kind, &change.name, reason)).or_default();
         what.extend((!change.what.is_empty()).then(|| format!(", {}", change.what)));
     }
     let mut seen = BTreeSet::new();
     let keys = failures.iter().map(|(change, reason)| (change.kind, change.name.as_str(), *reason));
     let line = |key: (Kind, &str, &str)| {
-        let what = whats.get(&key).map_or("", String::as_str);
+        let what = properties.get(&key).map_or("", String::as_str);
         // The line already names the resource.
         let reason = key.2.strip_prefix("cannot alter the configs of ").and_then(|rest| rest.split_once(": "));
         format!("{} {}{what}: {}", kind(key.0), key.1, reason.map_or(key.2, |(_, reason)| reason))
@@ -110,7 +110,7 @@ const fn kind(kind: Kind) -> &'static str {
 }
 
 /// Fits the table to a terminal: a new topic gets a row per property, and an empty NOTE column is left out.
-fn narrowed(table: Table, changes: &[Change]) -> Table {
+fn fit_to_terminal(table: Table, changes: &[Change]) -> Table {
     let has_notes = changes.iter().any(|change| change.impossible.is_some());
     let columns = if has_notes { COLUMNS.len() } else { COLUMNS.len() - 1 };
     let mut narrow = Table::new(&COLUMNS[..columns]);

@@ -7,8 +7,8 @@ use serde_json::{Map, Value};
 
 use crate::error::{CliError, Exit};
 use crate::output::{Format, Output, say};
-use logbus_cli_common::prompt::converse;
-use logbus_cli_common::terminal::Shown;
+use logbus_cli_common::prompt::run_shell;
+use logbus_cli_common::terminal::EscapingWriter;
 use logbus_offline::metadata_tree::{Node, Reply, Shell, components, load};
 
 /// Browse a metadata log or snapshot offline
@@ -42,7 +42,7 @@ impl Args {
         if self.command.is_empty() {
             let prompt = if std::io::stdin().is_terminal() { ">> " } else { "" };
             let out = std::io::stdout();
-            converse(&mut shell, prompt, &mut Shown::new(out.lock(), out.is_terminal()))?;
+            run_shell(&mut shell, prompt, &mut EscapingWriter::new(out.lock(), out.is_terminal()))?;
             return Ok(Exit::Done);
         }
         match shell.run(&self.command) {

@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use super::Admin;
+use super::AdminOptions;
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
 use crate::table::Table;
@@ -11,7 +11,7 @@ use crate::table::Table;
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(flatten)]
-    admin: Admin,
+    admin: AdminOptions,
     #[command(flatten)]
     output: Listing,
 }
@@ -29,7 +29,7 @@ impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         let row =
             |f: logbus_ops::metrics::Family| Row { samples: f.samples.len(), name: f.name, kind: f.kind, help: f.help };
-        let rows: Vec<Row> = self.admin.ask()?.into_iter().map(row).collect();
+        let rows: Vec<Row> = self.admin.scrape()?.into_iter().map(row).collect();
         let names = || rows.iter().map(|row| row.name.clone()).collect();
         self.output.show("metrics", &rows, names, |_, _| {
             let mut table = Table::new(&["METRIC", "TYPE", ">NUMBERS", "COUNTS"]);

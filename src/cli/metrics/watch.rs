@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use super::{Admin, Wanted, number};
+use super::{AdminOptions, MetricFilter, format_value};
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::say;
@@ -13,7 +13,7 @@ use logbus_model::TimestampMs;
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(flatten)]
-    wanted: Wanted,
+    wanted: MetricFilter,
     /// Poll interval
     #[arg(short, long, value_name = "TIME", default_value = "2s", value_parser = display::parse_duration)]
     interval: Duration,
@@ -21,28 +21,28 @@ pub struct Args {
     #[arg(short = 'n', long, value_name = "N")]
     count: Option<u64>,
     #[command(flatten)]
-    admin: Admin,
+    admin: AdminOptions,
 }
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        let mut before: BTreeMap<String, f64> = BTreeMap::new();
-        let (mut looks, mut last) = (0, Instant::now());
+        let mut previous: BTreeMap<String, f64> = BTreeMap::new();
+        let (mut polls, mut last) = (0, Instant::now());
         loop {
             let seconds = last.elapsed().as_secs_f64();
             last = Instant::now();
             let time = display::time(TimestampMs::now().0);
             let mut text = String::new();
-            for sample in self.wanted.of(self.admin.ask()?)? {
+            for sample in self.wanted.select(self.admin.scrape()?)? {
                 let name = sample.to_string();
-                let rate = before.get(&name).map(|then| (sample.value - then) / seconds);
+                let rate = previous.get(&name).map(|then| (sample.value - then) / seconds);
                 let rate = rate.map_or_else(String::new, |rate| format!("  {rate:+.1}/s"));
-                text.push_str(&format!("{time}  {name}  {}{rate}\n", number(sample.value)));
-                before.insert(name, sample.value);
+                text.push_str(&format!("{time}  {name}  {}{rate}\n", format_value(sample.value)));
+                previous.insert(name, sample.value);
             }
             say(&text)?;
-            looks += 1;
-            if self.count.is_some_and(|count| looks >= count) {
+            polls += 1;
+            if self.count.is_some_and(|count| polls >= count) {
                 return Ok(Exit::Done);
             }
             std::thread::sleep(self.interval);

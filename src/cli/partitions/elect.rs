@@ -40,31 +40,31 @@ impl Args {
         let mut elections = block_on(async {
             let wanted = if self.all { None } else { Some(expand(&cluster, &self.partitions).await?) };
             Ok::<_, CliError>(if self.dry_run {
-                elections::foresee(&cluster, kind, wanted.as_deref()).await?
+                elections::preview(&cluster, kind, wanted.as_deref()).await?
             } else {
                 elections::elect(&cluster, kind, wanted.as_deref()).await?
             })
         })??;
         elections.sort_rows_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
-        let is_led = |e: &&Election| matches!(e.outcome, ElectionOutcome::Elected | ElectionOutcome::WouldElect);
-        let led = elections.iter().filter(is_led).count();
-        let names = || elections.iter().filter(is_led).map(|e| format!("{}:{}", e.topic, e.partition)).collect();
+        let is_elected = |e: &&Election| matches!(e.outcome, ElectionOutcome::Elected | ElectionOutcome::WouldElect);
+        let elected = elections.iter().filter(is_elected).count();
+        let names = || elections.iter().filter(is_elected).map(|e| format!("{}:{}", e.topic, e.partition)).collect();
         if elections.is_empty() && self.output.is_table() {
             say("No partition needs an election.\n")?;
         } else {
             self.output.show("elections", &elections, names, |_, _| table(&elections))?;
         }
-        if self.dry_run && led > 0 && self.output.is_table() {
+        if self.dry_run && elected > 0 && self.output.is_table() {
             say("Nothing was changed: leave out --dry-run to run the election.\n")?;
         }
-        let refused: Vec<CliError> = elections.iter().filter_map(refusal_of).collect();
+        let refused: Vec<CliError> = elections.iter().filter_map(election_error).collect();
         refused.iter().for_each(CliError::print);
         Ok(Exit::after(refused.len(), elections.len()))
     }
 }
 
 /// Returns the error for an election that the controller rejected.
-pub fn refusal_of(election: &Election) -> Option<CliError> {
+pub fn election_error(election: &Election) -> Option<CliError> {
     let ElectionOutcome::Refused(refusal) = &election.outcome else { return None };
     let at = format!("{}:{}", election.topic, election.partition);
     let hint = match refusal.code {
@@ -75,23 +75,23 @@ pub fn refusal_of(election: &Election) -> Option<CliError> {
 }
 
 /// Parses `TOPIC[:PARTITION]` arguments, expanding a topic to all of its partitions.
-pub async fn expand(cluster: &Cluster, words: &[String]) -> Result<Vec<(String, i32)>, CliError> {
+pub async fn expand(cluster: &Cluster, args: &[String]) -> Result<Vec<(String, i32)>, CliError> {
     let mut wanted = Vec::new();
-    for word in words {
-        let single = word.rsplit_once(':').map(|(topic, partition)| (topic, partition.parse::<i32>()));
+    for arg in args {
+        let single = arg.rsplit_once(':').map(|(topic, partition)| (topic, partition.parse::<i32>()));
         match single {
             Some((topic, Ok(partition))) => wanted.push((topic.to_owned(), partition)),
             Some((_, Err(_))) => {
-                return Err(CliError::usage(format!("expected TOPIC or TOPIC:PARTITION, got `{word}`")));
+                return Err(CliError::usage(format!("expected TOPIC or TOPIC:PARTITION, got `{arg}`")));
             }
             None => {
-                let metadata = cluster.metadata(Topics::Named(std::slice::from_ref(word))).await?;
-                let topic = metadata.topics.get(word).filter(|topic| topic.error == ErrorCode::None);
+                let metadata = cluster.metadata(Topics::Named(std::slice::from_ref(arg))).await?;
+                let topic = metadata.topics.get(arg).filter(|topic| topic.error == ErrorCode::None);
                 let topic = topic.ok_or_else(|| {
-                    CliError::failed(format!("topic {word} does not exist"))
+                    CliError::failed(format!("topic {arg} does not exist"))
                         .with_hint("`logbus topics list` lists the topics")
                 })?;
-                wanted.extend(topic.partitions.iter().map(|p| (word.clone(), p.index)));
+                wanted.extend(topic.partitions.iter().map(|p| (arg.clone(), p.index)));
             }
         }
     }

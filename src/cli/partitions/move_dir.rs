@@ -39,7 +39,7 @@ pub struct Args {
 
 /// The broker's result for one replica.
 #[derive(Serialize)]
-struct Asked {
+struct MoveResult {
     topic: String,
     partition: i32,
     broker: i32,
@@ -49,17 +49,17 @@ struct Asked {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        let wanted = self.partitions.iter().map(|word| Ok(((at(word)?, self.broker), self.to.clone())));
+        let wanted = self.partitions.iter().map(|word| Ok(((parse_partition(word)?, self.broker), self.to.clone())));
         let wanted = wanted.collect::<Result<LogDirs, CliError>>()?;
         let cluster = self.connect.cluster()?;
         self.output.validate(&[(); 0], |_, _| table(&[], self.dry_run))?;
-        let answers: BTreeMap<(At, i32), ErrorCode> = match self.dry_run {
+        let codes: BTreeMap<(At, i32), ErrorCode> = match self.dry_run {
             true => block_on(requests::try_log_dirs(&cluster, &wanted))??,
             false => block_on(requests::alter_log_dirs(&cluster, &wanted))??,
         };
-        let asked: Vec<Asked> = answers
+        let results: Vec<MoveResult> = codes
             .iter()
-            .map(|(((topic, partition), broker), code)| Asked {
+            .map(|(((topic, partition), broker), code)| MoveResult {
                 topic: topic.clone(),
                 partition: *partition,
                 broker: *broker,
@@ -67,10 +67,10 @@ impl Args {
                 error: (*code != ErrorCode::None).then(|| code.name()),
             })
             .collect();
-        let names = || answers.keys().map(|(at, _)| name(at)).collect();
-        self.output.show("log-dir-moves", &asked, names, |_, _| table(&asked, self.dry_run))?;
-        let refused: Vec<&ErrorCode> = answers.values().filter(|code| **code != ErrorCode::None).collect();
-        if refused.len() < answers.len() && self.output.is_table() {
+        let names = || codes.keys().map(|(at, _)| name(at)).collect();
+        self.output.show("log-dir-moves", &results, names, |_, _| table(&results, self.dry_run))?;
+        let refused: Vec<&ErrorCode> = codes.values().filter(|code| **code != ErrorCode::None).collect();
+        if refused.len() < codes.len() && self.output.is_table() {
             match self.dry_run {
                 true => say("Nothing was changed: leave out --dry-run to move the replicas.\n")?,
                 false => note!("next: logbus brokers log-dirs   shows the progress"),
@@ -83,25 +83,31 @@ impl Args {
         }
         Ok(match refused.len() {
             0 => Exit::Done,
-            n if n == answers.len() => Exit::Failed,
+            n if n == codes.len() => Exit::Failed,
             _ => Exit::Partly,
         })
     }
 }
 
-fn at(word: &str) -> Result<At, CliError> {
+fn parse_partition(word: &str) -> Result<At, CliError> {
     let parsed = word.rsplit_once(':').and_then(|(topic, partition)| Some((topic.to_owned(), partition.parse().ok()?)));
     parsed.ok_or_else(|| CliError::usage(format!("expected TOPIC:PARTITION, got `{word}`")))
 }
 
-fn table(asked: &[Asked], dry_run: bool) -> Table {
+fn table(results: &[MoveResult], dry_run: bool) -> Table {
     let mut table = Table::new(&["TOPIC", ">P", ">BROKER", "TO", "STATE"]);
-    for one in asked {
-        let state = one.error.map_or_else(
+    for result in results {
+        let state = result.error.map_or_else(
             || if dry_run { "would move" } else { "moving" }.to_owned(),
             |error| format!("refused: {error}"),
         );
-        table.row([one.topic.clone(), one.partition.to_string(), one.broker.to_string(), one.to.clone(), state]);
+        table.row([
+            result.topic.clone(),
+            result.partition.to_string(),
+            result.broker.to_string(),
+            result.to.clone(),
+            state,
+        ]);
     }
     table
 }

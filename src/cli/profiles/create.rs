@@ -23,12 +23,12 @@ pub struct Args {
     #[arg(long = "set", value_name = "KEY=VALUE")]
     settings: Vec<String>,
     #[command(flatten)]
-    limits: Limits,
+    limits: SaveOptions,
 }
 
 /// Options shared by `create` and `import`: the profile's restrictions, and `--force`.
 #[derive(Debug, clap::Args)]
-pub struct Limits {
+pub struct SaveOptions {
     /// Reject all commands that change the cluster
     #[arg(long)]
     read_only: bool,
@@ -41,7 +41,7 @@ pub struct Limits {
     force: bool,
 }
 
-impl Limits {
+impl SaveOptions {
     /// Adds the restrictions to `properties`, validates them, and saves the profile.
     pub(super) fn save(&self, name: &str, mut properties: Properties) -> Result<Exit, CliError> {
         if self.read_only {

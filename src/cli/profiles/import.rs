@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use super::create::Limits;
+use super::create::SaveOptions;
 use crate::error::{CliError, Exit};
 use crate::note;
 use logbus_client::Properties;
@@ -20,14 +20,14 @@ pub struct Args {
     #[arg(short = 'b', long = "bootstrap-server", value_name = "HOST:PORT,…")]
     bootstrap: Option<String>,
     #[command(flatten)]
-    limits: Limits,
+    limits: SaveOptions,
 }
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         let mut properties =
             Properties::load(&self.file).map_err(|error| CliError::file("read", &self.file, &error))?;
-        note::remarks(&self.file.display().to_string(), &properties);
+        note::warn_about_properties(&self.file.display().to_string(), &properties);
         if let Some(bootstrap) = &self.bootstrap {
             properties.set("bootstrap.servers", bootstrap);
         }

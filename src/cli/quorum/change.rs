@@ -41,7 +41,7 @@ impl AddArgs {
                 "pass the new controller's config file as --config, on the machine with its formatted directories";
             CliError::failed(format!("{}: {message}", self.config.display())).with_hint(hint)
         })?;
-        let what = format!(
+        let description = format!(
             "controller {} with directory ID {} at {}",
             voter.id,
             voter.directory_id,
@@ -50,12 +50,12 @@ impl AddArgs {
         let mut actions = Actions::new(&self.output, "add", "controller", !self.execute)?;
         let name = voter.id.to_string();
         if !self.execute {
-            actions.did(&name, &format!("would add {what}"))?;
+            actions.succeeded(&name, &format!("would add {description}"))?;
             return actions.finish("add --execute to apply the change");
         }
-        let (cluster, side) = self.connect.cluster_or(&self.controllers)?;
+        let (cluster, side) = self.connect.cluster_or_controllers(&self.controllers)?;
         block_on(quorum::add_voter(&cluster, side, &voter))??;
-        actions.did(&name, &format!("added {what}"))?;
+        actions.succeeded(&name, &format!("added {description}"))?;
         actions.finish("")
     }
 }
@@ -88,7 +88,7 @@ pub struct RemoveArgs {
 
 impl RemoveArgs {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        let (cluster, side) = self.connect.cluster_or(&self.controllers)?;
+        let (cluster, side) = self.connect.cluster_or_controllers(&self.controllers)?;
         let id = self.id;
         block_on(async {
             let quorum = quorum::describe(&cluster, side).await?;
@@ -108,20 +108,20 @@ impl RemoveArgs {
                 return Err(CliError::failed(format!("controller {id} is the only voter")).with_hint(hint));
             }
             let left = plural(left, "voter");
-            let what = format!("controller {id} with directory ID {}, leaving {left}", voter.directory_id);
+            let description = format!("controller {id} with directory ID {}, leaving {left}", voter.directory_id);
             let mut actions = Actions::new(&self.output, "remove", "controller", !self.execute)?;
             if !self.execute {
-                actions.did(&id.to_string(), &format!("would remove {what}"))?;
+                actions.succeeded(&id.to_string(), &format!("would remove {description}"))?;
                 if self.unregister {
-                    actions.did(&id.to_string(), &format!("would unregister controller {id}"))?;
+                    actions.succeeded(&id.to_string(), &format!("would unregister controller {id}"))?;
                 }
                 return actions.finish("add --execute to apply the change");
             }
             quorum::remove_voter(&cluster, side, id, voter.directory_id).await?;
-            actions.did(&id.to_string(), &format!("removed {what}"))?;
+            actions.succeeded(&id.to_string(), &format!("removed {description}"))?;
             if self.unregister {
                 unregister(&cluster, side, Side::Controllers, id).await?;
-                actions.did(&id.to_string(), &format!("unregistered controller {id}"))?;
+                actions.succeeded(&id.to_string(), &format!("unregistered controller {id}"))?;
             }
             actions.finish("")
         })?

@@ -26,7 +26,7 @@ impl Args {
     }
 
     fn report(self) -> Result<Exit, CliError> {
-        let (cluster, side) = self.connect.cluster_or(&self.controllers)?;
+        let (cluster, side) = self.connect.cluster_or_controllers(&self.controllers)?;
         let quorum = block_on(quorum::describe_soon(&cluster, side))??;
         if !quorum.is_led() {
             return self.leaderless(&quorum);

@@ -1,6 +1,6 @@
 //! `logbus quotas set` and `unset`.
 
-use super::{Entity, shown};
+use super::{Entity, entity_text};
 use crate::actions::Actions;
 use crate::connect::Connect;
 use crate::display;
@@ -76,13 +76,14 @@ fn apply(
     dry_run: bool,
 ) -> Result<Exit, CliError> {
     let parts = entity.parts();
-    let (who, names) = (shown(&parts), changes.iter().map(|(name, _)| name.as_str()).collect::<Vec<_>>().join(", "));
+    let (entity_name, names) =
+        (entity_text(&parts), changes.iter().map(|(name, _)| name.as_str()).collect::<Vec<_>>().join(", "));
     let mut actions = Actions::new(output, "alter", "quota", dry_run)?;
     let result = connect.run(|cluster| async move { quotas::alter(&cluster, &parts, &changes, dry_run).await });
     let hint = "`logbus quotas set --help` lists the quota names";
     result.map_err(|e: CliError| if e.has_hint() { e } else { e.with_hint(hint) })?;
     let verb = if dry_run { "would change" } else { "changed" };
-    actions.did(&who, &format!("{verb} {names} of {who}"))?;
+    actions.succeeded(&entity_name, &format!("{verb} {names} of {entity_name}"))?;
     actions.finish("leave out --dry-run to apply the change")
 }
 

@@ -1,6 +1,6 @@
 //! `logbus quotas list` and `describe`.
 
-use super::{Entity, shown};
+use super::{Entity, entity_text};
 use crate::connect::Connect;
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
@@ -49,7 +49,7 @@ impl DescribeArgs {
         let filters: Vec<(EntityType, Filter)> = self.entity.filters();
         let found = self.connect.run(|cluster| async move { quotas::describe(&cluster, &filters, true).await })?;
         if found.is_empty() {
-            let entity = shown(&self.entity.parts());
+            let entity = entity_text(&self.entity.parts());
             return Err(CliError::failed(format!("no quota is set for {entity}"))
                 .with_hint("`logbus quotas list` lists all quotas"));
         }
@@ -63,7 +63,7 @@ fn print(output: Listing, mut all: Vec<Quotas>) -> Result<Exit, CliError> {
         return Ok(Exit::Done);
     }
     all.iter_mut().for_each(|quotas| quotas.values.sort_rows_by(|a, b| a.name.cmp(&b.name)));
-    let names = || all.iter().map(|quotas| shown(&quotas.entity)).collect();
+    let names = || all.iter().map(|quotas| entity_text(&quotas.entity)).collect();
     output.show("quotas", &all, names, |_, _| table(&all))?;
     Ok(Exit::Done)
 }
@@ -76,8 +76,8 @@ fn table(all: &[Quotas]) -> Table {
             part.map_or_else(String::new, |part| part.name.clone().unwrap_or_else(|| "(default)".to_owned()))
         };
         for quota in &quotas.values {
-            let who = [name(EntityType::User), name(EntityType::ClientId), name(EntityType::Ip)];
-            table.row(who.into_iter().chain([quota.name.clone(), quota.value.to_string()]));
+            let entity = [name(EntityType::User), name(EntityType::ClientId), name(EntityType::Ip)];
+            table.row(entity.into_iter().chain([quota.name.clone(), quota.value.to_string()]));
         }
     }
     table

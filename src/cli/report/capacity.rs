@@ -8,7 +8,7 @@ use crate::connect::Connect;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
-use crate::partial_answer::PartialAnswer;
+use crate::partial_result::PartialResult;
 use crate::style::Style;
 use crate::table::Table;
 use logbus_ops::report::capacity::{self, Load, Measured, Needs};
@@ -63,7 +63,7 @@ struct Row {
 }
 
 #[derive(Serialize)]
-struct Shown {
+struct CapacityReport {
     topics: Vec<Row>,
     total: Needs,
     disk_total: Option<i64>,
@@ -80,9 +80,12 @@ impl Args {
             return Err(CliError::usage(format!("invalid --growth {}: expected a factor greater than 0", self.growth)));
         }
         let measured = match (self.rate, self.record_size) {
-            (Some(rate), Some(size)) => {
-                Measured { loads: vec![self.thought_of(rate, size)], disk_total: None, disk_free: None, untold: vec![] }
-            }
+            (Some(rate), Some(size)) => Measured {
+                loads: vec![self.hypothetical_load(rate, size)],
+                disk_total: None,
+                disk_free: None,
+                untold: vec![],
+            },
             _ => {
                 let names = (!self.topics.is_empty()).then(|| self.topics.clone());
                 let window = self.window;
@@ -90,18 +93,18 @@ impl Args {
                     .run(|cluster| async move { capacity::measure(&cluster, names.as_deref(), window).await })?
             }
         };
-        let mut untold = PartialAnswer::default();
+        let mut partial = PartialResult::default();
         for what in &measured.untold {
-            untold.add_line(what);
+            partial.add_line(what);
         }
-        let shown = shown(measured, self.growth);
-        let names = || shown.topics.iter().map(|row| row.load.topic.clone()).collect();
-        let page = |_| format!("{}{}", table(&shown, Style::Human).render(), sum(&shown));
-        self.output.show_pages("capacity", &shown, names, page, |_, style| table(&shown, style))?;
-        Ok(untold.end(true))
+        let report = estimate(measured, self.growth);
+        let names = || report.topics.iter().map(|row| row.load.topic.clone()).collect();
+        let page = |_| format!("{}{}", table(&report, Style::Human).render(), total_line(&report));
+        self.output.show_pages("capacity", &report, names, page, |_, style| table(&report, style))?;
+        Ok(partial.finish(true))
     }
 
-    fn thought_of(&self, rate: f64, size: u64) -> Load {
+    fn hypothetical_load(&self, rate: f64, size: u64) -> Load {
         Load {
             topic: "(given)".to_owned(),
             records_per_second: rate,
@@ -117,7 +120,7 @@ impl Args {
     }
 }
 
-fn shown(measured: Measured, growth: f64) -> Shown {
+fn estimate(measured: Measured, growth: f64) -> CapacityReport {
     let mut total = Needs { disk: Some(0.0), network_in: 0.0, network_out: 0.0 };
     let mut topics = Vec::new();
     for mut load in measured.loads {
@@ -130,14 +133,14 @@ fn shown(measured: Measured, growth: f64) -> Shown {
         total.network_out += needs.network_out;
         topics.push(Row { load, needs });
     }
-    Shown { topics, total, disk_total: measured.disk_total, disk_free: measured.disk_free }
+    CapacityReport { topics, total, disk_total: measured.disk_total, disk_free: measured.disk_free }
 }
 
 fn bytes(n: f64, style: Style) -> String {
     style.size(n as i64)
 }
 
-fn table(shown: &Shown, style: Style) -> Table {
+fn table(report: &CapacityReport, style: Style) -> Table {
     let columns = [
         "TOPIC",
         ">IN REC/S",
@@ -152,7 +155,7 @@ fn table(shown: &Shown, style: Style) -> Table {
         ">OVER",
     ];
     let mut table = Table::new(&columns);
-    for Row { load, needs } in &shown.topics {
+    for Row { load, needs } in &report.topics {
         let retention = match (load.compacted, load.retention_ms, load.retention_bytes) {
             (true, ..) => "compacted".to_owned(),
             (_, Some(ms), None) => style.millis(ms),
@@ -178,13 +181,13 @@ fn table(shown: &Shown, style: Style) -> Table {
 }
 
 /// Formats the total of the estimates, compared with the available disk space.
-fn sum(shown: &Shown) -> String {
-    let needed = shown.total.disk.unwrap_or(0.0);
+fn total_line(report: &CapacityReport) -> String {
+    let needed = report.total.disk.unwrap_or(0.0);
     // Topics without an estimate count with their current size only.
-    let open = shown.topics.iter().filter(|row| row.needs.disk.is_none()).count();
-    let at_least = if open > 0 { "at least " } else { "" };
+    let unestimated = report.topics.iter().filter(|row| row.needs.disk.is_none()).count();
+    let at_least = if unestimated > 0 { "at least " } else { "" };
     let young: Vec<&str> =
-        shown.topics.iter().filter(|row| row.load.is_too_young()).map(|row| row.load.topic.as_str()).collect();
+        report.topics.iter().filter(|row| row.load.is_too_young()).map(|row| row.load.topic.as_str()).collect();
     let young = match young[..] {
         [] => String::new(),
         [name] => format!("{name} has less than a minute of records: try again later\n"),
@@ -192,13 +195,13 @@ fn sum(shown: &Shown) -> String {
             format!("{name} and {} more have less than a minute of records: try again later\n", more.len())
         }
     };
-    let disks = match shown.disk_total {
+    let disks = match report.disk_total {
         Some(total) if total > 0 => {
             let percent = needed / total as f64 * 100.0;
             format!(" of {} on all disks ({percent:.0} %)", display::size(total))
         }
         _ => String::new(),
     };
-    let (into, out) = (bytes(shown.total.network_in, Style::Human), bytes(shown.total.network_out, Style::Human));
+    let (into, out) = (bytes(report.total.network_in, Style::Human), bytes(report.total.network_out, Style::Human));
     format!("total: disk {at_least}{}{disks}, network {into}/s in, {out}/s out\n{young}", bytes(needed, Style::Human))
 }

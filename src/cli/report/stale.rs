@@ -7,11 +7,11 @@ use crate::connect::Connect;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::{Listing, say};
-use crate::partial_answer::PartialAnswer;
+use crate::partial_result::PartialResult;
 use crate::style::Style;
 use crate::table::Table;
 use logbus_model::{TimestampMs, plural, shell_quoted};
-use logbus_ops::report::stale::{self, Kind, Report, Stale, Why};
+use logbus_ops::report::stale::{self, Kind, Report, Stale, StaleReason};
 
 /// Find topics and groups that appear to be unused
 #[derive(Debug, clap::Args)]
@@ -49,26 +49,26 @@ impl Args {
     fn report(self) -> Result<Exit, CliError> {
         let older = i64::try_from(self.older_than.as_millis()).unwrap_or(i64::MAX);
         let now = TimestampMs::now().0;
-        let Report { stale: found, untold: silent } =
+        let Report { stale: found, untold: failures } =
             self.connect.run(|cluster| async move { stale::stale(&cluster, older, now).await })?;
-        let mut untold = PartialAnswer::default();
-        silent.into_iter().for_each(|(subject, error)| untold.add(&subject, error));
+        let mut partial = PartialResult::default();
+        failures.into_iter().for_each(|(subject, error)| partial.add(&subject, error));
         if let Some(path) = &self.script {
-            std::fs::write(path, script(&found, &self.connect.words()?))
+            std::fs::write(path, script(&found, &self.connect.script_options()?))
                 .map_err(|e| CliError::file("write", path, &e))?;
             note!("wrote {}: review it before you run it", path.display());
         }
-        let is_whole = untold.is_empty();
+        let is_complete = partial.is_empty();
         if !found.is_empty() || !self.output.is_table() {
-            let names = || found.iter().map(|one| one.name.clone()).collect();
+            let names = || found.iter().map(|item| item.name.clone()).collect();
             self.output.show("stale", &found, names, |_, style| table(&found, style))?;
-        } else if is_whole {
+        } else if is_complete {
             say("No stale topics or groups found.\n")?;
         }
-        if !is_whole {
+        if !is_complete {
             note!("no topics are reported as stale, because the subscriptions of some groups are unknown");
         }
-        Ok(untold.end(true))
+        Ok(partial.finish(true))
     }
 }
 
@@ -80,33 +80,33 @@ const fn kind(kind: Kind) -> &'static str {
 }
 
 /// Formats the reason why a resource is stale, with a caveat for compacted topics.
-fn reason(one: &Stale, style: Style) -> String {
-    let but =
-        if one.compacted { "; but it is compacted, so it may store schemas, connector state or similar" } else { "" };
-    format!("{}{but}", why(&one.why, style))
+fn reason(item: &Stale, style: Style) -> String {
+    let caveat =
+        if item.compacted { "; but it is compacted, so it may store schemas, connector state or similar" } else { "" };
+    format!("{}{caveat}", reason_text(&item.why, style))
 }
 
-fn why(why: &Why, style: Style) -> String {
+fn reason_text(why: &StaleReason, style: Style) -> String {
     match why {
-        Why::Idle => "no recent records, no consumers".to_owned(),
-        Why::NoRecords => "no records, no consumers".to_owned(),
-        Why::TopicsGone => "no members, its topics were deleted".to_owned(),
-        Why::LeftBehind { lag } => format!("no members, {} behind", plural(style.count(*lag), "record")),
-        Why::NothingToRead => "no members, no new records in its topics".to_owned(),
-        Why::Nothing => "no members, no offsets".to_owned(),
+        StaleReason::Idle => "no recent records, no consumers".to_owned(),
+        StaleReason::NoRecords => "no records, no consumers".to_owned(),
+        StaleReason::TopicsGone => "no members, its topics were deleted".to_owned(),
+        StaleReason::LeftBehind { lag } => format!("no members, {} behind", plural(style.count(*lag), "record")),
+        StaleReason::NothingToRead => "no members, no new records in its topics".to_owned(),
+        StaleReason::Nothing => "no members, no offsets".to_owned(),
     }
 }
 
 fn table(found: &[Stale], style: Style) -> Table {
     let mut table = Table::new(&["KIND", "NAME", "LAST RECORD", ">SIZE", "WHY"]);
     let now = TimestampMs::now().0;
-    for one in found {
+    for item in found {
         table.row([
-            kind(one.kind).to_owned(),
-            one.name.clone(),
-            display::or_empty(one.last_record_ms, |ms| style.ago(ms, now)),
-            display::or_empty(one.bytes, |bytes| style.size(bytes)),
-            reason(one, style),
+            kind(item.kind).to_owned(),
+            item.name.clone(),
+            display::or_empty(item.last_record_ms, |ms| style.ago(ms, now)),
+            display::or_empty(item.bytes, |bytes| style.size(bytes)),
+            reason(item, style),
         ]);
     }
     table
@@ -116,18 +116,18 @@ fn table(found: &[Stale], style: Style) -> Table {
 /// options. Commands for compacted topics are commented out, because those may still be in use.
 fn script(found: &[Stale], cluster: &str) -> String {
     let mut text = String::new();
-    for one in found {
-        let name = shell_quoted(&one.name);
-        let mark = if one.compacted { "# " } else { "" };
-        let arguments = if one.name.starts_with('-') {
+    for item in found {
+        let name = shell_quoted(&item.name);
+        let comment = if item.compacted { "# " } else { "" };
+        let arguments = if item.name.starts_with('-') {
             format!("{cluster} --yes -- {name}")
         } else {
             format!(" {name}{cluster} --yes")
         };
         text.push_str(&format!(
-            "# {}\n{mark}logbus {}s delete{arguments}\n",
-            reason(one, Style::Human),
-            kind(one.kind)
+            "# {}\n{comment}logbus {}s delete{arguments}\n",
+            reason(item, Style::Human),
+            kind(item.kind)
         ));
     }
     // Control characters are quoted as $'\x0a', which not every sh supports.
@@ -144,13 +144,18 @@ mod tests {
         let group = Stale {
             kind: Kind::Group,
             name: "it's".into(),
-            why: Why::Nothing,
+            why: StaleReason::Nothing,
             last_record_ms: None,
             bytes: None,
             compacted: false,
         };
-        let topic =
-            Stale { kind: Kind::Topic, name: "_schemas".into(), why: Why::Idle, compacted: true, ..group.clone() };
+        let topic = Stale {
+            kind: Kind::Topic,
+            name: "_schemas".into(),
+            why: StaleReason::Idle,
+            compacted: true,
+            ..group.clone()
+        };
         let named = |name: &str| script(&[Stale { name: name.into(), ..group.clone() }], "");
         assert!(named("--help").ends_with("\nlogbus groups delete --yes -- '--help'\n"));
         assert!(named("a\nb").starts_with("#!/bin/bash\n"));

@@ -5,7 +5,7 @@ use std::fs::File;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use super::Form;
+use super::OutputFormat;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::{print_json, say};
@@ -27,12 +27,12 @@ pub struct Args {
     #[arg(long, value_name = "TIME", value_parser = display::parse_duration)]
     unsynced: Option<Duration>,
     /// Output format
-    #[arg(short = 'o', long, value_enum, default_value_t = Form::Text, value_name = "FORMAT", help_heading = "Output")]
-    output: Form,
+    #[arg(short = 'o', long, value_enum, default_value_t = OutputFormat::Text, value_name = "FORMAT", help_heading = "Output")]
+    output: OutputFormat,
 }
 
 /// Maximum number of findings of each kind in text output.
-const SHOWN: usize = 20;
+const MAX_SHOWN: usize = 20;
 
 impl Args {
     /// Runs the command.
@@ -43,14 +43,14 @@ impl Args {
             let file = File::open(&self.file).map_err(|e| CliError::file("read", &self.file, &e))?;
             History::read(lines::text(file))
         };
-        let judged = read.and_then(|history| match self.unsynced {
+        let checked = read.and_then(|history| match self.unsynced {
             Some(window) => check_unsynced(&history, window),
             None => check(&history),
         });
-        let report = judged.map_err(|error| self.unusable(&error))?;
+        let report = checked.map_err(|error| self.history_error(&error))?;
         match self.output {
-            Form::Json => print_json("history_report", &report)?,
-            Form::Text => say(&in_words(&report))?,
+            OutputFormat::Json => print_json("history_report", &report)?,
+            OutputFormat::Text => say(&format_report(&report))?,
         }
         if report.holds() {
             return Ok(Exit::Done);
@@ -63,7 +63,7 @@ impl Args {
         Err(error.with_exit(Exit::ConditionFails).with_hint(hint))
     }
 
-    fn unusable(&self, error: &HistoryError) -> CliError {
+    fn history_error(&self, error: &HistoryError) -> CliError {
         let hint = match error {
             HistoryError::Contradiction { .. } => {
                 "this is a bug in the program that recorded the history, so the cluster cannot be evaluated"
@@ -76,7 +76,7 @@ impl Args {
 }
 
 /// Formats a report as text.
-pub(super) fn in_words(report: &Report) -> String {
+pub(super) fn format_report(report: &Report) -> String {
     let count = |n: usize| display::count(n as i64);
     let mut text = format!(
         "{}: {} acknowledged, {} failed, {} unknown\n{} polled, {} in the final read\n",
@@ -87,37 +87,37 @@ pub(super) fn in_words(report: &Report) -> String {
         plural(count(report.polled), "record"),
         count(report.final_records)
     );
-    let mut told = |line: std::fmt::Arguments<'_>| {
+    let mut append = |line: std::fmt::Arguments<'_>| {
         // Writing to a `String` cannot fail.
         let _ = text.write_fmt(line);
     };
     if report.interleaved > 0 {
-        told(format_args!("{} of interleaved transactions (allowed)\n", plural(count(report.interleaved), "pair")));
+        append(format_args!("{} of interleaved transactions (allowed)\n", plural(count(report.interleaved), "pair")));
     }
     if report.allowed_duplicates > 0 {
-        told(format_args!(
+        append(format_args!(
             "{} (allowed for non-idempotent producers)\n",
             plural(count(report.allowed_duplicates), "duplicate")
         ));
     }
     if report.allowed_losses > 0 {
-        told(format_args!(
+        append(format_args!(
             "{} lost when all nodes lost power (allowed)\n",
             plural(count(report.allowed_losses), "record")
         ));
     }
     if report.holds() {
-        told(format_args!("no anomalies found\n"));
+        append(format_args!("no anomalies found\n"));
     }
     for of_kind in report.findings.chunk_by(|one, two| one.anomaly == two.anomaly) {
-        told(format_args!("{}: {}\n", of_kind[0].anomaly, count(of_kind.len())));
-        for finding in &of_kind[..of_kind.len().min(SHOWN)] {
+        append(format_args!("{}: {}\n", of_kind[0].anomaly, count(of_kind.len())));
+        for finding in &of_kind[..of_kind.len().min(MAX_SHOWN)] {
             let lines: Vec<String> = finding.lines.iter().map(usize::to_string).collect();
             let place = if finding.partition.is_empty() { "" } else { ": " };
-            told(format_args!("  {}{place}{} (lines {})\n", finding.partition, finding.what, lines.join(", ")));
+            append(format_args!("  {}{place}{} (lines {})\n", finding.partition, finding.what, lines.join(", ")));
         }
-        if of_kind.len() > SHOWN {
-            told(format_args!("  … and {} more; use `-o json` to see all\n", count(of_kind.len() - SHOWN)));
+        if of_kind.len() > MAX_SHOWN {
+            append(format_args!("  … and {} more; use `-o json` to see all\n", count(of_kind.len() - MAX_SHOWN)));
         }
     }
     text
@@ -140,6 +140,6 @@ mod tests {
 A3 unseen write: 1
   t-0: value 17 (send 0 of p) is at offset 0, and the final read is empty (lines 2, 3)
 ";
-        assert_eq!(in_words(&report), expected);
+        assert_eq!(format_report(&report), expected);
     }
 }

@@ -11,7 +11,7 @@ use logbus_sim::SeedReport;
 
 /// The JSON document.
 #[derive(Serialize)]
-pub(super) struct Answer<'a> {
+pub(super) struct SimulationReport<'a> {
     #[serde(flatten)]
     pub totals: &'a Totals,
     /// Seeds that violated an invariant.
@@ -76,7 +76,7 @@ impl Totals {
         kinds.chain(hits.into_iter().filter(|(_, count)| *count == 0).map(|(what, _)| what)).collect()
     }
 
-    pub fn in_words(&self) -> String {
+    pub fn to_text(&self) -> String {
         let count = |n: u64| display::count(n as i64);
         let mut text = format!(
             "{}, {}, {} in {} of simulated time\n",
@@ -85,11 +85,11 @@ impl Totals {
             plural(count(self.events), "event"),
             display::duration(std::time::Duration::from_secs(self.simulated_s as u64))
         );
-        let mut told = |what: &str, line: String| {
+        let mut add_line = |what: &str, line: String| {
             // Writing to a `String` cannot fail.
             let _ = writeln!(text, "{what:<10} {line}");
         };
-        told(
+        add_line(
             "records",
             format!(
                 "{} sent, {} acknowledged, {} committed, {} read",
@@ -100,10 +100,10 @@ impl Totals {
             ),
         );
         let terms = (count(self.leader_epochs), count(self.controller_epochs));
-        told("elections", format!("{} of partition leaders, {} of controllers", terms.0, terms.1));
+        add_line("elections", format!("{} of partition leaders, {} of controllers", terms.0, terms.1));
         let faults: Vec<String> = self.faults.iter().map(|(kind, n)| format!("{kind} {}", count(*n))).collect();
-        told("faults", faults.join(", "));
-        told(
+        add_line("faults", faults.join(", "));
+        add_line(
             "hits",
             format!(
                 "{} lost, {} duplicated, {} delayed, {} lost in power failures",
@@ -114,13 +114,13 @@ impl Totals {
             ),
         );
         if self.seeds == 1 {
-            told("run", self.fingerprint.clone());
+            add_line("run", self.fingerprint.clone());
         }
         let verdict = match self.seeds_failed {
             0 => "all invariants hold".to_owned(),
             failed => format!("{} violated an invariant", plural(failed, "seed")),
         };
-        told("verdict", verdict);
+        add_line("verdict", verdict);
         text
     }
 }
@@ -131,8 +131,8 @@ pub(super) fn failure(report: &SeedReport) -> String {
     let (seed, brokers, partitions) =
         (report.seed, plural(report.brokers, "broker"), plural(report.partitions, "partition"));
     let mut text = format!("seed {seed}: {brokers}, {combined}, {partitions}\n");
-    for broken in &report.broken {
-        let _ = writeln!(text, "  {}: {}", broken.rule, broken.what);
+    for violation in &report.broken {
+        let _ = writeln!(text, "  {}: {}", violation.rule, violation.what);
     }
     for finding in &report.findings {
         let _ = writeln!(text, "  {}: {}: {}", finding.anomaly, finding.partition, finding.what);

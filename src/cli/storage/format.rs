@@ -52,11 +52,11 @@ impl Args {
             id.parse::<Uuid>().map_err(|e| CliError::usage(e.to_string()))?;
         }
         let (log_dirs, metadata_dir) = (config.log_dirs(), config.metadata_log_dir());
-        let metadata_cluster = found_cluster(std::slice::from_ref(&metadata_dir))?;
+        let metadata_cluster = find_cluster_id(std::slice::from_ref(&metadata_dir))?;
         let is_new_node = metadata_cluster.is_none();
         // An already formatted directory determines the cluster ID for the others.
         let known_cluster = match self.cluster_id.clone().or(metadata_cluster) {
-            None => found_cluster(&log_dirs)?,
+            None => find_cluster_id(&log_dirs)?,
             known => known,
         };
         let mut bootstrap = bootstrap_values();
@@ -66,7 +66,7 @@ impl Args {
                 storage_scram::parse(user).map_err(|error| CliError::usage(format!("invalid --add-scram: {error}")))?;
             bootstrap.push(MetadataRecord::UserScramCredentialRecord(credential).to_value(0));
         }
-        let alone = controller_endpoints(&config);
+        let endpoints = controller_endpoints(&config);
         // Static voters are not written to storage, because every node has them in its configuration.
         let is_sole_voter = !self.no_initial_controllers
             && config.controller_quorum_voters().is_empty()
@@ -94,7 +94,7 @@ impl Args {
             log_dirs: &log_dirs,
             metadata_dir: &metadata_dir,
             bootstrap: &bootstrap,
-            sole_voter: is_sole_voter.then_some(&alone),
+            sole_voter: is_sole_voter.then_some(&endpoints),
             ignore_formatted: self.ignore_formatted,
             now: TimestampMs::now(),
         };
@@ -158,13 +158,13 @@ impl Args {
     }
 }
 
-fn damaged(error: LogError) -> CliError {
+fn storage_error(error: LogError) -> CliError {
     CliError::failed(error.to_string()).with_hint("run `logbus storage info DIR` to inspect a directory")
 }
 
-fn found_cluster(dirs: &[PathBuf]) -> Result<Option<String>, CliError> {
+fn find_cluster_id(dirs: &[PathBuf]) -> Result<Option<String>, CliError> {
     for dir in dirs {
-        if let Some(meta) = MetaProperties::read(dir).map_err(damaged)? {
+        if let Some(meta) = MetaProperties::read(dir).map_err(storage_error)? {
             return Ok(Some(meta.cluster_id));
         }
     }

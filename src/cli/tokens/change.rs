@@ -93,7 +93,7 @@ impl CreateArgs {
             self.connect.run(|cluster| async move { tokens::describe(&cluster, &[]).await })?;
             let owner = self.owner.map_or("the authenticated user".to_owned(), |(kind, name)| format!("{kind}:{name}"));
             let mut actions = Actions::new(&self.output, "create", "token", true)?;
-            actions.did(&owner, &format!("would create a token for {owner}"))?;
+            actions.succeeded(&owner, &format!("would create a token for {owner}"))?;
             return actions.finish("leave out --dry-run to create it");
         }
         self.output.validate(&[(); 0], |_, style| table(&[], true, style))?;
@@ -116,13 +116,13 @@ impl RenewArgs {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         let mut actions = Actions::new(&self.output, "renew", "token", self.dry_run)?;
         if self.dry_run {
-            let would = preview(&self.connect, &self.hmac, "renew")?;
-            actions.did(&self.hmac.text, &would)?;
+            let message = preview(&self.connect, &self.hmac, "renew")?;
+            actions.succeeded(&self.hmac.text, &message)?;
             return actions.finish("leave out --dry-run to renew it");
         }
         let (Hmac { text, bytes }, period) = (self.hmac, millis(self.period));
         let expires = self.connect.run(|cluster| async move { tokens::renew(&cluster, &bytes, period).await })?;
-        actions.did_until(&text, expires, &format!("the token expires {}", display::time(expires)))?;
+        actions.succeeded_until(&text, expires, &format!("the token expires {}", display::time(expires)))?;
         actions.finish("")
     }
 }
@@ -131,24 +131,24 @@ impl ExpireArgs {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         let mut actions = Actions::new(&self.output, "expire", "token", self.dry_run)?;
         if self.dry_run {
-            let would = preview(&self.connect, &self.hmac, "expire")?;
-            actions.did(&self.hmac.text, &would)?;
+            let message = preview(&self.connect, &self.hmac, "expire")?;
+            actions.succeeded(&self.hmac.text, &message)?;
             return actions.finish("leave out --dry-run to expire it");
         }
         let (Hmac { text, bytes }, period) = (self.hmac, millis(self.period));
         let expires = self.connect.run(|cluster| async move { tokens::expire(&cluster, &bytes, period).await })?;
-        actions.did_until(&text, expires, &format!("the token expires {}", display::time(expires)))?;
+        actions.succeeded_until(&text, expires, &format!("the token expires {}", display::time(expires)))?;
         actions.finish("")
     }
 }
 
 /// Returns the dry-run message for the token with this HMAC.
-fn preview(connect: &Connect, hmac: &Hmac, how: &str) -> Result<String, CliError> {
+fn preview(connect: &Connect, hmac: &Hmac, action: &str) -> Result<String, CliError> {
     let tokens = connect.run(|cluster| async move { tokens::describe(&cluster, &[]).await })?;
     let token = tokens.into_iter().find(|token| base64_decode(&token.hmac).is_some_and(|known| known == hmac.bytes));
     let Token { token_id, owner, .. } = token.ok_or_else(|| {
         CliError::failed("no token has this HMAC, or you are not authorized to see it")
             .with_hint("run `logbus tokens list` to see the available tokens")
     })?;
-    Ok(format!("would {how} token {token_id} of {owner}"))
+    Ok(format!("would {action} token {token_id} of {owner}"))
 }

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
-use crate::partitions::carry_out;
+use crate::partitions::execute;
 use logbus_client::Cluster;
 use logbus_ops::reassign::Plan;
 use logbus_ops::reassign::apply::{self, Throttle};
@@ -57,6 +57,6 @@ impl DrainWatcher {
 
     /// Returns the throttles that were set before the running drain.
     pub(super) fn prior_throttles(&self) -> Option<PriorThrottles> {
-        carry_out::standing(&self.running()?).ok().flatten()
+        execute::read_prior_throttles(&self.running()?).ok().flatten()
     }
 }

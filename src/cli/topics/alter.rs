@@ -2,11 +2,11 @@
 
 use crate::actions::Actions;
 use crate::configs::set::{self, Mode};
-use crate::configs::{self, Subject};
+use crate::configs::{self, ConfigResourceArgs};
 use crate::connect::Connect;
 use crate::error::{CliError, Exit};
 use crate::output::{Output, say};
-use crate::partitions::carry_out::{self, Carrying};
+use crate::partitions::execute::{self, ExecuteArgs};
 use logbus_model::plural;
 use logbus_ops::Outcome;
 use logbus_ops::reassign::{apply, gather, plan};
@@ -34,7 +34,7 @@ pub struct Args {
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
-    carrying: Carrying,
+    carrying: ExecuteArgs,
     #[command(flatten)]
     connect: Connect,
     #[command(flatten)]
@@ -45,10 +45,16 @@ impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         if !self.configs.is_empty() {
             let mode = Mode { dry_run: self.dry_run, yes: self.yes };
-            return set::apply_pairs(&self.connect, &self.output, &Subject::topic(self.topic), self.configs, mode);
+            return set::apply_pairs(
+                &self.connect,
+                &self.output,
+                &ConfigResourceArgs::topic(self.topic),
+                self.configs,
+                mode,
+            );
         }
         if let Some(factor) = self.replication_factor {
-            return self.replicate(usize::from(factor));
+            return self.set_replication_factor(usize::from(factor));
         }
         let count = self.partitions.unwrap_or_default();
         let wanted = [NewPartitions { topic: self.topic.clone(), count, assignment: Vec::new() }];
@@ -60,33 +66,33 @@ impl Args {
             match result {
                 Ok(()) => {
                     let verb = if self.dry_run { "would have" } else { "now has" };
-                    actions.did(name, &format!("topic {name} {verb} {}", plural(count, "partition")))?;
+                    actions.succeeded(name, &format!("topic {name} {verb} {}", plural(count, "partition")))?;
                     note!(
                         "note: adding partitions changes which partition a key maps to; records are ordered only \
                          within a partition"
                     );
                 }
-                Err(refusal) => actions.refused(name, &super::refusal_of("alter", name, refusal)),
+                Err(refusal) => actions.failed(name, &super::topic_error("alter", name, refusal)),
             }
         }
         actions.finish("leave out --dry-run to add the partitions")
     }
 
-    fn replicate(self, factor: usize) -> Result<Exit, CliError> {
+    fn set_replication_factor(self, factor: usize) -> Result<Exit, CliError> {
         let names = [self.topic.clone()];
         let planned = self.connect.run(|cluster| async move {
             apply::nothing_moves(&cluster).await?;
             Ok::<_, CliError>(plan::replication_factor(&gather(&cluster, Some(&names)).await?, factor))
         });
         let plan = planned?.map_err(logbus_ops::OpsError::from)?;
-        carry_out::warn_min_isr(&self.connect, &plan)?;
+        execute::warn_min_isr(&self.connect, &plan)?;
         if self.dry_run {
-            carry_out::show(&plan, &self.output)?;
+            execute::show(&plan, &self.output)?;
             if !plan.moves.is_empty() && self.output.is_table() {
                 say("Nothing was changed: leave out --dry-run to start the reassignment.\n")?;
             }
             return Ok(Exit::Done);
         }
-        self.carrying.carry_out(&self.connect, &self.output, &plan, &carry_out::undo_file(&self.topic))
+        self.carrying.execute(&self.connect, &self.output, &plan, &execute::undo_file(&self.topic))
     }
 }

@@ -63,16 +63,16 @@ impl Args {
             .connect
             .run(|cluster| async move { topics::create_checking_min_isr(&cluster, &wanted, dry_run).await })?;
         crate::configs::impact::warn_min_isr(&min_isr);
-        let (there, outcomes): (Vec<_>, Vec<_>) = outcomes.into_iter().partition(|outcome| {
+        let (existing, outcomes): (Vec<_>, Vec<_>) = outcomes.into_iter().partition(|outcome| {
             let exists = outcome.result.as_ref().is_err_and(|r| r.code == ErrorCode::TopicAlreadyExists);
             self.if_not_exists && exists
         });
         if !self.output.is_table() {
             let names = || outcomes.iter().filter(|o| o.result.is_ok()).map(|o| o.name.clone()).collect();
             self.output.show("created-topics", &outcomes, names, |_, _| table(&outcomes))?;
-            return Ok(super::sum_up("create", &outcomes));
+            return Ok(super::report_failures("create", &outcomes));
         }
-        for outcome in &there {
+        for outcome in &existing {
             note!("topic {} already exists", outcome.name);
         }
         for outcome in &outcomes {
@@ -90,7 +90,7 @@ impl Args {
                 say(&format!("{verb} topic {}{shape}\n", outcome.name))?;
             }
         }
-        Ok(super::sum_up("create", &outcomes))
+        Ok(super::report_failures("create", &outcomes))
     }
 }
 

@@ -7,7 +7,7 @@ use crate::error::{CliError, Exit};
 use crate::output::Output;
 use logbus_model::{ErrorCode, SuggestedCommand, plural};
 use logbus_ops::topics::ListedTopic;
-use logbus_ops::topics::busy::{Back, BusyTopic, busy};
+use logbus_ops::topics::busy::{BusyTopic, RecreatedTopic, busy};
 use logbus_ops::workflows::topic_deletion::TopicDeletion;
 use logbus_ops::{OpsError, Outcome, topics};
 
@@ -43,32 +43,33 @@ impl Args {
         deletion.active.iter().for_each(warn);
         for Outcome { name, result } in &deletion.outcomes {
             match result {
-                Ok(()) => actions.did(name, &format!("deleted topic {name}"))?,
+                Ok(()) => actions.succeeded(name, &format!("deleted topic {name}"))?,
                 Err(refusal) if self.if_exists && refusal.code == ErrorCode::UnknownTopicOrPartition => {}
-                Err(refusal) => actions.refused(name, &super::refusal_of("delete", name, refusal)),
+                Err(refusal) => actions.failed(name, &super::topic_error("delete", name, refusal)),
             }
         }
         let exit = actions.finish("")?;
 
-        let back = self.connect.run(|cluster| async move { Ok::<_, OpsError>(deletion.recreated(&cluster).await) })?;
-        back.iter().for_each(|back| is_back(back).print());
-        Ok(if back.is_empty() || exit != Exit::Done { exit } else { Exit::Partly })
+        let recreated =
+            self.connect.run(|cluster| async move { Ok::<_, OpsError>(deletion.recreated(&cluster).await) })?;
+        recreated.iter().for_each(|recreated| recreated_error(recreated).print());
+        Ok(if recreated.is_empty() || exit != Exit::Done { exit } else { Exit::Partly })
     }
 
     fn preview(&self) -> Result<Exit, CliError> {
         let names = &self.names;
-        let (listed, written) = self.connect.run(|cluster| async move {
+        let (listed, active) = self.connect.run(|cluster| async move {
             Ok::<_, OpsError>((topics::list(&cluster, true, true).await?, busy(&cluster, names).await?))
         })?;
         let mut actions = Actions::new(&self.output, "delete", "topic", true)?;
         for name in &self.names {
             match listed.iter().find(|t| t.name == *name) {
-                Some(topic) => actions.did(name, &would_delete(topic))?,
+                Some(topic) => actions.succeeded(name, &would_delete(topic))?,
                 None if self.if_exists => {}
-                None => actions.refused(name, &not_there(name)),
+                None => actions.failed(name, &not_found(name)),
             }
         }
-        written.iter().for_each(warn);
+        active.iter().for_each(warn);
         actions.finish("add --yes to delete")
     }
 }
@@ -82,7 +83,7 @@ pub fn would_delete(topic: &ListedTopic) -> String {
 }
 
 /// Returns the error for a topic that does not exist.
-pub fn not_there(name: &str) -> CliError {
+pub fn not_found(name: &str) -> CliError {
     CliError::failed(format!("topic {name} does not exist")).with_hint("`logbus topics list` shows the existing topics")
 }
 
@@ -93,21 +94,21 @@ fn warn(topic: &BusyTopic) {
 /// Returns the warning for a topic that is still being written to. Its producers may auto-create it again with the
 /// cluster's defaults.
 pub fn warning(topic: &BusyTopic) -> String {
-    let who = match topic.producers {
+    let activity = match topic.producers {
         0 => "records arrived in the last few seconds".to_owned(),
         1 => "1 producer is active".to_owned(),
         n => format!("{n} producers are active"),
     };
-    let then = match topic.is_made_anew {
+    let consequence = match topic.is_made_anew {
         Some(false) => "writes will fail once it is deleted",
         _ => "further writes will recreate it with the cluster's defaults (auto.create.topics.enable)",
     };
-    format!("warning: topic {} is still being written to: {who}; {then}", topic.topic)
+    format!("warning: topic {} is still being written to: {activity}; {consequence}", topic.topic)
 }
 
 /// Returns the error for a deleted topic that a client has auto-created again.
-pub fn is_back(back: &Back) -> CliError {
-    let Back { before, partitions, replication_factor } = back;
+pub fn recreated_error(recreated: &RecreatedTopic) -> CliError {
+    let RecreatedTopic { before, partitions, replication_factor } = recreated;
     let name = &before.topic;
     let text = format!(
         "topic {name} was recreated by a client that still uses it, with {} and replication factor \

@@ -8,7 +8,7 @@ use crate::connect::Connect;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
-use crate::partial_answer::PartialAnswer;
+use crate::partial_result::PartialResult;
 use crate::style::Style;
 use crate::table::Table;
 use logbus_client::{Cluster, Isolation, OffsetAt, Topics};
@@ -41,7 +41,7 @@ pub struct Args {
 }
 
 #[derive(Serialize)]
-struct Shown {
+struct TopicView {
     #[serde(flatten)]
     topic: DescribedTopic,
     extents: Vec<Extent>,
@@ -70,25 +70,27 @@ impl Args {
         let wanted: Vec<PartitionProblem> = filters.iter().filter(|(on, _)| *on).map(|(_, problem)| *problem).collect();
         let names = (!self.names.is_empty()).then(|| self.names.clone());
         if wanted.is_empty() {
-            let look = |cluster| async move { look(&cluster, names.as_deref()).await };
-            let (described, evidence) = self.connect.run_proven("fetching partitions, offsets and sizes", look)?;
-            Ok(self.show(described)?.or(PartialAnswer::of(&evidence).end(true)))
+            let operation = |cluster| async move { fetch_topics(&cluster, names.as_deref()).await };
+            let (described, evidence) =
+                self.connect.run_with_evidence("fetching partitions, offsets and sizes", operation)?;
+            Ok(self.show(described)?.or(PartialResult::from_evidence(&evidence).finish(true)))
         } else {
-            let (found, evidence) = self.connect.run_proven("fetching partition states", |cluster| async move {
-                let (topics, refused) = split(topics::describe(&cluster, names.as_deref(), 2000).await?);
-                Ok::<_, OpsError>((topics::problems(&cluster, &topics, &wanted).await?, refused))
-            })?;
-            let untold = PartialAnswer::of(&evidence);
-            if found.0.is_empty() && !untold.is_empty() && self.output.is_table() {
-                return Ok(untold.end(false));
+            let (found, evidence) =
+                self.connect.run_with_evidence("fetching partition states", |cluster| async move {
+                    let (topics, refused) = split(topics::describe(&cluster, names.as_deref(), 2000).await?);
+                    Ok::<_, OpsError>((topics::problems(&cluster, &topics, &wanted).await?, refused))
+                })?;
+            let missing = PartialResult::from_evidence(&evidence);
+            if found.0.is_empty() && !missing.is_empty() && self.output.is_table() {
+                return Ok(missing.finish(false));
             }
-            Ok(self.show_problems(found.0, &found.1)?.or(untold.end(true)))
+            Ok(self.show_problems(found.0, &found.1)?.or(missing.finish(true)))
         }
     }
 
-    fn show(&self, (shown, refused): (Vec<Shown>, Vec<(String, Refusal)>)) -> Result<Exit, CliError> {
+    fn show(&self, (shown, refused): (Vec<TopicView>, Vec<(String, Refusal)>)) -> Result<Exit, CliError> {
         let names = || shown.iter().map(|s| s.topic.name.clone()).collect();
-        let pages = |wide| shown.iter().map(|s| page(s, wide)).collect::<Vec<_>>().join("\n");
+        let pages = |wide| shown.iter().map(|s| details(s, wide)).collect::<Vec<_>>().join("\n");
         self.output
             .show_pages("described-topics", &shown, names, pages, |wide, style| partitions(&shown, wide, style))?;
         Ok(report(shown.len(), &refused))
@@ -148,7 +150,10 @@ fn split(described: Vec<(String, Result<DescribedTopic, Refusal>)>) -> Split {
     found
 }
 
-async fn look(cluster: &Cluster, names: Option<&[String]>) -> Result<(Vec<Shown>, Vec<(String, Refusal)>), OpsError> {
+async fn fetch_topics(
+    cluster: &Cluster,
+    names: Option<&[String]>,
+) -> Result<(Vec<TopicView>, Vec<(String, Refusal)>), OpsError> {
     let (described, refused) = split(topics::describe(cluster, names, 2000).await?);
     let found: Vec<String> = described.iter().map(|t| t.name.clone()).collect();
     let metadata = cluster.metadata(Topics::Named(&found)).await?;
@@ -169,13 +174,13 @@ async fn look(cluster: &Cluster, names: Option<&[String]>) -> Result<(Vec<Shown>
             let bytes = p.leader.and_then(|leader| sizes.get(&(topic.name.clone(), p.partition, leader)).copied());
             Extent { partition: p.partition, start: offset(&starts, &at), end: offset(&ends, &at), bytes }
         });
-        Shown { extents: extents.collect(), topic }
+        TopicView { extents: extents.collect(), topic }
     });
     Ok((shown.collect(), refused))
 }
 
 /// Renders the detail view of a topic: summary, config overrides, partitions and problems.
-fn page(shown: &Shown, wide: bool) -> String {
+fn details(shown: &TopicView, wide: bool) -> String {
     let topic = &shown.topic;
     let mut text = format!(
         "{}   id {}   {}   RF {}   min ISR {}   retention {}\n",
@@ -200,7 +205,7 @@ fn page(shown: &Shown, wide: bool) -> String {
     text
 }
 
-fn partitions(all: &[Shown], wide: bool, style: Style) -> Table {
+fn partitions(all: &[TopicView], wide: bool, style: Style) -> Table {
     let mut columns = vec!["TOPIC", ">P", ">LEADER", "REPLICAS", "ISR", "OUT", ">START", ">END", ">SIZE", ">EPOCH"];
     if wide {
         columns.extend(["ELR", "LAST KNOWN ELR", "OFFLINE"]);

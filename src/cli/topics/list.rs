@@ -4,7 +4,7 @@ use crate::connect::Connect;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
-use crate::partial_answer::PartialAnswer;
+use crate::partial_result::PartialResult;
 use crate::style::Style;
 use crate::table::Table;
 use logbus_model::TimestampMs;
@@ -30,28 +30,29 @@ impl Args {
     fn report(self) -> Result<Exit, CliError> {
         let detail = self.output.needs_rows();
         let operation = |cluster| async move { topics::list(&cluster, self.internal, detail).await };
-        let (listed, evidence) = self.connect.run_proven("querying all brokers", operation)?;
-        let untold = PartialAnswer::of(&evidence);
+        let (listed, evidence) = self.connect.run_with_evidence("querying all brokers", operation)?;
+        let missing = PartialResult::from_evidence(&evidence);
         let names = || listed.iter().map(|t| t.name.clone()).collect();
-        self.output.show("topics", &listed, names, |wide, style| table(&listed, evidence.is_whole(), wide, style))?;
-        if listed.is_empty() && untold.is_empty() && self.output.is_table() {
+        self.output
+            .show("topics", &listed, names, |wide, style| table(&listed, evidence.is_complete(), wide, style))?;
+        if listed.is_empty() && missing.is_empty() && self.output.is_table() {
             note!("no topics; next: logbus topics create NAME");
         }
-        Ok(untold.end(true))
+        Ok(missing.finish(true))
     }
 }
 
 /// Returns the STATE cell. `is_complete` is whether every node responded.
-fn state(topic: &ListedTopic, is_proven: bool) -> String {
+fn state(topic: &ListedTopic, is_complete: bool) -> String {
     match (topic.offline, topic.under_replicated) {
-        (0, 0) if is_proven => "ok".into(),
+        (0, 0) if is_complete => "ok".into(),
         (0, 0) => "not known".into(),
         (0, n) => format!("{n} under-replicated"),
         (n, _) => format!("{n} without leader"),
     }
 }
 
-fn table(listed: &[ListedTopic], is_proven: bool, wide: bool, style: Style) -> Table {
+fn table(listed: &[ListedTopic], is_complete: bool, wide: bool, style: Style) -> Table {
     let mut columns = vec!["TOPIC", ">PARTITIONS", ">RF", ">SIZE", ">RECORDS", "LAST RECORD", "STATE"];
     if wide {
         columns.push("ID");
@@ -66,7 +67,7 @@ fn table(listed: &[ListedTopic], is_proven: bool, wide: bool, style: Style) -> T
             display::or_empty(topic.detail.bytes, |bytes| style.size(bytes)),
             display::or_empty(topic.detail.records, |n| style.count(n)),
             display::or_empty(topic.detail.last_record_ms, |ms| style.ago(ms, now)),
-            state(topic, is_proven),
+            state(topic, is_complete),
         ];
         if wide {
             row.push(topic.id.clone().unwrap_or_default());

@@ -50,7 +50,7 @@ impl Args {
         let skew =
             self.connect.run(|cluster| async move { skew::skew(&cluster, &topic, window, sample, keys).await })?;
         let names = || skew.partitions.iter().map(|p| format!("{}-{}", skew.topic, p.partition)).collect();
-        self.output.show_pages("skew", &skew, names, |_| page(&skew), |_, style| partitions(&skew, style))?;
+        self.output.show_pages("skew", &skew, names, |_| details(&skew), |_, style| partitions(&skew, style))?;
         if let Some(max) = self.max.filter(|max| skew.worst() > *max) {
             let error =
                 CliError::failed(format!("a partition of {} has {:.1} times the mean", skew.topic, skew.worst()));
@@ -58,8 +58,8 @@ impl Args {
             return Err(error.with_exit(Exit::ConditionFails).with_hint(hint));
         }
         if !skew.untold.is_empty() {
-            let places = display::ids(&skew.untold);
-            CliError::failed(format!("topic {}: offsets are unavailable for these partitions: {places}", skew.topic))
+            let ids = display::ids(&skew.untold);
+            CliError::failed(format!("topic {}: offsets are unavailable for these partitions: {ids}", skew.topic))
                 .with_hint("`logbus topics describe --unavailable` shows leaderless partitions and their replicas")
                 .print();
             return Ok(Exit::Partly);
@@ -68,7 +68,7 @@ impl Args {
     }
 }
 
-fn page(skew: &Skew) -> String {
+fn details(skew: &Skew) -> String {
     let mut text = partitions(skew, Style::Human).render();
     if !skew.keys.is_empty() {
         let mut table = Table::new(&["KEY", ">P", ">RECORDS", ">%"]);

@@ -43,9 +43,9 @@ pub struct Args {
 }
 
 fn parse_partition(text: &str) -> Result<(String, i32), String> {
-    let wrong = || format!("expected TOPIC:PARTITION, got `{text}`");
-    let (topic, partition) = text.rsplit_once(':').ok_or_else(wrong)?;
-    Ok((topic.to_owned(), partition.parse().map_err(|_| wrong())?))
+    let invalid = || format!("expected TOPIC:PARTITION, got `{text}`");
+    let (topic, partition) = text.rsplit_once(':').ok_or_else(invalid)?;
+    Ok((topic.to_owned(), partition.parse().map_err(|_| invalid())?))
 }
 
 /// The transaction to abort.
@@ -82,26 +82,26 @@ impl Args {
             Target::Partition { at: (topic, partition), .. } => format!("{topic}-{partition}"),
         };
         let mut actions = Actions::new(&self.output, "abort", "transaction", !yes)?;
-        let said = self.connect.run(|cluster| async move {
+        let outcome = self.connect.run(|cluster| async move {
             match target {
-                Target::Id(id) => by_id(&cluster, &id, yes).await,
-                Target::Partition { at, start_offset } => in_partition(&cluster, at, start_offset, yes).await,
+                Target::Id(id) => abort_by_id(&cluster, &id, yes).await,
+                Target::Partition { at, start_offset } => abort_in_partition(&cluster, at, start_offset, yes).await,
             }
         });
-        let Outcome { summary, consequences } = said.map_err(|error| match error.has_hint() {
+        let Outcome { summary, consequences } = outcome.map_err(|error| match error.has_hint() {
             true => error,
             false => error.with_hint("`logbus producers list TOPIC` shows the start offsets of open transactions"),
         })?;
-        actions.did(&name, &summary)?;
+        actions.succeeded(&name, &summary)?;
         for line in consequences {
-            if self.output.is_table() { actions.say(&line)? } else { note!("warning: {}", cell(&line)) }
+            if self.output.is_table() { actions.print(&line)? } else { note!("warning: {}", cell(&line)) }
         }
         actions.finish("add --yes to abort the transaction")
     }
 }
 
 /// Maximum number of partitions listed by name. The rest are only counted.
-const NAMED: usize = 3;
+const MAX_LISTED: usize = 3;
 
 /// Summary of an abort or its dry run, and its consequences.
 struct Outcome {
@@ -109,18 +109,21 @@ struct Outcome {
     consequences: Vec<String>,
 }
 
-async fn by_id(cluster: &Cluster, id: &str, yes: bool) -> Result<Outcome> {
+async fn abort_by_id(cluster: &Cluster, id: &str, yes: bool) -> Result<Outcome> {
     let t = transactions::describe(cluster, id).await?;
-    let of = format!("the transaction of {id} (producer {}, {})", t.producer_id, t.state);
+    let description = format!("the transaction of {id} (producer {}, {})", t.producer_id, t.state);
     let consequences = consequences(&t, TimestampMs::now().0);
     if yes {
         transactions::terminate(cluster, id).await?;
     }
     let verb = if yes { "terminated" } else { "would terminate" };
-    Ok(Outcome { summary: format!("{verb} {of} in {}", plural(t.partitions.len(), "partition")), consequences })
+    Ok(Outcome {
+        summary: format!("{verb} {description} in {}", plural(t.partitions.len(), "partition")),
+        consequences,
+    })
 }
 
-async fn in_partition(cluster: &Cluster, at: (String, i32), start: i64, yes: bool) -> Result<Outcome> {
+async fn abort_in_partition(cluster: &Cluster, at: (String, i32), start: i64, yes: bool) -> Result<Outcome> {
     let name = format!("{}-{}", at.0, at.1);
     let mut found = transactions::describe_producers(cluster, std::slice::from_ref(&at), None).await?;
     let producers = found.remove(&at).unwrap_or(Ok(Vec::new())).map_err(|refusal| refusal.about(&name))?;
@@ -128,12 +131,12 @@ async fn in_partition(cluster: &Cluster, at: (String, i32), start: i64, yes: boo
         let message = Some(format!("no open transaction starts at offset {start}"));
         return Err(ClientError::refused(name, ErrorCode::InvalidTxnState, message).into());
     };
-    let of = format!("the transaction of producer {} starting at offset {start} in {name}", p.producer_id);
+    let description = format!("the transaction of producer {} starting at offset {start} in {name}", p.producer_id);
     // An abort needs only the partition leader, so it must still work while a coordinator is down.
     let owner = transactions::owner(cluster, &at, &p).await.ok();
     let consequences = partition_consequences(owner.as_ref(), &at);
     if !yes {
-        return Ok(Outcome { summary: format!("would abort {of}"), consequences });
+        return Ok(Outcome { summary: format!("would abort {description}"), consequences });
     }
     let spec = AbortSpec {
         topic: at.0,
@@ -143,7 +146,7 @@ async fn in_partition(cluster: &Cluster, at: (String, i32), start: i64, yes: boo
         coordinator_epoch: p.coordinator_epoch.max(0),
     };
     transactions::abort(cluster, &spec).await?;
-    Ok(Outcome { summary: format!("aborted {of}"), consequences })
+    Ok(Outcome { summary: format!("aborted {description}"), consequences })
 }
 
 /// Describes the consequences for the producer of terminating its transaction by transactional ID.
@@ -153,10 +156,10 @@ fn consequences(t: &Described, now_ms: i64) -> Vec<String> {
         "Ongoing" => {
             let age = display::or_empty(t.started_ms, |started| display::millis((now_ms - started).max(0)));
             let timeout = display::millis(i64::from(t.timeout_ms));
-            let named = t.partitions.iter().take(NAMED).map(|(topic, partition)| format!("{topic}-{partition}"));
+            let named = t.partitions.iter().take(MAX_LISTED).map(|(topic, partition)| format!("{topic}-{partition}"));
             let mut partitions = named.collect::<Vec<_>>().join(", ");
-            if t.partitions.len() > NAMED {
-                partitions.push_str(&format!(" and {} more", t.partitions.len() - NAMED));
+            if t.partitions.len() > MAX_LISTED {
+                partitions.push_str(&format!(" and {} more", t.partitions.len() - MAX_LISTED));
             }
             lines
                 .push(format!("The coordinator tracks this transaction: open for {age}, with a timeout of {timeout}."));

@@ -36,22 +36,22 @@ impl Args {
 
     fn report(self) -> Result<Exit, CliError> {
         let (topics, broker) = (self.topics, self.broker);
-        let oldest = i64::try_from(self.older_than.as_millis()).unwrap_or(i64::MAX);
+        let max_age_ms = i64::try_from(self.older_than.as_millis()).unwrap_or(i64::MAX);
         let now = TimestampMs::now().0;
         let (searched, found) = self.connect.run(|cluster| async move {
             let partitions = transactions::partitions_to_search(&cluster, &topics, broker).await?;
-            let found = transactions::find_hanging(&cluster, &partitions, broker, oldest, now).await?;
+            let found = transactions::find_hanging(&cluster, &partitions, broker, max_age_ms, now).await?;
             Ok::<_, logbus_ops::OpsError>((partitions.len(), found))
         })?;
         let Search { found, untold } = found;
-        let silent = untold.first().map(|((topic, partition), refusal)| {
-            let (searched, silent) = (plural(searched - untold.len(), "partition"), untold.len());
-            let what = format!("searched {searched}, but could not search {silent}, including {topic}-{partition}");
-            CliError::from(refusal.clone().about(what)).with_exit(Exit::Partly)
+        let failed = untold.first().map(|((topic, partition), refusal)| {
+            let (searched, failed) = (plural(searched - untold.len(), "partition"), untold.len());
+            let context = format!("searched {searched}, but could not search {failed}, including {topic}-{partition}");
+            CliError::from(refusal.clone().about(context)).with_exit(Exit::Partly)
         });
         if self.output.is_table() && found.is_empty() {
-            if let Some(silent) = silent {
-                return Err(silent);
+            if let Some(failed) = failed {
+                return Err(failed);
             }
             say(&format!("No hanging transactions found in {}.\n", plural(searched, "partition")))?;
             return Ok(Exit::Done);
@@ -63,7 +63,7 @@ impl Args {
             let abort = SuggestedCommand::new("transactions abort").arg(format!("{}:{}", h.topic, h.partition));
             say(&format!("next: {}\n", abort.option("--start-offset", start)))?;
         }
-        silent.map_or(Ok(Exit::Done), Err)
+        failed.map_or(Ok(Exit::Done), Err)
     }
 }
 

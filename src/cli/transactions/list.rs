@@ -8,7 +8,7 @@ use crate::error::{CliError, Exit};
 use crate::output::Listing;
 use crate::table::Table;
 use logbus_model::SortRows as _;
-use logbus_ops::transactions::{self, ListFilter, Told};
+use logbus_ops::transactions::{self, ListFilter, TransactionList};
 
 /// List transactional IDs and their states
 #[derive(Debug, clap::Args)]
@@ -40,7 +40,7 @@ impl Args {
             pattern: self.pattern,
             ..ListFilter::default()
         };
-        let Told { mut listed, silent } =
+        let TransactionList { mut listed, silent } =
             self.connect.run(|cluster| async move { transactions::list(&cluster, &filter).await })?;
         listed.sort_rows_by(|a, b| a.transactional_id.cmp(&b.transactional_id));
         let names = || listed.iter().map(|t| t.transactional_id.clone()).collect();

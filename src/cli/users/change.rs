@@ -67,13 +67,15 @@ impl SetArgs {
         if self.dry_run {
             let known = credentials(&self.connect, user)?.into_iter().find(|known| known.mechanism == name);
             let now = known.map_or("the user does not have one yet", |_| "the current password would stop working");
-            actions.did(user, &format!("would set the {name} credential of user {user}; {now}"))?;
+            actions.succeeded(user, &format!("would set the {name} credential of user {user}; {now}"))?;
             return actions.finish("leave out --dry-run to set it");
         }
         let change = Change::Set { mechanism, iterations: self.iterations, password: password.into_bytes() };
         let wanted = user.clone();
-        self.connect.run(|cluster| async move { scram::alter(&cluster, &wanted, &[change]).await }).map_err(helped)?;
-        actions.did(user, &format!("set the {name} credential of user {user}"))?;
+        self.connect
+            .run(|cluster| async move { scram::alter(&cluster, &wanted, &[change]).await })
+            .map_err(with_default_hint)?;
+        actions.succeeded(user, &format!("set the {name} credential of user {user}"))?;
         actions.finish("")
     }
 
@@ -109,19 +111,21 @@ impl DeleteArgs {
         if self.dry_run {
             let known = credentials(&self.connect, user)?;
             if !known.iter().any(|credential| credential.mechanism == name) {
-                return Err(helped(CliError::failed(format!("user {user} has no {name} credential"))));
+                return Err(with_default_hint(CliError::failed(format!("user {user} has no {name} credential"))));
             }
             let left = if known.len() == 1 {
                 "the user could no longer authenticate with SCRAM"
             } else {
                 "the user keeps the other credential"
             };
-            actions.did(user, &format!("would delete the {name} credential of user {user}; {left}"))?;
+            actions.succeeded(user, &format!("would delete the {name} credential of user {user}; {left}"))?;
             return actions.finish("leave out --dry-run to delete it");
         }
         let (wanted, change) = (user.clone(), Change::Delete(mechanism));
-        self.connect.run(|cluster| async move { scram::alter(&cluster, &wanted, &[change]).await }).map_err(helped)?;
-        actions.did(user, &format!("deleted the {name} credential of user {user}"))?;
+        self.connect
+            .run(|cluster| async move { scram::alter(&cluster, &wanted, &[change]).await })
+            .map_err(with_default_hint)?;
+        actions.succeeded(user, &format!("deleted the {name} credential of user {user}"))?;
         actions.finish("")
     }
 }
@@ -131,9 +135,9 @@ fn credentials(connect: &Connect, user: &str) -> Result<Vec<Credential>, CliErro
     let wanted = [user.to_owned()];
     let users = connect.run(|cluster| async move { scram::describe(&cluster, &wanted).await })?;
     let known = users.into_iter().find(|known| known.name == user).map(|known| known.credentials);
-    known.unwrap_or(Ok(Vec::new())).map_err(|refusal| helped(refusal.about(user).into()))
+    known.unwrap_or(Ok(Vec::new())).map_err(|refusal| with_default_hint(refusal.about(user).into()))
 }
 
-fn helped(error: CliError) -> CliError {
+fn with_default_hint(error: CliError) -> CliError {
     if error.has_hint() { error } else { error.with_hint("run `logbus users list` to see users and their mechanisms") }
 }

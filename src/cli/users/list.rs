@@ -31,11 +31,12 @@ impl Args {
     }
 
     fn report(self) -> Result<Exit, CliError> {
-        let asked = self.users.clone();
+        let requested = self.users.clone();
         let users = self.connect.run(|cluster| async move { scram::describe(&cluster, &self.users).await })?;
-        let mut missing: Vec<&String> = asked.iter().filter(|name| users.iter().all(|u| u.name != **name)).collect();
+        let mut missing: Vec<&String> =
+            requested.iter().filter(|name| users.iter().all(|u| u.name != **name)).collect();
         missing.dedup();
-        let mut refused = missing.len();
+        let mut failed = missing.len();
         for name in missing {
             CliError::failed(format!("user {name} has no SCRAM credentials"))
                 .with_hint("run `logbus users list` to see all users")
@@ -46,13 +47,13 @@ impl Args {
             match user.credentials {
                 Ok(credentials) => rows.push(Row { user: user.name, credentials }),
                 Err(refusal) => {
-                    refused += 1;
+                    failed += 1;
                     CliError::failed(format!("{}: {}", user.name, refusal.text())).print();
                 }
             }
         }
         rows.sort_rows_by(|a, b| a.user.cmp(&b.user));
-        if rows.is_empty() && refused == 0 && self.output.is_table() {
+        if rows.is_empty() && failed == 0 && self.output.is_table() {
             note!("no users found; add one with `logbus users set-scram NAME`");
             return Ok(Exit::Done);
         }
@@ -60,7 +61,7 @@ impl Args {
             let names = || rows.iter().map(|row| row.user.clone()).collect();
             self.output.show("users", &rows, names, |_, _| table(&rows))?;
         }
-        Ok(match (refused, rows.len()) {
+        Ok(match (failed, rows.len()) {
             (0, _) => Exit::Done,
             (_, 0) => Exit::Failed,
             _ => Exit::Partly,

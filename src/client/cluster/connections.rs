@@ -5,10 +5,10 @@ use std::time::{Duration, Instant};
 
 use tokio::task::JoinSet;
 
-use super::{Cluster, GROUP, TRANSACTION, Target, View};
+use super::{Cluster, GROUP, MetadataCache, TRANSACTION, Target};
 use crate::metadata::{Broker, Topics};
-use crate::silence::{ALONE, PATIENCE};
-use crate::{ClientConfig, ClientError, Connection, Result, Work};
+use crate::unresponsive::{DEFAULT_RESPONSE_TIMEOUT, NO_FALLBACK_FACTOR};
+use crate::{BoxFuture, ClientConfig, ClientError, Connection, Result};
 use logbus_model::ErrorCode;
 
 impl Cluster {
@@ -16,11 +16,11 @@ impl Cluster {
     ///
     /// # Errors
     /// [`ClientError`] if the broker cannot be found or reached.
-    pub fn connection<'a>(&'a self, target: Target<'a>) -> Work<'a, Result<Connection>> {
-        Box::pin(self.reach(target))
+    pub fn connection<'a>(&'a self, target: Target<'a>) -> BoxFuture<'a, Result<Connection>> {
+        Box::pin(self.connect_to(target))
     }
 
-    async fn reach(&self, target: Target<'_>) -> Result<Connection> {
+    async fn connect_to(&self, target: Target<'_>) -> Result<Connection> {
         match target {
             Target::Any => self.any().await,
             Target::Controller => self.controller().await,
@@ -38,14 +38,15 @@ impl Cluster {
 }
 
 impl Cluster {
-    pub(super) async fn aside(&self, target: Target<'_>) -> Result<Connection> {
+    pub(super) async fn dedicated_connection(&self, target: Target<'_>) -> Result<Connection> {
         let address = self.connection(target).await?.address().to_owned();
-        let known = self.inner.asides.lock().get(&address).filter(|c| !c.is_closed() && !c.is_held_up()).cloned();
+        let known =
+            self.inner.dedicated.lock().get(&address).filter(|c| !c.is_closed() && !c.has_abandoned_request()).cloned();
         if let Some(connection) = known {
             return Ok(connection);
         }
         let connection = Connection::open(&address, &self.inner.config).await?;
-        self.inner.asides.lock().insert(address, connection.clone());
+        self.inner.dedicated.lock().insert(address, connection.clone());
         Ok(connection)
     }
 }
@@ -56,13 +57,14 @@ impl Cluster {
     pub(super) async fn controller(&self) -> Result<Connection> {
         let entry = self.any().await?;
         let controller = {
-            let view = self.inner.view.lock();
+            let view = self.inner.cache.lock();
             if view.controller < 0 && view.brokers.is_empty() {
                 return Ok(entry);
             }
             view.controller
         };
-        let controller = if controller < 0 { self.look(&entry, Topics::None).await?.controller } else { controller };
+        let controller =
+            if controller < 0 { self.fetch_metadata_from(&entry, Topics::None).await?.controller } else { controller };
         if controller < 0 {
             return Ok(entry);
         }
@@ -74,38 +76,41 @@ impl Cluster {
     }
 
     pub(super) async fn any(&self) -> Result<Connection> {
-        let entry = self.inner.view.lock().entry.clone();
+        let entry = self.inner.cache.lock().preferred_address.clone();
         if let Some(address) = entry
             && let Ok(connection) = self.open(&address).await
         {
             return Ok(connection);
         }
-        let known: Vec<String> = self.inner.view.lock().brokers.values().map(Broker::address).collect();
+        let known: Vec<String> = self.inner.cache.lock().brokers.values().map(Broker::address).collect();
         let mut addresses = self.inner.config.bootstrap.clone();
         addresses.extend(known.into_iter().filter(|known| !self.inner.config.bootstrap.contains(known)));
-        let patience = self.inner.config.patience;
+        let response_timeout = self.inner.config.patience;
         let mut backoff = self.backoff();
         let (address, connection) = loop {
             let found = match addresses.len() {
-                0 | 1 => self.one_of(addresses.clone()).await,
-                _ => self.first_of(addresses.clone(), patience.unwrap_or(PATIENCE)).await,
+                0 | 1 => self.connect_in_order(addresses.clone()).await,
+                _ => {
+                    self.connect_staggered(addresses.clone(), response_timeout.unwrap_or(DEFAULT_RESPONSE_TIMEOUT))
+                        .await
+                }
             };
             match found {
-                Err(ClientError::TimedOut { .. }) if patience.is_none() && backoff.pause().await => {}
+                Err(ClientError::TimedOut { .. }) if response_timeout.is_none() && backoff.pause().await => {}
                 found => break found?,
             }
         };
-        self.inner.view.lock().entry = Some(address);
+        self.inner.cache.lock().preferred_address = Some(address);
         Ok(connection)
     }
 
     /// Tries the addresses in order and returns the first connection that succeeds.
-    async fn one_of(&self, addresses: Vec<String>) -> Result<(String, Connection)> {
+    async fn connect_in_order(&self, addresses: Vec<String>) -> Result<(String, Connection)> {
         let mut failures = Failures::default();
         // Wait longer when there is no other broker to fall back to.
-        let patience = self.inner.config.patience.map(|patience| patience * ALONE);
+        let response_timeout = self.inner.config.patience.map(|response_timeout| response_timeout * NO_FALLBACK_FACTOR);
         for address in addresses {
-            match self.open_within(&address, patience).await {
+            match self.open_within(&address, response_timeout).await {
                 Ok(connection) => return Ok((address, connection)),
                 Err(e) => failures.add(e)?,
             }
@@ -114,20 +119,25 @@ impl Cluster {
     }
 
     /// Returns the first connection that succeeds. Each address gets a head start before the next is tried in parallel.
-    async fn first_of(&self, addresses: Vec<String>, patience: Duration) -> Result<(String, Connection)> {
+    async fn connect_staggered(
+        &self,
+        addresses: Vec<String>,
+        response_timeout: Duration,
+    ) -> Result<(String, Connection)> {
         let mut failures = Failures::default();
         let mut waiting = addresses.into_iter();
-        let mut asked = JoinSet::new();
+        let mut attempts = JoinSet::new();
         loop {
             if let Some(address) = waiting.next() {
                 let cluster = self.clone();
-                asked.spawn(async move {
+                attempts.spawn(async move {
                     let opened = cluster.open(&address).await;
                     (address, opened)
                 });
             }
-            let head_start = if waiting.len() > 0 { patience / ALONE } else { self.inner.config.api_timeout };
-            let done = match tokio::time::timeout(head_start, asked.join_next()).await {
+            let head_start =
+                if waiting.len() > 0 { response_timeout / NO_FALLBACK_FACTOR } else { self.inner.config.api_timeout };
+            let done = match tokio::time::timeout(head_start, attempts.join_next()).await {
                 Err(_) if waiting.len() > 0 => continue,
                 Ok(Some(Ok(done))) => done,
                 _ => return Err(failures.into()),
@@ -136,7 +146,7 @@ impl Cluster {
                 (address, Ok(connection)) => {
                     // Let the other attempts finish. They detect unresponsive brokers, which later requests need to
                     // know.
-                    asked.detach_all();
+                    attempts.detach_all();
                     return Ok((address, connection));
                 }
                 (_, Err(e)) => failures.add(e)?,
@@ -145,11 +155,11 @@ impl Cluster {
     }
 
     pub(super) async fn broker(&self, id: i32) -> Result<Connection> {
-        let known = |view: &View| view.brokers.get(&id).map(Broker::address);
-        let mut address = known(&self.inner.view.lock());
+        let known = |view: &MetadataCache| view.brokers.get(&id).map(Broker::address);
+        let mut address = known(&self.inner.cache.lock());
         if address.is_none() {
-            self.look(&self.any().await?, Topics::None).await?;
-            address = known(&self.inner.view.lock());
+            self.fetch_metadata_from(&self.any().await?, Topics::None).await?;
+            address = known(&self.inner.cache.lock());
         }
         let address = address.ok_or_else(|| {
             let message = Some(format!("broker {id} is not registered or is fenced"));
@@ -166,25 +176,27 @@ impl Cluster {
         self.open_within(address, self.inner.config.patience).await
     }
 
-    async fn open_within(&self, address: &str, patience: Option<Duration>) -> Result<Connection> {
+    async fn open_within(&self, address: &str, response_timeout: Option<Duration>) -> Result<Connection> {
         let slot = Arc::clone(self.inner.slots.lock().entry(address.to_owned()).or_default());
         let mut slot = slot.lock().await;
-        if let Some(connection) = slot.as_ref().filter(|c| !c.is_closed() && (patience.is_none() || !c.is_held_up())) {
+        if let Some(connection) =
+            slot.as_ref().filter(|c| !c.is_closed() && (response_timeout.is_none() || !c.has_abandoned_request()))
+        {
             return Ok(connection.clone());
         }
-        let Some(patience) = patience else {
+        let Some(response_timeout) = response_timeout else {
             return Ok(slot.insert(Connection::open(address, &self.inner.config).await?).clone());
         };
-        if let Some(since) = slot.take().and_then(|connection| connection.silent_since()) {
-            self.inner.silent.remember(address, since);
+        if let Some(since) = slot.take().and_then(|connection| connection.unresponsive_since()) {
+            self.inner.unresponsive.mark_unresponsive(address, since);
         }
-        if let Some(silent) = self.inner.silent.reason(address) {
+        if let Some(silent) = self.inner.unresponsive.recent_error(address) {
             return Err(silent);
         }
-        let begun = Instant::now();
-        let config = ClientConfig { patience: Some(patience), ..self.inner.config.clone() };
+        let started = Instant::now();
+        let config = ClientConfig { patience: Some(response_timeout), ..self.inner.config.clone() };
         let opened = Connection::open(address, &config).await;
-        self.inner.silent.note(address, begun, patience.min(config.connect_timeout), &opened);
+        self.inner.unresponsive.record_attempt(address, started, response_timeout.min(config.connect_timeout), &opened);
         Ok(slot.insert(opened?).clone())
     }
 }
@@ -193,7 +205,7 @@ impl Cluster {
 #[derive(Default)]
 struct Failures {
     tried: Vec<(String, String)>,
-    silent: Option<ClientError>,
+    unresponsive: Option<ClientError>,
 }
 
 impl Failures {
@@ -202,7 +214,7 @@ impl Failures {
         match error {
             ClientError::Unreachable { tried } => self.tried.extend(tried),
             // The broker accepts connections but does not respond, or it disconnects. Another broker may be healthy.
-            e if e.is_unreachable() => self.silent = Some(e),
+            e if e.is_unreachable() => self.unresponsive = Some(e),
             e => return Err(e),
         }
         Ok(())
@@ -211,6 +223,6 @@ impl Failures {
 
 impl From<Failures> for ClientError {
     fn from(failures: Failures) -> ClientError {
-        failures.silent.unwrap_or(ClientError::Unreachable { tried: failures.tried })
+        failures.unresponsive.unwrap_or(ClientError::Unreachable { tried: failures.tried })
     }
 }

@@ -10,7 +10,7 @@ use super::{Frame, ReaderTask, Shared};
 use crate::security::is_tls_record;
 
 /// Starts the two tasks of a connection.
-pub(super) fn run<R, W>(
+pub(super) fn spawn_tasks<R, W>(
     read: R,
     write: W,
     outgoing: mpsc::UnboundedReceiver<Frame>,
@@ -53,7 +53,7 @@ async fn read_frames(mut socket: impl AsyncRead + Unpin, shared: Arc<Shared>, ma
                 // The caller may have given up. The other responses stay in order.
                 let _ = pending.reply.send(frame);
             }
-            Err(e) => return shared.close_for(&e),
+            Err(e) => return shared.close_with_error(&e),
         }
     }
 }
@@ -61,7 +61,7 @@ async fn read_frames(mut socket: impl AsyncRead + Unpin, shared: Arc<Shared>, ma
 /// The error for a response that starts like a TLS record.
 #[derive(Debug, thiserror::Error)]
 #[error("the listener responded with TLS")]
-pub(super) struct IsTls;
+pub(super) struct UnexpectedTls;
 
 async fn read_frame(socket: &mut (impl AsyncRead + Unpin), max_frame: usize) -> std::io::Result<Bytes> {
     let mut start = [0; 4];
@@ -69,7 +69,7 @@ async fn read_frame(socket: &mut (impl AsyncRead + Unpin), max_frame: usize) -> 
     let len = u32::from_be_bytes(start) as usize;
     if len > max_frame {
         if is_tls_record(start) {
-            return Err(std::io::Error::new(std::io::ErrorKind::InvalidData, IsTls));
+            return Err(std::io::Error::new(std::io::ErrorKind::InvalidData, UnexpectedTls));
         }
         let text = match &start {
             b"HTTP" => "the server responded with HTTP: not a Kafka listener?".to_owned(),

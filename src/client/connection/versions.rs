@@ -17,22 +17,22 @@ pub struct BrokerVersions {
 }
 
 impl BrokerVersions {
-    pub(super) fn of(response: ApiVersionsResponse) -> BrokerVersions {
+    pub(super) fn from_response(response: ApiVersionsResponse) -> BrokerVersions {
         let ranges = response.api_keys.iter().map(|a| (a.api_key, a.min_version..=a.max_version)).collect();
         BrokerVersions { ranges, response }
     }
 
     /// Returns the latest version of `R` that both sides support, up to `cap`.
     pub fn pick<R: Request>(&self, cap: i16) -> Option<i16> {
-        let theirs = self.ranges.get(&R::KEY.code())?;
-        let version = (*theirs.end()).min(*R::VERSIONS.end()).min(cap);
-        (version >= *theirs.start() && version >= *R::VERSIONS.start()).then_some(version)
+        let broker_range = self.ranges.get(&R::KEY.code())?;
+        let version = (*broker_range.end()).min(*R::VERSIONS.end()).min(cap);
+        (version >= *broker_range.start() && version >= *R::VERSIONS.start()).then_some(version)
     }
 }
 
 /// Returns the latest version that still identifies topics by name. This client does not track topic ids, which change
 /// when a topic is deleted and recreated.
-pub(super) fn newest_by_name(key: ApiKey) -> i16 {
+pub(super) fn max_version_with_topic_names(key: ApiKey) -> i16 {
     match key {
         ApiKey::Produce | ApiKey::Fetch => 12,
         ApiKey::OffsetCommit | ApiKey::OffsetFetch => 9,

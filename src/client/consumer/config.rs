@@ -155,9 +155,9 @@ impl ConsumerConfig {
             GroupProtocol::Classic => (CONSUMER_ONLY, "CLASSIC"),
             GroupProtocol::Consumer => (CLASSIC_ONLY, "CONSUMER"),
         };
-        let strange: Vec<&str> = others.iter().copied().filter(|key| set(key).is_some()).collect();
-        if !strange.is_empty() {
-            let text = format!("{} cannot be set when group.protocol={name}", strange.join(", "));
+        let unsupported: Vec<&str> = others.iter().copied().filter(|key| set(key).is_some()).collect();
+        if !unsupported.is_empty() {
+            let text = format!("{} cannot be set when group.protocol={name}", unsupported.join(", "));
             return Err(ClientError::Config(text));
         }
         Ok(config)

@@ -6,7 +6,7 @@ use std::time::Instant;
 use super::{Consumer, Fetched, PartitionRecords};
 use crate::offsets::At;
 use crate::records::AbortedTransactions;
-use crate::routing::is_leadership;
+use crate::routing::is_leader_error;
 use crate::{ClientError, Isolation, Result, Target};
 use logbus_model::ErrorCode;
 use logbus_wire::batch::batches;
@@ -47,11 +47,11 @@ impl Consumer {
             let wait = self.config.max_wait + self.cluster.config().request_timeout;
             let cluster = self.cluster.clone();
             self.fetches.spawn(async move {
-                let answer = match cluster.connection(Target::Broker(leader)).await {
+                let result = match cluster.connection(Target::Broker(leader)).await {
                     Ok(connection) => connection.send_within(&request, wait).await,
                     Err(e) => Err(e),
                 };
-                (leader, wanted, answer)
+                (leader, wanted, result)
             });
         }
         Ok(())
@@ -78,14 +78,17 @@ impl Consumer {
         }
     }
 
-    pub(super) async fn take_answer(&mut self, (leader, wanted, answer): Fetched) -> Result<Vec<PartitionRecords>> {
+    pub(super) async fn handle_fetch_response(
+        &mut self,
+        (leader, wanted, result): Fetched,
+    ) -> Result<Vec<PartitionRecords>> {
         self.busy.remove(&leader);
         for at in wanted.keys() {
             if let Some(position) = self.positions.get_mut(at) {
                 position.busy = false;
             }
         }
-        let response = match answer {
+        let response = match result {
             Ok(response) if response.error_code == 0 => response,
             Ok(response) => {
                 let code = ErrorCode::from_code(response.error_code);
@@ -99,7 +102,7 @@ impl Consumer {
             Err(e) => return Err(e),
         };
         let mut records = Vec::new();
-        let (mut lost, mut failed) = (Vec::new(), None);
+        let (mut out_of_range, mut failed) = (Vec::new(), None);
         for topic in response.responses {
             for p in topic.partitions {
                 let at = (topic.topic.clone(), p.partition_index);
@@ -107,10 +110,10 @@ impl Consumer {
                 match ErrorCode::from_code(p.error_code) {
                     ErrorCode::None => {}
                     ErrorCode::OffsetOutOfRange => {
-                        lost.push(at);
+                        out_of_range.push(at);
                         continue;
                     }
-                    code if is_leadership(code) => {
+                    code if is_leader_error(code) => {
                         self.stale = true;
                         self.pause_until = Some(Instant::now() + self.cluster.config().retry_backoff);
                         continue;
@@ -139,8 +142,8 @@ impl Consumer {
                 });
             }
         }
-        if !lost.is_empty()
-            && let Err(error) = self.reset(&lost).await
+        if !out_of_range.is_empty()
+            && let Err(error) = self.reset(&out_of_range).await
         {
             failed = Some(error);
         }

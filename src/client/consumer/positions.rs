@@ -5,11 +5,11 @@ use std::time::Instant;
 
 use super::{Consumer, StartAt};
 use crate::offsets::At;
-use crate::routing::is_leadership;
+use crate::routing::is_leader_error;
 use crate::{ClientError, FoundOffset, OffsetAt, Result, committed};
 use logbus_model::ErrorCode;
 
-type Found = BTreeMap<At, Result<FoundOffset, ErrorCode>>;
+type FoundOffsets = BTreeMap<At, Result<FoundOffset, ErrorCode>>;
 
 /// The consumer's position in a partition.
 #[derive(Debug)]
@@ -45,18 +45,18 @@ impl Consumer {
         }
         let position = |(at, offset): (At, Result<i64, ErrorCode>)| match offset {
             Ok(offset) => Ok((at, Position::at(offset))),
-            Err(code) => Err(no_start(&at, code)),
+            Err(code) => Err(start_offset_error(&at, code)),
         };
-        self.offsets_of(wanted).await?.into_iter().map(position).collect()
+        self.resolve_offsets(wanted).await?.into_iter().map(position).collect()
     }
 
     /// Initializes the positions of newly assigned partitions from their committed offsets, or by `auto.offset.reset`.
-    pub(super) async fn begin(&mut self, group: &str, share: &[At]) -> Result<()> {
-        if share.is_empty() {
+    pub(super) async fn init_positions(&mut self, group: &str, assignment: &[At]) -> Result<()> {
+        if assignment.is_empty() {
             return Ok(());
         }
-        let committed = committed::fetch(&self.cluster, group, Some(share)).await?;
-        for at in share {
+        let committed = committed::fetch(&self.cluster, group, Some(assignment)).await?;
+        for at in assignment {
             let position = match committed.get(at) {
                 Some(Ok(found)) if found.offset >= 0 => Position::at(found.offset),
                 Some(Err(code)) => {
@@ -70,88 +70,90 @@ impl Consumer {
             };
             self.positions.insert(at.clone(), position);
         }
-        self.next_look = None;
-        self.find_starts().await
+        self.next_offset_lookup = None;
+        self.resolve_start_offsets().await
     }
 
     /// Resets out-of-range positions according to `auto.offset.reset`.
-    pub(super) async fn reset(&mut self, lost: &[At]) -> Result<()> {
-        for at in lost {
+    pub(super) async fn reset(&mut self, out_of_range: &[At]) -> Result<()> {
+        for at in out_of_range {
             let Some(position) = self.positions.get_mut(at) else { continue };
             position.start = Some(self.config.reset.ok_or_else(|| {
                 let text = format!("offset {} is out of range, and no offset reset policy is set", position.fetch);
                 ClientError::refused(format!("{}-{}", at.0, at.1), ErrorCode::OffsetOutOfRange, Some(text))
             })?);
         }
-        self.next_look = None;
-        self.find_starts().await
+        self.next_offset_lookup = None;
+        self.resolve_start_offsets().await
     }
 
     /// Looks up the start offsets that are still unknown. A partition without a leader is retried later and does not
     /// block the others.
-    pub(super) async fn find_starts(&mut self) -> Result<()> {
+    pub(super) async fn resolve_start_offsets(&mut self) -> Result<()> {
         let unknown = self.positions.iter().filter_map(|(at, position)| Some((at.clone(), position.start?)));
         let unknown: Vec<(At, StartAt)> = unknown.collect();
         if unknown.is_empty() {
-            self.next_look = None;
+            self.next_offset_lookup = None;
         }
-        if unknown.is_empty() || self.next_look.is_some_and(|at| at > Instant::now()) {
+        if unknown.is_empty() || self.next_offset_lookup.is_some_and(|at| at > Instant::now()) {
             return Ok(());
         }
-        let is_led = |((topic, partition), _): &(At, StartAt)| self.cluster.leader(topic, *partition).is_some();
-        let topics: BTreeSet<String> = unknown.iter().filter(|at| !is_led(at)).map(|((t, _), _)| t.clone()).collect();
+        let has_leader = |((topic, partition), _): &(At, StartAt)| self.cluster.leader(topic, *partition).is_some();
+        let topics: BTreeSet<String> =
+            unknown.iter().filter(|at| !has_leader(at)).map(|((t, _), _)| t.clone()).collect();
         self.cluster.refresh_leaders(&topics.into_iter().collect::<Vec<_>>()).await?;
-        let led = unknown.into_iter().filter(is_led).collect();
-        for (at, offset) in self.offsets_of(led).await? {
+        let with_leader = unknown.into_iter().filter(has_leader).collect();
+        for (at, offset) in self.resolve_offsets(with_leader).await? {
             match offset {
                 Ok(offset) => drop(self.positions.insert(at, Position::at(offset))),
-                Err(code) if is_leadership(code) => {}
-                Err(code) => return Err(no_start(&at, code)),
+                Err(code) if is_leader_error(code) => {}
+                Err(code) => return Err(start_offset_error(&at, code)),
             }
         }
-        let is_open = self.positions.values().any(|position| position.start.is_some());
-        self.next_look = is_open.then(|| Instant::now() + self.cluster.config().retry_backoff);
+        let has_unresolved = self.positions.values().any(|position| position.start.is_some());
+        self.next_offset_lookup = has_unresolved.then(|| Instant::now() + self.cluster.config().retry_backoff);
         Ok(())
     }
 
     /// Resolves each start position to an offset, or to the leader's error code.
-    async fn offsets_of(&self, wanted: Vec<(At, StartAt)>) -> Result<BTreeMap<At, Result<i64, ErrorCode>>> {
+    async fn resolve_offsets(&self, wanted: Vec<(At, StartAt)>) -> Result<BTreeMap<At, Result<i64, ErrorCode>>> {
         let spec = |start: StartAt| match start {
             StartAt::Earliest => Some(OffsetAt::Earliest),
             StartAt::Latest | StartAt::BeforeEnd(_) => Some(OffsetAt::Latest),
             StartAt::Time(at) => Some(OffsetAt::Time(at)),
             StartAt::Offset(_) => None,
         };
-        let asked = wanted.iter().filter_map(|(at, start)| Some((at.clone(), spec(*start)?))).collect();
-        let found = self.ask(asked).await?;
+        let specs = wanted.iter().filter_map(|(at, start)| Some((at.clone(), spec(*start)?))).collect();
+        let found = self.list_offsets(specs).await?;
         let need_more = |(at, start): &(At, StartAt)| match (start, found.get(at)) {
             (StartAt::BeforeEnd(_), _) => Some((at.clone(), OffsetAt::Earliest)),
             (StartAt::Time(_), Some(Ok(found))) if found.offset < 0 => Some((at.clone(), OffsetAt::Latest)),
             _ => None,
         };
-        let bounds = self.ask(wanted.iter().filter_map(need_more).collect()).await?;
+        let bounds = self.list_offsets(wanted.iter().filter_map(need_more).collect()).await?;
         let offset = |(at, start): (At, StartAt)| {
-            let told = |answers: &Found| answers.get(&at).map_or(Ok(-1), |found| found.map(|found| found.offset));
+            let offset_in =
+                |answers: &FoundOffsets| answers.get(&at).map_or(Ok(-1), |found| found.map(|found| found.offset));
             let offset = match start {
                 StartAt::Offset(offset) => Ok(offset),
-                StartAt::BeforeEnd(n) => told(&found).and_then(|end| Ok((end - n).max(told(&bounds)?))),
-                StartAt::Time(_) if told(&found).is_ok_and(|offset| offset < 0) => told(&bounds),
-                _ => told(&found),
+                StartAt::BeforeEnd(n) => offset_in(&found).and_then(|end| Ok((end - n).max(offset_in(&bounds)?))),
+                StartAt::Time(_) if offset_in(&found).is_ok_and(|offset| offset < 0) => offset_in(&bounds),
+                _ => offset_in(&found),
             };
             (at, offset)
         };
         Ok(wanted.into_iter().map(offset).collect())
     }
 
-    async fn ask(&self, asked: Vec<(At, OffsetAt)>) -> Result<Found> {
-        if asked.is_empty() {
-            return Ok(Found::new());
+    async fn list_offsets(&self, specs: Vec<(At, OffsetAt)>) -> Result<FoundOffsets> {
+        if specs.is_empty() {
+            return Ok(FoundOffsets::new());
         }
-        self.cluster.list_offsets(asked, self.config.isolation).await
+        self.cluster.list_offsets(specs, self.config.isolation).await
     }
 }
 
-fn no_start((topic, partition): &At, code: ErrorCode) -> ClientError {
+fn start_offset_error((topic, partition): &At, code: ErrorCode) -> ClientError {
     ClientError::refused(format!("cannot find the start offset of {topic}-{partition}"), code, None)
 }
 
@@ -183,23 +185,23 @@ mod tests {
     async fn a_leaderless_partition_does_not_block_the_others() {
         let leader = Arc::new(AtomicI32::new(-1));
         let told = Arc::clone(&leader);
-        let cluster = scripted::cluster(move |asked| match asked.key {
+        let cluster = scripted::cluster(move |specs| match specs.key {
             ApiKey::Metadata => {
-                asked.metadata(&[scripted::topic("t", &[scripted::NODE, told.load(Ordering::Relaxed)])])
+                specs.metadata(&[scripted::topic("t", &[scripted::NODE, told.load(Ordering::Relaxed)])])
             }
-            ApiKey::OffsetFetch => asked.answer(&OffsetFetchResponse::default()),
-            ApiKey::ListOffsets => asked.answer(&starts(asked.read())),
+            ApiKey::OffsetFetch => specs.answer(&OffsetFetchResponse::default()),
+            ApiKey::ListOffsets => specs.answer(&starts(specs.read())),
             _ => None,
         });
         let mut consumer = Consumer::empty(cluster.await, ConsumerConfig::default());
-        consumer.begin("g", &[("t".into(), 0), ("t".into(), 1)]).await.unwrap();
+        consumer.init_positions("g", &[("t".into(), 0), ("t".into(), 1)]).await.unwrap();
         let offsets = |consumer: &Consumer| consumer.positions().map(|(_, offset)| offset).collect::<Vec<_>>();
         assert_eq!(offsets(&consumer), [7, -1]);
 
         leader.store(scripted::NODE, Ordering::Relaxed);
-        consumer.next_look = None;
-        consumer.find_starts().await.unwrap();
+        consumer.next_offset_lookup = None;
+        consumer.resolve_start_offsets().await.unwrap();
         assert_eq!(offsets(&consumer), [7, 7]);
-        assert!(consumer.next_look.is_none(), "no offsets are left to look up");
+        assert!(consumer.next_offset_lookup.is_none(), "no offsets are left to look up");
     }
 }

@@ -14,11 +14,11 @@ use logbus_wire::messages::consumer_group_heartbeat::{
 };
 
 /// The member epoch for joining the group.
-const JOIN: i32 = 0;
+const JOIN_EPOCH: i32 = 0;
 /// The member epoch for leaving the group.
-const LEAVE: i32 = -1;
+const LEAVE_EPOCH: i32 = -1;
 /// The member epoch with which a static member leaves temporarily.
-const PAUSE: i32 = -2;
+const STATIC_LEAVE_EPOCH: i32 = -2;
 
 #[derive(Debug)]
 pub(super) struct ConsumerMember {
@@ -38,14 +38,14 @@ pub(super) struct ConsumerMember {
     assigned: BTreeSet<(Uuid, i32)>,
     /// The partitions being consumed. The coordinator reassigns a partition only after this member acknowledges its
     /// revocation.
-    held: BTreeSet<At>,
+    owned: BTreeSet<At>,
     names: BTreeMap<Uuid, String>,
     /// Whether `owned` matches `assigned`, for the topics whose names are known.
-    is_settled: bool,
+    is_reconciled: bool,
     /// Whether `owned` still has to be acknowledged to the coordinator.
-    must_tell: bool,
+    must_acknowledge: bool,
     /// Whether the last heartbeat got a response, so that the coordinator is known to have received it.
-    is_heard: bool,
+    last_heartbeat_succeeded: bool,
     /// The time at which the current join or assignment change started.
     since: Option<Instant>,
 }
@@ -53,9 +53,9 @@ pub(super) struct ConsumerMember {
 /// The next step in reconciling the owned partitions with the assignment.
 pub(super) enum Change {
     /// Partitions to revoke. This happens before any are added.
-    Gone(Vec<At>),
+    Revoke(Vec<At>),
     /// Partitions to add, possibly none.
-    Come(Vec<At>),
+    Assign(Vec<At>),
 }
 
 impl ConsumerMember {
@@ -71,18 +71,18 @@ impl ConsumerMember {
             cluster,
             group,
             id: Uuid::random().to_string(),
-            epoch: JOIN,
+            epoch: JOIN_EPOCH,
             instance_id,
             topics,
             assignor,
             rebalance,
             next_heartbeat: Instant::now(),
             assigned: BTreeSet::new(),
-            held: BTreeSet::new(),
+            owned: BTreeSet::new(),
             names: BTreeMap::new(),
-            is_settled: true,
-            must_tell: false,
-            is_heard: false,
+            is_reconciled: true,
+            must_acknowledge: false,
+            last_heartbeat_succeeded: false,
             since: None,
         }
     }
@@ -99,31 +99,31 @@ impl ConsumerMember {
     }
 
     /// Returns a full heartbeat. The coordinator responds to it with the assignment even if that has not changed.
-    fn everything(&self) -> ConsumerGroupHeartbeatRequest {
+    fn full_heartbeat(&self) -> ConsumerGroupHeartbeatRequest {
         ConsumerGroupHeartbeatRequest {
             rebalance_timeout_ms: i32::try_from(self.rebalance.as_millis()).unwrap_or(i32::MAX),
             subscribed_topic_names: Some(self.topics.clone()),
             server_assignor: self.assignor.clone(),
-            topic_partitions: Some(self.owned()),
+            topic_partitions: Some(self.owned_by_topic_id()),
             ..self.request(self.epoch)
         }
     }
 
     /// Returns a heartbeat with only the fields that the coordinator does not know yet.
-    fn news(&self) -> ConsumerGroupHeartbeatRequest {
-        if self.epoch == JOIN || !self.is_heard {
-            return self.everything();
+    fn incremental_heartbeat(&self) -> ConsumerGroupHeartbeatRequest {
+        if self.epoch == JOIN_EPOCH || !self.last_heartbeat_succeeded {
+            return self.full_heartbeat();
         }
-        let topic_partitions = self.must_tell.then(|| self.owned());
+        let topic_partitions = self.must_acknowledge.then(|| self.owned_by_topic_id());
         ConsumerGroupHeartbeatRequest { topic_partitions, ..self.request(self.epoch) }
     }
 
-    fn owned(&self) -> Vec<ConsumerGroupHeartbeatRequestTopicPartitions> {
+    fn owned_by_topic_id(&self) -> Vec<ConsumerGroupHeartbeatRequestTopicPartitions> {
         // A recreated topic has two ids. The one in the latest assignment wins.
         let given = self.assigned.iter().filter_map(|(id, _)| Some((self.names.get(id)?, *id)));
         let ids: BTreeMap<&String, Uuid> = self.names.iter().map(|(id, name)| (name, *id)).chain(given).collect();
         let mut topics: BTreeMap<Uuid, Vec<i32>> = BTreeMap::new();
-        for (topic, partition) in &self.held {
+        for (topic, partition) in &self.owned {
             if let Some(id) = ids.get(topic) {
                 topics.entry(*id).or_default().push(*partition);
             }
@@ -134,24 +134,24 @@ impl ConsumerMember {
 
     /// Sends a heartbeat with the owned partitions and applies the assignment in the response.
     pub(super) async fn heartbeat(&mut self) -> Result<()> {
-        let (news, everything) = (self.news(), self.everything());
+        let (incremental, full) = (self.incremental_heartbeat(), self.full_heartbeat());
         // A lost response may have carried an assignment, which is resent only after a full heartbeat.
-        self.is_heard = false;
-        if self.epoch == JOIN {
+        self.last_heartbeat_succeeded = false;
+        if self.epoch == JOIN_EPOCH {
             self.since.get_or_insert_with(Instant::now);
         }
-        let answer = self.cluster.request_anew(Target::Group(&self.group), &news, &everything).await?;
-        match ErrorCode::from_code(answer.error_code) {
-            ErrorCode::None => self.take(answer),
+        let response = self.cluster.request_with_retry_body(Target::Group(&self.group), &incremental, &full).await?;
+        match ErrorCode::from_code(response.error_code) {
+            ErrorCode::None => self.handle_response(response),
             // The member was fenced. It revokes all partitions and rejoins.
             ErrorCode::UnknownMemberId | ErrorCode::FencedMemberEpoch => self.fence(),
-            code => return Err(ClientError::refused(format!("group {}", self.group), code, answer.error_message)),
+            code => return Err(ClientError::refused(format!("group {}", self.group), code, response.error_message)),
         }
         // The brokers may not know a newly created topic yet.
         if self.has_unnamed() {
             let known = self.cluster.metadata(Topics::Named(&self.topics)).await?.topics;
             self.names.extend(known.into_iter().map(|(name, topic)| (topic.id, name)));
-            self.is_settled &= self.has_unnamed();
+            self.is_reconciled &= self.has_unnamed();
         }
         Ok(())
     }
@@ -160,19 +160,19 @@ impl ConsumerMember {
         self.assigned.iter().any(|(id, _)| !self.names.contains_key(id))
     }
 
-    fn take(&mut self, answer: ConsumerGroupHeartbeatResponse) {
-        let is_joining = self.epoch == JOIN;
-        self.epoch = answer.member_epoch;
-        self.must_tell = false;
-        self.is_heard = true;
-        let interval = u64::try_from(answer.heartbeat_interval_ms).unwrap_or_default().max(1);
+    fn handle_response(&mut self, response: ConsumerGroupHeartbeatResponse) {
+        let is_joining = self.epoch == JOIN_EPOCH;
+        self.epoch = response.member_epoch;
+        self.must_acknowledge = false;
+        self.last_heartbeat_succeeded = true;
+        let interval = u64::try_from(response.heartbeat_interval_ms).unwrap_or_default().max(1);
         self.next_heartbeat = Instant::now() + Duration::from_millis(interval);
-        if let Some(assignment) = answer.assignment {
+        if let Some(assignment) = response.assignment {
             let topics = assignment.topic_partitions.into_iter();
             let assigned = topics.flat_map(|t| t.partitions.into_iter().map(move |p| (t.topic_id, p))).collect();
             if is_joining || assigned != self.assigned {
                 self.assigned = assigned;
-                self.is_settled = false;
+                self.is_reconciled = false;
                 self.since.get_or_insert_with(Instant::now);
             }
         }
@@ -180,45 +180,45 @@ impl ConsumerMember {
 
     /// Returns whether the member has joined and, as far as it knows, has not been fenced.
     pub(super) const fn has_joined(&self) -> bool {
-        self.epoch != JOIN
+        self.epoch != JOIN_EPOCH
     }
 
     /// Marks the member as fenced. Its partitions may already belong to another member.
     pub(super) fn fence(&mut self) {
-        self.epoch = JOIN;
+        self.epoch = JOIN_EPOCH;
         self.assigned.clear();
-        self.is_settled = self.held.is_empty();
+        self.is_reconciled = self.owned.is_empty();
         self.next_heartbeat = Instant::now();
     }
 
     /// Returns the next reconciliation step to take before the next heartbeat, or `None` if the member is reconciled.
-    pub(super) fn change(&self) -> Option<Change> {
-        if self.is_settled {
+    pub(super) fn next_change(&self) -> Option<Change> {
+        if self.is_reconciled {
             return None;
         }
         let named = self.assigned.iter().filter_map(|(id, partition)| Some((self.names.get(id)?.clone(), *partition)));
         let wanted: BTreeSet<At> = named.collect();
-        let gone: Vec<At> = self.held.difference(&wanted).cloned().collect();
-        if gone.is_empty() {
-            Some(Change::Come(wanted.difference(&self.held).cloned().collect()))
+        let revoked: Vec<At> = self.owned.difference(&wanted).cloned().collect();
+        if revoked.is_empty() {
+            Some(Change::Assign(wanted.difference(&self.owned).cloned().collect()))
         } else {
-            Some(Change::Gone(gone))
+            Some(Change::Revoke(revoked))
         }
     }
 
     /// Records that these partitions were revoked.
-    fn let_go(&mut self, gone: &[At]) {
-        self.held.retain(|at| !gone.contains(at));
+    fn on_revoked(&mut self, revoked: &[At]) {
+        self.owned.retain(|at| !revoked.contains(at));
         // A fenced member can rejoin as soon as it has revoked all partitions.
-        self.is_settled = self.epoch == JOIN && self.held.is_empty();
+        self.is_reconciled = self.epoch == JOIN_EPOCH && self.owned.is_empty();
     }
 
     /// Records that these partitions were added, which completes the reconciliation, and schedules an immediate
     /// acknowledgement. Returns how long the reconciliation took.
-    fn take_up(&mut self, come: &[At]) -> Duration {
-        self.held.extend(come.iter().cloned());
-        self.is_settled = true;
-        self.must_tell = true;
+    fn on_assigned(&mut self, added: &[At]) -> Duration {
+        self.owned.extend(added.iter().cloned());
+        self.is_reconciled = true;
+        self.must_acknowledge = true;
         self.next_heartbeat = Instant::now();
         self.since.take().map_or(Duration::ZERO, |since| since.elapsed())
     }
@@ -229,41 +229,41 @@ impl ConsumerMember {
         if !self.has_joined() {
             return Ok(());
         }
-        self.epoch = JOIN;
-        let request = self.request(if self.instance_id.is_some() { PAUSE } else { LEAVE });
+        self.epoch = JOIN_EPOCH;
+        let request = self.request(if self.instance_id.is_some() { STATIC_LEAVE_EPOCH } else { LEAVE_EPOCH });
         self.cluster.request(Target::Group(&self.group), &request).await.map(drop)
     }
 }
 
 impl Consumer {
     /// Reconciles the consumed partitions with the assignment and acknowledges the result to the coordinator.
-    pub(super) async fn follow_assignment(&mut self) -> Result<()> {
+    pub(super) async fn reconcile(&mut self) -> Result<()> {
         loop {
             let Some(Member::Consumer(member)) = &mut self.member else { return Ok(()) };
-            match member.change() {
+            match member.next_change() {
                 None if member.next_heartbeat <= Instant::now() => member.heartbeat().await?,
                 None => return Ok(()),
-                Some(Change::Gone(gone)) => {
+                Some(Change::Revoke(revoked)) => {
                     if self.config.auto_commit.is_some() && self.dirty {
                         let _ = self.commit().await;
                     }
                     self.stop_fetches();
-                    self.positions.retain(|at, _| !gone.contains(at));
+                    self.positions.retain(|at, _| !revoked.contains(at));
                     if let Some(Member::Consumer(member)) = &mut self.member {
-                        member.let_go(&gone);
+                        member.on_revoked(&revoked);
                     }
-                    self.rebalances.push(Rebalance::Revoked(gone));
+                    self.rebalances.push(Rebalance::Revoked(revoked));
                 }
-                Some(Change::Come(come)) => {
+                Some(Change::Assign(added)) => {
                     let group = member.group.clone();
-                    self.begin(&group, &come).await?;
+                    self.init_positions(&group, &added).await?;
                     if self.next_commit.is_none() {
                         self.next_commit = self.config.auto_commit.map(|every| Instant::now() + every);
                     }
                     if let Some(Member::Consumer(member)) = &mut self.member {
-                        self.joining += member.take_up(&come);
+                        self.time_rebalancing += member.on_assigned(&added);
                     }
-                    self.rebalances.push(Rebalance::Assigned(come));
+                    self.rebalances.push(Rebalance::Assigned(added));
                 }
             }
             if self.config.report_rebalances && !self.rebalances.is_empty() {
@@ -312,40 +312,43 @@ mod tests {
     #[test]
     fn revokes_before_assigning_and_acknowledges_owned_partitions() {
         let mut member = member();
-        assert!(member.news().topic_partitions.is_some_and(|held| held.is_empty()));
-        member.take(given(1, &[0, 1]));
-        assert!(matches!(member.change(), Some(Change::Come(come)) if come == at(&[0, 1])));
-        member.take_up(&at(&[0, 1]));
-        assert!(member.change().is_none());
-        assert_eq!(member.news().topic_partitions.unwrap()[0].partitions, [0, 1]);
+        assert!(member.incremental_heartbeat().topic_partitions.is_some_and(|held| held.is_empty()));
+        member.handle_response(given(1, &[0, 1]));
+        assert!(matches!(member.next_change(), Some(Change::Assign(come)) if come == at(&[0, 1])));
+        member.on_assigned(&at(&[0, 1]));
+        assert!(member.next_change().is_none());
+        assert_eq!(member.incremental_heartbeat().topic_partitions.unwrap()[0].partitions, [0, 1]);
 
-        member.take(given(2, &[1, 2]));
-        assert!(member.news().topic_partitions.is_none(), "the coordinator already knows the owned partitions");
-        assert!(matches!(member.change(), Some(Change::Gone(gone)) if gone == at(&[0])));
-        member.let_go(&at(&[0]));
-        assert!(matches!(member.change(), Some(Change::Come(come)) if come == at(&[2])));
+        member.handle_response(given(2, &[1, 2]));
+        assert!(
+            member.incremental_heartbeat().topic_partitions.is_none(),
+            "the coordinator already knows the owned partitions"
+        );
+        assert!(matches!(member.next_change(), Some(Change::Revoke(gone)) if gone == at(&[0])));
+        member.on_revoked(&at(&[0]));
+        assert!(matches!(member.next_change(), Some(Change::Assign(come)) if come == at(&[2])));
     }
 
     #[test]
     fn a_fenced_member_revokes_all_partitions_and_rejoins() {
         let mut member = member();
-        member.take(given(4, &[0]));
-        member.take_up(&at(&[0]));
+        member.handle_response(given(4, &[0]));
+        member.on_assigned(&at(&[0]));
         member.fence();
-        assert!(matches!(member.change(), Some(Change::Gone(gone)) if gone == at(&[0])));
-        member.let_go(&at(&[0]));
-        assert!(member.change().is_none());
-        assert_eq!(member.news().subscribed_topic_names, Some(vec!["t".to_owned()]));
+        assert!(matches!(member.next_change(), Some(Change::Revoke(gone)) if gone == at(&[0])));
+        member.on_revoked(&at(&[0]));
+        assert!(member.next_change().is_none());
+        assert_eq!(member.incremental_heartbeat().subscribed_topic_names, Some(vec!["t".to_owned()]));
     }
 
     #[test]
     fn a_repeated_assignment_is_ignored_unless_joining() {
         let mut member = member();
-        member.take(given(1, &[]));
-        assert!(matches!(member.change(), Some(Change::Come(come)) if come.is_empty()));
-        member.take_up(&[]);
-        member.take(given(1, &[]));
-        assert!(member.change().is_none());
+        member.handle_response(given(1, &[]));
+        assert!(matches!(member.next_change(), Some(Change::Assign(come)) if come.is_empty()));
+        member.on_assigned(&[]);
+        member.handle_response(given(1, &[]));
+        assert!(member.next_change().is_none());
     }
 
     #[tokio::test]
@@ -357,7 +360,7 @@ mod tests {
             }
             heartbeats += 1;
             let request: ConsumerGroupHeartbeatRequest = asked.read();
-            let says_everything = request.rebalance_timeout_ms >= 0
+            let is_full = request.rebalance_timeout_ms >= 0
                 && request.subscribed_topic_names.is_some()
                 && request.topic_partitions.is_some();
             match heartbeats {
@@ -365,40 +368,40 @@ mod tests {
                 // The coordinator assigns another partition, but the connection closes before the member gets the
                 // response.
                 2 => None,
-                _ if says_everything => asked.answer(&given(2, &[0, 1])),
+                _ if is_full => asked.answer(&given(2, &[0, 1])),
                 _ => asked.answer(&ConsumerGroupHeartbeatResponse { member_epoch: 2, ..Default::default() }),
             }
         });
         let mut member = member_of(cluster.await);
         member.heartbeat().await.unwrap();
-        member.take_up(&at(&[0]));
+        member.on_assigned(&at(&[0]));
         member.heartbeat().await.unwrap();
-        assert!(matches!(member.change(), Some(Change::Come(come)) if come == at(&[1])));
+        assert!(matches!(member.next_change(), Some(Change::Assign(come)) if come == at(&[1])));
     }
     #[tokio::test]
     async fn a_removed_member_can_leave() {
         let cluster = scripted::cluster(|asked| {
             let refused = ErrorCode::UnknownMemberId.code();
-            let answer = ConsumerGroupHeartbeatResponse { error_code: refused, ..Default::default() };
-            (asked.key == ApiKey::ConsumerGroupHeartbeat).then(|| asked.answer(&answer)).flatten()
+            let response = ConsumerGroupHeartbeatResponse { error_code: refused, ..Default::default() };
+            (asked.key == ApiKey::ConsumerGroupHeartbeat).then(|| asked.answer(&response)).flatten()
         });
         let mut member = member_of(cluster.await);
-        member.take(given(1, &[0]));
+        member.handle_response(given(1, &[0]));
         member.leave().await.unwrap();
     }
     #[test]
     fn a_member_fenced_during_revocation_revokes_the_rest() {
         let mut member = member();
-        member.take(given(1, &[0, 1]));
-        member.take_up(&at(&[0, 1]));
-        member.take(given(2, &[1]));
-        assert!(matches!(member.change(), Some(Change::Gone(gone)) if gone == at(&[0])));
+        member.handle_response(given(1, &[0, 1]));
+        member.on_assigned(&at(&[0, 1]));
+        member.handle_response(given(2, &[1]));
+        assert!(matches!(member.next_change(), Some(Change::Revoke(gone)) if gone == at(&[0])));
         // The member commits before it revokes, and the commit response reports that it is fenced.
         member.fence();
-        member.let_go(&at(&[0]));
-        assert!(matches!(member.change(), Some(Change::Gone(gone)) if gone == at(&[1])));
-        member.let_go(&at(&[1]));
-        assert!(member.change().is_none());
+        member.on_revoked(&at(&[0]));
+        assert!(matches!(member.next_change(), Some(Change::Revoke(gone)) if gone == at(&[1])));
+        member.on_revoked(&at(&[1]));
+        assert!(member.next_change().is_none());
     }
     #[tokio::test]
     async fn a_member_fenced_during_a_commit_revokes_before_rejoining() {
@@ -424,7 +427,7 @@ mod tests {
             ConsumerConfig { group: Some("g".into()), protocol: GroupProtocol::Consumer, ..ConsumerConfig::default() };
         let mut consumer = Consumer::subscribe(cluster.await, config, vec!["t".into()]).unwrap();
         if let Some(Member::Consumer(member)) = &mut consumer.member {
-            member.take(given(1, &[0]));
+            member.handle_response(given(1, &[0]));
         }
         consumer.commit_at(&[(("t".into(), 0), 5)]).await.unwrap_err();
         assert!(matches!(&consumer.member, Some(Member::Consumer(member)) if !member.has_joined()));

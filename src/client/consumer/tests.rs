@@ -1,5 +1,5 @@
 use super::*;
-use crate::scripted::{self, Asked, NODE};
+use crate::scripted::{self, MockRequest, NODE};
 use crate::{ClientConfig, assignor};
 use logbus_wire::api::ApiKey;
 use logbus_wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite};
@@ -10,10 +10,10 @@ use logbus_wire::messages::offset_fetch::OffsetFetchResponse;
 use logbus_wire::messages::sync_group::SyncGroupResponse;
 
 /// More failures than the retries of a single request cover.
-const UNANSWERED: usize = 20;
+const DROPPED_REQUESTS: usize = 20;
 
 /// Acts as a coordinator that assigns one leaderless partition and triggers a rebalance on every heartbeat.
-fn coordinate(asked: &Asked) -> Option<Bytes> {
+fn coordinate(asked: &MockRequest) -> Option<Bytes> {
     match asked.key {
         ApiKey::Metadata => asked.metadata(&[scripted::topic("t", &[-1])]),
         ApiKey::JoinGroup => asked.answer(&JoinGroupResponse { member_id: "m".into(), ..Default::default() }),
@@ -32,15 +32,15 @@ fn coordinate(asked: &Asked) -> Option<Bytes> {
 #[tokio::test]
 async fn a_member_survives_coordinator_loss_at_any_step() {
     for step in [ApiKey::Heartbeat, ApiKey::SyncGroup, ApiKey::OffsetFetch] {
-        let (tell, answered) = std::sync::mpsc::channel();
+        let (sender, answered) = std::sync::mpsc::channel();
         let mut tries = 0;
         let cluster = scripted::cluster(move |asked| {
             tries += usize::from(asked.key == step);
-            if asked.key == step && (2..=UNANSWERED).contains(&tries) {
+            if asked.key == step && (2..=DROPPED_REQUESTS).contains(&tries) {
                 return None;
             }
-            if asked.key == ApiKey::OffsetFetch && tries > UNANSWERED {
-                tell.send(()).unwrap();
+            if asked.key == ApiKey::OffsetFetch && tries > DROPPED_REQUESTS {
+                sender.send(()).unwrap();
             }
             coordinate(asked)
         });
@@ -80,7 +80,7 @@ async fn delivers_consumed_records_before_an_error() {
     let cluster = Cluster::new(ClientConfig { retry_backoff: Duration::ZERO, ..scripted.await.config().clone() });
     let wanted = [0, 1].map(|partition| (("t".into(), partition), StartAt::Offset(0)));
     let mut consumer = Consumer::assign(cluster, ConsumerConfig::default(), wanted.into()).await.unwrap();
-    let patience = Duration::from_secs(600);
-    assert_eq!(consumer.poll(patience).await.unwrap().len(), 1);
-    assert!(matches!(consumer.poll(patience).await, Err(ClientError::Malformed { .. })));
+    let timeout = Duration::from_secs(600);
+    assert_eq!(consumer.poll(timeout).await.unwrap().len(), 1);
+    assert!(matches!(consumer.poll(timeout).await, Err(ClientError::Malformed { .. })));
 }

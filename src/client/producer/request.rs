@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use super::ProducerConfig;
-use super::lane::{Batch, Lane};
+use super::partition_queue::{Batch, PartitionQueue};
 use crate::ClientError;
 use logbus_model::ErrorCode;
 use logbus_wire::messages::produce::{
@@ -16,9 +16,9 @@ pub(super) fn is_out_of_order(error: &ClientError) -> bool {
     error.code() == Some(ErrorCode::OutOfOrderSequenceNumber)
 }
 
-pub(super) fn can_retry(error: &ClientError, batch: &Batch, lane: &Lane) -> bool {
+pub(super) fn can_retry(error: &ClientError, batch: &Batch, queue: &PartitionQueue) -> bool {
     match error {
-        error if is_out_of_order(error) => !lane.is_oldest(batch),
+        error if is_out_of_order(error) => !queue.is_oldest(batch),
         // The brokers have not completed the previous transaction yet.
         ClientError::Refused { code: ErrorCode::ConcurrentTransactions, .. } => true,
         ClientError::Refused { code, .. } => code.is_retriable(),

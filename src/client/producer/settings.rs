@@ -83,15 +83,15 @@ impl ProducerConfig {
                 }
             };
         }
-        let asked = properties.flag("enable.idempotence")?;
-        if asked == Some(true) && config.acks != -1 {
+        let idempotence = properties.flag("enable.idempotence")?;
+        if idempotence == Some(true) && config.acks != -1 {
             return Err(ClientError::Config("enable.idempotence=true requires acks=all".into()));
         }
         config.retries = properties.number::<i32>("retries")? != Some(0);
-        if asked == Some(true) && !config.retries {
+        if idempotence == Some(true) && !config.retries {
             return Err(ClientError::Config("enable.idempotence=true requires retries greater than 0".into()));
         }
-        config.idempotent = asked.unwrap_or(config.acks == -1 && config.retries);
+        config.idempotent = idempotence.unwrap_or(config.acks == -1 && config.retries);
         if let Some(name) = properties.get("compression.type") {
             let codec = Codec::from_name(name).ok_or_else(|| {
                 ClientError::Config(format!(

@@ -11,8 +11,8 @@ fn a_batch_that_is_due_does_not_wait_for_the_timer() {
     let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
     let config = ProducerConfig { linger: Duration::ZERO, idempotent: false, ..ProducerConfig::default() };
     let mut producer = Producer::new(Cluster::new(ClientConfig::new(vec![])), config);
-    let lanes = TopicLanes { lanes: vec![Lane::default()], sticky: 0, sticky_bytes: 0 };
-    producer.topics.insert("t".to_owned(), lanes);
+    let queues = TopicQueues { queues: vec![PartitionQueue::default()], sticky: 0, sticky_bytes: 0 };
+    producer.topics.insert("t".to_owned(), queues);
     let record = ProducerRecord { topic: "t", value: Some(b"v"), ..ProducerRecord::default() };
     assert_eq!(runtime.block_on(producer.send(&record)).unwrap(), 0);
     assert!(producer.next_deadline().is_some());
@@ -26,19 +26,19 @@ fn a_batch_that_is_due_does_not_wait_for_the_timer() {
 
 #[tokio::test]
 async fn without_retries_a_batch_waits_for_its_leader_and_is_sent_once() {
-    let (tell, requests) = std::sync::mpsc::channel();
-    let mut looks = 0;
+    let (sender, requests) = std::sync::mpsc::channel();
+    let mut metadata_requests = 0;
     let cluster = scripted::cluster(move |asked| {
         let topics = vec![scripted::topic("t", &[scripted::NODE])];
-        looks += usize::from(asked.key == ApiKey::Metadata);
+        metadata_requests += usize::from(asked.key == ApiKey::Metadata);
         match asked.key {
-            ApiKey::Metadata if looks <= 5 => {
+            ApiKey::Metadata if metadata_requests <= 5 => {
                 let (node_id, host) = (scripted::NODE, "127.0.0.1".into());
                 let down = MetadataResponseBroker { node_id, host, port: 1, ..Default::default() };
                 asked.answer(&MetadataResponse { brokers: vec![down], topics, ..Default::default() })
             }
             ApiKey::Metadata => asked.metadata(&topics),
-            ApiKey::Produce => tell.send(()).ok().and(None),
+            ApiKey::Produce => sender.send(()).ok().and(None),
             _ => None,
         }
     });

@@ -13,17 +13,17 @@ use logbus_model::ErrorCode;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Protocol {
     /// The producer sends AddPartitionsToTxn before the first record.
-    Named,
+    Explicit,
     /// The leader adds the partition when it receives the first record.
-    Implied,
+    Implicit,
 }
 
 /// The latest Produce version for [`Protocol::Explicit`]. Later versions imply the other protocol.
-pub(super) const NAMED_PRODUCE: i16 = 11;
+pub(super) const MAX_EXPLICIT_PRODUCE_VERSION: i16 = 11;
 /// The latest EndTxn version for [`Protocol::Explicit`].
-pub(super) const NAMED_END_TXN: i16 = 4;
+pub(super) const MAX_EXPLICIT_END_TXN_VERSION: i16 = 4;
 /// The latest AddPartitionsToTxn version for clients. Later versions are for brokers.
-pub(super) const CLIENT_ADD_PARTITIONS: i16 = 3;
+pub(super) const MAX_CLIENT_ADD_PARTITIONS_VERSION: i16 = 3;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
@@ -42,15 +42,15 @@ pub(super) struct Transaction {
     protocol: Protocol,
     phase: Phase,
     /// Partitions that have records but are not yet added at the coordinator.
-    unnamed: BTreeSet<(String, i32)>,
+    pending: BTreeSet<(String, i32)>,
     /// Partitions that are in the transaction.
-    joined: BTreeSet<(String, i32)>,
+    added: BTreeSet<(String, i32)>,
 }
 
 impl Transaction {
     pub(super) fn new(id: String) -> Transaction {
-        let (unnamed, joined) = (BTreeSet::new(), BTreeSet::new());
-        Transaction { id, protocol: Protocol::Named, phase: Phase::New, unnamed, joined }
+        let (pending, added) = (BTreeSet::new(), BTreeSet::new());
+        Transaction { id, protocol: Protocol::Explicit, phase: Phase::New, pending, added }
     }
 
     pub(super) fn id(&self) -> &str {
@@ -65,8 +65,8 @@ impl Transaction {
     pub(super) fn initialized(&mut self, protocol: Protocol) {
         self.protocol = protocol;
         self.phase = Phase::Ready;
-        self.unnamed.clear();
-        self.joined.clear();
+        self.pending.clear();
+        self.added.clear();
     }
 
     /// Begins a transaction. The coordinator learns of it only with the first record.
@@ -76,42 +76,42 @@ impl Transaction {
                 self.phase = Phase::Open;
                 Ok(())
             }
-            Phase::New => Err(self.refused("cannot begin a transaction", "the producer has no id yet")),
-            Phase::Open => Err(self.refused("cannot begin a transaction", "a transaction is already open")),
+            Phase::New => Err(self.invalid_state("cannot begin a transaction", "the producer has no id yet")),
+            Phase::Open => Err(self.invalid_state("cannot begin a transaction", "a transaction is already open")),
         }
     }
 
     /// Records that a record is about to be sent to a partition.
     pub(super) fn touch(&mut self, topic: &str, partition: i32) -> Result<()> {
         if self.phase != Phase::Open {
-            return Err(self.refused("cannot produce", "no transaction is open"));
+            return Err(self.invalid_state("cannot produce", "no transaction is open"));
         }
         let at = (topic.to_owned(), partition);
-        if !self.joined.contains(&at) {
+        if !self.added.contains(&at) {
             match self.protocol {
-                Protocol::Named => drop(self.unnamed.insert(at)),
-                Protocol::Implied => drop(self.joined.insert(at)),
+                Protocol::Explicit => drop(self.pending.insert(at)),
+                Protocol::Implicit => drop(self.added.insert(at)),
             }
         }
         Ok(())
     }
 
     /// Returns the partitions that must be added at the coordinator before records are sent to them, by topic.
-    pub(super) fn to_name(&self) -> BTreeMap<String, Vec<i32>> {
+    pub(super) fn partitions_to_add(&self) -> BTreeMap<String, Vec<i32>> {
         let mut topics: BTreeMap<String, Vec<i32>> = BTreeMap::new();
-        for (topic, partition) in &self.unnamed {
+        for (topic, partition) in &self.pending {
             topics.entry(topic.clone()).or_default().push(*partition);
         }
         topics
     }
 
     /// Records that the coordinator has added these partitions.
-    pub(super) fn named(&mut self, topics: &BTreeMap<String, Vec<i32>>) {
+    pub(super) fn on_partitions_added(&mut self, topics: &BTreeMap<String, Vec<i32>>) {
         for (topic, partitions) in topics {
             for &partition in partitions {
                 let at = (topic.clone(), partition);
-                self.unnamed.remove(&at);
-                self.joined.insert(at);
+                self.pending.remove(&at);
+                self.added.insert(at);
             }
         }
     }
@@ -119,20 +119,20 @@ impl Transaction {
     /// Checks that a transaction is open, and returns whether ending it requires an EndTxn request.
     pub(super) fn end(&self) -> Result<bool> {
         if self.phase != Phase::Open {
-            return Err(self.refused("cannot end a transaction", "no transaction is open"));
+            return Err(self.invalid_state("cannot end a transaction", "no transaction is open"));
         }
-        Ok(!self.joined.is_empty())
+        Ok(!self.added.is_empty())
     }
 
     /// Records that the transaction has ended.
     pub(super) fn ended(&mut self) {
         self.phase = Phase::Ready;
-        self.unnamed.clear();
-        self.joined.clear();
+        self.pending.clear();
+        self.added.clear();
     }
 
-    fn refused(&self, what: &str, why: &str) -> ClientError {
-        let text = format!("{why} (transactional.id {})", self.id);
+    fn invalid_state(&self, what: &str, reason: &str) -> ClientError {
+        let text = format!("{reason} (transactional.id {})", self.id);
         ClientError::refused(what, ErrorCode::InvalidTxnState, Some(text))
     }
 }
@@ -149,38 +149,38 @@ mod tests {
 
     #[test]
     fn adds_a_partition_once_before_its_first_record() {
-        let mut transaction = ready(Protocol::Named);
+        let mut transaction = ready(Protocol::Explicit);
         transaction.begin().unwrap();
         for partition in [0, 3, 0] {
             transaction.touch("a", partition).unwrap();
         }
         transaction.touch("b", 1).unwrap();
-        let named = transaction.to_name();
+        let named = transaction.partitions_to_add();
         assert_eq!(named, BTreeMap::from([("a".into(), vec![0, 3]), ("b".into(), vec![1])]));
-        transaction.named(&named);
+        transaction.on_partitions_added(&named);
         transaction.touch("a", 3).unwrap();
-        assert!(transaction.to_name().is_empty());
+        assert!(transaction.partitions_to_add().is_empty());
         assert!(transaction.end().unwrap());
         transaction.ended();
         transaction.begin().unwrap();
         transaction.touch("a", 3).unwrap();
-        assert_eq!(transaction.to_name().len(), 1, "the next transaction adds the partition again");
+        assert_eq!(transaction.partitions_to_add().len(), 1, "the next transaction adds the partition again");
     }
 
     #[test]
     fn the_implicit_protocol_sends_only_end_txn() {
-        let mut transaction = ready(Protocol::Implied);
+        let mut transaction = ready(Protocol::Implicit);
         transaction.begin().unwrap();
         assert!(!transaction.end().unwrap(), "an empty transaction needs no EndTxn");
         transaction.touch("a", 0).unwrap();
-        assert!(transaction.to_name().is_empty() && transaction.end().unwrap());
+        assert!(transaction.partitions_to_add().is_empty() && transaction.end().unwrap());
     }
 
     #[test]
     fn rejects_invalid_transitions_with_the_transactional_id() {
         let mut transaction = Transaction::new("orders-1".into());
         assert!(transaction.begin().unwrap_err().to_string().contains("no id yet (transactional.id orders-1)"));
-        transaction.initialized(Protocol::Named);
+        transaction.initialized(Protocol::Explicit);
         assert!(transaction.touch("a", 0).is_err() && transaction.end().is_err());
         transaction.begin().unwrap();
         assert!(transaction.begin().unwrap_err().to_string().contains("already open"));

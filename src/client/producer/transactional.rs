@@ -1,7 +1,7 @@
 //! Requests from a transactional producer to its coordinator.
 
-use super::transaction::{CLIENT_ADD_PARTITIONS, NAMED_END_TXN, Protocol, Transaction};
-use super::{Producer, TopicLanes};
+use super::transaction::{MAX_CLIENT_ADD_PARTITIONS_VERSION, MAX_EXPLICIT_END_TXN_VERSION, Protocol, Transaction};
+use super::{Producer, TopicQueues};
 use crate::backoff::Backoff;
 use crate::routing::Routed;
 use crate::{ClientError, Cluster, Result, Target};
@@ -11,9 +11,9 @@ use logbus_wire::messages::end_txn::EndTxnRequest;
 use logbus_wire::messages::init_producer_id::InitProducerIdRequest;
 
 /// The `transaction.version` level from which brokers add partitions to transactions themselves.
-const IMPLIED_FROM: i16 = 2;
+const IMPLICIT_ADD_FEATURE_LEVEL: i16 = 2;
 /// The latest InitProducerId version without two-phase commit, which this client does not use.
-const PLAIN_INIT: i16 = 5;
+const MAX_INIT_PRODUCER_ID_VERSION: i16 = 5;
 
 impl Producer {
     /// Gets a producer id for the transactional id. This fences any earlier producer with the same id and aborts its
@@ -30,13 +30,14 @@ impl Producer {
             ..Default::default()
         };
         let cluster = self.cluster.clone();
-        let answer = ask(&cluster, &id, &request, PLAIN_INIT, |r| r.error_code).await?;
-        ClientError::check(answer.error_code, None, || format!("cannot get a producer id for {id}"))?;
+        let response =
+            send_to_coordinator(&cluster, &id, &request, MAX_INIT_PRODUCER_ID_VERSION, |r| r.error_code).await?;
+        ClientError::check(response.error_code, None, || format!("cannot get a producer id for {id}"))?;
         let connection = cluster.connection(Target::Transaction(&id)).await?;
         let features = &connection.versions().response.finalized_features;
         let level = features.iter().find(|f| f.name == "transaction.version").map_or(0, |f| f.max_version_level);
-        let protocol = if level >= IMPLIED_FROM { Protocol::Implied } else { Protocol::Named };
-        self.begin_anew(answer.producer_id, answer.producer_epoch);
+        let protocol = if level >= IMPLICIT_ADD_FEATURE_LEVEL { Protocol::Implicit } else { Protocol::Explicit };
+        self.reset_identity(response.producer_id, response.producer_epoch);
         self.transaction()?.initialized(protocol);
         Ok(())
     }
@@ -82,7 +83,8 @@ impl Producer {
     async fn end_transaction(&mut self, committed: bool) -> Result<()> {
         let transaction = self.transaction()?;
         if transaction.end()? {
-            let cap = if transaction.protocol() == Protocol::Named { NAMED_END_TXN } else { i16::MAX };
+            let cap =
+                if transaction.protocol() == Protocol::Explicit { MAX_EXPLICIT_END_TXN_VERSION } else { i16::MAX };
             let id = transaction.id().to_owned();
             let (producer_id, producer_epoch) = self.identity.unwrap_or((ProducerId::NONE, ProducerEpoch::NONE));
             let request = EndTxnRequest {
@@ -92,11 +94,11 @@ impl Producer {
                 committed,
             };
             let cluster = self.cluster.clone();
-            let answer = ask(&cluster, &id, &request, cap, |r| r.error_code).await?;
+            let response = send_to_coordinator(&cluster, &id, &request, cap, |r| r.error_code).await?;
             let what = if committed { "commit" } else { "abort" };
-            ClientError::check(answer.error_code, None, || format!("cannot {what} the transaction of {id}"))?;
-            if answer.producer_id >= 0 {
-                self.begin_anew(answer.producer_id, answer.producer_epoch);
+            ClientError::check(response.error_code, None, || format!("cannot {what} the transaction of {id}"))?;
+            if response.producer_id >= 0 {
+                self.reset_identity(response.producer_id, response.producer_epoch);
             }
         }
         self.transaction()?.ended();
@@ -104,9 +106,9 @@ impl Producer {
     }
 
     /// Adds pending partitions to the transaction, if the protocol requires it.
-    pub(super) async fn name_partitions(&mut self) -> Result<()> {
+    pub(super) async fn add_partitions_to_txn(&mut self) -> Result<()> {
         let Some(transaction) = &self.transaction else { return Ok(()) };
-        let topics = transaction.to_name();
+        let topics = transaction.partitions_to_add();
         if topics.is_empty() {
             return Ok(());
         }
@@ -127,10 +129,13 @@ impl Producer {
             AddPartitionsToTxnRequest::codes(r).find(|&code| code != 0).unwrap_or_default()
         };
         let cluster = self.cluster.clone();
-        let answer = ask(&cluster, &id, &request, CLIENT_ADD_PARTITIONS, first_error).await?;
-        ClientError::check(first_error(&answer), None, || format!("cannot add partitions to the transaction of {id}"))?;
+        let response =
+            send_to_coordinator(&cluster, &id, &request, MAX_CLIENT_ADD_PARTITIONS_VERSION, first_error).await?;
+        ClientError::check(first_error(&response), None, || {
+            format!("cannot add partitions to the transaction of {id}")
+        })?;
         if let Some(transaction) = &mut self.transaction {
-            transaction.named(&topics);
+            transaction.on_partitions_added(&topics);
         }
         Ok(())
     }
@@ -140,11 +145,11 @@ impl Producer {
     }
 
     /// Switches to a new producer id or epoch. Sequences restart at 0, and any earlier failure is cleared.
-    fn begin_anew(&mut self, producer_id: i64, producer_epoch: i16) {
+    fn reset_identity(&mut self, producer_id: i64, producer_epoch: i16) {
         self.identity = Some((ProducerId(producer_id), ProducerEpoch(producer_epoch)));
-        for TopicLanes { lanes, .. } in self.topics.values_mut() {
-            for lane in lanes {
-                self.buffered -= lane.begin_anew();
+        for TopicQueues { queues: lanes, .. } in self.topics.values_mut() {
+            for queue in lanes {
+                self.buffered -= queue.reset();
             }
         }
         self.failure = None;
@@ -152,7 +157,7 @@ impl Producer {
 }
 
 /// Sends a request to the coordinator, retrying on timeouts and on CONCURRENT_TRANSACTIONS.
-async fn ask<R: Routed>(
+async fn send_to_coordinator<R: Routed>(
     cluster: &Cluster,
     id: &str,
     request: &R,
@@ -161,14 +166,14 @@ async fn ask<R: Routed>(
 ) -> Result<R::Response> {
     let mut backoff = Backoff::new(cluster.config());
     loop {
-        let answer = match cluster.request_up_to(Target::Transaction(id), request, cap).await {
+        let response = match cluster.request_up_to(Target::Transaction(id), request, cap).await {
             // A broker can stall for longer than the connection timeout. All of these requests are safe to retry.
             Err(ClientError::TimedOut { .. }) if backoff.pause().await => continue,
-            answer => answer?,
+            response => response?,
         };
-        let is_busy = ErrorCode::from_code(code(&answer)) == ErrorCode::ConcurrentTransactions;
+        let is_busy = ErrorCode::from_code(code(&response)) == ErrorCode::ConcurrentTransactions;
         if !is_busy || !backoff.pause().await {
-            return Ok(answer);
+            return Ok(response);
         }
     }
 }

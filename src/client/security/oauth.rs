@@ -15,18 +15,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::jaas::LoginModule;
-use super::sasl::AwsLogin;
+use super::sasl::AwsAuthenticator;
 use crate::text_file::reason;
 use crate::{ClientError, Properties, Result, read_text};
 use endpoint::Endpoint;
 use logbus_credentials::oauth::Bearer;
 use logbus_model::TimestampMs;
-pub use provider_keys::checker;
+pub use provider_keys::create_validator;
 use settings::{Settings, TOKEN_URL, check_url};
 
 /// A client's token source and SASL extensions.
 #[derive(Clone)]
-pub struct Tokens {
+pub struct TokenProvider {
     source: Source,
     extensions: Vec<(String, String)>,
 }
@@ -41,36 +41,41 @@ enum Source {
     /// The token endpoint of an identity provider.
     Endpoint(Arc<Endpoint>),
     /// An AWS URL, presigned locally.
-    Aws(Arc<AwsLogin>),
+    Aws(Arc<AwsAuthenticator>),
 }
 
 /// The current and former class names of the handler that fetches tokens.
-const SECURED: &[&str] = &[
+const SECURED_HANDLERS: &[&str] = &[
     "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginCallbackHandler",
     "org.apache.kafka.common.security.oauthbearer.secured.OAuthBearerLoginCallbackHandler",
 ];
 
 /// Amazon's handler.
-const AWS: &str = "software.amazon.msk.auth.iam.IAMOAuthBearerLoginCallbackHandler";
+const AWS_HANDLER: &str = "software.amazon.msk.auth.iam.IAMOAuthBearerLoginCallbackHandler";
 
 const RETRIEVER: &str = "sasl.oauthbearer.jwt.retriever.class";
 
-impl Tokens {
+impl TokenProvider {
     /// Selects the token source from the client properties.
     ///
     /// # Errors
     /// [`ClientError::Security`] for an unsupported source.
-    pub fn from_properties(properties: &Properties, module: LoginModule) -> Result<Tokens> {
+    pub fn from_properties(properties: &Properties, module: LoginModule) -> Result<TokenProvider> {
         let handler = properties.get("sasl.login.callback.handler.class").filter(|class| !class.is_empty());
         let extensions = |prefix: &str| extensions(&module, prefix);
         match handler {
-            None => {
-                Ok(Tokens { extensions: extensions("unsecuredLoginExtension_")?, source: Source::Unsecured(module) })
-            }
-            Some(AWS) => Ok(Tokens { extensions: Vec::new(), source: Source::Aws(Arc::new(AwsLogin::of(&module))) }),
-            Some(class) if SECURED.contains(&class) => {
-                Ok(Tokens { extensions: extensions("extension_")?, source: Source::of_provider(properties, &module)? })
-            }
+            None => Ok(TokenProvider {
+                extensions: extensions("unsecuredLoginExtension_")?,
+                source: Source::Unsecured(module),
+            }),
+            Some(AWS_HANDLER) => Ok(TokenProvider {
+                extensions: Vec::new(),
+                source: Source::Aws(Arc::new(AwsAuthenticator::from_module(&module))),
+            }),
+            Some(class) if SECURED_HANDLERS.contains(&class) => Ok(TokenProvider {
+                extensions: extensions("extension_")?,
+                source: Source::from_retriever(properties, &module)?,
+            }),
             Some(class) => Err(ClientError::Security(format!(
                 "sasl.login.callback.handler.class={class} is not supported: logbus cannot load Java classes"
             ))),
@@ -121,7 +126,7 @@ impl Tokens {
 
 impl Source {
     /// Selects the source by the JWT retriever class, as Kafka's handler does.
-    fn of_provider(properties: &Properties, module: &LoginModule) -> Result<Source> {
+    fn from_retriever(properties: &Properties, module: &LoginModule) -> Result<Source> {
         let settings = Settings(properties);
         let class = settings.get(RETRIEVER).unwrap_or("DefaultJwtRetriever");
         let url = settings.required(TOKEN_URL)?;
@@ -133,9 +138,9 @@ impl Source {
                 Ok(Source::File(path))
             }
             ("DefaultJwtRetriever" | "ClientCredentialsJwtRetriever", None) => {
-                Endpoint::of(properties, module, false).map(Source::Endpoint)
+                Endpoint::get_or_create(properties, module, false).map(Source::Endpoint)
             }
-            ("JwtBearerJwtRetriever", None) => Endpoint::of(properties, module, true).map(Source::Endpoint),
+            ("JwtBearerJwtRetriever", None) => Endpoint::get_or_create(properties, module, true).map(Source::Endpoint),
             ("FileJwtRetriever", None) | ("ClientCredentialsJwtRetriever" | "JwtBearerJwtRetriever", Some(_)) => {
                 Err(ClientError::Security(format!("{TOKEN_URL}={url} cannot be used with {RETRIEVER}={class}")))
             }

@@ -10,21 +10,21 @@ use logbus_credentials::Certificate;
 
 /// The TLS details of a listener.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Shown {
+pub struct PeerInfo {
     /// The protocol version, such as `TLSv1.3`.
     pub protocol: String,
     /// The listener's certificate, followed by the CA certificates that it sent.
     pub chain: Vec<Certificate>,
 }
 
-impl Shown {
+impl PeerInfo {
     /// Reads the details from an established connection. Unparsable certificates are skipped, since the handshake has
     /// already validated the chain.
-    pub fn on(stream: &TlsStream<TcpStream>) -> Shown {
+    pub fn on(stream: &TlsStream<TcpStream>) -> PeerInfo {
         let (_, session) = stream.get_ref();
         let protocol = session.protocol_version().map_or_else(String::new, |v| format!("{v:?}").replace('_', "."));
         let chain = session.peer_certificates().unwrap_or_default();
-        Shown { protocol, chain: chain.iter().filter_map(|der| Certificate::parse(der).ok()).collect() }
+        PeerInfo { protocol, chain: chain.iter().filter_map(|der| Certificate::parse(der).ok()).collect() }
     }
 
     /// Returns the certificate that expires first, which invalidates the whole chain.
@@ -38,12 +38,12 @@ impl Tls {
     ///
     /// # Errors
     /// The reason why the handshake failed. An invalid certificate is reported as [`TlsFailure::Certificate`].
-    pub async fn look_at(&self, address: &str, patience: Duration) -> Result<Shown, TlsFailure> {
-        let look = async {
+    pub async fn inspect(&self, address: &str, timeout: Duration) -> Result<PeerInfo, TlsFailure> {
+        let handshake = async {
             let socket = TcpStream::connect(address).await.map_err(|error| TlsFailure::of(&error))?;
-            Ok(Shown::on(&self.connect(address, socket).await?))
+            Ok(PeerInfo::on(&self.connect(address, socket).await?))
         };
-        let late = |_| TlsFailure::Other(format!("no response within {}", humantime::format_duration(patience)));
-        tokio::time::timeout(patience, look).await.map_err(late)?
+        let timed_out = |_| TlsFailure::Other(format!("no response within {}", humantime::format_duration(timeout)));
+        tokio::time::timeout(timeout, handshake).await.map_err(timed_out)?
     }
 }

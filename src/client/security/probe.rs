@@ -9,15 +9,15 @@ use tokio::net::TcpStream;
 const API_VERSIONS: [u8; 14] = [0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 42, 0xff, 0xff];
 
 /// Returns whether a listener responds to requests without TLS.
-pub async fn speaks_plain(address: &str, patience: Duration) -> bool {
-    let asked = async {
+pub async fn speaks_plain(address: &str, timeout: Duration) -> bool {
+    let probe = async {
         let mut socket = TcpStream::connect(address).await.ok()?;
         socket.write_all(&API_VERSIONS).await.ok()?;
-        let mut answer = [0; 8];
-        socket.read_exact(&mut answer).await.ok()?;
-        Some(answer[4..] == [0, 0, 0, 42])
+        let mut response = [0; 8];
+        socket.read_exact(&mut response).await.ok()?;
+        Some(response[4..] == [0, 0, 0, 42])
     };
-    tokio::time::timeout(patience, asked).await.ok().flatten().unwrap_or(false)
+    tokio::time::timeout(timeout, probe).await.ok().flatten().unwrap_or(false)
 }
 
 /// Returns whether the first bytes of a response are those of a TLS alert or handshake record.

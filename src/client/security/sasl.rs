@@ -14,7 +14,7 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::jaas::{self, JaasFile, LoginModule};
-use super::oauth::{self, Tokens};
+use super::oauth::{self, TokenProvider};
 use super::tls::host_of;
 use crate::{ClientError, Properties, Result};
 use logbus_credentials::oauth::{Bearer, TokenChecker};
@@ -24,7 +24,7 @@ use logbus_wire::messages::sasl_authenticate::SaslAuthenticateRequest;
 use logbus_wire::messages::sasl_handshake::SaslHandshakeRequest;
 use logbus_wire::schema::Request;
 
-pub(super) use aws::AwsLogin;
+pub(super) use aws::AwsAuthenticator;
 pub(super) use logbus_config::system_property as java_property;
 
 /// The reason why SASL authentication failed.
@@ -79,8 +79,8 @@ pub trait Carrier: Sync {
 enum Credentials {
     Plain { user: String, password: String },
     Scram { mechanism: ScramMechanism, user: String, password: String, by_token: bool },
-    Bearer(Tokens),
-    Aws(Arc<AwsLogin>),
+    Bearer(TokenProvider),
+    Aws(Arc<AwsAuthenticator>),
 }
 
 /// The client's SASL mechanism and credentials.
@@ -110,10 +110,10 @@ impl Sasl {
         }
         let module = login_module(properties)?;
         if name == "OAUTHBEARER" {
-            return Tokens::from_properties(properties, module).map(|tokens| Sasl(Credentials::Bearer(tokens)));
+            return TokenProvider::from_properties(properties, module).map(|tokens| Sasl(Credentials::Bearer(tokens)));
         }
         if name == "AWS_MSK_IAM" {
-            return Ok(Sasl(Credentials::Aws(Arc::new(AwsLogin::of(&module)))));
+            return Ok(Sasl(Credentials::Aws(Arc::new(AwsAuthenticator::from_module(&module)))));
         }
         let option = |key: &str| {
             module
@@ -144,7 +144,7 @@ impl Sasl {
         options: &BTreeMap<String, String>,
         log: impl Fn(&str) + Send + 'static,
     ) -> Result<Arc<TokenChecker>> {
-        oauth::checker(get, options, log).await
+        oauth::create_validator(get, options, log).await
     }
 
     /// Returns the name of the mechanism.
@@ -208,24 +208,24 @@ impl Sasl {
             failure,
         };
         let handshake = SaslHandshakeRequest { mechanism: self.mechanism().to_owned() };
-        let answer = broker.send(&handshake).await?;
-        match ErrorCode::from_code(answer.error_code) {
+        let response = broker.send(&handshake).await?;
+        match ErrorCode::from_code(response.error_code) {
             ErrorCode::None => {}
-            ErrorCode::UnsupportedSaslMechanism => return Err(failed(SaslFailure::Mechanism(answer.mechanisms))),
+            ErrorCode::UnsupportedSaslMechanism => return Err(failed(SaslFailure::Mechanism(response.mechanisms))),
             ErrorCode::IllegalSaslState => return Err(failed(SaslFailure::NotSasl)),
             other => return Err(failed(SaslFailure::Refused(other.message().to_owned()))),
         }
         let step = async |auth_bytes: Vec<u8>| -> Result<(Bytes, i64)> {
-            let answer = broker.send(&SaslAuthenticateRequest { auth_bytes: auth_bytes.into() }).await?;
-            match ErrorCode::from_code(answer.error_code) {
-                ErrorCode::None => Ok((answer.auth_bytes, answer.session_lifetime_ms)),
+            let response = broker.send(&SaslAuthenticateRequest { auth_bytes: auth_bytes.into() }).await?;
+            match ErrorCode::from_code(response.error_code) {
+                ErrorCode::None => Ok((response.auth_bytes, response.session_lifetime_ms)),
                 code => {
-                    let words = answer.error_message.filter(|text| !text.is_empty());
+                    let words = response.error_message.filter(|text| !text.is_empty());
                     Err(failed(SaslFailure::Refused(words.unwrap_or_else(|| code.message().to_owned()))))
                 }
             }
         };
-        let dishonest = |text: String| failed(SaslFailure::Dishonest(text));
+        let unverified = |text: String| failed(SaslFailure::Dishonest(text));
         let lifetime = match &self.0 {
             Credentials::Plain { user, password } => step(format!("\0{user}\0{password}").into_bytes()).await?.1,
             Credentials::Scram { mechanism, user, password, by_token } => {
@@ -235,28 +235,28 @@ impl Sasl {
                     ClientError::Security("cannot get random bytes for SCRAM from the operating system".into())
                 })?;
                 let (first, _) = step(scram.first()).await?;
-                let proof = scram.proof(&first).map_err(dishonest)?;
+                let proof = scram.proof(&first).map_err(unverified)?;
                 let (last, lifetime) = step(proof).await?;
-                scram.check(&last).map_err(dishonest)?;
+                scram.check(&last).map_err(unverified)?;
                 lifetime
             }
             Credentials::Bearer(tokens) => {
                 let message = tokens.message(timeout).await.map_err(ClientError::Security)?;
-                let (answer, lifetime) = step(message).await?;
-                if !answer.is_empty() {
+                let (response, lifetime) = step(message).await?;
+                if !response.is_empty() {
                     // The broker sent the error details. It fails the authentication in response to this dummy message
                     // (RFC 7628, 3.2.3).
-                    let said = String::from_utf8_lossy(&answer).into_owned();
+                    let details = String::from_utf8_lossy(&response).into_owned();
                     step(vec![1]).await?;
-                    return Err(failed(SaslFailure::Refused(said)));
+                    return Err(failed(SaslFailure::Refused(details)));
                 }
                 lifetime
             }
             Credentials::Aws(login) => {
                 let message = login.payload(host_of(broker.address())).await.map_err(ClientError::Security)?;
-                let (answer, lifetime) = step(message).await?;
-                if !aws_credentials::is_acknowledged(&answer) {
-                    return Err(dishonest("its response is not an Amazon MSK acknowledgement".into()));
+                let (response, lifetime) = step(message).await?;
+                if !aws_credentials::is_acknowledged(&response) {
+                    return Err(unverified("its response is not an Amazon MSK acknowledgement".into()));
                 }
                 lifetime
             }
@@ -268,28 +268,28 @@ impl Sasl {
 /// Returns the login module from `sasl.jaas.config`, or from the `KafkaClient` section of the file that `KAFKA_OPTS`
 /// names.
 fn login_module(properties: &Properties) -> Result<LoginModule> {
-    let wrong = |text: String| ClientError::Security(text);
+    let invalid = |text: String| ClientError::Security(text);
     if let Some(text) = properties.get("sasl.jaas.config") {
         let mut modules =
-            jaas::parse_setting(text).map_err(|error| wrong(format!("cannot parse sasl.jaas.config: {error}")))?;
+            jaas::parse_setting(text).map_err(|error| invalid(format!("cannot parse sasl.jaas.config: {error}")))?;
         if modules.len() != 1 {
-            return Err(wrong("sasl.jaas.config has more than one login module".into()));
+            return Err(invalid("sasl.jaas.config has more than one login module".into()));
         }
         return Ok(modules.remove(0));
     }
-    module_of_file(JaasFile::load().map_err(wrong)?)
+    module_from_file(JaasFile::load().map_err(invalid)?)
 }
 
-fn module_of_file(file: Option<JaasFile>) -> Result<LoginModule> {
-    let wrong = |text: String| ClientError::Security(text);
+fn module_from_file(file: Option<JaasFile>) -> Result<LoginModule> {
+    let invalid = |text: String| ClientError::Security(text);
     let missing = |path: &str| {
-        wrong(format!(
+        invalid(format!(
             "Could not find a 'KafkaClient' entry in the JAAS configuration. System property \
              'java.security.auth.login.config' is {path}"
         ))
     };
     let file = file.ok_or_else(|| missing("not set"))?;
-    file.modules(&["KafkaClient"]).map_err(wrong)?.into_iter().next().ok_or_else(|| missing(file.path()))
+    file.modules(&["KafkaClient"]).map_err(invalid)?.into_iter().next().ok_or_else(|| missing(file.path()))
 }
 
 #[cfg(test)]
@@ -304,15 +304,15 @@ mod tests {
 
     #[test]
     fn a_mechanism_needs_a_login_module_with_its_options() {
-        let said = |pairs: &[(&str, &str)]| sasl(pairs).unwrap_err().to_string();
-        assert!(said(&[]).starts_with("sasl.mechanism=GSSAPI, the default, is not supported"));
+        let error_for = |pairs: &[(&str, &str)]| sasl(pairs).unwrap_err().to_string();
+        assert!(error_for(&[]).starts_with("sasl.mechanism=GSSAPI, the default, is not supported"));
         assert!(
-            said(&[("sasl.mechanism", "PLAIN"), ("sasl.jaas.config", "P required username=a;")])
+            error_for(&[("sasl.mechanism", "PLAIN"), ("sasl.jaas.config", "P required username=a;")])
                 .contains("no password")
         );
-        assert!(said(&[("sasl.mechanism", "PLAIN"), ("sasl.jaas.config", "P required")]).contains("cannot parse"));
+        assert!(error_for(&[("sasl.mechanism", "PLAIN"), ("sasl.jaas.config", "P required")]).contains("cannot parse"));
         assert!(
-            said(&[("sasl.mechanism", "PLAIN"), ("sasl.jaas.config", "P required; P required;")])
+            error_for(&[("sasl.mechanism", "PLAIN"), ("sasl.jaas.config", "P required; P required;")])
                 .contains("more than one")
         );
         let good =
@@ -325,8 +325,8 @@ mod tests {
         let file = tempfile::NamedTempFile::new().unwrap();
         let path = file.path().to_str().unwrap();
         std::fs::write(path, "KafkaServer { A required; };\nKafkaClient { B required username=u; };").unwrap();
-        assert_eq!(module_of_file(JaasFile::read(path).ok()).unwrap().option("username"), Some("u"));
+        assert_eq!(module_from_file(JaasFile::read(path).ok()).unwrap().option("username"), Some("u"));
         std::fs::write(path, "KafkaServer { A required; };").unwrap();
-        assert!(module_of_file(JaasFile::read(path).ok()).unwrap_err().to_string().contains("'KafkaClient'"));
+        assert!(module_from_file(JaasFile::read(path).ok()).unwrap_err().to_string().contains("'KafkaClient'"));
     }
 }

@@ -118,14 +118,14 @@ impl Tls {
     ///
     /// # Errors
     /// The failure on either side.
-    pub fn rehearse(&self, server: &Arc<rustls::ServerConfig>) -> Result<(), TlsFailure> {
+    pub fn test_handshake(&self, server: &Arc<rustls::ServerConfig>) -> Result<(), TlsFailure> {
         let failure = |error: rustls::Error| TlsFailure::of(&std::io::Error::other(error));
         let name = ServerName::try_from("localhost").map_err(|error| TlsFailure::Other(error.to_string()))?;
         let mut client = rustls::ClientConnection::new(Arc::clone(&self.config.lock()), name).map_err(failure)?;
         let mut server = rustls::ServerConnection::new(Arc::clone(server)).map_err(failure)?;
         while client.is_handshaking() || server.is_handshaking() {
-            pass(&mut client, &mut server)?;
-            pass(&mut server, &mut client)?;
+            transfer(&mut client, &mut server)?;
+            transfer(&mut server, &mut client)?;
         }
         Ok(())
     }
@@ -174,7 +174,7 @@ pub(super) fn client_config(properties: &Properties, roots: Roots) -> Result<rus
         .with_protocol_versions(&versions)
         .map_err(|error| ClientError::Security(format!("cannot set up TLS: {error}")))?
         .dangerous()
-        .with_custom_certificate_verifier(Arc::new(Checker { trust, check_host }));
+        .with_custom_certificate_verifier(Arc::new(ServerVerifier { trust, check_host }));
     let mut config = match KeyManager::from_properties(properties.raw(), Role::Client)? {
         None => builder.with_no_client_auth(),
         Some(keys) => builder.with_client_cert_resolver(Arc::new(keys)),
@@ -184,18 +184,21 @@ pub(super) fn client_config(properties: &Properties, roots: Roots) -> Result<rus
 }
 
 /// Transfers pending TLS records from one side to the other.
-fn pass<A, B>(from: &mut rustls::ConnectionCommon<A>, to: &mut rustls::ConnectionCommon<B>) -> Result<(), TlsFailure>
+fn transfer<A, B>(
+    from: &mut rustls::ConnectionCommon<A>,
+    to: &mut rustls::ConnectionCommon<B>,
+) -> Result<(), TlsFailure>
 where
     A: rustls::SideData,
     B: rustls::SideData,
 {
-    let mut said = Vec::new();
+    let mut records = Vec::new();
     while from.wants_write() {
-        from.write_tls(&mut said).map_err(|error| TlsFailure::of(&error))?;
+        from.write_tls(&mut records).map_err(|error| TlsFailure::of(&error))?;
     }
-    let mut unheard = said.as_slice();
-    while !unheard.is_empty() {
-        to.read_tls(&mut unheard).map_err(|error| TlsFailure::of(&error))?;
+    let mut unread = records.as_slice();
+    while !unread.is_empty() {
+        to.read_tls(&mut unread).map_err(|error| TlsFailure::of(&error))?;
         to.process_new_packets().map_err(|error| TlsFailure::of(&std::io::Error::other(error)))?;
     }
     Ok(())
@@ -226,7 +229,7 @@ impl TlsFailure {
                 }
             }
             rustls::Error::InvalidMessage(_) => TlsFailure::NotTls,
-            rustls::Error::AlertReceived(alert) => TlsFailure::Refused(alert_words(*alert)),
+            rustls::Error::AlertReceived(alert) => TlsFailure::Refused(alert_text(*alert)),
             other => TlsFailure::Other(describe_error(other)),
         }
     }
@@ -273,7 +276,7 @@ impl TlsFailure {
     }
 }
 
-fn alert_words(alert: rustls::AlertDescription) -> String {
+fn alert_text(alert: rustls::AlertDescription) -> String {
     let name = format!("{alert:?}");
     let mut words = String::new();
     for c in name.chars() {
@@ -303,7 +306,7 @@ fn system_roots() -> Result<Vec<Vec<u8>>> {
 /// Verifies server certificates as Java does: a certificate in the truststore is trusted directly, and any other
 /// through its chain.
 #[derive(Debug)]
-struct Checker {
+struct ServerVerifier {
     trust: TrustManager,
     check_host: bool,
 }
@@ -318,25 +321,25 @@ fn problem(rejection: Rejection) -> CertificateProblem {
     CertificateProblem { kind, text: rejection.text }
 }
 
-fn refuse(problem: CertificateProblem) -> rustls::Error {
+fn certificate_error(problem: CertificateProblem) -> rustls::Error {
     rustls::Error::InvalidCertificate(CertificateError::Other(OtherError(Arc::new(problem))))
 }
 
-impl ServerCertVerifier for Checker {
+impl ServerCertVerifier for ServerVerifier {
     fn verify_server_cert(
         &self,
-        own: &CertificateDer<'_>,
+        leaf: &CertificateDer<'_>,
         chain: &[CertificateDer<'_>],
         name: &ServerName<'_>,
         _ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
-        self.trust.verify(own, chain, Role::Server, now).map_err(|rejection| refuse(problem(rejection)))?;
+        self.trust.verify(leaf, chain, Role::Server, now).map_err(|rejection| certificate_error(problem(rejection)))?;
         let host = name.to_str();
         if self.check_host {
             let kind = ProblemKind::WrongName;
-            let certificate = Certificate::parse(own).map_err(|error| {
-                refuse(CertificateProblem {
+            let certificate = Certificate::parse(leaf).map_err(|error| {
+                certificate_error(CertificateProblem {
                     kind: ProblemKind::Other,
                     text: format!("cannot parse the broker's certificate: {error}"),
                 })
@@ -344,7 +347,7 @@ impl ServerCertVerifier for Checker {
             if !certificate.is_for(&host) {
                 let names = certificate.names();
                 let text = format!("the certificate of {} is for {names}, not for {host}", certificate.subject);
-                return Err(refuse(CertificateProblem { kind, text }));
+                return Err(certificate_error(CertificateProblem { kind, text }));
             }
         }
         Ok(ServerCertVerified::assertion())

@@ -10,9 +10,9 @@ use tokio::task::JoinSet;
 pub use self::config::ShareConfig;
 use super::member::ShareMember;
 use super::records::ShareRecords;
-use super::session::{Acknowledge, Session, Tip, Turn, Verdicts, runs};
+use super::session::{Acknowledge, Acknowledgements, Session, SessionUpdate, TopicIdPartition, runs};
 use crate::outage::Outage;
-use crate::routing::is_leadership;
+use crate::routing::is_leader_error;
 use crate::{At, ClientError, Cluster, Result, Target, Topics};
 use logbus_model::{ErrorCode, Uuid};
 use logbus_wire::messages::share_acknowledge::{
@@ -38,12 +38,12 @@ pub struct Acknowledged {
 
 /// Acquired offsets that are not acknowledged yet.
 #[derive(Debug)]
-struct Held {
+struct Unacknowledged {
     leader: i32,
     offsets: BTreeSet<i64>,
 }
 
-type Fetched = (i32, BTreeMap<Tip, Verdicts>, Result<ShareFetchResponse>);
+type Fetched = (i32, BTreeMap<TopicIdPartition, Acknowledgements>, Result<ShareFetchResponse>);
 
 /// A member of a share group.
 #[derive(Debug)]
@@ -54,12 +54,12 @@ pub struct ShareConsumer {
     outage: Outage,
     topics: Vec<String>,
     names: BTreeMap<Uuid, String>,
-    assigned: BTreeSet<Tip>,
+    assigned: BTreeSet<TopicIdPartition>,
     sessions: BTreeMap<i32, Session>,
     fetches: JoinSet<Fetched>,
     busy: BTreeSet<i32>,
-    ready: VecDeque<(i32, Tip, ShareRecords)>,
-    held: BTreeMap<Tip, Held>,
+    ready: VecDeque<(i32, TopicIdPartition, ShareRecords)>,
+    unacknowledged: BTreeMap<TopicIdPartition, Unacknowledged>,
     acknowledged: Vec<Acknowledged>,
     stale: bool,
     pause_until: Option<Instant>,
@@ -81,7 +81,7 @@ impl ShareConsumer {
             fetches: JoinSet::new(),
             busy: BTreeSet::new(),
             ready: VecDeque::new(),
-            held: BTreeMap::new(),
+            unacknowledged: BTreeMap::new(),
             acknowledged: Vec::new(),
             stale: true,
             pause_until: None,
@@ -92,10 +92,10 @@ impl ShareConsumer {
     /// mode, this accepts the records of the previous poll.
     pub async fn poll(&mut self, timeout: Duration) -> Result<Vec<ShareRecords>> {
         let deadline = Instant::now().checked_add(timeout);
-        self.accept_what_is_left();
+        self.accept_implicitly();
         loop {
-            let tried = self.keep_membership().await;
-            if self.outage.goes_on(tried, Instant::now())? {
+            let result = self.maintain_membership().await;
+            if self.outage.should_retry(result, Instant::now())? {
                 tokio::time::sleep(self.cluster.config().retry_backoff).await;
                 return Ok(Vec::new());
             }
@@ -111,7 +111,7 @@ impl ShareConsumer {
                 () = tokio::time::sleep(wake.saturating_duration_since(Instant::now())) => None,
             };
             if let Some(Ok(fetched)) = done {
-                self.take_answer(fetched)?;
+                self.handle_fetch_response(fetched)?;
             }
             if self.ready.is_empty() && deadline.is_some_and(|deadline| Instant::now() >= deadline) {
                 return Ok(Vec::new());
@@ -122,28 +122,31 @@ impl ShareConsumer {
     /// Acknowledges a record from the last poll. Returns `false` if there is no such record or it is already
     /// acknowledged.
     pub fn acknowledge(&mut self, topic: &str, partition: i32, offset: i64, verdict: Acknowledge) -> bool {
-        let tip = self.held.keys().find(|(id, p)| *p == partition && self.names.get(id).is_some_and(|n| n == topic));
-        let Some(tip) = tip.copied() else { return false };
-        let Some(held) = self.held.get_mut(&tip) else { return false };
+        let key = self
+            .unacknowledged
+            .keys()
+            .find(|(id, p)| *p == partition && self.names.get(id).is_some_and(|n| n == topic));
+        let Some(key) = key.copied() else { return false };
+        let Some(held) = self.unacknowledged.get_mut(&key) else { return false };
         if !held.offsets.remove(&offset) {
             return false;
         }
         let session = self.sessions.entry(held.leader).or_default();
-        session.verdicts.entry(tip).or_default().insert(offset, verdict);
+        session.pending_acks.entry(key).or_default().insert(offset, verdict);
         true
     }
 
-    fn accept_what_is_left(&mut self) {
-        let held = std::mem::take(&mut self.held);
+    fn accept_implicitly(&mut self) {
+        let held = std::mem::take(&mut self.unacknowledged);
         if !self.config.implicit {
             // Unacknowledged records stay with this member until its session or the acquisition lock expires.
-            self.held = held.into_iter().filter(|(_, held)| !held.offsets.is_empty()).collect();
+            self.unacknowledged = held.into_iter().filter(|(_, held)| !held.offsets.is_empty()).collect();
             return;
         }
-        for (tip, held) in held {
+        for (key, held) in held {
             let session = self.sessions.entry(held.leader).or_default();
             let accepted = held.offsets.into_iter().map(|offset| (offset, Acknowledge::Accept));
-            session.verdicts.entry(tip).or_default().extend(accepted);
+            session.pending_acks.entry(key).or_default().extend(accepted);
         }
     }
 
@@ -155,16 +158,16 @@ impl ShareConsumer {
     /// Sends all pending acknowledgements and waits for the responses. [`ShareConsumer::take_acknowledged`] returns the
     /// results.
     pub async fn commit(&mut self) -> Result<()> {
-        self.accept_what_is_left();
+        self.accept_implicitly();
         self.drain().await?;
         let leaders: Vec<i32> = self.sessions.keys().copied().collect();
         for leader in leaders {
             let Some(session) = self.sessions.get_mut(&leader) else { continue };
             match session.acknowledge() {
-                Some(turn) => self.tell(leader, turn).await?,
+                Some(update) => self.send_acknowledgements(leader, update).await?,
                 None => {
-                    let lost = std::mem::take(&mut session.verdicts);
-                    self.failed(lost, ErrorCode::InvalidShareSessionEpoch, None);
+                    let lost = std::mem::take(&mut session.pending_acks);
+                    self.fail_acknowledgements(lost, ErrorCode::InvalidShareSessionEpoch, None);
                 }
             }
         }
@@ -176,17 +179,17 @@ impl ShareConsumer {
     /// # Errors
     /// [`ClientError`] if the coordinator returns an error. The acknowledgement results are returned either way.
     pub async fn close(mut self) -> (Vec<Acknowledged>, Result<()>) {
-        let result = self.end().await;
+        let result = self.shut_down().await;
         (std::mem::take(&mut self.acknowledged), result)
     }
 
-    async fn end(&mut self) -> Result<()> {
+    async fn shut_down(&mut self) -> Result<()> {
         // An in-flight fetch could acquire records that would never be released.
         let drained = self.drain().await;
         let leaders: Vec<i32> = self.sessions.keys().copied().collect();
         for leader in leaders {
-            if let Some(turn) = self.sessions.get_mut(&leader).and_then(Session::close) {
-                self.tell(leader, turn).await?;
+            if let Some(update) = self.sessions.get_mut(&leader).and_then(Session::close) {
+                self.send_acknowledgements(leader, update).await?;
             }
         }
         self.member.leave().await?;
@@ -196,13 +199,13 @@ impl ShareConsumer {
     async fn drain(&mut self) -> Result<()> {
         while let Some(done) = self.fetches.join_next().await {
             if let Ok(fetched) = done {
-                self.take_answer(fetched)?;
+                self.handle_fetch_response(fetched)?;
             }
         }
         Ok(())
     }
 
-    async fn keep_membership(&mut self) -> Result<()> {
+    async fn maintain_membership(&mut self) -> Result<()> {
         if self.member.next_heartbeat <= Instant::now()
             && let Some(assigned) = self.member.heartbeat().await?
         {
@@ -216,7 +219,7 @@ impl ShareConsumer {
                     let known = metadata.topics.into_iter().filter(|(_, topic)| topic.error.is_ok());
                     self.names.extend(known.map(|(name, topic)| (topic.id, name)));
                 }
-                Err(e) if e.is_transport() => self.look_again(),
+                Err(e) if e.is_transport() => self.schedule_refresh(),
                 Err(e) => return Err(e),
             }
         }
@@ -224,7 +227,7 @@ impl ShareConsumer {
     }
 
     /// Schedules a metadata refresh after the retry backoff.
-    fn look_again(&mut self) {
+    fn schedule_refresh(&mut self) {
         self.stale = true;
         self.pause_until = Some(Instant::now() + self.cluster.config().retry_backoff);
     }
@@ -234,7 +237,7 @@ impl ShareConsumer {
             return Ok(());
         }
         self.pause_until = None;
-        let mut by_leader: BTreeMap<i32, BTreeSet<Tip>> = BTreeMap::new();
+        let mut by_leader: BTreeMap<i32, BTreeSet<TopicIdPartition>> = BTreeMap::new();
         for &(id, partition) in &self.assigned {
             let leader = self.names.get(&id).and_then(|name| self.cluster.leader(name, partition));
             match leader {
@@ -248,53 +251,53 @@ impl ShareConsumer {
         // A broker that no longer leads any assigned partition may still be owed acknowledgements.
         let orphans: Vec<i32> = self.sessions.keys().filter(|id| !by_leader.contains_key(id)).copied().collect();
         for leader in orphans.into_iter().filter(|id| !self.busy.contains(id)).collect::<Vec<_>>() {
-            if let Some(turn) = self.sessions.get_mut(&leader).and_then(Session::close) {
-                self.tell(leader, turn).await?;
+            if let Some(update) = self.sessions.get_mut(&leader).and_then(Session::close) {
+                self.send_acknowledgements(leader, update).await?;
             }
         }
         for (leader, wanted) in by_leader.into_iter().filter(|(id, _)| !self.busy.contains(id)).collect::<Vec<_>>() {
             let session = self.sessions.entry(leader).or_default();
-            let lost = if session.is_open() { BTreeMap::new() } else { std::mem::take(&mut session.verdicts) };
-            let turn = session.fetch(&wanted);
-            let request = self.fetch_request(&turn);
-            self.failed(lost, ErrorCode::InvalidShareSessionEpoch, None);
+            let lost = if session.is_open() { BTreeMap::new() } else { std::mem::take(&mut session.pending_acks) };
+            let update = session.fetch(&wanted);
+            let request = self.fetch_request(&update);
+            self.fail_acknowledgements(lost, ErrorCode::InvalidShareSessionEpoch, None);
             self.busy.insert(leader);
             let wait = self.config.max_wait + self.cluster.config().request_timeout;
             let cluster = self.cluster.clone();
             self.fetches.spawn(async move {
-                let answer = match cluster.connection(Target::Broker(leader)).await {
+                let result = match cluster.connection(Target::Broker(leader)).await {
                     Ok(connection) => connection.send_within(&request, wait).await,
                     Err(e) => Err(e),
                 };
-                (leader, turn.topics, answer)
+                (leader, update.topics, result)
             });
         }
         Ok(())
     }
 
-    fn fetch_request(&self, turn: &Turn) -> ShareFetchRequest {
-        let batch = |verdicts: &Verdicts| {
-            let of = |run: super::session::Run| AcknowledgementBatch {
+    fn fetch_request(&self, update: &SessionUpdate) -> ShareFetchRequest {
+        let batch = |verdicts: &Acknowledgements| {
+            let to_batch = |run: super::session::Run| AcknowledgementBatch {
                 first_offset: run.first,
                 last_offset: run.last,
                 acknowledge_types: vec![run.verdict as i8],
             };
-            runs(verdicts).into_iter().map(of).collect()
+            runs(verdicts).into_iter().map(to_batch).collect()
         };
         let mut topics: BTreeMap<Uuid, Vec<FetchPartition>> = BTreeMap::new();
-        for ((id, partition_index), verdicts) in &turn.topics {
+        for ((id, partition_index), verdicts) in &update.topics {
             let partition =
                 FetchPartition { partition_index: *partition_index, acknowledgement_batches: batch(verdicts) };
             topics.entry(*id).or_default().push(partition);
         }
         let mut forgotten: BTreeMap<Uuid, Vec<i32>> = BTreeMap::new();
-        for (id, partition) in &turn.forgotten {
+        for (id, partition) in &update.forgotten {
             forgotten.entry(*id).or_default().push(*partition);
         }
         ShareFetchRequest {
             group_id: Some(self.config.group.clone()),
             member_id: Some(self.member.id.clone()),
-            share_session_epoch: turn.epoch,
+            share_session_epoch: update.epoch,
             max_wait_ms: i32::try_from(self.config.max_wait.as_millis()).unwrap_or(i32::MAX),
             min_bytes: self.config.min_bytes,
             max_bytes: self.config.max_bytes,
@@ -310,12 +313,12 @@ impl ShareConsumer {
         }
     }
 
-    fn take_answer(&mut self, (leader, told, answer): Fetched) -> Result<()> {
+    fn handle_fetch_response(&mut self, (leader, sent, result): Fetched) -> Result<()> {
         self.busy.remove(&leader);
-        let response = match answer {
+        let response = match result {
             Ok(response) => response,
             Err(e) if e.is_unreachable() => {
-                self.lose_session(leader, told, ErrorCode::NetworkException, Some(e.to_string()));
+                self.lose_session(leader, sent, ErrorCode::NetworkException, Some(e.to_string()));
                 return Ok(());
             }
             Err(e) => return Err(e),
@@ -323,7 +326,7 @@ impl ShareConsumer {
         match ErrorCode::from_code(response.error_code) {
             ErrorCode::None => {}
             code if code.is_retriable() => {
-                self.lose_session(leader, told, code, response.error_message);
+                self.lose_session(leader, sent, code, response.error_message);
                 return Ok(());
             }
             code => {
@@ -331,36 +334,37 @@ impl ShareConsumer {
                 return Err(ClientError::refused(subject, code, response.error_message));
             }
         }
-        let mut told: BTreeMap<Tip, Verdicts> = told.into_iter().filter(|(_, verdicts)| !verdicts.is_empty()).collect();
+        let mut sent: BTreeMap<TopicIdPartition, Acknowledgements> =
+            sent.into_iter().filter(|(_, verdicts)| !verdicts.is_empty()).collect();
         for topic in response.responses {
             for p in topic.partitions {
-                let tip = (topic.topic_id, p.partition_index);
-                if let Some(verdicts) = told.remove(&tip) {
+                let key = (topic.topic_id, p.partition_index);
+                if let Some(verdicts) = sent.remove(&key) {
                     let code = ErrorCode::from_code(p.acknowledge_error_code);
-                    self.settled(tip, &verdicts, code, p.acknowledge_error_message.clone());
+                    self.record_result(key, &verdicts, code, p.acknowledge_error_message.clone());
                 }
-                self.take_partition(leader, tip, p)?;
+                self.handle_partition(leader, key, p)?;
             }
         }
         // Acknowledgements succeeded for partitions that the response omits.
-        for (tip, verdicts) in told {
-            self.settled(tip, &verdicts, ErrorCode::None, None);
+        for (key, verdicts) in sent {
+            self.record_result(key, &verdicts, ErrorCode::None, None);
         }
         Ok(())
     }
 
-    fn take_partition(&mut self, leader: i32, tip: Tip, p: PartitionData) -> Result<()> {
-        let Some(name) = self.names.get(&tip.0).cloned() else {
-            self.look_again();
+    fn handle_partition(&mut self, leader: i32, key: TopicIdPartition, p: PartitionData) -> Result<()> {
+        let Some(name) = self.names.get(&key.0).cloned() else {
+            self.schedule_refresh();
             return Ok(());
         };
         match ErrorCode::from_code(p.error_code) {
             ErrorCode::None if p.acquired_records.is_empty() => {}
             ErrorCode::None => {
                 let records = ShareRecords::new(name, p.partition_index, p.records, p.acquired_records);
-                self.ready.push_back((leader, tip, records));
+                self.ready.push_back((leader, key, records));
             }
-            code if is_leadership(code) || code == ErrorCode::UnknownTopicId => self.look_again(),
+            code if is_leader_error(code) || code == ErrorCode::UnknownTopicId => self.schedule_refresh(),
             code => {
                 let subject = format!("cannot fetch {name}-{}", p.partition_index);
                 return Err(ClientError::refused(subject, code, p.error_message));
@@ -370,36 +374,37 @@ impl ShareConsumer {
     }
 
     fn take_ready(&mut self) -> Result<Vec<ShareRecords>> {
-        let mut given = Vec::with_capacity(self.ready.len());
-        while let Some((leader, tip, records)) = self.ready.pop_front() {
+        let mut delivered = Vec::with_capacity(self.ready.len());
+        while let Some((leader, key, records)) = self.ready.pop_front() {
             let (held, gaps) = records.offsets()?;
             let session = self.sessions.entry(leader).or_default();
             if !gaps.is_empty() {
                 let gaps = gaps.into_iter().map(|offset| (offset, Acknowledge::Gap));
-                session.verdicts.entry(tip).or_default().extend(gaps);
+                session.pending_acks.entry(key).or_default().extend(gaps);
             }
             if held.is_empty() {
                 continue;
             }
-            let entry = self.held.entry(tip).or_insert_with(|| Held { leader, offsets: BTreeSet::new() });
+            let entry =
+                self.unacknowledged.entry(key).or_insert_with(|| Unacknowledged { leader, offsets: BTreeSet::new() });
             entry.leader = leader;
             entry.offsets.extend(held);
-            given.push(records);
+            delivered.push(records);
         }
-        Ok(given)
+        Ok(delivered)
     }
 
-    async fn tell(&mut self, leader: i32, turn: Turn) -> Result<()> {
-        let batch = |verdicts: &Verdicts| {
-            let of = |run: super::session::Run| AcknowledgeBatch {
+    async fn send_acknowledgements(&mut self, leader: i32, update: SessionUpdate) -> Result<()> {
+        let batch = |verdicts: &Acknowledgements| {
+            let to_batch = |run: super::session::Run| AcknowledgeBatch {
                 first_offset: run.first,
                 last_offset: run.last,
                 acknowledge_types: vec![run.verdict as i8],
             };
-            runs(verdicts).into_iter().map(of).collect()
+            runs(verdicts).into_iter().map(to_batch).collect()
         };
         let mut topics: BTreeMap<Uuid, Vec<AcknowledgePartition>> = BTreeMap::new();
-        for ((id, partition_index), verdicts) in &turn.topics {
+        for ((id, partition_index), verdicts) in &update.topics {
             let partition =
                 AcknowledgePartition { partition_index: *partition_index, acknowledgement_batches: batch(verdicts) };
             topics.entry(*id).or_default().push(partition);
@@ -407,62 +412,79 @@ impl ShareConsumer {
         let request = ShareAcknowledgeRequest {
             group_id: Some(self.config.group.clone()),
             member_id: Some(self.member.id.clone()),
-            share_session_epoch: turn.epoch,
+            share_session_epoch: update.epoch,
             is_renew_ack: false,
             topics: topics
                 .into_iter()
                 .map(|(topic_id, partitions)| AcknowledgeTopic { topic_id, partitions })
                 .collect(),
         };
-        let answer = match self.cluster.connection(Target::Broker(leader)).await {
+        let result = match self.cluster.connection(Target::Broker(leader)).await {
             Ok(connection) => connection.send(&request).await,
             Err(e) => Err(e),
         };
-        let response = match answer {
+        let response = match result {
             Ok(response) => response,
             Err(e) if e.is_unreachable() => {
-                self.lose_session(leader, turn.topics, ErrorCode::NetworkException, Some(e.to_string()));
+                self.lose_session(leader, update.topics, ErrorCode::NetworkException, Some(e.to_string()));
                 return Ok(());
             }
             Err(e) => return Err(e),
         };
         let code = ErrorCode::from_code(response.error_code);
         if !code.is_ok() {
-            self.lose_session(leader, turn.topics, code, response.error_message);
+            self.lose_session(leader, update.topics, code, response.error_message);
             return Ok(());
         }
-        let mut told = turn.topics;
+        let mut sent = update.topics;
         for topic in response.responses {
             for p in topic.partitions {
-                let tip = (topic.topic_id, p.partition_index);
-                if let Some(verdicts) = told.remove(&tip) {
-                    self.settled(tip, &verdicts, ErrorCode::from_code(p.error_code), p.error_message);
+                let key = (topic.topic_id, p.partition_index);
+                if let Some(verdicts) = sent.remove(&key) {
+                    self.record_result(key, &verdicts, ErrorCode::from_code(p.error_code), p.error_message);
                 }
             }
         }
-        for (tip, verdicts) in told {
-            self.settled(tip, &verdicts, ErrorCode::None, None);
+        for (key, verdicts) in sent {
+            self.record_result(key, &verdicts, ErrorCode::None, None);
         }
         Ok(())
     }
 
     /// Handles a share session that is lost or whose leader is unreachable. The leader redelivers its records to other
     /// members.
-    fn lose_session(&mut self, leader: i32, told: BTreeMap<Tip, Verdicts>, code: ErrorCode, message: Option<String>) {
-        let untold = self.sessions.entry(leader).or_default().reset();
-        self.failed(told, code, message.clone());
-        self.failed(untold, code, message);
-        self.look_again();
+    fn lose_session(
+        &mut self,
+        leader: i32,
+        sent: BTreeMap<TopicIdPartition, Acknowledgements>,
+        code: ErrorCode,
+        message: Option<String>,
+    ) {
+        let unsent = self.sessions.entry(leader).or_default().reset();
+        self.fail_acknowledgements(sent, code, message.clone());
+        self.fail_acknowledgements(unsent, code, message);
+        self.schedule_refresh();
     }
 
-    fn failed(&mut self, verdicts: BTreeMap<Tip, Verdicts>, code: ErrorCode, message: Option<String>) {
-        for (tip, verdicts) in verdicts.into_iter().filter(|(_, verdicts)| !verdicts.is_empty()) {
-            self.settled(tip, &verdicts, code, message.clone());
+    fn fail_acknowledgements(
+        &mut self,
+        verdicts: BTreeMap<TopicIdPartition, Acknowledgements>,
+        code: ErrorCode,
+        message: Option<String>,
+    ) {
+        for (key, verdicts) in verdicts.into_iter().filter(|(_, verdicts)| !verdicts.is_empty()) {
+            self.record_result(key, &verdicts, code, message.clone());
         }
     }
 
-    fn settled(&mut self, tip: Tip, verdicts: &Verdicts, code: ErrorCode, message: Option<String>) {
-        let (topic, partition): At = (self.names.get(&tip.0).cloned().unwrap_or_default(), tip.1);
+    fn record_result(
+        &mut self,
+        key: TopicIdPartition,
+        verdicts: &Acknowledgements,
+        code: ErrorCode,
+        message: Option<String>,
+    ) {
+        let (topic, partition): At = (self.names.get(&key.0).cloned().unwrap_or_default(), key.1);
         let offsets = verdicts.keys().copied().collect();
         let error = (!code.is_ok()).then_some((code, message));
         self.acknowledged.push(Acknowledged { topic, partition, offsets, error });

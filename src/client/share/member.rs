@@ -2,15 +2,15 @@
 
 use std::time::{Duration, Instant};
 
-use super::session::Tip;
+use super::session::TopicIdPartition;
 use crate::{ClientError, Cluster, Result, Target};
 use logbus_model::{ErrorCode, Uuid};
 use logbus_wire::messages::share_group_heartbeat::ShareGroupHeartbeatRequest;
 
 /// The member epoch for joining the group.
-const JOIN: i32 = 0;
+const JOIN_EPOCH: i32 = 0;
 /// The member epoch for leaving the group.
-const LEAVE: i32 = -1;
+const LEAVE_EPOCH: i32 = -1;
 
 #[derive(Debug)]
 pub(super) struct ShareMember {
@@ -27,12 +27,12 @@ pub(super) struct ShareMember {
 impl ShareMember {
     pub(super) fn new(cluster: Cluster, group: String, rack: Option<String>, topics: Vec<String>) -> ShareMember {
         let id = Uuid::random().to_string();
-        ShareMember { cluster, group, id, epoch: JOIN, rack, topics, next_heartbeat: Instant::now() }
+        ShareMember { cluster, group, id, epoch: JOIN_EPOCH, rack, topics, next_heartbeat: Instant::now() }
     }
 
     fn request(&self, epoch: i32) -> ShareGroupHeartbeatRequest {
         // Omit the fields that the coordinator already knows.
-        let is_new = epoch == JOIN;
+        let is_new = epoch == JOIN_EPOCH;
         ShareGroupHeartbeatRequest {
             group_id: self.group.clone(),
             member_id: self.id.clone(),
@@ -43,20 +43,20 @@ impl ShareMember {
     }
 
     /// Sends a heartbeat and returns the assignment if it has changed.
-    pub(super) async fn heartbeat(&mut self) -> Result<Option<Vec<Tip>>> {
-        let answer = self.cluster.request(Target::Group(&self.group), &self.request(self.epoch)).await?;
-        match ErrorCode::from_code(answer.error_code) {
+    pub(super) async fn heartbeat(&mut self) -> Result<Option<Vec<TopicIdPartition>>> {
+        let response = self.cluster.request(Target::Group(&self.group), &self.request(self.epoch)).await?;
+        match ErrorCode::from_code(response.error_code) {
             ErrorCode::None => {}
             // The member was fenced. It rejoins with an empty assignment.
             ErrorCode::UnknownMemberId | ErrorCode::FencedMemberEpoch => {
-                self.epoch = JOIN;
+                self.epoch = JOIN_EPOCH;
                 self.next_heartbeat = Instant::now();
                 return Ok(Some(Vec::new()));
             }
-            code => return Err(ClientError::refused(format!("group {}", self.group), code, answer.error_message)),
+            code => return Err(ClientError::refused(format!("group {}", self.group), code, response.error_message)),
         }
-        self.epoch = answer.member_epoch;
-        let interval = u64::try_from(answer.heartbeat_interval_ms).unwrap_or_default().max(1);
+        self.epoch = response.member_epoch;
+        let interval = u64::try_from(response.heartbeat_interval_ms).unwrap_or_default().max(1);
         self.next_heartbeat = Instant::now() + Duration::from_millis(interval);
         let flat = |topics: logbus_wire::messages::share_group_heartbeat::Assignment| {
             let one = |t: logbus_wire::messages::share_group_heartbeat::TopicPartitions| {
@@ -64,17 +64,17 @@ impl ShareMember {
             };
             topics.topic_partitions.into_iter().flat_map(one).collect()
         };
-        Ok(answer.assignment.map(flat))
+        Ok(response.assignment.map(flat))
     }
 
     /// Leaves the group, so that the partitions are reassigned at once.
     pub(super) async fn leave(&mut self) -> Result<()> {
-        if self.epoch == JOIN {
+        if self.epoch == JOIN_EPOCH {
             return Ok(());
         }
-        self.epoch = JOIN;
-        let request = self.request(LEAVE);
-        let answer = self.cluster.request(Target::Group(&self.group), &request).await?;
-        ClientError::check(answer.error_code, answer.error_message.as_deref(), || format!("group {}", self.group))
+        self.epoch = JOIN_EPOCH;
+        let request = self.request(LEAVE_EPOCH);
+        let response = self.cluster.request(Target::Group(&self.group), &request).await?;
+        ClientError::check(response.error_code, response.error_message.as_deref(), || format!("group {}", self.group))
     }
 }

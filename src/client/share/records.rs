@@ -10,7 +10,7 @@ use logbus_wire::batch::{Record, TimestampType, batches};
 use logbus_wire::messages::share_fetch::AcquiredRecords;
 
 /// A sanity limit, above what any broker delivers at once (`group.share.partition.max.record.locks` is at most 10000).
-const MOST_AT_ONCE: i64 = 1 << 20;
+const MAX_ACQUIRED_OFFSETS: i64 = 1 << 20;
 
 /// A record with its delivery count.
 #[derive(Debug)]
@@ -79,7 +79,7 @@ impl ShareRecords {
         let mut all: BTreeSet<i64> = BTreeSet::new();
         for range in &self.acquired {
             let width = range.last_offset.saturating_sub(range.first_offset);
-            if width >= MOST_AT_ONCE || all.len() as i64 >= MOST_AT_ONCE {
+            if width >= MAX_ACQUIRED_OFFSETS || all.len() as i64 >= MAX_ACQUIRED_OFFSETS {
                 return Err(ClientError::Config(format!(
                     "the broker delivered too many offsets of {} at once",
                     self.name()
@@ -87,19 +87,19 @@ impl ShareRecords {
             }
             all.extend(range.first_offset..=range.last_offset);
         }
-        let mut held = BTreeSet::new();
+        let mut present = BTreeSet::new();
         if self.is_dense() {
             for (header, _) in batches(&self.raw).map_while(std::result::Result::ok) {
-                held.extend(all.range(header.base_offset.0..=header.last_offset().0));
+                present.extend(all.range(header.base_offset.0..=header.last_offset().0));
             }
         } else {
             self.for_each(|record| {
-                held.insert(record.record.offset.0);
+                present.insert(record.record.offset.0);
                 true
             })?;
         }
-        let gaps = all.difference(&held).copied().collect();
-        Ok((held, gaps))
+        let gaps = all.difference(&present).copied().collect();
+        Ok((present, gaps))
     }
 
     /// Returns whether every offset in every batch has a record, so that no batch needs decoding.
@@ -141,8 +141,8 @@ mod tests {
             })
             .unwrap();
         assert_eq!(seen, [(10, 3), (12, 1), (15, 1)]);
-        let (held, gaps) = records.offsets().unwrap();
-        assert_eq!(held.into_iter().collect::<Vec<_>>(), [10, 12, 15]);
+        let (present, gaps) = records.offsets().unwrap();
+        assert_eq!(present.into_iter().collect::<Vec<_>>(), [10, 12, 15]);
         assert_eq!(gaps.into_iter().collect::<Vec<_>>(), [13, 14]);
     }
 }

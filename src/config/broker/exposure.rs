@@ -35,7 +35,7 @@ impl BrokerConfig {
         let authenticates = |listener: &Listener| match listener.protocol {
             SecurityProtocol::Plaintext => false,
             SecurityProtocol::Ssl => {
-                self.of_listener(&listener.name, "ssl.client.auth").map(str::trim) == Some("required")
+                self.listener_value(&listener.name, "ssl.client.auth").map(str::trim) == Some("required")
             }
             SecurityProtocol::SaslPlaintext | SecurityProtocol::SaslSsl => true,
         };

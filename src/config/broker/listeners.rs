@@ -19,9 +19,9 @@ impl BrokerConfig {
     /// Returns the addresses to advertise to other controllers (Kafka's `effectiveAdvertisedControllerListeners`).
     /// Falls back to the bound listeners, whose host may be empty.
     pub fn advertised_controller_listeners(&self) -> Vec<&Listener> {
-        let of = |all| self.controllers_among(all).collect::<Vec<_>>();
-        let advertised = of(self.advertised_listeners());
-        if advertised.is_empty() { of(self.listeners()) } else { advertised }
+        let controllers = |all| self.controllers_among(all).collect::<Vec<_>>();
+        let advertised = controllers(self.advertised_listeners());
+        if advertised.is_empty() { controllers(self.listeners()) } else { advertised }
     }
 
     fn controllers_among<'a>(&self, listeners: &'a [Listener]) -> impl Iterator<Item = &'a Listener> {
@@ -48,24 +48,25 @@ impl BrokerConfig {
 
     /// Returns the listener whose TLS and authentication settings the admin daemon uses. It is a PLAINTEXT listener if
     /// `logbus.admin.listener` has no listener name.
-    pub fn admin_door(&self) -> Option<&Listener> {
+    pub fn admin_security_listener(&self) -> Option<&Listener> {
         self.inner.admin.as_ref()
     }
 
     /// Returns the admin listener if no other listener of this node has its name, so that its keystores and users are
     /// only for the admin daemon.
     pub fn admin_own_listener(&self) -> Option<&Listener> {
-        self.admin_door().filter(|door| self.listeners().iter().all(|listener| listener.name != door.name))
+        self.admin_security_listener()
+            .filter(|admin| self.listeners().iter().all(|listener| listener.name != admin.name))
     }
 
     /// Returns whether the admin daemon authenticates its clients.
-    pub fn admin_asks_for_logins(&self) -> bool {
-        let Some(door) = self.admin_door() else { return false };
-        match door.protocol {
+    pub fn admin_requires_authentication(&self) -> bool {
+        let Some(listener) = self.admin_security_listener() else { return false };
+        match listener.protocol {
             SecurityProtocol::SaslPlaintext | SecurityProtocol::SaslSsl => true,
             SecurityProtocol::Ssl => {
-                let asked = self.of_listener(&door.name, "ssl.client.auth").map(str::trim);
-                matches!(asked, Some("required" | "requested"))
+                let client_auth = self.listener_value(&listener.name, "ssl.client.auth").map(str::trim);
+                matches!(client_auth, Some("required" | "requested"))
             }
             SecurityProtocol::Plaintext => false,
         }
@@ -99,20 +100,20 @@ impl Inner {
         }
         let listeners = listener::parse_all(&list("listeners"), &protocols)?;
         listener::check_ports(&listeners)?;
-        let is_controllers = |l: &Listener| controllers.iter().any(|name| name.eq_ignore_ascii_case(&l.name));
+        let is_controller = |l: &Listener| controllers.iter().any(|name| name.eq_ignore_ascii_case(&l.name));
         let advertised = match list("advertised.listeners") {
             own if own.is_empty() => {
-                let of_brokers: Vec<Listener> = listeners.iter().filter(|l| !is_controllers(l)).cloned().collect();
+                let broker_listeners: Vec<Listener> = listeners.iter().filter(|l| !is_controller(l)).cloned().collect();
                 let is_broker = list("process.roles").iter().any(|role| role == "broker");
-                if let Some(l) = of_brokers.iter().find(|l| is_broker && l.is_on_every_address()) {
+                if let Some(l) = broker_listeners.iter().find(|l| is_broker && l.is_wildcard()) {
                     return Err(ListenerError::NothingToAdvertise(l.clone()).into());
                 }
-                of_brokers
+                broker_listeners
             }
             own => {
                 let advertised = listener::parse_all(&own, &protocols)?;
                 for l in &advertised {
-                    if l.is_on_every_address() {
+                    if l.is_wildcard() {
                         return Err(ListenerError::AdvertisedWildcard(l.clone()).into());
                     }
                     if !listeners.iter().any(|known| known.name == l.name) {
@@ -129,7 +130,7 @@ impl Inner {
         self.admin = match text("logbus.admin.listener") {
             none if none.is_empty() => None,
             named if named.contains("://") => Some(listener::parse(&named, &protocols)?),
-            address => Some(plain_admin(&address).ok_or(ConfigError::AdminListener(address))?),
+            address => Some(plaintext_admin_listener(&address).ok_or(ConfigError::AdminListener(address))?),
         };
         (self.listeners, self.advertised, self.protocols) = (listeners, advertised, protocols);
         Ok(())
@@ -137,7 +138,7 @@ impl Inner {
 }
 
 /// Parses a `logbus.admin.listener` without a listener name into a PLAINTEXT listener.
-fn plain_admin(address: &str) -> Option<Listener> {
+fn plaintext_admin_listener(address: &str) -> Option<Listener> {
     let (host, port) = address.rsplit_once(':')?;
     Some(Listener {
         name: "ADMIN".to_owned(),

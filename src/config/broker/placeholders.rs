@@ -31,8 +31,8 @@ pub(super) struct Layer {
 
 impl Layer {
     /// Resolves the settings of the config file.
-    pub(super) fn of_file(values: BTreeMap<String, String>) -> Result<Layer, ConfigError> {
-        let providers = providers_of_file(&values);
+    pub(super) fn from_file(values: BTreeMap<String, String>) -> Result<Layer, ConfigError> {
+        let providers = file_providers(&values);
         Layer::resolve(values, &providers)
     }
 
@@ -45,7 +45,7 @@ impl Layer {
             )));
         }
         let own = Providers::automatic(|name| values.get(name).map(String::as_str));
-        Layer::resolve(values, &own.with(&providers_of_file(&file.values)))
+        Layer::resolve(values, &own.with(&file_providers(&file.values)))
     }
 
     fn resolve(mut values: BTreeMap<String, String>, providers: &Providers) -> Result<Layer, ConfigError> {
@@ -83,8 +83,8 @@ impl Layer {
     }
 }
 
-fn providers_of_file(values: &BTreeMap<String, String>) -> Providers {
-    Providers::of_broker_file(|name| values.get(name).map(String::as_str))
+fn file_providers(values: &BTreeMap<String, String>) -> Providers {
+    Providers::from_broker_file(|name| values.get(name).map(String::as_str))
 }
 
 impl BrokerConfig {

@@ -36,9 +36,9 @@ pub enum ConfigError {
 
 impl ConfigError {
     /// Returns the message that Kafka sends when a dynamic config change causes this error.
-    pub fn as_kafka_says(&self) -> String {
+    pub fn kafka_message(&self) -> String {
         match self {
-            ConfigError::Requirement(sentence) => format!("requirement failed: {sentence}"),
+            ConfigError::Requirement(message) => format!("requirement failed: {message}"),
             other => other.to_string(),
         }
     }
@@ -89,7 +89,7 @@ impl fmt::Display for Warning {
 }
 
 /// Authorizer settings, which Kafka does not list among the broker configs.
-const OF_AUTHORIZER: &[&str] = &["super.users", "allow.everyone.if.no.acl.found"];
+const AUTHORIZER_SETTINGS: &[&str] = &["super.users", "allow.everyone.if.no.acl.found"];
 
 /// Settings from before Kafka 4 that many config files still contain.
 const REMOVED: &[&str] = &[
@@ -129,7 +129,7 @@ pub(super) fn warning(name: &str) -> Option<Warning> {
         Some(Setting { awaits: Some(what), .. }) => Some(Warning::Awaits { name: name.to_owned(), what }),
         Some(setting) if setting.ignored => Some(Warning::Ignored { name: name.to_owned(), doc: setting.doc }),
         Some(_) => None,
-        None if OF_AUTHORIZER.contains(&base) || crate::is_provider_setting(name) => None,
+        None if AUTHORIZER_SETTINGS.contains(&base) || crate::is_provider_setting(name) => None,
         None if REMOVED
             .iter()
             .any(|removed| base == *removed || (removed.ends_with('.') && base.starts_with(removed))) =>

@@ -54,9 +54,9 @@ fn accepts_a_kafka_server_properties_unchanged() {
 #[test]
 fn unknown_names_warn_with_the_nearest_known_one() {
     let (_, warnings) = read("log.retenton.hours=1\nzookeeper.connect=z:2181\nmy.plugin=1\n").unwrap();
-    let said: Vec<String> = warnings.iter().map(ToString::to_string).collect();
+    let messages: Vec<String> = warnings.iter().map(ToString::to_string).collect();
     assert_eq!(
-        said,
+        messages,
         [
             "unknown setting log.retenton.hours: did you mean log.retention.hours?",
             "setting zookeeper.connect was removed in Kafka 4: it has no effect",
@@ -87,9 +87,9 @@ fn wildcard_listener_requires_an_advertised_address() {
         let refused = read(&format!("listeners=PLAINTEXT://{listener}:9092")).unwrap_err();
         let ConfigError::Listener(ListenerError::NothingToAdvertise(l)) = &refused else { panic!("{refused}") };
         assert_eq!(l.host, host);
-        let told = refused.to_string();
-        assert!(told.contains("advertised.listeners=PLAINTEXT://HOST:9092"), "{told}");
-        assert!(told.contains("listeners=PLAINTEXT://:9092"), "{told}");
+        let message = refused.to_string();
+        assert!(message.contains("advertised.listeners=PLAINTEXT://HOST:9092"), "{message}");
+        assert!(message.contains("listeners=PLAINTEXT://:9092"), "{message}");
         let named = format!("listeners=PLAINTEXT://{listener}:9092\nadvertised.listeners=PLAINTEXT://web1:9092");
         assert_eq!(config(&named).advertised_listeners()[0].host, "web1");
     }
@@ -126,8 +126,8 @@ fn admin_daemon_uses_the_protocol_of_the_named_listener() {
             "listeners=SSL://:9092\nlistener.security.protocol.map=SSL:SSL,ADMIN:SASL_SSL\n\
              security.inter.broker.protocol=SSL\nlogbus.admin.listener={text}"
         ));
-        let door = config.admin_door().unwrap();
-        (door.protocol, config.admin_own_listener().is_some(), config.admin_listener().unwrap().1)
+        let listener = config.admin_security_listener().unwrap();
+        (listener.protocol, config.admin_own_listener().is_some(), config.admin_listener().unwrap().1)
     };
     assert_eq!(of("ssl://[::1]:8082"), (SecurityProtocol::Ssl, false, 8082));
     assert_eq!(of("ADMIN://:8083"), (SecurityProtocol::SaslSsl, true, 8083));

@@ -22,7 +22,7 @@ pub(super) enum Source {
 
 impl Source {
     /// Returns the kind that a Java class name stands for.
-    pub(super) fn of_class(class: &str) -> Option<Source> {
+    pub(super) fn from_class(class: &str) -> Option<Source> {
         let packages = ["org.apache.kafka.common.config.provider.", "io.strimzi.kafka."];
         match packages.iter().find_map(|package| class.strip_prefix(package))? {
             "EnvVarConfigProvider" => Some(Source::Environment),

@@ -33,7 +33,7 @@ impl Secrets {
 
     fn resolve(&self, settings: &str, value: &str) -> Result<String, String> {
         let config = Properties::parse_str(&self.fill(&format!("{DECLARATIONS}{settings}")));
-        let resolved = Providers::of_broker_file(|name| config.get(name)).resolve("s", &self.fill(value));
+        let resolved = Providers::from_broker_file(|name| config.get(name)).resolve("s", &self.fill(value));
         resolved.map(|resolved| resolved.unwrap_or_else(|| value.to_owned())).map_err(|error| error.to_string())
     }
 }

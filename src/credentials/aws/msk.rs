@@ -10,11 +10,11 @@ use crate::oauth::base64_url;
 const VERSION: &str = "2020_10_22";
 
 /// The validity period of a signature, in seconds. Brokers reject longer periods.
-const SECONDS: u32 = 900;
+const SIGNATURE_VALIDITY_SECONDS: u32 = 900;
 
 /// Builds the message that a client sends to the broker with this host name.
 pub fn payload(key: &AwsKey, region: &str, host: &str, user_agent: &str, now: TimestampMs) -> Vec<u8> {
-    let scope = Scope { region, service: "kafka-cluster", host, seconds: SECONDS };
+    let scope = Scope { region, service: "kafka-cluster", host, seconds: SIGNATURE_VALIDITY_SECONDS };
     let signed = presigned(key, scope, &[("Action", "kafka-cluster:Connect")], now);
     let mut message: Map<String, Value> =
         signed.into_iter().map(|(name, value)| (name.to_ascii_lowercase(), value.into())).collect();
@@ -27,7 +27,7 @@ pub fn payload(key: &AwsKey, region: &str, host: &str, user_agent: &str, now: Ti
 /// Builds the equivalent OAUTHBEARER token: a presigned service URL in base64.
 pub fn bearer_token(key: &AwsKey, region: &str, user_agent: &str, now: TimestampMs) -> String {
     let host = format!("kafka.{region}.amazonaws.com");
-    let scope = Scope { region, service: "kafka-cluster", host: &host, seconds: SECONDS };
+    let scope = Scope { region, service: "kafka-cluster", host: &host, seconds: SIGNATURE_VALIDITY_SECONDS };
     let mut query = presigned(key, scope, &[("Action", "kafka-cluster:Connect")], now);
     query.push(("User-Agent".into(), user_agent.into()));
     let query: Vec<_> = query.iter().map(|(name, value)| format!("{name}={}", encoded(value))).collect();
@@ -35,9 +35,9 @@ pub fn bearer_token(key: &AwsKey, region: &str, user_agent: &str, now: Timestamp
 }
 
 /// Returns whether the broker's response acknowledges the message.
-pub fn is_acknowledged(answer: &[u8]) -> bool {
-    let answer: Option<Value> = serde_json::from_slice(answer).ok();
-    answer.is_some_and(|answer| answer["version"] == VERSION && answer["request-id"].is_string())
+pub fn is_acknowledged(response: &[u8]) -> bool {
+    let response: Option<Value> = serde_json::from_slice(response).ok();
+    response.is_some_and(|response| response["version"] == VERSION && response["request-id"].is_string())
 }
 
 /// Returns the region in a broker's host name, such as `us-east-1`.

@@ -40,12 +40,12 @@ pub fn presigned(key: &AwsKey, scope: Scope<'_>, query: &[(&str, &str)], now: Ti
     let at = jiff::Timestamp::from_millisecond(now.0).unwrap_or_default();
     let (time, day) = (at.strftime("%Y%m%dT%H%M%SZ").to_string(), at.strftime("%Y%m%d").to_string());
     let Scope { region, service, host, seconds } = scope;
-    let place = format!("{day}/{region}/{service}/aws4_request");
+    let credential_scope = format!("{day}/{region}/{service}/aws4_request");
     let mut query: Vec<(String, String)> =
         query.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
     let mut add = |name: &str, value: String| query.push((name.to_owned(), value));
     add("X-Amz-Algorithm", "AWS4-HMAC-SHA256".into());
-    add("X-Amz-Credential", format!("{}/{place}", key.id));
+    add("X-Amz-Credential", format!("{}/{credential_scope}", key.id));
     add("X-Amz-Date", time.clone());
     add("X-Amz-Expires", seconds.to_string());
     add("X-Amz-SignedHeaders", "host".into());
@@ -56,7 +56,7 @@ pub fn presigned(key: &AwsKey, scope: Scope<'_>, query: &[(&str, &str)], now: Ti
 
     let line: Vec<_> = query.iter().map(|(name, value)| format!("{}={}", encoded(name), encoded(value))).collect();
     let request = format!("GET\n/\n{}\nhost:{host}\n\nhost\n{}", line.join("&"), hash(""));
-    let text = format!("AWS4-HMAC-SHA256\n{time}\n{place}\n{}", hash(&request));
+    let text = format!("AWS4-HMAC-SHA256\n{time}\n{credential_scope}\n{}", hash(&request));
     let mut secret = format!("AWS4{}", key.secret).into_bytes();
     for part in [day.as_str(), region, service, "aws4_request", &text] {
         secret = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &secret), part.as_bytes()).as_ref().to_vec();
@@ -106,12 +106,12 @@ mod tests {
             session: None,
         };
         let session = "6e86291e8372ff2a2260956d9b8aae1d763fbf315fa00fa31553b73ebf194267";
-        let ending = AwsKey { session: Some(session.into()), ..plain.clone() };
+        let temporary = AwsKey { session: Some(session.into()), ..plain.clone() };
         let cases: [(&str, &AwsKey, &[(&str, &str)], &str); 7] = [
             ("get-vanilla", &plain, &[], "e93c787ed7f371d5c6b165c1b38ede9550f4dce4144713e844b25b7192d3865d"),
             (
                 "get-vanilla-with-session-token",
-                &ending,
+                &temporary,
                 &[],
                 "7ff2b50b376cb4d151970630573d6291dc128cc5c2a12ffb237f73cc53f67b6c",
             ),

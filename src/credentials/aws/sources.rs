@@ -19,7 +19,7 @@ pub struct Sources<'a> {
 
 /// The result of a credential lookup.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Found {
+pub enum CredentialSource {
     /// Static credentials.
     Key(AwsKey),
     /// A command that prints the credentials (`credential_process`).
@@ -35,13 +35,15 @@ impl Sources<'_> {
     ///
     /// # Errors
     /// A message if no credentials are available without using the network.
-    pub fn find(&self, option: impl Fn(&str) -> Option<String>) -> Result<Found, String> {
+    pub fn find(&self, option: impl Fn(&str) -> Option<String>) -> Result<CredentialSource, String> {
         let unusable = |why: String| {
             format!("no AWS credentials found: {why}. Container and instance credentials are not supported: {ADVICE}")
         };
         if let Some(name) = option("awsProfileName") {
             // Falling back to other keys would authenticate as a different identity than the configured one.
-            return self.of_profile(&name).map_err(|why| format!("cannot use awsProfileName={name}: {why}; {ADVICE}"));
+            return self
+                .profile_credentials(&name)
+                .map_err(|why| format!("cannot use awsProfileName={name}: {why}; {ADVICE}"));
         }
         if option("awsRoleArn").is_some() {
             // Any other key would authenticate as a different identity.
@@ -51,11 +53,11 @@ impl Sources<'_> {
             return Err(unusable("awsAddDefaultProviders is off and awsProfileName is not set".into()));
         }
         if let (Some(id), Some(secret)) = (self.env("AWS_ACCESS_KEY_ID"), self.env("AWS_SECRET_ACCESS_KEY")) {
-            return Ok(Found::Key(AwsKey { id, secret, session: self.env("AWS_SESSION_TOKEN") }));
+            return Ok(CredentialSource::Key(AwsKey { id, secret, session: self.env("AWS_SESSION_TOKEN") }));
         }
         let secret = self.system_property("aws.secretAccessKey").or_else(|| self.system_property("aws.secretKey"));
         if let (Some(id), Some(secret)) = (self.system_property("aws.accessKeyId"), secret) {
-            return Ok(Found::Key(AwsKey { id, secret, session: self.system_property("aws.sessionToken") }));
+            return Ok(CredentialSource::Key(AwsKey { id, secret, session: self.system_property("aws.sessionToken") }));
         }
         let web_identity = [
             ("AWS_WEB_IDENTITY_TOKEN_FILE", self.env("AWS_WEB_IDENTITY_TOKEN_FILE")),
@@ -64,7 +66,7 @@ impl Sources<'_> {
         if let Some((name, _)) = web_identity.iter().find(|(_, file)| file.is_some()) {
             return Err(format!("{name} requires a call to AWS STS, which is not supported: {ADVICE}"));
         }
-        self.of_profile(&self.default_profile()).map_err(unusable)
+        self.profile_credentials(&self.default_profile()).map_err(unusable)
     }
 
     fn env(&self, name: &str) -> Option<String> {
@@ -79,13 +81,13 @@ impl Sources<'_> {
         self.system_property("aws.profile").or_else(|| self.env("AWS_PROFILE")).unwrap_or_else(|| "default".into())
     }
 
-    fn of_profile(&self, name: &str) -> Result<Found, String> {
+    fn profile_credentials(&self, name: &str) -> Result<CredentialSource, String> {
         let profile = self.profiles.get(name).ok_or_else(|| format!("there is no profile {name} in ~/.aws"))?;
         // The profile's key is only used to assume the role, and is a different identity.
         let role = profile.asks_aws();
         match (role, profile.key(), profile.get("credential_process")) {
-            (None, Some(key), _) => Ok(Found::Key(key)),
-            (None, None, Some(command)) => Ok(Found::Command(command.to_owned())),
+            (None, Some(key), _) => Ok(CredentialSource::Key(key)),
+            (None, None, Some(command)) => Ok(CredentialSource::Command(command.to_owned())),
             (None, None, None) => Err(format!("profile {name} has no credentials")),
             (Some(setting), ..) => Err(format!("{setting} in profile {name} requires a call to AWS")),
         }
@@ -116,9 +118,9 @@ fn trimmed(text: String) -> String {
 ///
 /// # Errors
 /// A message if the output is invalid. The message does not include the output.
-pub fn of_process(printed: &[u8]) -> Result<(AwsKey, Option<TimestampMs>), String> {
-    let printed: Value = serde_json::from_slice(printed).map_err(|_| "its output is not JSON".to_owned())?;
-    let text = |name: &str| printed.get(name).and_then(Value::as_str).map(str::to_owned);
+pub fn parse_process_output(output: &[u8]) -> Result<(AwsKey, Option<TimestampMs>), String> {
+    let output: Value = serde_json::from_slice(output).map_err(|_| "its output is not JSON".to_owned())?;
+    let text = |name: &str| output.get(name).and_then(Value::as_str).map(str::to_owned);
     match (text("AccessKeyId"), text("SecretAccessKey")) {
         (Some(id), Some(secret)) => {
             let end = text("Expiration").and_then(|end| end.parse::<jiff::Timestamp>().ok());
@@ -133,7 +135,7 @@ pub fn of_process(printed: &[u8]) -> Result<(AwsKey, Option<TimestampMs>), Strin
 mod tests {
     use super::*;
 
-    fn find(variables: &[(&str, &str)], options: &[(&str, &str)]) -> Result<Found, String> {
+    fn find(variables: &[(&str, &str)], options: &[(&str, &str)]) -> Result<CredentialSource, String> {
         let get = |pairs: &[(&str, &str)], name: &str| {
             pairs.iter().find(|(key, _)| *key == name).map(|(_, value)| (*value).to_owned())
         };
@@ -149,10 +151,10 @@ mod tests {
         Sources { variable: &variable, property: &property, profiles: &profiles }.find(|name| get(options, name))
     }
 
-    fn id(found: Result<Found, String>) -> String {
+    fn id(found: Result<CredentialSource, String>) -> String {
         match found {
-            Ok(Found::Key(key)) => key.id,
-            Ok(Found::Command(command)) => format!("$ {command}"),
+            Ok(CredentialSource::Key(key)) => key.id,
+            Ok(CredentialSource::Command(command)) => format!("$ {command}"),
             Err(why) => why,
         }
     }
@@ -170,7 +172,7 @@ mod tests {
 
     #[test]
     fn reports_unsupported_sources_with_a_hint() {
-        for (variables, options, said) in [
+        for (variables, options, expected) in [
             (&[][..], &[("awsRoleArn", "arn")][..], "awsRoleArn requires a call to AWS STS"),
             (&[("AWS_WEB_IDENTITY_TOKEN_FILE", "f")], &[], "AWS_WEB_IDENTITY_TOKEN_FILE requires a call to AWS STS"),
             (&[("AWS_PROFILE", "role")], &[], "role_arn in profile role requires a call to AWS"),
@@ -179,7 +181,7 @@ mod tests {
             (&[], &[("awsProfileName", "gone"), ("awsAddDefaultProviders", "false")], "there is no profile gone"),
         ] {
             let why = find(variables, options).unwrap_err();
-            assert!(why.contains(said) && why.contains("set AWS_ACCESS_KEY_ID"), "{why}");
+            assert!(why.contains(expected) && why.contains("set AWS_ACCESS_KEY_ID"), "{why}");
         }
     }
 
@@ -222,10 +224,10 @@ mod tests {
 
     #[test]
     fn parses_credential_process_output() {
-        let printed = br#"{"Version":1,"AccessKeyId":"A","SecretAccessKey":"s","SessionToken":"t",
+        let output = br#"{"Version":1,"AccessKeyId":"A","SecretAccessKey":"s","SessionToken":"t",
             "Expiration":"1970-01-01T00:00:07Z"}"#;
-        let (key, end) = of_process(printed).unwrap();
+        let (key, end) = parse_process_output(output).unwrap();
         assert_eq!((key.session.as_deref(), end), (Some("t"), Some(TimestampMs(7000))));
-        assert!(of_process(b"A s").is_err() && of_process(br#"{"Version":1}"#).is_err());
+        assert!(parse_process_output(b"A s").is_err() && parse_process_output(br#"{"Version":1}"#).is_err());
     }
 }

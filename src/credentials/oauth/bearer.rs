@@ -27,11 +27,11 @@ impl Bearer {
     /// Kafka's message for the invalid token.
     pub fn of_own_token(token: &str, scope_claim: &str, subject_claim: &str) -> Result<Bearer, String> {
         let jwt = Jwt::parse(token).map_err(|error| error.to_string())?;
-        Bearer::of_claims(&jwt.claims, scope_claim, subject_claim)
+        Bearer::from_claims(&jwt.claims, scope_claim, subject_claim)
     }
 
     /// Extracts the claims that Kafka needs.
-    pub(super) fn of_claims(claims: &Object, scope_claim: &str, subject_claim: &str) -> Result<Bearer, String> {
+    pub(super) fn from_claims(claims: &Object, scope_claim: &str, subject_claim: &str) -> Result<Bearer, String> {
         let extracted = |name: &str| format!("Could not extract the '{name}' claim from the access token");
         let scopes = match claims.get(scope_claim) {
             Some(Value::String(one)) => vec![one.as_str()],
@@ -48,23 +48,23 @@ impl Bearer {
         };
         let issued = time(claims, "iat").map_err(|()| extracted("iat"))?;
 
-        let mut own = Vec::with_capacity(scopes.len());
+        let mut unique = Vec::with_capacity(scopes.len());
         for scope in scopes {
-            let scope = filled(scope_claim, Some(scope))?;
-            if own.contains(&scope) {
+            let scope = non_blank(scope_claim, Some(scope))?;
+            if unique.contains(&scope) {
                 return Err(format!("{scope_claim} value must not contain duplicates - {scope} already present"));
             }
-            own.push(scope);
+            unique.push(scope);
         }
         let expires = expires.ok_or("exp value must be non-null")?;
         if expires.0 < 0 {
             return Err(format!("exp value must be non-negative; value given was \"{}\"", expires.0));
         }
-        let principal = filled(subject_claim, principal)?;
+        let principal = non_blank(subject_claim, principal)?;
         if let Some(before) = issued.filter(|at| at.0 < 0) {
             return Err(format!("iat value must be null or non-negative; value given was \"{}\"", before.0));
         }
-        Ok(Bearer { principal, scopes: own, expires, issued })
+        Ok(Bearer { principal, scopes: unique, expires, issued })
     }
 }
 
@@ -84,7 +84,7 @@ fn time(claims: &Object, name: &str) -> Result<Option<TimestampMs>, ()> {
 }
 
 /// Trims a required value as Java does, and rejects it if nothing is left.
-fn filled(name: &str, value: Option<&str>) -> Result<String, String> {
+fn non_blank(name: &str, value: Option<&str>) -> Result<String, String> {
     match value {
         None => Err(format!("{name} value must be non-null")),
         Some("") => Err(format!("{name} value must be non-empty")),
@@ -101,7 +101,7 @@ mod tests {
     use super::*;
 
     fn read(claims: &str) -> Result<Bearer, String> {
-        Bearer::of_claims(&object(claims.as_bytes()).unwrap(), "scope", "sub")
+        Bearer::from_claims(&object(claims.as_bytes()).unwrap(), "scope", "sub")
     }
 
     #[test]
@@ -116,7 +116,7 @@ mod tests {
 
     #[test]
     fn reports_missing_and_invalid_claims() {
-        for (claims, said) in [
+        for (claims, expected) in [
             (r#"{"sub":"a"}"#, "exp value must be non-null"),
             (r#"{"sub":"a","exp":-1}"#, "exp value must be non-negative; value given was \"-1000\""),
             (r#"{"sub":"a","exp":"1"}"#, "Could not extract the 'exp' claim from the access token"),
@@ -133,7 +133,7 @@ mod tests {
                 "scope value must not contain duplicates - a already present",
             ),
         ] {
-            assert_eq!(read(claims).unwrap_err(), said, "{claims}");
+            assert_eq!(read(claims).unwrap_err(), expected, "{claims}");
         }
     }
 }

@@ -9,8 +9,8 @@ use parking_lot::{Mutex, RwLock};
 use logbus_model::TimestampMs;
 
 use super::bearer::Bearer;
-use super::keeper::KeyKeeper;
 use super::keys::KeySet;
+use super::refresh::KeyRefreshSchedule;
 use super::rules::{Refusal, TokenRules};
 
 /// A listener's validation rules, its provider's keys, and their refresh schedule. The task that fetches the keys calls
@@ -25,7 +25,7 @@ enum Source {
     /// A file, which is reloaded when it changes.
     File { path: PathBuf, seen: Mutex<Option<SystemTime>> },
     /// An endpoint. `wake` notifies the fetch task of an early refresh.
-    Endpoint { keeper: Mutex<KeyKeeper>, wake: Box<dyn Fn() + Send + Sync> },
+    Endpoint { keeper: Mutex<KeyRefreshSchedule>, wake: Box<dyn Fn() + Send + Sync> },
 }
 
 impl std::fmt::Debug for TokenChecker {
@@ -42,13 +42,17 @@ impl TokenChecker {
     pub fn of_file(rules: TokenRules, path: impl Into<PathBuf>) -> Result<TokenChecker, String> {
         let source = Source::File { path: path.into(), seen: Mutex::new(None) };
         let checker = TokenChecker { rules, keys: RwLock::default(), source };
-        checker.look_at_file()?;
+        checker.reload_file()?;
         Ok(checker)
     }
 
     /// Creates a validator whose keys another task fetches. It rejects all tokens until the first keys arrive.
-    pub fn of_endpoint(rules: TokenRules, keeper: KeyKeeper, wake: impl Fn() + Send + Sync + 'static) -> TokenChecker {
-        let source = Source::Endpoint { keeper: Mutex::new(keeper), wake: Box::new(wake) };
+    pub fn of_endpoint(
+        rules: TokenRules,
+        schedule: KeyRefreshSchedule,
+        wake: impl Fn() + Send + Sync + 'static,
+    ) -> TokenChecker {
+        let source = Source::Endpoint { keeper: Mutex::new(schedule), wake: Box::new(wake) };
         TokenChecker { rules, keys: RwLock::default(), source }
     }
 
@@ -57,15 +61,16 @@ impl TokenChecker {
     /// # Errors
     /// The reason for the rejection, which is for the log. The client only receives `{"status":"invalid_token"}`.
     pub fn check(&self, token: &str, now: TimestampMs) -> Result<Bearer, Refusal> {
-        self.look_at_file()?;
+        self.reload_file()?;
         let keys = Arc::clone(&self.keys.read());
-        let judged = self.rules.check(token, &keys, now);
-        if let (Err(Refusal { missing_key: Some(id), .. }), Source::Endpoint { keeper, wake }) = (&judged, &self.source)
-            && keeper.lock().missing(id, TimestampMs::steady().0)
+        let result = self.rules.check(token, &keys, now);
+        if let (Err(Refusal { missing_key: Some(id), .. }), Source::Endpoint { keeper: schedule, wake }) =
+            (&result, &self.source)
+            && schedule.lock().missing(id, TimestampMs::steady().0)
         {
             wake();
         }
-        judged
+        result
     }
 
     /// Returns the milliseconds until the next fetch, or zero if it is due. Returns `None` if the keys come from a
@@ -73,7 +78,7 @@ impl TokenChecker {
     pub fn wait(&self) -> Option<i64> {
         match &self.source {
             Source::File { .. } => None,
-            Source::Endpoint { keeper, .. } => Some(keeper.lock().wait(TimestampMs::steady().0)),
+            Source::Endpoint { keeper: schedule, .. } => Some(schedule.lock().wait(TimestampMs::steady().0)),
         }
     }
 
@@ -81,27 +86,27 @@ impl TokenChecker {
     ///
     /// # Errors
     /// The reason why there are no new keys.
-    pub fn fetched(&self, answer: Result<Vec<u8>, String>) -> Result<(), String> {
-        let keys = answer.and_then(|json| KeySet::parse(&json));
-        if let Source::Endpoint { keeper, .. } = &self.source {
+    pub fn fetched(&self, response: Result<Vec<u8>, String>) -> Result<(), String> {
+        let keys = response.and_then(|json| KeySet::parse(&json));
+        if let Source::Endpoint { keeper: schedule, .. } = &self.source {
             let now = TimestampMs::steady().0;
             match &keys {
-                Ok(keys) => keeper.lock().fetched(keys, now),
-                Err(_) => keeper.lock().failed(now),
+                Ok(keys) => schedule.lock().fetched(keys, now),
+                Err(_) => schedule.lock().failed(now),
             }
         }
         *self.keys.write() = Arc::new(keys?);
         Ok(())
     }
 
-    fn look_at_file(&self) -> Result<(), String> {
+    fn reload_file(&self) -> Result<(), String> {
         let Source::File { path, seen } = &self.source else { return Ok(()) };
-        let wrong = |error: &dyn std::fmt::Display| format!("cannot read the keys in {}: {error}", path.display());
-        let changed = std::fs::metadata(path).and_then(|about| about.modified()).map_err(|error| wrong(&error))?;
+        let read_error = |error: &dyn std::fmt::Display| format!("cannot read the keys in {}: {error}", path.display());
+        let changed = std::fs::metadata(path).and_then(|about| about.modified()).map_err(|error| read_error(&error))?;
         let mut seen = seen.lock();
         if *seen != Some(changed) {
-            let json = std::fs::read(path).map_err(|error| wrong(&error))?;
-            *self.keys.write() = Arc::new(KeySet::parse(&json).map_err(|error| wrong(&error))?);
+            let json = std::fs::read(path).map_err(|error| read_error(&error))?;
+            *self.keys.write() = Arc::new(KeySet::parse(&json).map_err(|error| read_error(&error))?);
             *seen = Some(changed);
         }
         Ok(())

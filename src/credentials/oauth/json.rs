@@ -16,7 +16,7 @@ pub type Object = Map<String, Value>;
 /// A description of the error that does not include the input.
 pub fn object(bytes: &[u8]) -> Result<Object, String> {
     match serde_json::from_slice(bytes) {
-        Ok(Once(Value::Object(members))) => Ok(members),
+        Ok(StrictValue(Value::Object(members))) => Ok(members),
         Ok(_) => Err("a JSON object is expected at the root".into()),
         Err(error) => Err(format!("invalid JSON: {error}")),
     }
@@ -35,63 +35,63 @@ pub fn from_base64_url(text: &str) -> Option<Vec<u8>> {
     base64_decode(&text.replace('-', "+").replace('_', "/"))
 }
 
-struct Once(Value);
+struct StrictValue(Value);
 
-impl<'de> Deserialize<'de> for Once {
-    fn deserialize<D: Deserializer<'de>>(input: D) -> Result<Once, D::Error> {
-        input.deserialize_any(OnceVisitor)
+impl<'de> Deserialize<'de> for StrictValue {
+    fn deserialize<D: Deserializer<'de>>(input: D) -> Result<StrictValue, D::Error> {
+        input.deserialize_any(StrictVisitor)
     }
 }
 
-struct OnceVisitor;
+struct StrictVisitor;
 
-impl<'de> Visitor<'de> for OnceVisitor {
-    type Value = Once;
+impl<'de> Visitor<'de> for StrictVisitor {
+    type Value = StrictValue;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("JSON")
     }
 
-    fn visit_bool<E>(self, value: bool) -> Result<Once, E> {
-        Ok(Once(value.into()))
+    fn visit_bool<E>(self, value: bool) -> Result<StrictValue, E> {
+        Ok(StrictValue(value.into()))
     }
 
-    fn visit_i64<E>(self, value: i64) -> Result<Once, E> {
-        Ok(Once(value.into()))
+    fn visit_i64<E>(self, value: i64) -> Result<StrictValue, E> {
+        Ok(StrictValue(value.into()))
     }
 
-    fn visit_u64<E>(self, value: u64) -> Result<Once, E> {
-        Ok(Once(value.into()))
+    fn visit_u64<E>(self, value: u64) -> Result<StrictValue, E> {
+        Ok(StrictValue(value.into()))
     }
 
-    fn visit_f64<E>(self, value: f64) -> Result<Once, E> {
-        Ok(Once(value.into()))
+    fn visit_f64<E>(self, value: f64) -> Result<StrictValue, E> {
+        Ok(StrictValue(value.into()))
     }
 
-    fn visit_str<E>(self, value: &str) -> Result<Once, E> {
-        Ok(Once(value.into()))
+    fn visit_str<E>(self, value: &str) -> Result<StrictValue, E> {
+        Ok(StrictValue(value.into()))
     }
 
-    fn visit_unit<E>(self) -> Result<Once, E> {
-        Ok(Once(Value::Null))
+    fn visit_unit<E>(self) -> Result<StrictValue, E> {
+        Ok(StrictValue(Value::Null))
     }
 
-    fn visit_seq<A: SeqAccess<'de>>(self, mut input: A) -> Result<Once, A::Error> {
+    fn visit_seq<A: SeqAccess<'de>>(self, mut input: A) -> Result<StrictValue, A::Error> {
         let mut list = Vec::new();
-        while let Some(Once(value)) = input.next_element()? {
+        while let Some(StrictValue(value)) = input.next_element()? {
             list.push(value);
         }
-        Ok(Once(Value::Array(list)))
+        Ok(StrictValue(Value::Array(list)))
     }
 
-    fn visit_map<A: MapAccess<'de>>(self, mut input: A) -> Result<Once, A::Error> {
+    fn visit_map<A: MapAccess<'de>>(self, mut input: A) -> Result<StrictValue, A::Error> {
         let mut members = Object::new();
-        while let Some((name, Once(value))) = input.next_entry::<String, Once>()? {
+        while let Some((name, StrictValue(value))) = input.next_entry::<String, StrictValue>()? {
             if members.insert(name, value).is_some() {
                 return Err(A::Error::custom("duplicate member name"));
             }
         }
-        Ok(Once(Value::Object(members)))
+        Ok(StrictValue(Value::Object(members)))
     }
 }
 

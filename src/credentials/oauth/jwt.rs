@@ -17,7 +17,7 @@ pub struct Jwt<'a> {
 
 /// A token parsing error. It never includes any part of the token.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Unreadable {
+pub enum JwtParseError {
     /// The token does not have three sections.
     #[error("Malformed JWT provided; expected three sections (header, payload, and signature)")]
     Parts,
@@ -37,24 +37,24 @@ impl<'a> Jwt<'a> {
     ///
     /// # Errors
     /// [`JwtParseError`] if the token is malformed.
-    pub fn parse(token: &'a str) -> Result<Jwt<'a>, Unreadable> {
+    pub fn parse(token: &'a str) -> Result<Jwt<'a>, JwtParseError> {
         let [header, claims, signature] = sections(token)?;
         let part = |text: &str| object(&from_base64_url(text).ok_or("it is not encoded in base64url")?);
         Ok(Jwt {
-            header: part(header).map_err(Unreadable::Header)?,
-            claims: part(claims).map_err(Unreadable::Claims)?,
+            header: part(header).map_err(JwtParseError::Header)?,
+            claims: part(claims).map_err(JwtParseError::Claims)?,
             signed: &token.trim()[..header.len() + 1 + claims.len()],
-            signature: from_base64_url(signature).ok_or(Unreadable::Signature)?,
+            signature: from_base64_url(signature).ok_or(JwtParseError::Signature)?,
         })
     }
 }
 
 /// Splits a token into its three sections. None may be empty, so an unsigned token is rejected.
-fn sections(token: &str) -> Result<[&str; 3], Unreadable> {
+fn sections(token: &str) -> Result<[&str; 3], JwtParseError> {
     let parts: Vec<&str> = token.trim().splitn(4, '.').collect();
     match <[&str; 3]>::try_from(parts) {
         Ok(parts) if parts.iter().all(|part| !part.is_empty()) => Ok(parts),
-        _ => Err(Unreadable::Parts),
+        _ => Err(JwtParseError::Parts),
     }
 }
 
@@ -67,7 +67,7 @@ mod tests {
         let jwt = Jwt::parse(" eyJhbGciOiJub25lIn0.eyJzdWIiOiJhIn0.AA\n").unwrap();
         assert_eq!((jwt.header["alg"].as_str(), jwt.claims["sub"].as_str()), (Some("none"), Some("a")));
         assert_eq!((jwt.signed, jwt.signature.as_slice()), ("eyJhbGciOiJub25lIn0.eyJzdWIiOiJhIn0", &[0][..]));
-        for (token, said) in [
+        for (token, expected) in [
             ("", "Malformed JWT provided"),
             ("a.b", "Malformed JWT provided"),
             ("a.b.", "Malformed JWT provided"),
@@ -77,7 +77,7 @@ mod tests {
             ("e30.MQ.AA", "the token payload is malformed: a JSON object is expected at the root"),
             ("e30.e30.A", "the token signature is not encoded in base64url"),
         ] {
-            assert!(Jwt::parse(token).unwrap_err().to_string().starts_with(said), "{token}");
+            assert!(Jwt::parse(token).unwrap_err().to_string().starts_with(expected), "{token}");
         }
     }
 }

@@ -23,7 +23,7 @@ pub(super) struct Key {
     operations: Option<Vec<String>>,
     algorithm: Option<String>,
     /// The thumbprints of its certificate, `x5t` and `x5t#S256`.
-    thumbs: [Option<String>; 2],
+    thumbprints: [Option<String>; 2],
     pub(super) material: Material,
 }
 
@@ -54,7 +54,7 @@ impl KeySet {
         let Some(list) = set.get("keys").and_then(Value::as_array) else {
             return Err("The JSON JWKS content does not include the keys member.".into());
         };
-        Ok(KeySet { keys: list.iter().filter_map(|key| Key::of(key.as_object()?)).collect() })
+        Ok(KeySet { keys: list.iter().filter_map(|key| Key::from_json(key.as_object()?)).collect() })
     }
 
     /// Returns the key ids.
@@ -65,14 +65,14 @@ impl KeySet {
     /// Selects the key for a token header by id and thumbprint. If several match, narrows them by algorithm and curve.
     pub(super) fn select(&self, header: &Object, algorithm: &Algorithm) -> Option<&Key> {
         let text = |name: &str| header.get(name).and_then(Value::as_str);
-        let (id, thumbs) = (text("kid"), [text("x5t"), text("x5t#S256")]);
-        let agree = |asked: Option<&str>, own: &Option<String>| match (asked, own) {
-            (Some(asked), Some(own)) => asked == own,
+        let (id, thumbprints) = (text("kid"), [text("x5t"), text("x5t#S256")]);
+        let agree = |expected: Option<&str>, actual: &Option<String>| match (expected, actual) {
+            (Some(expected), Some(actual)) => expected == actual,
             _ => true,
         };
         let mut found: Vec<&Key> = (self.keys.iter())
             .filter(|key| id.is_none() || key.id.as_deref() == id)
-            .filter(|key| thumbs.iter().zip(&key.thumbs).all(|(asked, own)| agree(*asked, own)))
+            .filter(|key| thumbprints.iter().zip(&key.thumbprints).all(|(expected, actual)| agree(*expected, actual)))
             .filter(|key| key.kty == algorithm.kty && agree(Some("sig"), &key.usage))
             .filter(|key| key.operations.as_ref().is_none_or(|list| list.iter().any(|one| one == "verify")))
             .collect();
@@ -87,7 +87,7 @@ impl KeySet {
 }
 
 impl Key {
-    fn of(members: &Object) -> Option<Key> {
+    fn from_json(members: &Object) -> Option<Key> {
         let text = |name: &str| members.get(name).and_then(Value::as_str).map(str::to_owned);
         let bytes = |name: &str| from_base64_url(members.get(name)?.as_str()?);
         let number = |name: &str| bytes(name).map(|bytes| without_zeros(&bytes).to_vec()).filter(|n| !n.is_empty());
@@ -104,7 +104,7 @@ impl Key {
                 // An uncompressed point.
                 Material::Point {
                     curve,
-                    point: [vec![4], sized(&number("x")?, size)?, sized(&number("y")?, size)?].concat(),
+                    point: [vec![4], left_pad(&number("x")?, size)?, left_pad(&number("y")?, size)?].concat(),
                 }
             }
             "OKP" if members.get("crv")?.as_str()? == "Ed25519" => {
@@ -128,7 +128,7 @@ impl Key {
             usage: text("use"),
             operations,
             algorithm: text("alg"),
-            thumbs: [thumb("x5t", &digest::SHA1_FOR_LEGACY_USE_ONLY), thumb("x5t#S256", &digest::SHA256)],
+            thumbprints: [thumb("x5t", &digest::SHA1_FOR_LEGACY_USE_ONLY), thumb("x5t#S256", &digest::SHA256)],
             kty,
             material,
         })
@@ -140,7 +140,7 @@ fn without_zeros(number: &[u8]) -> &[u8] {
     &number[zeros..]
 }
 
-fn sized(number: &[u8], size: usize) -> Option<Vec<u8>> {
+fn left_pad(number: &[u8], size: usize) -> Option<Vec<u8>> {
     let missing = size.checked_sub(number.len())?;
     Some([vec![0; missing], number.to_vec()].concat())
 }

@@ -25,16 +25,16 @@ impl Default for Renewal {
 
 impl Renewal {
     /// Returns when to refresh a token that was received at `now`. `random` is between 0 and 1.
-    pub fn at(&self, token: &Bearer, now: TimestampMs, chance: f64) -> TimestampMs {
-        let share = self.factor + self.jitter * chance;
-        let part = |from: i64| from.saturating_add((token.expires.0.saturating_sub(from) as f64 * share) as i64);
-        let (least, buffer) = (self.least_seconds * 1000, self.buffer_seconds * 1000);
-        if now.0.saturating_add(least + buffer) > token.expires.0 {
+    pub fn at(&self, token: &Bearer, now: TimestampMs, random: f64) -> TimestampMs {
+        let fraction = self.factor + self.jitter * random;
+        let part = |from: i64| from.saturating_add((token.expires.0.saturating_sub(from) as f64 * fraction) as i64);
+        let (min_period, buffer) = (self.least_seconds * 1000, self.buffer_seconds * 1000);
+        if now.0.saturating_add(min_period + buffer) > token.expires.0 {
             // The lifetime is too short for both the minimum period and the buffer.
             return TimestampMs(part(now.0).max(now.0));
         }
-        let begun = token.issued.map_or(now.0, |issued| issued.0);
-        TimestampMs(part(begun).min(token.expires.0 - buffer).max(now.0 + least))
+        let start = token.issued.map_or(now.0, |issued| issued.0);
+        TimestampMs(part(start).min(token.expires.0 - buffer).max(now.0 + min_period))
     }
 }
 

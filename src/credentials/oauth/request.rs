@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use logbus_model::base64_encode;
 
-use super::rules::said;
+use super::rules::sanitize;
 
 /// A form to be posted.
 #[derive(Clone, PartialEq, Eq)]
@@ -73,15 +73,16 @@ fn encoded(text: &str) -> String {
 ///
 /// # Errors
 /// Kafka's message if there is no token. The body is not included, because it may contain other tokens.
-pub fn token_of(answer: &[u8]) -> Result<String, String> {
+pub fn token_of(response: &[u8]) -> Result<String, String> {
     let missing = "The token endpoint response did not contain a valid JWT";
-    let answer: Value = serde_json::from_slice(answer).map_err(|error| format!("{missing}: invalid JSON ({error})"))?;
+    let response: Value =
+        serde_json::from_slice(response).map_err(|error| format!("{missing}: invalid JSON ({error})"))?;
     let token = ["access_token", "id_token"]
         .into_iter()
-        .find_map(|name| answer.get(name)?.as_str().map(str::trim).filter(|token| !token.is_empty()));
+        .find_map(|name| response.get(name)?.as_str().map(str::trim).filter(|token| !token.is_empty()));
     token.map(str::to_owned).ok_or_else(|| {
-        let names: Vec<_> = answer.as_object().into_iter().flatten().map(|(name, _)| name.as_str()).collect();
-        format!("{missing}: it has [{}], but no access_token", said(&names.join(", ")))
+        let names: Vec<_> = response.as_object().into_iter().flatten().map(|(name, _)| name.as_str()).collect();
+        format!("{missing}: it has [{}], but no access_token", sanitize(&names.join(", ")))
     })
 }
 
@@ -91,11 +92,11 @@ pub fn is_final(status: u16) -> bool {
 }
 
 /// Extracts the error description from a response body.
-pub fn reason(answer: &[u8]) -> String {
-    let Ok(Value::Object(answer)) = serde_json::from_slice(answer) else {
-        return said(String::from_utf8_lossy(answer).trim());
+pub fn reason(response: &[u8]) -> String {
+    let Ok(Value::Object(response)) = serde_json::from_slice(response) else {
+        return sanitize(String::from_utf8_lossy(response).trim());
     };
-    let text = |name: &str| answer.get(name).and_then(Value::as_str).map(said);
+    let text = |name: &str| response.get(name).and_then(Value::as_str).map(sanitize);
     let (error, more) = match text("error") {
         Some(error) => (Some(error), text("error_description")),
         None => (text("errorCode"), text("errorSummary")),

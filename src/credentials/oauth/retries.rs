@@ -9,8 +9,8 @@ pub struct Retries {
 
 impl Retries {
     /// Starts at `now`, with the initial backoff and the total time for all attempts, in milliseconds.
-    pub fn new(backoff: i64, all: i64, now: i64) -> Retries {
-        Retries { next: backoff, end: now.saturating_add(all) }
+    pub fn new(backoff: i64, total: i64, now: i64) -> Retries {
+        Retries { next: backoff, end: now.saturating_add(total) }
     }
 
     /// Returns the delay after a failed attempt, or `None` if that was the last attempt.

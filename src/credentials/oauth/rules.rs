@@ -6,7 +6,7 @@ use logbus_model::{TimestampMs, visible_line};
 
 use super::bearer::{Bearer, seconds};
 use super::json::Object;
-use super::jwt::{Jwt, Unreadable};
+use super::jwt::{Jwt, JwtParseError};
 use super::keys::KeySet;
 use super::signature::Algorithm;
 
@@ -37,9 +37,9 @@ impl From<String> for Refusal {
 }
 
 /// Makes untrusted text from a token safe for a message, by truncating it and keeping it on one line.
-pub(super) fn said(text: &str) -> String {
-    const LONGEST: usize = 200;
-    let end = text.floor_char_boundary(LONGEST);
+pub(super) fn sanitize(text: &str) -> String {
+    const MAX_LEN: usize = 200;
+    let end = text.floor_char_boundary(MAX_LEN);
     let more = if end < text.len() { "…" } else { "" };
     format!("{}{more}", visible_line(&text[..end]))
 }
@@ -82,40 +82,42 @@ impl TokenRules {
     /// Validates a token.
     pub fn check(&self, token: &str, keys: &KeySet, now: TimestampMs) -> Result<Bearer, Refusal> {
         let jwt = Jwt::parse(token).map_err(|error| match error {
-            Unreadable::Parts => error.to_string(),
-            Unreadable::Claims(why) => format!(
+            JwtParseError::Parts => error.to_string(),
+            JwtParseError::Claims(why) => format!(
                 "Could not validate the access token: Unable to parse what was expected to be the JWT Claim Set JSON: {why}. \
                  Additional details: [[16] Invalid JSON.]"
             ),
-            _ => failed(&error.to_string()),
+            _ => processing_error(&error.to_string()),
         })?;
         self.check_signature(&jwt, keys)?;
-        let faults = self.faults(&jwt.claims, now.0.div_euclid(1000));
-        if !faults.is_empty() {
+        let errors = self.claim_errors(&jwt.claims, now.0.div_euclid(1000));
+        if !errors.is_empty() {
             return Err(format!(
                 "Could not validate the access token: JWT rejected due to invalid claims or other invalid content. \
                  Additional details: [{}]",
-                faults.join(", ")
+                errors.join(", ")
             )
             .into());
         }
-        Ok(Bearer::of_claims(&jwt.claims, &self.scope_claim, &self.subject_claim)?)
+        Ok(Bearer::from_claims(&jwt.claims, &self.scope_claim, &self.subject_claim)?)
     }
 
     fn check_signature(&self, jwt: &Jwt<'_>, keys: &KeySet) -> Result<(), Refusal> {
         let text = |name: &str| jwt.header.get(name).and_then(Value::as_str);
-        let algorithm = Algorithm::named(text("alg")).map_err(|why| failed(&why))?;
-        check_critical(&jwt.header).map_err(|why| failed(&why))?;
+        let algorithm = Algorithm::named(text("alg")).map_err(|why| processing_error(&why))?;
+        check_critical(&jwt.header).map_err(|why| processing_error(&why))?;
         if text("cty").is_some_and(|cty| cty.eq_ignore_ascii_case("jwt") || cty.eq_ignore_ascii_case("application/jwt"))
         {
-            return Err(failed("A token inside a token is not supported.").into());
+            return Err(processing_error("A token inside a token is not supported.").into());
         }
         let Some(key) = keys.select(&jwt.header, algorithm) else {
             let id = text("kid");
-            let with = id.map_or_else(|| "no kid".to_owned(), |id| format!("kid {}", said(id)));
+            let with = id.map_or_else(|| "no kid".to_owned(), |id| format!("kid {}", sanitize(id)));
             let name = algorithm.name;
             return Err(Refusal {
-                text: failed(&format!("Unable to find a suitable verification key for JWS w/ alg {name} and {with}")),
+                text: processing_error(&format!(
+                    "Unable to find a suitable verification key for JWS w/ alg {name} and {with}"
+                )),
                 missing_key: id.map(str::to_owned),
             });
         };
@@ -125,43 +127,44 @@ impl TokenRules {
                               details: [[9] Invalid JWS Signature]"
                 .to_owned()
                 .into()),
-            Err(why) => Err(failed(&why).into()),
+            Err(why) => Err(processing_error(&why).into()),
         }
     }
 
     /// Returns all claim violations, each with the error number that Kafka logs for it.
-    fn faults(&self, claims: &Object, now: i64) -> Vec<String> {
+    fn claim_errors(&self, claims: &Object, now: i64) -> Vec<String> {
         let malformed = |name: &str| format!("[18] The value of the '{name}' claim is not the expected type");
         let text = |name: &str| match claims.get(name) {
             None | Some(Value::Null) => Ok(None),
             Some(Value::String(text)) => Ok(Some(text.as_str())),
             Some(_) => Err(malformed(name)),
         };
-        let mut faults = Vec::new();
+        let mut errors = Vec::new();
         if !self.audiences.is_empty() {
-            faults.extend(self.audience_fault(claims.get("aud")));
+            errors.extend(self.audience_error(claims.get("aud")));
         }
         match (text("iss"), &self.issuer) {
-            (Err(fault), _) => faults.push(fault),
-            (Ok(None), Some(_)) => faults.push("[11] No Issuer (iss) claim present.".into()),
-            (Ok(Some(own)), Some(expected)) if own != expected => {
-                let own = said(own);
-                faults
-                    .push(format!("[12] Issuer (iss) claim value ({own}) doesn't match expected value of {expected}"));
+            (Err(error), _) => errors.push(error),
+            (Ok(None), Some(_)) => errors.push("[11] No Issuer (iss) claim present.".into()),
+            (Ok(Some(actual)), Some(expected)) if actual != expected => {
+                let actual = sanitize(actual);
+                errors.push(format!(
+                    "[12] Issuer (iss) claim value ({actual}) doesn't match expected value of {expected}"
+                ));
             }
             _ => {}
         }
         let date = |name: &str| seconds(claims, name).map_err(|()| malformed(name));
-        faults.extend(match (date("exp"), date("iat"), date("nbf")) {
-            (Ok(expires), Ok(issued), Ok(not_before)) => self.time_fault(expires, issued, not_before, now),
-            (Err(fault), _, _) | (_, Err(fault), _) | (_, _, Err(fault)) => Some(fault),
+        errors.extend(match (date("exp"), date("iat"), date("nbf")) {
+            (Ok(expires), Ok(issued), Ok(not_before)) => self.time_error(expires, issued, not_before, now),
+            (Err(error), _, _) | (_, Err(error), _) | (_, _, Err(error)) => Some(error),
         });
-        faults.extend(["sub", "jti"].into_iter().filter_map(|name| text(name).err()));
-        faults
+        errors.extend(["sub", "jti"].into_iter().filter_map(|name| text(name).err()));
+        errors
     }
 
-    fn audience_fault(&self, claim: Option<&Value>) -> Option<String> {
-        let own: Vec<&str> = match claim {
+    fn audience_error(&self, claim: Option<&Value>) -> Option<String> {
+        let actual: Vec<&str> = match claim {
             None | Some(Value::Null) => return Some("[7] No Audience (aud) claim present.".into()),
             Some(Value::String(one)) => vec![one],
             Some(Value::Array(list)) => match list.iter().map(Value::as_str).collect() {
@@ -173,20 +176,20 @@ impl TokenRules {
                 return Some(text.into());
             }
         };
-        if own.iter().any(|one| self.audiences.iter().any(|expected| expected == one)) {
+        if actual.iter().any(|one| self.audiences.iter().any(|expected| expected == one)) {
             return None;
         }
         let expected = match self.audiences.as_slice() {
             [one] => one.clone(),
             several => format!("one of [{}]", several.join(", ")),
         };
-        let own = said(&own.join(", "));
+        let actual = sanitize(&actual.join(", "));
         Some(format!(
-            "[8] Audience (aud) claim [{own}] doesn't contain an acceptable identifier. Expected {expected} as an aud value."
+            "[8] Audience (aud) claim [{actual}] doesn't contain an acceptable identifier. Expected {expected} as an aud value."
         ))
     }
 
-    fn time_fault(
+    fn time_error(
         &self,
         expires: Option<i64>,
         issued: Option<i64>,
@@ -230,7 +233,7 @@ impl TokenRules {
 }
 
 /// Formats the error for a token that was rejected before its claims were checked.
-fn failed(why: &str) -> String {
+fn processing_error(why: &str) -> String {
     format!("Could not validate the access token: JWT processing failed. Additional details: [[17] {why}]")
 }
 
@@ -240,7 +243,7 @@ fn check_critical(header: &Object) -> Result<(), String> {
         None | Some(Value::Null) => {}
         Some(Value::Array(names)) => {
             if let Some(unknown) = names.iter().find(|name| name.as_str() != Some("b64")) {
-                return Err(format!("Unrecognized header {} marked as critical.", said(&unknown.to_string())));
+                return Err(format!("Unrecognized header {} marked as critical.", sanitize(&unknown.to_string())));
             }
         }
         Some(_) => return Err("crit header value not an array.".into()),

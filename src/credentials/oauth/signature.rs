@@ -70,7 +70,7 @@ impl Algorithm {
             Some("none") => Err("'none' is a blocked algorithm.".into()),
             Some(name) => ALGORITHMS.iter().find(|one| one.name == name).ok_or_else(|| {
                 let known: Vec<_> = ALGORITHMS.iter().map(|one| one.name).collect();
-                let name = super::rules::said(name);
+                let name = super::rules::sanitize(name);
                 format!("{name} is an unknown, unsupported or unavailable alg algorithm (not one of {known:?}).")
             }),
         }

@@ -67,13 +67,13 @@ fn verifies_the_rfc_signatures_and_rejects_modified_ones() {
         let keys = KeySet::parse(format!("{{\"keys\":[{key}]}}").as_bytes()).unwrap();
         let key = keys.select(&header, algorithm).unwrap_or_else(|| panic!("{name}: the key is not found"));
         let mut signature = from_base64_url(signature).unwrap();
-        let holds = |signed: &str, signature: &[u8]| algorithm.verify(&key.material, signed.as_bytes(), signature);
-        assert_eq!(holds(&signed, &signature), Ok(true), "{name}");
-        assert_eq!(holds(&format!("{signed}x"), &signature), Ok(false), "{name}");
-        assert_eq!(holds(&signed, &signature[1..]), Ok(false), "{name}");
-        assert_eq!(holds(&signed, &[]), Ok(false), "{name}");
+        let verify = |signed: &str, signature: &[u8]| algorithm.verify(&key.material, signed.as_bytes(), signature);
+        assert_eq!(verify(&signed, &signature), Ok(true), "{name}");
+        assert_eq!(verify(&format!("{signed}x"), &signature), Ok(false), "{name}");
+        assert_eq!(verify(&signed, &signature[1..]), Ok(false), "{name}");
+        assert_eq!(verify(&signed, &[]), Ok(false), "{name}");
         *signature.last_mut().unwrap() ^= 1;
-        assert_eq!(holds(&signed, &signature), Ok(false), "{name}");
+        assert_eq!(verify(&signed, &signature), Ok(false), "{name}");
     }
 }
 
@@ -90,9 +90,9 @@ fn rejects_keys_of_the_wrong_kind() {
     assert!(algorithm.verify(&other_curve.material, b"", b"").unwrap_err().contains("cannot be used with ES256"));
     assert!(keys[1].select(&header, algorithm).is_none());
     let short = KeySet::parse(br#"{"keys":[{"kty":"RSA","n":"ofgWCg","e":"AQAB"},{"kty":"oct","k":"AQ"}]}"#).unwrap();
-    for (name, said) in [("RS256", "2048 bits or larger"), ("HS256", "shorter than HS256 allows")] {
+    for (name, expected) in [("RS256", "2048 bits or larger"), ("HS256", "shorter than HS256 allows")] {
         let algorithm = Algorithm::named(Some(name)).unwrap();
         let key = short.select(&object(b"{}").unwrap(), algorithm).unwrap();
-        assert!(algorithm.verify(&key.material, b"", b"").unwrap_err().contains(said), "{name}");
+        assert!(algorithm.verify(&key.material, b"", b"").unwrap_err().contains(expected), "{name}");
     }
 }

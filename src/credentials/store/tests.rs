@@ -57,26 +57,26 @@ fn key_stores_give_the_same_key_with_its_chain_in_every_format() {
 
 #[test]
 fn distinguishes_wrong_passwords_from_wrong_files() {
-    let said = |role: &str, pairs: &[(&str, &str)]| {
+    let error_for = |role: &str, pairs: &[(&str, &str)]| {
         let properties = properties(pairs);
         let error = if role == "trust" { trusted(&properties).err() } else { identity(&properties).err() };
         error.unwrap().to_string()
     };
     for file in ["trust.p12", "trust.jks"] {
         let pairs = [("ssl.truststore.location", file), ("ssl.truststore.password", "wrong")];
-        assert!(said("trust", &pairs).ends_with("the password is wrong"), "{file}");
+        assert!(error_for("trust", &pairs).ends_with("the password is wrong"), "{file}");
     }
     let pairs = [("ssl.keystore.location", "client.jks"), ("ssl.keystore.password", "changeit")];
-    assert!(said("key", &pairs).ends_with("the password is wrong"));
+    assert!(error_for("key", &pairs).ends_with("the password is wrong"));
     let pairs = [("ssl.keystore.location", "client.pem"), ("ssl.keystore.type", "PEM"), ("ssl.key.password", "x")];
-    assert!(said("key", &pairs).ends_with("the password is wrong"));
-    assert!(said("trust", &[("ssl.truststore.location", "ca.pem")]).contains("ssl.truststore.type=PEM"));
-    assert!(said("trust", &[("ssl.truststore.location", "nothing.jks")]).contains("no such file"));
-    assert!(said("trust", &[("ssl.truststore.location", "make.sh")]).ends_with("in a different format"));
+    assert!(error_for("key", &pairs).ends_with("the password is wrong"));
+    assert!(error_for("trust", &[("ssl.truststore.location", "ca.pem")]).contains("ssl.truststore.type=PEM"));
+    assert!(error_for("trust", &[("ssl.truststore.location", "nothing.jks")]).contains("no such file"));
+    assert!(error_for("trust", &[("ssl.truststore.location", "make.sh")]).ends_with("in a different format"));
     let pairs = [("ssl.keystore.location", "trust.p12"), ("ssl.keystore.password", "changeit")];
-    assert!(said("key", &pairs).contains("contains no private key"));
+    assert!(error_for("key", &pairs).contains("contains no private key"));
     let pairs = [("ssl.truststore.location", "trust.p12"), ("ssl.truststore.type", "BCFKS")];
-    assert!(said("trust", &pairs).contains("use JKS, PKCS12 or PEM"));
+    assert!(error_for("trust", &pairs).contains("use JKS, PKCS12 or PEM"));
 }
 
 #[test]

@@ -10,7 +10,7 @@ use super::Role;
 use super::x509::X509;
 use crate::der::{Der, tag};
 use crate::distinguished_name::dotted;
-use crate::{Certificate, moment};
+use crate::{Certificate, format_time};
 use logbus_model::visible_line;
 
 const SUPPORTED_KEYS: &str = "use an RSA key of 2048 to 4096 bits, an EC key on P-256, P-384 or P-521, or Ed25519";
@@ -133,7 +133,7 @@ fn signature_name(algorithm: &[u8]) -> String {
 pub(super) fn explain(error: &webpki::Error, chain: &[X509<'_>], trusted: &[X509<'_>], role: Role) -> Rejection {
     use webpki::Error as E;
     let Some((leaf, intermediates)) = chain.split_first() else { return malformed() };
-    let own = name(leaf);
+    let leaf_name = name(leaf);
     let culprit = |is_it: &dyn Fn(&X509<'_>) -> bool| name(chain.iter().find(|one| is_it(one)).unwrap_or(leaf));
     let dated = |is_it: &dyn Fn(Certificate) -> bool| culprit(&|one| Certificate::parse(one.der).is_ok_and(is_it));
     let issuer_key = || intermediates.iter().chain(trusted).find_map(unsupported_key);
@@ -146,12 +146,12 @@ pub(super) fn explain(error: &webpki::Error, chain: &[X509<'_>], trusted: &[X509
     other(match error {
         E::CertExpired { not_after, .. } => {
             let end = seconds(*not_after);
-            let text = format!("{} expired at {}", dated(&|one| one.not_after == end), moment(end));
+            let text = format!("{} expired at {}", dated(&|one| one.not_after == end), format_time(end));
             return Rejection { kind: RejectionKind::Expired(*not_after), text };
         }
         E::CertNotValidYet { not_before, .. } => {
             let start = seconds(*not_before);
-            let text = format!("{} is not valid before {}", dated(&|one| one.not_before == start), moment(start));
+            let text = format!("{} is not valid before {}", dated(&|one| one.not_before == start), format_time(start));
             return Rejection { kind: RejectionKind::NotYetValid(*not_before), text };
         }
         E::UnknownIssuer => match trusted.iter().find(|one| !one.may_be_anchor() && one.subject != leaf.subject) {
@@ -165,7 +165,7 @@ pub(super) fn explain(error: &webpki::Error, chain: &[X509<'_>], trusted: &[X509
         E::InvalidSignatureForPublicKey | E::UnsupportedSignatureAlgorithmForPublicKeyContext(_) => issuer_key()
             .unwrap_or_else(|| {
                 format!(
-                    "a signature in the chain of {own} does not match its issuer's key; if the CA was recreated \
+                    "a signature in the chain of {leaf_name} does not match its issuer's key; if the CA was recreated \
                      under the same name, update the truststore or reissue the certificate"
                 )
             }),
@@ -188,19 +188,22 @@ pub(super) fn explain(error: &webpki::Error, chain: &[X509<'_>], trusted: &[X509
             format!("{} has the unsupported critical extension {}; reissue it without that", name(one), dotted(id))
         }
         E::NameConstraintViolation => {
-            format!("{own} violates the name constraints of its CA; reissue it with names that the CA may sign")
+            format!("{leaf_name} violates the name constraints of its CA; reissue it with names that the CA may sign")
         }
         E::PathLenConstraintViolated => format!(
-            "the chain of {own} has more intermediate CAs than a path length constraint allows; issue it from a higher CA"
+            "the chain of {leaf_name} has more intermediate CAs than a path length constraint allows; issue it from a higher CA"
         ),
         E::MaximumPathDepthExceeded
         | E::MaximumPathBuildCallsExceeded
         | E::MaximumSignatureChecksExceeded
         | E::MaximumNameConstraintComparisonsExceeded => {
-            format!("the chain of {own} is too long to validate; use at most 6 intermediate CAs")
+            format!("the chain of {leaf_name} is too long to validate; use at most 6 intermediate CAs")
         }
         error => {
-            format!("the chain of {own} is malformed ({}); check it with `openssl verify` and reissue it", words(error))
+            format!(
+                "the chain of {leaf_name} is malformed ({}); check it with `openssl verify` and reissue it",
+                variant_text(error)
+            )
         }
     })
 }
@@ -223,28 +226,33 @@ pub fn describe_error(error: &rustls::Error) -> String {
                 .to_owned()
         }
         E::InvalidCertificate(CertificateError::ExpiredContext { not_after, .. }) => {
-            format!("the certificate or its CA expired at {}; renew it", moment(seconds(*not_after)))
+            format!("the certificate or its CA expired at {}; renew it", format_time(seconds(*not_after)))
         }
         E::InvalidCertificate(CertificateError::NotValidYetContext { not_before, .. }) => {
-            format!("the certificate or its CA is not valid before {}; check the clocks", moment(seconds(*not_before)))
+            format!(
+                "the certificate or its CA is not valid before {}; check the clocks",
+                format_time(seconds(*not_before))
+            )
         }
-        E::InvalidCertificate(cause) => format!("the certificate is invalid ({}); reissue it", words(cause)),
+        E::InvalidCertificate(cause) => format!("the certificate is invalid ({}); reissue it", variant_text(cause)),
         E::NoCertificatesPresented => "the peer sent no certificate; set ssl.keystore.location there".to_owned(),
-        E::AlertReceived(alert) => format!("the peer sent the TLS alert \"{}\"; its log has the cause", words(alert)),
+        E::AlertReceived(alert) => {
+            format!("the peer sent the TLS alert \"{}\"; its log has the cause", variant_text(alert))
+        }
         E::PeerIncompatible(PeerIncompatible::NoSignatureSchemesInCommon) => {
             "the peer supports no signature algorithm for the local key; use an RSA or P-256 key".to_owned()
         }
         E::PeerIncompatible(cause) => {
-            format!("{}; compare ssl.enabled.protocols and ssl.cipher.suites on both sides", words(cause))
+            format!("{}; compare ssl.enabled.protocols and ssl.cipher.suites on both sides", variant_text(cause))
         }
-        E::PeerMisbehaved(cause) => format!("the peer violated the TLS protocol ({})", words(cause)),
-        E::InvalidMessage(cause) => format!("the peer sent an invalid TLS message ({})", words(cause)),
+        E::PeerMisbehaved(cause) => format!("the peer violated the TLS protocol ({})", variant_text(cause)),
+        E::InvalidMessage(cause) => format!("the peer sent an invalid TLS message ({})", variant_text(cause)),
         other => other.to_string(),
     }
 }
 
 /// Spells out the name of an enum variant, without its fields: `UnknownCA` becomes "unknown ca".
-fn words(variant: &dyn Debug) -> String {
+fn variant_text(variant: &dyn Debug) -> String {
     let mut words = String::new();
     for c in format!("{variant:?}").chars().take_while(char::is_ascii_alphanumeric) {
         if c.is_ascii_uppercase() && words.ends_with(|last: char| !last.is_ascii_uppercase()) {

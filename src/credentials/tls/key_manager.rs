@@ -34,7 +34,7 @@ struct Entry {
 
 /// The peer's preferences for the certificate.
 #[derive(Default)]
-struct Wanted<'a> {
+struct PeerPreferences<'a> {
     schemes: Option<&'a [SignatureScheme]>,
     authorities: &'a [&'a [u8]],
     host: Option<&'a str>,
@@ -61,12 +61,14 @@ impl KeyManager {
 
     /// Returns the certificate that a peer without preferences gets.
     pub(crate) fn default_certificate(&self) -> &[u8] {
-        self.select(&Wanted::default()).and_then(|entry| entry.key.cert.first()).map_or(&[], |der| der.as_ref())
+        self.select(&PeerPreferences::default())
+            .and_then(|entry| entry.key.cert.first())
+            .map_or(&[], |der| der.as_ref())
     }
 
     /// Returns the first of the entries that fit best. If none is from a CA that the peer asks for, one is still presented,
     /// so that the peer reports an untrusted certificate instead of a missing one.
-    fn select(&self, wanted: &Wanted<'_>) -> Option<&Entry> {
+    fn select(&self, wanted: &PeerPreferences<'_>) -> Option<&Entry> {
         let now = i64::try_from(UnixTime::now().as_secs()).unwrap_or(i64::MAX);
         self.entries.iter().rev().max_by_key(|entry| {
             (
@@ -110,7 +112,8 @@ fn signing_key(der: &[u8]) -> Option<Arc<dyn SigningKey>> {
 
 impl ResolvesClientCert for KeyManager {
     fn resolve(&self, authorities: &[&[u8]], schemes: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
-        self.select(&Wanted { schemes: Some(schemes), authorities, host: None }).map(|entry| Arc::clone(&entry.key))
+        self.select(&PeerPreferences { schemes: Some(schemes), authorities, host: None })
+            .map(|entry| Arc::clone(&entry.key))
     }
 
     fn has_certs(&self) -> bool {
@@ -122,8 +125,11 @@ impl ResolvesServerCert for KeyManager {
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
         let authorities: Vec<&[u8]> =
             hello.certificate_authorities().unwrap_or_default().iter().map(AsRef::as_ref).collect();
-        let wanted =
-            Wanted { schemes: Some(hello.signature_schemes()), authorities: &authorities, host: hello.server_name() };
+        let wanted = PeerPreferences {
+            schemes: Some(hello.signature_schemes()),
+            authorities: &authorities,
+            host: hello.server_name(),
+        };
         self.select(&wanted).map(|entry| Arc::clone(&entry.key))
     }
 }

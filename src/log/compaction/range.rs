@@ -3,8 +3,8 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use super::retain::LastOf;
-use super::rewrite::{Compaction, Source};
+use super::retain::LastRecord;
+use super::rewrite::{Compaction, SourceSegment};
 use crate::error::LogError;
 use crate::files::FileKind;
 use crate::handle::Log;
@@ -36,15 +36,15 @@ impl Compactable {
 
 impl Compaction {
     /// Returns whether the compaction was started on this log, and the log has not been truncated since.
-    pub fn is_of(&self, log: &Log) -> bool {
-        self.dir == log.dir && self.cuts == log.cuts
+    pub fn is_valid_for(&self, log: &Log) -> bool {
+        self.dir == log.dir && self.truncations == log.truncations
     }
 }
 
 impl Log {
     /// Returns the lowest offset that the log was truncated to since the last call. Everything from there on is dirty.
-    pub fn take_cut(&mut self) -> Option<Offset> {
-        self.cut_to.take()
+    pub fn take_truncation_offset(&mut self) -> Option<Offset> {
+        self.truncated_to.take()
     }
 
     /// Returns the cleanable range, given the cleaner checkpoint. Records newer than `min_lag_ms` are excluded.
@@ -53,13 +53,13 @@ impl Log {
     /// [`LogError`] if the age of a segment cannot be read.
     pub fn compactable(
         &self,
-        done: Offset,
+        checkpoint: Offset,
         high_watermark: Offset,
         min_lag_ms: i64,
         now: TimestampMs,
     ) -> Result<Compactable, LogError> {
         // A checkpoint outside the log's range belongs to an earlier log.
-        let first_dirty = if (self.start..=self.end).contains(&done) { done } else { self.start };
+        let first_dirty = if (self.start..=self.end).contains(&checkpoint) { checkpoint } else { self.start };
         let active = self.segments.len() - 1;
         let dirty = self.segment_index(first_dirty).min(active);
         let stable = self.last_stable_offset(high_watermark);
@@ -90,19 +90,21 @@ impl Log {
     }
 
     /// Starts a compaction of the range returned by [`Log::compactable`].
-    pub fn compaction(&self, what: &Compactable) -> Result<Compaction, LogError> {
+    pub fn compaction(&self, range: &Compactable) -> Result<Compaction, LogError> {
         self.check_fence()?;
         let closed = &self.segments[..self.segments.len() - 1];
-        let sources = closed.iter().enumerate().take_while(|(_, segment)| segment.base < what.end);
+        let sources = closed.iter().enumerate().take_while(|(_, segment)| segment.base < range.end);
         let producers = self.producers.iter().map(|(id, entry)| {
-            (id, entry.last().map_or(LastOf::Marker(entry.epoch), |last| LastOf::Data(last.last_offset)))
+            (id, entry.last().map_or(LastRecord::Marker(entry.epoch), |last| LastRecord::Data(last.last_offset)))
         });
         Ok(Compaction {
             dir: Arc::clone(&self.dir),
             config: Arc::clone(&self.config),
-            cuts: self.cuts,
-            first_dirty: what.first_dirty,
-            sources: sources.map(|(i, s)| Source { base: s.base, end: self.end_of(i), size: s.size }).collect(),
+            truncations: self.truncations,
+            first_dirty: range.first_dirty,
+            sources: sources
+                .map(|(i, s)| SourceSegment { base: s.base, end: self.segment_end(i), size: s.size })
+                .collect(),
             // A transaction's marker may be in a later segment than its records.
             txn_indexes: self.segments.iter().filter(|s| s.has_aborted).map(|s| s.path(FileKind::TxnIndex)).collect(),
             producers: producers.collect::<HashMap<_, _>>(),

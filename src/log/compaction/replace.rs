@@ -7,7 +7,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::rewrite::{Source, cleaned};
+use super::rewrite::{SourceSegment, cleaned_path};
 use crate::error::{IoContext, LogError};
 use crate::files::{FileKind, segment_file_name};
 use crate::handle::Log;
@@ -18,8 +18,8 @@ use logbus_model::TimestampMs;
 #[derive(Debug)]
 pub struct Rewritten {
     pub(super) dir: Arc<Path>,
-    pub(super) cuts: u64,
-    pub(super) sources: Vec<Source>,
+    pub(super) truncations: u64,
+    pub(super) sources: Vec<SourceSegment>,
     /// Size of its `.log` file.
     pub(super) size: u64,
     /// The files that were written. Empty if nothing changed.
@@ -31,7 +31,7 @@ pub struct Rewritten {
 
 impl Rewritten {
     /// Returns whether cleaning left the source segment unchanged.
-    pub(super) const fn is_as_before(&self) -> bool {
+    pub(super) const fn is_unchanged(&self) -> bool {
         self.kinds.is_empty()
     }
 }
@@ -50,11 +50,11 @@ impl Rewritten {
     pub(super) fn renames(&self) -> Vec<Rename> {
         let base = self.sources[0].base;
         let named = |base, kind, suffix: &str| self.dir.join(segment_file_name(base, kind) + suffix);
-        let own = |from: &'static str, to: &'static str| {
+        let rename_cleaned = |from: &'static str, to: &'static str| {
             let rename = move |kind| Rename { from: named(base, kind, from), to: named(base, kind, to), is_old: false };
             self.kinds.iter().copied().map(rename)
         };
-        let gone = self.sources.iter().flat_map(|source| {
+        let delete_old = self.sources.iter().flat_map(|source| {
             // Keep the producer snapshot at the base offset, where a replay starts. The ones in between are no longer
             // useful.
             let is_first = source.base == base;
@@ -65,7 +65,7 @@ impl Rewritten {
                 is_old: true,
             })
         });
-        own(".cleaned", ".swap").chain(gone).chain(own(".swap", "")).collect()
+        rename_cleaned(".cleaned", ".swap").chain(delete_old).chain(rename_cleaned(".swap", "")).collect()
     }
 }
 
@@ -73,7 +73,7 @@ impl Drop for Rewritten {
     fn drop(&mut self) {
         for kind in &self.kinds {
             // Files that were swapped in have already been renamed.
-            let _ = fs::remove_file(cleaned(&self.dir, self.sources[0].base, *kind));
+            let _ = fs::remove_file(cleaned_path(&self.dir, self.sources[0].base, *kind));
         }
     }
 }
@@ -90,19 +90,20 @@ impl Log {
         let sources = &rewritten.sources;
         let from = self.segments.iter().position(|segment| segment.base == sources[0].base);
         let is_same = |from: usize| {
-            let there = self.segments[from..].iter().map(|segment| (segment.base, segment.size));
-            from + sources.len() < self.segments.len() && there.zip(sources).all(|(a, b)| a == (b.base, b.size))
+            let current = self.segments[from..].iter().map(|segment| (segment.base, segment.size));
+            from + sources.len() < self.segments.len() && current.zip(sources).all(|(a, b)| a == (b.base, b.size))
         };
-        let Some(from) = from.filter(|from| self.dir == rewritten.dir && self.cuts == rewritten.cuts && is_same(*from))
+        let Some(from) = from
+            .filter(|from| self.dir == rewritten.dir && self.truncations == rewritten.truncations && is_same(*from))
         else {
             return Ok(false);
         };
-        let replaced = self.put(rewritten, from, now);
-        self.fenced_if_failed(replaced)?;
+        let replaced = self.swap_in(rewritten, from, now);
+        self.fence_on_error(replaced)?;
         Ok(true)
     }
 
-    fn put(&mut self, rewritten: &Rewritten, from: usize, now: TimestampMs) -> Result<(), LogError> {
+    fn swap_in(&mut self, rewritten: &Rewritten, from: usize, now: TimestampMs) -> Result<(), LogError> {
         let range = from..from + rewritten.sources.len();
         self.segments[range.clone()].iter().for_each(Segment::release);
         if rewritten.changes_markers {

@@ -10,9 +10,9 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::keys::KeyOffsets;
+use super::offset_map::KeyOffsets;
 use super::replace::Rewritten;
-use super::retain::{LastOf, Left, Retention, Scratch};
+use super::retain::{BatchFilter, FilterResult, LastRecord, Scratch};
 use super::transactions::Transactions;
 use crate::catch_up::MAX_REPLICA_WAIT_MS;
 use crate::config::LogConfig;
@@ -41,7 +41,7 @@ pub struct CompactionRules {
 
 /// A segment to be cleaned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Source {
+pub(super) struct SourceSegment {
     pub(super) base: Offset,
     /// Base offset of the next segment.
     pub(super) end: Offset,
@@ -53,11 +53,11 @@ pub(super) struct Source {
 pub struct Compaction {
     pub(super) dir: Arc<Path>,
     pub(super) config: Arc<LogConfig>,
-    pub(super) cuts: u64,
+    pub(super) truncations: u64,
     pub(super) first_dirty: Offset,
-    pub(super) sources: Vec<Source>,
+    pub(super) sources: Vec<SourceSegment>,
     pub(super) txn_indexes: Vec<PathBuf>,
-    pub(super) producers: HashMap<ProducerId, LastOf>,
+    pub(super) producers: HashMap<ProducerId, LastRecord>,
     /// How long tombstones and markers are kept beyond their delete horizon.
     pub(super) extra_retention_ms: i64,
 }
@@ -76,10 +76,10 @@ pub struct Compacted {
 }
 
 /// A callback that receives the size of each chunk read or written, and returns whether to continue.
-type Pace<'a> = &'a mut dyn FnMut(usize) -> bool;
+type Throttler<'a> = &'a mut dyn FnMut(usize) -> bool;
 
 /// A callback that receives each batch of a segment, and returns whether to continue.
-type Visit<'a> = &'a mut dyn FnMut(&LogEntry, &[u8]) -> Result<bool, LogError>;
+type BatchVisitor<'a> = &'a mut dyn FnMut(&LogEntry, &[u8]) -> Result<bool, LogError>;
 
 impl Compaction {
     /// Keeps tombstones and transaction markers for [`MAX_REPLICA_WAIT_MS`] beyond their delete horizon, for a replica that
@@ -100,33 +100,34 @@ impl Compaction {
         keys: &mut KeyOffsets,
         rules: &CompactionRules,
         now: TimestampMs,
-        pace: Pace<'_>,
+        pace: Throttler<'_>,
         replace: &mut dyn FnMut(Rewritten) -> Result<bool, LogError>,
     ) -> Result<Option<Compacted>, LogError> {
-        let aborted = self.aborted()?;
-        if !self.learn(keys, aborted.clone(), pace)? {
+        let aborted = self.read_aborted_txns()?;
+        if !self.build_offset_map(keys, aborted.clone(), pace)? {
             return Ok(None);
         }
         let (producers, delete_retention_ms) = (&self.producers, rules.delete_retention_ms);
         let expired_up_to = now + -self.extra_retention_ms;
-        let retention = Retention { keys, producers, now, expired_up_to, delete_retention_ms };
+        let batch_filter = BatchFilter { keys, producers, now, expired_up_to, delete_retention_ms };
         let mut transactions = Transactions::new(aborted);
-        let mut done = Compacted { end: keys.end(), keys: keys.len(), ..Compacted::default() };
-        for group in self.groups(keys.end()) {
+        let mut stats = Compacted { end: keys.end(), keys: keys.len(), ..Compacted::default() };
+        for group in self.group_segments(keys.end()) {
             let before: u64 = self.sources[group.clone()].iter().map(|source| source.size).sum();
-            let Some(rewritten) = self.rewrite(&self.sources[group], &retention, &mut transactions, now, pace)? else {
+            let Some(rewritten) = self.rewrite(&self.sources[group], &batch_filter, &mut transactions, now, pace)?
+            else {
                 return Ok(None);
             };
-            done.before += before;
-            done.after += rewritten.size;
-            if !rewritten.is_as_before() && !replace(rewritten)? {
+            stats.before += before;
+            stats.after += rewritten.size;
+            if !rewritten.is_unchanged() && !replace(rewritten)? {
                 return Ok(None);
             }
         }
-        Ok(Some(done))
+        Ok(Some(stats))
     }
 
-    fn aborted(&self) -> Result<Vec<AbortedTxn>, LogError> {
+    fn read_aborted_txns(&self) -> Result<Vec<AbortedTxn>, LogError> {
         let mut all = Vec::new();
         for index in &self.txn_indexes {
             all.extend(read_txn_index(index)?);
@@ -135,60 +136,66 @@ impl Compaction {
     }
 
     /// Builds the offset map of the dirty range, until the map is full. Returns `false` if `pace` aborted it.
-    fn learn(&self, keys: &mut KeyOffsets, aborted: Vec<AbortedTxn>, pace: Pace<'_>) -> Result<bool, LogError> {
-        keys.begin(self.first_dirty);
-        let new = self.sources.partition_point(|source| source.end <= self.first_dirty);
+    fn build_offset_map(
+        &self,
+        keys: &mut KeyOffsets,
+        aborted: Vec<AbortedTxn>,
+        pace: Throttler<'_>,
+    ) -> Result<bool, LogError> {
+        keys.reset(self.first_dirty);
+        let first_dirty_index = self.sources.partition_point(|source| source.end <= self.first_dirty);
         let mut transactions = Transactions::new(aborted);
         let mut body = Vec::new();
         let mut is_full = false;
-        for source in &self.sources[new..] {
+        for source in &self.sources[first_dirty_index..] {
             let path = self.dir.join(segment_file_name(source.base, FileKind::Log));
-            let went_on = each_batch(&path, source, pace, &mut |entry, bytes| {
+            let completed = for_each_batch(&path, source, pace, &mut |entry, bytes| {
                 if let Some(header) = entry.header.filter(|header| header.next_offset() > self.first_dirty) {
-                    let unreadable = |error: logbus_wire::batch::BatchError| damaged(&path, entry, &error.to_string());
+                    let unreadable =
+                        |error: logbus_wire::batch::BatchError| corrupt_batch(&path, entry, &error.to_string());
                     let records = decompressed(&header, bytes, &mut body, DEFAULT_DECOMPRESSED_LIMIT);
                     let mut records = RecordsIter::new(&header, records.map_err(unreadable)?);
                     if header.is_control() {
                         if let Some(record) = records.next() {
                             let kind = record.and_then(|record| ControlRecordType::from_key(record.key));
-                            transactions.ends_nothing(&header, kind.map_err(unreadable)?);
+                            transactions.on_control_batch(&header, kind.map_err(unreadable)?);
                         }
                     } else if !transactions.is_aborted(&header) {
                         for record in records {
                             let record = record.map_err(unreadable)?;
                             let key = record.key.filter(|_| record.offset >= self.first_dirty);
                             if key.is_some_and(|key| !keys.put(key, record.offset)) {
-                                keys.reached_gap(record.offset);
+                                keys.advance_past_gap(record.offset);
                                 is_full = true;
                                 return Ok(false);
                             }
                         }
                     }
                 }
-                keys.reached(entry.last_offset.next());
+                keys.advance_past_batch(entry.last_offset.next());
                 Ok(true)
             })?;
             if is_full {
                 return Ok(true);
             }
-            if !went_on {
+            if !completed {
                 return Ok(false);
             }
-            keys.reached_gap(source.end);
+            keys.advance_past_gap(source.end);
         }
         Ok(true)
     }
 
     /// Groups the segments below `end` so that each group fits into one segment.
-    fn groups(&self, end: Offset) -> Vec<Range<usize>> {
+    fn group_segments(&self, end: Offset) -> Vec<Range<usize>> {
         let entries = self.config.max_offset_entries().min(self.config.max_time_entries()) as u64;
-        let most = self.config.segment_bytes.min(entries * u64::from(self.config.index_interval_bytes.max(1)));
+        let max_bytes = self.config.segment_bytes.min(entries * u64::from(self.config.index_interval_bytes.max(1)));
         let mut groups: Vec<Range<usize>> = Vec::new();
         let mut bytes = 0;
         for (i, source) in self.sources.iter().enumerate().take_while(|(_, source)| source.base < end) {
             match groups.last_mut() {
                 Some(group)
-                    if bytes + source.size <= most
+                    if bytes + source.size <= max_bytes
                         && source.end - self.sources[group.start].base <= i64::from(i32::MAX) =>
                 {
                     group.end = i + 1;
@@ -205,45 +212,46 @@ impl Compaction {
 
     fn rewrite(
         &self,
-        sources: &[Source],
-        retention: &Retention<'_>,
+        sources: &[SourceSegment],
+        batch_filter: &BatchFilter<'_>,
         transactions: &mut Transactions,
         now: TimestampMs,
-        pace: Pace<'_>,
+        pace: Throttler<'_>,
     ) -> Result<Option<Rewritten>, LogError> {
-        let mut out = Output::create(self, sources[0].base, now)?;
+        let mut out = CleanedSegmentWriter::create(self, sources[0].base, now)?;
         let mut scratch = Scratch::default();
         let mut modified = None;
         for source in sources {
             let path = self.dir.join(segment_file_name(source.base, FileKind::Log));
             modified = modified.max(fs::metadata(&path).and_then(|file| file.modified()).ok());
             let mut written = 0;
-            let went_on = each_batch(&path, source, pace, &mut |entry, bytes| {
+            let completed = for_each_batch(&path, source, pace, &mut |entry, bytes| {
                 // Messages older than magic 2 are kept unchanged. Kafka rewrites them, but logbus cannot write that
                 // format.
-                let left = match &entry.header {
-                    None => Left::All,
-                    Some(header) => retention
-                        .judge(header, bytes, transactions, &mut scratch)
-                        .map_err(|error| damaged(&path, entry, &error.to_string()))?,
+                let result = match &entry.header {
+                    None => FilterResult::Keep,
+                    Some(header) => batch_filter
+                        .filter_batch(header, bytes, transactions, &mut scratch)
+                        .map_err(|error| corrupt_batch(&path, entry, &error.to_string()))?,
                 };
-                out.changes_markers |= left != Left::All && entry.header.is_some_and(|header| header.is_control());
-                match left {
-                    Left::All => written += out.push(entry, bytes)?,
-                    Left::Some(batch) => {
+                out.changes_markers |=
+                    result != FilterResult::Keep && entry.header.is_some_and(|header| header.is_control());
+                match result {
+                    FilterResult::Keep => written += out.push(entry, bytes)?,
+                    FilterResult::Replace(batch) => {
                         out.is_changed = true;
                         written += out.push(entry, &batch)?;
                     }
-                    Left::Nothing => out.is_changed = true,
+                    FilterResult::Delete => out.is_changed = true,
                 }
                 Ok(true)
             })?;
-            if !went_on || !pace(written) {
+            if !completed || !pace(written) {
                 return Ok(None);
             }
         }
         let is_changed = out.is_changed || sources.len() > 1;
-        let aborted = transactions.take_left();
+        let aborted = transactions.take_retained_aborted();
         if !is_changed {
             return Ok(Some(out.unchanged(self, sources)));
         }
@@ -253,13 +261,18 @@ impl Compaction {
 
 /// Verifies the CRC of each batch of a segment and passes the batch to `visit`. Returns `false` if `pace` or `visit`
 /// stopped early.
-fn each_batch(path: &Path, source: &Source, pace: Pace<'_>, visit: Visit<'_>) -> Result<bool, LogError> {
+fn for_each_batch(
+    path: &Path,
+    source: &SourceSegment,
+    pace: Throttler<'_>,
+    visit: BatchVisitor<'_>,
+) -> Result<bool, LogError> {
     if source.size == 0 {
         return Ok(true);
     }
-    let file = OPEN_FILES.with_room(|| File::open(path)).at("open", path)?;
+    let file = OPEN_FILES.open_with_retry(|| File::open(path)).at("open", path)?;
     let mut scanner = Scanner::new(&file, path, 0, source.size, SCAN_CHUNK.min(source.size as usize));
-    let (mut large, mut told) = (Vec::new(), 0);
+    let (mut large, mut reported) = (Vec::new(), 0);
     loop {
         let entry = match scanner.next()? {
             Step::Entry(entry) => entry,
@@ -271,15 +284,15 @@ fn each_batch(path: &Path, source: &Source, pace: Pace<'_>, visit: Visit<'_>) ->
                 ));
             }
         };
-        if entry.end() - told >= SCAN_CHUNK as u64 || entry.end() == source.size {
-            if !pace((entry.end() - told) as usize) {
+        if entry.end() - reported >= SCAN_CHUNK as u64 || entry.end() == source.size {
+            if !pace((entry.end() - reported) as usize) {
                 return Ok(false);
             }
-            told = entry.end();
+            reported = entry.end();
         }
-        let bytes = scanner.whole(&entry, &mut large)?;
+        let bytes = scanner.entry_bytes(&entry, &mut large)?;
         if entry.header.is_some_and(|header| compute_crc(bytes) != header.crc) {
-            return Err(damaged(path, &entry, "CRC mismatch"));
+            return Err(corrupt_batch(path, &entry, "CRC mismatch"));
         }
         if !visit(&entry, bytes)? {
             return Ok(false);
@@ -287,13 +300,13 @@ fn each_batch(path: &Path, source: &Source, pace: Pace<'_>, visit: Visit<'_>) ->
     }
 }
 
-fn damaged(path: &Path, entry: &LogEntry, reason: &str) -> LogError {
+fn corrupt_batch(path: &Path, entry: &LogEntry, reason: &str) -> LogError {
     let (position, offset) = (entry.position, entry.base_offset);
     LogError::corrupt(path, format!("invalid batch at position {position}, offset {offset}: {reason}"))
 }
 
 /// Writes a cleaned segment next to the segments that it will replace.
-struct Output {
+struct CleanedSegmentWriter {
     dir: Arc<Path>,
     base: Offset,
     /// Holds the indexes while they are built.
@@ -309,13 +322,13 @@ struct Output {
     is_done: bool,
 }
 
-impl Output {
-    fn create(compaction: &Compaction, base: Offset, now: TimestampMs) -> Result<Output, LogError> {
-        let path = cleaned(&compaction.dir, base, FileKind::Log);
-        let file = OPEN_FILES.with_room(|| File::create(&path)).at("create", &path)?;
+impl CleanedSegmentWriter {
+    fn create(compaction: &Compaction, base: Offset, now: TimestampMs) -> Result<CleanedSegmentWriter, LogError> {
+        let path = cleaned_path(&compaction.dir, base, FileKind::Log);
+        let file = OPEN_FILES.open_with_retry(|| File::create(&path)).at("create", &path)?;
         let mut segment = Segment::new(Arc::clone(&compaction.dir), base, 0, now);
         segment.reset_indexes(0, &compaction.config)?;
-        Ok(Output {
+        Ok(CleanedSegmentWriter {
             dir: Arc::clone(&compaction.dir),
             base,
             segment,
@@ -336,16 +349,16 @@ impl Output {
         let max_timestamp = header.map_or(entry.max_timestamp, |header| header.max_timestamp);
         let size = batch.len() as u64;
         let entry = LogEntry { position: self.position, size, header, max_timestamp, ..*entry };
-        self.segment.note(&entry, self.interval);
+        self.segment.index_entry(&entry, self.interval);
         self.position += size;
         if self.buffer.len() + batch.len() > SCAN_CHUNK {
-            self.write_out()?;
+            self.flush_buffer()?;
         }
         self.buffer.extend_from_slice(batch);
         Ok(batch.len())
     }
 
-    fn write_out(&mut self) -> Result<(), LogError> {
+    fn flush_buffer(&mut self) -> Result<(), LogError> {
         self.file.write_all(&self.buffer).at("write to", &self.path)?;
         self.buffer.clear();
         Ok(())
@@ -355,11 +368,11 @@ impl Output {
     fn finish(
         mut self,
         compaction: &Compaction,
-        sources: &[Source],
+        sources: &[SourceSegment],
         aborted: &[AbortedTxn],
         modified: Option<std::time::SystemTime>,
     ) -> Result<Rewritten, LogError> {
-        self.write_out()?;
+        self.flush_buffer()?;
         if let Some(modified) = modified {
             // If records have no timestamps, retention uses the file's modification time.
             self.file.set_modified(modified).at("set the modification time of", &self.path)?;
@@ -375,25 +388,31 @@ impl Output {
             if kind == FileKind::TxnIndex && !has_aborted {
                 continue;
             }
-            let path = cleaned(&self.dir, self.base, kind);
-            let mut file = OPEN_FILES.with_room(|| File::create(&path)).at("create", &path)?;
+            let path = cleaned_path(&self.dir, self.base, kind);
+            let mut file = OPEN_FILES.open_with_retry(|| File::create(&path)).at("create", &path)?;
             kinds.push(kind);
             file.write_all(&content).at("write to", &path)?;
             file.sync_all().at("sync", &path)?;
         }
         self.is_done = true;
-        Ok(self.told(compaction, sources, kinds, has_aborted))
+        Ok(self.to_rewritten(compaction, sources, kinds, has_aborted))
     }
 
     /// Discards the written file, because no record was removed.
-    fn unchanged(self, compaction: &Compaction, sources: &[Source]) -> Rewritten {
-        self.told(compaction, sources, Vec::new(), false)
+    fn unchanged(self, compaction: &Compaction, sources: &[SourceSegment]) -> Rewritten {
+        self.to_rewritten(compaction, sources, Vec::new(), false)
     }
 
-    fn told(&self, compaction: &Compaction, sources: &[Source], kinds: Vec<FileKind>, has_aborted: bool) -> Rewritten {
+    fn to_rewritten(
+        &self,
+        compaction: &Compaction,
+        sources: &[SourceSegment],
+        kinds: Vec<FileKind>,
+        has_aborted: bool,
+    ) -> Rewritten {
         Rewritten {
             dir: Arc::clone(&compaction.dir),
-            cuts: compaction.cuts,
+            truncations: compaction.truncations,
             sources: sources.to_vec(),
             size: self.position,
             kinds,
@@ -403,16 +422,16 @@ impl Output {
     }
 }
 
-impl Drop for Output {
+impl Drop for CleanedSegmentWriter {
     fn drop(&mut self) {
         if !self.is_done {
             // Recovery deletes any file that cannot be deleted now.
-            FileKind::ALL.into_iter().for_each(|kind| drop(fs::remove_file(cleaned(&self.dir, self.base, kind))));
+            FileKind::ALL.into_iter().for_each(|kind| drop(fs::remove_file(cleaned_path(&self.dir, self.base, kind))));
         }
     }
 }
 
 /// Returns the path of a segment file while a compaction is writing it.
-pub(super) fn cleaned(dir: &Path, base: Offset, kind: FileKind) -> PathBuf {
+pub(super) fn cleaned_path(dir: &Path, base: Offset, kind: FileKind) -> PathBuf {
     dir.join(format!("{}.cleaned", segment_file_name(base, kind)))
 }

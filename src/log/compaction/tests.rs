@@ -16,7 +16,7 @@ use logbus_model::{Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
 use logbus_wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite, RecordsIter, batches};
 use logbus_wire::compression::{Codec, Compression};
 
-const HOLD_TOMBSTONES_MS: i64 = 1_000;
+const DELETE_RETENTION_MS: i64 = 1_000;
 
 #[derive(Clone, Debug)]
 enum Step {
@@ -65,27 +65,27 @@ pub(super) const RULES: CompactionRules = CompactionRules {
     min_dirty_ratio: 0.0,
     min_lag_ms: 0,
     max_lag_ms: i64::MAX,
-    delete_retention_ms: HOLD_TOMBSTONES_MS,
+    delete_retention_ms: DELETE_RETENTION_MS,
 };
 
 /// Compacts the cleanable range and returns the new cleaner checkpoint.
-pub(super) fn compact(log: &mut Log, done: Offset, memory: usize, now: TimestampMs) -> Offset {
-    let what = log.compactable(done, log.end_offset(), 0, now).unwrap();
-    if what.dirty_bytes == 0 {
-        return done;
+pub(super) fn compact(log: &mut Log, checkpoint: Offset, memory: usize, now: TimestampMs) -> Offset {
+    let range = log.compactable(checkpoint, log.end_offset(), 0, now).unwrap();
+    if range.dirty_bytes == 0 {
+        return checkpoint;
     }
-    let compaction = log.compaction(&what).unwrap();
+    let compaction = log.compaction(&range).unwrap();
     let mut replace = |rewritten: Rewritten| log.replace(&rewritten, now);
     let mut keys = KeyOffsets::new(memory);
     let compacted = compaction.run(&mut keys, &RULES, now, &mut |_| true, &mut replace).unwrap().unwrap();
-    assert!(compacted.end <= what.end && compacted.after <= compacted.before + 64, "{compacted:?}");
+    assert!(compacted.end <= range.end && compacted.after <= compacted.before + 64, "{compacted:?}");
     compacted.end
 }
 
 /// A record as a `read_committed` consumer sees it: offset, key and value.
-pub(super) type Seen = (i64, u8, Option<Vec<u8>>);
+pub(super) type ConsumedRecord = (i64, u8, Option<Vec<u8>>);
 
-pub(super) fn committed(log: &Log) -> Vec<Seen> {
+pub(super) fn committed(log: &Log) -> Vec<ConsumedRecord> {
     let end = log.last_stable_offset(log.end_offset());
     let mut aborted = log.aborted_transactions(Offset::ZERO, end).unwrap();
     let (mut seen, mut next, mut open) = (Vec::new(), log.start_offset(), Vec::new());
@@ -116,7 +116,7 @@ pub(super) fn committed(log: &Log) -> Vec<Seen> {
     seen
 }
 
-fn last_values(seen: &[Seen]) -> BTreeMap<u8, Vec<u8>> {
+fn last_values(seen: &[ConsumedRecord]) -> BTreeMap<u8, Vec<u8>> {
     let mut table = BTreeMap::new();
     for (_, key, value) in seen {
         match value {
@@ -128,7 +128,7 @@ fn last_values(seen: &[Seen]) -> BTreeMap<u8, Vec<u8>> {
 }
 
 struct Producers {
-    open: [Vec<Seen>; 3],
+    open: [Vec<ConsumedRecord>; 3],
     sequences: [i32; 3],
 }
 
@@ -138,7 +138,7 @@ proptest! {
     fn keeps_the_latest_committed_value_of_each_key(steps in proptest::collection::vec(step(), 1..120)) {
         let dir = tempfile::tempdir().unwrap();
         let mut log = open(dir.path(), config());
-        let (mut now, mut done, mut all) = (NOW, Offset::ZERO, Vec::<Seen>::new());
+        let (mut now, mut done, mut all) = (NOW, Offset::ZERO, Vec::<ConsumedRecord>::new());
         let mut producers = Producers { open: Default::default(), sequences: [0; 3] };
         for (n, step) in steps.into_iter().enumerate() {
             match step {
@@ -175,7 +175,7 @@ proptest! {
                     all.extend(records.into_iter().filter(|_| committed));
                 }
                 Step::Compact { memory } => done = compact(&mut log, done, memory, now),
-                Step::Wait => now = now + HOLD_TOMBSTONES_MS,
+                Step::Wait => now = now + DELETE_RETENTION_MS,
                 Step::Restart { clean } => {
                     let spec = if clean {
                         log.close_clean(now).unwrap();
@@ -192,7 +192,7 @@ proptest! {
             }
             all.sort();
             let stable = log.last_stable_offset(log.end_offset()).0;
-            let expected: Vec<Seen> = all.iter().filter(|(offset, ..)| *offset < stable).cloned().collect();
+            let expected: Vec<ConsumedRecord> = all.iter().filter(|(offset, ..)| *offset < stable).cloned().collect();
             let seen = committed(&log);
             prop_assert_eq!(last_values(&seen), last_values(&expected));
             prop_assert!(seen.iter().all(|one| expected.binary_search(one).is_ok()), "the log has a record that was never committed");
@@ -232,8 +232,8 @@ fn a_kill_at_any_step_of_a_swap_loses_no_record() {
     fill(&mut log);
     log.close_clean(NOW).unwrap();
     let before = last_values(&committed(&log));
-    let what = log.compactable(Offset::ZERO, log.end_offset(), 0, NOW).unwrap();
-    let compaction = log.compaction(&what).unwrap();
+    let range = log.compactable(Offset::ZERO, log.end_offset(), 0, NOW).unwrap();
+    let compaction = log.compaction(&range).unwrap();
     let mut kills = 0;
     let mut replace = |rewritten: Rewritten| {
         let steps = rewritten.renames().len();
@@ -263,9 +263,9 @@ fn compaction_aborts_after_a_truncation_or_segment_deletion() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path(), config());
     fill(&mut log);
-    let what = log.compactable(Offset::ZERO, log.end_offset(), 0, NOW).unwrap();
+    let range = log.compactable(Offset::ZERO, log.end_offset(), 0, NOW).unwrap();
     for change in [0, 1] {
-        let compaction = log.compaction(&what).unwrap();
+        let compaction = log.compaction(&range).unwrap();
         if change == 0 {
             log.truncate_to(Offset(58), NOW).unwrap();
         } else {
@@ -293,8 +293,8 @@ fn compaction_fails_on_a_corrupt_batch_and_reports_its_offset() {
     let mut bytes = fs::read(&first).unwrap();
     bytes[200] ^= 1;
     fs::write(&first, bytes).unwrap();
-    let what = log.compactable(Offset::ZERO, log.end_offset(), 0, NOW).unwrap();
-    let compaction = log.compaction(&what).unwrap();
+    let range = log.compactable(Offset::ZERO, log.end_offset(), 0, NOW).unwrap();
+    let compaction = log.compaction(&range).unwrap();
     let never = &mut |_| panic!("nothing may be replaced");
     let found = compaction.run(&mut KeyOffsets::new(1 << 20), &RULES, NOW, &mut |_| true, never).unwrap_err();
     assert!(matches!(&found, LogError::Corrupt { .. }) && found.to_string().contains("offset"), "{found}");

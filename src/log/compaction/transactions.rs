@@ -17,7 +17,7 @@ pub(super) struct Transactions {
     ongoing_aborted: HashMap<ProducerId, (AbortedTxn, bool)>,
     ongoing_committed: HashSet<ProducerId>,
     /// Aborted transactions that have ended and still have batches. They go into the new transaction index.
-    left: Vec<AbortedTxn>,
+    retained_aborted: Vec<AbortedTxn>,
 }
 
 impl Transactions {
@@ -32,7 +32,7 @@ impl Transactions {
         if !batch.is_transactional() {
             return false;
         }
-        self.meet(batch);
+        self.advance_to(batch);
         if let Some((_, has_batches)) = self.ongoing_aborted.get_mut(&batch.producer_id) {
             *has_batches = true;
             return true;
@@ -42,12 +42,12 @@ impl Transactions {
     }
 
     /// Processes a control batch. Returns whether it can be discarded, because no batch of its transaction remains.
-    pub(super) fn ends_nothing(&mut self, batch: &BatchHeader, kind: ControlRecordType) -> bool {
-        self.meet(batch);
+    pub(super) fn on_control_batch(&mut self, batch: &BatchHeader, kind: ControlRecordType) -> bool {
+        self.advance_to(batch);
         match kind {
             ControlRecordType::Abort => match self.ongoing_aborted.remove(&batch.producer_id) {
                 Some((txn, true)) => {
-                    self.left.push(txn);
+                    self.retained_aborted.push(txn);
                     false
                 }
                 Some((_, false)) | None => true,
@@ -58,13 +58,13 @@ impl Transactions {
     }
 
     /// Returns the aborted transactions that have ended since the last call and still have batches.
-    pub(super) fn take_left(&mut self) -> Vec<AbortedTxn> {
-        std::mem::take(&mut self.left)
+    pub(super) fn take_retained_aborted(&mut self) -> Vec<AbortedTxn> {
+        std::mem::take(&mut self.retained_aborted)
     }
 
     /// Advances to a batch. An aborted transaction ends at its last offset even if its marker was not seen: a pass may start
     /// after the marker, and the producer's later transactions must not count as aborted.
-    fn meet(&mut self, batch: &BatchHeader) {
+    fn advance_to(&mut self, batch: &BatchHeader) {
         while let Some(txn) = self.aborted.pop_if(|txn| txn.first_offset <= batch.last_offset()) {
             self.ongoing_aborted.insert(txn.producer_id, (txn, false));
         }

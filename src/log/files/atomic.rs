@@ -16,10 +16,10 @@ pub fn write_atomically(path: &Path, content: &[u8]) -> Result<(), LogError> {
     let mut tmp = path.as_os_str().to_owned();
     tmp.push(".tmp");
     let tmp = Path::new(&tmp);
-    let mut file = OPEN_FILES.with_room(|| File::create(tmp)).at("create", tmp)?;
+    let mut file = OPEN_FILES.open_with_retry(|| File::create(tmp)).at("create", tmp)?;
     let written = file.write_all(content).at("write to", tmp).and_then(|()| file.sync_all().at("sync", tmp));
     drop(file);
-    or_without(tmp, written)?;
+    remove_on_error(tmp, written)?;
     fs::rename(tmp, path).at("rename to", path)?;
     path.parent().map_or(Ok(()), sync_dir)
 }
@@ -32,7 +32,7 @@ pub fn write_atomically(path: &Path, content: &[u8]) -> Result<(), LogError> {
 /// # Errors
 /// [`LogError::Io`], also if the file does not exist.
 pub fn write_over(path: &Path, content: &[u8]) -> Result<(), LogError> {
-    let file = OPEN_FILES.with_room(|| OpenOptions::new().write(true).open(path)).at("open", path)?;
+    let file = OPEN_FILES.open_with_retry(|| OpenOptions::new().write(true).open(path)).at("open", path)?;
     let mut content = content.to_vec();
     let length = usize::try_from(file.metadata().at("stat", path)?.len()).unwrap_or(0);
     content.resize(content.len().max(length), b' ');
@@ -49,7 +49,7 @@ pub fn replace_unsynced(path: &Path, content: &[u8]) -> Result<(), LogError> {
     let mut tmp = path.as_os_str().to_owned();
     tmp.push(".tmp");
     let tmp = Path::new(&tmp);
-    or_without(tmp, OPEN_FILES.with_room(|| fs::write(tmp, content)).at("write to", tmp))?;
+    remove_on_error(tmp, OPEN_FILES.open_with_retry(|| fs::write(tmp, content)).at("write to", tmp))?;
     fs::rename(tmp, path).at("rename to", path)
 }
 
@@ -59,13 +59,13 @@ pub fn replace_unsynced(path: &Path, content: &[u8]) -> Result<(), LogError> {
 /// # Errors
 /// [`LogError::Io`], also if the file does not exist.
 pub fn write_over_unsynced(path: &Path, content: &[u8]) -> Result<(), LogError> {
-    let file = OPEN_FILES.with_room(|| OpenOptions::new().write(true).open(path)).at("open", path)?;
+    let file = OPEN_FILES.open_with_retry(|| OpenOptions::new().write(true).open(path)).at("open", path)?;
     file.write_all_at(content, 0).at("write to", path)?;
     file.set_len(content.len() as u64).at("resize", path)
 }
 
 /// Removes the temporary file if the write failed, so that it does not keep a full disk full.
-fn or_without(tmp: &Path, written: Result<(), LogError>) -> Result<(), LogError> {
+fn remove_on_error(tmp: &Path, written: Result<(), LogError>) -> Result<(), LogError> {
     if written.is_err() {
         // The write error is the one to report.
         let _ = fs::remove_file(tmp);
@@ -77,5 +77,5 @@ fn or_without(tmp: &Path, written: Result<(), LogError>) -> Result<(), LogError>
 pub fn sync_dir(dir: &Path) -> Result<(), LogError> {
     // A bare file name has the empty path as its parent.
     let dir = if dir.as_os_str().is_empty() { Path::new(".") } else { dir };
-    OPEN_FILES.with_room(|| File::open(dir)).and_then(|d| d.sync_all()).at("sync", dir)
+    OPEN_FILES.open_with_retry(|| File::open(dir)).and_then(|d| d.sync_all()).at("sync", dir)
 }

@@ -122,14 +122,14 @@ pub fn read_leader_epochs(path: &Path) -> Result<Vec<(LeaderEpoch, Offset)>, Log
 pub fn write_leader_epochs(path: &Path, epochs: &[(LeaderEpoch, Offset)]) -> Result<(), LogError> {
     let text = render_leader_epochs(epochs);
     match replace_unsynced(path, text.as_bytes()) {
-        Err(fault) if fault.is_full() => write_over_unsynced(path, text.as_bytes()).map_err(|_| fault),
+        Err(error) if error.is_full() => write_over_unsynced(path, text.as_bytes()).map_err(|_| error),
         written => written,
     }
 }
 
 /// Reads a text file, or returns `None` if it does not exist. Invalid UTF-8 counts as corruption, not as an I/O error.
 pub(crate) fn read(path: &Path) -> Result<Option<String>, LogError> {
-    match OPEN_FILES.with_room(|| fs::read(path)) {
+    match OPEN_FILES.open_with_retry(|| fs::read(path)) {
         Ok(bytes) => String::from_utf8(bytes).map(Some).map_err(|e| LogError::corrupt(path, e.to_string())),
         Err(e) if e.kind() == std::io::ErrorKind::NotFound => Ok(None),
         Err(e) => Err(e).at("read", path),

@@ -7,7 +7,7 @@ pub const LEADER_EPOCH_FILE: &str = "leader-epoch-checkpoint";
 /// The file in a partition directory that holds the topic ID.
 pub const PARTITION_METADATA_FILE: &str = "partition.metadata";
 /// Maximum length of a file name, in bytes.
-const MAX_NAME: usize = 255;
+const MAX_NAME_BYTES: usize = 255;
 
 /// A kind of file that is named after an offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -103,28 +103,28 @@ fn parse_partition(name: &str) -> Option<TopicPartition> {
     Some(TopicPartition::new(TopicName::new(topic).ok()?, partition.parse().ok()?))
 }
 
-fn marked(partition: &TopicPartition, kind: DirKind) -> String {
+fn suffixed_dir_name(partition: &TopicPartition, kind: DirKind) -> String {
     let tail = format!("-{}.{}{}", partition.partition, uuid::Uuid::new_v4().simple(), kind.suffix());
     // Kafka also truncates the topic in these names.
     let topic = partition.topic.as_str();
-    format!("{}{tail}", &topic[..topic.len().min(MAX_NAME - tail.len())])
+    format!("{}{tail}", &topic[..topic.len().min(MAX_NAME_BYTES - tail.len())])
 }
 
 /// Returns a unique name for a directory that is to be deleted.
 pub fn delete_dir_name(partition: &TopicPartition) -> String {
-    marked(partition, DirKind::Delete)
+    suffixed_dir_name(partition, DirKind::Delete)
 }
 
 /// Returns a unique name for a future log, or `None` if it would be too long for a file name. The name is never
 /// truncated, because it identifies the partition after a restart (`LocalLog.logFutureDirName`).
 pub fn future_dir_name(partition: &TopicPartition) -> Option<String> {
     let name = format!("{partition}.{}{}", uuid::Uuid::new_v4().simple(), DirKind::Future.suffix());
-    (name.len() <= MAX_NAME).then_some(name)
+    (name.len() <= MAX_NAME_BYTES).then_some(name)
 }
 
 /// Returns a unique name for a stray directory.
 pub fn stray_dir_name(partition: &TopicPartition) -> String {
-    marked(partition, DirKind::Stray)
+    suffixed_dir_name(partition, DirKind::Stray)
 }
 
 #[cfg(test)]

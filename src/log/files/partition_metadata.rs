@@ -11,7 +11,7 @@ use crate::error::LogError;
 use logbus_model::Uuid;
 
 /// Number of topics whose file is cached. Few topics receive their first records at the same time.
-const REMEMBERED: usize = 64;
+const MAX_CACHED_TOPICS: usize = 64;
 
 /// Reads the topic ID of the log in `dir`. Returns `None` if the file does not exist.
 ///
@@ -48,7 +48,7 @@ pub struct TopicIds {
 
 impl TopicIds {
     /// Writes the topic ID of the log in `dir`, which has none yet.
-    pub fn give(&self, dir: &Path, topic_id: Uuid) -> Result<(), LogError> {
+    pub fn assign(&self, dir: &Path, topic_id: Uuid) -> Result<(), LogError> {
         let path = dir.join(PARTITION_METADATA_FILE);
         let known = self.files.lock().iter().find(|(id, _)| *id == topic_id).map(|(_, file)| file.clone());
         if let Some(file) = known {
@@ -62,7 +62,7 @@ impl TopicIds {
         }
         write_partition_metadata(dir, topic_id)?;
         let mut files = self.files.lock();
-        if files.len() == REMEMBERED {
+        if files.len() == MAX_CACHED_TOPICS {
             files.pop_front();
         }
         files.push_back((topic_id, path));
@@ -97,7 +97,7 @@ mod tests {
         };
         let (ids, [a, b, c, d]) = (TopicIds::default(), ["t-0", "t-1", "t-2", "t-3"].map(dir));
         let given = |dir: &Path, id| {
-            ids.give(dir, Uuid(id)).unwrap();
+            ids.assign(dir, Uuid(id)).unwrap();
             assert_eq!(read_partition_metadata(dir).unwrap(), Some(Uuid(id)));
             fs::metadata(dir.join(PARTITION_METADATA_FILE)).unwrap().nlink()
         };

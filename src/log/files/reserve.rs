@@ -64,7 +64,7 @@ pub fn spend_reserve(dir: &Path) -> bool {
 ///
 /// Returns whether the disk is too full to accept records. That includes the case where the reserve was removed earlier
 /// and does not fit yet.
-pub fn make_room_to_start(dir: &Path) -> bool {
+pub fn free_space_for_startup(dir: &Path) -> bool {
     let Ok(space) = Space::of(dir) else { return false };
     if !space.is_full(false) {
         return space.is_full(!dir.join(RESERVE_FILE).exists());
@@ -86,11 +86,11 @@ mod tests {
 
     #[test]
     fn the_disk_stays_full_until_twice_the_reserve_is_free() {
-        let of = |free| Space { free, reserve: 400 };
-        assert!(!of(100).is_full(false));
-        assert!(of(99).is_full(false));
-        assert!(of(799).is_full(true));
-        assert!(!of(800).is_full(true));
+        let with_free = |free| Space { free, reserve: 400 };
+        assert!(!with_free(100).is_full(false));
+        assert!(with_free(99).is_full(false));
+        assert!(with_free(799).is_full(true));
+        assert!(!with_free(800).is_full(true));
     }
 
     #[test]

@@ -18,7 +18,7 @@ pub const WRITTEN_CHECKPOINT: &str = "logbus-written-offset-checkpoint";
 
 /// Returns the boot ID and device, which must be unchanged for unsynced data to survive. `None` if they are
 /// unavailable.
-fn run_of(dir: &Path) -> Option<String> {
+fn boot_identity(dir: &Path) -> Option<String> {
     let boot = fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
     let device = fs::metadata(dir).ok()?.dev();
     Some(format!("boot {} device {device}", boot.trim()))
@@ -29,17 +29,17 @@ fn run_of(dir: &Path) -> Option<String> {
 pub fn read_written(dir: &Path) -> BTreeMap<TopicPartition, Offset> {
     let read = || {
         let text = fs::read_to_string(dir.join(WRITTEN_CHECKPOINT)).ok()?;
-        let (run, offsets) = text.split_once('\n')?;
-        (Some(run) == run_of(dir).as_deref()).then(|| parse_offsets(offsets).ok()).flatten()
+        let (identity, offsets) = text.split_once('\n')?;
+        (Some(identity) == boot_identity(dir).as_deref()).then(|| parse_offsets(offsets).ok()).flatten()
     };
     read().unwrap_or_default()
 }
 
 /// Replaces the file without syncing, because it is only useful until the next reboot.
 pub fn write_written(dir: &Path, offsets: &BTreeMap<TopicPartition, Offset>) -> Result<(), LogError> {
-    let Some(run) = run_of(dir) else { return Ok(()) };
+    let Some(identity) = boot_identity(dir) else { return Ok(()) };
     let body = render_offsets(offsets.iter().map(|(partition, offset)| (partition, *offset)));
-    replace_unsynced(&dir.join(WRITTEN_CHECKPOINT), format!("{run}\n{body}").as_bytes())
+    replace_unsynced(&dir.join(WRITTEN_CHECKPOINT), format!("{identity}\n{body}").as_bytes())
 }
 
 #[cfg(test)]

@@ -15,7 +15,7 @@ use crate::producers::{SnapshotEntry, parse_snapshot};
 pub struct IndexReader<E> {
     reader: BufReader<File>,
     path: PathBuf,
-    left: u64,
+    remaining: u64,
     /// Number of bytes after the last complete entry. It is 0 in a valid file.
     pub odd_bytes: u64,
     entry: PhantomData<E>,
@@ -40,7 +40,13 @@ impl<E: Entry> IndexReader<E> {
         let file = File::open(path).at("open", path)?;
         let bytes = file.metadata().at("stat", path)?.len();
         let (left, odd_bytes) = (bytes / E::LEN as u64, bytes % E::LEN as u64);
-        Ok(IndexReader { reader: BufReader::new(file), path: path.to_owned(), left, odd_bytes, entry: PhantomData })
+        Ok(IndexReader {
+            reader: BufReader::new(file),
+            path: path.to_owned(),
+            remaining: left,
+            odd_bytes,
+            entry: PhantomData,
+        })
     }
 
     fn read(&mut self) -> Result<E, LogError> {
@@ -56,10 +62,10 @@ macro_rules! iterate {
             type Item = Result<$entry, LogError>;
 
             fn next(&mut self) -> Option<Self::Item> {
-                self.left = self.left.checked_sub(1)?;
+                self.remaining = self.remaining.checked_sub(1)?;
                 let entry = self.read();
                 if entry.is_err() {
-                    self.left = 0;
+                    self.remaining = 0;
                 }
                 Some(entry)
             }

@@ -56,7 +56,7 @@ pub(super) fn finish_swaps(dir: &Path, found: &[String], report: &mut RecoveryRe
     let mut covered: Option<(Offset, Offset)> = None;
     for (base, _, path) in done.iter().filter(|(_, kind, _)| *kind == FileKind::Log) {
         let size = fs::metadata(path).at("stat", path)?.len();
-        let file = OPEN_FILES.with_room(|| fs::File::open(path)).at("open", path)?;
+        let file = OPEN_FILES.open_with_retry(|| fs::File::open(path)).at("open", path)?;
         let mut scanner = Scanner::new(&file, path, 0, size, LOOKUP_CHUNK);
         // An empty segment also replaces the indexes of the one with its base offset.
         let mut next = base.next();
@@ -68,7 +68,7 @@ pub(super) fn finish_swaps(dir: &Path, found: &[String], report: &mut RecoveryRe
     }
     if let Some((low, high)) = covered {
         report.note(format!("completed an interrupted compaction of offsets {low} to {high}"));
-        for name in names(dir)? {
+        for name in list_file_names(dir)? {
             if let Some((base, kind, "")) = parse_file_name(&name)
                 && kind != FileKind::Snapshot
                 && base >= low
@@ -115,9 +115,9 @@ pub(super) fn list(dir: &Path, found: Vec<String>, report: &mut RecoveryReport) 
     Ok(listing)
 }
 
-pub(crate) fn names(dir: &Path) -> Result<Vec<String>, LogError> {
+pub(crate) fn list_file_names(dir: &Path) -> Result<Vec<String>, LogError> {
     let mut names = Vec::new();
-    for entry in OPEN_FILES.with_room(|| fs::read_dir(dir)).at("list", dir)? {
+    for entry in OPEN_FILES.open_with_retry(|| fs::read_dir(dir)).at("list", dir)? {
         // Log files always have UTF-8 names.
         if let Ok(name) = entry.at("list", dir)?.file_name().into_string() {
             names.push(name);

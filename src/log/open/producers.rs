@@ -29,15 +29,15 @@ impl Log {
             self.remove_snapshot(Offset(stale))?;
         }
         // Replay the whole recovered range, so that the transaction index is complete too.
-        let most = recovered.map_or(self.end, |r| r.from.min(self.end));
+        let max_offset = recovered.map_or(self.end, |r| r.from.min(self.end));
         // Replay does not need later snapshots, but a torn one must be removed, because a later recovery would trust
         // its name.
-        for beyond in snapshots.range((Bound::Excluded(most.0), Bound::Unbounded)).copied().collect::<Vec<_>>() {
+        for beyond in snapshots.range((Bound::Excluded(max_offset.0), Bound::Unbounded)).copied().collect::<Vec<_>>() {
             if self.read_snapshot(Offset(beyond), now, report)?.is_none() {
                 snapshots.remove(&beyond);
             }
         }
-        let replay_from = self.load_snapshot(&mut snapshots, most, now, report)?;
+        let replay_from = self.load_snapshot(&mut snapshots, max_offset, now, report)?;
         let newest = snapshots.last().copied();
         for &stray in snapshots.iter().filter(|offset| !bases.contains(offset) && Some(**offset) != newest) {
             self.remove_snapshot(Offset(stray))?;
@@ -60,11 +60,11 @@ impl Log {
     pub(crate) fn load_snapshot(
         &mut self,
         snapshots: &mut BTreeSet<i64>,
-        most: Offset,
+        max_offset: Offset,
         now: TimestampMs,
         report: &mut RecoveryReport,
     ) -> Result<Offset, LogError> {
-        while let Some(&offset) = snapshots.range(..=most.0).next_back() {
+        while let Some(&offset) = snapshots.range(..=max_offset.0).next_back() {
             if let Some(states) = self.read_snapshot(Offset(offset), now, report)? {
                 self.producers = states;
                 self.refill_windows(Offset(offset), now)?;
@@ -84,7 +84,7 @@ impl Log {
     ) -> Result<Option<ProducerStates>, LogError> {
         let name = segment_file_name(offset, FileKind::Snapshot);
         let path = self.dir.join(&name);
-        let bytes = match OPEN_FILES.with_room(|| fs::read(&path)) {
+        let bytes = match OPEN_FILES.open_with_retry(|| fs::read(&path)) {
             Ok(bytes) => bytes,
             // It was deleted together with its segment.
             Err(e) if e.kind() == std::io::ErrorKind::NotFound => return Ok(None),

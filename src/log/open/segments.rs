@@ -3,9 +3,9 @@
 use super::listing::{Listing, remove_all};
 use super::{RecoveryReport, RecoverySpec};
 use crate::config::LogConfig;
-use crate::corruption::{Behind, behind};
+use crate::corruption::{Tail, classify_tail};
 use crate::epochs::LeaderEpochs;
-use crate::error::{LogError, unless_full};
+use crate::error::{LogError, ignore_disk_full};
 use crate::files::{FileKind, segment_file_name, sync_dir};
 use crate::handle::Log;
 use crate::scan::{LOOKUP_CHUNK, LogEntry, SCAN_CHUNK, Scanner, Step};
@@ -45,8 +45,8 @@ impl Log {
                 report.note(format!("rebuilt missing index {}", segment_file_name(segment.base, kind)));
             }
             let trusted = if no_offsets || no_times { Offset::ZERO } else { spec.trusted() };
-            let cut = Cut { only_torn: spec.only_torn, later };
-            let scan = recover_segment(segment, trusted, &self.config, &mut self.epochs, cut, report)?;
+            let policy = TruncationPolicy { only_torn: spec.only_torn, next_base: later };
+            let scan = recover_segment(segment, trusted, &self.config, &mut self.epochs, policy, report)?;
             let recovered = recovered.get_or_insert(Recovered { from: scan.from, saw_producer: false });
             recovered.saw_producer |= scan.saw_producer;
             if i + 1 < self.segments.len()
@@ -63,7 +63,7 @@ impl Log {
             i += 1;
         }
         if let Some((_, sealed)) = self.segments.split_last() {
-            self.has_left_indexes = sealed.iter().any(Segment::is_unsealed);
+            self.has_pending_indexes = sealed.iter().any(Segment::is_unsealed);
         }
         if self.epochs.entries() != epochs_before {
             self.epochs.write()?;
@@ -80,28 +80,30 @@ pub(super) struct Recovered {
 
 /// Limits on what recovery may truncate.
 #[derive(Clone, Copy)]
-struct Cut {
+struct TruncationPolicy {
     /// Whether only a torn write may be truncated.
     only_torn: bool,
     /// Base offset of the next segment, if there is one.
-    later: Option<Offset>,
+    next_base: Option<Offset>,
 }
 
-impl Cut {
+impl TruncationPolicy {
     /// Checks that the invalid batch at position `valid_bytes` may be truncated.
-    fn check(self, segment: &Segment, good: u64, next: Offset, reason: &str) -> Result<(), LogError> {
+    fn check(self, segment: &Segment, valid_bytes: u64, next: Offset, reason: &str) -> Result<(), LogError> {
         if !self.only_torn {
             return Ok(());
         }
         let (file, path) = (segment.file()?, segment.path(FileKind::Log));
-        let behind = match behind(&file, &path, good, segment.size, next)? {
-            Behind::Sound(position) => format!("at position {position}"),
-            Behind::Nothing { whole: true } if self.later.is_some() => "in later segments".to_owned(),
-            Behind::Nothing { .. } => return Ok(()),
+        let location = match classify_tail(&file, &path, valid_bytes, segment.size, next)? {
+            Tail::ValidBatch(position) => format!("at position {position}"),
+            Tail::Torn { whole: true } if self.next_base.is_some() => "in later segments".to_owned(),
+            Tail::Torn { .. } => return Ok(()),
         };
         Err(LogError::corrupt(
             &path,
-            format!("invalid batch at position {good}, offset {next} ({reason}); valid batches follow {behind}"),
+            format!(
+                "invalid batch at position {valid_bytes}, offset {next} ({reason}); valid batches follow {location}"
+            ),
         ))
     }
 }
@@ -119,7 +121,7 @@ fn recover_segment(
     trusted: Offset,
     config: &LogConfig,
     epochs: &mut LeaderEpochs,
-    cut: Cut,
+    policy: TruncationPolicy,
     report: &mut RecoveryReport,
 ) -> Result<SegmentScan, LogError> {
     let mut torn = None;
@@ -130,7 +132,7 @@ fn recover_segment(
         let at = Scanner::new(&file, &path, position, segment.size, LOOKUP_CHUNK).next()?;
         let expected = segment.base + i64::from(boundary.offset);
         if matches!(at, Step::Entry(entry) if entry.last_offset == expected) {
-            let scan = scan_segment(segment, (position, trusted), config, epochs, cut, report)?;
+            let scan = scan_segment(segment, (position, trusted), config, epochs, policy, report)?;
             if segment.next_offset()? >= trusted {
                 return Ok(scan);
             }
@@ -143,7 +145,7 @@ fn recover_segment(
         }
     }
     let base = segment.base;
-    let scan = scan_segment(segment, (0, base), config, epochs, cut, report)?;
+    let scan = scan_segment(segment, (0, base), config, epochs, policy, report)?;
     // The second scan cannot see what the first one truncated, but the later segments must still be deleted.
     Ok(SegmentScan { torn: scan.torn.or(torn), ..scan })
 }
@@ -153,7 +155,7 @@ fn scan_segment(
     (position, from): (u64, Offset),
     config: &LogConfig,
     epochs: &mut LeaderEpochs,
-    cut: Cut,
+    policy: TruncationPolicy,
     report: &mut RecoveryReport,
 ) -> Result<SegmentScan, LogError> {
     segment.reset_indexes(position, config)?;
@@ -163,7 +165,7 @@ fn scan_segment(
     let mut scanner = Scanner::new(&file, &path, position, segment.size, chunk);
     let mut expected = segment.base;
     let mut scan = SegmentScan { from, saw_producer: false, torn: None };
-    let mut good = position;
+    let mut valid_bytes = position;
     loop {
         let entry = match scanner.next()? {
             Step::Entry(entry) => entry,
@@ -175,7 +177,7 @@ fn scan_segment(
         };
         // The CRC does not cover a batch's base offset. For a compressed legacy message, only the last offset is known.
         let is_early = entry.last_offset < expected || (entry.header.is_some() && entry.base_offset < expected);
-        let is_late = cut.later.is_some_and(|later| entry.last_offset >= later);
+        let is_late = policy.next_base.is_some_and(|later| entry.last_offset >= later);
         if is_early || is_late || !segment.can_hold(entry.last_offset) {
             scan.torn = Some(format!("unexpected offset {} after {}", entry.base_offset, expected + -1));
             break;
@@ -184,7 +186,7 @@ fn scan_segment(
             scan.torn = Some("CRC mismatch".to_owned());
             break;
         }
-        if entry.base_offset > expected && overtakes_the_next(&mut scanner, &entry)? {
+        if entry.base_offset > expected && overlaps_next_entry(&mut scanner, &entry)? {
             scan.torn = Some(format!(
                 "unexpected offset {} after {}, followed by a lower offset",
                 entry.base_offset,
@@ -192,36 +194,36 @@ fn scan_segment(
             ));
             break;
         }
-        segment.note(&entry, config.index_interval_bytes);
+        segment.index_entry(&entry, config.index_interval_bytes);
         if let Some(header) = entry.header {
-            epochs.found(header.leader_epoch, header.base_offset);
+            epochs.assign_recovered(header.leader_epoch, header.base_offset);
             scan.saw_producer |= header.has_producer_id();
         }
         expected = entry.last_offset.next();
-        good = entry.end();
+        valid_bytes = entry.end();
     }
-    report.scanned_bytes += good - position;
+    report.scanned_bytes += valid_bytes - position;
     if let Some(reason) = &scan.torn {
-        cut.check(segment, good, expected, reason)?;
-        let lost = segment.size - good;
+        policy.check(segment, valid_bytes, expected, reason)?;
+        let lost = segment.size - valid_bytes;
         report.truncated_bytes += lost;
         report.note(format!(
-            "truncated {} at position {good}, offset {expected}, discarding {}: {reason}",
+            "truncated {} at position {valid_bytes}, offset {expected}, discarding {}: {reason}",
             segment_file_name(segment.base, FileKind::Log),
             plural(lost, "byte"),
         ));
-        segment.cut_file(good)?;
+        segment.truncate_file(valid_bytes)?;
     }
     segment.unchecked = 0..position;
     // If the disk is full, the indexes stay in memory.
-    unless_full(segment.seal())?;
+    ignore_disk_full(segment.seal())?;
     segment.release();
     Ok(scan)
 }
 
 /// Returns whether an entry after an offset gap reaches past the next entry. Compaction leaves gaps, but never such an
 /// overlap.
-fn overtakes_the_next(scanner: &mut Scanner<'_>, entry: &LogEntry) -> Result<bool, LogError> {
+fn overlaps_next_entry(scanner: &mut Scanner<'_>, entry: &LogEntry) -> Result<bool, LogError> {
     let next = scanner.next()?;
     scanner.rewind_to(entry.end());
     Ok(matches!(next, Step::Entry(next) if next.last_offset <= entry.last_offset))

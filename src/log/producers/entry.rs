@@ -80,7 +80,7 @@ impl ProducerEntry {
         self.last().map_or(Sequence(0), |batch| batch.last_sequence.advance(1))
     }
 
-    pub(super) fn batch_of(&self, first: Sequence, last: Sequence) -> Option<BatchMeta> {
+    pub(super) fn find_duplicate(&self, first: Sequence, last: Sequence) -> Option<BatchMeta> {
         self.batches().iter().find(|b| b.first_sequence() == first && b.last_sequence == last).copied()
     }
 

@@ -32,30 +32,30 @@ fn detects_duplicates_of_the_last_five_batches_only() {
     let mut states = ProducerStates::default();
     for i in 0..6 {
         let b = batch(i64::from(i) * 10, 7, 0, i * 10, 10, false);
-        assert_eq!(states.judge(&b, CLIENT), Ok(Judgement::Append));
+        assert_eq!(states.validate(&b, CLIENT), Ok(AppendDecision::Append));
         states.apply(&b);
     }
     for i in 1..6 {
         let again = batch(0, 7, 0, i * 10, 10, false);
-        let Ok(Judgement::Duplicate(original)) = states.judge(&again, CLIENT) else { panic!("{i}") };
+        let Ok(AppendDecision::Duplicate(original)) = states.validate(&again, CLIENT) else { panic!("{i}") };
         assert_eq!((original.first_offset().0, original.last_offset.0), (i64::from(i) * 10, i64::from(i) * 10 + 9));
     }
-    let forgotten = states.judge(&batch(0, 7, 0, 0, 10, false), CLIENT);
+    let forgotten = states.validate(&batch(0, 7, 0, 0, 10, false), CLIENT);
     assert!(matches!(forgotten, Err(ProducerRefusal::OutOfOrderSequence { expected: Some(Sequence(60)), .. })));
     // A batch with the same first sequence but a different length is not a duplicate.
-    assert!(states.judge(&batch(0, 7, 0, 50, 9, false), CLIENT).is_err());
+    assert!(states.validate(&batch(0, 7, 0, 50, 9, false), CLIENT).is_err());
 }
 
 #[test]
 fn sequences_continue_wrap_and_start_at_zero_in_a_new_epoch() {
     let mut states = ProducerStates::default();
     states.apply(&batch(0, 7, 0, i32::MAX - 1, 2, false));
-    assert_eq!(states.judge(&batch(0, 7, 0, 0, 1, false), CLIENT), Ok(Judgement::Append));
-    assert!(states.judge(&batch(0, 7, 0, 1, 1, false), CLIENT).is_err());
-    assert_eq!(states.judge(&batch(0, 7, 1, 0, 1, false), CLIENT), Ok(Judgement::Append));
-    assert!(states.judge(&batch(0, 7, 1, 5, 1, false), CLIENT).is_err());
+    assert_eq!(states.validate(&batch(0, 7, 0, 0, 1, false), CLIENT), Ok(AppendDecision::Append));
+    assert!(states.validate(&batch(0, 7, 0, 1, 1, false), CLIENT).is_err());
+    assert_eq!(states.validate(&batch(0, 7, 1, 0, 1, false), CLIENT), Ok(AppendDecision::Append));
+    assert!(states.validate(&batch(0, 7, 1, 5, 1, false), CLIENT).is_err());
     states.apply(&batch(2, 7, 1, 0, 1, false));
-    let old = states.judge(&batch(0, 7, 0, 0, 1, false), CLIENT);
+    let old = states.validate(&batch(0, 7, 0, 0, 1, false), CLIENT);
     assert!(matches!(old, Err(ProducerRefusal::InvalidProducerEpoch { current: ProducerEpoch(1), .. })));
 }
 
@@ -63,28 +63,28 @@ fn sequences_continue_wrap_and_start_at_zero_in_a_new_epoch() {
 fn detects_a_duplicate_whose_sequence_wraps() {
     let mut states = ProducerStates::default();
     states.apply(&batch(0, 7, 0, i32::MAX, 3, false));
-    assert!(matches!(states.judge(&batch(0, 7, 0, i32::MAX, 3, false), CLIENT), Ok(Judgement::Duplicate(_))));
+    assert!(matches!(states.validate(&batch(0, 7, 0, i32::MAX, 3, false), CLIENT), Ok(AppendDecision::Duplicate(_))));
 }
 
 #[test]
 fn a_producer_without_state_may_start_at_any_sequence_except_with_tv2() {
     let states = ProducerStates::default();
-    assert_eq!(states.judge(&batch(0, 7, 0, 500, 1, true), CLIENT), Ok(Judgement::Append));
+    assert_eq!(states.validate(&batch(0, 7, 0, 500, 1, true), CLIENT), Ok(AppendDecision::Append));
     let v2 = ProducerRules { transaction_v2: true, ..CLIENT };
-    assert!(states.judge(&batch(0, 7, 0, 500, 1, true), v2).is_err());
-    assert_eq!(states.judge(&batch(0, 7, 0, 0, 1, true), v2), Ok(Judgement::Append));
+    assert!(states.validate(&batch(0, 7, 0, 500, 1, true), v2).is_err());
+    assert_eq!(states.validate(&batch(0, 7, 0, 0, 1, true), v2), Ok(AppendDecision::Append));
 }
 
 #[test]
 fn a_log_that_never_had_a_record_requires_sequence_zero() {
     let late = batch(0, 7, 0, 17, 5, false);
-    let refusal = judge_beginning(&late, Offset::ZERO, AppendOrigin::Client);
+    let refusal = validate_first_sequence(&late, Offset::ZERO, AppendOrigin::Client);
     assert!(matches!(refusal, Err(ProducerRefusal::OutOfOrderSequence { got: Sequence(17), .. })));
     // Retention may have deleted earlier batches, and a follower accepts whatever its leader has.
     for (end, origin) in [(Offset(1), AppendOrigin::Client), (Offset::ZERO, AppendOrigin::Replication)] {
-        assert_eq!(judge_beginning(&late, end, origin), Ok(()));
+        assert_eq!(validate_first_sequence(&late, end, origin), Ok(()));
     }
-    assert_eq!(judge_beginning(&batch(0, 7, 0, 0, 5, false), Offset::ZERO, AppendOrigin::Client), Ok(()));
+    assert_eq!(validate_first_sequence(&batch(0, 7, 0, 0, 5, false), Offset::ZERO, AppendOrigin::Client), Ok(()));
 }
 
 #[test]
@@ -92,16 +92,16 @@ fn replication_is_never_refused() {
     let mut states = ProducerStates::default();
     states.apply(&batch(0, 7, 4, 0, 1, true));
     let rules = ProducerRules { origin: AppendOrigin::Replication, transaction_v2: false };
-    assert_eq!(states.judge(&batch(0, 7, 1, 99, 1, false), rules), Ok(Judgement::Append));
+    assert_eq!(states.validate(&batch(0, 7, 1, 99, 1, false), rules), Ok(AppendDecision::Append));
     let (header, marker) = end(5, 7, 1, true);
-    assert_eq!(states.judge_marker(&header, marker, rules), Ok(()));
+    assert_eq!(states.validate_marker(&header, marker, rules), Ok(()));
 }
 
 #[test]
 fn plain_batches_within_an_open_transaction_are_refused() {
     let mut states = ProducerStates::default();
     states.apply(&batch(10, 7, 0, 0, 1, true));
-    let refusal = states.judge(&batch(0, 7, 0, 1, 1, false), CLIENT);
+    let refusal = states.validate(&batch(0, 7, 0, 1, 1, false), CLIENT);
     assert_eq!(refusal, Err(ProducerRefusal::InvalidTxnState { producer_id: ProducerId(7), open_since: Offset(10) }));
 }
 
@@ -114,7 +114,7 @@ fn the_stable_offset_follows_open_transactions_and_markers_above_the_high_waterm
     assert_eq!(states.first_unstable_offset(Offset(20)), Some(Offset(10)));
 
     let (header, marker) = end(20, 7, 0, false);
-    assert_eq!(states.judge_marker(&header, marker, CLIENT), Ok(()));
+    assert_eq!(states.validate_marker(&header, marker, CLIENT), Ok(()));
     let txn = states.apply_marker(&header, marker).unwrap();
     assert_eq!(
         txn,
@@ -141,15 +141,15 @@ fn stale_markers_are_refused() {
     states.apply_marker(&header, marker);
     let old_coordinator = EndTxnMarker { coordinator_epoch: 2, ..marker };
     assert!(matches!(
-        states.judge_marker(&header, old_coordinator, CLIENT),
+        states.validate_marker(&header, old_coordinator, CLIENT),
         Err(ProducerRefusal::CoordinatorFenced { .. })
     ));
     let v2 = ProducerRules { origin: AppendOrigin::Coordinator, transaction_v2: true };
-    assert_eq!(states.judge_marker(&header, marker, v2), Ok(()), "the same marker again");
+    assert_eq!(states.validate_marker(&header, marker, v2), Ok(()), "the same marker again");
     states.apply(&batch(1, 7, 3, 0, 1, true));
-    assert!(states.judge_marker(&header, marker, v2).is_err(), "TV2 markers bump the epoch");
+    assert!(states.validate_marker(&header, marker, v2).is_err(), "TV2 markers bump the epoch");
     let (old_epoch, _) = end(0, 7, 2, true);
-    assert!(states.judge_marker(&old_epoch, marker, CLIENT).is_err());
+    assert!(states.validate_marker(&old_epoch, marker, CLIENT).is_err());
 }
 
 #[test]
@@ -172,7 +172,7 @@ fn a_snapshot_keeps_epoch_last_batch_and_open_transaction() {
     let mut back = ProducerStates::from_snapshot(&bytes, TimestampMs(1500), 10_000).unwrap();
     assert_eq!(back.get(ProducerId(7)).unwrap().batches(), states.get(ProducerId(7)).unwrap().batches());
     assert_eq!(back.first_unstable_offset(Offset(6)), Some(Offset(4)));
-    assert!(matches!(back.judge(&batch(0, 7, 2, 0, 4, false), CLIENT), Ok(Judgement::Duplicate(_))));
+    assert!(matches!(back.validate(&batch(0, 7, 2, 0, 4, false), CLIENT), Ok(AppendDecision::Duplicate(_))));
     let (header, marker) = end(6, 8, 0, true);
     let txn = back.apply_marker(&header, marker).unwrap();
     back.complete(&txn);

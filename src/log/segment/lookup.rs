@@ -12,19 +12,23 @@ use logbus_model::Offset;
 
 impl Segment {
     /// Returns the last offset index entry for which `predicate` is true. It must be true for a prefix of the index.
-    fn indexed(&self, source: Source, holds: impl Fn(OffsetEntry) -> bool) -> Result<Option<OffsetEntry>, LogError> {
+    fn search_index(
+        &self,
+        source: Source,
+        predicate: impl Fn(OffsetEntry) -> bool,
+    ) -> Result<Option<OffsetEntry>, LogError> {
         if let Some(active) = &self.active {
-            return IndexView::Memory(active.offsets.entries()).last_where(holds);
+            return IndexView::Memory(active.offsets.entries()).last_where(predicate);
         }
         let mut window = self.window.lock();
         let window = match &mut *window {
-            Some(window) if window.covers(&holds) => window,
+            Some(window) if window.covers(&predicate) => window,
             other => {
                 let path = self.path(FileKind::OffsetIndex);
-                other.insert(Box::new(IndexView::open_from(&path, source)?.window(&holds)?))
+                other.insert(Box::new(IndexView::open_from(&path, source)?.window(&predicate)?))
             }
         };
-        IndexView::Memory(window.entries()).last_where(holds)
+        IndexView::Memory(window.entries()).last_where(predicate)
     }
 
     /// Returns the position of the first entry whose last offset is at or after `offset`, if any.
@@ -51,7 +55,7 @@ impl Segment {
             return Ok(None);
         }
         let relative = self.relative(offset);
-        let floor = self.indexed(source, |e| e.offset <= relative)?;
+        let floor = self.search_index(source, |e| e.offset <= relative)?;
         let file = self.file()?;
         let mut scanner = self.scanner_at(floor, &file, source)?;
         let mut next = self.base;
@@ -60,7 +64,7 @@ impl Segment {
             match scanner.next()? {
                 // The CRC does not cover a batch's base offset, so check it against the previous batch.
                 Step::Entry(entry) if entry.header.is_some() && entry.base_offset < next => {
-                    return Err(self.torn(
+                    return Err(self.invalid_batch_error(
                         position,
                         &format!("unexpected offset {}, expected at least {next}", entry.base_offset),
                     ));
@@ -68,7 +72,7 @@ impl Segment {
                 Step::Entry(entry) if entry.last_offset >= offset => return Ok(Some(entry)),
                 Step::Entry(entry) => next = entry.last_offset.next(),
                 Step::End => return Ok(None),
-                Step::Torn(reason) => return Err(self.torn(scanner.position(), &reason)),
+                Step::Torn(reason) => return Err(self.invalid_batch_error(scanner.position(), &reason)),
             }
         }
     }
@@ -82,15 +86,15 @@ impl Segment {
         source: Source,
     ) -> Result<Scanner<'a>, LogError> {
         if let Some(entry) = entry
-            && let Some(scanner) = self.scanner_where_named(entry, file, source)?
+            && let Some(scanner) = self.verified_scanner_at(entry, file, source)?
         {
             return Ok(scanner);
         }
-        Ok(Scanner::of_headers(file, self.name(), 0, self.size, source))
+        Ok(Scanner::for_headers(file, self.lazy_path(), 0, self.size, source))
     }
 
     /// Returns a scanner at the batch that an index entry refers to, or `None` if the entry is wrong.
-    fn scanner_where_named<'a>(
+    fn verified_scanner_at<'a>(
         &'a self,
         entry: OffsetEntry,
         file: &'a File,
@@ -100,7 +104,7 @@ impl Segment {
         if position >= self.size {
             return Ok(None);
         }
-        let mut scanner = Scanner::of_headers(file, self.name(), position, self.size, source);
+        let mut scanner = Scanner::for_headers(file, self.lazy_path(), position, self.size, source);
         let expected = self.base + i64::from(entry.offset);
         if !matches!(scanner.next()?, Step::Entry(found) if found.last_offset == expected) {
             return Ok(None);
@@ -109,7 +113,7 @@ impl Segment {
         Ok(Some(scanner))
     }
 
-    pub(crate) fn torn(&self, position: u64, reason: &str) -> LogError {
+    pub(crate) fn invalid_batch_error(&self, position: u64, reason: &str) -> LogError {
         LogError::corrupt(&self.path(FileKind::Log), format!("no valid batch at position {position}: {reason}"))
     }
 
@@ -118,15 +122,15 @@ impl Segment {
     pub(crate) fn boundary_before(
         &self,
         from: u64,
-        most: u64,
+        max_position: u64,
         source: Source,
     ) -> Result<Option<(u64, Offset)>, LogError> {
-        let found = self.indexed(source, |e| u64::from(e.position) <= most)?;
+        let found = self.search_index(source, |e| u64::from(e.position) <= max_position)?;
         let Some(entry) = found.filter(|e| u64::from(e.position) > from) else { return Ok(None) };
         // An in-memory entry for data that this process wrote needs no verification.
         let is_own = self.active.is_some() && u64::from(entry.position) >= self.written_from;
-        let is_there = is_own || self.scanner_where_named(entry, &*self.file()?, source)?.is_some();
-        Ok(is_there.then(|| (u64::from(entry.position), self.base + i64::from(entry.offset))))
+        let is_valid = is_own || self.verified_scanner_at(entry, &*self.file()?, source)?.is_some();
+        Ok(is_valid.then(|| (u64::from(entry.position), self.base + i64::from(entry.offset))))
     }
 
     /// Returns the offset after the last entry, scanning from the last index entry.
@@ -145,7 +149,7 @@ impl Segment {
             match scanner.next()? {
                 Step::Entry(entry) => next = entry.last_offset.next(),
                 Step::End => return Ok(next),
-                Step::Torn(reason) => return Err(self.torn(scanner.position(), &reason)),
+                Step::Torn(reason) => return Err(self.invalid_batch_error(scanner.position(), &reason)),
             }
         }
     }

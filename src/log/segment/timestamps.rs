@@ -19,7 +19,7 @@ impl Segment {
             return Ok(TimestampMs::NONE);
         }
         let file = self.file()?;
-        match Scanner::new(&file, self.name(), 0, self.size, LOOKUP_CHUNK).next()? {
+        match Scanner::new(&file, self.lazy_path(), 0, self.size, LOOKUP_CHUNK).next()? {
             Step::Entry(entry) => Ok(*self.first_timestamp.get_or_init(|| entry.max_timestamp)),
             _ => Ok(TimestampMs::NONE),
         }
@@ -40,27 +40,27 @@ impl Segment {
         let max = match IndexView::<TimeEntry>::open(&self.path(FileKind::TimeIndex))?.last()? {
             None => none,
             Some(e) => {
-                let named =
+                let indexed =
                     MaxTimestamp { timestamp: TimestampMs(e.timestamp), offset: self.base + i64::from(e.offset) };
-                if self.bears(named)? { named } else { self.largest_timestamp(none)? }
+                if self.verify_time_entry(indexed)? { indexed } else { self.scan_max_timestamp(none)? }
             }
         };
         Ok(*self.sealed_max.get_or_init(|| max))
     }
 
     /// Returns whether a time index entry matches its batch. An index has no checksum.
-    fn bears(&self, named: MaxTimestamp) -> Result<bool, LogError> {
-        match self.entry_of(named.offset) {
-            Ok(entry) => Ok(entry.is_some_and(|entry| names(named, &entry))),
+    fn verify_time_entry(&self, indexed: MaxTimestamp) -> Result<bool, LogError> {
+        match self.entry_of(indexed.offset) {
+            Ok(entry) => Ok(entry.is_some_and(|entry| refers_to(indexed, &entry))),
             Err(LogError::Corrupt { .. }) => Ok(false),
-            Err(fault) => Err(fault),
+            Err(error) => Err(error),
         }
     }
 
     /// Finds the largest timestamp by scanning the batches, up to the first invalid one.
-    fn largest_timestamp(&self, none: MaxTimestamp) -> Result<MaxTimestamp, LogError> {
+    fn scan_max_timestamp(&self, none: MaxTimestamp) -> Result<MaxTimestamp, LogError> {
         let file = self.file()?;
-        let mut scanner = Scanner::new(&file, self.name(), 0, self.size, 16 * LOOKUP_CHUNK);
+        let mut scanner = Scanner::new(&file, self.lazy_path(), 0, self.size, 16 * LOOKUP_CHUNK);
         let mut max = none;
         while let Step::Entry(entry) = scanner.next()? {
             if entry.max_timestamp > max.timestamp {
@@ -72,28 +72,28 @@ impl Segment {
 
     /// Returns the timestamp that retention uses: the largest one, or the file's modification time if batches have
     /// none.
-    pub(crate) fn age_basis(&self) -> Result<TimestampMs, LogError> {
+    pub(crate) fn retention_timestamp(&self) -> Result<TimestampMs, LogError> {
         let max = self.max_timestamp()?.timestamp;
         if max.0 >= 0 { Ok(max) } else { self.last_write() }
     }
 
     /// Returns whether the first or last batch of a sealed segment, which ends at `end`, has an inconsistent max
     /// timestamp. If so, neither the time index nor the largest timestamp is reliable.
-    pub(crate) fn is_misdated(&self, end: Offset) -> Result<bool, LogError> {
-        if let Some(known) = self.misdated.get() {
+    pub(crate) fn has_bad_max_timestamp(&self, end: Offset) -> Result<bool, LogError> {
+        if let Some(known) = self.bad_max_timestamp.get() {
             return Ok(*known);
         }
         let mut found = false;
         for offset in [self.base, end + -1] {
             found |= match self.entry_of(offset) {
-                Ok(entry) => entry.is_some_and(|entry| entry.is_misdated()),
+                Ok(entry) => entry.is_some_and(|entry| entry.has_bad_max_timestamp()),
                 // A corrupt batch is no evidence either way.
                 Err(LogError::Corrupt { .. }) => false,
-                Err(fault) => return Err(fault),
+                Err(error) => return Err(error),
             };
         }
         // Do not cache the result for the active segment, which may get more batches.
-        Ok(if self.active.is_none() { *self.misdated.get_or_init(|| found) } else { found })
+        Ok(if self.active.is_none() { *self.bad_max_timestamp.get_or_init(|| found) } else { found })
     }
 
     /// Returns the file's modification time.
@@ -104,7 +104,10 @@ impl Segment {
         Ok(TimestampMs(i64::try_from(since.as_millis()).unwrap_or(i64::MAX)))
     }
 
-    fn times<R>(&self, with: impl FnOnce(IndexView<'_, TimeEntry>) -> Result<R, LogError>) -> Result<R, LogError> {
+    fn with_time_index<R>(
+        &self,
+        with: impl FnOnce(IndexView<'_, TimeEntry>) -> Result<R, LogError>,
+    ) -> Result<R, LogError> {
         match &self.active {
             Some(active) => with(IndexView::Memory(active.times.entries())),
             None => with(IndexView::open(&self.path(FileKind::TimeIndex))?),
@@ -117,36 +120,40 @@ impl Segment {
         &self,
         timestamp: TimestampMs,
         from: Offset,
-        is_misdated: bool,
+        skip_index: bool,
     ) -> Result<Option<LogEntry>, LogError> {
-        let floor =
-            if is_misdated { None } else { self.times(|index| index.last_where(|e| e.timestamp <= timestamp.0))? };
+        let floor = if skip_index {
+            None
+        } else {
+            self.with_time_index(|index| index.last_where(|e| e.timestamp <= timestamp.0))?
+        };
         let floor = floor
             .map(|e| MaxTimestamp { timestamp: TimestampMs(e.timestamp), offset: self.base + i64::from(e.offset) });
         let known = match floor {
-            Some(named) if self.bears(named)? => named.offset,
+            Some(indexed) if self.verify_time_entry(indexed)? => indexed.offset,
             _ => self.base,
         };
         // The floor entry may itself have the timestamp. It is found by its last offset.
         let Some(first) = self.entry_of(known.max(from))? else { return Ok(None) };
         let file = self.file()?;
-        let mut scanner = Scanner::new(&file, self.name(), first.position, self.size, LOOKUP_CHUNK);
+        let mut scanner = Scanner::new(&file, self.lazy_path(), first.position, self.size, LOOKUP_CHUNK);
         loop {
             match scanner.next()? {
                 Step::Entry(entry)
-                    if (entry.max_timestamp >= timestamp || entry.is_misdated()) && entry.last_offset >= from =>
+                    if (entry.max_timestamp >= timestamp || entry.has_bad_max_timestamp())
+                        && entry.last_offset >= from =>
                 {
                     return Ok(Some(entry));
                 }
                 Step::Entry(_) => {}
                 Step::End => return Ok(None),
-                Step::Torn(reason) => return Err(self.torn(scanner.position(), &reason)),
+                Step::Torn(reason) => return Err(self.invalid_batch_error(scanner.position(), &reason)),
             }
         }
     }
 }
 
 /// Returns whether a time index entry refers to `entry`.
-fn names(named: MaxTimestamp, entry: &LogEntry) -> bool {
-    entry.last_offset == named.offset && (entry.header.is_none() || entry.max_timestamp == named.timestamp)
+fn refers_to(indexed: MaxTimestamp, entry: &LogEntry) -> bool {
+    entry.last_offset == indexed.offset && (entry.header.is_none() || entry.max_timestamp == indexed.timestamp)
 }

@@ -188,7 +188,7 @@ pub enum CheckpointRecord<'a> {
 /// [`LogError`] if the file cannot be read, is corrupt or has no footer, or any error from `visit`.
 pub fn read_checkpoint<E: From<LogError>>(
     path: &Path,
-    mut take: impl FnMut(CheckpointRecord<'_>) -> Result<(), E>,
+    mut visit: impl FnMut(CheckpointRecord<'_>) -> Result<(), E>,
 ) -> Result<TimestampMs, E> {
     let bytes = fs::read(path).at("read", path)?;
     let corrupt = |reason: String| LogError::corrupt(path, reason);
@@ -209,13 +209,13 @@ pub fn read_checkpoint<E: From<LogError>>(
             let value =
                 record.value.ok_or_else(|| corrupt(format!("the record at offset {} has no value", record.offset)))?;
             if !header.is_control() {
-                take(CheckpointRecord::Data(value))?;
+                visit(CheckpointRecord::Data(value))?;
                 continue;
             }
             match ControlRecordType::from_key(record.key).map_err(|e| corrupt(e.to_string()))? {
                 ControlRecordType::SnapshotHeader => timestamp = header_timestamp(value),
                 ControlRecordType::SnapshotFooter => complete = true,
-                kind => take(CheckpointRecord::Control(kind, value))?,
+                kind => visit(CheckpointRecord::Control(kind, value))?,
             }
         }
     }

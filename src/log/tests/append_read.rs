@@ -1,4 +1,4 @@
-mod together;
+mod coalescing;
 
 use super::*;
 use crate::producers::ProducerRefusal;
@@ -176,13 +176,13 @@ fn a_duplicate_batch_returns_its_original_offsets() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path(), LogConfig::default());
     append(&mut log, &batch(5, 10));
-    append(&mut log, &of_producer(1, 0, 0, 3, false));
-    append(&mut log, &of_producer(1, 0, 3, 2, false));
-    let again = append(&mut log, &of_producer(1, 0, 0, 3, false));
+    append(&mut log, &producer_batch(1, 0, 0, 3, false));
+    append(&mut log, &producer_batch(1, 0, 3, 2, false));
+    let again = append(&mut log, &producer_batch(1, 0, 0, 3, false));
     assert!(again.duplicate);
     assert_eq!((again.first_offset.0, again.last_offset.0), (5, 7));
     assert_eq!(log.end_offset(), Offset(10));
-    assert!(matches!(try_append(&mut log, &of_producer(1, 0, 9, 1, false)), Err(AppendError::Producer(_))));
+    assert!(matches!(try_append(&mut log, &producer_batch(1, 0, 9, 1, false)), Err(AppendError::Producer(_))));
     assert!(append(&mut log, &batch(1, 1)).bytes > 0, "a rejected batch does not fence the log");
 }
 
@@ -190,12 +190,12 @@ fn a_duplicate_batch_returns_its_original_offsets() {
 fn finds_the_aborted_transactions_that_overlap_a_range() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path(), LogConfig { segment_bytes: 400, ..LogConfig::default() });
-    append(&mut log, &of_producer(1, 0, 0, 2, true)); // 0-1
-    append(&mut log, &of_producer(2, 0, 0, 2, true)); // 2-3
+    append(&mut log, &producer_batch(1, 0, 0, 2, true)); // 0-1
+    append(&mut log, &producer_batch(2, 0, 0, 2, true)); // 2-3
     assert_eq!(log.last_stable_offset(Offset(4)), Offset(0));
     append(&mut log, &marker(1, 0, false)); // 4
     append(&mut log, &marker(2, 0, true)); // 5
-    append(&mut log, &of_producer(1, 0, 2, 2, true)); // 6-7
+    append(&mut log, &producer_batch(1, 0, 2, 2, true)); // 6-7
     append(&mut log, &marker(1, 0, false)); // 8
     assert_eq!(log.last_stable_offset(Offset(9)), Offset(9));
     assert_eq!(log.last_stable_offset(Offset(8)), Offset(6));
@@ -348,7 +348,7 @@ fn a_range_of_an_old_segment_with_a_gap_in_the_page_cache_is_not_resident() {
     file.sync_data().unwrap();
     let (segment_base, upper_bound) = (Offset(0), Offset(1));
     let old = FileSlice { file, position: 0, len, segment_base, hot: false, upper_bound, unchecked: None };
-    let let_go = |from: usize, len: usize| {
+    let evict = |from: usize, len: usize| {
         rustix::fs::fadvise(
             &*old.file,
             from as u64,
@@ -359,7 +359,7 @@ fn a_range_of_an_old_segment_with_a_gap_in_the_page_cache_is_not_resident() {
     assert!(old.is_resident());
     // The probe triggers read-ahead, which a fast disk may complete before the probe returns. So try several times.
     let gap_is_seen = (0..50).any(|_| {
-        let_go(len / 4, len / 2).unwrap();
+        evict(len / 4, len / 2).unwrap();
         !old.is_resident()
     });
     assert!(gap_is_seen);

@@ -3,7 +3,7 @@
 use super::*;
 use std::fs;
 
-const OLD: LogConfig = LogConfig {
+const SHORT_RETENTION: LogConfig = LogConfig {
     segment_bytes: 1 << 20,
     segment_ms: i64::MAX,
     segment_jitter_ms: 0,
@@ -21,10 +21,10 @@ const OLD: LogConfig = LogConfig {
 const LATER: TimestampMs = TimestampMs(NOW.0 + 1_000_000);
 
 /// Creates a log with records at offsets 0 to 4 from an idempotent producer.
-fn five(dir: &Path, config: LogConfig) -> Log {
+fn five_records(dir: &Path, config: LogConfig) -> Log {
     let mut log = open(dir, config);
-    append(&mut log, &of_producer(1, 0, 0, 3, false));
-    append(&mut log, &of_producer(1, 0, 3, 2, false));
+    append(&mut log, &producer_batch(1, 0, 0, 3, false));
+    append(&mut log, &producer_batch(1, 0, 3, 2, false));
     log
 }
 
@@ -33,9 +33,9 @@ fn span(log: &Log) -> (i64, i64) {
 }
 
 /// Reopens the log after a clean or unclean shutdown. Returns the log and the recovery notes.
-fn again(mut log: Log, config: LogConfig, in_order: bool) -> (Log, Vec<String>) {
+fn restart(mut log: Log, config: LogConfig, clean: bool) -> (Log, Vec<String>) {
     let dir = log.dir().to_owned();
-    let spec = if in_order {
+    let spec = if clean {
         let recovery_point = log.close_clean(LATER).unwrap();
         RecoverySpec { recovery_point, ..CLEAN }
     } else {
@@ -49,12 +49,12 @@ fn again(mut log: Log, config: LogConfig, in_order: bool) -> (Log, Vec<String>) 
 
 #[test]
 fn a_log_emptied_by_retention_keeps_its_end_offset() {
-    let by_size = LogConfig { retention_ms: None, retention_bytes: Some(0), ..OLD };
-    let by_hand = LogConfig { retention_ms: None, delete_old_segments: false, ..OLD };
-    for config in [OLD, by_size, by_hand.clone()] {
-        for in_order in [true, false] {
+    let by_size = LogConfig { retention_ms: None, retention_bytes: Some(0), ..SHORT_RETENTION };
+    let by_hand = LogConfig { retention_ms: None, delete_old_segments: false, ..SHORT_RETENTION };
+    for config in [SHORT_RETENTION, by_size, by_hand.clone()] {
+        for clean in [true, false] {
             let dir = tempfile::tempdir().unwrap();
-            let mut log = five(dir.path(), config.clone());
+            let mut log = five_records(dir.path(), config.clone());
             if config == by_hand {
                 log.delete_records(Offset(5)).unwrap();
             }
@@ -67,11 +67,11 @@ fn a_log_emptied_by_retention_keeps_its_end_offset() {
             );
             for _ in 0..2 {
                 let notes;
-                (log, notes) = again(log, config.clone(), in_order);
-                assert_eq!((span(&log), notes), ((5, 5), vec![]), "clean shutdown: {in_order}");
+                (log, notes) = restart(log, config.clone(), clean);
+                assert_eq!((span(&log), notes), ((5, 5), vec![]), "clean shutdown: {clean}");
             }
-            assert!(append(&mut log, &of_producer(1, 0, 3, 2, false)).duplicate, "the producer state is preserved");
-            assert_eq!(append(&mut log, &of_producer(1, 0, 5, 1, false)).first_offset, Offset(5));
+            assert!(append(&mut log, &producer_batch(1, 0, 3, 2, false)).duplicate, "the producer state is preserved");
+            assert_eq!(append(&mut log, &producer_batch(1, 0, 5, 1, false)).first_offset, Offset(5));
         }
     }
 }
@@ -79,21 +79,21 @@ fn a_log_emptied_by_retention_keeps_its_end_offset() {
 #[test]
 fn disk_usage_retention_of_the_last_closed_segment_keeps_the_end_offset() {
     let dir = tempfile::tempdir().unwrap();
-    let mut log = five(dir.path(), OLD);
+    let mut log = five_records(dir.path(), SHORT_RETENTION);
     // The active segment has no file yet, as after a roll without a write.
     log.roll(Offset(5), NOW).unwrap();
     assert!(log.delete_oldest_closed(Offset(5)).unwrap().is_some());
-    assert_eq!(span(&again(log, OLD, false).0), (5, 5));
+    assert_eq!(span(&restart(log, SHORT_RETENTION, false).0), (5, 5));
 }
 
 #[test]
 fn a_fully_truncated_log_keeps_its_offsets_after_a_restart() {
     for at in [0, 3, 5, 90] {
         let dir = tempfile::tempdir().unwrap();
-        let mut log = five(dir.path(), OLD);
+        let mut log = five_records(dir.path(), SHORT_RETENTION);
         log.truncate_fully_and_start_at(Offset(at), NOW).unwrap();
         assert_eq!(span(&log), (at, at));
-        let (mut log, notes) = again(log, OLD, false);
+        let (mut log, notes) = restart(log, SHORT_RETENTION, false);
         assert_eq!((span(&log), notes), ((at, at), vec![]));
         assert_eq!(append(&mut log, &batch(1, 1)).first_offset, Offset(at));
         assert_eq!(contents(&log), [(at, 1)]);
@@ -102,9 +102,9 @@ fn a_fully_truncated_log_keeps_its_offsets_after_a_restart() {
 
 /// Recreates what earlier versions left of a log emptied by retention: everything except the segment at the log end
 /// offset.
-fn without_segments(log: Log, in_order: bool) -> std::path::PathBuf {
+fn without_segments(log: Log, clean: bool) -> std::path::PathBuf {
     let dir = log.dir().to_owned();
-    if in_order {
+    if clean {
         let mut log = log;
         log.close_clean(LATER).unwrap();
     }
@@ -116,19 +116,19 @@ fn without_segments(log: Log, in_order: bool) -> std::path::PathBuf {
 
 #[test]
 fn repairs_a_directory_that_an_earlier_version_left_without_segments() {
-    for in_order in [true, false] {
+    for clean in [true, false] {
         let root = tempfile::tempdir().unwrap();
-        let mut log = five(root.path(), OLD);
+        let mut log = five_records(root.path(), SHORT_RETENTION);
         log.delete_old_segments(Offset(5), LATER).unwrap();
         log.purge_retired(LATER).unwrap();
-        let dir = without_segments(log, in_order);
-        let spec = RecoverySpec { clean_shutdown: in_order, ..RecoverySpec::default() };
-        let (log, report) = Log::open(&dir, Arc::new(OLD), spec, LATER).unwrap();
+        let dir = without_segments(log, clean);
+        let spec = RecoverySpec { clean_shutdown: clean, ..RecoverySpec::default() };
+        let (log, report) = Log::open(&dir, Arc::new(SHORT_RETENTION), spec, LATER).unwrap();
         assert_eq!((span(&log), log.lost_end()), ((5, 5), Offset(0)));
         assert!(report.notes.len() == 1 && report.notes[0].contains("continues at offset 5"), "{:?}", report.notes);
-        let (mut log, notes) = again(log, OLD, false);
+        let (mut log, notes) = restart(log, SHORT_RETENTION, false);
         assert_eq!((span(&log), notes), ((5, 5), vec![]), "the repair is permanent");
-        assert!(append(&mut log, &of_producer(1, 0, 3, 2, false)).duplicate, "the producer state is preserved");
+        assert!(append(&mut log, &producer_batch(1, 0, 3, 2, false)).duplicate, "the producer state is preserved");
     }
 }
 
@@ -136,7 +136,7 @@ fn repairs_a_directory_that_an_earlier_version_left_without_segments() {
 fn each_remaining_file_reveals_the_end_offset_of_a_lost_log() {
     let emptied = |keep: &str| {
         let root = tempfile::tempdir().unwrap();
-        let mut log = five(root.path(), OLD);
+        let mut log = five_records(root.path(), SHORT_RETENTION);
         log.close_clean(NOW).unwrap();
         drop(log);
         for entry in fs::read_dir(root.path()).unwrap() {
@@ -148,7 +148,7 @@ fn each_remaining_file_reveals_the_end_offset_of_a_lost_log() {
         root
     };
     let opened = |root: &tempfile::TempDir, spec: RecoverySpec| {
-        let (log, _) = Log::open(root.path(), Arc::new(OLD), spec, LATER).unwrap();
+        let (log, _) = Log::open(root.path(), Arc::new(SHORT_RETENTION), spec, LATER).unwrap();
         (span(&log), log.lost_end().0)
     };
     assert_eq!(opened(&emptied("snapshot"), RecoverySpec::default()), ((0, 0), 5));

@@ -1,11 +1,11 @@
-mod marks;
+mod written_offset;
 
 use super::*;
 use std::fs;
 
 const LOG: &str = "00000000000000000000.log";
 
-fn written(dir: &Path, batches: usize) -> Vec<(i64, i32)> {
+fn write_log(dir: &Path, batches: usize) -> Vec<(i64, i32)> {
     let mut log = open(dir, LogConfig::default());
     (0..batches).for_each(|i| assert!(append(&mut log, &batch(1 + i % 3, 50)).bytes > 0));
     contents(&log)
@@ -15,15 +15,15 @@ fn written(dir: &Path, batches: usize) -> Vec<(i64, i32)> {
 fn a_clean_close_needs_no_scan() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path(), LogConfig { segment_bytes: 2000, ..LogConfig::default() });
-    (0..50).for_each(|i| assert!(append(&mut log, &of_producer(1, 0, i * 2, 2, false)).bytes > 0));
+    (0..50).for_each(|i| assert!(append(&mut log, &producer_batch(1, 0, i * 2, 2, false)).bytes > 0));
     let before = contents(&log);
     assert_eq!(log.close_clean(NOW).unwrap(), Offset(100));
     let (mut log, report) = reopen(dir.path(), LogConfig::default(), CLEAN);
     assert_eq!(report, RecoveryReport::default());
     assert_eq!((log.end_offset(), log.recovery_point()), (Offset(100), Offset(100)));
     assert_eq!(contents(&log), before);
-    assert!(append(&mut log, &of_producer(1, 0, 98, 2, false)).duplicate);
-    assert!(!append(&mut log, &of_producer(1, 0, 100, 2, false)).duplicate);
+    assert!(append(&mut log, &producer_batch(1, 0, 98, 2, false)).duplicate);
+    assert!(!append(&mut log, &producer_batch(1, 0, 100, 2, false)).duplicate);
 }
 
 #[test]
@@ -33,19 +33,19 @@ fn a_producers_last_five_batches_survive_restart_and_truncation() {
     let config = LogConfig { segment_bytes: 400, ..LogConfig::default() };
     let mut log = open(dir.path(), config.clone());
     for i in 0..12 {
-        append(&mut log, &of_producer(1, 0, i * 2, 2, false));
-        append(&mut log, &of_producer(2, 0, i, 1, false));
+        append(&mut log, &producer_batch(1, 0, i * 2, 2, false));
+        append(&mut log, &producer_batch(2, 0, i, 1, false));
     }
     log.close_clean(NOW).unwrap();
     let (mut log, _) = reopen(dir.path(), config, CLEAN);
     for i in 7..12 {
-        assert!(append(&mut log, &of_producer(1, 0, i * 2, 2, false)).duplicate, "batch {i} of producer 1");
-        assert!(append(&mut log, &of_producer(2, 0, i, 1, false)).duplicate, "batch {i} of producer 2");
+        assert!(append(&mut log, &producer_batch(1, 0, i * 2, 2, false)).duplicate, "batch {i} of producer 1");
+        assert!(append(&mut log, &producer_batch(2, 0, i, 1, false)).duplicate, "batch {i} of producer 2");
     }
-    assert!(try_append(&mut log, &of_producer(1, 0, 12, 2, false)).is_err(), "the sixth batch is not retained");
+    assert!(try_append(&mut log, &producer_batch(1, 0, 12, 2, false)).is_err(), "the sixth batch is not retained");
     log.truncate_to(Offset(33), NOW).unwrap();
     assert!(
-        append(&mut log, &of_producer(1, 0, 14, 2, false)).duplicate,
+        append(&mut log, &producer_batch(1, 0, 14, 2, false)).duplicate,
         "the remaining batches are still detected after a truncation"
     );
 }
@@ -54,7 +54,7 @@ fn a_producers_last_five_batches_survive_restart_and_truncation() {
 fn truncates_a_tail_torn_at_any_byte() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("p");
-    let before = written(&path, 4);
+    let before = write_log(&path, 4);
     let whole = fs::read(path.join(LOG)).unwrap();
     let last = batch(1, 50).len();
     for cut in 1..=last {
@@ -75,7 +75,7 @@ fn truncates_trailing_garbage_and_zeros() {
     let dir = tempfile::tempdir().unwrap();
     for (name, tail) in [("zeros", vec![0u8; 5000]), ("ones", vec![0xff; 300]), ("text", b"hello world".repeat(9))] {
         let path = dir.path().join(name);
-        let before = written(&path, 10);
+        let before = write_log(&path, 10);
         let mut bytes = fs::read(path.join(LOG)).unwrap();
         let good = bytes.len();
         bytes.extend_from_slice(&tail);
@@ -156,14 +156,14 @@ fn only_data_after_the_checkpoint_is_scanned() {
 #[test]
 fn a_checkpoint_that_is_too_low_or_too_high_is_harmless() {
     let dir = tempfile::tempdir().unwrap();
-    let before = written(dir.path(), 200);
+    let before = write_log(dir.path(), 200);
     for point in [0, 7, 399, 100_000] {
         let spec = RecoverySpec { recovery_point: Offset(point), ..RecoverySpec::default() };
         let (log, report) = reopen(dir.path(), LogConfig::default(), spec);
         assert_eq!(contents(&log), before);
-        let boastful = point > log.end_offset().0;
-        assert_eq!(report.notes.iter().any(|note| note.contains("ignored")), boastful, "{:?}", report.notes);
-        if boastful {
+        let too_high = point > log.end_offset().0;
+        assert_eq!(report.notes.iter().any(|note| note.contains("ignored")), too_high, "{:?}", report.notes);
+        if too_high {
             assert!(report.scanned_bytes >= log.size(), "the whole segment is scanned");
             assert_eq!(log.recovery_point(), log.end_offset());
         }
@@ -173,7 +173,7 @@ fn a_checkpoint_that_is_too_low_or_too_high_is_harmless() {
 #[test]
 fn detects_a_checkpoint_beyond_a_torn_tail() {
     let dir = tempfile::tempdir().unwrap();
-    let before = written(dir.path(), 200);
+    let before = write_log(dir.path(), 200);
     let path = dir.path().join(LOG);
     let spec = RecoverySpec { recovery_point: Offset(399), ..RecoverySpec::default() };
     drop(reopen(dir.path(), LogConfig::default(), spec));
@@ -188,7 +188,7 @@ fn detects_a_checkpoint_beyond_a_torn_tail() {
 fn a_half_written_snapshot_is_discarded_and_the_state_rebuilt() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path(), LogConfig { segment_bytes: 500, ..LogConfig::default() });
-    (0..20).for_each(|i| assert!(append(&mut log, &of_producer(1, 0, i * 2, 2, false)).bytes > 0));
+    (0..20).for_each(|i| assert!(append(&mut log, &producer_batch(1, 0, i * 2, 2, false)).bytes > 0));
     log.close_clean(NOW).unwrap();
     let path = dir.path().join("00000000000000000040.snapshot");
     let whole = fs::read(&path).unwrap();
@@ -196,7 +196,7 @@ fn a_half_written_snapshot_is_discarded_and_the_state_rebuilt() {
     let (mut log, report) = reopen(dir.path(), LogConfig::default(), CLEAN);
     assert_eq!(report.notes.len(), 1);
     assert!(report.notes[0].starts_with("discarded 00000000000000000040.snapshot"), "{:?}", report.notes);
-    assert!(append(&mut log, &of_producer(1, 0, 38, 2, false)).duplicate);
+    assert!(append(&mut log, &producer_batch(1, 0, 38, 2, false)).duplicate);
     log.close_clean(NOW).unwrap();
 }
 
@@ -204,7 +204,7 @@ fn a_half_written_snapshot_is_discarded_and_the_state_rebuilt() {
 fn a_half_written_snapshot_is_reported_even_if_a_full_scan_does_not_need_it() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path(), LogConfig { segment_bytes: 500, ..LogConfig::default() });
-    (0..20).for_each(|i| assert!(append(&mut log, &of_producer(1, 0, i * 2, 2, false)).bytes > 0));
+    (0..20).for_each(|i| assert!(append(&mut log, &producer_batch(1, 0, i * 2, 2, false)).bytes > 0));
     let newest = log.active_base_offset();
     drop(log);
     let name = format!("{:020}.snapshot", newest.0);
@@ -215,7 +215,7 @@ fn a_half_written_snapshot_is_reported_even_if_a_full_scan_does_not_need_it() {
     assert_eq!(report.notes.len(), 1, "{:?}", report.notes);
     assert!(report.notes[0].starts_with(&format!("discarded {name}")), "{:?}", report.notes);
     assert!(!path.exists());
-    assert!(append(&mut log, &of_producer(1, 0, 38, 2, false)).duplicate);
+    assert!(append(&mut log, &producer_batch(1, 0, 38, 2, false)).duplicate);
     // The latest remaining snapshot is valid, so recovery after a clean shutdown reports nothing.
     log.close_clean(NOW).unwrap();
     assert_eq!(reopen(dir.path(), LogConfig::default(), CLEAN).1, RecoveryReport::default());
@@ -227,12 +227,12 @@ fn producers_and_aborted_transactions_survive_a_crash() {
     let config = LogConfig { segment_bytes: 600, ..LogConfig::default() };
     let mut log = open(dir.path(), config.clone());
     for i in 0..10 {
-        append(&mut log, &of_producer(1, 0, i * 2, 2, true));
-        append(&mut log, &of_producer(2, 0, i, 1, true));
+        append(&mut log, &producer_batch(1, 0, i * 2, 2, true));
+        append(&mut log, &producer_batch(2, 0, i, 1, true));
         append(&mut log, &marker(1, 0, i % 2 == 0));
         append(&mut log, &marker(2, 0, i % 3 == 0));
     }
-    append(&mut log, &of_producer(1, 0, 20, 2, true));
+    append(&mut log, &producer_batch(1, 0, 20, 2, true));
     let end = log.end_offset();
     let aborted = log.aborted_transactions(Offset(0), end).unwrap();
     assert_eq!(aborted.len(), 5 + 6);
@@ -246,7 +246,7 @@ fn producers_and_aborted_transactions_survive_a_crash() {
         assert!(report.notes.is_empty(), "{:?}", report.notes);
         assert_eq!(log.aborted_transactions(Offset(0), end).unwrap(), aborted);
         assert_eq!(log.last_stable_offset(end), stable);
-        assert!(append(&mut log, &of_producer(1, 0, 20, 2, true)).duplicate);
+        assert!(append(&mut log, &producer_batch(1, 0, 20, 2, true)).duplicate);
     }
 }
 
@@ -273,7 +273,7 @@ fn leader_epochs_are_rebuilt_if_their_file_is_damaged() {
 #[test]
 fn a_log_that_ends_below_its_start_offset_restarts_there() {
     let dir = tempfile::tempdir().unwrap();
-    written(dir.path(), 5);
+    write_log(dir.path(), 5);
     let spec = RecoverySpec { log_start_offset: Offset(500), ..RecoverySpec::default() };
     let (mut log, report) = reopen(dir.path(), LogConfig::default(), spec);
     assert_eq!((log.start_offset(), log.end_offset()), (Offset(500), Offset(500)));
@@ -284,7 +284,7 @@ fn a_log_that_ends_below_its_start_offset_restarts_there() {
 #[test]
 fn leftovers_of_deletion_compaction_and_replacement_are_cleared() {
     let dir = tempfile::tempdir().unwrap();
-    let before = written(dir.path(), 5);
+    let before = write_log(dir.path(), 5);
     let log_bytes = fs::read(dir.path().join(LOG)).unwrap();
     for name in [
         "00000000000000000000.log.deleted",
@@ -322,8 +322,8 @@ fn a_corrupt_index_is_detected_on_use() {
     let whole = fs::read(&path).unwrap();
     let mut shifted = whole.clone();
     shifted.chunks_exact_mut(8).for_each(|entry| entry[7] ^= 4);
-    for lie in [vec![0; whole.len()], vec![0xff; 64], shifted] {
-        fs::write(&path, &lie).unwrap();
+    for corrupt in [vec![0; whole.len()], vec![0xff; 64], shifted] {
+        fs::write(&path, &corrupt).unwrap();
         let (log, _) = reopen(dir.path(), LogConfig::default(), CLEAN);
         assert_eq!(log.end_offset(), Offset(100));
         for &(base, _) in &before {
@@ -341,7 +341,7 @@ proptest::proptest! {
         with in proptest::collection::vec(proptest::prelude::any::<u8>(), 1..40),
     ) {
         let dir = tempfile::tempdir().unwrap();
-        let before = written(dir.path(), 20);
+        let before = write_log(dir.path(), 20);
         let path = dir.path().join(LOG);
         let mut bytes = fs::read(&path).unwrap();
         let at = at.index(bytes.len());
@@ -372,9 +372,9 @@ proptest::proptest! {
 fn a_log_without_a_directory_touches_no_disk_before_its_first_append() {
     let root = tempfile::tempdir().unwrap();
     let dir = root.path().join("t-0");
-    let mut log = Log::unborn(&dir, Arc::new(LogConfig::default()), Offset(0), NOW);
+    let mut log = Log::new_lazy(&dir, Arc::new(LogConfig::default()), Offset(0), NOW);
     log.assign_epoch_start(LeaderEpoch(3), Offset(0)).unwrap();
-    log.mark().unwrap();
+    log.checkpoint_unsynced().unwrap();
     log.release_idle().unwrap();
     assert!(log.delete_old_segments(Offset(0), NOW).unwrap().is_empty());
     assert_eq!(log.close_clean(NOW).unwrap(), Offset(0));
@@ -409,14 +409,14 @@ fn a_leader_epoch_is_written_with_its_first_record() {
 fn the_epoch_file_is_synced_before_records_count_as_durable() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path(), LogConfig::default());
-    append_in(&mut log, 1);
+    append_in_epoch(&mut log, 1);
     log.flush(log.end_offset(), NOW).unwrap();
-    append_in(&mut log, 1);
+    append_in_epoch(&mut log, 1);
     assert!(!log.flush_ticket().unwrap().unwrap().syncs_directory(), "only records were added");
-    append_in(&mut log, 4);
+    append_in_epoch(&mut log, 4);
     let under_way = log.flush_ticket().unwrap().unwrap();
     assert!(under_way.syncs_directory());
-    append_in(&mut log, 5);
+    append_in_epoch(&mut log, 5);
     log.flushed(&under_way, under_way.sync(), NOW).unwrap();
     assert!(log.flush_ticket().unwrap().unwrap().syncs_directory(), "the earlier sync does not cover a later epoch");
 }
@@ -426,7 +426,7 @@ fn epochs_lost_in_a_system_crash_are_rebuilt_from_the_batches() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("leader-epoch-checkpoint");
     let mut log = open(dir.path(), LogConfig::default());
-    (1..=4).for_each(|epoch| append_in(&mut log, epoch));
+    (1..=4).for_each(|epoch| append_in_epoch(&mut log, epoch));
     let before = log.leader_epochs().to_vec();
     log.close_clean(NOW).unwrap();
     for left in ["", "0\n1\n1 0\n", "0\n2\n1 0\n9 2\n"] {
@@ -445,7 +445,7 @@ fn rebuilding_an_index_keeps_the_epochs_of_later_segments() {
     let dir = tempfile::tempdir().unwrap();
     let config = LogConfig { segment_bytes: 200, ..LogConfig::default() };
     let mut log = open(dir.path(), config.clone());
-    (1..=6).for_each(|epoch| append_in(&mut log, epoch));
+    (1..=6).for_each(|epoch| append_in_epoch(&mut log, epoch));
     assert!(log.segment_count() > 2);
     let before = log.leader_epochs().to_vec();
     log.close_clean(NOW).unwrap();
@@ -454,7 +454,7 @@ fn rebuilding_an_index_keeps_the_epochs_of_later_segments() {
     assert_eq!((log.leader_epochs(), report.notes.len()), (&before[..], 1), "{:?}", report.notes);
 }
 
-fn append_in(log: &mut Log, epoch: i32) {
+fn append_in_epoch(log: &mut Log, epoch: i32) {
     let bytes = batch(2, 10);
     let header = BatchHeader::parse(&bytes).unwrap();
     log.append(&[BatchToAppend { header, bytes: &bytes }], LeaderEpoch(epoch), NOW, &AppendOptions::default()).unwrap();
@@ -465,7 +465,7 @@ fn producer_state_survives_delete_records() {
     let dir = tempfile::tempdir().unwrap();
     let config = LogConfig { segment_bytes: 1500, ..LogConfig::default() };
     let mut log = open(dir.path(), config.clone());
-    (0..12).for_each(|i| assert!(append(&mut log, &of_producer(1, 0, i * 2, 2, false)).bytes > 0));
+    (0..12).for_each(|i| assert!(append(&mut log, &producer_batch(1, 0, i * 2, 2, false)).bytes > 0));
     let (end, next) = (log.end_offset(), log.producer_states().get(ProducerId(1)).unwrap().next_sequence());
     assert!(log.delete_records(end).unwrap());
     drop(log);
@@ -474,6 +474,6 @@ fn producer_state_survives_delete_records() {
     let (mut log, _) = reopen(dir.path(), config, spec);
     assert_eq!((log.start_offset(), log.end_offset()), (end, end));
     assert_eq!(log.producer_states().get(ProducerId(1)).map(|entry| entry.next_sequence()), Some(next));
-    assert!(append(&mut log, &of_producer(1, 0, 22, 2, false)).duplicate, "the last batch, sent again");
-    assert!(!append(&mut log, &of_producer(1, 0, 24, 2, false)).duplicate);
+    assert!(append(&mut log, &producer_batch(1, 0, 22, 2, false)).duplicate, "the last batch, sent again");
+    assert!(!append(&mut log, &producer_batch(1, 0, 24, 2, false)).duplicate);
 }

@@ -18,12 +18,12 @@ fn files(dir: &Path) -> BTreeMap<String, Vec<u8>> {
 }
 
 /// Writes more than three segments, with transactions that span them.
-fn written(dir: &Path) {
+fn write_log(dir: &Path) {
     let config = LogConfig { segment_bytes: 3000, index_interval_bytes: INTERVAL, ..LogConfig::default() };
     let mut log = open(dir, config);
     for round in 0..12 {
-        append(&mut log, &of_producer(1, 0, round * 4, 4, true));
-        append(&mut log, &of_producer(2, 0, round * 9, 9, true));
+        append(&mut log, &producer_batch(1, 0, round * 4, 4, true));
+        append(&mut log, &producer_batch(2, 0, round * 9, 9, true));
         append(&mut log, &marker(1, 0, round % 3 == 0));
         append(&mut log, &batch_at(5, 60, NOW.0 + i64::from(round) * 10));
         append(&mut log, &marker(2, 0, round % 2 == 0));
@@ -36,14 +36,14 @@ fn states(dir: &Path) -> Vec<(FileKind, IndexState)> {
     checked.into_iter().flat_map(|segment| segment.indexes).map(|index| (index.kind, index.state)).collect()
 }
 
-fn mend(dir: &Path) -> usize {
+fn repair(dir: &Path) -> usize {
     let bad = check_indexes(dir, INTERVAL, &mut |_| ()).unwrap().into_iter().flat_map(|segment| segment.indexes);
     let bad: Vec<_> = bad.filter(|index| index.state != IndexState::Good).collect();
     bad.iter().for_each(|index| index.write().unwrap());
     bad.len()
 }
 
-fn of(dir: &Path, extension: &str) -> Vec<PathBuf> {
+fn files_ending_in(dir: &Path, extension: &str) -> Vec<PathBuf> {
     let mut found: Vec<_> = files(dir).into_keys().filter(|n| n.ends_with(extension)).map(|n| dir.join(n)).collect();
     found.sort();
     found
@@ -52,24 +52,29 @@ fn of(dir: &Path, extension: &str) -> Vec<PathBuf> {
 #[test]
 fn lost_indexes_are_rebuilt_byte_for_byte() {
     let dir = tempfile::tempdir().unwrap();
-    written(dir.path());
+    write_log(dir.path());
     let before = files(dir.path());
-    assert!(of(dir.path(), ".log").len() > 3 && of(dir.path(), ".txnindex").len() > 2, "{:?}", before.keys());
+    assert!(
+        files_ending_in(dir.path(), ".log").len() > 3 && files_ending_in(dir.path(), ".txnindex").len() > 2,
+        "{:?}",
+        before.keys()
+    );
     assert!(states(dir.path()).iter().all(|(_, state)| *state == IndexState::Good));
     for kind in ["index", "timeindex", "txnindex"] {
-        of(dir.path(), &format!(".{kind}")).iter().for_each(|file| fs::remove_file(file).unwrap());
+        files_ending_in(dir.path(), &format!(".{kind}")).iter().for_each(|file| fs::remove_file(file).unwrap());
     }
     assert!(states(dir.path()).iter().filter(|(_, state)| *state == IndexState::Missing).count() > 8);
-    mend(dir.path());
+    repair(dir.path());
     assert_eq!(files(dir.path()), before);
 }
 
 #[test]
 fn detects_invalid_entries_and_rebuilds_only_those_indexes() {
     let dir = tempfile::tempdir().unwrap();
-    written(dir.path());
+    write_log(dir.path());
     let before = files(dir.path());
-    let (offsets, times) = (of(dir.path(), ".index")[1].clone(), of(dir.path(), ".timeindex")[0].clone());
+    let (offsets, times) =
+        (files_ending_in(dir.path(), ".index")[1].clone(), files_ending_in(dir.path(), ".timeindex")[0].clone());
     let mut bytes = fs::read(&offsets).unwrap();
     bytes[7] ^= 1;
     fs::write(&offsets, bytes).unwrap();
@@ -82,20 +87,20 @@ fn detects_invalid_entries_and_rebuilds_only_those_indexes() {
         wrong.contains(&(FileKind::OffsetIndex, IndexState::Wrong("entry 0 does not match any batch".into()))),
         "{wrong:?}"
     );
-    assert_eq!(mend(dir.path()), 2);
+    assert_eq!(repair(dir.path()), 2);
     assert_eq!(files(dir.path()), before);
 }
 
 #[test]
 fn accepts_preallocated_zeros_and_leaves_a_torn_log_unchanged() {
     let dir = tempfile::tempdir().unwrap();
-    written(dir.path());
-    let index = of(dir.path(), ".index").pop().unwrap();
+    write_log(dir.path());
+    let index = files_ending_in(dir.path(), ".index").pop().unwrap();
     let mut bytes = fs::read(&index).unwrap();
     bytes.extend([0; 80]);
     fs::write(&index, &bytes).unwrap();
     assert!(states(dir.path()).iter().all(|(_, state)| *state == IndexState::Good));
-    let log = of(dir.path(), ".log").pop().unwrap();
+    let log = files_ending_in(dir.path(), ".log").pop().unwrap();
     let mut bytes = fs::read(&log).unwrap();
     bytes.extend([7; 30]);
     fs::write(&log, &bytes).unwrap();
@@ -116,7 +121,7 @@ fn kafkas_indexes_are_rebuilt_byte_for_byte() {
         }
         before.insert(name, bytes);
     }
-    mend(dir.path());
+    repair(dir.path());
     let after = files(dir.path());
     let indexes = |files: &BTreeMap<String, Vec<u8>>| -> BTreeMap<String, Vec<u8>> {
         files.iter().filter(|(n, _)| n.ends_with("index")).map(|(n, b)| (n.clone(), b.clone())).collect()

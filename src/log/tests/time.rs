@@ -51,7 +51,7 @@ fn an_empty_log_has_no_timestamps() {
 }
 
 /// Creates a log as earlier versions wrote it for a client that sets the max timestamp to 0.
-fn misdated(dir: &Path, config: LogConfig, codec: Codec) -> Log {
+fn log_with_bad_max_timestamps(dir: &Path, config: LogConfig, codec: Codec) -> Log {
     let mut log = open(dir, config);
     for i in 0..20 {
         let options = BuilderOptions { compression: Compression::of(codec), ..BuilderOptions::default() };
@@ -70,7 +70,7 @@ fn lookup_uses_record_timestamps_if_the_max_timestamp_is_wrong() {
     for codec in [Codec::None, Codec::Lz4] {
         let dir = tempfile::tempdir().unwrap();
         let config = LogConfig { segment_bytes: 2_000, index_interval_bytes: 200, ..LogConfig::default() };
-        let log = misdated(dir.path(), config, codec);
+        let log = log_with_bad_max_timestamps(dir.path(), config, codec);
         assert!(log.segment_count() > 1);
         for i in 0..20 {
             assert_eq!(find(&log, NOW.0 + i * 10 + 1), Some((NOW.0 + i * 10 + 1, i * 3 + 1)));
@@ -83,7 +83,7 @@ fn lookup_uses_record_timestamps_if_the_max_timestamp_is_wrong() {
 fn retention_uses_the_file_time_if_the_max_timestamp_is_wrong() {
     let dir = tempfile::tempdir().unwrap();
     let config = LogConfig { segment_bytes: 2_000, retention_ms: Some(3_600_000), ..LogConfig::default() };
-    let mut log = misdated(dir.path(), config, Codec::None);
+    let mut log = log_with_bad_max_timestamps(dir.path(), config, Codec::None);
     let now = TimestampMs::now();
     assert!(log.delete_old_segments(Offset(60), now).unwrap().is_empty());
     assert!(log.delete_old_segments(Offset(60), now + 7_200_000).unwrap().len() > 1);

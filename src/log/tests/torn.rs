@@ -26,7 +26,7 @@ fn config() -> LogConfig {
 
 /// A batch boundary, and the expected state of a log that ends there.
 #[derive(Clone, Copy)]
-struct Edge {
+struct Boundary {
     position: usize,
     offset: Offset,
     epoch: LeaderEpoch,
@@ -34,28 +34,28 @@ struct Edge {
 }
 
 /// The files of the log without a crash: one segment, with a checkpoint where the tail begins.
-struct Whole {
+struct IntactLog {
     log: Vec<u8>,
     index: Vec<u8>,
     times: Vec<u8>,
     epochs: Vec<u8>,
     snapshot: (String, Vec<u8>),
-    marked: Offset,
+    checkpoint: Offset,
     /// The boundary after each batch, and the one before the first.
-    edges: Vec<Edge>,
+    boundaries: Vec<Boundary>,
 }
 
-impl Whole {
-    fn write() -> Whole {
+impl IntactLog {
+    fn write() -> IntactLog {
         let dir = tempfile::tempdir().unwrap();
         let mut log = open(dir.path(), config());
-        let mut edges = vec![Edge { position: 0, offset: Offset(0), epoch: LeaderEpoch(-1), sequence: None }];
+        let mut edges = vec![Boundary { position: 0, offset: Offset(0), epoch: LeaderEpoch(-1), sequence: None }];
         let (mut sequence, mut marked) = (0, None);
         for n in 0.. {
             let last = edges[edges.len() - 1];
             if last.position > 20_000 && marked.is_none() {
-                log.mark().unwrap();
-                marked = Some((log.marked(), last.position));
+                log.checkpoint_unsynced().unwrap();
+                marked = Some((log.written_offset(), last.position));
             }
             if marked.is_some_and(|(_, from)| last.position > from + TAIL) {
                 break;
@@ -74,7 +74,7 @@ impl Whole {
             let bytes = batch_with(options, count, size, NOW.0 + i64::from(n % 7));
             let header = BatchHeader::parse(&bytes).unwrap();
             let info = log.append(&[BatchToAppend { header, bytes: &bytes }], epoch, NOW, &AppendOptions::default());
-            edges.push(Edge {
+            edges.push(Boundary {
                 position: last.position + bytes.len(),
                 offset: info.unwrap().last_offset.next(),
                 epoch,
@@ -86,14 +86,14 @@ impl Whole {
         let read = |name: &str| fs::read(dir.path().join(name)).unwrap();
         let (marked, _) = marked.unwrap();
         let snapshot = format!("{:020}.snapshot", marked.0);
-        Whole {
+        IntactLog {
             log: read(LOG),
             index: read(INDEX),
             times: read(TIME_INDEX),
             epochs: read(EPOCHS),
             snapshot: (snapshot.clone(), read(&snapshot)),
-            marked,
-            edges,
+            checkpoint: marked,
+            boundaries: edges,
         }
     }
 
@@ -104,12 +104,12 @@ impl Whole {
             return (from..=to).collect();
         }
         // Cover every byte of each batch header, because no field of a torn header can be trusted.
-        let edges = self.edges.iter().flat_map(|edge| edge.position.saturating_sub(2)..=edge.position + 70);
+        let edges = self.boundaries.iter().flat_map(|edge| edge.position.saturating_sub(2)..=edge.position + 70);
         edges.chain((from..to).step_by(STRIDE)).filter(|at| (from..=to).contains(at)).collect()
     }
 
-    fn last_whole(&self, at: usize) -> Edge {
-        self.edges[self.edges.partition_point(|edge| edge.position <= at) - 1]
+    fn last_boundary(&self, at: usize) -> Boundary {
+        self.boundaries[self.boundaries.partition_point(|edge| edge.position <= at) - 1]
     }
 }
 
@@ -125,9 +125,9 @@ enum Torn {
 }
 
 /// Returns a half-written index: complete, truncated, padded with zeros, or missing.
-fn half_written(whole: &[u8], dice: usize) -> Option<Vec<u8>> {
-    let len = dice / 4 % (whole.len() + 1);
-    match dice % 4 {
+fn half_written(whole: &[u8], seed: usize) -> Option<Vec<u8>> {
+    let len = seed / 4 % (whole.len() + 1);
+    match seed % 4 {
         0 => Some(whole.to_vec()),
         1 => Some(whole[..len].to_vec()),
         2 => Some(whole.iter().take(len).copied().chain(std::iter::repeat(0)).take(whole.len()).collect()),
@@ -142,8 +142,8 @@ fn put(path: PathBuf, bytes: Option<&[u8]>) {
     }
 }
 
-fn try_one(dir: &Path, whole: &Whole, at: usize, torn: Torn, recovery: RecoverySpec) {
-    let what = format!("torn at {at}, {torn:?}, {recovery:?}");
+fn check_recovery(dir: &Path, whole: &IntactLog, at: usize, torn: Torn, recovery: RecoverySpec) {
+    let case = format!("torn at {at}, {torn:?}, {recovery:?}");
     let mut bytes = whole.log[..at].to_vec();
     match torn {
         Torn::Cut => {}
@@ -158,32 +158,32 @@ fn try_one(dir: &Path, whole: &Whole, at: usize, torn: Torn, recovery: RecoveryS
 
     // The original bytes may have been zeros too.
     let intact = at + bytes[at..].iter().zip(&whole.log[at..]).take_while(|(left, was)| left == was).count();
-    let last = whole.last_whole(intact);
+    let last = whole.last_boundary(intact);
     let (mut log, report) = reopen(dir, config(), recovery);
-    assert_eq!(log.end_offset(), last.offset, "{what}: {:?}", report.notes);
+    assert_eq!(log.end_offset(), last.offset, "{case}: {:?}", report.notes);
     assert!(
         fs::read(dir.join(LOG)).unwrap() == whole.log[..last.position],
-        "{what}: the remaining bytes differ from the original"
+        "{case}: the remaining bytes differ from the original"
     );
-    assert_eq!(report.truncated_bytes, (bytes.len() - last.position) as u64, "{what}");
-    let told = report.notes.iter().any(|note| note.contains(&format!("at position {},", last.position)));
-    assert_eq!(told, bytes.len() > last.position, "{what}: {:?}", report.notes);
-    assert_eq!(log.latest_epoch(), Some(last.epoch), "{what}");
+    assert_eq!(report.truncated_bytes, (bytes.len() - last.position) as u64, "{case}");
+    let reported = report.notes.iter().any(|note| note.contains(&format!("at position {},", last.position)));
+    assert_eq!(reported, bytes.len() > last.position, "{case}: {:?}", report.notes);
+    assert_eq!(log.latest_epoch(), Some(last.epoch), "{case}");
     let producer = log.producer_states().get(PRODUCER).map(|entry| entry.next_sequence());
-    assert_eq!(producer, last.sequence, "{what}");
+    assert_eq!(producer, last.sequence, "{case}");
     // Every offset is found, whatever remains of the index.
-    for edge in whole.edges.iter().filter(|edge| edge.offset < last.offset).step_by(7) {
+    for edge in whole.boundaries.iter().filter(|edge| edge.offset < last.offset).step_by(7) {
         let slice = log.read(edge.offset, 1, last.offset, true).unwrap().unwrap();
-        assert_eq!(slice.position, edge.position as u64, "{what}: offset {}", edge.offset);
+        assert_eq!(slice.position, edge.position as u64, "{case}: offset {}", edge.offset);
     }
     let bytes = batch(1, 1);
     let one = BatchToAppend { header: BatchHeader::parse(&bytes).unwrap(), bytes: &bytes };
     let info = log.append(&[one], last.epoch, NOW, &AppendOptions::default()).unwrap();
-    assert_eq!(info.first_offset, last.offset, "{what}");
+    assert_eq!(info.first_offset, last.offset, "{case}");
     drop(log);
     // The repair is permanent.
     let (log, report) = reopen(dir, config(), RecoverySpec::default());
-    assert_eq!((log.end_offset(), report.truncated_bytes), (last.offset.next(), 0), "{what}: {:?}", report.notes);
+    assert_eq!((log.end_offset(), report.truncated_bytes), (last.offset.next(), 0), "{case}: {:?}", report.notes);
     drop(log);
     for entry in fs::read_dir(dir).unwrap() {
         fs::remove_file(entry.unwrap().path()).unwrap();
@@ -198,14 +198,14 @@ fn scratch() -> tempfile::TempDir {
 
 #[test]
 fn a_tail_torn_at_any_byte_is_truncated_to_its_last_complete_batch() {
-    let whole = Whole::write();
+    let whole = IntactLog::write();
     let dir = scratch();
     let none = RecoverySpec::default();
-    let checkpointed = RecoverySpec { recovery_point: whole.marked, ..none };
-    let marked = RecoverySpec { written: whole.marked, ..none };
+    let checkpointed = RecoverySpec { recovery_point: whole.checkpoint, ..none };
+    let marked = RecoverySpec { written: whole.checkpoint, ..none };
     for (n, at) in whole.positions().into_iter().enumerate() {
         for torn in [Torn::Cut, Torn::ZerosInPage, Torn::ZerosToEnd] {
-            try_one(dir.path(), &whole, at, torn, [none, checkpointed, marked][n % 3]);
+            check_recovery(dir.path(), &whole, at, torn, [none, checkpointed, marked][n % 3]);
         }
     }
 }

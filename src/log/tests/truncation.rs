@@ -35,18 +35,18 @@ fn a_truncated_log_matches_a_log_written_up_to_that_offset() {
 fn truncation_rolls_back_epochs_producers_and_aborted_transactions() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path(), LogConfig { segment_bytes: 400, ..LogConfig::default() });
-    append(&mut log, &of_producer(1, 0, 0, 2, true)); // 0-1
+    append(&mut log, &producer_batch(1, 0, 0, 2, true)); // 0-1
     append(&mut log, &marker(1, 0, false)); // 2
-    append(&mut log, &of_producer(1, 0, 2, 2, true)); // 3-4
+    append(&mut log, &producer_batch(1, 0, 2, 2, true)); // 3-4
     append(&mut log, &marker(1, 0, false)); // 5
-    append(&mut log, &of_producer(2, 0, 0, 2, false)); // 6-7
+    append(&mut log, &producer_batch(2, 0, 0, 2, false)); // 6-7
     log.assign_epoch_start(LeaderEpoch(7), Offset(8)).unwrap();
     log.truncate_to(Offset(5), NOW).unwrap();
     assert_eq!(log.leader_epochs(), [(LeaderEpoch(0), Offset(0))]);
     assert_eq!(log.last_stable_offset(Offset(5)), Offset(3), "the second transaction is open again");
     assert_eq!(log.aborted_transactions(Offset(0), Offset(9)).unwrap().len(), 1);
     assert_eq!(log.producers().count(), 1);
-    assert!(append(&mut log, &of_producer(1, 0, 2, 2, true)).duplicate);
+    assert!(append(&mut log, &producer_batch(1, 0, 2, 2, true)).duplicate);
     append(&mut log, &marker(1, 0, false));
     assert_eq!(log.aborted_transactions(Offset(0), Offset(9)).unwrap().len(), 2);
 }
@@ -55,7 +55,7 @@ fn truncation_rolls_back_epochs_producers_and_aborted_transactions() {
 fn full_truncation_restarts_the_log_at_any_offset() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path(), LogConfig { segment_bytes: 400, ..LogConfig::default() });
-    (0..9).for_each(|i| assert!(append(&mut log, &of_producer(1, 0, i, 1, false)).bytes > 0));
+    (0..9).for_each(|i| assert!(append(&mut log, &producer_batch(1, 0, i, 1, false)).bytes > 0));
     log.truncate_fully_and_start_at(Offset(1000), NOW).unwrap();
     assert_eq!((log.start_offset(), log.end_offset(), log.size()), (Offset(1000), Offset(1000), 0));
     assert!(log.leader_epochs().is_empty() && log.producers().next().is_none());
@@ -69,8 +69,8 @@ fn full_truncation_clears_the_producer_state() {
     for restarts in [false, true] {
         let dir = tempfile::tempdir().unwrap();
         let mut log = open(dir.path(), LogConfig::default());
-        append(&mut log, &of_producer(1, 0, 0, 2, false));
-        log.mark().unwrap();
+        append(&mut log, &producer_batch(1, 0, 0, 2, false));
+        log.checkpoint_unsynced().unwrap();
         if restarts {
             drop(log);
             let spec = RecoverySpec { log_start_offset: Offset(1000), ..RecoverySpec::default() };

@@ -98,11 +98,11 @@ fn list(ids: &[i32]) -> String {
 }
 
 /// Adds the action and the file to an I/O error.
-pub(super) trait At<T> {
+pub(super) trait IoContext<T> {
     fn at(self, action: &'static str, path: &Path) -> Result<T, LocalError>;
 }
 
-impl<T> At<T> for io::Result<T> {
+impl<T> IoContext<T> for io::Result<T> {
     fn at(self, action: &'static str, path: &Path) -> Result<T, LocalError> {
         self.map_err(|source| LocalError::File { action, path: path.to_owned(), source })
     }

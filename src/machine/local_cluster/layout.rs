@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 
-use super::error::{At as _, LocalError};
+use super::error::{IoContext as _, LocalError};
 use logbus_config::{BrokerConfig, Role};
 use logbus_log::files::MetaProperties;
 use logbus_log::storage::{FormatRequest, format_storage};
@@ -14,7 +14,7 @@ use logbus_model::{BrokerId, Properties, SortRows as _, TimestampMs, Uuid};
 /// The name of a node's config file.
 pub(super) const PROPERTIES: &str = "server.properties";
 /// The prefix of node directory names.
-const NODE: &str = "node-";
+const NODE_DIR_PREFIX: &str = "node-";
 
 /// A node, as defined by its config file.
 #[derive(Clone, Debug)]
@@ -46,11 +46,11 @@ impl Node {
         let bytes = fs::read(&path).at("read", &path)?;
         let (config, _) = BrokerConfig::from_properties(&Properties::parse(&bytes))
             .map_err(|e| LocalError::Settings { path, reason: e.to_string() })?;
-        let address = |of_controller: bool| {
+        let address = |is_controller: bool| {
             let mut listeners = config.listeners().iter();
-            let found = listeners.find(|l| config.is_controller_listener(&l.name) == of_controller)?;
+            let found = listeners.find(|l| config.is_controller_listener(&l.name) == is_controller)?;
             // The nodes are local, so a wildcard listener is reachable on the loopback address.
-            let host = if found.host.is_empty() || found.is_on_every_address() { "127.0.0.1" } else { &found.host };
+            let host = if found.host.is_empty() || found.is_wildcard() { "127.0.0.1" } else { &found.host };
             Some(logbus_model::address(host, found.port))
         };
         Ok(Node {
@@ -76,19 +76,19 @@ impl Node {
     }
 
     /// Returns the path of the file that receives the ready line.
-    pub(super) fn ready(&self) -> PathBuf {
+    pub(super) fn ready_path(&self) -> PathBuf {
         self.dir.join("ready")
     }
 
     /// Returns the path of its pid file.
-    pub(super) fn pid(&self) -> PathBuf {
+    pub(super) fn pid_path(&self) -> PathBuf {
         self.dir.join("pid")
     }
 }
 
 /// Returns the directory of node `id`.
 pub(super) fn node_dir(dir: &Path, id: i32) -> PathBuf {
-    dir.join(format!("{NODE}{id}"))
+    dir.join(format!("{NODE_DIR_PREFIX}{id}"))
 }
 
 /// Returns the nodes of a cluster, sorted by ID.
@@ -103,7 +103,7 @@ pub fn nodes(dir: &Path) -> Result<Vec<Node>, LocalError> {
     }
     for entry in fs::read_dir(dir).at("list", dir)? {
         let path = entry.at("list", dir)?.path();
-        let is_node = path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(NODE));
+        let is_node = path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(NODE_DIR_PREFIX));
         if is_node && path.join(PROPERTIES).exists() {
             found.push(Node::read(&path)?);
         }

@@ -4,17 +4,17 @@ use std::fs;
 use std::net::{Ipv4Addr, TcpListener};
 use std::path::Path;
 
-use super::error::{At as _, LocalError};
+use super::error::{IoContext as _, LocalError};
 use super::layout::{Node, PROPERTIES, node_dir, nodes};
 use logbus_model::Properties;
 use logbus_model::plural;
 
 /// The distance from a node's client port to its controller port, and from there to its admin port.
-const PORTS_APART: u16 = 100;
+const PORT_STRIDE: u16 = 100;
 /// Maximum number of nodes. It is ample for one machine, and keeps the port ranges from overlapping.
-const MAX_NODES: u16 = PORTS_APART;
+const MAX_NODES: u16 = PORT_STRIDE;
 /// Default number of voters. More would tolerate more than one failure, but slow down every metadata write.
-const VOTERS: u16 = 3;
+const DEFAULT_VOTERS: u16 = 3;
 
 /// The parameters of a new cluster.
 #[derive(Clone, Debug)]
@@ -57,7 +57,7 @@ pub fn create(dir: &Path, plan: &Plan) -> Result<Vec<Node>, LocalError> {
         let home = node_dir(&dir, i32::from(id));
         fs::create_dir_all(&home).at("create", &home)?;
         let path = home.join(PROPERTIES);
-        let text = settings_of(id, &ports, controllers, &home, plan);
+        let text = render_config(id, &ports, controllers, &home, plan);
         fs::write(&path, text).at("write", &path)?;
     }
     nodes(&dir)
@@ -82,7 +82,7 @@ impl Plan {
                 self.nodes
             )));
         }
-        let voters = self.controllers.unwrap_or(if self.nodes < VOTERS { 1 } else { VOTERS });
+        let voters = self.controllers.unwrap_or(if self.nodes < DEFAULT_VOTERS { 1 } else { DEFAULT_VOTERS });
         if voters == 0 || voters > self.nodes {
             let nodes = self.nodes;
             return Err(LocalError::Plan(format!(
@@ -93,7 +93,7 @@ impl Plan {
     }
 }
 
-fn settings_of(id: u16, ports: &[Ports], controllers: u16, home: &Path, plan: &Plan) -> String {
+fn render_config(id: u16, ports: &[Ports], controllers: u16, home: &Path, plan: &Plan) -> String {
     let is_controller = id <= controllers;
     let own = ports[usize::from(id - 1)];
     let voters = (1..=controllers).zip(ports);
@@ -131,13 +131,13 @@ fn settings_of(id: u16, ports: &[Ports], controllers: u16, home: &Path, plan: &P
     }
     let mut text = "# A node of a local cluster. Edit it, then stop and start the node.\n".to_owned();
     for (name, value) in settings.iter() {
-        text.push_str(&line(name, value));
+        text.push_str(&property_line(name, value));
     }
     text
 }
 
 /// Renders a property line without escapes, or with Java's escapes if it would otherwise be parsed differently.
-fn line(name: &str, value: &str) -> String {
+fn property_line(name: &str, value: &str) -> String {
     let plain = format!("{name}={value}\n");
     let read = Properties::parse_str(&plain);
     let is_same = read.len() == 1 && read.get(name) == Some(value) && plain.is_ascii();
@@ -145,11 +145,11 @@ fn line(name: &str, value: &str) -> String {
 }
 
 fn fixed_ports(base: u16, nodes: u16) -> Result<Vec<Ports>, LocalError> {
-    let port = |node: u16, group: u16| base.checked_add(group * PORTS_APART + node);
-    let of = |node| Some(Ports { kafka: port(node, 0)?, controller: port(node, 1)?, admin: port(node, 2)? });
-    let all: Option<Vec<Ports>> = (0..nodes).map(of).collect();
+    let port = |node: u16, group: u16| base.checked_add(group * PORT_STRIDE + node);
+    let ports_for = |node| Some(Ports { kafka: port(node, 0)?, controller: port(node, 1)?, admin: port(node, 2)? });
+    let all: Option<Vec<Ports>> = (0..nodes).map(ports_for).collect();
     all.filter(|_| base > 0).ok_or_else(|| {
-        let last = u16::MAX - 2 * PORTS_APART - nodes + 1;
+        let last = u16::MAX - 2 * PORT_STRIDE - nodes + 1;
         LocalError::Plan(format!(
             "invalid base port {base}: must be between 1 and {last} for {}",
             plural(nodes, "node")
@@ -181,9 +181,9 @@ mod tests {
     fn three_nodes_are_all_voters_with_replication_factor_three() {
         let tmp = tempfile::tempdir().unwrap();
         let made = create(tmp.path(), &plan(3)).unwrap();
-        let told: Vec<_> = made.iter().map(|n| (n.id, n.is_controller, n.kafka.clone().unwrap())).collect();
+        let actual: Vec<_> = made.iter().map(|n| (n.id, n.is_controller, n.kafka.clone().unwrap())).collect();
         assert_eq!(
-            told,
+            actual,
             [
                 (1, true, "127.0.0.1:19000".into()),
                 (2, true, "127.0.0.1:19001".into()),

@@ -10,11 +10,11 @@ use std::time::{Duration, Instant};
 pub use rustix::process::Signal;
 use rustix::process::{Pid, PidfdFlags, pidfd_open, pidfd_send_signal};
 
-use super::error::{At as _, LocalError};
+use super::error::{IoContext as _, LocalError};
 use super::layout::Node;
 
 /// The polling interval while waiting for a process.
-const LOOK: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Number of log lines to show when a process fails to start or stop.
 const LOG_LINES: usize = 8;
 /// Number of bytes to read from the end of the log for those lines.
@@ -55,26 +55,26 @@ pub struct Started {
 pub fn spawn(node: &Node, binary: &Path) -> Result<Started, LocalError> {
     let log_path = node.log();
     let log = OpenOptions::new().create(true).append(true).open(&log_path).at("open", &log_path)?;
-    let ready_path = node.ready();
+    let ready_path = node.ready_path();
     let ready = File::create(&ready_path).at("create", &ready_path)?;
     let mut command = Command::new(binary);
     command.arg("broker").arg("--config").arg(node.properties());
     command.stdin(Stdio::null()).stdout(ready).stderr(log).process_group(0);
     let mut child = command.spawn().at("start", binary)?;
-    let noted = note(node, child.id());
-    if noted.is_err() {
+    let written = write_pid_file(node, child.id());
+    if written.is_err() {
         // Without a pid file no later command could find the process, so kill it.
         let _ = child.kill();
         let _ = child.wait();
     }
-    noted?;
+    written?;
     Ok(Started { node: node.clone(), child })
 }
 
-fn note(node: &Node, pid: u32) -> Result<(), LocalError> {
-    let path = node.pid();
+fn write_pid_file(node: &Node, pid: u32) -> Result<(), LocalError> {
+    let path = node.pid_path();
     // If it has already exited, the caller that waits for it reports that.
-    let Some((_, start)) = stat_of(pid) else { return Ok(()) };
+    let Some((_, start)) = read_stat(pid) else { return Ok(()) };
     let boot = boot_id().at("read", Path::new(BOOT_ID))?;
     fs::write(&path, format!("{pid} {start} {boot}\n")).at("write", &path)
 }
@@ -86,7 +86,7 @@ fn boot_id() -> io::Result<String> {
 }
 
 /// Returns the state letter and start time of a process, or `None` if it has exited or is a zombie.
-fn stat_of(pid: u32) -> Option<(char, u64)> {
+fn read_stat(pid: u32) -> Option<(char, u64)> {
     parse_stat(&fs::read_to_string(format!("/proc/{pid}/stat")).ok()?)
 }
 
@@ -107,7 +107,7 @@ fn parse_stat(stat: &str) -> Option<(char, u64)> {
 /// # Errors
 /// [`LocalError::File`] if the pid file or `/proc` cannot be read.
 pub fn process_of(node: &Node) -> Result<Option<Process>, LocalError> {
-    let path = node.pid();
+    let path = node.pid_path();
     let text = match fs::read_to_string(&path) {
         Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(None),
         other => other.at("read", &path)?,
@@ -119,7 +119,7 @@ pub fn process_of(node: &Node) -> Result<Option<Process>, LocalError> {
     if boot != Some(&boot_id().at("read", Path::new(BOOT_ID))?) {
         return Ok(None);
     }
-    let same = stat_of(pid).filter(|(_, found)| *found == start);
+    let same = read_stat(pid).filter(|(_, found)| *found == start);
     Ok(same.map(|(state, _)| Process { pid, is_paused: matches!(state, 'T' | 't'), start }))
 }
 
@@ -133,7 +133,7 @@ pub fn send(node: &Node, process: &Process, signal: Signal) -> Result<(), LocalE
         other => other.map_err(failed)?,
     };
     // A pidfd always refers to the same process, so checking the start time after opening it is free of races.
-    if stat_of(process.pid).is_none_or(|(_, start)| start != process.start) {
+    if read_stat(process.pid).is_none_or(|(_, start)| start != process.start) {
         return Ok(());
     }
     match pidfd_send_signal(&handle, signal) {
@@ -143,12 +143,12 @@ pub fn send(node: &Node, process: &Process, signal: Signal) -> Result<(), LocalE
 }
 
 /// Waits until a node's process has exited.
-pub fn wait_for_end(node: &Node, process: &Process, until: Instant, given: Duration) -> Result<(), LocalError> {
-    while stat_of(process.pid).is_some_and(|(_, start)| start == process.start) {
-        if Instant::now() >= until {
-            return Err(late(node, "did not exit", given));
+pub fn wait_for_end(node: &Node, process: &Process, deadline: Instant, timeout: Duration) -> Result<(), LocalError> {
+    while read_stat(process.pid).is_some_and(|(_, start)| start == process.start) {
+        if Instant::now() >= deadline {
+            return Err(timeout_error(node, "did not exit", timeout));
         }
-        std::thread::sleep(LOOK);
+        std::thread::sleep(POLL_INTERVAL);
     }
     Ok(())
 }
@@ -157,37 +157,37 @@ pub fn wait_for_end(node: &Node, process: &Process, until: Instant, given: Durat
 ///
 /// # Errors
 /// [`LocalError::Ended`] if one exits first, or [`LocalError::Late`] on timeout.
-pub fn wait_until_ready(started: &mut [Started], given: Duration) -> Result<(), LocalError> {
-    let until = Instant::now() + given;
+pub fn wait_until_ready(started: &mut [Started], timeout: Duration) -> Result<(), LocalError> {
+    let deadline = Instant::now() + timeout;
     loop {
         let mut waiting = None;
-        for one in &mut *started {
-            if one.is_ready()? {
+        for process in &mut *started {
+            if process.is_ready()? {
                 continue;
             }
-            if let Some(status) = one.child.try_wait().at("wait for", &one.node.dir)? {
-                let log = tail_of_log(&one.node);
-                return Err(LocalError::Ended { id: one.node.id, status: status.to_string(), log });
+            if let Some(status) = process.child.try_wait().at("wait for", &process.node.dir)? {
+                let log = tail_of_log(&process.node);
+                return Err(LocalError::Ended { id: process.node.id, status: status.to_string(), log });
             }
-            waiting = Some(one.node.clone());
+            waiting = Some(process.node.clone());
         }
         match waiting {
             None => return Ok(()),
-            Some(node) if Instant::now() >= until => return Err(late(&node, "was not ready", given)),
-            Some(_) => std::thread::sleep(LOOK),
+            Some(node) if Instant::now() >= deadline => return Err(timeout_error(&node, "was not ready", timeout)),
+            Some(_) => std::thread::sleep(POLL_INTERVAL),
         }
     }
 }
 
 impl Started {
     fn is_ready(&self) -> Result<bool, LocalError> {
-        let path = self.node.ready();
+        let path = self.node.ready_path();
         Ok(fs::read_to_string(&path).at("read", &path)?.starts_with(READY))
     }
 }
 
-fn late(node: &Node, what: &'static str, given: Duration) -> LocalError {
-    LocalError::Late { id: node.id, what, seconds: given.as_secs(), log: tail_of_log(node) }
+fn timeout_error(node: &Node, what: &'static str, timeout: Duration) -> LocalError {
+    LocalError::Late { id: node.id, what, seconds: timeout.as_secs(), log: tail_of_log(node) }
 }
 
 /// Returns the last lines of a node's log, or no lines if it cannot be read.
@@ -229,7 +229,7 @@ mod tests {
         let node = a_node(tmp.path());
         assert_eq!(process_of(&node).unwrap(), None);
         let mut child = Command::new("sleep").arg("600").spawn().unwrap();
-        note(&node, child.id()).unwrap();
+        write_pid_file(&node, child.id()).unwrap();
         let found = process_of(&node).unwrap().unwrap();
         assert_eq!((found.pid, found.is_paused), (child.id(), false));
 
@@ -243,9 +243,9 @@ mod tests {
         child.wait().unwrap();
         send(&node, &found, Signal::KILL).unwrap();
 
-        fs::write(node.pid(), "1 1 another-boot\n").unwrap();
+        fs::write(node.pid_path(), "1 1 another-boot\n").unwrap();
         assert_eq!(process_of(&node).unwrap(), None);
-        fs::write(node.pid(), "").unwrap();
+        fs::write(node.pid_path(), "").unwrap();
         assert_eq!(process_of(&node).unwrap(), None);
     }
 

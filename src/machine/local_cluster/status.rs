@@ -15,7 +15,7 @@ use logbus_wire::messages::describe_quorum::{
 };
 
 /// The timeout for a request to one node. A paused node accepts connections but never responds.
-const PATIENCE: std::time::Duration = std::time::Duration::from_secs(2);
+const REQUEST_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(2);
 
 /// The state of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -76,36 +76,36 @@ pub struct NodeStatus {
 /// [`LocalError::File`] if a pid file cannot be read. An unreachable cluster is not an error.
 pub async fn status(nodes: &[Node]) -> Result<Vec<NodeStatus>, LocalError> {
     let processes = nodes.iter().map(process_of).collect::<Result<Vec<_>, _>>()?;
-    let mut told = None;
+    let mut view = None;
     for (node, process) in nodes.iter().zip(&processes) {
         if let (Some(address), Some(Process { is_paused: false, .. })) = (&node.kafka, process) {
-            told = ask(address).await;
+            view = describe_cluster(address).await;
         }
-        if told.is_some() {
+        if view.is_some() {
             break;
         }
     }
-    Ok(nodes.iter().zip(processes).map(|(node, process)| judge(node, process, told.as_ref())).collect())
+    Ok(nodes.iter().zip(processes).map(|(node, process)| node_status(node, process, view.as_ref())).collect())
 }
 
 /// The state that the cluster reports.
-struct Told {
+struct ClusterView {
     metadata: Metadata,
     /// The active controller and the voters.
     quorum: Option<(i32, Vec<i32>)>,
     leaders: BTreeMap<i32, usize>,
 }
 
-async fn ask(address: &str) -> Option<Told> {
+async fn describe_cluster(address: &str) -> Option<ClusterView> {
     let mut config = ClientConfig::new(vec![address.to_owned()]);
-    config.set_timeout(PATIENCE);
+    config.set_timeout(REQUEST_TIMEOUT);
     let cluster = Cluster::new(config);
     let metadata = cluster.metadata(Topics::All).await.ok()?;
     let partition = DescribeQuorumRequestPartitionData { partition_index: 0 };
     let topic =
         DescribeQuorumRequestTopicData { topic_name: "__cluster_metadata".to_owned(), partitions: vec![partition] };
-    let answer = cluster.request(Target::Any, &DescribeQuorumRequest { topics: vec![topic] }).await.ok();
-    let quorum = answer.and_then(|answer| answer.topics.into_iter().next()?.partitions.into_iter().next());
+    let response = cluster.request(Target::Any, &DescribeQuorumRequest { topics: vec![topic] }).await.ok();
+    let quorum = response.and_then(|response| response.topics.into_iter().next()?.partitions.into_iter().next());
     let known = |quorum: &DescribeQuorumResponsePartitionData| quorum.error_code == 0;
     let quorum = quorum
         .filter(known)
@@ -114,19 +114,19 @@ async fn ask(address: &str) -> Option<Told> {
     for partition in metadata.topics.values().flat_map(|topic| &topic.partitions) {
         *leaders.entry(partition.leader).or_default() += 1;
     }
-    Some(Told { metadata, quorum, leaders })
+    Some(ClusterView { metadata, quorum, leaders })
 }
 
-fn judge(node: &Node, process: Option<Process>, told: Option<&Told>) -> NodeStatus {
-    let state = match (&process, told) {
+fn node_status(node: &Node, process: Option<Process>, view: Option<&ClusterView>) -> NodeStatus {
+    let state = match (&process, view) {
         (None, _) => NodeState::Down,
         (Some(process), _) if process.is_paused => NodeState::Paused,
         (Some(_), None) => NodeState::Unknown,
         // A controller-only node is never in the broker list.
-        (Some(_), Some(told)) if !node.is_broker || told.metadata.brokers.contains_key(&node.id) => NodeState::Ok,
+        (Some(_), Some(view)) if !node.is_broker || view.metadata.brokers.contains_key(&node.id) => NodeState::Ok,
         (Some(_), Some(_)) => NodeState::NotServing,
     };
-    let quorum = match told.and_then(|told| told.quorum.as_ref()) {
+    let quorum = match view.and_then(|view| view.quorum.as_ref()) {
         Some((leader, _)) if *leader == node.id => Some(QuorumRole::Leader),
         Some((_, voters)) if voters.contains(&node.id) => Some(QuorumRole::Voter),
         Some(_) => Some(QuorumRole::Observer),
@@ -139,7 +139,7 @@ fn judge(node: &Node, process: Option<Process>, told: Option<&Told>) -> NodeStat
         pid: process.as_ref().map(|process| process.pid),
         up_seconds: process.as_ref().and_then(Process::age).map(|age| age.as_secs()),
         quorum,
-        leaders: told.map(|told| told.leaders.get(&node.id).copied().unwrap_or_default()),
+        leaders: view.map(|view| view.leaders.get(&node.id).copied().unwrap_or_default()),
         kafka: node.kafka.clone(),
         controller: node.controller.clone(),
         admin: node.admin.clone(),

@@ -101,8 +101,8 @@ impl Activity {
         let mut entries = Entries::open(path)?;
         while let Some((position, bytes)) = entries.next_entry()? {
             progress(position);
-            let broken = |source| DumpError::Batch { position, source };
-            let batch = Batch::parse(bytes).map_err(broken)?;
+            let batch_error = |source| DumpError::Batch { position, source };
+            let batch = Batch::parse(bytes).map_err(batch_error)?;
             // Formats before magic 2 have no producer IDs.
             let Batch::V2 { header, .. } = &batch else { continue };
             if !filter.may_hold(&batch) {
@@ -112,8 +112,8 @@ impl Activity {
                 self.add(header);
             } else if header.has_producer_id() {
                 let mut marker = None;
-                batch.each_record(&mut Vec::new(), DECOMPRESSED_LIMIT, broken, |record| {
-                    if let Control::EndTransaction(end) = control_record(&record).map_err(broken)? {
+                batch.each_record(&mut Vec::new(), DECOMPRESSED_LIMIT, batch_error, |record| {
+                    if let Control::EndTransaction(end) = control_record(&record).map_err(batch_error)? {
                         marker = Some((end.committed, end.coordinator_epoch));
                     }
                     Ok(())
@@ -290,25 +290,25 @@ mod tests {
 
     #[test]
     fn lists_transactions_with_their_outcome_and_open_ones_first() {
-        let told: Vec<_> = sample()
+        let actual: Vec<_> = sample()
             .transactions()
             .into_iter()
             .map(|t| (t.producer_id, t.state.name(), t.first_offset, t.last_offset, t.records, t.batches))
             .collect();
         assert_eq!(
-            told,
+            actual,
             [(2, "open", Some(2), 7, 4, 2), (1, "committed", Some(0), 5, 2, 1), (1, "aborted", Some(6), 8, 1, 1),]
         );
     }
 
     #[test]
     fn lists_producers_with_their_totals() {
-        let told: Vec<_> = sample()
+        let actual: Vec<_> = sample()
             .producers()
             .into_iter()
             .map(|p| (p.producer_id, p.open_since, p.first_offset, p.last_offset, p.records, p.last_sequence))
             .collect();
-        assert_eq!(told, [(2, Some(2), 2, 7, 4, 3), (1, None, 0, 8, 3, 2), (7, None, 9, 12, 4, 3)]);
+        assert_eq!(actual, [(2, Some(2), 2, 7, 4, 3), (1, None, 0, 8, 3, 2), (7, None, 9, 12, 4, 3)]);
         let one = sample().producers().into_iter().find(|p| p.producer_id == 1).unwrap();
         assert_eq!((one.committed, one.aborted, one.batches), (1, 1, 2));
     }

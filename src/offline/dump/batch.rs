@@ -26,7 +26,7 @@ impl TimestampKind {
         }
     }
 
-    const fn of(ty: TimestampType) -> TimestampKind {
+    const fn from_type(ty: TimestampType) -> TimestampKind {
         match ty {
             TimestampType::CreateTime => TimestampKind::CreateTime,
             TimestampType::LogAppendTime => TimestampKind::LogAppendTime,
@@ -123,9 +123,9 @@ impl<'a> Batch<'a> {
     /// Returns the timestamp type.
     pub const fn timestamp_kind(&self) -> TimestampKind {
         match self {
-            Batch::V2 { header, .. } => TimestampKind::of(header.timestamp_type()),
+            Batch::V2 { header, .. } => TimestampKind::from_type(header.timestamp_type()),
             Batch::Legacy(message) if message.magic == 0 => TimestampKind::None,
-            Batch::Legacy(message) => TimestampKind::of(message.timestamp_type()),
+            Batch::Legacy(message) => TimestampKind::from_type(message.timestamp_type()),
         }
     }
 

@@ -54,7 +54,7 @@ impl CoordinatorRecord {
         topic: CoordinatorTopic,
         key: &[u8],
         value: Option<&[u8]>,
-        opened: bool,
+        decode_protocol: bool,
     ) -> Result<CoordinatorRecord, Unreadable> {
         let version_of = |input: &mut Reader, part: &str| {
             input.i16().map_err(|_| Unreadable::Broken(format!("Could not read version from {part}'s buffer.")))
@@ -63,21 +63,21 @@ impl CoordinatorRecord {
         let ty = version_of(&mut input, "key")?;
         let key = match topic {
             CoordinatorTopic::Offsets => offsets_key(ty, &mut input)?,
-            CoordinatorTopic::Transactions if ty == 0 => key_of::<TransactionLogKey>(ty, &mut input)?,
-            CoordinatorTopic::ShareState if matches!(ty, 0 | 1) => key_of::<share::ShareStateKey>(ty, &mut input)?,
+            CoordinatorTopic::Transactions if ty == 0 => key_json::<TransactionLogKey>(ty, &mut input)?,
+            CoordinatorTopic::ShareState if matches!(ty, 0 | 1) => key_json::<share::ShareStateKey>(ty, &mut input)?,
             _ => return Err(Unreadable::UnknownType(ty)),
         };
         let Some(value) = value else { return Ok(CoordinatorRecord { ty, key, value: None }) };
         let mut input = Reader::new(Bytes::copy_from_slice(value));
         let version = version_of(&mut input, "value")?;
         let value = match (topic, ty) {
-            (CoordinatorTopic::Offsets, GROUP_METADATA) if opened => {
-                group_metadata(&value_of(version, &mut input)?, version)
+            (CoordinatorTopic::Offsets, GROUP_METADATA) if decode_protocol => {
+                group_metadata(&read_value(version, &mut input)?, version)
             }
             (CoordinatorTopic::Offsets, _) => offsets_value(ty, version, &mut input)?,
-            (CoordinatorTopic::Transactions, _) => transaction(json_of::<TransactionLogValue>(version, &mut input)?),
-            (CoordinatorTopic::ShareState, 0) => json_of::<share::ShareSnapshotValue>(version, &mut input)?,
-            (CoordinatorTopic::ShareState, _) => json_of::<share::ShareUpdateValue>(version, &mut input)?,
+            (CoordinatorTopic::Transactions, _) => transaction(value_json::<TransactionLogValue>(version, &mut input)?),
+            (CoordinatorTopic::ShareState, 0) => value_json::<share::ShareSnapshotValue>(version, &mut input)?,
+            (CoordinatorTopic::ShareState, _) => value_json::<share::ShareUpdateValue>(version, &mut input)?,
         };
         Ok(CoordinatorRecord { ty, key, value: Some((version, value)) })
     }
@@ -112,20 +112,20 @@ fn transaction(mut value: Value) -> Value {
 }
 
 /// Decodes a key. Each key schema has one version, and Kafka's version field holds the record type.
-fn key_of<M: Message>(ty: i16, input: &mut Reader) -> Result<Value, Unreadable> {
-    M::read(input, 0).map(|key| key.to_json(0)).map_err(|error| broken("key", ty, &error))
+fn key_json<M: Message>(ty: i16, input: &mut Reader) -> Result<Value, Unreadable> {
+    M::read(input, 0).map(|key| key.to_json(0)).map_err(|error| decode_error("key", ty, &error))
 }
 
-fn value_of<M: Message>(version: i16, input: &mut Reader) -> Result<M, Unreadable> {
-    M::read(input, version).map_err(|error| broken("value", version, &error))
+fn read_value<M: Message>(version: i16, input: &mut Reader) -> Result<M, Unreadable> {
+    M::read(input, version).map_err(|error| decode_error("value", version, &error))
 }
 
-fn json_of<M: Message>(version: i16, input: &mut Reader) -> Result<Value, Unreadable> {
-    Ok(value_of::<M>(version, input)?.to_json(version))
+fn value_json<M: Message>(version: i16, input: &mut Reader) -> Result<Value, Unreadable> {
+    Ok(read_value::<M>(version, input)?.to_json(version))
 }
 
-fn broken(part: &str, version: i16, error: &DecodeError) -> Unreadable {
-    let why = match error {
+fn decode_error(part: &str, version: i16, error: &DecodeError) -> Unreadable {
+    let cause = match error {
         // Java's exception for a truncated number has no message.
         DecodeError::Truncated { .. } => "null".to_owned(),
         DecodeError::Length { len, left, .. } => {
@@ -133,40 +133,40 @@ fn broken(part: &str, version: i16, error: &DecodeError) -> Unreadable {
         }
         other => other.to_string(),
     };
-    Unreadable::Broken(format!("Could not read record with version {version} from {part}'s buffer due to: {why}."))
+    Unreadable::Broken(format!("Could not read record with version {version} from {part}'s buffer due to: {cause}."))
 }
 
 fn offsets_key(ty: i16, input: &mut Reader) -> Result<Value, Unreadable> {
     match ty {
-        0 | 1 => key_of::<OffsetCommitKey>(ty, input),
-        GROUP_METADATA => key_of::<GroupMetadataKey>(ty, input),
-        3 | 4 | 6 | 11 | 12 | 15 | 17 | 20 | 23 => key_of::<consumer::GroupKey>(ty, input),
-        5 | 7 | 8 | 10 | 13 | 14 | 19 | 21 | 22 => key_of::<consumer::MemberKey>(ty, input),
-        16 => key_of::<consumer::ConsumerGroupRegularExpressionKey>(ty, input),
+        0 | 1 => key_json::<OffsetCommitKey>(ty, input),
+        GROUP_METADATA => key_json::<GroupMetadataKey>(ty, input),
+        3 | 4 | 6 | 11 | 12 | 15 | 17 | 20 | 23 => key_json::<consumer::GroupKey>(ty, input),
+        5 | 7 | 8 | 10 | 13 | 14 | 19 | 21 | 22 => key_json::<consumer::MemberKey>(ty, input),
+        16 => key_json::<consumer::ConsumerGroupRegularExpressionKey>(ty, input),
         ty => Err(Unreadable::UnknownType(ty)),
     }
 }
 
 fn offsets_value(ty: i16, version: i16, input: &mut Reader) -> Result<Value, Unreadable> {
     match ty {
-        0 | 1 => json_of::<OffsetCommitValue>(version, input),
-        GROUP_METADATA => json_of::<GroupMetadataValue>(version, input),
-        3 => json_of::<consumer::ConsumerGroupMetadataValue>(version, input),
-        4 => json_of::<consumer::ConsumerGroupPartitionMetadataValue>(version, input),
-        5 => json_of::<consumer::ConsumerGroupMemberMetadataValue>(version, input),
-        6 | 12 | 20 => json_of::<consumer::TargetAssignmentMetadataValue>(version, input),
-        7 | 13 => json_of::<consumer::TargetAssignmentMemberValue>(version, input),
-        8 => json_of::<consumer::ConsumerGroupCurrentMemberAssignmentValue>(version, input),
-        10 => json_of::<share::ShareGroupMemberMetadataValue>(version, input),
-        11 => json_of::<share::ShareGroupMetadataValue>(version, input),
-        14 => json_of::<share::ShareGroupCurrentMemberAssignmentValue>(version, input),
-        15 => json_of::<share::ShareGroupStatePartitionMetadataValue>(version, input),
-        16 => json_of::<consumer::ConsumerGroupRegularExpressionValue>(version, input),
-        17 => json_of::<streams::StreamsGroupMetadataValue>(version, input),
-        19 => json_of::<streams::StreamsGroupMemberMetadataValue>(version, input),
-        21 => json_of::<streams::StreamsGroupTargetAssignmentMemberValue>(version, input),
-        22 => json_of::<streams::StreamsGroupCurrentMemberAssignmentValue>(version, input),
-        23 => json_of::<streams::StreamsGroupTopologyValue>(version, input),
+        0 | 1 => value_json::<OffsetCommitValue>(version, input),
+        GROUP_METADATA => value_json::<GroupMetadataValue>(version, input),
+        3 => value_json::<consumer::ConsumerGroupMetadataValue>(version, input),
+        4 => value_json::<consumer::ConsumerGroupPartitionMetadataValue>(version, input),
+        5 => value_json::<consumer::ConsumerGroupMemberMetadataValue>(version, input),
+        6 | 12 | 20 => value_json::<consumer::TargetAssignmentMetadataValue>(version, input),
+        7 | 13 => value_json::<consumer::TargetAssignmentMemberValue>(version, input),
+        8 => value_json::<consumer::ConsumerGroupCurrentMemberAssignmentValue>(version, input),
+        10 => value_json::<share::ShareGroupMemberMetadataValue>(version, input),
+        11 => value_json::<share::ShareGroupMetadataValue>(version, input),
+        14 => value_json::<share::ShareGroupCurrentMemberAssignmentValue>(version, input),
+        15 => value_json::<share::ShareGroupStatePartitionMetadataValue>(version, input),
+        16 => value_json::<consumer::ConsumerGroupRegularExpressionValue>(version, input),
+        17 => value_json::<streams::StreamsGroupMetadataValue>(version, input),
+        19 => value_json::<streams::StreamsGroupMemberMetadataValue>(version, input),
+        21 => value_json::<streams::StreamsGroupTargetAssignmentMemberValue>(version, input),
+        22 => value_json::<streams::StreamsGroupCurrentMemberAssignmentValue>(version, input),
+        23 => value_json::<streams::StreamsGroupTopologyValue>(version, input),
         ty => Err(Unreadable::UnknownType(ty)),
     }
 }
@@ -180,16 +180,16 @@ fn group_metadata(group: &GroupMetadataValue, version: i16) -> Value {
     let members = json.get_mut("members").and_then(Value::as_array_mut);
     for (member, json) in group.members.iter().zip(members.into_iter().flatten()) {
         let Some(fields) = json.as_object_mut() else { continue };
-        replace::<ConsumerProtocolSubscription>(fields, "subscription", &member.subscription);
-        replace::<ConsumerProtocolAssignment>(fields, "assignment", &member.assignment);
+        decode_field::<ConsumerProtocolSubscription>(fields, "subscription", &member.subscription);
+        decode_field::<ConsumerProtocolAssignment>(fields, "assignment", &member.assignment);
     }
     json
 }
 
-fn replace<M: Message>(fields: &mut Map<String, Value>, name: &str, bytes: &Bytes) {
+fn decode_field<M: Message>(fields: &mut Map<String, Value>, name: &str, bytes: &Bytes) {
     let mut input = Reader::new(bytes.clone());
-    let opened = input.i16().and_then(|version| M::read(&mut input, version).map(|message| message.to_json(version)));
-    if let (Some(field), Ok(opened)) = (fields.get_mut(name), opened) {
-        *field = opened;
+    let decoded = input.i16().and_then(|version| M::read(&mut input, version).map(|message| message.to_json(version)));
+    if let (Some(field), Ok(decoded)) = (fields.get_mut(name), decoded) {
+        *field = decoded;
     }
 }

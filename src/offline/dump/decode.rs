@@ -95,8 +95,8 @@ impl Decoder {
             Decoder::RemoteLogMetadata => Ok(Decoded {
                 key: None,
                 payload: Some(
-                    remote_log::words(record.value.unwrap_or_default())
-                        .unwrap_or_else(|why| format!("Error at offset {}, skipping. {why}", record.offset.0)),
+                    remote_log::format_record(record.value.unwrap_or_default())
+                        .unwrap_or_else(|error| format!("Error at offset {}, skipping. {error}", record.offset.0)),
                 ),
             }),
             Decoder::ClusterMetadata => Ok(Decoded { key: None, payload: Some(metadata(record)) }),
@@ -144,8 +144,8 @@ fn coordinator(record: &RecordView<'_>, topic: CoordinatorTopic) -> Result<Decod
                 None => "<DELETE>".to_owned(),
             }),
         },
-        Err(why) => Decoded {
-            key: Some(match why {
+        Err(error) => Decoded {
+            key: Some(match error {
                 Unreadable::UnknownType(ty) => format!("Unknown record type {ty} at offset {offset}, skipping."),
                 Unreadable::Broken(reason) => format!("Error at offset {offset}, skipping. {reason}"),
             }),

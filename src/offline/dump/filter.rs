@@ -17,7 +17,7 @@ pub enum KeyMatch {
 }
 
 impl KeyMatch {
-    fn takes(&self, key: Option<&[u8]>) -> bool {
+    fn matches(&self, key: Option<&[u8]>) -> bool {
         let Some(key) = key else { return false };
         match self {
             KeyMatch::Exact(wanted) => key == wanted,
@@ -59,19 +59,19 @@ impl Filter {
     }
 
     /// Returns whether the filter depends on records, so that a batch is shown only if one of them matches.
-    pub const fn asks_records(&self) -> bool {
+    pub const fn filters_records(&self) -> bool {
         self.times.is_some() || self.key.is_some()
     }
 
     /// Returns whether a record of the batch matches.
-    pub fn takes(&self, batch: &Batch<'_>, record: &RecordView<'_>) -> bool {
+    pub fn matches(&self, batch: &Batch<'_>, record: &RecordView<'_>) -> bool {
         let time = match batch.timestamp_kind() {
             TimestampKind::LogAppendTime => batch.max_timestamp().0,
             _ => record.timestamp.0,
         };
         self.offsets.contains(&record.offset.0)
             && self.times.as_ref().is_none_or(|times| times.contains(&time))
-            && self.key.as_ref().is_none_or(|key| key.takes(record.key))
+            && self.key.as_ref().is_none_or(|key| key.matches(record.key))
     }
 }
 
@@ -102,7 +102,7 @@ mod tests {
                 DECOMPRESSED_LIMIT,
                 |e: BatchError| e,
                 |record| {
-                    offsets.extend(filter.takes(&batch, &record).then_some(record.offset.0));
+                    offsets.extend(filter.matches(&batch, &record).then_some(record.offset.0));
                     Ok(())
                 },
             );

@@ -98,15 +98,15 @@ fn matcher(part: &str) -> Option<Regex> {
         match c {
             '*' => pattern.push_str(".*"),
             '?' => pattern.push('.'),
-            '[' if rest.get(1..).is_some_and(|behind| behind.contains(']')) => {
+            '[' if rest.get(1..).is_some_and(|after| after.contains(']')) => {
                 let end = rest[1..].find(']').map_or(rest.len(), |at| at + 1);
-                let (class, behind) = rest.split_at(end);
+                let (class, after) = rest.split_at(end);
                 let (not, class) = match class.strip_prefix(['!', '^']) {
                     Some(class) => ("^", class),
                     None => ("", class),
                 };
                 pattern.push_str(&format!("[{not}{}]", class.replace('\\', "\\\\").replace('[', "\\[")));
-                rest = &behind[1..];
+                rest = &after[1..];
             }
             other => pattern.push_str(&regex::escape(&other.to_string())),
         }

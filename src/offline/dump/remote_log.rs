@@ -16,7 +16,7 @@ use logbus_wire::schema::Message;
 ///
 /// # Errors
 /// The reason why it is not a valid record.
-pub(super) fn words(value: &[u8]) -> Result<String, String> {
+pub(super) fn format_record(value: &[u8]) -> Result<String, String> {
     let mut input = Reader::new(Bytes::copy_from_slice(value));
     let mut number = || input.uvarint().map_err(|error| error.to_string());
     // The framing is that of Kafka's `AbstractApiMessageSerde`.
@@ -42,7 +42,7 @@ fn read<M: Message>(input: &mut Reader, version: i16) -> Result<M, String> {
 }
 
 fn segment(r: &RemoteLogSegmentMetadataRecord) -> Result<String, String> {
-    let epochs = checked(r.start_offset, r.end_offset, &r.segment_leader_epochs)?;
+    let epochs = validate_and_format_epochs(r.start_offset, r.end_offset, &r.segment_leader_epochs)?;
     Ok(format!(
         "RemoteLogSegmentMetadata{{remoteLogSegmentId={}, startOffset={}, endOffset={}, brokerId={}, maxTimestampMs={}, \
          eventTimestampMs={}, segmentLeaderEpochs={epochs}, segmentSizeInBytes={}, customMetadata={}, state={}, \
@@ -95,7 +95,7 @@ fn snapshot(r: &RemoteLogSegmentMetadataSnapshotRecord) -> Result<String, String
         r.start_offset,
         r.end_offset,
         r.max_timestamp_ms,
-        checked(r.start_offset, r.end_offset, &r.segment_leader_epochs)?,
+        validate_and_format_epochs(r.start_offset, r.end_offset, &r.segment_leader_epochs)?,
         r.segment_size_in_bytes,
         custom(r.custom_metadata.as_ref()),
         segment_state(r.remote_log_segment_state)?,
@@ -129,7 +129,7 @@ fn segment_state(state: i8) -> Result<&'static str, String> {
 }
 
 /// Applies the checks of Kafka's constructors, and formats the leader epochs as Java prints a sorted map.
-fn checked(start: i64, end: i64, epochs: &[SegmentLeaderEpochEntry]) -> Result<String, String> {
+fn validate_and_format_epochs(start: i64, end: i64, epochs: &[SegmentLeaderEpochEntry]) -> Result<String, String> {
     if start < 0 {
         return Err(format!("Unexpected start offset = {start}. StartOffset for a remote segment cannot be negative"));
     }

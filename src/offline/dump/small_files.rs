@@ -30,7 +30,7 @@ where
 }
 
 /// Converts a relative offset to an absolute one. It is read as signed, because a corrupt offset may be below the base.
-fn offset_of(base_offset: i64, relative: u32) -> i64 {
+fn absolute_offset(base_offset: i64, relative: u32) -> i64 {
     base_offset.wrapping_add(i64::from(relative.cast_signed()))
 }
 
@@ -61,7 +61,7 @@ impl OffsetIndexFile {
     /// Reads the index of the segment that begins at `base_offset`.
     pub fn open(path: &Path, base_offset: i64) -> Result<OffsetIndexFile, DumpError> {
         let (entries, odd_bytes) = entries(IndexReader::offsets(path)?, |entry: OffsetEntry| IndexEntry {
-            offset: offset_of(base_offset, entry.offset),
+            offset: absolute_offset(base_offset, entry.offset),
             position: entry.position.cast_signed(),
         })?;
         Ok(OffsetIndexFile { path: absolute(path), base_offset, odd_bytes, entries })
@@ -122,7 +122,7 @@ impl TimeIndexFile {
     pub fn open(path: &Path, base_offset: i64) -> Result<TimeIndexFile, DumpError> {
         let (entries, odd_bytes) = entries(IndexReader::times(path)?, |entry: TimeEntry| TimeIndexEntry {
             timestamp: entry.timestamp,
-            offset: offset_of(base_offset, entry.offset),
+            offset: absolute_offset(base_offset, entry.offset),
         })?;
         Ok(TimeIndexFile { path: absolute(path), base_offset, odd_bytes, entries })
     }

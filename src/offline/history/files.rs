@@ -43,14 +43,14 @@ pub fn read(path: &Path) -> Result<History, HistoryError> {
     for file in files(path)? {
         let is_snapshot = file.extension().is_some_and(|extension| extension == "checkpoint");
         let snapshot_end = is_snapshot.then(|| snapshot_end(&file)).flatten();
-        let taken = each_batch(&file, |batch| {
+        let result = each_batch(&file, |batch| {
             if let Some(end) = snapshot_end {
-                history.begin_with(batch, end);
+                history.apply_snapshot_batch(batch, end);
             } else if batch.header.last_offset().get() >= from {
-                history.take(batch);
+                history.apply_batch(batch);
             }
         });
-        taken.map_err(|source| HistoryError::File { path: file.clone(), source })?;
+        result.map_err(|source| HistoryError::File { path: file.clone(), source })?;
         if let Some(end) = snapshot_end {
             from = end;
         }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use super::why::{Cause, why};
+use super::cause::{Cause, explain_change};
 use super::{Change, Subject};
 use crate::metadata_tree::{Image, MetadataBatch, TransactionBuffer};
 
@@ -30,7 +30,7 @@ pub struct Partition {
 }
 
 impl Partition {
-    fn of(p: &PartitionRecord) -> Partition {
+    fn from_record(p: &PartitionRecord) -> Partition {
         Partition {
             leader: (p.leader >= 0).then_some(p.leader),
             leader_epoch: p.leader_epoch,
@@ -61,7 +61,7 @@ impl From<&RegisterBrokerRecord> for Broker {
 const TOPIC_RESOURCE: i8 = 2;
 
 /// A record with its offset and timestamp.
-type Placed = ((i64, i64), MetadataRecord);
+type TimedRecord = ((i64, i64), MetadataRecord);
 
 /// The history of a metadata log.
 #[derive(Debug, Default)]
@@ -82,10 +82,10 @@ pub struct History {
 
 impl History {
     /// Applies a batch of the snapshot that covers all offsets below `end`.
-    pub(super) fn begin_with(&mut self, batch: &MetadataBatch, end: i64) {
+    pub(super) fn apply_snapshot_batch(&mut self, batch: &MetadataBatch, end: i64) {
         self.begins_with_snapshot = true;
         let time = batch.records.first().map_or(batch.header.max_timestamp.get(), |(_, time, _)| *time);
-        self.saw(time);
+        self.observe_time(time);
         let records = batch.records.iter().map(|(_, _, record)| ((end - 1, time), record.clone())).collect();
         let known = self.changes.len();
         self.apply_all(records);
@@ -95,11 +95,11 @@ impl History {
     }
 
     /// Applies the next batch of the log.
-    pub(super) fn take(&mut self, batch: &MetadataBatch) {
+    pub(super) fn apply_batch(&mut self, batch: &MetadataBatch) {
         self.epoch = batch.header.leader_epoch.get();
         let mut event = Vec::new();
         for (offset, time, record) in &batch.records {
-            self.saw(*time);
+            self.observe_time(*time);
             event.extend(self.transaction.push((*offset, *time), record.clone()));
         }
         self.apply_all(event);
@@ -109,7 +109,7 @@ impl History {
         self.transaction = TransactionBuffer::default();
     }
 
-    fn saw(&mut self, time: i64) {
+    fn observe_time(&mut self, time: i64) {
         if time >= 0 {
             self.begins_ms.get_or_insert(time);
             self.ends_ms = self.ends_ms.max(Some(time));
@@ -117,14 +117,20 @@ impl History {
     }
 
     /// Applies the records of one event. Its broker records are the causes of its partition changes.
-    fn apply_all(&mut self, event: Vec<Placed>) {
-        let causes: Vec<Cause> = event.iter().filter_map(|(_, record)| Cause::of(record)).collect();
+    fn apply_all(&mut self, event: Vec<TimedRecord>) {
+        let causes: Vec<Cause> = event.iter().filter_map(|(_, record)| Cause::from_record(record)).collect();
         for (at, record) in event {
             self.apply(at, record, &causes);
         }
     }
 
-    fn put(&mut self, (offset, time_ms): (i64, i64), subject: Subject, what: String, why: String) -> &mut Change {
+    fn push_change(
+        &mut self,
+        (offset, time_ms): (i64, i64),
+        subject: Subject,
+        what: String,
+        why: String,
+    ) -> &mut Change {
         let controller_epoch = self.epoch;
         let (partition_state, broker_state, config) = (None, None, None);
         let change =
@@ -134,20 +140,20 @@ impl History {
         &mut self.changes[last]
     }
 
-    fn broker(&mut self, at: (i64, i64), broker: i32, what: &str, why: &str) {
+    fn push_broker_change(&mut self, at: (i64, i64), broker: i32, what: &str, why: &str) {
         let state = self.image.brokers().get(&broker).map(Broker::from);
-        self.put(at, Subject::Broker { broker }, what.to_owned(), why.to_owned()).broker_state = state;
+        self.push_change(at, Subject::Broker { broker }, what.to_owned(), why.to_owned()).broker_state = state;
     }
 
     /// Applies a record to the image, and describes its effect.
     fn apply(&mut self, at: (i64, i64), record: MetadataRecord, causes: &[Cause]) {
         // These three are described by comparison with the state before them.
         match record {
-            MetadataRecord::PartitionChangeRecord(r) => self.change(at, r, causes),
-            MetadataRecord::ConfigRecord(r) => self.configure(at, r),
+            MetadataRecord::PartitionChangeRecord(r) => self.apply_partition_change(at, r, causes),
+            MetadataRecord::ConfigRecord(r) => self.apply_config(at, r),
             MetadataRecord::RemoveTopicRecord(r) => {
                 if let Some(topic) = self.image.topic_name(r.topic_id).map(str::to_owned) {
-                    self.put(at, Subject::Topic { topic }, "deleted".to_owned(), String::new());
+                    self.push_change(at, Subject::Topic { topic }, "deleted".to_owned(), String::new());
                 }
                 self.image.apply(MetadataRecord::RemoveTopicRecord(r));
             }
@@ -164,48 +170,59 @@ impl History {
                 let listeners: Vec<String> =
                     r.end_points.iter().map(|e| logbus_model::address(&e.host, e.port)).collect();
                 let why = if r.fenced { "fenced until it has caught up" } else { "" };
-                self.broker(at, r.broker_id, &format!("registered at {}", listeners.join(", ")), why);
+                self.push_broker_change(at, r.broker_id, &format!("registered at {}", listeners.join(", ")), why);
             }
-            MetadataRecord::UnregisterBrokerRecord(r) => self.broker(at, r.broker_id, "unregistered", ""),
+            MetadataRecord::UnregisterBrokerRecord(r) => self.push_broker_change(at, r.broker_id, "unregistered", ""),
             MetadataRecord::FenceBrokerRecord(r) => self.fence(at, r.id, true),
             MetadataRecord::UnfenceBrokerRecord(r) => self.fence(at, r.id, false),
             MetadataRecord::BrokerRegistrationChangeRecord(r) => {
                 if r.in_controlled_shutdown != 0 {
-                    let stops = r.in_controlled_shutdown > 0;
+                    let shutting_down = r.in_controlled_shutdown > 0;
 
-                    let what = if stops { "in controlled shutdown" } else { "no longer in controlled shutdown" };
-                    self.broker(at, r.broker_id, what, if stops { "the broker requested a shutdown" } else { "" });
+                    let what =
+                        if shutting_down { "in controlled shutdown" } else { "no longer in controlled shutdown" };
+                    self.push_broker_change(
+                        at,
+                        r.broker_id,
+                        what,
+                        if shutting_down { "the broker requested a shutdown" } else { "" },
+                    );
                 }
                 if r.fenced != 0 {
                     self.fence(at, r.broker_id, r.fenced > 0);
                 }
             }
             MetadataRecord::TopicRecord(r) => {
-                self.put(at, Subject::Topic { topic: r.name }, format!("created, id {}", r.topic_id), String::new());
+                self.push_change(
+                    at,
+                    Subject::Topic { topic: r.name },
+                    format!("created, id {}", r.topic_id),
+                    String::new(),
+                );
             }
             MetadataRecord::PartitionRecord(r) => {
-                let state = Partition::of(&r);
+                let state = Partition::from_record(&r);
                 let topic = self.image.topic_name(r.topic_id).unwrap_or_default().to_owned();
                 let subject = Subject::Partition { topic, partition: r.partition_id };
                 let what = format!("created: leader {}", leader(state.leader));
-                self.put(at, subject, what, String::new()).partition_state = Some(state);
+                self.push_change(at, subject, what, String::new()).partition_state = Some(state);
             }
             _ => {}
         }
     }
 
     fn fence(&mut self, at: (i64, i64), id: i32, fenced: bool) {
-        let stops = self.image.brokers().get(&id).is_some_and(|broker| broker.in_controlled_shutdown);
-        match (fenced, stops) {
-            (true, true) => self.broker(at, id, "fenced", "controlled shutdown completed"),
-            (true, false) => self.broker(at, id, "fenced", "the controller received no heartbeat in time"),
-            (false, _) => self.broker(at, id, "unfenced", "it has caught up"),
+        let shutting_down = self.image.brokers().get(&id).is_some_and(|broker| broker.in_controlled_shutdown);
+        match (fenced, shutting_down) {
+            (true, true) => self.push_broker_change(at, id, "fenced", "controlled shutdown completed"),
+            (true, false) => self.push_broker_change(at, id, "fenced", "the controller received no heartbeat in time"),
+            (false, _) => self.push_broker_change(at, id, "unfenced", "it has caught up"),
         }
     }
 
-    fn change(&mut self, at: (i64, i64), r: PartitionChangeRecord, causes: &[Cause]) {
+    fn apply_partition_change(&mut self, at: (i64, i64), r: PartitionChangeRecord, causes: &[Cause]) {
         let (topic_id, partition, is_unclean) = (r.topic_id, r.partition_id, r.leader_recovery_state == 1);
-        let state = |image: &Image| image.partition(topic_id, partition).map(Partition::of);
+        let state = |image: &Image| image.partition(topic_id, partition).map(Partition::from_record);
         let before = state(&self.image);
         self.image.apply(MetadataRecord::PartitionChangeRecord(r));
         let (Some(before), Some(after)) = (before, state(&self.image)) else { return };
@@ -216,26 +233,26 @@ impl History {
         } else if before.leader_epoch != after.leader_epoch {
             what.push(format!("leader epoch {} → {}", before.leader_epoch, after.leader_epoch));
         }
-        for (of, old, new) in [
+        for (field, old, new) in [
             ("ISR", &before.isr, &after.isr),
             ("replicas", &before.replicas, &after.replicas),
             ("adding", &before.adding, &after.adding),
             ("removing", &before.removing, &after.removing),
         ] {
             if old != new {
-                what.push(format!("{of} {} → {}", ids(old), ids(new)));
+                what.push(format!("{field} {} → {}", ids(old), ids(new)));
             }
         }
         if what.is_empty() {
             what.push("log directories or eligible leader replicas changed".to_owned());
         }
         let brokers: BTreeMap<i32, Broker> = self.image.brokers().iter().map(|(id, b)| (*id, b.into())).collect();
-        let why = why(&before, &after, is_unclean, causes, &brokers);
-        let change = self.put(at, Subject::Partition { topic: name, partition }, what.join("; "), why);
+        let why = explain_change(&before, &after, is_unclean, causes, &brokers);
+        let change = self.push_change(at, Subject::Partition { topic: name, partition }, what.join("; "), why);
         change.partition_state = Some(after);
     }
 
-    fn configure(&mut self, at: (i64, i64), r: ConfigRecord) {
+    fn apply_config(&mut self, at: (i64, i64), r: ConfigRecord) {
         if r.resource_type != TOPIC_RESOURCE {
             return;
         }
@@ -249,7 +266,7 @@ impl History {
         if let Some(before) = before {
             what.push_str(&format!(" (was {before})"));
         }
-        self.put(at, Subject::Topic { topic: name }, what, String::new()).config = Some((r.name, r.value));
+        self.push_change(at, Subject::Topic { topic: name }, what, String::new()).config = Some((r.name, r.value));
     }
 }
 

@@ -62,7 +62,7 @@ fn start() -> Vec<Vec<MetadataRecord>> {
     ]
 }
 
-fn life() -> Vec<Vec<MetadataRecord>> {
+fn later_events() -> Vec<Vec<MetadataRecord>> {
     let config = |value: Option<&str>| -> MetadataRecord {
         let (resource_name, name) = ("clicks".to_owned(), "retention.ms".to_owned());
         ConfigRecord { resource_type: 2, resource_name, name, value: value.map(str::to_owned) }.into()
@@ -83,21 +83,21 @@ fn life() -> Vec<Vec<MetadataRecord>> {
     ]
 }
 
-fn told(history: &History, wanted: &Wanted) -> Vec<(i64, String, String)> {
-    let taken = history.changes.iter().filter(|change| wanted.takes(change));
+fn matching_changes(history: &History, wanted: &ChangeFilter) -> Vec<(i64, String, String)> {
+    let taken = history.changes.iter().filter(|change| wanted.matches(change));
     taken.map(|change| (change.time_ms, change.what.clone(), change.why.clone())).collect()
 }
 
-fn of_clicks() -> Wanted {
-    Wanted { topic: Some("clicks".into()), ..Wanted::default() }
+fn clicks_filter() -> ChangeFilter {
+    ChangeFilter { topic: Some("clicks".into()), ..ChangeFilter::default() }
 }
 
 #[test]
 fn lists_a_partitions_changes_with_their_causes() {
     let dir = tempfile::tempdir().unwrap();
-    write(&dir.path().join("00000000000000000000.log"), 0, 1_000, start().into_iter().chain(life()).collect());
+    write(&dir.path().join("00000000000000000000.log"), 0, 1_000, start().into_iter().chain(later_events()).collect());
     let history = read(dir.path()).unwrap();
-    let rows = told(&history, &of_clicks());
+    let rows = matching_changes(&history, &clicks_filter());
     let expected = [
         (2_000, "created, id AAAAAAAAAAAAAAAAAAAACQ", ""),
         (2_000, "created: leader 1", ""),
@@ -115,7 +115,7 @@ fn lists_a_partitions_changes_with_their_causes() {
     let last = history.changes.last().unwrap();
     assert_eq!((last.offset, last.controller_epoch), (15, 7));
     assert_eq!(last.partition_state.as_ref().unwrap().leader_epoch, 4);
-    let brokers = told(&history, &Wanted { from_ms: Some(2_000), ..Wanted::default() });
+    let brokers = matching_changes(&history, &ChangeFilter { from_ms: Some(2_000), ..ChangeFilter::default() });
     assert_eq!(
         brokers.iter().map(|(_, what, _)| what.as_str()).collect::<Vec<_>>(),
         ["fenced", "unfenced", "in controlled shutdown"]
@@ -134,11 +134,11 @@ fn a_log_without_its_first_segments_starts_from_a_snapshot() {
         2_400,
         start().into_iter().take(1).collect(),
     );
-    write(&metadata.join("00000000000000000005.log"), 5, 3_000, life());
+    write(&metadata.join("00000000000000000005.log"), 5, 3_000, later_events());
     let history = read(dir.path()).unwrap();
     assert!(history.begins_with_snapshot);
-    let rows = told(&history, &Wanted { from_ms: Some(3_000), ..of_clicks() });
-    let life = life().len() - 1;
+    let rows = matching_changes(&history, &ChangeFilter { from_ms: Some(3_000), ..clicks_filter() });
+    let life = later_events().len() - 1;
     assert_eq!((rows[0].1.as_str(), rows.len()), ("leader 1 → 2; ISR 1,2,3 → 2,3", life));
 }
 

@@ -10,22 +10,22 @@ impl Shell {
         let start = line.rfind(char::is_whitespace).map_or(0, |blank| blank + 1);
         let (before, word) = line.split_at(start);
         let mut before = before.split_whitespace();
-        let offered = match (before.next(), before.count()) {
+        let candidates = match (before.next(), before.count()) {
             (None, _) | (Some("man"), 0) => commands(word),
             (Some("cat" | "find" | "ls" | "tree"), _) | (Some("cd"), 0) => self.paths(word),
             _ => Vec::new(),
         };
-        (start, offered)
+        (start, candidates)
     }
 
     fn paths(&self, word: &str) -> Vec<String> {
         let (directory, name) =
             word.rsplit_once('/').map_or(("", word), |(before, name)| (&word[..=before.len()], name));
-        let path = components(self.here(), directory);
+        let path = components(self.cwd(), directory);
         let Some(node) = path.iter().try_fold(self.root(), |node, name| node.child(name)) else { return Vec::new() };
-        let fitting = node.children().filter(|(child, _)| child.starts_with(name));
+        let matching = node.children().filter(|(child, _)| child.starts_with(name));
         let end = |child: &Node| if child.is_directory() { '/' } else { ' ' };
-        fitting.map(|(name, child)| format!("{directory}{name}{}", end(child))).collect()
+        matching.map(|(name, child)| format!("{directory}{name}{}", end(child))).collect()
     }
 }
 

@@ -127,13 +127,13 @@ impl Image {
 
     fn change_broker(&mut self, r: BrokerRegistrationChangeRecord) {
         let Some(broker) = self.brokers.get_mut(&r.broker_id) else { return };
-        let turned = |was: bool, change: i8| match change {
+        let apply_flag = |was: bool, change: i8| match change {
             1 => true,
             -1 => false,
             _ => was,
         };
-        broker.fenced = turned(broker.fenced, r.fenced);
-        broker.in_controlled_shutdown = turned(broker.in_controlled_shutdown, r.in_controlled_shutdown);
+        broker.fenced = apply_flag(broker.fenced, r.fenced);
+        broker.in_controlled_shutdown = apply_flag(broker.in_controlled_shutdown, r.in_controlled_shutdown);
         if !r.log_dirs.is_empty() {
             broker.log_dirs = r.log_dirs;
         }

@@ -7,14 +7,14 @@ use super::node::{Node, components};
 /// A command's name, usage and description.
 pub(super) struct Command {
     pub(super) name: &'static str,
-    takes: &'static str,
+    usage: &'static str,
     about: &'static str,
     /// Whether it is only available in an interactive session.
     interactive: bool,
 }
 
-const fn command(name: &'static str, takes: &'static str, about: &'static str, interactive: bool) -> Command {
-    Command { name, takes, about, interactive }
+const fn command(name: &'static str, usage: &'static str, about: &'static str, interactive: bool) -> Command {
+    Command { name, usage, about, interactive }
 }
 
 pub(super) const COMMANDS: [Command; 10] = [
@@ -34,7 +34,7 @@ pub(super) const COMMANDS: [Command; 10] = [
 #[derive(Debug)]
 pub struct Shell {
     root: Node,
-    here: Vec<String>,
+    cwd: Vec<String>,
     history: Vec<String>,
     interactive: bool,
 }
@@ -51,7 +51,7 @@ pub enum Reply {
 impl Shell {
     /// Creates a shell at the root. A non-interactive shell only has the commands that need no session.
     pub const fn new(root: Node, interactive: bool) -> Shell {
-        Shell { root, here: Vec::new(), history: Vec::new(), interactive }
+        Shell { root, cwd: Vec::new(), history: Vec::new(), interactive }
     }
 
     /// Returns the root of the tree.
@@ -60,8 +60,8 @@ impl Shell {
     }
 
     /// Returns the working directory.
-    pub(super) fn here(&self) -> &[String] {
-        &self.here
+    pub(super) fn cwd(&self) -> &[String] {
+        &self.cwd
     }
 
     /// Runs a line.
@@ -96,14 +96,14 @@ impl Shell {
             "history" => self.history(args),
             "ls" => self.ls(args),
             "man" => man(&args[0]),
-            "pwd" => format!("/{}\n", self.here.join("/")),
+            "pwd" => format!("/{}\n", self.cwd.join("/")),
             "tree" => self.tree(args),
             _ => return Reply::Exit,
         })
     }
 
     fn glob(&self, path: &str) -> Vec<(Vec<String>, &Node)> {
-        self.root.glob(&components(&self.here, path))
+        self.root.glob(&components(&self.cwd, path))
     }
 
     fn cat(&self, targets: &[String]) -> String {
@@ -130,7 +130,7 @@ impl Shell {
             None => format!("cd: {target}: no such directory.\n"),
             Some((_, node)) if !node.is_directory() => format!("cd: {target}: not a directory.\n"),
             Some((path, _)) => {
-                self.here = path.clone();
+                self.cwd = path.clone();
                 String::new()
             }
         }
@@ -233,7 +233,7 @@ fn manual(command: &Command) -> String {
         "{}: {}\nusage: {}\n",
         command.name,
         command.about,
-        format!("{} {}", command.name, command.takes).trim_end()
+        format!("{} {}", command.name, command.usage).trim_end()
     )
 }
 
@@ -262,7 +262,7 @@ mod tests {
         Shell::new(root, interactive)
     }
 
-    fn said(shell: &mut Shell, line: &str) -> String {
+    fn output(shell: &mut Shell, line: &str) -> String {
         match shell.line(line) {
             Reply::Text(text) => text,
             Reply::Exit => "EXIT".to_owned(),
@@ -293,14 +293,14 @@ mod tests {
             ("history 2", "   12  frob\n   13  history 2\n"),
             ("exit", "EXIT"),
         ] {
-            assert_eq!(said(&mut shell, line), expected, "{line}");
+            assert_eq!(output(&mut shell, line), expected, "{line}");
         }
     }
 
     #[test]
     fn a_non_interactive_shell_has_four_commands() {
         let mut shell = shell(false);
-        assert_eq!(said(&mut shell, "pwd"), "invalid choice: 'pwd' (choose from 'cat', 'find', 'ls', 'tree')\n");
-        assert_eq!(said(&mut shell, "find /local"), "/local\n/local/version\n");
+        assert_eq!(output(&mut shell, "pwd"), "invalid choice: 'pwd' (choose from 'cat', 'find', 'ls', 'tree')\n");
+        assert_eq!(output(&mut shell, "find /local"), "/local\n/local/version\n");
     }
 }

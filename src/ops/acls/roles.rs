@@ -5,7 +5,7 @@ use super::{Entry, Operation, Pattern, PatternType, Permission, ResourceType};
 /// The name of the cluster resource.
 pub const CLUSTER_NAME: &str = "kafka-cluster";
 
-fn is(kind: ResourceType) -> impl Fn(&&Pattern) -> bool {
+fn has_type(kind: ResourceType) -> impl Fn(&&Pattern) -> bool {
     move |pattern| pattern.kind == kind
 }
 
@@ -17,7 +17,7 @@ fn allowed(
     hosts: &[String],
 ) -> Vec<(Pattern, Vec<Entry>)> {
     let entries = Entry::of(principals, hosts, operations, Permission::Allow);
-    patterns.iter().filter(is(kind)).map(|pattern| (pattern.clone(), entries.clone())).collect()
+    patterns.iter().filter(has_type(kind)).map(|pattern| (pattern.clone(), entries.clone())).collect()
 }
 
 /// Returns the ACLs that producers need: Write, Describe and Create on topics, Write and Describe on transactional IDs,

@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use super::meter::{Growth, Meter};
 use super::socket::Socket;
-use super::{Progress, thread_lost};
+use super::{Progress, thread_panicked};
 use logbus_client::{ClientError, Cluster, Result, Target};
 use logbus_wire::api::ApiKey;
 use logbus_wire::messages::api_versions::ApiVersionsRequest;
@@ -40,7 +40,7 @@ pub struct ConnectionsReport {
 }
 
 /// Number of threads that open connections.
-const OPENERS: usize = 16;
+const CONNECT_THREADS: usize = 16;
 
 /// Opens connections that send one ApiVersions request and then stay idle. Blocks the thread. `progress` counts
 /// connections.
@@ -61,18 +61,18 @@ pub async fn connections(
         let mut sockets = Vec::with_capacity(share);
         for _ in 0..share {
             let mut socket = Socket::open(&address, ApiKey::ApiVersions, cluster.config())?;
-            socket.ask(&ApiVersionsRequest::default(), 0)?;
+            socket.call(&ApiVersionsRequest::default(), 0)?;
             sockets.push(socket);
             progress.add(1);
         }
         Ok::<_, ClientError>(sockets)
     };
     let sockets = std::thread::scope(|scope| {
-        let share = |i| bench.connections / OPENERS + usize::from(i < bench.connections % OPENERS);
-        let threads: Vec<_> = (0..OPENERS).map(|i| scope.spawn(move || open(share(i)))).collect();
+        let share = |i| bench.connections / CONNECT_THREADS + usize::from(i < bench.connections % CONNECT_THREADS);
+        let threads: Vec<_> = (0..CONNECT_THREADS).map(|i| scope.spawn(move || open(share(i)))).collect();
         let mut sockets = Vec::with_capacity(bench.connections);
         for thread in threads {
-            sockets.extend(thread.join().map_err(thread_lost)??);
+            sockets.extend(thread.join().map_err(thread_panicked)??);
         }
         Ok::<_, ClientError>(sockets)
     })?;
@@ -91,6 +91,6 @@ pub async fn connections(
         seconds,
         held_seconds: bench.hold.as_secs_f64(),
         broker: growth,
-        bytes_per_connection: growth.map(|g| g.each(sockets.len() as u64)),
+        bytes_per_connection: growth.map(|g| g.bytes_per_item(sockets.len() as u64)),
     })
 }

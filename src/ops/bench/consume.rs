@@ -7,10 +7,10 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use serde::Serialize;
 
-use super::meter::{Meter, Spent};
+use super::meter::{Meter, ResourceUsage};
 use super::socket::{Frame, Socket};
-use super::targets::shares;
-use super::{Progress, thread_lost};
+use super::targets::assign_partitions;
+use super::{Progress, thread_panicked};
 use logbus_client::{ClientError, Cluster, Isolation, OffsetAt, Result};
 use logbus_wire::api::ApiKey;
 use logbus_wire::batch::{BatchHeader, batches};
@@ -52,7 +52,7 @@ pub struct ConsumeReport {
     pub client_cpu_seconds: f64,
     /// Resource usage of the broker, if its process ID was given.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub broker: Option<Spent>,
+    pub broker: Option<ResourceUsage>,
 }
 
 /// Consumes a topic, parsing only the batch headers. Blocks the thread. `progress` counts records.
@@ -60,17 +60,17 @@ pub struct ConsumeReport {
 /// # Errors
 /// Returns [`ClientError`] if the topic cannot be read.
 pub async fn consume(cluster: &Cluster, bench: &ConsumeBench, progress: &Progress) -> Result<ConsumeReport> {
-    let mut shares = shares(cluster, &bench.topic, bench.connections.max(1)).await?;
+    let mut assignments = assign_partitions(cluster, &bench.topic, bench.connections.max(1)).await?;
     // With more connections than partitions, the extra connections would read the same records again.
     let mut taken = HashSet::new();
-    shares.retain(|share| share.partitions.iter().all(|&partition| taken.insert(partition)));
-    let all = || shares.iter().flat_map(|s| &s.partitions).map(|&p| (bench.topic.clone(), p));
+    assignments.retain(|assignment| assignment.partitions.iter().all(|&partition| taken.insert(partition)));
+    let all = || assignments.iter().flat_map(|s| &s.partitions).map(|&p| (bench.topic.clone(), p));
     let from = cluster.list_offsets(all().map(|at| (at, OffsetAt::Earliest)), Isolation::ReadUncommitted).await?;
     let to = cluster.list_offsets(all().map(|at| (at, OffsetAt::Latest)), Isolation::ReadUncommitted).await?;
     let mut fetchers = Vec::new();
-    for share in &shares {
+    for assignment in &assignments {
         let mut positions = Vec::new();
-        for &partition in &share.partitions {
+        for &partition in &assignment.partitions {
             let at = (bench.topic.clone(), partition);
             let offset =
                 |found: &std::collections::BTreeMap<_, Result<logbus_client::FoundOffset, _>>| match found.get(&at) {
@@ -80,16 +80,16 @@ pub async fn consume(cluster: &Cluster, bench: &ConsumeBench, progress: &Progres
                 };
             positions.push(Position { partition, offset: offset(&from)?, end: offset(&to)? });
         }
-        let socket = Socket::open(&share.address, ApiKey::Fetch, cluster.config())?;
+        let socket = Socket::open(&assignment.address, ApiKey::Fetch, cluster.config())?;
         fetchers.push(Fetcher::new(socket, &bench.topic, positions, bench.partition_bytes, Duration::from_millis(500)));
     }
     let broker = bench.broker_pid.map(Meter::start).transpose()?;
-    let client = Meter::myself()?;
+    let client = Meter::current_process()?;
     let (records, wire_bytes) = (AtomicU64::new(0), AtomicU64::new(0));
     let started = Instant::now();
     std::thread::scope(|scope| {
         let read = |mut fetcher: Fetcher| {
-            while !fetcher.is_done() && bench.records.is_none_or(|most| records.load(Ordering::Relaxed) < most) {
+            while !fetcher.is_done() && bench.records.is_none_or(|max| records.load(Ordering::Relaxed) < max) {
                 let (mut count, mut bytes) = (0, 0);
                 fetcher.fetch(|size, header| {
                     count += header.record_count.max(0) as u64;
@@ -102,7 +102,7 @@ pub async fn consume(cluster: &Cluster, bench: &ConsumeBench, progress: &Progres
             Ok::<_, ClientError>(())
         };
         let threads: Vec<_> = fetchers.into_iter().map(|fetcher| scope.spawn(move || read(fetcher))).collect();
-        threads.into_iter().try_for_each(|thread| thread.join().map_err(thread_lost)?)
+        threads.into_iter().try_for_each(|thread| thread.join().map_err(thread_panicked)?)
     })?;
     let seconds = started.elapsed().as_secs_f64().max(1e-9);
     let (records, wire_bytes) = (records.into_inner(), wire_bytes.into_inner());
@@ -113,7 +113,7 @@ pub async fn consume(cluster: &Cluster, bench: &ConsumeBench, progress: &Progres
         records_per_second: records as f64 / seconds,
         bytes_per_second: wire_bytes as f64 / seconds,
         client_cpu_seconds: client.cpu()?,
-        broker: broker.map(|meter| meter.spent(wire_bytes, records)).transpose()?,
+        broker: broker.map(|meter| meter.usage(wire_bytes, records)).transpose()?,
     })
 }
 
@@ -154,7 +154,7 @@ impl Fetcher {
     }
 
     /// Sends one Fetch request and calls `on_batch` with the size and header of each batch that contains new records.
-    pub(super) fn fetch(&mut self, mut see: impl FnMut(usize, &BatchHeader)) -> Result<()> {
+    pub(super) fn fetch(&mut self, mut on_batch: impl FnMut(usize, &BatchHeader)) -> Result<()> {
         let partitions = self.positions.iter().filter(|p| p.offset < p.end).map(|p| FetchPartition {
             partition: p.partition,
             fetch_offset: p.offset,
@@ -168,49 +168,52 @@ impl Fetcher {
             topics: vec![topic],
             ..Default::default()
         };
-        self.socket.send(&mut Frame::new(&self.socket.client, &request, FETCH_VERSION, Bytes::new()), 0)?;
+        self.socket.send(&mut Frame::new(&self.socket.client_id, &request, FETCH_VERSION, Bytes::new()), 0)?;
         let positions = &mut self.positions;
-        let answer = self.socket.answer("Fetch")?;
-        let mut refused = None;
-        let read = read_answer(answer, |partition, code, records| {
+        let response = self.socket.read_response("Fetch")?;
+        let mut error_code = None;
+        let read = parse_response(response, |partition, code, records| {
             if code != 0 {
-                refused.get_or_insert(code);
+                error_code.get_or_insert(code);
             }
             let Some(position) = positions.iter_mut().find(|p| p.partition == partition) else { return };
             for (header, bytes) in batches(records).map_while(std::result::Result::ok) {
                 if header.last_offset().get() >= position.offset {
                     position.offset = header.next_offset().get();
-                    see(bytes.len(), &header);
+                    on_batch(bytes.len(), &header);
                 }
             }
         });
         read.map_err(|source| self.socket.malformed("Fetch", source))?;
-        refused.map_or(Ok(()), |code| ClientError::check(code, None, || format!("cannot read {}", self.topic)))
+        error_code.map_or(Ok(()), |code| ClientError::check(code, None, || format!("cannot read {}", self.topic)))
     }
 }
 
 /// Parses a Fetch response without copying the records. Calls `on_partition` with each partition's index, error code
 /// and record bytes.
-fn read_answer(answer: &[u8], mut part: impl FnMut(i32, i16, &[u8])) -> std::result::Result<(), DecodeError> {
-    let mut at = Cursor { bytes: answer, at: 0 };
-    at.skip(4 + 4)?; // correlation id, throttle time
-    let code = at.i16()?;
-    at.skip(4)?; // session id
+fn parse_response(
+    response: &[u8],
+    mut on_partition: impl FnMut(i32, i16, &[u8]),
+) -> std::result::Result<(), DecodeError> {
+    let mut cursor = Cursor { bytes: response, position: 0 };
+    cursor.skip(4 + 4)?; // correlation id, throttle time
+    let code = cursor.i16()?;
+    cursor.skip(4)?; // session id
     if code != 0 {
-        part(-1, code, &[]);
+        on_partition(-1, code, &[]);
     }
-    for _ in 0..at.i32()? {
-        let name = at.i16()?;
-        at.skip(usize::try_from(name).unwrap_or(0))?;
-        for _ in 0..at.i32()? {
-            let index = at.i32()?;
-            let code = at.i16()?;
-            at.skip(8 + 8 + 8)?; // high watermark, last stable offset, log start offset
-            let aborted = at.i32()?;
-            at.skip(16 * usize::try_from(aborted).unwrap_or(0))?;
-            at.skip(4)?; // preferred read replica
-            let len = at.i32()?;
-            part(index, code, at.take(usize::try_from(len).unwrap_or(0))?);
+    for _ in 0..cursor.i32()? {
+        let name = cursor.i16()?;
+        cursor.skip(usize::try_from(name).unwrap_or(0))?;
+        for _ in 0..cursor.i32()? {
+            let index = cursor.i32()?;
+            let code = cursor.i16()?;
+            cursor.skip(8 + 8 + 8)?; // high watermark, last stable offset, log start offset
+            let aborted = cursor.i32()?;
+            cursor.skip(16 * usize::try_from(aborted).unwrap_or(0))?;
+            cursor.skip(4)?; // preferred read replica
+            let len = cursor.i32()?;
+            on_partition(index, code, cursor.take(usize::try_from(len).unwrap_or(0))?);
         }
     }
     Ok(())
@@ -218,17 +221,17 @@ fn read_answer(answer: &[u8], mut part: impl FnMut(i32, i16, &[u8])) -> std::res
 
 struct Cursor<'a> {
     bytes: &'a [u8],
-    at: usize,
+    position: usize,
 }
 
 impl<'a> Cursor<'a> {
     fn take(&mut self, len: usize) -> std::result::Result<&'a [u8], DecodeError> {
-        let left = self.bytes.len() - self.at;
+        let left = self.bytes.len() - self.position;
         if len > left {
-            return Err(DecodeError::Truncated { needed: len, left, at: self.at });
+            return Err(DecodeError::Truncated { needed: len, left, at: self.position });
         }
-        self.at += len;
-        Ok(&self.bytes[self.at - len..self.at])
+        self.position += len;
+        Ok(&self.bytes[self.position - len..self.position])
     }
 
     fn skip(&mut self, len: usize) -> std::result::Result<(), DecodeError> {
@@ -269,10 +272,10 @@ mod tests {
         out.extend_from_slice(&7i32.to_be_bytes());
         FetchResponse { responses: topics, ..Default::default() }.write(&mut out, FETCH_VERSION);
         let mut seen = Vec::new();
-        read_answer(&out, |index, code, records| seen.push((index, code, records.to_vec()))).unwrap();
+        parse_response(&out, |index, code, records| seen.push((index, code, records.to_vec()))).unwrap();
         assert_eq!(seen, [(0, 3, b"abc".to_vec()), (5, 3, vec![]), (1, 3, b"z".to_vec())]);
         for cut in 0..out.len() {
-            assert!(read_answer(&out[..cut], |_, _, _| ()).is_err(), "truncated at {cut}");
+            assert!(parse_response(&out[..cut], |_, _, _| ()).is_err(), "truncated at {cut}");
         }
     }
 }

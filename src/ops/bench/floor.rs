@@ -17,9 +17,9 @@ use serde::Serialize;
 use super::{Progress, filler};
 
 /// Size of each read and write. This size has the lowest cost per gigabyte.
-const READ: usize = 256 * 1024;
+const READ_BYTES: usize = 256 * 1024;
 /// Size of each `sendfile` call.
-const SEND: usize = 1024 * 1024;
+const SEND_BYTES: usize = 1024 * 1024;
 
 /// Options for the kernel baseline benchmark.
 #[derive(Clone, Debug)]
@@ -32,7 +32,7 @@ pub struct FloorBench {
 
 /// Results for one direction.
 #[derive(Clone, Copy, Debug, Serialize)]
-pub struct FloorWay {
+pub struct FloorDirection {
     /// Bytes transferred.
     pub bytes: u64,
     /// Elapsed time, in seconds.
@@ -48,18 +48,18 @@ pub struct FloorWay {
 pub struct FloorReport {
     /// Inbound: receive, compute CRC-32C and write to the page cache.
     #[serde(rename = "in")]
-    pub inward: FloorWay,
+    pub inward: FloorDirection,
     /// Outbound: `sendfile` from the page cache.
-    pub out: FloorWay,
+    pub out: FloorDirection,
 }
 
 /// A temporary file that is removed on drop.
-struct Scratch {
+struct TempFile {
     file: File,
     path: PathBuf,
 }
 
-impl Drop for Scratch {
+impl Drop for TempFile {
     fn drop(&mut self) {
         // Ignore errors: the name of a leftover file shows where it came from.
         let _ = std::fs::remove_file(&self.path);
@@ -73,7 +73,7 @@ impl Drop for Scratch {
 pub fn floor(bench: &FloorBench, progress: &Progress) -> io::Result<FloorReport> {
     let path = bench.dir.join(format!("logbus-bench-floor-{}.tmp", std::process::id()));
     let file = OpenOptions::new().read(true).write(true).create_new(true).open(&path)?;
-    let scratch = Scratch { file, path };
+    let scratch = TempFile { file, path };
     let inward = over_loopback(
         bench.bytes,
         |stream| send_all(stream, bench.bytes),
@@ -92,7 +92,7 @@ fn over_loopback(
     bytes: u64,
     client: impl FnOnce(TcpStream) -> io::Result<()> + Send,
     server: impl FnOnce(TcpStream) -> io::Result<()> + Send,
-) -> io::Result<FloorWay> {
+) -> io::Result<FloorDirection> {
     let listener = TcpListener::bind("127.0.0.1:0")?;
     let address = listener.local_addr()?;
     let started = Instant::now();
@@ -103,13 +103,13 @@ fn over_loopback(
             let before = thread_cpu();
             server(stream).map(|()| thread_cpu().saturating_sub(before))
         });
-        let lost = |_| io::Error::other("a benchmark thread panicked");
-        let cpu = measured.join().map_err(lost)?;
-        client.join().map_err(lost)??;
+        let panicked = |_| io::Error::other("a benchmark thread panicked");
+        let cpu = measured.join().map_err(panicked)?;
+        client.join().map_err(panicked)??;
         cpu
     })?;
     let seconds = started.elapsed().as_secs_f64().max(1e-9);
-    Ok(FloorWay {
+    Ok(FloorDirection {
         bytes,
         seconds,
         bytes_per_second: bytes as f64 / seconds,
@@ -123,10 +123,10 @@ fn thread_cpu() -> Duration {
 }
 
 fn send_all(mut stream: TcpStream, bytes: u64) -> io::Result<()> {
-    let block = filler(SEND);
+    let block = filler(SEND_BYTES);
     let mut left = bytes;
     while left > 0 {
-        let n = left.min(SEND as u64);
+        let n = left.min(SEND_BYTES as u64);
         stream.write_all(&block[..n as usize])?;
         left -= n;
     }
@@ -134,19 +134,19 @@ fn send_all(mut stream: TcpStream, bytes: u64) -> io::Result<()> {
 }
 
 fn receive_and_write(stream: &TcpStream, file: &File, bytes: u64, progress: &Progress) -> io::Result<()> {
-    let mut buffer = Vec::with_capacity(READ);
-    let (mut at, mut sums) = (0, 0u64);
-    while at < bytes {
+    let mut buffer = Vec::with_capacity(READ_BYTES);
+    let (mut position, mut sums) = (0, 0u64);
+    while position < bytes {
         // Write whole blocks, as a broker writes whole batches. A write for each short read would measure the sender's
         // timing.
-        while buffer.len() < READ && at + (buffer.len() as u64) < bytes {
+        while buffer.len() < READ_BYTES && position + (buffer.len() as u64) < bytes {
             if recv(stream, spare_capacity(&mut buffer), RecvFlags::empty())?.0 == 0 {
                 return Err(io::ErrorKind::UnexpectedEof.into());
             }
         }
         sums ^= crc_fast::checksum(crc_fast::CrcAlgorithm::Crc32Iscsi, &buffer);
-        file.write_all_at(&buffer, at)?;
-        at += buffer.len() as u64;
+        file.write_all_at(&buffer, position)?;
+        position += buffer.len() as u64;
         progress.add(buffer.len() as u64);
         buffer.clear();
     }
@@ -156,10 +156,10 @@ fn receive_and_write(stream: &TcpStream, file: &File, bytes: u64, progress: &Pro
 }
 
 fn send_file(stream: &TcpStream, file: &File, bytes: u64, progress: &Progress) -> io::Result<()> {
-    let mut at = 0;
-    while at < bytes {
-        let most = usize::try_from(bytes - at).unwrap_or(SEND).min(SEND);
-        let n = rustix::fs::sendfile(stream.as_fd(), file.as_fd(), Some(&mut at), most)?;
+    let mut position = 0;
+    while position < bytes {
+        let chunk_bytes = usize::try_from(bytes - position).unwrap_or(SEND_BYTES).min(SEND_BYTES);
+        let n = rustix::fs::sendfile(stream.as_fd(), file.as_fd(), Some(&mut position), chunk_bytes)?;
         if n == 0 {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
@@ -169,7 +169,7 @@ fn send_file(stream: &TcpStream, file: &File, bytes: u64, progress: &Progress) -
 }
 
 fn drain(stream: &TcpStream) -> io::Result<()> {
-    let mut buffer = Vec::with_capacity(SEND);
+    let mut buffer = Vec::with_capacity(SEND_BYTES);
     while recv(stream, spare_capacity(&mut buffer), RecvFlags::empty())?.0 > 0 {
         buffer.clear();
     }

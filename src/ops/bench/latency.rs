@@ -9,11 +9,11 @@ use std::time::{Duration, Instant};
 use serde::Serialize;
 
 use super::consume::{Fetcher, Position};
-use super::meter::{Meter, Spent};
-use super::produce::{batch, check, frame, prompt_sleeps, sleep_until};
-use super::socket::{Socket, client_of};
+use super::meter::{Meter, ResourceUsage};
+use super::produce::{batch, frame, minimize_timer_slack, read_produce_response, sleep_until};
+use super::socket::{Socket, bench_client_id};
 use super::targets::ready_topic;
-use super::{Latencies, Percentiles, Progress, thread_lost};
+use super::{Latencies, Percentiles, Progress, thread_panicked};
 use logbus_client::{ClientError, Cluster, OffsetAt, Result, Target};
 use logbus_model::ErrorCode;
 use logbus_wire::api::ApiKey;
@@ -55,11 +55,11 @@ pub struct LatencyReport {
     pub end_to_end: Percentiles,
     /// Resource usage of the broker, if its process ID was given.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub broker: Option<Spent>,
+    pub broker: Option<ResourceUsage>,
 }
 
 /// Time that a consumer waits for the remaining records after all have been acknowledged.
-const LAST_CALL: Duration = Duration::from_secs(10);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Produces at a fixed rate, consumes the records, and measures acknowledgement and end-to-end latency. Blocks the
 /// thread. `progress` counts acknowledged records.
@@ -74,14 +74,14 @@ pub async fn latency(cluster: &Cluster, bench: &LatencyBench, progress: &Progres
     let (partition, leader) = (first.index, first.leader);
     let address = cluster.connection(Target::Broker(leader)).await?.address().to_owned();
     // Record n gets offset `base + n`, which lets consumers identify it.
-    let base = if bench.consumers > 0 { end_of(cluster, &bench.topic, partition).await? } else { 0 };
+    let base = if bench.consumers > 0 { log_end_offset(cluster, &bench.topic, partition).await? } else { 0 };
     let per_batch = bench.batch_records.max(1);
     let batches = ((bench.rate * bench.duration.as_secs_f64()).round() as u64).div_ceil(per_batch).max(1);
     let total = batches * per_batch;
     let built = batch(bench.record_size, per_batch as usize, Compression::NONE)?;
-    let mut frame = frame(&client_of(cluster.config()), &bench.topic, partition, bench.acks, built);
+    let mut frame = frame(&bench_client_id(cluster.config()), &bench.topic, partition, bench.acks, built);
     let mut writer = Socket::open(&address, ApiKey::Produce, cluster.config())?;
-    let acks = writer.twin()?;
+    let acks = writer.try_clone()?;
     let readers = (0..bench.consumers).map(|_| Socket::open(&address, ApiKey::Fetch, cluster.config()));
     let readers = readers.collect::<Result<Vec<_>>>()?;
     let broker = bench.broker_pid.map(Meter::start).transpose()?;
@@ -89,28 +89,28 @@ pub async fn latency(cluster: &Cluster, bench: &LatencyBench, progress: &Progres
     let started = Instant::now() + Duration::from_millis(50);
     let due = |batch: u64| started + Duration::from_secs_f64((batch * per_batch) as f64 / bench.rate);
     let all_acked = AtomicBool::new(false);
-    let sent = Sent { base, batches, per_batch };
+    let layout = BatchLayout { base, batches, per_batch };
     let (acked, received, arrived) = std::thread::scope(|scope| {
         let acks = scope.spawn(|| {
-            let acked = read_acks(acks, sent, bench.consumers > 0, due, progress);
+            let acked = read_acks(acks, layout, bench.consumers > 0, due, progress);
             all_acked.store(true, Ordering::Release);
             acked
         });
         let reading = readers.into_iter().map(|socket| {
             let position = Position { partition, offset: base, end: i64::MAX };
             let fetcher = Fetcher::new(socket, &bench.topic, vec![position], 1 << 20, Duration::from_millis(100));
-            scope.spawn(|| read_back(fetcher, sent, due, &all_acked))
+            scope.spawn(|| read_back(fetcher, layout, due, &all_acked))
         });
         let reading: Vec<_> = reading.collect();
-        prompt_sleeps();
+        minimize_timer_slack();
         for n in 0..batches {
             sleep_until(due(n));
             writer.send(&mut frame, n as i32)?;
         }
-        let acked = acks.join().map_err(thread_lost)??;
+        let acked = acks.join().map_err(thread_panicked)??;
         let (mut received, mut arrived) = (0, Latencies::new()?);
         for reader in reading {
-            let (records, times) = reader.join().map_err(thread_lost)??;
+            let (records, times) = reader.join().map_err(thread_panicked)??;
             received += records;
             arrived.merge(&times);
         }
@@ -122,20 +122,20 @@ pub async fn latency(cluster: &Cluster, bench: &LatencyBench, progress: &Progres
         consumers: bench.consumers,
         ack: acked.percentiles(),
         end_to_end: arrived.percentiles(),
-        broker: broker.map(|meter| meter.spent(total * bench.record_size as u64, total)).transpose()?,
+        broker: broker.map(|meter| meter.usage(total * bench.record_size as u64, total)).transpose()?,
     })
 }
 
 /// The offsets and batch sizes of the records to produce.
 #[derive(Clone, Copy)]
-struct Sent {
+struct BatchLayout {
     /// Offset of the first record.
     base: i64,
     batches: u64,
     per_batch: u64,
 }
 
-async fn end_of(cluster: &Cluster, topic: &str, partition: i32) -> Result<i64> {
+async fn log_end_offset(cluster: &Cluster, topic: &str, partition: i32) -> Result<i64> {
     let at = (topic.to_owned(), partition);
     let ends = cluster.list_offsets([(at, OffsetAt::Latest)], logbus_client::Isolation::ReadUncommitted).await?;
     match ends.into_values().next() {
@@ -148,17 +148,17 @@ async fn end_of(cluster: &Cluster, topic: &str, partition: i32) -> Result<i64> {
 /// Reads the Produce responses. If the records are also consumed, checks that each batch has the expected offset.
 fn read_acks(
     mut socket: Socket,
-    sent: Sent,
+    layout: BatchLayout,
     read_back: bool,
     due: impl Fn(u64) -> Instant,
     progress: &Progress,
 ) -> Result<Latencies> {
     let mut latencies = Latencies::new()?;
-    for n in 0..sent.batches {
-        let offset = check(&mut socket)?;
-        latencies.record_for(due(n).elapsed(), sent.per_batch);
-        progress.add(sent.per_batch);
-        if read_back && sent.base + (n * sent.per_batch) as i64 != offset {
+    for n in 0..layout.batches {
+        let offset = read_produce_response(&mut socket)?;
+        latencies.record_for(due(n).elapsed(), layout.per_batch);
+        progress.add(layout.per_batch);
+        if read_back && layout.base + (n * layout.per_batch) as i64 != offset {
             return Err(ClientError::Config(
                 "unexpected offset: another producer is writing to the partition; use a dedicated topic".into(),
             ));
@@ -170,26 +170,26 @@ fn read_acks(
 /// Consumes the produced records. Gives up [`DRAIN_TIMEOUT`] after the last acknowledgement.
 fn read_back(
     mut fetcher: Fetcher,
-    sent: Sent,
+    layout: BatchLayout,
     due: impl Fn(u64) -> Instant,
     all_acked: &AtomicBool,
 ) -> Result<(u64, Latencies)> {
     let mut latencies = Latencies::new()?;
     let mut received = 0;
-    let mut last_call = None;
-    while received < sent.batches * sent.per_batch {
+    let mut deadline = None;
+    while received < layout.batches * layout.per_batch {
         fetcher.fetch(|_, header| {
             let now = Instant::now();
             // The broker returns the batches unchanged.
-            if let Ok(n) = u64::try_from(header.base_offset.get() - sent.base)
-                && n / sent.per_batch < sent.batches
+            if let Ok(n) = u64::try_from(header.base_offset.get() - layout.base)
+                && n / layout.per_batch < layout.batches
             {
-                received += sent.per_batch;
-                latencies.record_for(now.saturating_duration_since(due(n / sent.per_batch)), sent.per_batch);
+                received += layout.per_batch;
+                latencies.record_for(now.saturating_duration_since(due(n / layout.per_batch)), layout.per_batch);
             }
         })?;
         if all_acked.load(Ordering::Acquire) {
-            let at = *last_call.get_or_insert_with(|| Instant::now() + LAST_CALL);
+            let at = *deadline.get_or_insert_with(|| Instant::now() + DRAIN_TIMEOUT);
             if Instant::now() > at {
                 break;
             }

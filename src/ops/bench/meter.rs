@@ -15,7 +15,7 @@ pub(super) struct Meter {
 
 /// A broker's resource usage during a benchmark.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
-pub struct Spent {
+pub struct ResourceUsage {
     /// User and system CPU time of the process, in seconds.
     pub cpu_seconds: f64,
     /// CPU seconds per 10^9 bytes on the wire.
@@ -41,7 +41,7 @@ pub struct Growth {
 
 impl Growth {
     /// Returns the growth per item in bytes, given `count` items.
-    pub fn each(&self, count: u64) -> f64 {
+    pub fn bytes_per_item(&self, count: u64) -> f64 {
         self.rss_after_bytes.saturating_sub(self.rss_before_bytes) as f64 / count.max(1) as f64
     }
 }
@@ -53,7 +53,7 @@ impl Meter {
     }
 
     /// Starts measuring the current process, which is the client.
-    pub(super) fn myself() -> Result<Meter> {
+    pub(super) fn current_process() -> Result<Meter> {
         Meter::start(std::process::id())
     }
 
@@ -63,10 +63,10 @@ impl Meter {
     }
 
     /// Returns the resource usage for a run that transferred `wire_bytes` and `records`.
-    pub(super) fn spent(&self, wire_bytes: u64, records: u64) -> Result<Spent> {
+    pub(super) fn usage(&self, wire_bytes: u64, records: u64) -> Result<ResourceUsage> {
         let cpu_seconds = self.cpu()?;
         let (rss_bytes, peak_rss_bytes) = memory(self.pid)?;
-        Ok(Spent {
+        Ok(ResourceUsage {
             cpu_seconds,
             cpu_seconds_per_gb: cpu_seconds * 1e9 / wire_bytes.max(1) as f64,
             cpu_seconds_per_million: cpu_seconds * 1e6 / records.max(1) as f64,
@@ -110,8 +110,8 @@ mod tests {
 
     #[test]
     fn measures_a_live_process_and_reports_a_missing_one() {
-        let meter = Meter::myself().unwrap();
-        let spent = meter.spent(1_000_000_000, 1_000_000).unwrap();
+        let meter = Meter::current_process().unwrap();
+        let spent = meter.usage(1_000_000_000, 1_000_000).unwrap();
         assert!(spent.rss_bytes > 0 && spent.peak_rss_bytes >= spent.rss_bytes);
         assert_eq!(spent.cpu_seconds, spent.cpu_seconds_per_gb);
         let gone = Meter::start(u32::MAX).unwrap_err().to_string();

@@ -20,14 +20,14 @@ use logbus_wire::messages::produce::{PartitionProduceResponse, ProduceRequest, P
 use logbus_wire::schema::Message;
 
 /// Node ID of the null broker.
-const NODE: i32 = 1;
+const NODE_ID: i32 = 1;
 /// Size of each read, the same as in the real broker.
-const READ: usize = 256 * 1024;
+const READ_BYTES: usize = 256 * 1024;
 /// Maximum request size (`socket.request.max.bytes`). A larger request closes the connection.
 const MAX_FRAME: usize = 100 * 1024 * 1024;
 
 /// Supported APIs and versions. Like Kafka, this advertises Produce from version 0, because old clients check for it.
-const SERVED: [(ApiKey, i16, i16); 4] =
+const SUPPORTED_APIS: [(ApiKey, i16, i16); 4] =
     [(ApiKey::Produce, 0, 12), (ApiKey::Metadata, 0, 12), (ApiKey::ApiVersions, 0, 4), (ApiKey::InitProducerId, 0, 4)];
 
 /// A null broker that is bound to an address.
@@ -82,26 +82,26 @@ impl Connection {
         let mut out = Vec::new();
         loop {
             while let Some(frame) = next_frame(&mut buffer)? {
-                self.answer(frame, &mut out).map_err(|e| io::Error::new(io::ErrorKind::InvalidData, e))?;
+                self.handle_request(frame, &mut out).map_err(|e| io::Error::new(io::ErrorKind::InvalidData, e))?;
             }
             if !out.is_empty() {
                 stream.write_all(&out).await?;
                 out.clear();
             }
             let missing = buffer.first_chunk::<4>().map_or(0, |raw| i32::from_be_bytes(*raw) as usize + 4);
-            buffer.reserve(missing.saturating_sub(buffer.len()).max(READ / 4));
+            buffer.reserve(missing.saturating_sub(buffer.len()).max(READ_BYTES / 4));
             if stream.read_buf(&mut buffer).await? == 0 {
                 return Ok(());
             }
         }
     }
 
-    fn answer(&mut self, frame: Bytes, out: &mut Vec<u8>) -> Result<(), DecodeError> {
+    fn handle_request(&mut self, frame: Bytes, out: &mut Vec<u8>) -> Result<(), DecodeError> {
         let mut input = Reader::new(frame);
         let header = RequestHeader::read(&mut input)?;
-        let unserved =
+        let unsupported =
             || DecodeError::Unknown(format!("API key {} is not supported by the null broker", header.api_key));
-        let key = ApiKey::from_code(header.api_key).ok_or_else(unserved)?;
+        let key = ApiKey::from_code(header.api_key).ok_or_else(unsupported)?;
         let version = header.api_version;
         match key {
             ApiKey::Produce => {
@@ -125,7 +125,7 @@ impl Connection {
                 let response = InitProducerIdResponse { producer_id: 1, producer_epoch: 0, ..Default::default() };
                 write(out, &response, key, version, header.correlation_id);
             }
-            _ => return Err(unserved()),
+            _ => return Err(unsupported()),
         }
         Ok(())
     }
@@ -146,10 +146,10 @@ impl Connection {
     fn metadata(&self, request: MetadataRequest) -> MetadataResponse {
         let partition = |partition_index| MetadataResponsePartition {
             partition_index,
-            leader_id: NODE,
+            leader_id: NODE_ID,
             leader_epoch: 0,
-            replica_nodes: vec![NODE],
-            isr_nodes: vec![NODE],
+            replica_nodes: vec![NODE_ID],
+            isr_nodes: vec![NODE_ID],
             ..Default::default()
         };
         let topic = |name: Option<String>| MetadataResponseTopic {
@@ -158,7 +158,7 @@ impl Connection {
             ..Default::default()
         };
         let node = MetadataResponseBroker {
-            node_id: NODE,
+            node_id: NODE_ID,
             host: self.address.ip().to_string(),
             port: i32::from(self.address.port()),
             ..Default::default()
@@ -166,7 +166,7 @@ impl Connection {
         MetadataResponse {
             brokers: vec![node],
             cluster_id: Some("null-broker".to_owned()),
-            controller_id: NODE,
+            controller_id: NODE_ID,
             topics: request.topics.unwrap_or_default().into_iter().map(|t| topic(t.name)).collect(),
             ..Default::default()
         }
@@ -174,8 +174,11 @@ impl Connection {
 }
 
 fn versions() -> ApiVersionsResponse {
-    let served =
-        SERVED.map(|(key, min_version, max_version)| ApiVersion { api_key: key.code(), min_version, max_version });
+    let served = SUPPORTED_APIS.map(|(key, min_version, max_version)| ApiVersion {
+        api_key: key.code(),
+        min_version,
+        max_version,
+    });
     ApiVersionsResponse { api_keys: served.into(), ..Default::default() }
 }
 

@@ -49,10 +49,10 @@ pub struct PartitionsReport {
 }
 
 /// Maximum number of topics per request.
-const AT_ONCE: usize = 500;
+const MAX_TOPICS_PER_REQUEST: usize = 500;
 /// Maximum number of partitions per request, which is the controller's limit for one operation
 /// (`QuorumController.MAX_RECORDS_PER_USER_OP`).
-const PARTITIONS_AT_ONCE: u64 = 10_000;
+const MAX_PARTITIONS_PER_REQUEST: u64 = 10_000;
 
 /// Splits the topics into requests. A topic that exceeds the limit on its own is sent alone, so that the controller's
 /// error refers to that topic.
@@ -62,9 +62,9 @@ fn requests(mut topics: &[NewTopic]) -> Vec<&[NewTopic]> {
         let mut partitions = 0;
         let fits = |topic: &&NewTopic| {
             partitions += topic.partitions.map_or(1, i64::from).unsigned_abs();
-            partitions <= PARTITIONS_AT_ONCE
+            partitions <= MAX_PARTITIONS_PER_REQUEST
         };
-        let n = topics.iter().take(AT_ONCE).take_while(fits).count().max(1);
+        let n = topics.iter().take(MAX_TOPICS_PER_REQUEST).take_while(fits).count().max(1);
         let (request, rest) = topics.split_at(n);
         requests.push(request);
         topics = rest;
@@ -90,15 +90,15 @@ pub async fn partitions(cluster: &Cluster, bench: &PartitionsBench, progress: &P
         })
         .collect();
     let started = Instant::now();
-    for some in requests(&wanted) {
-        for outcome in create(cluster, some, false).await? {
+    for chunk in requests(&wanted) {
+        for outcome in create(cluster, chunk, false).await? {
             outcome.result.map_err(|refusal| refusal.about(outcome.name))?;
         }
-        progress.add(some.iter().filter_map(|t| t.partitions).map(|n| n as u64).sum());
+        progress.add(chunk.iter().filter_map(|t| t.partitions).map(|n| n as u64).sum());
     }
     let names: Vec<String> = wanted.into_iter().map(|topic| topic.name).collect();
-    let shown = cluster.metadata(logbus_client::Topics::Named(&names)).await?;
-    let partitions = shown.topics.values().map(|topic| topic.partitions.len() as u64).sum();
+    let metadata = cluster.metadata(logbus_client::Topics::Named(&names)).await?;
+    let partitions = metadata.topics.values().map(|topic| topic.partitions.len() as u64).sum();
     let seconds = started.elapsed().as_secs_f64();
     let idle = bench.broker_pid.map(Meter::start).transpose()?;
     tokio::time::sleep(bench.hold).await;
@@ -110,8 +110,8 @@ pub async fn partitions(cluster: &Cluster, bench: &PartitionsBench, progress: &P
         _ => None,
     };
     if !bench.keep {
-        for some in names.chunks(AT_ONCE) {
-            for outcome in delete(cluster, some).await? {
+        for chunk in names.chunks(MAX_TOPICS_PER_REQUEST) {
+            for outcome in delete(cluster, chunk).await? {
                 outcome.result.map_err(|refusal: Refusal| refusal.about(outcome.name))?;
             }
         }
@@ -122,7 +122,7 @@ pub async fn partitions(cluster: &Cluster, bench: &PartitionsBench, progress: &P
         seconds,
         held_seconds: bench.hold.as_secs_f64(),
         broker: growth,
-        bytes_per_partition: growth.map(|g| g.each(partitions)),
+        bytes_per_partition: growth.map(|g| g.bytes_per_item(partitions)),
     })
 }
 

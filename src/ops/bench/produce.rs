@@ -7,10 +7,10 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use serde::Serialize;
 
-use super::meter::{Meter, Spent};
+use super::meter::{Meter, ResourceUsage};
 use super::socket::{Frame, Socket};
-use super::targets::{Share, shares};
-use super::{Latencies, Percentiles, Progress, filler, thread_lost};
+use super::targets::{Assignment, assign_partitions};
+use super::{Latencies, Percentiles, Progress, filler, thread_panicked};
 use logbus_client::{ClientError, Cluster, Result};
 use logbus_model::{ErrorCode, TimestampMs};
 use logbus_wire::api::ApiKey;
@@ -72,7 +72,7 @@ pub struct ProduceReport {
     pub client_cpu_seconds: f64,
     /// Resource usage of the broker, if its process ID was given.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub broker: Option<Spent>,
+    pub broker: Option<ResourceUsage>,
 }
 
 /// Sends prebuilt batches and waits for every response. Blocks the thread. `progress` counts records.
@@ -80,33 +80,33 @@ pub struct ProduceReport {
 /// # Errors
 /// Returns [`ClientError`] on the first error response.
 pub async fn produce(cluster: &Cluster, bench: &ProduceBench, progress: &Progress) -> Result<ProduceReport> {
-    let shares = shares(cluster, &bench.topic, bench.connections.max(1)).await?;
+    let assignments = assign_partitions(cluster, &bench.topic, bench.connections.max(1)).await?;
     let batch = batch(bench.record_size, bench.batch_records, bench.compression)?;
     let mut sockets = Vec::new();
-    for share in &shares {
-        sockets.push(Socket::open(&share.address, ApiKey::Produce, cluster.config())?);
+    for assignment in &assignments {
+        sockets.push(Socket::open(&assignment.address, ApiKey::Produce, cluster.config())?);
     }
     let broker = bench.broker_pid.map(Meter::start).transpose()?;
-    let client = Meter::myself()?;
+    let client = Meter::current_process()?;
     let started = Instant::now();
     let plan = Plan {
         per_batch: bench.batch_records.max(1) as u64,
         batches: bench.records.div_ceil(bench.batch_records.max(1) as u64),
         next: AtomicU64::new(0),
         started,
-        until: bench.duration.map(|duration| started + duration),
+        deadline: bench.duration.map(|duration| started + duration),
         progress,
     };
     let (mut sent, mut latencies) = (0, Latencies::new()?);
     std::thread::scope(|scope| {
         let threads: Vec<_> = sockets
             .into_iter()
-            .zip(&shares)
+            .zip(&assignments)
             .enumerate()
-            .map(|(lane, (socket, share))| {
-                let (plan, batch, lanes) = (&plan, &batch, shares.len());
+            .map(|(lane, (socket, assignment))| {
+                let (plan, batch, lanes) = (&plan, &batch, assignments.len());
                 scope.spawn(move || {
-                    let mut frames = frames(&socket.client, bench, share, batch);
+                    let mut frames = frames(&socket.client_id, bench, assignment, batch);
                     match bench.rate {
                         Some(rate) if bench.acks != 0 => open_loop(socket, &mut frames, plan, lane, lanes, rate),
                         rate => closed_loop(socket, &mut frames, plan, bench, rate.map(|all| all / lanes as f64)),
@@ -115,9 +115,9 @@ pub async fn produce(cluster: &Cluster, bench: &ProduceBench, progress: &Progres
             })
             .collect();
         for thread in threads {
-            let (batches, some) = thread.join().map_err(thread_lost)??;
+            let (batches, thread_latencies) = thread.join().map_err(thread_panicked)??;
             sent += batches;
-            latencies.merge(&some);
+            latencies.merge(&thread_latencies);
         }
         Ok::<_, ClientError>(())
     })?;
@@ -133,7 +133,7 @@ pub async fn produce(cluster: &Cluster, bench: &ProduceBench, progress: &Progres
         bytes_per_second: bytes as f64 / seconds,
         latency: latencies.percentiles(),
         client_cpu_seconds: client.cpu()?,
-        broker: broker.map(|meter| meter.spent(wire_bytes, records)).transpose()?,
+        broker: broker.map(|meter| meter.usage(wire_bytes, records)).transpose()?,
     })
 }
 
@@ -143,14 +143,14 @@ struct Plan<'a> {
     batches: u64,
     next: AtomicU64,
     started: Instant,
-    until: Option<Instant>,
+    deadline: Option<Instant>,
     progress: &'a Progress,
 }
 
 impl Plan<'_> {
     /// Claims the next batch. Returns `false` if no batches remain or the time is up.
     fn claim(&self) -> bool {
-        self.until.is_none_or(|until| Instant::now() < until)
+        self.deadline.is_none_or(|until| Instant::now() < until)
             && self.next.fetch_add(1, Ordering::Relaxed) < self.batches
     }
 }
@@ -165,10 +165,10 @@ fn closed_loop(
     rate: Option<f64>,
 ) -> Result<(u64, Latencies)> {
     let mut latencies = Latencies::new()?;
-    let mut under_way = std::collections::VecDeque::with_capacity(bench.in_flight.max(1));
+    let mut in_flight = std::collections::VecDeque::with_capacity(bench.in_flight.max(1));
     let (mut sent, mut more) = (0u64, true);
-    while more || !under_way.is_empty() {
-        while more && under_way.len() < bench.in_flight.max(1) {
+    while more || !in_flight.is_empty() {
+        while more && in_flight.len() < bench.in_flight.max(1) {
             more = plan.claim();
             if !more {
                 break;
@@ -182,11 +182,11 @@ fn closed_loop(
             if bench.acks == 0 {
                 plan.progress.add(plan.per_batch);
             } else {
-                under_way.push_back(Instant::now());
+                in_flight.push_back(Instant::now());
             }
         }
-        if let Some(at) = under_way.pop_front() {
-            check(&mut socket)?;
+        if let Some(at) = in_flight.pop_front() {
+            read_produce_response(&mut socket)?;
             latencies.record(at.elapsed());
             plan.progress.add(plan.per_batch);
         }
@@ -194,7 +194,7 @@ fn closed_loop(
     if bench.acks == 0 {
         // Responses arrive in request order, so this response confirms that the broker has processed every earlier
         // request.
-        socket.ask(&ApiVersionsRequest::default(), 0)?;
+        socket.call(&ApiVersionsRequest::default(), 0)?;
     }
     Ok((sent, latencies))
 }
@@ -208,44 +208,44 @@ fn open_loop(
     lanes: usize,
     rate: f64,
 ) -> Result<(u64, Latencies)> {
-    let mut writer = socket.twin()?;
+    let mut writer = socket.try_clone()?;
     let due = |n: u64| plan.started + Duration::from_secs_f64((n * plan.per_batch) as f64 / rate);
-    let (tell, told) = mpsc::channel::<Instant>();
+    let (due_tx, due_rx) = mpsc::channel::<Instant>();
     std::thread::scope(|scope| {
         let reader = scope.spawn(move || {
             let (mut socket, mut latencies) = (socket, Latencies::new()?);
-            while let Ok(at) = told.recv() {
-                check(&mut socket)?;
+            while let Ok(at) = due_rx.recv() {
+                read_produce_response(&mut socket)?;
                 latencies.record(at.elapsed());
                 plan.progress.add(plan.per_batch);
             }
             Ok::<_, ClientError>(latencies)
         });
-        prompt_sleeps();
+        minimize_timer_slack();
         let mut sent = 0;
         for n in (lane as u64..plan.batches).step_by(lanes) {
             let at = due(n);
-            if plan.until.is_some_and(|until| at >= until) {
+            if plan.deadline.is_some_and(|until| at >= until) {
                 break;
             }
             sleep_until(at);
             let frame = sent as usize % frames.len();
             writer.send(&mut frames[frame], sent as i32)?;
             sent += 1;
-            if tell.send(at).is_err() {
+            if due_tx.send(at).is_err() {
                 break;
             }
         }
-        drop(tell);
-        Ok((sent, reader.join().map_err(thread_lost)??))
+        drop(due_tx);
+        Ok((sent, reader.join().map_err(thread_panicked)??))
     })
 }
 
 /// Reads one Produce response and returns its base offset.
-pub(super) fn check(socket: &mut Socket) -> Result<i64> {
-    let answer = Bytes::copy_from_slice(socket.answer("Produce")?);
-    let answer = socket.decode::<ProduceRequest>(answer, PRODUCE_VERSION)?;
-    let part = answer.responses.first().and_then(|t| t.partition_responses.first());
+pub(super) fn read_produce_response(socket: &mut Socket) -> Result<i64> {
+    let response = Bytes::copy_from_slice(socket.read_response("Produce")?);
+    let response = socket.decode::<ProduceRequest>(response, PRODUCE_VERSION)?;
+    let part = response.responses.first().and_then(|t| t.partition_responses.first());
     let code = part.map_or(ErrorCode::UnknownServerError.code(), |p| p.error_code);
     let message = part.and_then(|p| p.error_message.as_deref());
     ClientError::check(code, message, || "cannot produce".into())?;
@@ -254,7 +254,7 @@ pub(super) fn check(socket: &mut Socket) -> Result<i64> {
 
 /// Minimizes this thread's timer slack, so that sleeps end within microseconds of their deadline. If the call fails,
 /// sleeps end later and the delay counts as latency.
-pub(super) fn prompt_sleeps() {
+pub(super) fn minimize_timer_slack() {
     let _ = rustix::thread::set_current_timer_slack(std::num::NonZeroU64::new(1));
 }
 
@@ -265,8 +265,8 @@ pub(super) fn sleep_until(at: Instant) {
     }
 }
 
-fn frames(client: &str, bench: &ProduceBench, share: &Share, batch: &Bytes) -> Vec<Frame> {
-    share
+fn frames(client: &str, bench: &ProduceBench, assignment: &Assignment, batch: &Bytes) -> Vec<Frame> {
+    assignment
         .partitions
         .iter()
         .map(|&partition| frame(client, &bench.topic, partition, bench.acks, batch.clone()))

@@ -16,9 +16,9 @@ use logbus_wire::header::{RequestHeader, read_response_header};
 use logbus_wire::schema::{Message, Request};
 
 /// Size of each read.
-const INBOX: usize = 1024 * 1024;
+const READ_BYTES: usize = 1024 * 1024;
 /// Time to wait for a response before the run fails.
-const PATIENCE: Duration = Duration::from_secs(60);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A connection to one broker.
 #[derive(Debug)]
@@ -26,10 +26,10 @@ pub(super) struct Socket {
     stream: TcpStream,
     address: String,
     /// Client ID for requests.
-    pub(super) client: Arc<str>,
+    pub(super) client_id: Arc<str>,
     /// Receive buffer. The bytes before `position` have been consumed.
-    inbox: Vec<u8>,
-    at: usize,
+    buffer: Vec<u8>,
+    position: usize,
 }
 
 /// An encoded request: its own `head`, followed by a `tail` that is shared between requests.
@@ -58,7 +58,7 @@ impl Frame {
         Frame { head, tail }
     }
 
-    fn number(&mut self, correlation_id: i32) {
+    fn set_correlation_id(&mut self, correlation_id: i32) {
         self.head[8..12].copy_from_slice(&correlation_id.to_be_bytes());
     }
 }
@@ -77,14 +77,14 @@ impl Socket {
         for at in address.to_socket_addrs().map_err(unreachable)? {
             match TcpStream::connect_timeout(&at, Duration::from_secs(10)) {
                 Ok(stream) => {
-                    let set = stream.set_nodelay(true).and_then(|()| stream.set_read_timeout(Some(PATIENCE)));
+                    let set = stream.set_nodelay(true).and_then(|()| stream.set_read_timeout(Some(RESPONSE_TIMEOUT)));
                     set.map_err(unreachable)?;
                     return Ok(Socket {
                         stream,
                         address: address.to_owned(),
-                        client: client_of(config),
-                        inbox: Vec::new(),
-                        at: 0,
+                        client_id: bench_client_id(config),
+                        buffer: Vec::new(),
+                        position: 0,
                     });
                 }
                 Err(e) => last = e,
@@ -94,50 +94,50 @@ impl Socket {
     }
 
     /// Returns a second handle to the connection, so that one thread can read while another writes.
-    pub(super) fn twin(&self) -> Result<Socket> {
-        let stream = self.stream.try_clone().map_err(|e| self.lost("cloning a socket", &e))?;
-        let (address, client) = (self.address.clone(), Arc::clone(&self.client));
-        Ok(Socket { stream, address, client, inbox: Vec::new(), at: 0 })
+    pub(super) fn try_clone(&self) -> Result<Socket> {
+        let stream = self.stream.try_clone().map_err(|e| self.disconnected("cloning a socket", &e))?;
+        let (address, client) = (self.address.clone(), Arc::clone(&self.client_id));
+        Ok(Socket { stream, address, client_id: client, buffer: Vec::new(), position: 0 })
     }
 
-    pub(super) fn lost(&self, during: &'static str, error: &io::Error) -> ClientError {
+    pub(super) fn disconnected(&self, during: &'static str, error: &io::Error) -> ClientError {
         ClientError::Disconnected { broker: self.address.clone(), during, reason: error.to_string() }
     }
 
     /// Writes a request.
     pub(super) fn send(&mut self, frame: &mut Frame, correlation_id: i32) -> Result<()> {
-        frame.number(correlation_id);
+        frame.set_correlation_id(correlation_id);
         let result = if frame.tail.is_empty() {
             self.stream.write_all(&frame.head)
         } else {
             write_both(&mut self.stream, &frame.head, &frame.tail)
         };
-        result.map_err(|e| self.lost("sending", &e))
+        result.map_err(|e| self.disconnected("sending", &e))
     }
 
     /// Reads the next response, without its length prefix. The slice is valid until the next call.
-    pub(super) fn answer(&mut self, during: &'static str) -> Result<&[u8]> {
-        let lost = |this: &Socket, e: io::Error| Err(this.lost(during, &e));
+    pub(super) fn read_response(&mut self, during: &'static str) -> Result<&[u8]> {
+        let lost = |this: &Socket, e: io::Error| Err(this.disconnected(during, &e));
         loop {
-            let held = self.inbox.len() - self.at;
-            let wanted = match self.inbox.get(self.at..self.at + 4).and_then(|raw| raw.try_into().ok()) {
+            let buffered = self.buffer.len() - self.position;
+            let needed = match self.buffer.get(self.position..self.position + 4).and_then(|raw| raw.try_into().ok()) {
                 None => 4,
                 Some(raw) => match usize::try_from(i32::from_be_bytes(raw)) {
                     Ok(len) => 4 + len,
                     Err(_) => return lost(self, io::ErrorKind::InvalidData.into()),
                 },
             };
-            if held >= wanted && wanted > 4 {
-                let from = self.at + 4;
-                self.at += wanted;
-                return Ok(&self.inbox[from..self.at]);
+            if buffered >= needed && needed > 4 {
+                let from = self.position + 4;
+                self.position += needed;
+                return Ok(&self.buffer[from..self.position]);
             }
-            if self.at > 0 {
-                self.inbox.drain(..self.at);
-                self.at = 0;
+            if self.position > 0 {
+                self.buffer.drain(..self.position);
+                self.position = 0;
             }
-            self.inbox.reserve(wanted.saturating_sub(held).max(INBOX.saturating_sub(held)).max(4096));
-            match recv(&self.stream, spare_capacity(&mut self.inbox), RecvFlags::empty()) {
+            self.buffer.reserve(needed.saturating_sub(buffered).max(READ_BYTES.saturating_sub(buffered)).max(4096));
+            match recv(&self.stream, spare_capacity(&mut self.buffer), RecvFlags::empty()) {
                 Ok((0, _)) => return lost(self, io::ErrorKind::UnexpectedEof.into()),
                 Ok(_) | Err(rustix::io::Errno::INTR) => {}
                 Err(e) => return lost(self, e.into()),
@@ -146,15 +146,15 @@ impl Socket {
     }
 
     /// Sends a small request and returns the decoded response.
-    pub(super) fn ask<R: Request>(&mut self, request: &R, version: i16) -> Result<R::Response> {
-        self.send(&mut Frame::new(&self.client, request, version, Bytes::new()), 0)?;
-        let answer = Bytes::copy_from_slice(self.answer(R::KEY.name())?);
-        self.decode::<R>(answer, version)
+    pub(super) fn call<R: Request>(&mut self, request: &R, version: i16) -> Result<R::Response> {
+        self.send(&mut Frame::new(&self.client_id, request, version, Bytes::new()), 0)?;
+        let response = Bytes::copy_from_slice(self.read_response(R::KEY.name())?);
+        self.decode::<R>(response, version)
     }
 
     /// Decodes a response to `R`.
-    pub(super) fn decode<R: Request>(&self, answer: Bytes, version: i16) -> Result<R::Response> {
-        let mut input = Reader::new(answer);
+    pub(super) fn decode<R: Request>(&self, response: Bytes, version: i16) -> Result<R::Response> {
+        let mut input = Reader::new(response);
         read_response_header(&mut input, R::KEY, version)
             .and_then(|_| <R::Response as Message>::read(&mut input, version))
             .map_err(|source| self.malformed(R::KEY.name(), source))
@@ -166,9 +166,9 @@ impl Socket {
 }
 
 /// Returns the client ID for the benchmark: `logbus-bench`, unless `client.id` is set, for example to test a quota.
-pub(super) fn client_of(config: &ClientConfig) -> Arc<str> {
-    let is_given = config.client_id != ClientConfig::new(Vec::new()).client_id;
-    if is_given { config.client_id.as_str().into() } else { "logbus-bench".into() }
+pub(super) fn bench_client_id(config: &ClientConfig) -> Arc<str> {
+    let is_configured = config.client_id != ClientConfig::new(Vec::new()).client_id;
+    if is_configured { config.client_id.as_str().into() } else { "logbus-bench".into() }
 }
 
 fn write_both(stream: &mut TcpStream, head: &[u8], tail: &[u8]) -> io::Result<()> {

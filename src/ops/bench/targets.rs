@@ -6,7 +6,7 @@ use logbus_client::{Backoff, ClientError, Cluster, Isolation, OffsetAt, Result, 
 
 /// The broker and partitions that one connection uses.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Share {
+pub(super) struct Assignment {
     /// The leader's `host:port`.
     pub(super) address: String,
     /// Partitions assigned to the connection.
@@ -40,7 +40,7 @@ pub(super) async fn ready_topic(cluster: &Cluster, name: &str) -> Result<Topic> 
 }
 
 /// Assigns a topic's partitions to `connections` connections.
-pub(super) async fn shares(cluster: &Cluster, topic: &str, connections: usize) -> Result<Vec<Share>> {
+pub(super) async fn assign_partitions(cluster: &Cluster, topic: &str, connections: usize) -> Result<Vec<Assignment>> {
     let found = ready_topic(cluster, topic).await?;
     let mut by_leader: BTreeMap<i32, Vec<i32>> = BTreeMap::new();
     for partition in &found.partitions {
@@ -51,46 +51,46 @@ pub(super) async fn shares(cluster: &Cluster, topic: &str, connections: usize) -
         let address = cluster.connection(Target::Broker(leader)).await?.address().to_owned();
         leaders.push((address, partitions));
     }
-    Ok(deal(&leaders, connections))
+    Ok(distribute(&leaders, connections))
 }
 
 /// Distributes partitions over connections.
 ///
 /// Every leader gets at least one connection, even if that exceeds `connections`. A leader's partitions are assigned
 /// round-robin to its connections. With more connections than partitions, several connections share a partition.
-fn deal(leaders: &[(String, Vec<i32>)], connections: usize) -> Vec<Share> {
-    let mut shares = Vec::new();
+fn distribute(leaders: &[(String, Vec<i32>)], connections: usize) -> Vec<Assignment> {
+    let mut assignments = Vec::new();
     let count = connections.max(leaders.len());
     for (l, (address, partitions)) in leaders.iter().enumerate() {
-        let mine = count / leaders.len() + usize::from(l < count % leaders.len());
-        for c in 0..mine {
-            let partitions = if mine > partitions.len() {
+        let leader_connections = count / leaders.len() + usize::from(l < count % leaders.len());
+        for c in 0..leader_connections {
+            let partitions = if leader_connections > partitions.len() {
                 vec![partitions[c % partitions.len()]]
             } else {
-                partitions.iter().skip(c).step_by(mine).copied().collect()
+                partitions.iter().skip(c).step_by(leader_connections).copied().collect()
             };
-            shares.push(Share { address: address.clone(), partitions });
+            assignments.push(Assignment { address: address.clone(), partitions });
         }
     }
-    shares
+    assignments
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn dealt(leaders: &[(&str, &[i32])], connections: usize) -> Vec<(String, Vec<i32>)> {
+    fn distributed(leaders: &[(&str, &[i32])], connections: usize) -> Vec<(String, Vec<i32>)> {
         let leaders: Vec<_> = leaders.iter().map(|(a, p)| ((*a).to_owned(), p.to_vec())).collect();
-        deal(&leaders, connections).into_iter().map(|s| (s.address, s.partitions)).collect()
+        distribute(&leaders, connections).into_iter().map(|s| (s.address, s.partitions)).collect()
     }
 
     #[test]
     fn every_partition_has_a_connection_and_vice_versa() {
         let one = |a: &str, p: &[i32]| (a.to_owned(), p.to_vec());
-        assert_eq!(dealt(&[("a", &[0, 1, 2])], 1), [one("a", &[0, 1, 2])]);
-        assert_eq!(dealt(&[("a", &[0, 1, 2])], 2), [one("a", &[0, 2]), one("a", &[1])]);
-        assert_eq!(dealt(&[("a", &[0, 1])], 3), [one("a", &[0]), one("a", &[1]), one("a", &[0])]);
-        assert_eq!(dealt(&[("a", &[0]), ("b", &[1])], 1), [one("a", &[0]), one("b", &[1])]);
+        assert_eq!(distributed(&[("a", &[0, 1, 2])], 1), [one("a", &[0, 1, 2])]);
+        assert_eq!(distributed(&[("a", &[0, 1, 2])], 2), [one("a", &[0, 2]), one("a", &[1])]);
+        assert_eq!(distributed(&[("a", &[0, 1])], 3), [one("a", &[0]), one("a", &[1]), one("a", &[0])]);
+        assert_eq!(distributed(&[("a", &[0]), ("b", &[1])], 1), [one("a", &[0]), one("b", &[1])]);
     }
 
     #[tokio::test]
@@ -115,7 +115,7 @@ mod tests {
             }
             _ => None,
         });
-        assert_eq!(shares(&cluster.await, "t", 1).await.unwrap().len(), 1);
+        assert_eq!(assign_partitions(&cluster.await, "t", 1).await.unwrap().len(), 1);
         assert_eq!(requests.load(Ordering::Relaxed), 6);
     }
 }

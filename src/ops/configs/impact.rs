@@ -224,8 +224,8 @@ impl Configs {
             }
             _ => {
                 let value = |layers: Layers| layers.effective().map(|(source, value)| (source, value.to_owned()));
-                let changed = Layers::of(entries, key).with(source_of(resource), Some(change));
-                (value(Layers::of(entries, key)), value(changed))
+                let changed = Layers::from_entries(entries, key).with(source_of(resource), Some(change));
+                (value(Layers::from_entries(entries, key)), value(changed))
             }
         };
         // A broker config that the broker does not list may be a plugin's password.

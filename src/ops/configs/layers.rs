@@ -53,7 +53,7 @@ pub(super) struct Layers(Vec<(Source, String)>);
 
 impl Layers {
     /// Collects the levels of `key`. Synonyms in other units, such as `log.retention.hours`, are left out.
-    pub fn of(entries: &[ConfigEntry], key: &str) -> Layers {
+    pub fn from_entries(entries: &[ConfigEntry], key: &str) -> Layers {
         let Some(entry) = entries.iter().find(|entry| entry.name == key) else { return Layers::default() };
         let has_same_unit = |s: &&Synonym| s.name.rsplit('.').next() == key.rsplit('.').next();
         let synonyms = entry.synonyms.iter().filter(has_same_unit).map(|s| (s.source, &s.value));
@@ -127,7 +127,7 @@ impl ReplicaConfigs<'_> {
     /// Returns the value of a topic config after `edits`, or `None` if the cluster does not reveal it.
     pub fn value(&self, key: &str, edits: &Edits<'_>) -> Option<(Source, String)> {
         let broker_key = RETENTION_KEYS.iter().find(|(name, _)| *name == key).map_or(key, |(_, name)| name);
-        let layers = Layers::of(self.topic_entries, key)
+        let layers = Layers::from_entries(self.topic_entries, key)
             .with(Source::Topic, edits.get(ResourceType::Topic, self.topic, key))
             .with(Source::DynamicBrokerDefault, edits.get(ResourceType::Broker, "", broker_key));
         let from_topic = layers.effective().map(|(source, value)| (source, value.to_owned()));
@@ -152,14 +152,14 @@ pub(super) fn broker_value(
         Some(id) => edits.get(ResourceType::Broker, &id.to_string(), key),
         None => Some(&Change::Unset),
     };
-    let layers = Layers::of(entries, key)
+    let layers = Layers::from_entries(entries, key)
         .with(Source::DynamicBroker, own)
         .with(Source::DynamicBrokerDefault, edits.get(ResourceType::Broker, "", key));
     if let Some((source, value)) = layers.effective() {
         return Some((source, value.to_owned()));
     }
     let in_unit = |key: &str, unit_ms: i64| {
-        let layers = Layers::of(entries, key);
+        let layers = Layers::from_entries(entries, key);
         let (source, value) = layers.effective()?;
         Some((source, value.trim().parse::<i64>().ok()?.saturating_mul(unit_ms).max(-1).to_string()))
     };

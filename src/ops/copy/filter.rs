@@ -20,7 +20,7 @@ pub struct Filter {
 
 impl Filter {
     /// Returns whether the record meets all conditions.
-    pub fn takes(&self, record: &Record<'_>) -> bool {
+    pub fn matches(&self, record: &Record<'_>) -> bool {
         let time = record.timestamp.0;
         self.since_ms.is_none_or(|since| time >= since)
             && self.before_ms.is_none_or(|before| time < before)

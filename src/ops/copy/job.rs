@@ -57,7 +57,7 @@ pub struct Job {
 
 impl Job {
     /// Returns whether `limit` records have been copied.
-    pub(super) fn is_enough(&self, counts: Counts) -> bool {
+    pub(super) fn is_limit_reached(&self, counts: Counts) -> bool {
         self.limit.is_some_and(|limit| counts.copied >= limit)
     }
 }
@@ -101,7 +101,7 @@ pub struct Report {
 
 /// A progress update from a running copy.
 #[derive(Clone, Copy, Debug)]
-pub struct Seen {
+pub struct CopyProgress {
     /// Record counts so far.
     pub counts: Counts,
     /// Number of offsets that remain, or `None` if the copy has no end.

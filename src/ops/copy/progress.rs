@@ -7,65 +7,65 @@ use std::collections::VecDeque;
 
 /// The completed offsets of a partition.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Done {
+pub(super) struct CompletedOffsets {
     /// All offsets below this one are complete.
     pub(super) next: i64,
     /// Completed ranges that follow deferred records, as ascending `(start, end)` pairs with an exclusive end.
-    pub(super) beyond: Vec<(i64, i64)>,
+    pub(super) ranges: Vec<(i64, i64)>,
 }
 
 /// Tracks one pass through a partition in offset order.
 #[derive(Debug)]
-pub(super) struct Walk {
+pub(super) struct OffsetTracker {
     /// First offset that has not been processed.
-    at: i64,
-    done: Done,
+    position: i64,
+    done: CompletedOffsets,
     /// Ranges that earlier runs completed and this run has not reached yet.
     ahead: VecDeque<(i64, i64)>,
     /// Whether a record was deferred since the last completed one.
     has_gap: bool,
 }
 
-impl Done {
+impl CompletedOffsets {
     /// Encodes the ranges as alternating lengths of deferred and completed offsets.
-    pub(super) fn turns(&self) -> Vec<i64> {
+    pub(super) fn run_lengths(&self) -> Vec<i64> {
         let mut at = self.next;
         let turn = |&(from, to): &(i64, i64)| {
             let lengths = [from - at, to - from];
             at = to;
             lengths
         };
-        self.beyond.iter().flat_map(turn).collect()
+        self.ranges.iter().flat_map(turn).collect()
     }
 
     /// Decodes the output of [`CompletedOffsets::run_lengths`].
-    pub(super) fn of_turns(next: i64, turns: &[i64]) -> Done {
+    pub(super) fn from_run_lengths(next: i64, lengths: &[i64]) -> CompletedOffsets {
         let mut at = next;
         let range = |pair: &[i64]| {
             let from = at + pair[0];
             at = from + pair[1];
             (from, at)
         };
-        Done { next, beyond: turns.chunks_exact(2).map(range).collect() }
+        CompletedOffsets { next, ranges: lengths.chunks_exact(2).map(range).collect() }
     }
 }
 
-impl Walk {
+impl OffsetTracker {
     /// Starts at the first offset that earlier runs did not complete.
-    pub(super) fn new(earlier: Done) -> Walk {
-        let done = Done { next: earlier.next, beyond: Vec::new() };
-        Walk { at: earlier.next, done, ahead: earlier.beyond.into(), has_gap: false }
+    pub(super) fn new(earlier: CompletedOffsets) -> OffsetTracker {
+        let done = CompletedOffsets { next: earlier.next, ranges: Vec::new() };
+        OffsetTracker { position: earlier.next, done, ahead: earlier.ranges.into(), has_gap: false }
     }
 
     /// Returns the first offset that has not been processed.
-    pub(super) const fn at(&self) -> i64 {
-        self.at
+    pub(super) const fn position(&self) -> i64 {
+        self.position
     }
 
     /// Returns whether an earlier run completed the offset or this run has passed it, which can happen by skipping over
     /// an earlier run's range.
-    pub(super) fn knows(&self, offset: i64) -> bool {
-        if offset < self.at {
+    pub(super) fn is_processed(&self, offset: i64) -> bool {
+        if offset < self.position {
             return true;
         }
         let after = self.ahead.partition_point(|(from, _)| *from <= offset);
@@ -79,35 +79,35 @@ impl Walk {
 
     /// Marks a record as complete.
     pub(super) fn finish(&mut self, offset: i64) {
-        self.take_over(offset);
+        self.merge_earlier_ranges(offset);
         self.add(offset, offset + 1);
     }
 
     /// Defers a record to a later run.
-    pub(super) fn leave(&mut self, offset: i64) {
-        self.take_over(offset);
+    pub(super) fn defer(&mut self, offset: i64) {
+        self.merge_earlier_ranges(offset);
         self.has_gap = true;
-        self.at = offset + 1;
+        self.position = offset + 1;
     }
 
     /// Advances to `next`. No unprocessed record may remain below it.
-    pub(super) fn pass(&mut self, next: i64) {
-        self.take_over(next);
+    pub(super) fn advance_to(&mut self, next: i64) {
+        self.merge_earlier_ranges(next);
         if !self.has_gap {
             self.add(next, next);
         }
-        self.at = self.at.max(next);
+        self.position = self.position.max(next);
     }
 
     /// Returns the offsets completed by this run and all earlier ones.
-    pub(super) fn done(&self) -> Done {
+    pub(super) fn done(&self) -> CompletedOffsets {
         let mut done = self.done.clone();
-        done.beyond.extend(&self.ahead);
+        done.ranges.extend(&self.ahead);
         done
     }
 
     /// Merges the ranges of earlier runs that start before `offset`.
-    fn take_over(&mut self, offset: i64) {
+    fn merge_earlier_ranges(&mut self, offset: i64) {
         while let Some(&(from, to)) = self.ahead.front().filter(|(from, _)| *from < offset) {
             self.ahead.pop_front();
             self.add(from, to);
@@ -116,13 +116,13 @@ impl Walk {
 
     fn add(&mut self, from: i64, to: i64) {
         if self.has_gap {
-            self.done.beyond.push((from, to));
+            self.done.ranges.push((from, to));
         } else {
-            let end = self.done.beyond.last_mut().map_or(&mut self.done.next, |last| &mut last.1);
+            let end = self.done.ranges.last_mut().map_or(&mut self.done.next, |last| &mut last.1);
             *end = to.max(*end);
         }
         self.has_gap = false;
-        self.at = self.at.max(to);
+        self.position = self.position.max(to);
     }
 }
 
@@ -134,29 +134,32 @@ mod tests {
 
     #[test]
     fn remembers_deferred_records_and_completed_ranges() {
-        let mut walk = Walk::new(Done::default());
+        let mut walk = OffsetTracker::new(CompletedOffsets::default());
         for offset in 0..10 {
-            if [3, 4, 8].contains(&offset) { walk.leave(offset) } else { walk.finish(offset) }
+            if [3, 4, 8].contains(&offset) { walk.defer(offset) } else { walk.finish(offset) }
         }
         // A transaction marker follows the last record.
-        walk.pass(11);
+        walk.advance_to(11);
         let done = walk.done();
-        assert_eq!(done, Done { next: 3, beyond: vec![(5, 8), (9, 11)] });
-        assert_eq!((done.turns(), Done::of_turns(3, &done.turns())), (vec![2, 3, 1, 2], done.clone()));
+        assert_eq!(done, CompletedOffsets { next: 3, ranges: vec![(5, 8), (9, 11)] });
+        assert_eq!(
+            (done.run_lengths(), CompletedOffsets::from_run_lengths(3, &done.run_lengths())),
+            (vec![2, 3, 1, 2], done.clone())
+        );
 
-        let mut rest = Walk::new(done);
-        let unknown: Vec<i64> = (3..11).filter(|&offset| !rest.knows(offset)).collect();
+        let mut rest = OffsetTracker::new(done);
+        let unknown: Vec<i64> = (3..11).filter(|&offset| !rest.is_processed(offset)).collect();
         assert_eq!(unknown, [3, 4, 8]);
         rest.finish(3);
         assert_eq!(
             rest.done(),
-            Done { next: 4, beyond: vec![(5, 8), (9, 11)] },
+            CompletedOffsets { next: 4, ranges: vec![(5, 8), (9, 11)] },
             "stopping here keeps the later ranges"
         );
         rest.finish(4);
         rest.finish(8);
-        rest.pass(11);
-        assert_eq!(rest.done(), Done { next: 11, beyond: vec![] });
+        rest.advance_to(11);
+        assert_eq!(rest.done(), CompletedOffsets { next: 11, ranges: vec![] });
     }
 
     proptest! {
@@ -168,22 +171,22 @@ mod tests {
             at_once in 1..12_i64,
         ) {
             let mut times = [0; 30];
-            let mut done = Done::default();
+            let mut done = CompletedOffsets::default();
             let everything = (vec![true; 30], 30);
             for (takes, until) in runs.iter().chain([&everything]) {
-                let mut walk = Walk::new(Done::of_turns(done.next, &done.turns()));
+                let mut walk = OffsetTracker::new(CompletedOffsets::from_run_lengths(done.next, &done.run_lengths()));
                 for offset in done.next..*until {
-                    if walk.knows(offset) {
+                    if walk.is_processed(offset) {
                         continue;
                     }
                     if takes[offset as usize] {
                         walk.finish(offset);
                         times[offset as usize] += 1;
                     } else {
-                        walk.leave(offset);
+                        walk.defer(offset);
                     }
                     if (offset + 1) % at_once == 0 {
-                        walk.pass(offset + 1);
+                        walk.advance_to(offset + 1);
                     }
                 }
                 done = walk.done();

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use super::progress::Done;
+use super::progress::CompletedOffsets;
 use crate::{OpsError, Result};
 use logbus_client::{At, Cluster, CommittedOffset};
 use logbus_model::{ErrorCode, Uuid};
@@ -14,14 +14,14 @@ use logbus_model::{ErrorCode, Uuid};
 /// Value of the `kind` field that identifies a state file.
 const KIND: &str = "logbus-copy";
 /// Maximum size of the offset metadata, slightly below Kafka's default `offset.metadata.max.bytes`.
-const LONGEST_NOTE: usize = 4_000;
+const MAX_METADATA_BYTES: usize = 4_000;
 /// Part of the offset metadata that completed ranges may use. The rest is reserved for the destination's end offsets.
-const ROOM_FOR_DONE: usize = 2_000;
+const MAX_RANGE_BYTES: usize = 2_000;
 
 /// A topic, a first partition, and the end offsets of consecutive partitions starting with that one.
-type Ends = (String, i32, Vec<i64>);
+type EndOffsets = (String, i32, Vec<i64>);
 /// Maximum number of end offsets per entry. Short entries are easier to spread over the metadata of several partitions.
-const ENDS_TOGETHER: usize = 32;
+const MAX_ENDS_PER_ENTRY: usize = 32;
 
 /// Storage for the checkpoints of a copy.
 #[derive(Clone, Debug)]
@@ -36,22 +36,22 @@ pub enum Resume {
 
 /// A checkpoint.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct State {
+pub(super) struct Checkpoint {
     /// Topic ID of the source. Empty if the cluster has no topic IDs.
     pub(super) id: String,
     /// Completed offsets of each source partition.
-    pub(super) done: BTreeMap<i32, Done>,
+    pub(super) done: BTreeMap<i32, CompletedOffsets>,
     /// For each source partition being copied, the offset that the copy will not reach before the next checkpoint.
     ///
     /// Entries remain after a kill. Any record that the killed run sent beyond `done` is at the destination and has a
     /// source offset below this limit.
-    pub(super) under_way: BTreeMap<i32, i64>,
+    pub(super) in_flight_limits: BTreeMap<i32, i64>,
     /// Log end offsets of the destination partitions before those records were sent.
     pub(super) ends: BTreeMap<At, i64>,
 }
 
 #[derive(Serialize, Deserialize)]
-struct File {
+struct StateFile {
     kind: String,
     from: String,
     #[serde(default)]
@@ -62,13 +62,13 @@ struct File {
     beyond: BTreeMap<i32, Vec<i64>>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     under_way: BTreeMap<i32, i64>,
-    ends: Vec<Ends>,
+    ends: Vec<EndOffsets>,
 }
 
 /// The metadata that a group commits with the offset of a partition.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
-struct Note {
+struct OffsetMetadata {
     #[serde(skip_serializing_if = "String::is_empty")]
     id: String,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -76,39 +76,39 @@ struct Note {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     beyond: Vec<i64>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    ends: Vec<Ends>,
+    ends: Vec<EndOffsets>,
 }
 
-impl Note {
-    fn text(&self) -> String {
+impl OffsetMetadata {
+    fn to_json(&self) -> String {
         serde_json::to_string(self).unwrap_or_default()
     }
 }
 
-impl Note {
-    fn has_room_for(&self, ends: &Ends) -> bool {
+impl OffsetMetadata {
+    fn has_space_for(&self, ends: &EndOffsets) -> bool {
         let length = serde_json::to_string(ends).map_or(usize::MAX, |text| text.len());
-        self.text().len().saturating_add(length) + 12 <= LONGEST_NOTE
+        self.to_json().len().saturating_add(length) + 12 <= MAX_METADATA_BYTES
     }
 }
 
 impl Resume {
     /// Returns whether the checkpoint has space for one more range of completed offsets.
-    pub(super) fn has_room(&self, done: &Done) -> bool {
-        let mut beyond = done.turns();
+    pub(super) fn has_space(&self, done: &CompletedOffsets) -> bool {
+        let mut beyond = done.run_lengths();
         beyond.extend([i64::MAX; 2]);
-        let note = Note { id: Uuid::ZERO.to_string(), under_way: Some(i64::MAX), beyond, ends: Vec::new() };
-        !matches!(self, Resume::Group(_)) || note.text().len() <= ROOM_FOR_DONE
+        let note = OffsetMetadata { id: Uuid::ZERO.to_string(), under_way: Some(i64::MAX), beyond, ends: Vec::new() };
+        !matches!(self, Resume::Group(_)) || note.to_json().len() <= MAX_RANGE_BYTES
     }
 }
 
-impl State {
-    fn ends_together(&self) -> Vec<Ends> {
-        let mut all: Vec<Ends> = Vec::new();
+impl Checkpoint {
+    fn grouped_ends(&self) -> Vec<EndOffsets> {
+        let mut all: Vec<EndOffsets> = Vec::new();
         for ((topic, p), end) in &self.ends {
             match all.last_mut() {
                 Some((known, first, ends))
-                    if known == topic && *first + ends.len() as i32 == *p && ends.len() < ENDS_TOGETHER =>
+                    if known == topic && *first + ends.len() as i32 == *p && ends.len() < MAX_ENDS_PER_ENTRY =>
                 {
                     ends.push(*end);
                 }
@@ -119,16 +119,17 @@ impl State {
     }
 
     /// Returns the offset metadata to commit for each partition.
-    fn notes(&self) -> Result<BTreeMap<i32, String>> {
-        let mut ends = self.ends_together().into_iter().peekable();
+    fn offset_metadata(&self) -> Result<BTreeMap<i32, String>> {
+        let mut ends = self.grouped_ends().into_iter().peekable();
         let mut notes = BTreeMap::new();
         for (&partition, done) in &self.done {
-            let under_way = self.under_way.get(&partition).copied();
-            let mut note = Note { id: self.id.clone(), under_way, beyond: done.turns(), ends: Vec::new() };
-            while let Some(next) = ends.next_if(|next| note.has_room_for(next)) {
+            let under_way = self.in_flight_limits.get(&partition).copied();
+            let mut note =
+                OffsetMetadata { id: self.id.clone(), under_way, beyond: done.run_lengths(), ends: Vec::new() };
+            while let Some(next) = ends.next_if(|next| note.has_space_for(next)) {
                 note.ends.push(next);
             }
-            notes.insert(partition, note.text());
+            notes.insert(partition, note.to_json());
         }
         if ends.peek().is_none() {
             return Ok(notes);
@@ -145,7 +146,7 @@ impl State {
 
     /// Returns whether the checkpoint belongs to an earlier topic with the same name. Without topic IDs, this is
     /// assumed if the topic ends before a completed offset.
-    pub(super) fn is_of_another(&self, id: &str, ends: &BTreeMap<i32, i64>) -> bool {
+    pub(super) fn is_for_other_topic(&self, id: &str, ends: &BTreeMap<i32, i64>) -> bool {
         if !self.id.is_empty() && !id.is_empty() {
             return self.id != id;
         }
@@ -153,11 +154,11 @@ impl State {
     }
 
     /// Drops completed offsets beyond the topic's end. The log was truncated, so new records may reuse those offsets.
-    pub(super) fn cut_to(&mut self, ends: &BTreeMap<i32, i64>) {
+    pub(super) fn truncate_to(&mut self, ends: &BTreeMap<i32, i64>) {
         for (p, done) in &mut self.done {
             let Some(&end) = ends.get(p) else { continue };
             done.next = done.next.min(end);
-            done.beyond.retain_mut(|(from, to)| {
+            done.ranges.retain_mut(|(from, to)| {
                 *to = end.min(*to);
                 from < to
             });
@@ -165,34 +166,34 @@ impl State {
     }
 
     /// Marks these partitions as finished, with every sent record accounted for.
-    pub(super) fn end<'a>(&mut self, partitions: impl Iterator<Item = &'a i32>) {
+    pub(super) fn finish<'a>(&mut self, partitions: impl Iterator<Item = &'a i32>) {
         partitions.for_each(|p| {
-            self.under_way.remove(p);
+            self.in_flight_limits.remove(p);
         });
-        if self.under_way.is_empty() {
+        if self.in_flight_limits.is_empty() {
             self.ends.clear();
         }
     }
 }
 
 /// Loads the checkpoint of an earlier run, or returns `None` if there is none.
-pub(super) async fn load(resume: &Resume, cluster: &Cluster, from: &str) -> Result<Option<State>> {
+pub(super) async fn load(resume: &Resume, cluster: &Cluster, from: &str) -> Result<Option<Checkpoint>> {
     match resume {
         Resume::No => Ok(None),
         Resume::File(path) => load_file(path, from),
         Resume::Group(group) => {
             let committed = match cluster.committed(group, None).await {
                 Err(e) if e.code() == Some(ErrorCode::GroupIdNotFound) => return Ok(None),
-                answer => answer?,
+                result => result?,
             };
-            let mut state = State::default();
+            let mut state = Checkpoint::default();
             for ((topic, partition), found) in committed {
                 let Ok(found) = found else { continue };
                 if topic == from && found.offset >= 0 {
                     // Metadata that does not parse comes from a manual commit.
-                    let note: Note = serde_json::from_str(&found.metadata).unwrap_or_default();
-                    state.done.insert(partition, Done::of_turns(found.offset, &note.beyond));
-                    state.under_way.extend(note.under_way.map(|end| (partition, end)));
+                    let note: OffsetMetadata = serde_json::from_str(&found.metadata).unwrap_or_default();
+                    state.done.insert(partition, CompletedOffsets::from_run_lengths(found.offset, &note.beyond));
+                    state.in_flight_limits.extend(note.under_way.map(|end| (partition, end)));
                     state.ends.extend(by_partition(note.ends));
                     state.id = note.id;
                 }
@@ -202,48 +203,53 @@ pub(super) async fn load(resume: &Resume, cluster: &Cluster, from: &str) -> Resu
     }
 }
 
-fn load_file(path: &Path, from: &str) -> Result<Option<State>> {
-    let unread = |why: String| OpsError::Invalid(format!("cannot resume from {}: {why}", path.display()));
+fn load_file(path: &Path, from: &str) -> Result<Option<Checkpoint>> {
+    let cannot_resume = |reason: String| OpsError::Invalid(format!("cannot resume from {}: {reason}", path.display()));
     let text = match std::fs::read_to_string(path) {
         Err(e) if e.kind() == std::io::ErrorKind::NotFound => return Ok(None),
-        read => read.map_err(|e| unread(e.to_string()))?,
+        read => read.map_err(|e| cannot_resume(e.to_string()))?,
     };
-    let file: File = serde_json::from_str(&text).map_err(|e| unread(e.to_string()))?;
+    let file: StateFile = serde_json::from_str(&text).map_err(|e| cannot_resume(e.to_string()))?;
     if file.kind != KIND || file.from != from {
-        return Err(unread(format!(
+        return Err(cannot_resume(format!(
             "the file belongs to a different copy (kind {}, source topic {})",
             file.kind, file.from
         )));
     }
     let turns = |p: &i32| file.beyond.get(p).map(Vec::as_slice).unwrap_or_default();
-    let done = file.next.iter().map(|(p, next)| (*p, Done::of_turns(*next, turns(p)))).collect();
-    Ok(Some(State { id: file.id, done, under_way: file.under_way, ends: by_partition(file.ends).collect() }))
+    let done = file.next.iter().map(|(p, next)| (*p, CompletedOffsets::from_run_lengths(*next, turns(p)))).collect();
+    Ok(Some(Checkpoint {
+        id: file.id,
+        done,
+        in_flight_limits: file.under_way,
+        ends: by_partition(file.ends).collect(),
+    }))
 }
 
-fn by_partition(ends: Vec<Ends>) -> impl Iterator<Item = (At, i64)> {
-    let each = |(topic, first, ends): Ends| (first..).zip(ends).map(move |(p, end)| ((topic.clone(), p), end));
+fn by_partition(ends: Vec<EndOffsets>) -> impl Iterator<Item = (At, i64)> {
+    let each = |(topic, first, ends): EndOffsets| (first..).zip(ends).map(move |(p, end)| ((topic.clone(), p), end));
     ends.into_iter().flat_map(each)
 }
 
 /// Saves a checkpoint. All records that it covers must already be acknowledged.
-pub(super) async fn save(resume: &Resume, cluster: &Cluster, from: &str, state: &State) -> Result<()> {
+pub(super) async fn save(resume: &Resume, cluster: &Cluster, from: &str, state: &Checkpoint) -> Result<()> {
     match resume {
         Resume::No => Ok(()),
         Resume::File(path) => {
-            let turns = state.done.iter().map(|(p, done)| (*p, done.turns()));
-            let file = File {
+            let turns = state.done.iter().map(|(p, done)| (*p, done.run_lengths()));
+            let file = StateFile {
                 kind: KIND.into(),
                 from: from.to_owned(),
                 id: state.id.clone(),
                 next: state.done.iter().map(|(p, done)| (*p, done.next)).collect(),
                 beyond: turns.filter(|(_, turns)| !turns.is_empty()).collect(),
-                under_way: state.under_way.clone(),
-                ends: state.ends_together(),
+                under_way: state.in_flight_limits.clone(),
+                ends: state.grouped_ends(),
             };
             let text = serde_json::to_string(&file).unwrap_or_default();
             // Write to a temporary file and rename it, so that a kill never leaves a partial file.
-            let beside = path.with_extension("tmp");
-            let written = std::fs::write(&beside, text).and_then(|()| std::fs::rename(&beside, path));
+            let temp_path = path.with_extension("tmp");
+            let written = std::fs::write(&temp_path, text).and_then(|()| std::fs::rename(&temp_path, path));
             written.map_err(|e| OpsError::Invalid(format!("cannot write {}: {e}", path.display())))
         }
         Resume::Group(group) => {
@@ -251,11 +257,11 @@ pub(super) async fn save(resume: &Resume, cluster: &Cluster, from: &str, state: 
                 let offset = state.done.get(&partition).map_or(0, |done| done.next);
                 ((from.to_owned(), partition), CommittedOffset { offset, leader_epoch: -1, metadata })
             };
-            let offsets: Vec<(At, CommittedOffset)> = state.notes()?.into_iter().map(offset).collect();
+            let offsets: Vec<(At, CommittedOffset)> = state.offset_metadata()?.into_iter().map(offset).collect();
             for ((topic, partition), code) in cluster.commit_saved(group, &offsets).await? {
                 if code != ErrorCode::None {
-                    let about = format!("cannot commit the offset of {topic}-{partition} for group {group}");
-                    return Err(logbus_client::ClientError::refused(about, code, None).into());
+                    let context = format!("cannot commit the offset of {topic}-{partition} for group {group}");
+                    return Err(logbus_client::ClientError::refused(context, code, None).into());
                 }
             }
             Ok(())
@@ -273,9 +279,10 @@ mod tests {
         let path = dir.path().join("state.json");
         let resume = Resume::File(path.clone());
         let cluster = Cluster::new(logbus_client::ClientConfig::new(vec![]));
-        let done = BTreeMap::from([(0, Done { next: 5, beyond: vec![(7, 9)] }), (1, Done::default())]);
+        let done =
+            BTreeMap::from([(0, CompletedOffsets { next: 5, ranges: vec![(7, 9)] }), (1, CompletedOffsets::default())]);
         let ends = BTreeMap::from([(("to".to_owned(), 0), 9)]);
-        let state = State { id: "i".into(), done, under_way: BTreeMap::from([(0, 20)]), ends };
+        let state = Checkpoint { id: "i".into(), done, in_flight_limits: BTreeMap::from([(0, 20)]), ends };
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         runtime.block_on(async {
             assert_eq!(load(&resume, &cluster, "from").await.unwrap(), None);
@@ -289,32 +296,33 @@ mod tests {
 
     #[test]
     fn detects_truncated_and_recreated_topics() {
-        let mut state = State { id: "a".into(), ..State::default() };
-        state.done = BTreeMap::from([(0, Done { next: 5, beyond: vec![(7, 9), (12, 15)] })]);
+        let mut state = Checkpoint { id: "a".into(), ..Checkpoint::default() };
+        state.done = BTreeMap::from([(0, CompletedOffsets { next: 5, ranges: vec![(7, 9), (12, 15)] })]);
         let ends = |end| BTreeMap::from([(0, end)]);
-        assert!(state.is_of_another("b", &ends(20)) && !state.is_of_another("a", &ends(1)));
-        assert!(state.is_of_another("", &ends(4)) && !state.is_of_another("", &ends(5)));
-        state.cut_to(&ends(8));
-        assert_eq!(state.done[&0], Done { next: 5, beyond: vec![(7, 8)] });
-        state.cut_to(&ends(3));
-        assert_eq!(state.done[&0], Done { next: 3, beyond: vec![] });
+        assert!(state.is_for_other_topic("b", &ends(20)) && !state.is_for_other_topic("a", &ends(1)));
+        assert!(state.is_for_other_topic("", &ends(4)) && !state.is_for_other_topic("", &ends(5)));
+        state.truncate_to(&ends(8));
+        assert_eq!(state.done[&0], CompletedOffsets { next: 5, ranges: vec![(7, 8)] });
+        state.truncate_to(&ends(3));
+        assert_eq!(state.done[&0], CompletedOffsets { next: 3, ranges: vec![] });
     }
 
     #[test]
     fn offset_metadata_stays_within_the_broker_limit() {
-        let many = |n: i64| Done { next: 0, beyond: (1..=n).map(|i| (i * 100, i * 100 + 9)).collect() };
+        let many = |n: i64| CompletedOffsets { next: 0, ranges: (1..=n).map(|i| (i * 100, i * 100 + 9)).collect() };
         let group = Resume::Group("g".into());
-        assert!(group.has_room(&many(10)) && !group.has_room(&many(2_000)));
-        assert!(Resume::File("f".into()).has_room(&many(2_000)));
-        let state = |partitions: i32| State {
-            done: BTreeMap::from([(0, many(100)), (1, Done::default())]),
+        assert!(group.has_space(&many(10)) && !group.has_space(&many(2_000)));
+        assert!(Resume::File("f".into()).has_space(&many(2_000)));
+        let state = |partitions: i32| Checkpoint {
+            done: BTreeMap::from([(0, many(100)), (1, CompletedOffsets::default())]),
             ends: (0..partitions).map(|p| (("orders".to_owned(), p), 1_000_000_000 + i64::from(p))).collect(),
-            ..State::default()
+            ..Checkpoint::default()
         };
-        let notes = state(400).notes().unwrap();
-        assert!(notes.values().all(|note| note.len() <= LONGEST_NOTE));
-        let read = notes.values().flat_map(|note| by_partition(serde_json::from_str::<Note>(note).unwrap().ends));
+        let notes = state(400).offset_metadata().unwrap();
+        assert!(notes.values().all(|note| note.len() <= MAX_METADATA_BYTES));
+        let read =
+            notes.values().flat_map(|note| by_partition(serde_json::from_str::<OffsetMetadata>(note).unwrap().ends));
         assert_eq!(read.collect::<BTreeMap<_, _>>(), state(400).ends);
-        assert!(state(4_000).notes().unwrap_err().hint().unwrap().contains("--state"));
+        assert!(state(4_000).offset_metadata().unwrap_err().hint().unwrap().contains("--state"));
     }
 }

@@ -14,25 +14,25 @@ use logbus_client::{At, ClientError, Cluster, Consumer, ConsumerConfig, Isolatio
 use logbus_model::{ErrorCode, TimestampMs};
 use logbus_wire::batch::Record;
 
-type Print = [u8; 32];
+type Fingerprint = [u8; 32];
 
 /// The records at the tail of the destination partitions that may be copies.
 #[derive(Debug, Default)]
 pub(super) struct Tail {
-    left: BTreeMap<At, HashMap<Print, u32>>,
+    unmatched: BTreeMap<At, HashMap<Fingerprint, u32>>,
     /// Pairs of source and destination partition for which a record was missing. Order is preserved within a pair, so
     /// no later record was copied either.
-    passed: BTreeSet<(i32, At)>,
+    exhausted: BTreeSet<(i32, At)>,
 }
 
 /// Returns the fingerprint of a record. The timestamp is optional, because the destination may overwrite it.
-pub(super) fn print<'a>(
+pub(super) fn fingerprint<'a>(
     time: TimestampMs,
     key: Option<&[u8]>,
     value: Option<&[u8]>,
     headers: impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)>,
     with_time: bool,
-) -> Print {
+) -> Fingerprint {
     let mut hash = Sha256::new();
     let mut part = |bytes: Option<&[u8]>| {
         hash.update(bytes.map_or(-1, |b| b.len() as i64).to_be_bytes());
@@ -50,9 +50,9 @@ pub(super) fn print<'a>(
     hash.finalize().into()
 }
 
-fn print_of(record: &Record<'_>, with_time: bool) -> Print {
+fn record_fingerprint(record: &Record<'_>, with_time: bool) -> Fingerprint {
     let headers = record.headers.map(|header| (header.key, header.value));
-    print(record.timestamp, record.key, record.value, headers, with_time)
+    fingerprint(record.timestamp, record.key, record.value, headers, with_time)
 }
 
 impl Tail {
@@ -61,7 +61,7 @@ impl Tail {
     pub(super) async fn read(
         cluster: &Cluster,
         ends: &BTreeMap<At, i64>,
-        own_time: &BTreeSet<String>,
+        log_append_time_topics: &BTreeSet<String>,
         stop: &AtomicBool,
     ) -> Result<Tail> {
         let mut tail = Tail::default();
@@ -70,10 +70,10 @@ impl Tail {
             return Ok(tail);
         }
         let now = cluster.list_offsets(wanted, Isolation::ReadUncommitted).await?;
-        let mut open: BTreeMap<At, i64> = BTreeMap::new();
+        let mut unread: BTreeMap<At, i64> = BTreeMap::new();
         for (at, found) in now {
             match found {
-                Ok(end) if end.offset > ends[&at] => drop(open.insert(at, end.offset)),
+                Ok(end) if end.offset > ends[&at] => drop(unread.insert(at, end.offset)),
                 Ok(_) | Err(ErrorCode::UnknownTopicOrPartition) => {}
                 // Skipping the partition would send duplicates.
                 Err(code) => {
@@ -82,30 +82,30 @@ impl Tail {
                 }
             }
         }
-        if open.is_empty() {
+        if unread.is_empty() {
             return Ok(tail);
         }
         let config = ConsumerConfig { reset: Some(StartAt::Earliest), ..ConsumerConfig::default() };
-        let start = open.keys().map(|at| (at.clone(), StartAt::Offset(ends[at]))).collect();
+        let start = unread.keys().map(|at| (at.clone(), StartAt::Offset(ends[at]))).collect();
         let mut consumer = Consumer::assign(cluster.clone(), config, start).await?;
-        while !open.is_empty() && !stop.load(Ordering::Acquire) {
+        while !unread.is_empty() && !stop.load(Ordering::Acquire) {
             for records in consumer.poll(Duration::from_secs(1)).await? {
                 let at = (records.topic.clone(), records.partition);
-                let with_time = !own_time.contains(&at.0);
-                let seen = tail.left.entry(at).or_default();
+                let with_time = !log_append_time_topics.contains(&at.0);
+                let seen = tail.unmatched.entry(at).or_default();
                 records.for_each(|record| {
-                    *seen.entry(print_of(record, with_time)).or_default() += 1;
+                    *seen.entry(record_fingerprint(record, with_time)).or_default() += 1;
                     true
                 })?;
             }
             let done: Vec<At> = consumer
                 .positions()
-                .filter(|(at, next)| open.get(*at).is_none_or(|end| next >= end))
+                .filter(|(at, next)| unread.get(*at).is_none_or(|end| next >= end))
                 .map(|(at, _)| at.clone())
                 .collect();
             for at in done {
                 consumer.drop_partition(&at.0, at.1);
-                open.remove(&at);
+                unread.remove(&at);
             }
         }
         Ok(tail)
@@ -113,24 +113,24 @@ impl Tail {
 
     /// Returns whether the tail has no records.
     pub(super) fn is_empty(&self) -> bool {
-        self.left.is_empty()
+        self.unmatched.is_empty()
     }
 
     /// Returns whether the record is already at the destination, and consumes the match. Set `in_order` if the killed
     /// run sent every record, so that nothing can follow a missing one.
-    pub(super) fn has(&mut self, from: i32, to: &At, print: Print, in_order: bool) -> bool {
+    pub(super) fn take_match(&mut self, from: i32, to: &At, fingerprint: Fingerprint, in_order: bool) -> bool {
         let pair = (from, to.clone());
-        if in_order && self.passed.contains(&pair) {
+        if in_order && self.exhausted.contains(&pair) {
             return false;
         }
-        let found = self.left.get_mut(to).and_then(|left| left.get_mut(&print)).filter(|n| **n > 0);
+        let found = self.unmatched.get_mut(to).and_then(|left| left.get_mut(&fingerprint)).filter(|n| **n > 0);
         match found {
             Some(n) => {
                 *n -= 1;
                 true
             }
             None => {
-                self.passed.insert(pair);
+                self.exhausted.insert(pair);
                 false
             }
         }
@@ -145,16 +145,17 @@ mod tests {
     fn matches_each_copy_once_and_stops_at_the_first_missing_record() {
         let to = ("t".to_owned(), 0);
         let mut tail = Tail {
-            left: BTreeMap::from([(to.clone(), HashMap::from([([1; 32], 2), ([2; 32], 1)]))]),
+            unmatched: BTreeMap::from([(to.clone(), HashMap::from([([1; 32], 2), ([2; 32], 1)]))]),
             ..Tail::default()
         };
-        assert!(tail.has(0, &to, [1; 32], true) && tail.has(0, &to, [1; 32], true));
-        assert!(!tail.has(0, &to, [1; 32], true), "only two were copied");
-        assert!(!tail.has(0, &to, [2; 32], true), "nothing after a missing record was copied");
-        assert!(tail.has(1, &to, [2; 32], true), "each source partition has its own order");
-        let mut tail = Tail { left: BTreeMap::from([(to.clone(), HashMap::from([([2; 32], 1)]))]), ..Tail::default() };
+        assert!(tail.take_match(0, &to, [1; 32], true) && tail.take_match(0, &to, [1; 32], true));
+        assert!(!tail.take_match(0, &to, [1; 32], true), "only two were copied");
+        assert!(!tail.take_match(0, &to, [2; 32], true), "nothing after a missing record was copied");
+        assert!(tail.take_match(1, &to, [2; 32], true), "each source partition has its own order");
+        let mut tail =
+            Tail { unmatched: BTreeMap::from([(to.clone(), HashMap::from([([2; 32], 1)]))]), ..Tail::default() };
         assert!(
-            !tail.has(0, &to, [1; 32], false) && tail.has(0, &to, [2; 32], false),
+            !tail.take_match(0, &to, [1; 32], false) && tail.take_match(0, &to, [2; 32], false),
             "the first record was filtered out"
         );
     }

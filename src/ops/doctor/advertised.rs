@@ -8,19 +8,19 @@ use logbus_wire::messages::describe_configs::{DescribeConfigsRequest, DescribeCo
 
 const STEP: &str = "advertised";
 /// First ApiVersions version in which the client names the node that it expects (KIP-1242).
-const NAMES_NODE: i16 = 5;
+const NODE_ID_VERSION: i16 = 5;
 
 /// Connects to a broker at its advertised address, as clients do.
-pub(super) async fn look(broker: &Broker, metadata: &Metadata, config: &ClientConfig) -> Step {
+pub(super) async fn check(broker: &Broker, metadata: &Metadata, config: &ClientConfig) -> Step {
     let address = broker.address();
     let subject = format!("broker {} at {address}", broker.id);
     let mut steps = Vec::new();
     if let Ok(connection) = reach::reach(&address, config, &mut steps).await {
-        if is_another(&connection, broker, metadata).await {
+        if is_other_node(&connection, broker, metadata).await {
             let same = |other: &&Broker| other.id != broker.id && other.address() == address;
-            let who = metadata.brokers.values().find(same).map(|other| format!("broker {}", other.id));
-            let who = who.unwrap_or_else(|| "another node".to_owned());
-            return Step::new(STEP, &subject, Health::Failed, format!("{who} responds at this address")).with_hint(
+            let actual = metadata.brokers.values().find(same).map(|other| format!("broker {}", other.id));
+            let actual = actual.unwrap_or_else(|| "another node".to_owned());
+            return Step::new(STEP, &subject, Health::Failed, format!("{actual} responds at this address")).with_hint(
                 format!(
                     "clients are sent to the wrong broker: set advertised.listeners of broker {} to its own address",
                     broker.id
@@ -49,9 +49,9 @@ pub(super) async fn look(broker: &Broker, metadata: &Metadata, config: &ClientCo
 }
 
 /// Returns whether the peer reports that it is not `broker`. Returns false if the peer gives no indication.
-async fn is_another(connection: &Connection, broker: &Broker, metadata: &Metadata) -> bool {
+async fn is_other_node(connection: &Connection, broker: &Broker, metadata: &Metadata) -> bool {
     let newest = connection.version_of::<ApiVersionsRequest>().unwrap_or_default();
-    if let (NAMES_NODE.., Some(cluster_id)) = (newest, &metadata.cluster_id) {
+    if let (NODE_ID_VERSION.., Some(cluster_id)) = (newest, &metadata.cluster_id) {
         let request = ApiVersionsRequest {
             client_software_name: "logbus".into(),
             client_software_version: env!("CARGO_PKG_VERSION").into(),
@@ -59,7 +59,7 @@ async fn is_another(connection: &Connection, broker: &Broker, metadata: &Metadat
             node_id: broker.id,
         };
         return match connection.send(&request).await {
-            Ok(answer) => answer.error_code == ErrorCode::RebootstrapRequired.code(),
+            Ok(response) => response.error_code == ErrorCode::RebootstrapRequired.code(),
             Err(_) => false,
         };
     }
@@ -70,6 +70,6 @@ async fn is_another(connection: &Connection, broker: &Broker, metadata: &Metadat
         configuration_keys: Some(vec!["broker.id".to_owned()]),
     };
     let request = DescribeConfigsRequest { resources: vec![resource], ..Default::default() };
-    let Ok(answer) = connection.send(&request).await else { return false };
-    answer.results.iter().any(|result| result.error_code == ErrorCode::InvalidRequest.code())
+    let Ok(response) = connection.send(&request).await else { return false };
+    response.results.iter().any(|result| result.error_code == ErrorCode::InvalidRequest.code())
 }

@@ -1,7 +1,7 @@
 //! Diagnoses a node that cannot join its cluster, by connecting to its peers with its own config, certificates and
 //! credentials.
 
-use super::rights::Rights;
+use super::permissions::AuthorizedOperations;
 use super::{Health, Report, Step, reach};
 use crate::acls::Operation;
 use crate::cluster::Side;
@@ -12,7 +12,7 @@ use logbus_wire::messages::describe_cluster::{DescribeClusterRequest, DescribeCl
 
 /// The settings that a node uses to connect to brokers or to controllers.
 #[derive(Clone, Debug)]
-pub struct Way {
+pub struct PeerLink {
     /// The role of the peers.
     pub side: Side,
     /// The name of the peers' listener.
@@ -24,19 +24,19 @@ pub struct Way {
 }
 
 /// Checks each link, and calls `on_step` for each step.
-pub async fn check(ways: &[Way], said: &mut (dyn FnMut(&Step) + Send)) -> Report {
+pub async fn check(links: &[PeerLink], on_step: &mut (dyn FnMut(&Step) + Send)) -> Report {
     let mut report = Report::default();
-    for way in ways {
-        let (steps, reached) = way.take().await;
+    for link in links {
+        let (steps, reached) = link.run().await;
         report.reached |= reached;
-        steps.iter().for_each(&mut *said);
+        steps.iter().for_each(&mut *on_step);
         report.steps.extend(steps);
     }
     report
 }
 
-impl Way {
-    const fn who(&self) -> &'static str {
+impl PeerLink {
+    const fn peer_role(&self) -> &'static str {
         match self.side {
             Side::Brokers => "broker",
             Side::Controllers => "controller",
@@ -44,15 +44,15 @@ impl Way {
     }
 
     /// Returns a config name with this listener's prefix.
-    fn own(&self, name: &str) -> String {
+    fn listener_config(&self, name: &str) -> String {
         format!("listener.name.{}.{name}", self.listener.to_ascii_lowercase())
     }
 
-    async fn take(&self) -> (Vec<Step>, bool) {
+    async fn run(&self) -> (Vec<Step>, bool) {
         let mut steps = Vec::new();
         if let Some(why) = &self.without_login {
-            let detail = format!("this node cannot authenticate to other {}s: {why}", self.who());
-            let hint = format!("set {} in this node's config file", self.own("MECHANISM.sasl.jaas.config"));
+            let detail = format!("this node cannot authenticate to other {}s: {why}", self.peer_role());
+            let hint = format!("set {} in this node's config file", self.listener_config("MECHANISM.sasl.jaas.config"));
             steps.push(
                 Step::new("sasl", &format!("listener {}", self.listener), Health::Failed, detail).with_hint(hint),
             );
@@ -66,32 +66,32 @@ impl Way {
         let Some(connection) = first else {
             // A node that is not running yet cannot discover the other brokers, which is not an error.
             if self.side == Side::Brokers {
-                steps.iter_mut().filter(|step| step.step == "tcp").for_each(Step::soften);
+                steps.iter_mut().filter(|step| step.step == "tcp").for_each(Step::downgrade_to_warning);
             }
             return (steps, false);
         };
         // One reachable bootstrap address is enough.
-        steps.iter_mut().filter(|step| matches!(step.step, "dns" | "tcp")).for_each(Step::soften);
+        steps.iter_mut().filter(|step| matches!(step.step, "dns" | "tcp")).for_each(Step::downgrade_to_warning);
         match self.describe(&connection).await {
-            Ok(answer) => {
-                steps.push(self.may_act(&answer));
+            Ok(response) => {
+                steps.push(self.check_cluster_action(&response));
                 if self.side == Side::Brokers {
                     let address = |port, host: &str| logbus_model::address(host, port);
-                    let all = answer.brokers.iter().map(|broker| address(broker.port, &broker.host));
+                    let all = response.brokers.iter().map(|broker| address(broker.port, &broker.host));
                     for address in all.filter(|address| !self.config.bootstrap.contains(address)) {
                         self.reach(&address, &mut steps).await;
                     }
                 }
             }
             Err(error) => {
-                let wanted = reach::wanted_login(&self.config).await;
+                let wanted = reach::detect_required_sasl(&self.config).await;
                 steps.push(match wanted {
                     Some(step) => step.with_hint(format!(
                         "listener.security.protocol.map of this node must map {} to the same protocol as on the \
                          other nodes",
                         self.listener
                     )),
-                    None => Step::failed("describe-cluster", self.who(), &error),
+                    None => Step::failed("describe-cluster", self.peer_role(), &error),
                 });
             }
         }
@@ -102,7 +102,7 @@ impl Way {
         let before = steps.len();
         let reached = reach::reach(address, &self.config, steps).await;
         for step in &mut steps[before..] {
-            step.subject = format!("{} {}", self.who(), step.subject);
+            step.subject = format!("{} {}", self.peer_role(), step.subject);
         }
         match reached {
             Ok(connection) => Some(connection),
@@ -129,7 +129,7 @@ impl Way {
             }
             ClientError::Sasl { failure: SaslFailure::NotSasl, .. } => protocols(),
             ClientError::Sasl { mechanism, failure: SaslFailure::Refused(_), .. } => {
-                let setting = self.own(&format!("{}.sasl.jaas.config", mechanism.to_ascii_lowercase()));
+                let setting = self.listener_config(&format!("{}.sasl.jaas.config", mechanism.to_ascii_lowercase()));
                 format!(
                     "the username and password in {setting} of this node must match credentials that the other nodes \
                      accept"
@@ -140,13 +140,13 @@ impl Way {
                 TlsFailure::Certificate(problem) if problem.kind == ProblemKind::Untrusted => {
                     format!(
                         "add the CA certificate of the other nodes to {} of this node",
-                        self.own("ssl.truststore.location")
+                        self.listener_config("ssl.truststore.location")
                     )
                 }
                 TlsFailure::Refused(words) if words.contains("certificate") => format!(
                     "the other nodes require a client certificate signed by a CA that they trust: check {} of this \
                      node",
-                    self.own("ssl.keystore.location")
+                    self.listener_config("ssl.keystore.location")
                 ),
                 _ => return None,
             },
@@ -160,32 +160,34 @@ impl Way {
             include_cluster_authorized_operations: true,
             ..Default::default()
         };
-        let answer = connection.send(&request).await?;
-        ClientError::check(answer.error_code, answer.error_message.as_deref(), || {
+        let response = connection.send(&request).await?;
+        ClientError::check(response.error_code, response.error_message.as_deref(), || {
             "cannot describe the cluster".into()
         })?;
-        Ok(answer)
+        Ok(response)
     }
 
     /// Checks that the peers authorize this node for ClusterAction.
-    fn may_act(&self, answer: &DescribeClusterResponse) -> Step {
+    fn check_cluster_action(&self, response: &DescribeClusterResponse) -> Step {
         const STEP: &str = "permissions";
-        let subject = format!("the cluster, via its {}s", self.who());
+        let subject = format!("the cluster, via its {}s", self.peer_role());
         // A principal without Describe on the cluster gets no authorized operations.
-        let Some(rights) = Rights::told(answer.cluster_authorized_operations).filter(|rights| !rights.are_none())
+        let Some(rights) =
+            AuthorizedOperations::from_wire(response.cluster_authorized_operations).filter(|rights| !rights.is_empty())
         else {
             return Step::new(STEP, &subject, Health::Warning, "the cluster does not report this node's permissions")
                 .with_hint("it needs ClusterAction on the cluster; check that with `logbus acls explain`");
         };
-        if rights.allow(Operation::ClusterAction) {
+        if rights.contains(Operation::ClusterAction) {
             return Step::new(STEP, &subject, Health::Ok, "ClusterAction allowed");
         }
         let user = self.config.security.sasl.as_ref().and_then(|sasl| sasl.user());
-        let who = format!("User:{}", user.unwrap_or("NAME"));
+        let principal = format!("User:{}", user.unwrap_or("NAME"));
         let detail = "this node lacks ClusterAction on the cluster, so the other nodes reject its requests";
-        let add =
-            SuggestedCommand::new("acls add --cluster").option("--allow", &who).flag("--operation cluster-action");
+        let add = SuggestedCommand::new("acls add --cluster")
+            .option("--allow", &principal)
+            .flag("--operation cluster-action");
         Step::new(STEP, &subject, Health::Failed, detail)
-            .with_hint(format!("add {who} to super.users on every node, or run `{add}`"))
+            .with_hint(format!("add {principal} to super.users on every node, or run `{add}`"))
     }
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::rights::{self, Rights};
+use super::permissions::{self, AuthorizedOperations};
 use super::{Health, Step};
 use crate::acls::Operation;
 use logbus_client::{
@@ -22,20 +22,21 @@ pub(super) async fn permissions(cluster: &Cluster) -> Vec<Step> {
     let request =
         DescribeClusterRequest { endpoint_type: 1, include_cluster_authorized_operations: true, ..Default::default() };
     let mut on_cluster = None;
-    let described = cluster.request(Target::Any, &request).await.and_then(|answer| {
-        ClientError::check(answer.error_code, answer.error_message.as_deref(), || {
+    let described = cluster.request(Target::Any, &request).await.and_then(|response| {
+        ClientError::check(response.error_code, response.error_message.as_deref(), || {
             "cannot describe the cluster".into()
         })?;
-        Ok(answer)
+        Ok(response)
     });
     steps.push(match described {
-        Ok(answer) => {
-            on_cluster = Rights::told(answer.cluster_authorized_operations).map(rights::on_cluster);
+        Ok(response) => {
+            on_cluster =
+                AuthorizedOperations::from_wire(response.cluster_authorized_operations).map(permissions::check_cluster);
             let detail = format!(
                 "{}, {}, controller {}",
-                answer.cluster_id,
-                plural(answer.brokers.len(), "broker"),
-                answer.controller_id
+                response.cluster_id,
+                plural(response.brokers.len(), "broker"),
+                response.controller_id
             );
             Step::new(DESCRIBE, "the cluster", Health::Ok, detail)
         }
@@ -56,8 +57,9 @@ async fn topics(cluster: &Cluster) -> Result<Step, ClientError> {
         return Ok(Step::new(LIST, "the cluster", Health::Warning, "no topics are visible")
             .with_hint("either the cluster has no topics, or this principal lacks Describe on all of them"));
     }
-    let rights: Vec<Rights> = topics.iter().filter_map(|t| Rights::told(t.topic_authorized_operations)).collect();
-    let with = |operation| rights.iter().filter(|rights| rights.allow(operation)).count();
+    let rights: Vec<AuthorizedOperations> =
+        topics.iter().filter_map(|t| AuthorizedOperations::from_wire(t.topic_authorized_operations)).collect();
+    let with = |operation| rights.iter().filter(|rights| rights.contains(operation)).count();
     let (read, written) = (with(Operation::Read), with(Operation::Write));
     let visible = plural(count, "topic");
     let detail = match rights.len() {
@@ -74,7 +76,7 @@ async fn topics(cluster: &Cluster) -> Result<Step, ClientError> {
 
 /// Checks that a topic can be read, and written if `write` is set.
 pub(super) async fn topic(cluster: &Cluster, name: &str, write: bool) -> Vec<Step> {
-    let mut steps: Vec<Step> = rights::on_topic(cluster, name, write).await.into_iter().collect();
+    let mut steps: Vec<Step> = permissions::check_topic(cluster, name, write).await.into_iter().collect();
     if steps.iter().any(|step| step.health == Health::Failed) {
         return steps;
     }
@@ -92,7 +94,7 @@ pub(super) async fn topic(cluster: &Cluster, name: &str, write: bool) -> Vec<Ste
 }
 
 /// Maximum time to wait for a record.
-const PATIENCE: Duration = Duration::from_secs(3);
+const FETCH_TIMEOUT: Duration = Duration::from_secs(3);
 
 async fn fetch(cluster: &Cluster, name: &str) -> Result<String, ClientError> {
     let topic = cluster.topic(name, true).await?;
@@ -119,16 +121,16 @@ async fn fetch(cluster: &Cluster, name: &str) -> Result<String, ClientError> {
         return Ok(format!("{count}, no records"));
     }
     let config = ConsumerConfig { auto_commit: None, ..ConsumerConfig::default() };
-    let asked = filled.len();
+    let non_empty = filled.len();
     let mut consumer = Consumer::assign(cluster.clone(), config, filled).await?;
-    let (mut bytes, deadline) = (0, std::time::Instant::now() + PATIENCE);
+    let (mut bytes, deadline) = (0, std::time::Instant::now() + FETCH_TIMEOUT);
     while bytes == 0 && std::time::Instant::now() < deadline {
         bytes =
             consumer.poll(Duration::from_millis(500)).await?.iter().map(|records| records.raw().len()).sum::<usize>();
     }
     Ok(match bytes {
         // The last offset may be a transaction marker, or removed by compaction.
-        0 => format!("{count}, {asked} non-empty, no record at the last offset"),
+        0 => format!("{count}, {non_empty} non-empty, no record at the last offset"),
         bytes => format!("{count}, read {bytes} bytes from the end"),
     })
 }

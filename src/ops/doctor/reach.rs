@@ -7,7 +7,7 @@ use tokio::net::TcpStream;
 
 use super::{Health, Step};
 use crate::health::{self, Level, certificates};
-use logbus_client::security::{Sasl, SaslFailure, Shown, host_of};
+use logbus_client::security::{PeerInfo, Sasl, SaslFailure, host_of};
 use logbus_client::{ClientConfig, ClientError, Connection, Security};
 use logbus_model::plural;
 use logbus_model::{ErrorCode, TimestampMs};
@@ -31,8 +31,8 @@ pub(super) async fn reach(
     if let Some(tls) = &config.security.tls {
         // Ignore failures here. `Connection::open` below explains them better, because it probes the listener's
         // protocol.
-        let shaken = tokio::time::timeout(config.connect_timeout, tls.connect(address, socket)).await;
-        shown = shaken.ok().and_then(Result::ok).map(|stream| Shown::on(&stream));
+        let handshake = tokio::time::timeout(config.connect_timeout, tls.connect(address, socket)).await;
+        shown = handshake.ok().and_then(Result::ok).map(|stream| PeerInfo::on(&stream));
     } else {
         // Do not block a server that accepts one connection at a time.
         drop(socket);
@@ -40,7 +40,7 @@ pub(super) async fn reach(
     let opened = Connection::open(address, config).await;
     // A listener that requires a client certificate reports that only after the handshake.
     if !matches!(opened, Err(ClientError::Tls { .. })) {
-        steps.extend(shown.map(|shown| describe(address, &shown)));
+        steps.extend(shown.map(|shown| certificate_step(address, &shown)));
     }
     match opened {
         Ok(connection) => {
@@ -62,7 +62,7 @@ pub(super) async fn reach(
             let failed = Step::failed(step, address, &error);
             steps.push(match (&error, &config.security.sasl) {
                 (ClientError::Sasl { failure: SaslFailure::Refused(_), .. }, Some(sasl)) => {
-                    of_token(failed, sasl).await
+                    explain_token_failure(failed, sasl).await
                 }
                 (ClientError::TimedOut { .. }, _) => failed.with_hint(
                     "it accepts connections but does not respond, as a node does that has not joined its cluster. \
@@ -76,9 +76,9 @@ pub(super) async fn reach(
 }
 
 /// Adds a clock diagnosis to the step for a rejected token.
-async fn of_token(failed: Step, sasl: &Sasl) -> Step {
+async fn explain_token_failure(failed: Step, sasl: &Sasl) -> Step {
     let Some(token) = sasl.token().await else { return failed };
-    let wrong = token_time(token.issued.map(|at| at.0), token.expires.0, TimestampMs::now().0);
+    let wrong = check_token_times(token.issued.map(|at| at.0), token.expires.0, TimestampMs::now().0);
     match wrong {
         None => failed,
         Some((why, hint)) => Step { detail: format!("{}; {why}", failed.detail), ..failed }.with_hint(hint),
@@ -86,7 +86,7 @@ async fn of_token(failed: Step, sasl: &Sasl) -> Step {
 }
 
 /// Returns a problem with a token's times, and a hint. All times are in milliseconds.
-fn token_time(issued: Option<i64>, expires: i64, now: i64) -> Option<(String, &'static str)> {
+fn check_token_times(issued: Option<i64>, expires: i64, now: i64) -> Option<(String, &'static str)> {
     let time = |ms: i64| humantime::format_duration(Duration::from_secs(ms.unsigned_abs() / 1000));
     if expires <= now {
         let why = format!("the token expired {} ago, according to this machine's clock", time(now - expires));
@@ -102,18 +102,18 @@ fn token_time(issued: Option<i64>, expires: i64, now: i64) -> Option<(String, &'
 }
 
 /// Returns a failed step if a listener requires SASL and this client is not configured for it.
-pub(super) async fn wanted_login(config: &ClientConfig) -> Option<Step> {
+pub(super) async fn detect_required_sasl(config: &ClientConfig) -> Option<Step> {
     if config.security.sasl.is_some() {
         return None;
     }
     for address in &config.bootstrap {
         let Ok(connection) = Connection::open(address, config).await else { continue };
         // No listener supports this mechanism, so a SASL listener responds with the ones that it does support.
-        let Ok(answer) = connection.send(&SaslHandshakeRequest { mechanism: "NONE".into() }).await else { continue };
-        if answer.error_code == ErrorCode::UnsupportedSaslMechanism.code() {
+        let Ok(response) = connection.send(&SaslHandshakeRequest { mechanism: "NONE".into() }).await else { continue };
+        if response.error_code == ErrorCode::UnsupportedSaslMechanism.code() {
             let Security { tls, .. } = &config.security;
             let protocol = if tls.is_some() { "SASL_SSL" } else { "SASL_PLAINTEXT" };
-            let known = answer.mechanisms.join(", ");
+            let known = response.mechanisms.join(", ");
             let detail =
                 format!("the listener requires SASL authentication ({known}), but this client has no credentials");
             return Some(Step::new("sasl", address, Health::Failed, detail).with_hint(format!(
@@ -124,15 +124,15 @@ pub(super) async fn wanted_login(config: &ClientConfig) -> Option<Step> {
     None
 }
 
-async fn dns(address: &str, patience: Duration, steps: &mut Vec<Step>) -> Option<Vec<SocketAddr>> {
+async fn dns(address: &str, timeout: Duration, steps: &mut Vec<Step>) -> Option<Vec<SocketAddr>> {
     let host = host_of(address);
-    let looked = tokio::time::timeout(patience, tokio::net::lookup_host(address)).await;
-    let found: Result<Vec<SocketAddr>, String> = match looked {
+    let resolved = tokio::time::timeout(timeout, tokio::net::lookup_host(address)).await;
+    let found: Result<Vec<SocketAddr>, String> = match resolved {
         Ok(Ok(found)) => Ok(found.collect()),
         Ok(Err(error)) => {
             Err(error.to_string().trim_start_matches("failed to lookup address information: ").to_owned())
         }
-        Err(_) => Err(format!("no response within {}", humantime::format_duration(patience))),
+        Err(_) => Err(format!("no response within {}", humantime::format_duration(timeout))),
     };
     match found {
         Ok(found) if !found.is_empty() => {
@@ -152,11 +152,11 @@ async fn dns(address: &str, patience: Duration, steps: &mut Vec<Step>) -> Option
     }
 }
 
-async fn tcp(address: &str, found: &[SocketAddr], patience: Duration, steps: &mut Vec<Step>) -> Option<TcpStream> {
+async fn tcp(address: &str, found: &[SocketAddr], timeout: Duration, steps: &mut Vec<Step>) -> Option<TcpStream> {
     let mut why = String::new();
     for at in found {
         let started = std::time::Instant::now();
-        match tokio::time::timeout(patience, TcpStream::connect(at)).await {
+        match tokio::time::timeout(timeout, TcpStream::connect(at)).await {
             Ok(Ok(socket)) => {
                 let micros = started.elapsed().as_micros();
                 let detail = format!("connected to {at} in {}.{:01} ms", micros / 1000, micros % 1000 / 100);
@@ -167,7 +167,7 @@ async fn tcp(address: &str, found: &[SocketAddr], patience: Duration, steps: &mu
                 why = "connection refused".to_owned();
             }
             Ok(Err(error)) => why = error.to_string(),
-            Err(_) => why = format!("no connection within {}", humantime::format_duration(patience)),
+            Err(_) => why = format!("no connection within {}", humantime::format_duration(timeout)),
         }
     }
     let hint = if why == "connection refused" {
@@ -180,25 +180,25 @@ async fn tcp(address: &str, found: &[SocketAddr], patience: Duration, steps: &mu
     None
 }
 
-fn describe(address: &str, shown: &Shown) -> Step {
-    let Some(own) = shown.chain.first() else { return Step::new("tls", address, Health::Ok, &*shown.protocol) };
+fn certificate_step(address: &str, shown: &PeerInfo) -> Step {
+    let Some(leaf) = shown.chain.first() else { return Step::new("tls", address, Health::Ok, &*shown.protocol) };
     let detail = format!(
         "{}, {} for {}, signed by {}, valid until {}, chain of {}",
         shown.protocol,
-        if own.subject.is_empty() { "a certificate" } else { &own.subject },
-        own.names(),
-        own.issuer,
-        own.expiry(),
+        if leaf.subject.is_empty() { "a certificate" } else { &leaf.subject },
+        leaf.names(),
+        leaf.issuer,
+        leaf.expiry(),
         shown.chain.len()
     );
-    let (now, first) = (certificates::now(), shown.first_to_end().unwrap_or(own));
+    let (now, first) = (certificates::now(), shown.first_to_end().unwrap_or(leaf));
     let health = match certificates::level(first, now, health::Limits::default().certificate) {
         Level::Fail => Health::Failed,
         Level::Warn => Health::Warning,
         Level::Ok | Level::Unknown => return Step::new("tls", address, Health::Ok, detail),
     };
-    let words = certificates::words(first, now);
-    Step::new("tls", address, health, format!("{words}; {detail}")).with_hint(
+    let expiry = certificates::words(first, now);
+    Step::new("tls", address, health, format!("{expiry}; {detail}")).with_hint(
         "renew the broker's certificate: a logbus broker reloads the file at ssl.keystore.location within \
              seconds after you replace it",
     )
@@ -210,13 +210,13 @@ mod tests {
 
     #[test]
     fn detects_expired_and_future_tokens_by_the_local_clock() {
-        let said = |issued, expires| token_time(issued, expires, 1_000_000).map(|(why, _)| why);
-        assert_eq!(said(Some(900_000), 2_000_000), None);
-        assert_eq!(said(None, 2_000_000), None);
-        assert_eq!(said(Some(1_030_000), 2_000_000), None, "within the allowed clock skew");
+        let problem = |issued, expires| check_token_times(issued, expires, 1_000_000).map(|(why, _)| why);
+        assert_eq!(problem(Some(900_000), 2_000_000), None);
+        assert_eq!(problem(None, 2_000_000), None);
+        assert_eq!(problem(Some(1_030_000), 2_000_000), None, "within the allowed clock skew");
         let early = "the token's issue time is 10m in the future, according to this machine's clock";
-        assert_eq!(said(Some(1_600_000), 2_000_000).as_deref(), Some(early));
+        assert_eq!(problem(Some(1_600_000), 2_000_000).as_deref(), Some(early));
         let late = "the token expired 5m ago, according to this machine's clock";
-        assert_eq!(said(Some(0), 700_000).as_deref(), Some(late));
+        assert_eq!(problem(Some(0), 700_000).as_deref(), Some(late));
     }
 }

@@ -12,50 +12,50 @@ const STEP: &str = "settings";
 const MIN_ISR: &str = "min.insync.replicas";
 const OFFSETS_REPLICAS: &str = "offsets.topic.replication.factor";
 /// Maximum number of topics to name. The rest are counted.
-const NAMED: usize = 3;
+const MAX_NAMED: usize = 3;
 
 /// Checks the configs that the cluster reports, and skips the others.
-pub(super) async fn look(cluster: &Cluster, metadata: &Metadata, checkup: &Checkup) -> Vec<Step> {
+pub(super) async fn check(cluster: &Cluster, metadata: &Metadata, checkup: &Checkup) -> Vec<Step> {
     let mut steps = Vec::new();
     if let Some(min_isrs) = health::min_isrs(cluster, metadata).await {
         let wanted = |topic: &&Topic| checkup.topic.as_ref().is_none_or(|name| *name == topic.name);
         let topics = metadata.topics.values().filter(wanted);
-        let asked = topics.filter_map(|topic| Some((topic, *min_isrs.get(&topic.name)?)));
-        steps.extend(in_sync_replicas(&asked.collect::<Vec<_>>()));
+        let with_min_isr = topics.filter_map(|topic| Some((topic, *min_isrs.get(&topic.name)?)));
+        steps.extend(check_min_isr(&with_min_isr.collect::<Vec<_>>()));
     }
     if !metadata.topics.contains_key(OFFSETS_TOPIC)
         && let Some(replicas) = offsets_replicas(cluster, metadata).await
     {
-        steps.extend(topic_of_groups(replicas, metadata.brokers.len()));
+        steps.extend(check_offsets_topic(replicas, metadata.brokers.len()));
     }
     steps
 }
 
 /// Finds topics that do not meet `min.insync.replicas`, or that cannot lose a replica.
-fn in_sync_replicas(topics: &[(&Topic, usize)]) -> Option<Step> {
-    let mut shut = Vec::new();
-    let mut tight = Vec::new();
+fn check_min_isr(topics: &[(&Topic, usize)]) -> Option<Step> {
+    let mut below_min = Vec::new();
+    let mut no_spare = Vec::new();
     for (topic, min_isr) in topics {
         let replicas = topic.partitions.iter().map(|p| p.replicas.len()).min().unwrap_or_default();
         let refuses = |p: &&logbus_client::Partition| p.isr.len() < in_sync::needed(*min_isr, p.replicas.len());
         let refusing = topic.partitions.iter().filter(refuses).count();
-        let words = format!("{} has {MIN_ISR}={min_isr} and {}", topic.name, plural(replicas, "replica"));
+        let summary = format!("{} has {MIN_ISR}={min_isr} and {}", topic.name, plural(replicas, "replica"));
         if refusing > 0 {
-            shut.push((
+            below_min.push((
                 topic,
                 format!(
-                    "{words}: acks=all is rejected on {refusing} of {}",
+                    "{summary}: acks=all is rejected on {refusing} of {}",
                     plural(topic.partitions.len(), "partition")
                 ),
             ));
         } else if *min_isr > replicas || *min_isr == replicas && replicas > 1 {
-            tight.push((topic, words));
+            no_spare.push((topic, summary));
         }
     }
     let listed = |found: &[(&&Topic, String)]| {
-        let mut text = found.iter().take(NAMED).map(|(_, words)| words.as_str()).collect::<Vec<_>>().join(", ");
-        if found.len() > NAMED {
-            text.push_str(&format!(" and {} more", found.len() - NAMED));
+        let mut text = found.iter().take(MAX_NAMED).map(|(_, summary)| summary.as_str()).collect::<Vec<_>>().join(", ");
+        if found.len() > MAX_NAMED {
+            text.push_str(&format!(" and {} more", found.len() - MAX_NAMED));
         }
         text
     };
@@ -64,15 +64,15 @@ fn in_sync_replicas(topics: &[(&Topic, usize)]) -> Option<Step> {
         format!("`{}` allows one replica to be down", set.arg(format!("{MIN_ISR}={}", replicas.max(2) - 1)))
     };
     let replicas = |topic: &Topic| topic.partitions.iter().map(|p| p.replicas.len()).min().unwrap_or_default();
-    if let Some((first, _)) = shut.first() {
+    if let Some((first, _)) = below_min.first() {
         let hint = format!(
             "`{}` shows which replicas are out of sync, and why",
             SuggestedCommand::new("isr").arg(&first.name)
         );
-        return Some(Step::new(STEP, "topics", Health::Failed, listed(&shut)).with_hint(hint));
+        return Some(Step::new(STEP, "topics", Health::Failed, listed(&below_min)).with_hint(hint));
     }
-    let (first, _) = tight.first()?;
-    let detail = format!("{}: writes with acks=all fail as soon as one broker is down", listed(&tight));
+    let (first, _) = no_spare.first()?;
+    let detail = format!("{}: writes with acks=all fail as soon as one broker is down", listed(&no_spare));
     Some(Step::new(STEP, "topics", Health::Warning, detail).with_hint(hint(first, replicas(first))))
 }
 
@@ -85,7 +85,7 @@ async fn offsets_replicas(cluster: &Cluster, metadata: &Metadata) -> Option<usiz
 }
 
 /// Checks that there are enough brokers for the offsets topic, which is created when the first group needs it.
-fn topic_of_groups(replicas: usize, brokers: usize) -> Option<Step> {
+fn check_offsets_topic(replicas: usize, brokers: usize) -> Option<Step> {
     if replicas <= brokers {
         return None;
     }
@@ -118,24 +118,24 @@ mod tests {
         Topic { name, id, internal: false, error: ErrorCode::None, partitions: vec![partition] }
     }
 
-    fn judged(replicas: &[i32], isr: &[i32], min_isr: usize) -> Option<(Health, String)> {
-        in_sync_replicas(&[(&topic(replicas, isr), min_isr)]).map(|step| (step.health, step.hint.unwrap()))
+    fn evaluate(replicas: &[i32], isr: &[i32], min_isr: usize) -> Option<(Health, String)> {
+        check_min_isr(&[(&topic(replicas, isr), min_isr)]).map(|step| (step.health, step.hint.unwrap()))
     }
 
     #[test]
     fn warns_without_a_spare_replica_and_fails_below_min_isr() {
-        assert_eq!(judged(&[1, 2, 3], &[1, 2, 3], 2), None);
-        assert_eq!(judged(&[1], &[1], 1), None);
+        assert_eq!(evaluate(&[1, 2, 3], &[1, 2, 3], 2), None);
+        assert_eq!(evaluate(&[1], &[1], 1), None);
         let spare = |n| format!("`logbus configs set --topic t min.insync.replicas={n}` allows one replica to be down");
-        assert_eq!(judged(&[1, 2, 3], &[1, 2, 3], 3), Some((Health::Warning, spare(2))));
-        assert_eq!(judged(&[1, 2], &[1, 2], 3), Some((Health::Warning, spare(1))));
-        assert_eq!(judged(&[1, 2, 3], &[1], 2).map(|(health, _)| health), Some(Health::Failed));
+        assert_eq!(evaluate(&[1, 2, 3], &[1, 2, 3], 3), Some((Health::Warning, spare(2))));
+        assert_eq!(evaluate(&[1, 2], &[1, 2], 3), Some((Health::Warning, spare(1))));
+        assert_eq!(evaluate(&[1, 2, 3], &[1], 2).map(|(health, _)| health), Some(Health::Failed));
     }
 
     #[test]
     fn offsets_topic_needs_enough_brokers() {
-        assert!(topic_of_groups(3, 3).is_none());
-        let step = topic_of_groups(3, 1).unwrap();
+        assert!(check_offsets_topic(3, 3).is_none());
+        let step = check_offsets_topic(3, 1).unwrap();
         assert_eq!(
             step.detail,
             "no consumer can join a group: offsets.topic.replication.factor=3, but only 1 broker is available"

@@ -19,8 +19,8 @@ pub async fn delete(cluster: &Cluster, groups: &[String]) -> Result<Vec<Outcome>
     let mut outcomes = Vec::with_capacity(groups.len());
     for group in groups {
         let request = DeleteGroupsRequest { groups_names: vec![group.clone()] };
-        let answer = cluster.request(Target::Group(group), &request).await?;
-        let code = answer.results.first().map_or(ErrorCode::UnknownServerError.code(), |r| r.error_code);
+        let response = cluster.request(Target::Group(group), &request).await?;
+        let code = response.results.first().map_or(ErrorCode::UnknownServerError.code(), |r| r.error_code);
         outcomes.push(Outcome { name: group.clone(), result: Refusal::check(code, None) });
     }
     Ok(outcomes)
@@ -38,9 +38,9 @@ pub async fn delete_offsets(cluster: &Cluster, group: &str, partitions: &[At]) -
     }
     let topic = |(name, partitions): (&str, _)| OffsetDeleteRequestTopic { name: name.to_owned(), partitions };
     let request = OffsetDeleteRequest { group_id: group.to_owned(), topics: topics.into_iter().map(topic).collect() };
-    let answer = cluster.request(Target::Group(group), &request).await?;
-    ClientError::check(answer.error_code, None, || format!("cannot delete offsets of group {group}"))?;
-    let partitions = answer.topics.into_iter().flat_map(|t| {
+    let response = cluster.request(Target::Group(group), &request).await?;
+    ClientError::check(response.error_code, None, || format!("cannot delete offsets of group {group}"))?;
+    let partitions = response.topics.into_iter().flat_map(|t| {
         t.partitions.into_iter().map(move |p| ((t.name.clone(), p.partition_index), ErrorCode::from_code(p.error_code)))
     });
     Ok(partitions.collect())
@@ -61,18 +61,19 @@ pub fn may_delete(group: &DescribedGroup) -> Result<(), Refusal> {
 /// Returns [`crate::OpsError`] if the coordinator would reject the whole request.
 pub fn may_delete_offsets(group: &DescribedGroup, partitions: &[At]) -> Result<BTreeMap<At, ErrorCode>> {
     // The subscriptions of members that are not consumers are unknown.
-    let is_other = group.kind == "Classic" && group.protocol_type != "consumer";
-    let whole = match group.state.as_str() {
+    let is_non_consumer = group.kind == "Classic" && group.protocol_type != "consumer";
+    let group_error = match group.state.as_str() {
         "Dead" => ErrorCode::GroupIdNotFound,
         _ if group.is_share() => ErrorCode::GroupIdNotFound,
-        state if state != "Empty" && is_other => ErrorCode::NonEmptyGroup,
+        state if state != "Empty" && is_non_consumer => ErrorCode::NonEmptyGroup,
         _ => ErrorCode::None,
     };
-    ClientError::check(whole.code(), None, || format!("cannot delete offsets of group {}", group.group))?;
-    let shares = group.members.iter().flat_map(|member| member.assignment.iter().chain(&member.target));
+    ClientError::check(group_error.code(), None, || format!("cannot delete offsets of group {}", group.group))?;
+    let assigned = group.members.iter().flat_map(|member| member.assignment.iter().chain(&member.target));
     let subscribed = group.members.iter().flat_map(|member| &member.subscribed);
-    let read: BTreeSet<&String> = shares.map(|(topic, _)| topic).chain(subscribed).collect();
-    let code = |at: &At| if read.contains(&at.0) { ErrorCode::GroupSubscribedToTopic } else { ErrorCode::None };
+    let consumed_topics: BTreeSet<&String> = assigned.map(|(topic, _)| topic).chain(subscribed).collect();
+    let code =
+        |at: &At| if consumed_topics.contains(&at.0) { ErrorCode::GroupSubscribedToTopic } else { ErrorCode::None };
     Ok(partitions.iter().map(|at| (at.clone(), code(at))).collect())
 }
 

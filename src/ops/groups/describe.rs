@@ -6,7 +6,7 @@ use serde::Serialize;
 use tokio::task::JoinSet;
 
 use super::ListedGroup;
-use super::place::place;
+use super::coordinator::find_coordinator;
 use crate::Result;
 use logbus_client::{At, ClientError, Cluster, Target, Topics, assignor};
 use logbus_model::{ErrorCode, SortRows as _};
@@ -14,7 +14,7 @@ use logbus_wire::messages::consumer_group_describe::{self, Assignment, ConsumerG
 use logbus_wire::messages::describe_groups::{self, DescribeGroupsRequest};
 
 /// Maximum number of groups per request.
-const AT_ONCE: usize = 500;
+const MAX_GROUPS_PER_REQUEST: usize = 500;
 
 /// A group with its members.
 #[derive(Clone, Debug, Serialize)]
@@ -86,7 +86,7 @@ pub async fn describe(
     for group in groups {
         match describe_one(cluster, group).await {
             Err(e) if e.is_unreachable() => return Err(e.into()),
-            answer => described.push((group.clone(), answer)),
+            result => described.push((group.clone(), result)),
         }
     }
     Ok(described)
@@ -98,14 +98,14 @@ pub async fn describe(
 /// Returns [`ClientError::Refused`] with GROUP_ID_NOT_FOUND if the group does not exist. Older brokers return the state
 /// `Dead` instead.
 pub async fn describe_one(cluster: &Cluster, group: &str) -> Result<DescribedGroup, ClientError> {
-    let place = place(cluster, group).await?;
-    let found = match consumer(cluster, group).await {
+    let coordinator = find_coordinator(cluster, group).await?;
+    let found = match describe_consumer_group(cluster, group).await {
         Err(e) if matches!(e, ClientError::Unsupported { .. }) || e.code() == Some(ErrorCode::GroupIdNotFound) => {
-            classic(cluster, group).await
+            describe_classic_group(cluster, group).await
         }
         other => other,
     };
-    found.map(|described| described.at(place))
+    found.map(|described| described.with_coordinator(coordinator))
 }
 
 /// Describes several groups of any type and returns a separate result for each. An unreachable coordinator fails only
@@ -117,21 +117,21 @@ pub async fn describe_any(
     cluster.metadata(Topics::None).await?;
     let mut described = Vec::with_capacity(groups.len());
     for group in groups {
-        described.push((group.clone(), one_of_any(cluster, group).await));
+        described.push((group.clone(), describe_any_type(cluster, group).await));
     }
     Ok(described)
 }
 
-async fn one_of_any(cluster: &Cluster, group: &str) -> Result<DescribedGroup, ClientError> {
-    let answer = describe_one(cluster, group).await;
+async fn describe_any_type(cluster: &Cluster, group: &str) -> Result<DescribedGroup, ClientError> {
+    let result = describe_one(cluster, group).await;
     // The consumer and classic APIs do not see share and streams groups. New brokers report them as not found, old ones
     // as dead.
-    let is_missing = match &answer {
+    let is_missing = match &result {
         Ok(found) => found.state == "Dead",
         Err(e) => e.code() == Some(ErrorCode::GroupIdNotFound),
     };
     if !is_missing {
-        return answer;
+        return result;
     }
     // Ignore errors: a cluster that does not support a group type has no such group.
     if let Ok(share) = super::share::describe(cluster, group).await {
@@ -140,12 +140,12 @@ async fn one_of_any(cluster: &Cluster, group: &str) -> Result<DescribedGroup, Cl
     if let Ok(streams) = super::streams::describe(cluster, group).await {
         return Ok(streams.into_described());
     }
-    answer.and_then(|_dead| Err(ClientError::refused(format!("group {group}"), ErrorCode::GroupIdNotFound, None)))
+    result.and_then(|_dead| Err(ClientError::refused(format!("group {group}"), ErrorCode::GroupIdNotFound, None)))
 }
 
 impl DescribedGroup {
     /// Sets the coordinator and sorts the members.
-    pub(super) fn at(mut self, (coordinator, address): (i32, String)) -> DescribedGroup {
+    pub(super) fn with_coordinator(mut self, (coordinator, address): (i32, String)) -> DescribedGroup {
         self.coordinator = coordinator;
         self.coordinator_address = address;
         self.members.sort_rows_by(|a, b| a.id.cmp(&b.id));
@@ -170,33 +170,33 @@ pub async fn describe_listed(
     listed: &[ListedGroup],
 ) -> Result<Vec<(String, Result<DescribedGroup, ClientError>)>> {
     let metadata = cluster.metadata(Topics::None).await?;
-    let mut asked = JoinSet::new();
+    let mut requests = JoinSet::new();
     let mut by_coordinator: BTreeMap<(i32, bool), Vec<String>> = BTreeMap::new();
-    let is_of_many = |group: &&ListedGroup| !["share", "streams"].contains(&group.kind.to_lowercase().as_str());
-    let (of_many, others): (Vec<&ListedGroup>, Vec<&ListedGroup>) = listed.iter().partition(is_of_many);
-    for group in of_many {
+    let is_batchable = |group: &&ListedGroup| !["share", "streams"].contains(&group.kind.to_lowercase().as_str());
+    let (batchable, others): (Vec<&ListedGroup>, Vec<&ListedGroup>) = listed.iter().partition(is_batchable);
+    for group in batchable {
         by_coordinator.entry((group.coordinator, group.kind == "Consumer")).or_default().push(group.group.clone());
     }
     for ((coordinator, is_consumer), names) in by_coordinator {
         let address = metadata.brokers.get(&coordinator).map(logbus_client::Broker::address).unwrap_or_default();
-        for names in names.chunks(AT_ONCE) {
-            let (cluster, names, place) = (cluster.clone(), names.to_vec(), (coordinator, address.clone()));
-            asked.spawn(async move { several(&cluster, place, is_consumer, names).await });
+        for names in names.chunks(MAX_GROUPS_PER_REQUEST) {
+            let (cluster, names, location) = (cluster.clone(), names.to_vec(), (coordinator, address.clone()));
+            requests.spawn(async move { describe_batch(&cluster, location, is_consumer, names).await });
         }
     }
     let mut described = Vec::with_capacity(listed.len());
-    while let Some(done) = asked.join_next().await {
+    while let Some(done) = requests.join_next().await {
         described.extend(done.unwrap_or_default());
     }
     for ListedGroup { group, kind, .. } in others {
-        let answer = if kind.eq_ignore_ascii_case("share") {
+        let result = if kind.eq_ignore_ascii_case("share") {
             super::share::describe(cluster, group).await
         } else {
             super::streams::describe(cluster, group).await.map(super::streams::StreamsGroup::into_described)
         };
-        described.push((group.clone(), answer));
+        described.push((group.clone(), result));
     }
-    described.retain(|(_, answer)| match answer {
+    described.retain(|(_, result)| match result {
         Ok(group) => group.state != "Dead",
         Err(e) => e.code() != Some(ErrorCode::GroupIdNotFound),
     });
@@ -206,30 +206,30 @@ pub async fn describe_listed(
 
 /// Describes groups that have the same type and coordinator. Groups that the coordinator does not recognize are retried
 /// individually.
-async fn several(
+async fn describe_batch(
     cluster: &Cluster,
-    place: (i32, String),
+    coordinator: (i32, String),
     is_consumer: bool,
     names: Vec<String>,
 ) -> Vec<(String, Result<DescribedGroup, ClientError>)> {
-    let told = match ask_for_several(cluster, place.0, is_consumer, &names).await {
-        Ok(told) => told,
+    let results = match send_describe_request(cluster, coordinator.0, is_consumer, &names).await {
+        Ok(results) => results,
         Err(e) => return names.into_iter().map(|name| (name, Err(e.clone()))).collect(),
     };
-    let mut described = Vec::with_capacity(told.len());
-    for (name, answer) in told {
-        let answer = match answer {
+    let mut described = Vec::with_capacity(results.len());
+    for (name, result) in results {
+        let result = match result {
             Err(e) if e.code().is_some_and(|code| code != ErrorCode::GroupAuthorizationFailed) => {
                 describe_one(cluster, &name).await
             }
-            answer => answer.map(|group| group.at(place.clone())),
+            result => result.map(|group| group.with_coordinator(coordinator.clone())),
         };
-        described.push((name, answer));
+        described.push((name, result));
     }
     described
 }
 
-async fn ask_for_several(
+async fn send_describe_request(
     cluster: &Cluster,
     coordinator: i32,
     is_consumer: bool,
@@ -240,25 +240,25 @@ async fn ask_for_several(
     Ok(if is_consumer {
         let request = ConsumerGroupDescribeRequest { group_ids, include_authorized_operations: false };
         let groups = connection.send(&request).await?.groups;
-        groups.into_iter().map(|group| (group.group_id.clone(), of_consumer(group))).collect()
+        groups.into_iter().map(|group| (group.group_id.clone(), from_consumer_group(group))).collect()
     } else {
         let request = DescribeGroupsRequest { groups: group_ids, include_authorized_operations: false };
         let groups = connection.send(&request).await?.groups;
-        groups.into_iter().map(|group| (group.group_id.clone(), of_classic(group))).collect()
+        groups.into_iter().map(|group| (group.group_id.clone(), from_classic_group(group))).collect()
     })
 }
 
-async fn consumer(cluster: &Cluster, group: &str) -> Result<DescribedGroup, ClientError> {
+async fn describe_consumer_group(cluster: &Cluster, group: &str) -> Result<DescribedGroup, ClientError> {
     let request =
         ConsumerGroupDescribeRequest { group_ids: vec![group.to_owned()], include_authorized_operations: false };
-    let answer = cluster.request(Target::Group(group), &request).await?;
-    match answer.groups.into_iter().next() {
-        Some(group) => of_consumer(group),
+    let response = cluster.request(Target::Group(group), &request).await?;
+    match response.groups.into_iter().next() {
+        Some(group) => from_consumer_group(group),
         None => Err(ClientError::refused(format!("group {group}"), ErrorCode::GroupIdNotFound, None)),
     }
 }
 
-fn of_consumer(g: consumer_group_describe::DescribedGroup) -> Result<DescribedGroup, ClientError> {
+fn from_consumer_group(g: consumer_group_describe::DescribedGroup) -> Result<DescribedGroup, ClientError> {
     ClientError::check(g.error_code, g.error_message.as_deref(), || format!("cannot describe group {}", g.group_id))?;
     let member = |m: consumer_group_describe::Member| Member {
         id: m.member_id,
@@ -285,16 +285,16 @@ fn of_consumer(g: consumer_group_describe::DescribedGroup) -> Result<DescribedGr
     })
 }
 
-async fn classic(cluster: &Cluster, group: &str) -> Result<DescribedGroup, ClientError> {
+async fn describe_classic_group(cluster: &Cluster, group: &str) -> Result<DescribedGroup, ClientError> {
     let request = DescribeGroupsRequest { groups: vec![group.to_owned()], include_authorized_operations: false };
-    let answer = cluster.request(Target::Group(group), &request).await?;
-    match answer.groups.into_iter().next() {
-        Some(group) => of_classic(group),
+    let response = cluster.request(Target::Group(group), &request).await?;
+    match response.groups.into_iter().next() {
+        Some(group) => from_classic_group(group),
         None => Err(ClientError::refused(format!("group {group}"), ErrorCode::GroupIdNotFound, None)),
     }
 }
 
-fn of_classic(g: describe_groups::DescribedGroup) -> Result<DescribedGroup, ClientError> {
+fn from_classic_group(g: describe_groups::DescribedGroup) -> Result<DescribedGroup, ClientError> {
     ClientError::check(g.error_code, g.error_message.as_deref(), || format!("cannot describe group {}", g.group_id))?;
     let is_consumer = g.protocol_type == "consumer";
     let member = |m: describe_groups::DescribedGroupMember| Member {

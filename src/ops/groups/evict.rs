@@ -10,7 +10,7 @@ use logbus_wire::messages::leave_group::{LeaveGroupRequest, MemberIdentity};
 /// Reason sent in the LeaveGroup request.
 const REASON: &str = "member was removed by an admin";
 /// Maximum number of eviction rounds. A live consumer rejoins as soon as it learns that it was removed.
-const ATTEMPTS: usize = 5;
+const MAX_ATTEMPTS: usize = 5;
 
 /// Removes all members from a group and returns their IDs. Members that have already left are not an error.
 ///
@@ -33,12 +33,15 @@ pub async fn evict(cluster: &Cluster, group: &str) -> Result<Vec<String>> {
     }
     let members = described.members.iter().map(identity).collect();
     let request = LeaveGroupRequest { group_id: group.to_owned(), members, ..LeaveGroupRequest::default() };
-    let answer = cluster.request(Target::Group(group), &request).await?;
-    ClientError::check(answer.error_code, None, || format!("cannot remove the members of group {group}"))?;
-    for member in &answer.members {
+    let response = cluster.request(Target::Group(group), &request).await?;
+    ClientError::check(response.error_code, None, || format!("cannot remove the members of group {group}"))?;
+    for member in &response.members {
         if ErrorCode::from_code(member.error_code) != ErrorCode::UnknownMemberId {
-            let who = member.group_instance_id.as_deref().filter(|id| !id.is_empty()).unwrap_or(&member.member_id);
-            ClientError::check(member.error_code, None, || format!("cannot remove member {who} from group {group}"))?;
+            let member_name =
+                member.group_instance_id.as_deref().filter(|id| !id.is_empty()).unwrap_or(&member.member_id);
+            ClientError::check(member.error_code, None, || {
+                format!("cannot remove member {member_name} from group {group}")
+            })?;
         }
     }
     Ok(described.members.into_iter().map(|member| member.id).collect())
@@ -50,13 +53,13 @@ pub async fn evict(cluster: &Cluster, group: &str) -> Result<Vec<String>> {
 /// # Errors
 /// See [`evict`] and [`execute`].
 pub async fn execute_evicting(cluster: &Cluster, plan: &ResetPlan) -> Result<Vec<String>> {
-    let mut gone = Vec::new();
+    let mut evicted = Vec::new();
     for attempt in 1.. {
-        gone.extend(evict(cluster, &plan.group).await?);
+        evicted.extend(evict(cluster, &plan.group).await?);
         match execute(cluster, plan).await {
-            Err(OpsError::Blocked { .. }) if attempt < ATTEMPTS => {}
-            done => return done.map(|()| gone),
+            Err(OpsError::Blocked { .. }) if attempt < MAX_ATTEMPTS => {}
+            result => return result.map(|()| evicted),
         }
     }
-    Ok(gone)
+    Ok(evicted)
 }

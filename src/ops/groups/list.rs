@@ -33,44 +33,45 @@ pub async fn list(
     states: &[String],
     types: &[String],
 ) -> Result<(Vec<ListedGroup>, Vec<(i32, Refusal)>)> {
-    let (mut groups, silent) = list_as_answered(cluster, states, types).await?;
+    let (mut groups, failed_brokers) = list_unsorted(cluster, states, types).await?;
     groups.sort_rows();
-    Ok((groups, silent))
+    Ok((groups, failed_brokers))
 }
 
 /// Like [`list`], but ordered by broker and then in response order, as Kafka's tools print them.
 ///
 /// # Errors
 /// See [`list`].
-pub async fn list_as_answered(
+pub async fn list_unsorted(
     cluster: &Cluster,
     states: &[String],
     types: &[String],
 ) -> Result<(Vec<ListedGroup>, Vec<(i32, Refusal)>)> {
     let metadata = cluster.metadata(Topics::None).await?;
-    let mut asked = JoinSet::new();
+    let mut requests = JoinSet::new();
     for &broker in metadata.brokers.keys() {
         let request = ListGroupsRequest { states_filter: states.to_vec(), types_filter: types.to_vec() };
         let cluster = cluster.clone();
-        asked.spawn(async move { (broker, cluster.request(Target::Broker(broker), &request).await) });
+        requests.spawn(async move { (broker, cluster.request(Target::Broker(broker), &request).await) });
     }
-    let mut answers: Vec<(i32, Result<ListGroupsResponse, ClientError>)> = asked.join_all().await;
-    answers.sort_rows_by_key(|(broker, _)| *broker);
-    let (mut groups, mut silent) = (Vec::new(), Vec::new());
-    for (broker, answer) in answers {
-        match answer {
-            Ok(answer) => match Refusal::check(answer.error_code, None) {
-                Ok(()) => groups.extend(answer.groups.into_iter().map(|g| ListedGroup {
+    let mut responses: Vec<(i32, Result<ListGroupsResponse, ClientError>)> = requests.join_all().await;
+    responses.sort_rows_by_key(|(broker, _)| *broker);
+    let (mut groups, mut failed_brokers) = (Vec::new(), Vec::new());
+    for (broker, response) in responses {
+        match response {
+            Ok(response) => match Refusal::check(response.error_code, None) {
+                Ok(()) => groups.extend(response.groups.into_iter().map(|g| ListedGroup {
                     group: g.group_id,
                     kind: g.group_type,
                     protocol_type: g.protocol_type,
                     state: g.group_state,
                     coordinator: broker,
                 })),
-                Err(refusal) => silent.push((broker, refusal)),
+                Err(refusal) => failed_brokers.push((broker, refusal)),
             },
             Err(e) if e.is_unreachable() => {
-                silent.push((broker, Refusal { code: ErrorCode::BrokerNotAvailable, message: Some(e.to_string()) }));
+                failed_brokers
+                    .push((broker, Refusal { code: ErrorCode::BrokerNotAvailable, message: Some(e.to_string()) }));
             }
             Err(e) => return Err(e.into()),
         }
@@ -78,5 +79,5 @@ pub async fn list_as_answered(
     // Two brokers may list the same group while its coordinator is moving.
     let mut seen = HashSet::new();
     groups.retain(|group| seen.insert(group.group.clone()));
-    Ok((groups, silent))
+    Ok((groups, failed_brokers))
 }

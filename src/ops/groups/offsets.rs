@@ -12,7 +12,7 @@ use logbus_client::{At, ClientError, Cluster, Committed, CommittedOffset, FoundO
 use logbus_model::ErrorCode;
 
 /// Maximum number of groups per OffsetFetch request.
-const GROUPS_AT_ONCE: usize = 500;
+const MAX_GROUPS_PER_REQUEST: usize = 500;
 
 /// A group's committed offset and lag in one partition. Unavailable values are `None`, so that one failing partition
 /// does not hide the others.
@@ -35,13 +35,13 @@ pub struct PartitionLag {
     /// Index of the assigned member in the group's member list.
     pub member: Option<usize>,
     /// The reason for a missing value, such as a deleted topic, an offline partition or an authorization failure.
-    #[serde(serialize_with = "by_name", skip_serializing_if = "Option::is_none")]
+    #[serde(serialize_with = "serialize_error_name", skip_serializing_if = "Option::is_none")]
     pub error: Option<ErrorCode>,
 }
 
 impl PartitionLag {
     /// Returns the group's position in the log, if the start and end offsets are known.
-    pub fn standing(&self) -> Option<GroupPosition> {
+    pub fn position(&self) -> Option<GroupPosition> {
         Some(GroupPosition { committed: self.committed, start: self.start?, end: self.end? })
     }
 
@@ -75,21 +75,21 @@ pub async fn offsets(cluster: &Cluster, group: &DescribedGroup) -> Result<Vec<Pa
     }
     let committed = cluster.committed(&group.group, None).await?;
     let all: BTreeSet<At> = partitions(group, &committed).collect();
-    let ends = Ends::of(cluster, &all).await?;
+    let ends = LogBounds::fetch(cluster, &all).await?;
     Ok(rows(group, &committed, &ends, all))
 }
 
 /// Returns the lag of every partition of the topics that the group consumes. This includes partitions without a
 /// committed offset, which the coordinator does not know about but which may hold unconsumed records.
-pub async fn whole_offsets(cluster: &Cluster, group: &DescribedGroup) -> Result<Vec<PartitionLag>> {
+pub async fn all_partition_offsets(cluster: &Cluster, group: &DescribedGroup) -> Result<Vec<PartitionLag>> {
     if group.is_share() {
         return share_rows(cluster, group).await;
     }
     let committed = cluster.committed(&group.group, None).await?;
-    let mut read = [partitions(group, &committed).collect()];
-    complete(cluster, std::slice::from_ref(group), &mut read).await?;
-    let [all] = read;
-    let ends = Ends::of(cluster, &all).await?;
+    let mut consumed = [partitions(group, &committed).collect()];
+    add_remaining_partitions(cluster, std::slice::from_ref(group), &mut consumed).await?;
+    let [all] = consumed;
+    let ends = LogBounds::fetch(cluster, &all).await?;
     Ok(rows(group, &committed, &ends, all))
 }
 
@@ -103,37 +103,37 @@ pub async fn offsets_of(cluster: &Cluster, groups: &[DescribedGroup]) -> Result<
     for group in groups.iter().filter(|group| !group.is_share()) {
         by_coordinator.entry(group.coordinator).or_default().push(group.group.clone());
     }
-    let mut asked = JoinSet::new();
+    let mut requests = JoinSet::new();
     for (coordinator, names) in by_coordinator {
-        for names in names.chunks(GROUPS_AT_ONCE) {
+        for names in names.chunks(MAX_GROUPS_PER_REQUEST) {
             let (cluster, names) = (cluster.clone(), names.to_vec());
-            asked.spawn(async move {
-                let told = cluster.committed_by_many(coordinator, &names).await;
-                told.unwrap_or_else(|e| names.into_iter().map(|name| (name, Err(e.clone()))).collect())
+            requests.spawn(async move {
+                let fetched = cluster.committed_by_many(coordinator, &names).await;
+                fetched.unwrap_or_else(|e| names.into_iter().map(|name| (name, Err(e.clone()))).collect())
             });
         }
     }
     let mut committed: HashMap<String, Result<Committed, ClientError>> = HashMap::with_capacity(groups.len());
-    while let Some(told) = asked.join_next().await {
-        committed.extend(told.unwrap_or_default());
+    while let Some(fetched) = requests.join_next().await {
+        committed.extend(fetched.unwrap_or_default());
     }
-    let known = |group: &DescribedGroup| committed.get(&group.group).and_then(|told| told.as_ref().ok());
-    let mut read: Vec<BTreeSet<At>> = Vec::with_capacity(groups.len());
+    let known = |group: &DescribedGroup| committed.get(&group.group).and_then(|fetched| fetched.as_ref().ok());
+    let mut consumed: Vec<BTreeSet<At>> = Vec::with_capacity(groups.len());
     for group in groups {
-        read.push(known(group).map(|committed| partitions(group, committed).collect()).unwrap_or_default());
+        consumed.push(known(group).map(|committed| partitions(group, committed).collect()).unwrap_or_default());
     }
-    complete(cluster, groups, &mut read).await?;
-    let ends = Ends::of(cluster, &read.iter().flatten().cloned().collect()).await?;
-    let mut standing = Vec::with_capacity(groups.len());
-    for (group, read) in groups.iter().zip(read) {
-        standing.push(match committed.get(&group.group) {
+    add_remaining_partitions(cluster, groups, &mut consumed).await?;
+    let ends = LogBounds::fetch(cluster, &consumed.iter().flatten().cloned().collect()).await?;
+    let mut results = Vec::with_capacity(groups.len());
+    for (group, consumed) in groups.iter().zip(consumed) {
+        results.push(match committed.get(&group.group) {
             _ if group.is_share() => share_rows(cluster, group).await,
-            Some(Ok(committed)) => Ok(rows(group, committed, &ends, read)),
+            Some(Ok(committed)) => Ok(rows(group, committed, &ends, consumed)),
             Some(Err(e)) => Err(e.clone().into()),
-            None => Err(untold(&group.group).into()),
+            None => Err(missing_group_error(&group.group).into()),
         });
     }
-    Ok(standing)
+    Ok(results)
 }
 
 impl DescribedGroup {
@@ -145,33 +145,37 @@ impl DescribedGroup {
         let metadata = cluster.metadata(Topics::Named(topics)).await?;
         let all = metadata.topics.values().flat_map(|t| t.partitions.iter().map(|p| (t.name.clone(), p.index)));
         let all = all.collect();
-        let ends = Ends::of(cluster, &all).await?;
+        let ends = LogBounds::fetch(cluster, &all).await?;
         Ok(rows(self, &Committed::new(), &ends, all))
     }
 }
 
 /// Extends each group's set of partitions to all partitions of the topics that it consumes.
-async fn complete(cluster: &Cluster, groups: &[DescribedGroup], read: &mut [BTreeSet<At>]) -> Result<()> {
+async fn add_remaining_partitions(
+    cluster: &Cluster,
+    groups: &[DescribedGroup],
+    consumed: &mut [BTreeSet<At>],
+) -> Result<()> {
     let mut wanted: Vec<BTreeSet<String>> = Vec::with_capacity(groups.len());
-    for (group, read) in groups.iter().zip(&*read) {
+    for (group, consumed) in groups.iter().zip(&*consumed) {
         let subscribed = group.members.iter().filter(|_| !group.is_share()).flat_map(|member| &member.subscribed);
-        wanted.push(subscribed.chain(read.iter().map(|(topic, _)| topic)).cloned().collect());
+        wanted.push(subscribed.chain(consumed.iter().map(|(topic, _)| topic)).cloned().collect());
     }
     let names: Vec<String> = wanted.iter().flatten().collect::<BTreeSet<_>>().into_iter().cloned().collect();
     if names.is_empty() {
         return Ok(());
     }
     let metadata = cluster.metadata(Topics::Named(&names)).await?;
-    for (read, topics) in read.iter_mut().zip(wanted) {
+    for (consumed, topics) in consumed.iter_mut().zip(wanted) {
         for topic in topics.iter().filter_map(|name| metadata.topics.get(name)) {
-            read.extend(topic.partitions.iter().map(|p| (topic.name.clone(), p.index)));
+            consumed.extend(topic.partitions.iter().map(|p| (topic.name.clone(), p.index)));
         }
     }
     Ok(())
 }
 
 /// Returns the error for a group that is missing from the coordinator's response.
-fn untold(group: &str) -> ClientError {
+fn missing_group_error(group: &str) -> ClientError {
     ClientError::refused(format!("cannot read the offsets of group {group}"), ErrorCode::UnknownServerError, None)
 }
 
@@ -189,14 +193,14 @@ async fn share_rows(cluster: &Cluster, group: &DescribedGroup) -> Result<Vec<Par
     });
     let committed: Committed = known.collect();
     let all: BTreeSet<At> = partitions(group, &committed).collect();
-    let ends = Ends::of(cluster, &all).await?;
+    let ends = LogBounds::fetch(cluster, &all).await?;
     let mut rows = rows(group, &committed, &ends, all);
-    let told: BTreeMap<At, i64> = starts.iter().filter_map(|row| Some((at(row), row.lag?))).collect();
+    let reported_lags: BTreeMap<At, i64> = starts.iter().filter_map(|row| Some((at(row), row.lag?))).collect();
     for row in &mut rows {
         // If the group has not started to consume the partition, the lag depends on its reset config and is unknown
         // here.
         let counted = row.lag.filter(|_| row.committed.is_some());
-        row.lag = told.get(&(row.topic.clone(), row.partition)).copied().or(counted);
+        row.lag = reported_lags.get(&(row.topic.clone(), row.partition)).copied().or(counted);
         // A partition can be assigned to several members.
         row.member = None;
     }
@@ -204,25 +208,25 @@ async fn share_rows(cluster: &Cluster, group: &DescribedGroup) -> Result<Vec<Par
 }
 
 /// Log start and end offsets, and the errors for partitions that have none.
-struct Ends {
+struct LogBounds {
     starts: BTreeMap<At, Result<FoundOffset, ErrorCode>>,
     ends: BTreeMap<At, Result<FoundOffset, ErrorCode>>,
     reasons: BTreeMap<At, ErrorCode>,
 }
 
-impl Ends {
-    async fn of(cluster: &Cluster, all: &BTreeSet<At>) -> Result<Ends> {
+impl LogBounds {
+    async fn fetch(cluster: &Cluster, all: &BTreeSet<At>) -> Result<LogBounds> {
         if all.is_empty() {
-            return Ok(Ends { starts: BTreeMap::new(), ends: BTreeMap::new(), reasons: BTreeMap::new() });
+            return Ok(LogBounds { starts: BTreeMap::new(), ends: BTreeMap::new(), reasons: BTreeMap::new() });
         }
-        let ask = |at: OffsetAt| {
+        let list_offsets = |at: OffsetAt| {
             cluster.list_offsets(all.iter().map(|p| (p.clone(), at)).collect::<Vec<_>>(), Isolation::ReadUncommitted)
         };
-        let (starts, ends) = tokio::join!(ask(OffsetAt::Earliest), ask(OffsetAt::Latest));
+        let (starts, ends) = tokio::join!(list_offsets(OffsetAt::Earliest), list_offsets(OffsetAt::Latest));
         let (starts, ends) = (starts?, ends?);
-        let refused: BTreeSet<&At> = all.iter().filter(|at| !matches!(ends.get(at), Some(Ok(_)))).collect();
-        let reasons = reasons(cluster, &refused).await;
-        Ok(Ends { starts, ends, reasons })
+        let failed: BTreeSet<&At> = all.iter().filter(|at| !matches!(ends.get(at), Some(Ok(_)))).collect();
+        let reasons = diagnose_failures(cluster, &failed).await;
+        Ok(LogBounds { starts, ends, reasons })
     }
 }
 
@@ -231,23 +235,23 @@ fn partitions<'a>(group: &'a DescribedGroup, committed: &'a Committed) -> impl I
     committed.keys().chain(owned).cloned()
 }
 
-fn rows(group: &DescribedGroup, committed: &Committed, ends: &Ends, all: BTreeSet<At>) -> Vec<PartitionLag> {
+fn rows(group: &DescribedGroup, committed: &Committed, ends: &LogBounds, all: BTreeSet<At>) -> Vec<PartitionLag> {
     let mut owners: BTreeMap<&At, usize> = BTreeMap::new();
     for (index, member) in group.members.iter().enumerate() {
         owners.extend(member.assignment.iter().map(|at| (at, index)));
     }
-    let Ends { starts, ends, reasons } = ends;
+    let LogBounds { starts, ends, reasons } = ends;
     // Treat a partition that is missing from the response as an error.
-    let told = |answers: &BTreeMap<At, Result<FoundOffset, ErrorCode>>, at: &At| {
-        answers.get(at).copied().unwrap_or(Err(ErrorCode::UnknownServerError)).map(|found| found.offset)
+    let offset_of = |results: &BTreeMap<At, Result<FoundOffset, ErrorCode>>, at: &At| {
+        results.get(at).copied().unwrap_or(Err(ErrorCode::UnknownServerError)).map(|found| found.offset)
     };
     let row = |at: At| {
-        let own = committed.get(&at).and_then(|c| c.as_ref().ok()).filter(|c| c.offset >= 0);
-        let (start, end) = (told(starts, &at), told(ends, &at));
+        let commit = committed.get(&at).and_then(|c| c.as_ref().ok()).filter(|c| c.offset >= 0);
+        let (start, end) = (offset_of(starts, &at), offset_of(ends, &at));
         let error = reasons.get(&at).copied().or(end.err()).or(start.err());
         let mut row = PartitionLag {
-            committed: own.map(|c| c.offset),
-            leader_epoch: own.map(|c| c.leader_epoch).filter(|&epoch| epoch >= 0),
+            committed: commit.map(|c| c.offset),
+            leader_epoch: commit.map(|c| c.leader_epoch).filter(|&epoch| epoch >= 0),
             start: start.ok(),
             end: end.ok(),
             lag: None,
@@ -256,7 +260,7 @@ fn rows(group: &DescribedGroup, committed: &Committed, ends: &Ends, all: BTreeSe
             topic: at.0,
             partition: at.1,
         };
-        row.lag = row.standing().filter(|_| row.error.is_none()).map(|standing| standing.lag());
+        row.lag = row.position().filter(|_| row.error.is_none()).map(|position| position.lag());
         row
     };
     all.into_iter().map(row).collect()
@@ -264,8 +268,8 @@ fn rows(group: &DescribedGroup, committed: &Committed, ends: &Ends, all: BTreeSe
 
 /// Looks up in the metadata why ListOffsets failed for these partitions, to distinguish a deleted topic from a missing
 /// leader.
-async fn reasons(cluster: &Cluster, refused: &BTreeSet<&At>) -> BTreeMap<At, ErrorCode> {
-    let names: BTreeSet<&String> = refused.iter().map(|(topic, _)| topic).collect();
+async fn diagnose_failures(cluster: &Cluster, failed: &BTreeSet<&At>) -> BTreeMap<At, ErrorCode> {
+    let names: BTreeSet<&String> = failed.iter().map(|(topic, _)| topic).collect();
     let names: Vec<String> = names.into_iter().cloned().collect();
     if names.is_empty() {
         return BTreeMap::new();
@@ -282,10 +286,13 @@ async fn reasons(cluster: &Cluster, refused: &BTreeSet<&At>) -> BTreeMap<At, Err
             Some(_) => None,
         }
     };
-    refused.iter().filter_map(|at| Some(((*at).clone(), reason(at)?))).collect()
+    failed.iter().filter_map(|at| Some(((*at).clone(), reason(at)?))).collect()
 }
 
-fn by_name<S: serde::Serializer>(code: &Option<ErrorCode>, out: S) -> std::result::Result<S::Ok, S::Error> {
+fn serialize_error_name<S: serde::Serializer>(
+    code: &Option<ErrorCode>,
+    out: S,
+) -> std::result::Result<S::Ok, S::Error> {
     match code {
         Some(code) => out.serialize_str(code.name()),
         None => out.serialize_none(),

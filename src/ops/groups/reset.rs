@@ -41,7 +41,7 @@ pub enum Scope {
 /// The reason why a new offset differs from the requested target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Note {
+pub enum ClampReason {
     /// The target is past the log end offset and was clamped to it.
     PastEnd,
     /// The target is before the log start offset and was clamped to it.
@@ -52,7 +52,7 @@ pub enum Note {
 
 /// The planned offset change for one partition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Move {
+pub struct OffsetReset {
     /// Topic name.
     pub topic: String,
     /// Partition index.
@@ -64,10 +64,10 @@ pub struct Move {
     /// Timestamp of the record at the new offset, for a reset by time.
     pub time_ms: Option<i64>,
     /// The reason, if the new offset differs from the requested target.
-    pub note: Option<Note>,
+    pub note: Option<ClampReason>,
 }
 
-impl Move {
+impl OffsetReset {
     /// Returns the number of records skipped or, if negative, replayed. Returns `None` if no offset is committed.
     pub fn change(&self) -> Option<i64> {
         self.committed.map(|committed| self.new - committed)
@@ -82,26 +82,31 @@ pub struct ResetPlan {
     /// Group state.
     pub state: String,
     /// Offset changes, sorted by topic and partition.
-    pub moves: Vec<Move>,
+    pub moves: Vec<OffsetReset>,
 }
 
 /// The offsets of a partition's log that a reset needs.
 #[derive(Clone, Copy, Debug)]
-struct Extent {
+struct LogOffsets {
     start: i64,
     end: i64,
     at_time: Option<FoundOffset>,
 }
 
 /// Returns the new offset of a partition, the timestamp of its record, and a note if it was clamped.
-fn target(to: &ResetTo, at: &At, committed: Option<i64>, log: Extent) -> Result<(i64, Option<i64>, Option<Note>)> {
-    let clamp = |wish: i64| {
-        if wish > log.end {
-            (log.end, None, Some(Note::PastEnd))
-        } else if wish < log.start {
-            (log.start, None, Some(Note::BeforeStart))
+fn target(
+    to: &ResetTo,
+    at: &At,
+    committed: Option<i64>,
+    log: LogOffsets,
+) -> Result<(i64, Option<i64>, Option<ClampReason>)> {
+    let clamp = |requested: i64| {
+        if requested > log.end {
+            (log.end, None, Some(ClampReason::PastEnd))
+        } else if requested < log.start {
+            (log.start, None, Some(ClampReason::BeforeStart))
         } else {
-            (wish, None, None)
+            (requested, None, None)
         }
     };
     Ok(match to {
@@ -120,7 +125,7 @@ fn target(to: &ResetTo, at: &At, committed: Option<i64>, log: Extent) -> Result<
         }
         ResetTo::Time(_) => match log.at_time.filter(|found| found.offset >= 0) {
             Some(found) => (found.offset, Some(found.timestamp), None),
-            None => (log.end, None, Some(Note::NothingThatLate)),
+            None => (log.end, None, Some(ClampReason::NothingThatLate)),
         },
         ResetTo::Each(offsets) => match offsets.get(at) {
             Some(&offset) => clamp(offset),
@@ -163,14 +168,14 @@ pub async fn plan_after_elections(cluster: &Cluster, group: &str, scope: &Scope,
             Err(error) => error,
             planned => return planned,
         };
-        let passes = match &error {
+        let is_retriable = match &error {
             OpsError::Leaderless { .. } => true,
             // If no broker responds at all, there is no election to wait for.
             OpsError::Client(e) if e.is_unreachable() => fresh.metadata(Topics::None).await.is_ok(),
             OpsError::Client(e) => e.code() == Some(ErrorCode::LeaderNotAvailable),
             _ => false,
         };
-        if !passes || !backoff.pause().await {
+        if !is_retriable || !backoff.pause().await {
             return Err(error);
         }
     }
@@ -182,20 +187,20 @@ pub(super) async fn moves(
     scope: &Scope,
     to: &ResetTo,
     committed: &BTreeMap<At, i64>,
-) -> Result<Vec<Move>> {
+) -> Result<Vec<OffsetReset>> {
     let partitions = partitions(cluster, scope, to, committed).await?;
-    let ask = |at: OffsetAt| {
+    let list_offsets = |at: OffsetAt| {
         cluster.list_offsets(partitions.iter().map(|p| (p.clone(), at)).collect::<Vec<_>>(), Isolation::ReadUncommitted)
     };
-    let (starts, ends) = tokio::join!(ask(OffsetAt::Earliest), ask(OffsetAt::Latest));
+    let (starts, ends) = tokio::join!(list_offsets(OffsetAt::Earliest), list_offsets(OffsetAt::Latest));
     let (starts, ends) = (starts?, ends?);
     let times = match to {
-        ResetTo::Time(at) => ask(OffsetAt::Time(*at)).await?,
+        ResetTo::Time(at) => list_offsets(OffsetAt::Time(*at)).await?,
         _ => BTreeMap::new(),
     };
     // A leader may fail between two requests, so check that every response has the partition.
-    let asked = [Some(&starts), Some(&ends), matches!(to, ResetTo::Time(_)).then_some(&times)];
-    let is_known = |at: &At| asked.iter().flatten().all(|answers| matches!(answers.get(at), Some(Ok(_))));
+    let responses = [Some(&starts), Some(&ends), matches!(to, ResetTo::Time(_)).then_some(&times)];
+    let is_known = |at: &At| responses.iter().flatten().all(|response| matches!(response.get(at), Some(Ok(_))));
     let is_gone = |at: &At| matches!(ends.get(at), Some(Err(ErrorCode::UnknownTopicOrPartition)));
     let named = |all: &mut dyn Iterator<Item = &At>| all.map(|(t, p)| format!("{t}-{p}")).collect::<Vec<String>>();
     let gone = named(&mut partitions.iter().filter(|at| is_gone(at)));
@@ -212,14 +217,14 @@ pub(super) async fn moves(
     };
     let mut moves = Vec::with_capacity(partitions.len());
     for at in partitions {
-        let log = Extent {
+        let log = LogOffsets {
             start: known(&starts, &at).map_or(0, |f| f.offset),
             end: known(&ends, &at).map_or(0, |f| f.offset),
             at_time: known(&times, &at),
         };
-        let own = committed.get(&at).copied();
-        let (new, time_ms, note) = target(to, &at, own, log)?;
-        moves.push(Move { topic: at.0, partition: at.1, committed: own, new, time_ms, note });
+        let current = committed.get(&at).copied();
+        let (new, time_ms, note) = target(to, &at, current, log)?;
+        moves.push(OffsetReset { topic: at.0, partition: at.1, committed: current, new, time_ms, note });
     }
     Ok(moves)
 }
@@ -246,10 +251,10 @@ async fn partitions(
         match wanted {
             None => all.extend(known.iter().map(|p| (name.clone(), p.index))),
             Some(wanted) => {
-                let (there, not): (Vec<i32>, Vec<i32>) =
+                let (existing, unknown): (Vec<i32>, Vec<i32>) =
                     wanted.into_iter().partition(|p| known.iter().any(|k| k.index == *p));
-                missing.extend(not.iter().map(|p| format!("{name}-{p}")));
-                all.extend(there.into_iter().map(|p| (name.clone(), p)));
+                missing.extend(unknown.iter().map(|p| format!("{name}-{p}")));
+                all.extend(existing.into_iter().map(|p| (name.clone(), p)));
             }
         }
     }
@@ -266,19 +271,19 @@ async fn partitions(
 /// Returns [`OpsError::Blocked`] with the members of an active group, or [`OpsError::Client`] if the coordinator
 /// rejects the commit.
 pub async fn execute(cluster: &Cluster, plan: &ResetPlan) -> Result<()> {
-    movable(cluster, &plan.group).await?;
+    check_inactive(cluster, &plan.group).await?;
     let offsets: Vec<(At, i64)> = plan.moves.iter().map(|m| ((m.topic.clone(), m.partition), m.new)).collect();
-    Ok(all_moved(&offsets, &cluster.commit_offsets(&plan.group, &offsets).await?)?)
+    Ok(check_all_committed(&offsets, &cluster.commit_offsets(&plan.group, &offsets).await?)?)
 }
 
 /// Checks that the coordinator accepted every partition. The error names the first failure and counts the successes.
-fn all_moved(offsets: &[(At, i64)], answers: &BTreeMap<At, ErrorCode>) -> Result<(), ClientError> {
-    let code = |at: &At| answers.get(at).copied().unwrap_or(ErrorCode::UnknownServerError);
-    let refused: Vec<&At> = offsets.iter().map(|(at, _)| at).filter(|at| !code(at).is_ok()).collect();
-    let Some(first) = refused.first() else { return Ok(()) };
+fn check_all_committed(offsets: &[(At, i64)], codes: &BTreeMap<At, ErrorCode>) -> Result<(), ClientError> {
+    let code = |at: &At| codes.get(at).copied().unwrap_or(ErrorCode::UnknownServerError);
+    let failed: Vec<&At> = offsets.iter().map(|(at, _)| at).filter(|at| !code(at).is_ok()).collect();
+    let Some(first) = failed.first() else { return Ok(()) };
     let mut subject = format!("cannot reset the offset of {}-{}", first.0, first.1);
     if offsets.len() > 1 {
-        subject.push_str(&format!(" ({} of {} partitions were reset)", offsets.len() - refused.len(), offsets.len()));
+        subject.push_str(&format!(" ({} of {} partitions were reset)", offsets.len() - failed.len(), offsets.len()));
     }
     Err(ClientError::refused(subject, code(first), None))
 }
@@ -288,18 +293,18 @@ fn all_moved(offsets: &[(At, i64)], answers: &BTreeMap<At, ErrorCode>) -> Result
 /// # Errors
 /// Returns [`OpsError::Blocked`] with the members of an active group, or [`OpsError::Client`] if the coordinator
 /// returns an error.
-pub async fn movable(cluster: &Cluster, group: &str) -> Result<()> {
+pub async fn check_inactive(cluster: &Cluster, group: &str) -> Result<()> {
     match describe_one(cluster, group).await {
-        Ok(described) if !described.is_inactive() => Err(blocked(&described)),
+        Ok(described) if !described.is_inactive() => Err(active_group_error(&described)),
         Err(e) if e.code() != Some(ErrorCode::GroupIdNotFound) => Err(e.into()),
         _ => Ok(()),
     }
 }
 
-fn blocked(group: &DescribedGroup) -> OpsError {
+fn active_group_error(group: &DescribedGroup) -> OpsError {
     let member = |m: &super::Member| {
-        let share: Vec<String> = m.assignment.iter().map(|(t, p)| format!("{t}-{p}")).collect();
-        format!("{}  {}  client {}  {}", m.id, m.host.trim_start_matches('/'), m.client_id, share.join(","))
+        let assignment: Vec<String> = m.assignment.iter().map(|(t, p)| format!("{t}-{p}")).collect();
+        format!("{}  {}  client {}  {}", m.id, m.host.trim_start_matches('/'), m.client_id, assignment.join(","))
     };
     let n = group.members.len();
     OpsError::Blocked {
@@ -338,29 +343,29 @@ pub fn parse_csv_rows(text: &str, group: &str) -> Result<OffsetRows> {
         while fields.len() > 3 && fields.last().is_some_and(|field| field.trim().is_empty()) {
             fields.pop();
         }
-        let bad = |what: &str| OpsError::Invalid(format!("line {}: {what}", row.line));
-        let shape = || bad(&format!("expected TOPIC,PARTITION,OFFSET but found `{}`", fields.join(",")));
+        let invalid = |reason: &str| OpsError::Invalid(format!("line {}: {reason}", row.line));
+        let malformed = || invalid(&format!("expected TOPIC,PARTITION,OFFSET but found `{}`", fields.join(",")));
         let (topic, partition, offset) = match fields.as_slice() {
             [topic, partition, offset] => (topic, partition, offset),
             [_, topic, partition, offset] => (topic, partition, offset),
-            _ => return Err(shape()),
+            _ => return Err(malformed()),
         };
         let (topic, partition, offset) = (topic.trim(), partition.trim(), offset.trim());
         if at == 0 && [partition, offset].map(str::to_ascii_lowercase) == ["partition", "offset"] {
             continue;
         }
         // Skip the rows of other groups without validating them.
-        if let [of, _, _, _] = fields.as_slice()
-            && *of != group
-            && of.trim() != group
+        if let [row_group, _, _, _] = fields.as_slice()
+            && *row_group != group
+            && row_group.trim() != group
         {
             continue;
         }
         if topic.is_empty() {
-            return Err(shape());
+            return Err(malformed());
         }
-        let at = partition.parse().map_err(|_| shape())?;
-        let offset = offset.parse().map_err(|_| bad(&format!("invalid offset `{offset}`: use digits only")))?;
+        let at = partition.parse().map_err(|_| malformed())?;
+        let offset = offset.parse().map_err(|_| invalid(&format!("invalid offset `{offset}`: use digits only")))?;
         rows.insert(row.line, (topic.to_owned(), at), offset);
     }
     if rows.offsets.is_empty() {
@@ -371,8 +376,9 @@ pub fn parse_csv_rows(text: &str, group: &str) -> Result<OffsetRows> {
 
 /// Formats a plan as CSV that [`parse_csv`] can read.
 pub fn to_csv(plan: &ResetPlan) -> String {
-    let line =
-        |m: &Move| csv::line([m.topic.as_str(), &m.partition.to_string(), &m.new.to_string()], csv::Quotes::Needed);
+    let line = |m: &OffsetReset| {
+        csv::line([m.topic.as_str(), &m.partition.to_string(), &m.new.to_string()], csv::Quotes::Needed)
+    };
     plan.moves.iter().map(line).collect()
 }
 
@@ -393,13 +399,13 @@ mod tests {
     use logbus_client::scripted;
     use logbus_wire::api::ApiKey;
 
-    const LOG: Extent = Extent { start: 10, end: 100, at_time: None };
+    const LOG: LogOffsets = LogOffsets { start: 10, end: 100, at_time: None };
 
     fn at() -> At {
         ("t".into(), 0)
     }
 
-    fn to(to: &ResetTo, committed: Option<i64>) -> (i64, Option<Note>) {
+    fn to(to: &ResetTo, committed: Option<i64>) -> (i64, Option<ClampReason>) {
         let (new, _, note) = target(to, &at(), committed, LOG).unwrap();
         (new, note)
     }
@@ -415,11 +421,11 @@ mod tests {
     #[test]
     fn clamps_offsets_to_the_log_bounds() {
         assert_eq!(to(&ResetTo::Offset(50), None), (50, None));
-        assert_eq!(to(&ResetTo::Offset(101), None), (100, Some(Note::PastEnd)));
-        assert_eq!(to(&ResetTo::Offset(9), None), (10, Some(Note::BeforeStart)));
-        assert_eq!(to(&ResetTo::ShiftBy(-60), Some(50)), (10, Some(Note::BeforeStart)));
-        assert_eq!(to(&ResetTo::ShiftBy(60), Some(50)), (100, Some(Note::PastEnd)));
-        assert_eq!(to(&ResetTo::ShiftBy(i64::MAX), Some(50)), (100, Some(Note::PastEnd)));
+        assert_eq!(to(&ResetTo::Offset(101), None), (100, Some(ClampReason::PastEnd)));
+        assert_eq!(to(&ResetTo::Offset(9), None), (10, Some(ClampReason::BeforeStart)));
+        assert_eq!(to(&ResetTo::ShiftBy(-60), Some(50)), (10, Some(ClampReason::BeforeStart)));
+        assert_eq!(to(&ResetTo::ShiftBy(60), Some(50)), (100, Some(ClampReason::PastEnd)));
+        assert_eq!(to(&ResetTo::ShiftBy(i64::MAX), Some(50)), (100, Some(ClampReason::PastEnd)));
     }
 
     #[test]
@@ -431,9 +437,9 @@ mod tests {
     #[test]
     fn time_after_the_last_record_resets_to_the_end() {
         let time = ResetTo::Time(TimestampMs(5));
-        assert_eq!(to(&time, None), (100, Some(Note::NothingThatLate)));
+        assert_eq!(to(&time, None), (100, Some(ClampReason::NothingThatLate)));
         let found = FoundOffset { offset: 42, timestamp: 7, leader_epoch: 0 };
-        let log = Extent { at_time: Some(found), ..LOG };
+        let log = LogOffsets { at_time: Some(found), ..LOG };
         assert_eq!(target(&time, &at(), None, log).unwrap(), (42, Some(7), None));
     }
 
@@ -442,7 +448,7 @@ mod tests {
         let offsets = [(at(), 5), (("t".into(), 1), 5), (("t".into(), 2), 5)];
         let answer = |codes: &[(i32, ErrorCode)]| {
             let answers = codes.iter().map(|(p, code)| (("t".to_owned(), *p), *code)).collect();
-            all_moved(&offsets, &answers).map_err(|e| e.to_string())
+            check_all_committed(&offsets, &answers).map_err(|e| e.to_string())
         };
         let done = ErrorCode::None;
         assert_eq!(answer(&[(0, done), (1, done), (2, done)]), Ok(()));
@@ -467,8 +473,14 @@ mod tests {
 
     #[test]
     fn exported_offsets_round_trip() {
-        let row =
-            |partition, new| Move { topic: "t".into(), partition, committed: None, new, time_ms: None, note: None };
+        let row = |partition, new| OffsetReset {
+            topic: "t".into(),
+            partition,
+            committed: None,
+            new,
+            time_ms: None,
+            note: None,
+        };
         let plan = ResetPlan { group: "g".into(), state: "Empty".into(), moves: vec![row(0, 5), row(1, 7)] };
         let offsets = parse_csv(&to_csv(&plan), "g").unwrap();
         assert_eq!(offsets, BTreeMap::from([(("t".into(), 0), 5), (("t".into(), 1), 7)]));

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::delete_offsets;
-use super::reset::movable;
+use super::reset::check_inactive;
 use crate::{OpsError, Result};
 use logbus_client::{At, ClientError, Cluster, CommittedOffset, Topics};
 use logbus_model::plural;
@@ -104,7 +104,7 @@ impl SavedOffsets {
 pub async fn save(cluster: &Cluster, group: &str, only: Option<&[At]>) -> Result<SavedOffsets> {
     let committed = match cluster.committed(group, only).await {
         Err(e) if e.code() == Some(ErrorCode::GroupIdNotFound) => BTreeMap::new(),
-        answer => answer?,
+        result => result?,
     };
     let saved = |at: &At, c: Option<&CommittedOffset>| {
         let known = c.filter(|c| c.offset >= 0);
@@ -120,8 +120,8 @@ pub async fn save(cluster: &Cluster, group: &str, only: Option<&[At]>) -> Result
     for at in only.map_or_else(|| committed.keys().cloned().collect(), <[At]>::to_vec) {
         match committed.get(&at) {
             Some(Err(code)) => {
-                let about = format!("cannot read the committed offset of group {group} for {}-{}", at.0, at.1);
-                return Err(ClientError::refused(about, *code, None).into());
+                let context = format!("cannot read the committed offset of group {group} for {}-{}", at.0, at.1);
+                return Err(ClientError::refused(context, *code, None).into());
             }
             found => offsets.push(saved(&at, found.and_then(|c| c.as_ref().ok()))),
         }
@@ -141,23 +141,23 @@ pub async fn save(cluster: &Cluster, group: &str, only: Option<&[At]>) -> Result
 /// Returns [`OpsError::Blocked`] if the offsets are from another cluster, or [`OpsError::Client`] if the coordinator is
 /// unreachable.
 pub async fn diff(cluster: &Cluster, saved: &SavedOffsets) -> Result<Vec<Restored>> {
-    let here = cluster.metadata(Topics::None).await?.cluster_id;
-    if let (Some(here), Some(there)) = (&here, &saved.cluster_id)
-        && here != there
+    let current_id = cluster.metadata(Topics::None).await?.cluster_id;
+    if let (Some(current_id), Some(saved_id)) = (&current_id, &saved.cluster_id)
+        && current_id != saved_id
     {
         return Err(OpsError::Blocked {
-            message: format!("the offsets were saved from cluster {there}, but this is cluster {here}"),
+            message: format!("the offsets were saved from cluster {saved_id}, but this is cluster {current_id}"),
             details: Vec::new(),
             hint: "use -b to connect to the cluster that they were saved from".into(),
         });
     }
-    let now = match cluster.committed(&saved.group, None).await {
+    let current = match cluster.committed(&saved.group, None).await {
         Err(e) if e.code() == Some(ErrorCode::GroupIdNotFound) => BTreeMap::new(),
-        answer => answer?,
+        result => result?,
     };
     let row = |s: &SavedOffset| {
         let at = (s.topic.clone(), s.partition);
-        let committed = now.get(&at).and_then(|c| c.as_ref().ok()).map(|c| c.offset).filter(|&offset| offset >= 0);
+        let committed = current.get(&at).and_then(|c| c.as_ref().ok()).map(|c| c.offset).filter(|&offset| offset >= 0);
         Restored { topic: at.0, partition: at.1, committed, new: s.offset }
     };
     Ok(saved.offsets.iter().map(row).collect())
@@ -170,41 +170,41 @@ pub async fn diff(cluster: &Cluster, saved: &SavedOffsets) -> Result<Vec<Restore
 /// rejects the request.
 pub async fn restore(cluster: &Cluster, saved: &SavedOffsets) -> Result<()> {
     let rows = diff(cluster, saved).await?;
-    movable(cluster, &saved.group).await?;
-    let back = saved.offsets.iter().filter_map(|s| {
+    check_inactive(cluster, &saved.group).await?;
+    let to_commit = saved.offsets.iter().filter_map(|s| {
         let committed =
             CommittedOffset { offset: s.offset?, leader_epoch: s.leader_epoch, metadata: s.metadata.clone() };
         Some(((s.topic.clone(), s.partition), committed))
     });
-    let back: Vec<(At, CommittedOffset)> = back.collect();
-    let mut answers = BTreeMap::new();
-    if !back.is_empty() {
-        answers = cluster.commit_saved(&saved.group, &back).await?;
+    let to_commit: Vec<(At, CommittedOffset)> = to_commit.collect();
+    let mut codes = BTreeMap::new();
+    if !to_commit.is_empty() {
+        codes = cluster.commit_saved(&saved.group, &to_commit).await?;
     }
-    let gone: Vec<At> = rows
+    let to_delete: Vec<At> = rows
         .into_iter()
         .filter(|row| row.new.is_none() && row.committed.is_some())
         .map(|row| (row.topic, row.partition))
         .collect();
-    if !gone.is_empty() {
-        answers.extend(delete_offsets(cluster, &saved.group, &gone).await?);
+    if !to_delete.is_empty() {
+        codes.extend(delete_offsets(cluster, &saved.group, &to_delete).await?);
     }
-    let refused: Vec<String> = answers
+    let failures: Vec<String> = codes
         .iter()
         .filter(|(_, code)| **code != ErrorCode::None)
         .map(|((topic, p), code)| format!("{topic}-{p}: {}", code.message()))
         .collect();
-    if refused.is_empty() {
+    if failures.is_empty() {
         return Ok(());
     }
     Err(OpsError::Blocked {
         message: format!(
             "cannot restore {} of {} of group {}",
-            refused.len(),
-            plural(answers.len(), "offset"),
+            failures.len(),
+            plural(codes.len(), "offset"),
             saved.group
         ),
-        details: refused,
+        details: failures,
         hint: "the other offsets were restored; offsets of a deleted topic cannot be restored".into(),
     })
 }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use super::place::place;
+use super::coordinator::find_coordinator;
 use super::reset::{self, ResetPlan, ResetTo, Scope};
 use super::{DescribedGroup, Member};
 use crate::{OpsError, Outcome, Refusal, Result};
@@ -42,17 +42,17 @@ pub struct StartOffset {
 /// # Errors
 /// Returns [`ClientError::Refused`] with GROUP_ID_NOT_FOUND if there is no such share group.
 pub async fn describe(cluster: &Cluster, group: &str) -> Result<DescribedGroup, ClientError> {
-    let place = place(cluster, group).await?;
+    let coordinator = find_coordinator(cluster, group).await?;
     let request = ShareGroupDescribeRequest { group_ids: vec![group.to_owned()], include_authorized_operations: false };
-    let answer = cluster.request(Target::Group(group), &request).await?;
-    let Some(found) = answer.groups.into_iter().next() else {
+    let response = cluster.request(Target::Group(group), &request).await?;
+    let Some(found) = response.groups.into_iter().next() else {
         return Err(ClientError::refused(format!("group {group}"), ErrorCode::GroupIdNotFound, None));
     };
     ClientError::check(found.error_code, found.error_message.as_deref(), || format!("cannot describe group {group}"))?;
-    Ok(described(found).at(place))
+    Ok(from_share_group(found).with_coordinator(coordinator))
 }
 
-fn described(group: share_group_describe::DescribedGroup) -> DescribedGroup {
+fn from_share_group(group: share_group_describe::DescribedGroup) -> DescribedGroup {
     let member = |m: share_group_describe::Member| {
         let topics = m.assignment.topic_partitions.into_iter();
         let mut assignment: Vec<At> =
@@ -91,16 +91,16 @@ fn described(group: share_group_describe::DescribedGroup) -> DescribedGroup {
 pub async fn start_offsets(cluster: &Cluster, group: &str) -> Result<Vec<StartOffset>> {
     let wanted = DescribeShareGroupOffsetsRequestGroup { group_id: group.to_owned(), topics: None };
     let request = DescribeShareGroupOffsetsRequest { groups: vec![wanted] };
-    let answer = cluster.request(Target::Group(group), &request).await?;
-    let Some(found) = answer.groups.into_iter().next() else {
+    let response = cluster.request(Target::Group(group), &request).await?;
+    let Some(found) = response.groups.into_iter().next() else {
         return Err(ClientError::refused(format!("group {group}"), ErrorCode::GroupIdNotFound, None).into());
     };
     let subject = || format!("cannot read the offsets of group {group}");
     ClientError::check(found.error_code, found.error_message.as_deref(), subject)?;
-    Ok(offsets_of(found))
+    Ok(parse_start_offsets(found))
 }
 
-fn offsets_of(group: DescribeShareGroupOffsetsResponseGroup) -> Vec<StartOffset> {
+fn parse_start_offsets(group: DescribeShareGroupOffsetsResponseGroup) -> Vec<StartOffset> {
     let mut all: Vec<StartOffset> = group
         .topics
         .into_iter()
@@ -123,14 +123,14 @@ fn offsets_of(group: DescribeShareGroupOffsetsResponseGroup) -> Vec<StartOffset>
 ///
 /// # Errors
 /// See [`reset::plan`].
-pub async fn plan(cluster: &Cluster, group: &str, scope: &Scope, to: &ResetTo) -> Result<Vec<reset::Move>> {
-    let mut standing = BTreeMap::new();
+pub async fn plan(cluster: &Cluster, group: &str, scope: &Scope, to: &ResetTo) -> Result<Vec<reset::OffsetReset>> {
+    let mut current = BTreeMap::new();
     if *scope == Scope::Committed || *to == ResetTo::Current {
         for row in start_offsets(cluster, group).await?.into_iter().filter(|row| row.error.is_none()) {
-            standing.insert((row.topic, row.partition), row.start.unwrap_or(-1));
+            current.insert((row.topic, row.partition), row.start.unwrap_or(-1));
         }
     }
-    reset::moves(cluster, scope, to, &standing).await
+    reset::moves(cluster, scope, to, &current).await
 }
 
 /// Sets the start offsets of an empty share group and returns a result for each partition.
@@ -148,10 +148,10 @@ pub async fn alter(cluster: &Cluster, group: &str, offsets: &[(At, i64)]) -> Res
         |(name, partitions): (&str, _)| AlterShareGroupOffsetsRequestTopic { topic_name: name.to_owned(), partitions };
     let request =
         AlterShareGroupOffsetsRequest { group_id: group.to_owned(), topics: topics.into_iter().map(topic).collect() };
-    let answer = cluster.request(Target::Group(group), &request).await?;
+    let response = cluster.request(Target::Group(group), &request).await?;
     let subject = || format!("cannot move the offsets of group {group}");
-    ClientError::check(answer.error_code, answer.error_message.as_deref(), subject)?;
-    let partitions = answer.responses.into_iter().flat_map(|t| {
+    ClientError::check(response.error_code, response.error_message.as_deref(), subject)?;
+    let partitions = response.responses.into_iter().flat_map(|t| {
         t.partitions
             .into_iter()
             .map(move |p| ((t.topic_name.clone(), p.partition_index), Refusal::check(p.error_code, p.error_message)))
@@ -167,13 +167,13 @@ pub async fn delete_offsets(cluster: &Cluster, group: &str, topics: &[String]) -
     let topic = |name: &String| DeleteShareGroupOffsetsRequestTopic { topic_name: name.clone() };
     let request =
         DeleteShareGroupOffsetsRequest { group_id: group.to_owned(), topics: topics.iter().map(topic).collect() };
-    let answer = cluster.request(Target::Group(group), &request).await?;
+    let response = cluster.request(Target::Group(group), &request).await?;
     let subject = || format!("cannot delete offsets of group {group}");
-    ClientError::check(answer.error_code, answer.error_message.as_deref(), subject)?;
+    ClientError::check(response.error_code, response.error_message.as_deref(), subject)?;
     let outcome = |t: logbus_wire::messages::delete_share_group_offsets::DeleteShareGroupOffsetsResponseTopic| {
         Outcome { name: t.topic_name, result: Refusal::check(t.error_code, t.error_message) }
     };
-    Ok(answer.responses.into_iter().map(outcome).collect())
+    Ok(response.responses.into_iter().map(outcome).collect())
 }
 
 /// Rejects a consumer group reset that targets a share group. The consumer group APIs report a share group as
@@ -181,7 +181,7 @@ pub async fn delete_offsets(cluster: &Cluster, group: &str, topics: &[String]) -
 ///
 /// # Errors
 /// Returns [`OpsError::Blocked`] if the plan's group is a share group.
-pub async fn refuse(cluster: &Cluster, plan: &ResetPlan) -> Result<()> {
+pub async fn reject_share_group(cluster: &Cluster, plan: &ResetPlan) -> Result<()> {
     let group = &plan.group;
     if plan.state != "Dead" || describe(cluster, group).await.is_err() {
         return Ok(());
@@ -214,7 +214,8 @@ mod tests {
         };
         let partitions = vec![partition(1, -1, 0), partition(0, 7, 0), partition(2, 7, 3)];
         let topic = Topic { topic_name: "t".into(), partitions, ..Topic::default() };
-        let rows = offsets_of(DescribeShareGroupOffsetsResponseGroup { topics: vec![topic], ..Default::default() });
+        let rows =
+            parse_start_offsets(DescribeShareGroupOffsetsResponseGroup { topics: vec![topic], ..Default::default() });
         let told: Vec<_> = rows.iter().map(|row| (row.partition, row.start, row.lag, row.leader_epoch)).collect();
         assert_eq!(told, [(0, Some(7), None, None), (1, None, None, None), (2, None, None, None)]);
         assert_eq!(rows[2].error, Some(ErrorCode::UnknownTopicOrPartition));

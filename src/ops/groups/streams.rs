@@ -99,9 +99,9 @@ pub struct TaskIds {
 pub async fn describe(cluster: &Cluster, group: &str) -> Result<StreamsGroup, ClientError> {
     let id = cluster.coordinator(group).await?;
     let brokers = cluster.metadata(Topics::None).await?.brokers;
-    let found = ask(cluster, group, false).await?;
+    let found = send_describe_request(cluster, group, false).await?;
     let address = brokers.get(&id).map(Broker::address).unwrap_or_default();
-    Ok(of_wire(found, id, address))
+    Ok(from_response(found, id, address))
 }
 
 /// The full topology description that an application's clients sent to the broker (KIP-1331).
@@ -122,7 +122,7 @@ pub enum Topology {
 /// # Errors
 /// See [`describe`].
 pub async fn topology(cluster: &Cluster, group: &str) -> Result<Topology, ClientError> {
-    let found = ask(cluster, group, true).await?;
+    let found = send_describe_request(cluster, group, true).await?;
     Ok(match (found.topology_description_status, found.topology_description) {
         (3, Some(topology)) => Topology::Known(topology),
         (1, _) => Topology::NotStored,
@@ -131,21 +131,25 @@ pub async fn topology(cluster: &Cluster, group: &str) -> Result<Topology, Client
     })
 }
 
-async fn ask(cluster: &Cluster, group: &str, whole: bool) -> Result<wire::DescribedGroup, ClientError> {
+async fn send_describe_request(
+    cluster: &Cluster,
+    group: &str,
+    include_topology: bool,
+) -> Result<wire::DescribedGroup, ClientError> {
     let request = StreamsGroupDescribeRequest {
         group_ids: vec![group.to_owned()],
-        include_topology_description: whole,
+        include_topology_description: include_topology,
         ..StreamsGroupDescribeRequest::default()
     };
-    let answer = cluster.request(Target::Group(group), &request).await?;
-    let Some(found) = answer.groups.into_iter().next() else {
+    let response = cluster.request(Target::Group(group), &request).await?;
+    let Some(found) = response.groups.into_iter().next() else {
         return Err(ClientError::refused(format!("group {group}"), ErrorCode::GroupIdNotFound, None));
     };
     ClientError::check(found.error_code, found.error_message.as_deref(), || format!("cannot describe group {group}"))?;
     Ok(found)
 }
 
-fn of_wire(found: wire::DescribedGroup, coordinator: i32, coordinator_address: String) -> StreamsGroup {
+fn from_response(found: wire::DescribedGroup, coordinator: i32, coordinator_address: String) -> StreamsGroup {
     let names = |topics: Vec<wire::TopicInfo>| topics.into_iter().map(|topic| topic.name).collect();
     let subtopology = |s: wire::Subtopology| Subtopology {
         id: s.subtopology_id,
@@ -161,8 +165,8 @@ fn of_wire(found: wire::DescribedGroup, coordinator: i32, coordinator_address: S
         host: m.client_host,
         process_id: m.process_id,
         is_classic: m.is_classic,
-        assignment: Tasks::of(m.assignment),
-        target: Tasks::of(m.target_assignment),
+        assignment: Tasks::from_assignment(m.assignment),
+        target: Tasks::from_assignment(m.target_assignment),
     };
     let (topology_epoch, subtopologies) = match found.topology {
         Some(topology) => (topology.epoch, topology.subtopologies.unwrap_or_default()),
@@ -183,7 +187,7 @@ fn of_wire(found: wire::DescribedGroup, coordinator: i32, coordinator_address: S
 }
 
 impl Tasks {
-    fn of(assignment: wire::Assignment) -> Tasks {
+    fn from_assignment(assignment: wire::Assignment) -> Tasks {
         let ids = |tasks: Vec<wire::TaskIds>| {
             tasks.into_iter().map(|t| TaskIds { subtopology: t.subtopology_id, partitions: t.partitions }).collect()
         };
@@ -230,17 +234,17 @@ impl StreamsGroup {
     /// not be deleted.
     pub fn internal_topics(&self) -> (Vec<String>, Vec<String>) {
         let sources = self.source_topics();
-        let own = self
+        let internal = self
             .subtopologies
             .iter()
             .flat_map(|part| part.repartition_source_topics.iter().chain(&part.state_changelog_topics));
-        let own = own.filter(|topic| !sources.contains(topic.as_str())).cloned();
-        own.partition(|topic| is_internal_topic(topic, &self.group))
+        let internal = internal.filter(|topic| !sources.contains(topic.as_str())).cloned();
+        internal.partition(|topic| is_internal_topic(topic, &self.group))
     }
 
     /// Converts to the description that is common to all group types.
     pub fn into_described(self) -> DescribedGroup {
-        let share = |tasks: &Tasks| {
+        let active_partitions = |tasks: &Tasks| {
             let partitions = self.partitions_of(&tasks.active).unwrap_or_default();
             partitions.into_iter().collect::<Vec<At>>()
         };
@@ -251,8 +255,8 @@ impl StreamsGroup {
             client_id: m.client_id.clone(),
             host: m.host.clone(),
             subscribed: subscribed.clone(),
-            assignment: share(&m.assignment),
-            target: share(&m.target),
+            assignment: active_partitions(&m.assignment),
+            target: active_partitions(&m.target),
             epoch: Some(m.epoch),
             upgraded: None,
         });
@@ -274,17 +278,17 @@ impl StreamsGroup {
 
 /// Returns whether a topic follows the Kafka Streams naming convention for the internal topics of `application`.
 pub fn is_internal_topic(topic: &str, application: &str) -> bool {
-    const ENDS: [&str; 4] =
+    const SUFFIXES: [&str; 4] =
         ["-changelog", "-repartition", "-subscription-registration-topic", "-subscription-response-topic"];
     const JOINS: [&str; 2] = ["-KTABLE-FK-JOIN-SUBSCRIPTION-REGISTRATION-", "-KTABLE-FK-JOIN-SUBSCRIPTION-RESPONSE-"];
-    let of_join = |join: &str| {
+    let is_join_topic = |join: &str| {
         let numbered = topic.strip_suffix("-topic").and_then(|rest| rest.rsplit_once(join));
         numbered.is_some_and(|(before, number)| {
             !before.is_empty() && !number.is_empty() && number.bytes().all(|digit| digit.is_ascii_digit())
         })
     };
-    let own = topic.strip_prefix(application).is_some_and(|rest| rest.starts_with('-'));
-    own && (ENDS.iter().any(|end| topic.ends_with(end)) || JOINS.into_iter().any(of_join))
+    let has_prefix = topic.strip_prefix(application).is_some_and(|rest| rest.starts_with('-'));
+    has_prefix && (SUFFIXES.iter().any(|end| topic.ends_with(end)) || JOINS.into_iter().any(is_join_topic))
 }
 
 /// Returns the committed offsets and leader epochs for the topics that the topology reads. With `input_only`, omits
@@ -292,8 +296,8 @@ pub fn is_internal_topic(topic: &str, application: &str) -> bool {
 pub async fn committed(cluster: &Cluster, group: &StreamsGroup, input_only: bool) -> Result<BTreeMap<At, (i64, i32)>> {
     let mut topics = group.source_topics();
     if !input_only {
-        let own = group.subtopologies.iter().flat_map(|part| &part.repartition_source_topics);
-        topics.extend(own.map(String::as_str));
+        let repartition = group.subtopologies.iter().flat_map(|part| &part.repartition_source_topics);
+        topics.extend(repartition.map(String::as_str));
     }
     let all = cluster.committed(&group.group, None).await?;
     let read = all.into_iter().filter(|(at, _)| topics.contains(at.0.as_str()));
@@ -310,10 +314,10 @@ pub async fn offsets(cluster: &Cluster, group: &StreamsGroup) -> Result<Vec<Part
     for (index, member) in group.members.iter().enumerate() {
         owners.extend(group.partitions_of(&member.assignment.active)?.into_iter().map(|at| (at, index)));
     }
-    let ask = |at: OffsetAt| {
+    let list_offsets = |at: OffsetAt| {
         cluster.list_offsets(owners.keys().map(|p| (p.clone(), at)).collect::<Vec<_>>(), Isolation::ReadUncommitted)
     };
-    let (starts, ends) = tokio::join!(ask(OffsetAt::Earliest), ask(OffsetAt::Latest));
+    let (starts, ends) = tokio::join!(list_offsets(OffsetAt::Earliest), list_offsets(OffsetAt::Latest));
     let (starts, ends) = (starts?, ends?);
     let committed = committed(cluster, group, false).await?;
     let mut rows = Vec::with_capacity(owners.len());
@@ -324,14 +328,14 @@ pub async fn offsets(cluster: &Cluster, group: &StreamsGroup) -> Result<Vec<Part
             None => Err(ClientError::refused(format!("{}-{}", at.0, at.1), ErrorCode::UnknownServerError, None)),
         };
         let (start, end) = (known(&starts)?, known(&ends)?);
-        let own = committed.get(&at);
+        let commit = committed.get(&at);
         rows.push(PartitionLag {
-            committed: own.map(|own| own.0),
-            leader_epoch: own.map(|own| own.1).filter(|epoch| *epoch >= 0),
+            committed: commit.map(|commit| commit.0),
+            leader_epoch: commit.map(|commit| commit.1).filter(|epoch| *epoch >= 0),
             start: Some(start),
             end: Some(end),
             // Without a committed offset, the whole log counts as lag.
-            lag: Some(end - own.map_or(start, |own| own.0)),
+            lag: Some(end - commit.map_or(start, |commit| commit.0)),
             member: Some(member),
             error: None,
             topic: at.0,

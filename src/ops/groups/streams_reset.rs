@@ -17,30 +17,30 @@ pub type Ends = BTreeMap<At, (i64, i64)>;
 /// Returns [`crate::OpsError`] if the coordinator rejects the request or the removal of any member.
 pub async fn remove_members(cluster: &Cluster, group: &DescribedGroup) -> Result<()> {
     let identity = |member: &super::Member| {
-        let fixed = member.instance_id.clone().filter(|id| !id.is_empty());
+        let instance_id = member.instance_id.clone().filter(|id| !id.is_empty());
         MemberIdentity {
-            member_id: if fixed.is_some() { String::new() } else { member.id.clone() },
-            group_instance_id: fixed,
+            member_id: if instance_id.is_some() { String::new() } else { member.id.clone() },
+            group_instance_id: instance_id,
             reason: Some("member was removed by an admin".into()),
         }
     };
     let members: Vec<MemberIdentity> = group.members.iter().map(identity).collect();
     let request = LeaveGroupRequest { group_id: group.group.clone(), member_id: String::new(), members };
-    let answer = cluster.request(Target::Group(&group.group), &request).await?;
+    let response = cluster.request(Target::Group(&group.group), &request).await?;
     let subject = || format!("cannot remove the members of group {}", group.group);
-    ClientError::check(answer.error_code, None, subject)?;
-    for member in answer.members {
+    ClientError::check(response.error_code, None, subject)?;
+    for member in response.members {
         ClientError::check(member.error_code, None, || format!("cannot remove {}", member.member_id))?;
     }
     Ok(())
 }
 
-async fn look_up(cluster: &Cluster, partitions: &[At], at: OffsetAt) -> Result<BTreeMap<At, i64>> {
-    let asked: Vec<(At, OffsetAt)> = partitions.iter().map(|partition| (partition.clone(), at)).collect();
+async fn list_offsets(cluster: &Cluster, partitions: &[At], at: OffsetAt) -> Result<BTreeMap<At, i64>> {
+    let queries: Vec<(At, OffsetAt)> = partitions.iter().map(|partition| (partition.clone(), at)).collect();
     let mut found = BTreeMap::new();
-    for (partition, answer) in cluster.list_offsets(asked, Isolation::ReadUncommitted).await? {
+    for (partition, result) in cluster.list_offsets(queries, Isolation::ReadUncommitted).await? {
         let subject = || format!("{}-{}", partition.0, partition.1);
-        let offset = answer.map_err(|code| ClientError::refused(subject(), code, None))?.offset;
+        let offset = result.map_err(|code| ClientError::refused(subject(), code, None))?.offset;
         found.insert(partition, offset);
     }
     Ok(found)
@@ -48,14 +48,14 @@ async fn look_up(cluster: &Cluster, partitions: &[At], at: OffsetAt) -> Result<B
 
 /// Returns the log start and end offsets of `partitions`.
 pub async fn ends(cluster: &Cluster, partitions: &[At]) -> Result<Ends> {
-    let starts = look_up(cluster, partitions, OffsetAt::Earliest).await?;
-    let mut ends = look_up(cluster, partitions, OffsetAt::Latest).await?;
+    let starts = list_offsets(cluster, partitions, OffsetAt::Earliest).await?;
+    let mut ends = list_offsets(cluster, partitions, OffsetAt::Latest).await?;
     Ok(starts.into_iter().filter_map(|(at, start)| ends.remove(&at).map(|end| (at, (start, end)))).collect())
 }
 
 /// Returns each partition's first offset at or after `time`, or `None` if there is none.
 pub async fn at_time(cluster: &Cluster, partitions: &[At], time: TimestampMs) -> Result<BTreeMap<At, Option<i64>>> {
-    let found = look_up(cluster, partitions, OffsetAt::Time(time)).await?;
+    let found = list_offsets(cluster, partitions, OffsetAt::Time(time)).await?;
     Ok(found.into_iter().map(|(at, offset)| (at, Some(offset).filter(|&offset| offset >= 0))).collect())
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 
 use super::Level;
-use logbus_client::security::{Certificate, CertificateProblem, TlsFailure, moment};
+use logbus_client::security::{Certificate, CertificateProblem, TlsFailure, format_time};
 use logbus_client::{Broker, Cluster};
 use logbus_model::plural;
 use logbus_model::{SortRows as _, TimestampMs};
@@ -16,8 +16,8 @@ pub const SOON: Duration = Duration::from_secs(14 * DAY as u64);
 const DAY: i64 = 24 * 3600;
 /// Short-lived certificates are renewed late, so they warn only in the last quarter of their lifetime and fail in the
 /// last tenth.
-const LAST_PART: i64 = 4;
-const LAST_BIT: i64 = 10;
+const WARN_LIFETIME_DIVISOR: i64 = 4;
+const FAIL_LIFETIME_DIVISOR: i64 = 10;
 
 /// The certificate that a broker presented.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,9 +32,9 @@ pub struct Seen {
 pub fn level(certificate: &Certificate, now: i64, soon: Duration) -> Level {
     let (left, lifetime) = (certificate.not_after - now, certificate.not_after - certificate.not_before);
     let soon = i64::try_from(soon.as_secs()).unwrap_or(i64::MAX);
-    if left <= 0 || left < DAY.min(lifetime / LAST_BIT) {
+    if left <= 0 || left < DAY.min(lifetime / FAIL_LIFETIME_DIVISOR) {
         Level::Fail
-    } else if left < soon.min(lifetime / LAST_PART) {
+    } else if left < soon.min(lifetime / WARN_LIFETIME_DIVISOR) {
         Level::Warn
     } else {
         Level::Ok
@@ -44,7 +44,7 @@ pub fn level(certificate: &Certificate, now: i64, soon: Duration) -> Level {
 /// Describes the expiry: `CN=broker expires in 6 days, at 2026-12-29 00:00:00Z`.
 pub fn words(certificate: &Certificate, now: i64) -> String {
     let (subject, left) = (&certificate.subject, certificate.not_after - now);
-    let at = moment(certificate.not_after);
+    let at = format_time(certificate.not_after);
     match left {
         ..=0 => format!("{subject} expired at {at}"),
         left if left < 2 * DAY => format!("{subject} expires in {}, at {at}", plural(left / 3600, "hour")),
@@ -54,14 +54,14 @@ pub fn words(certificate: &Certificate, now: i64) -> String {
 
 /// Fetches the certificate of every broker, or returns `None` without TLS. Unreachable brokers are reported by another
 /// check.
-pub(super) async fn look(cluster: &Cluster, brokers: impl Iterator<Item = Broker>) -> Option<Vec<Seen>> {
+pub(super) async fn fetch_all(cluster: &Cluster, brokers: impl Iterator<Item = Broker>) -> Option<Vec<Seen>> {
     let config = cluster.config();
     let tls = config.security.tls.as_ref()?;
-    let mut looks = JoinSet::new();
+    let mut handshakes = JoinSet::new();
     for broker in brokers {
-        let (tls, patience) = (tls.clone(), config.patience.unwrap_or(config.connect_timeout));
-        looks.spawn(async move {
-            let certificate = match tls.look_at(&broker.address(), patience).await {
+        let (tls, timeout) = (tls.clone(), config.patience.unwrap_or(config.connect_timeout));
+        handshakes.spawn(async move {
+            let certificate = match tls.inspect(&broker.address(), timeout).await {
                 Ok(shown) => Ok(shown.first_to_end()?.clone()),
                 Err(TlsFailure::Certificate(problem)) => Err(problem),
                 Err(_) => return None,
@@ -69,7 +69,7 @@ pub(super) async fn look(cluster: &Cluster, brokers: impl Iterator<Item = Broker
             Some(Seen { broker: broker.id, certificate })
         });
     }
-    let mut seen: Vec<Seen> = looks.join_all().await.into_iter().flatten().collect();
+    let mut seen: Vec<Seen> = handshakes.join_all().await.into_iter().flatten().collect();
     seen.sort_rows_by_key(|seen| seen.broker);
     Some(seen)
 }
@@ -111,9 +111,9 @@ mod tests {
 
     #[test]
     fn expiry_is_shown_in_days_then_in_hours() {
-        let told = |left| words(&certificate(0, 10 * DAY), 10 * DAY - left);
-        assert_eq!(told(6 * DAY), "CN=b expires in 6 days, at 1970-01-11 00:00:00Z");
-        assert_eq!(told(7200), "CN=b expires in 2 hours, at 1970-01-11 00:00:00Z");
-        assert_eq!(told(-1), "CN=b expired at 1970-01-11 00:00:00Z");
+        let text = |left| words(&certificate(0, 10 * DAY), 10 * DAY - left);
+        assert_eq!(text(6 * DAY), "CN=b expires in 6 days, at 1970-01-11 00:00:00Z");
+        assert_eq!(text(7200), "CN=b expires in 2 hours, at 1970-01-11 00:00:00Z");
+        assert_eq!(text(-1), "CN=b expired at 1970-01-11 00:00:00Z");
     }
 }

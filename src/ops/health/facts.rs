@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 
 use super::consumers::LagGaps;
-use super::{Look, certificates};
+use super::{Sampling, certificates};
 use crate::causes::{self, Cause, Placed};
 use crate::cluster::{self, Side};
 use crate::configs::ResourceType;
@@ -24,17 +24,17 @@ use logbus_wire::messages::describe_configs::{DescribeConfigsRequest, DescribeCo
 use logbus_wire::messages::metadata::MetadataRequest;
 
 /// Maximum number of groups per OffsetFetch request.
-const GROUPS_AT_ONCE: usize = 500;
+const GROUPS_PER_REQUEST: usize = 500;
 /// Maximum number of topics per DescribeConfigs request.
-const TOPICS_AT_ONCE: usize = 1_000;
+const TOPICS_PER_REQUEST: usize = 1_000;
 const MIN_ISR: &str = "min.insync.replicas";
 /// Minimum number of requests for a latency percentile.
-const FEWEST_REQUESTS: usize = 20;
+const MIN_PROBE_REQUESTS: usize = 20;
 /// Minimum time between two ISR polls.
-const BETWEEN_LOOKS: Duration = Duration::from_secs(1);
+const ISR_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Large clusters are polled less often, so that polling takes 1/50 of the time. It would otherwise distort the latency
 /// probe.
-const LOOKS_SHARE: u32 = 50;
+const ISR_POLL_TIME_FACTOR: u32 = 50;
 
 /// The lag of a group on one topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -73,7 +73,7 @@ pub struct Facts {
     /// Consumer lags. `None` if no broker listed its groups.
     pub lags: Option<Vec<GroupLag>>,
     /// Partitions where an open transaction blocks `read_committed` consumers. `None` if no broker reports them.
-    pub held_back: Option<transactions::Answer>,
+    pub held_back: Option<transactions::HeldBackReport>,
     /// Sorted request latencies by broker, in milliseconds.
     pub request_ms: BTreeMap<i32, Vec<f64>>,
     /// Partitions whose ISR changed during the sample, once for each observed change.
@@ -99,17 +99,17 @@ pub struct Facts {
 ///
 /// # Errors
 /// [`crate::OpsError`] if no broker responds.
-pub async fn gather(cluster: &Cluster, look: Look) -> Result<Facts> {
-    Ok(gather_with_gaps(cluster, look).await?.0)
+pub async fn gather(cluster: &Cluster, sampling: Sampling) -> Result<Facts> {
+    Ok(gather_with_gaps(cluster, sampling).await?.0)
 }
 
-pub(super) async fn gather_with_gaps(cluster: &Cluster, look: Look) -> Result<(Facts, LagGaps)> {
-    let begun = Instant::now();
+pub(super) async fn gather_with_gaps(cluster: &Cluster, sampling: Sampling) -> Result<(Facts, LagGaps)> {
+    let started = Instant::now();
     let evidence = Evidence::gather(cluster).await?;
     let first = cluster.metadata(Topics::All).await?;
     let live: Vec<i32> = first.brokers.keys().copied().collect();
-    let is_led = evidence.is_led();
-    let of_controller = async {
+    let is_led = evidence.has_controller();
+    let from_controller = async {
         // Without an active controller, both requests would time out.
         if !is_led {
             return (None, None);
@@ -125,14 +125,14 @@ pub(super) async fn gather_with_gaps(cluster: &Cluster, look: Look) -> Result<(F
             let nodes = cluster::nodes(cluster, Side::Brokers, true);
             tokio::join!(log_dirs::describe(cluster, &live), lags(cluster), nodes)
         },
-        async { tokio::join!(min_isrs(cluster, &first), of_controller) },
+        async { tokio::join!(min_isrs(cluster, &first), from_controller) },
         transactions::held_back(cluster, &led),
-        certificates::look(cluster, first.brokers.values().cloned()),
+        certificates::fetch_all(cluster, first.brokers.values().cloned()),
     );
     // Probe separately, so that the latencies do not include parsing the large responses above.
-    let left = look.sample.saturating_sub(begun.elapsed());
+    let left = sampling.sample.saturating_sub(started.elapsed());
     let (request_ms, watched) = tokio::join!(probe(cluster, &live, left), async {
-        if look.sample.is_zero() { Ok(None) } else { watch(cluster, &first, left).await.map(Some) }
+        if sampling.sample.is_zero() { Ok(None) } else { watch_isrs(cluster, &first, left).await.map(Some) }
     });
     let log_dirs: BTreeMap<i32, Vec<LogDirDescription>> =
         dirs.into_iter().filter_map(|(id, d)| Some((id, d.ok()?))).collect();
@@ -146,7 +146,7 @@ pub(super) async fn gather_with_gaps(cluster: &Cluster, look: Look) -> Result<(F
         held_back: held_back.ok(),
         now_ms: TimestampMs::now().0,
         request_ms,
-        network: look.network,
+        network: sampling.network,
         certificates,
         ..Facts::default()
     };
@@ -154,12 +154,12 @@ pub(super) async fn gather_with_gaps(cluster: &Cluster, look: Look) -> Result<(F
         None => first,
         Some((last, changes)) => {
             facts.isr_changes = Some(changes);
-            facts.watched = begun.elapsed();
+            facts.watched = started.elapsed();
             last
         }
     };
-    if look.network.is_some() && !look.sample.is_zero() {
-        let seconds = begun.elapsed().as_secs_f64();
+    if sampling.network.is_some() && !sampling.sample.is_zero() {
+        let seconds = started.elapsed().as_secs_f64();
         for (id, now) in log_dirs::describe(cluster, &live).await {
             if let (Ok(now), Some(then)) = (now, log_dirs.get(&id)) {
                 facts.growth.insert(id, (size(&now) - size(then)).max(0) as f64 / seconds);
@@ -167,7 +167,7 @@ pub(super) async fn gather_with_gaps(cluster: &Cluster, look: Look) -> Result<(F
         }
     }
     facts.log_dirs = log_dirs;
-    partitions(&last, min_isr.as_ref(), moving.as_ref().unwrap_or(&BTreeMap::new()), &mut facts);
+    classify_partitions(&last, min_isr.as_ref(), moving.as_ref().unwrap_or(&BTreeMap::new()), &mut facts);
     facts.moving = moving.map(|moving| moving.into_keys().collect());
     facts.causes = causes(&facts, &last);
     Ok((facts, gaps.unwrap_or_default()))
@@ -175,18 +175,18 @@ pub(super) async fn gather_with_gaps(cluster: &Cluster, look: Look) -> Result<(F
 
 /// Polls all ISRs for the duration of the sample, because an ISR that shrinks and expands again looks unchanged at the
 /// end. Returns the last metadata and every change.
-async fn watch(cluster: &Cluster, first: &Metadata, time: Duration) -> Result<(Metadata, Vec<At>)> {
-    let (begun, mut changes) = (Instant::now(), Vec::new());
+async fn watch_isrs(cluster: &Cluster, first: &Metadata, time: Duration) -> Result<(Metadata, Vec<At>)> {
+    let (started, mut changes) = (Instant::now(), Vec::new());
     let mut last: Option<Metadata> = None;
-    let mut pause = BETWEEN_LOOKS;
+    let mut pause = ISR_POLL_INTERVAL;
     loop {
-        let left = time.saturating_sub(begun.elapsed());
+        let left = time.saturating_sub(started.elapsed());
         tokio::time::sleep(pause.min(left)).await;
-        let asked = Instant::now();
+        let sent = Instant::now();
         let now = cluster.metadata(Topics::All).await?;
-        pause = BETWEEN_LOOKS.max(asked.elapsed() * LOOKS_SHARE);
-        changes.extend(changed(last.as_ref().unwrap_or(first), &now));
-        if begun.elapsed() >= time {
+        pause = ISR_POLL_INTERVAL.max(sent.elapsed() * ISR_POLL_TIME_FACTOR);
+        changes.extend(changed_isrs(last.as_ref().unwrap_or(first), &now));
+        if started.elapsed() >= time {
             return Ok((now, changes));
         }
         last = Some(now);
@@ -211,7 +211,7 @@ fn size(dirs: &[LogDirDescription]) -> i64 {
     dirs.iter().flat_map(|dir| &dir.replicas).map(|r| r.size).sum()
 }
 
-fn partitions(
+fn classify_partitions(
     metadata: &Metadata,
     min_isr: Option<&BTreeMap<String, usize>>,
     moving: &BTreeMap<At, Moving>,
@@ -237,8 +237,8 @@ fn partitions(
                 *own += 1;
                 *lost += usize::from(p.leader != *first);
             }
-            let made = moving.get(&at).map_or(&[][..], |moving| &moving.adding);
-            let out = in_sync::out_of_sync(&p.replicas, &isr, (p.leader >= 0).then_some(p.leader), made);
+            let adding = moving.get(&at).map_or(&[][..], |moving| &moving.adding);
+            let out = in_sync::out_of_sync(&p.replicas, &isr, (p.leader >= 0).then_some(p.leader), adding);
             if !out.is_empty() {
                 facts.under_replicated.push((at, out));
             }
@@ -250,7 +250,7 @@ fn partitions(
 pub(crate) async fn min_isrs(cluster: &Cluster, metadata: &Metadata) -> Option<BTreeMap<String, usize>> {
     let names: Vec<&String> = metadata.topics.keys().collect();
     let mut found = BTreeMap::new();
-    for page in names.chunks(TOPICS_AT_ONCE) {
+    for page in names.chunks(TOPICS_PER_REQUEST) {
         let resource = |name: &&String| DescribeConfigsResource {
             resource_type: ResourceType::Topic as i8,
             resource_name: (*name).clone(),
@@ -275,7 +275,7 @@ pub(crate) async fn min_isrs(cluster: &Cluster, metadata: &Metadata) -> Option<B
 }
 
 /// Returns the partitions whose ISR differs between two snapshots.
-fn changed(first: &Metadata, second: &Metadata) -> Vec<At> {
+fn changed_isrs(first: &Metadata, second: &Metadata) -> Vec<At> {
     let mut changed = Vec::new();
     for topic in second.topics.values() {
         let Some(before) = first.topics.get(&topic.name).filter(|before| before.id == topic.id) else { continue };
@@ -296,15 +296,15 @@ async fn probe(cluster: &Cluster, brokers: &[i32], sample: Duration) -> BTreeMap
         let cluster = cluster.clone();
         probes.spawn(async move {
             let request = MetadataRequest { topics: Some(Vec::new()), ..Default::default() };
-            let (begun, mut times) = (Instant::now(), Vec::new());
-            while times.len() < FEWEST_REQUESTS || begun.elapsed() < sample {
+            let (started, mut times) = (Instant::now(), Vec::new());
+            while times.len() < MIN_PROBE_REQUESTS || started.elapsed() < sample {
                 let Ok(connection) = cluster.connection(Target::Broker(id)).await else { break };
                 let sent = Instant::now();
                 if connection.send(&request).await.is_err() {
                     break;
                 }
                 times.push(sent.elapsed().as_secs_f64() * 1e3);
-                if times.len() >= FEWEST_REQUESTS {
+                if times.len() >= MIN_PROBE_REQUESTS {
                     tokio::time::sleep(Duration::from_millis(10)).await;
                 }
             }
@@ -330,17 +330,17 @@ pub(super) async fn lags(cluster: &Cluster) -> Result<(Vec<GroupLag>, LagGaps)> 
     let mut by_coordinator: BTreeMap<i32, Vec<String>> = BTreeMap::new();
     readers.for_each(|group| by_coordinator.entry(group.coordinator).or_default().push(group.group));
     gaps.incomplete.extend(by_coordinator.values().flatten().cloned());
-    let mut asked = JoinSet::new();
+    let mut requests = JoinSet::new();
     for (coordinator, names) in by_coordinator {
-        for names in names.chunks(GROUPS_AT_ONCE) {
+        for names in names.chunks(GROUPS_PER_REQUEST) {
             let (cluster, names) = (cluster.clone(), names.to_vec());
-            asked.spawn(async move { cluster.committed_by_many(coordinator, &names).await });
+            requests.spawn(async move { cluster.committed_by_many(coordinator, &names).await });
         }
     }
     let mut committed: Vec<(String, BTreeMap<At, i64>)> = Vec::new();
-    while let Some(answer) = asked.join_next().await {
+    while let Some(response) = requests.join_next().await {
         // If a coordinator has failed in the meantime, other checks report it.
-        for (group, offsets) in answer.ok().and_then(Result::ok).unwrap_or_default() {
+        for (group, offsets) in response.ok().and_then(Result::ok).unwrap_or_default() {
             // A group that was deleted in the meantime has no lag.
             let is_complete = match &offsets {
                 Ok(offsets) => {
@@ -376,13 +376,13 @@ pub(super) async fn lags(cluster: &Cluster) -> Result<(Vec<GroupLag>, LagGaps)> 
         committed.push((group, starts));
     }
     let read: BTreeSet<&At> = committed.iter().flat_map(|(_, offsets)| offsets.keys()).collect();
-    let ask = |at: OffsetAt| {
+    let list_offsets = |at: OffsetAt| {
         cluster.list_offsets(read.iter().map(|p| ((*p).clone(), at)).collect::<Vec<_>>(), Isolation::ReadUncommitted)
     };
     let (starts, ends) = if read.is_empty() {
         Default::default()
     } else {
-        tokio::try_join!(ask(OffsetAt::Earliest), ask(OffsetAt::Latest))?
+        tokio::try_join!(list_offsets(OffsetAt::Earliest), list_offsets(OffsetAt::Latest))?
     };
     let mut lags: Vec<GroupLag> =
         shared.into_iter().map(|((group, topic), lag)| GroupLag { group, topic, lag, is_past_end: false }).collect();
@@ -415,7 +415,7 @@ pub(super) async fn lags(cluster: &Cluster) -> Result<(Vec<GroupLag>, LagGaps)> 
     for (group, row) in readers.into_iter().zip(&rows) {
         let (lag, is_past_end) = by_topic.entry((group, &row.topic)).or_default();
         *lag += row.lag.unwrap_or(0).unsigned_abs();
-        *is_past_end |= row.standing().is_some_and(|position| position.is_past_end());
+        *is_past_end |= row.position().is_some_and(|position| position.is_past_end());
     }
     for ((group, topic), (lag, is_past_end)) in by_topic {
         lags.push(GroupLag { group: group.clone(), topic: topic.clone(), lag, is_past_end });
@@ -436,13 +436,13 @@ mod tests {
     #[tokio::test]
     async fn a_partition_whose_leader_does_not_respond_is_offline() {
         let topics = [scripted::topic("t", &[scripted::NODE, 2, -1])];
-        let script = move |request: &scripted::Asked| {
+        let script = move |request: &scripted::MockRequest| {
             (request.key == logbus_wire::api::ApiKey::Metadata).then(|| request.metadata(&topics)).flatten()
         };
         let metadata = scripted::cluster(script).await.metadata(Topics::All).await.unwrap();
         let missing = vec![Missing::Broker { id: 2, address: String::new(), why: String::new() }];
         let mut facts = Facts { evidence: Evidence { controller: None, missing }, ..Facts::default() };
-        partitions(&metadata, None, &BTreeMap::new(), &mut facts);
+        classify_partitions(&metadata, None, &BTreeMap::new(), &mut facts);
         assert_eq!(facts.offline, [("t".to_owned(), 1), ("t".to_owned(), 2)]);
     }
 }

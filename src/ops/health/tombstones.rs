@@ -11,7 +11,7 @@ use logbus_wire::messages::describe_configs::{DescribeConfigsRequest, DescribeCo
 const CHECK: &str = "compacted partitions missing a replica";
 const POLICY: &str = "cleanup.policy";
 const TOPICS_PER_REQUEST: usize = 1_000;
-const NAMED: usize = 5;
+const MAX_NAMED: usize = 5;
 
 /// Returns a check if an under-replicated partition is compacted, or may be.
 pub(super) async fn waiting(cluster: &Cluster, facts: &Facts, limits: &Limits) -> Option<Check> {
@@ -65,8 +65,8 @@ fn evaluate(under_replicated: &[&At], compacted: Option<&BTreeSet<String>>, limi
         return None;
     }
     let names: Vec<String> =
-        found.iter().take(NAMED).map(|(topic, partition)| format!("{topic}-{partition}")).collect();
-    let more = if found.len() > NAMED { format!(" and {} more", found.len() - NAMED) } else { String::new() };
+        found.iter().take(MAX_NAMED).map(|(topic, partition)| format!("{topic}-{partition}")).collect();
+    let more = if found.len() > MAX_NAMED { format!(" and {} more", found.len() - MAX_NAMED) } else { String::new() };
     let detail = format!(
         "{}{more}: logbus keeps tombstones for the replica up to 7 days beyond delete.retention.ms; Apache Kafka does not",
         names.join(", ")

@@ -14,11 +14,11 @@ use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic, Par
 use logbus_wire::records::metadata::MetadataRecord;
 
 /// Timeout for the controller. It is short because a firewall often blocks the operator from reaching it.
-const PATIENCE: Duration = Duration::from_secs(2);
+const TIMEOUT: Duration = Duration::from_secs(2);
 /// Number of records to read per step, going backwards from the end of the log.
-const STEP: i64 = 5_000;
+const RECORDS_PER_STEP: i64 = 5_000;
 /// Maximum number of steps. Older ISR changes are not found.
-const STEPS: usize = 40;
+const MAX_STEPS: usize = 40;
 /// Maximum size of a fetch response.
 const FETCH_BYTES: i32 = 4 << 20;
 
@@ -32,16 +32,16 @@ pub(super) async fn fill(
     let leader = quorum.nodes.iter().find(|node| node.id == quorum.leader_id)?;
     let (_, address) = leader.endpoints.first()?.split_once("://")?;
     let mut config = cluster.config().clone();
-    config.connect_timeout = config.connect_timeout.min(PATIENCE);
-    config.set_timeout(PATIENCE);
+    config.connect_timeout = config.connect_timeout.min(TIMEOUT);
+    config.set_timeout(TIMEOUT);
     let connection = Connection::open(address, &config).await.ok()?;
     let at = |f: &OutOfSync| Some((*topics.get(&f.topic)?, f.partition, f.replica));
     let mut search = Search::for_replicas(found.iter().filter_map(at));
     let mut end = quorum.high_watermark;
-    for _ in 0..STEPS {
-        let from = (end - STEP).max(0);
+    for _ in 0..MAX_STEPS {
+        let from = (end - RECORDS_PER_STEP).max(0);
         let Some((from, records)) = read(&connection, quorum, from, end).await else { break };
-        records.iter().rev().for_each(|(time, record)| search.look(*time, record));
+        records.iter().rev().for_each(|(time, record)| search.visit(*time, record));
         if search.is_done() || from == 0 || from >= end {
             break;
         }
@@ -74,9 +74,9 @@ async fn read(
             let broken =
                 |error: logbus_wire::batch::BatchError| TreeError::Batch { position: 0, reason: error.to_string() };
             let batch = MetadataBatch::read(header, batch, &mut scratch, broken).ok()?;
-            let stands = |offset: i64| (from..end).contains(&offset);
+            let in_range = |offset: i64| (from..end).contains(&offset);
             let batch = batch.into_iter().flat_map(|batch| batch.records);
-            records.extend(batch.filter(|(offset, ..)| stands(*offset)).map(|(_, time, record)| (time, record)));
+            records.extend(batch.filter(|(offset, ..)| in_range(*offset)).map(|(_, time, record)| (time, record)));
         }
     }
     Some((from, records))
@@ -103,9 +103,9 @@ async fn fetch(connection: &Connection, quorum: &Quorum, from: i64) -> Option<Pa
         topics: vec![topic],
         ..FetchRequest::default()
     };
-    let answer = connection.send(&request).await.ok()?;
-    let data = answer.responses.into_iter().next()?.partitions.into_iter().next()?;
-    (answer.error_code == 0 && data.error_code == 0 && data.diverging_epoch.epoch < 0).then_some(data)
+    let response = connection.send(&request).await.ok()?;
+    let data = response.responses.into_iter().next()?.partitions.into_iter().next()?;
+    (response.error_code == 0 && data.error_code == 0 && data.diverging_epoch.epoch < 0).then_some(data)
 }
 
 /// A replica: topic, partition, broker.
@@ -115,20 +115,20 @@ type Replica = (Uuid, i32, i32);
 #[derive(Default)]
 struct Search {
     /// The unresolved replicas, each with the time of the oldest record so far that shows it out of sync.
-    open: BTreeMap<Replica, Option<i64>>,
+    pending: BTreeMap<Replica, Option<i64>>,
     found: BTreeMap<Replica, i64>,
 }
 
 impl Search {
     fn for_replicas(replicas: impl Iterator<Item = Replica>) -> Search {
-        Search { open: replicas.map(|replica| (replica, None)).collect(), found: BTreeMap::new() }
+        Search { pending: replicas.map(|replica| (replica, None)).collect(), found: BTreeMap::new() }
     }
 
     fn is_done(&self) -> bool {
-        self.open.is_empty()
+        self.pending.is_empty()
     }
 
-    fn look(&mut self, time: i64, record: &MetadataRecord) {
+    fn visit(&mut self, time: i64, record: &MetadataRecord) {
         let (topic, partition, isr, adding, is_first) = match record {
             MetadataRecord::PartitionRecord(r) => (r.topic_id, r.partition_id, Some(&r.isr), None, true),
             MetadataRecord::PartitionChangeRecord(r) => {
@@ -137,15 +137,15 @@ impl Search {
             _ => return,
         };
         let here: Vec<Replica> =
-            self.open.range((topic, partition, i32::MIN)..=(topic, partition, i32::MAX)).map(|(r, _)| *r).collect();
+            self.pending.range((topic, partition, i32::MIN)..=(topic, partition, i32::MAX)).map(|(r, _)| *r).collect();
         for replica in here {
             let is_in = isr.map(|isr| isr.contains(&replica.2));
             let begins = is_first || adding.is_some_and(|adding| adding.contains(&replica.2));
             if is_in == Some(false) || (begins && is_in.is_none()) {
-                self.open.insert(replica, Some(time));
+                self.pending.insert(replica, Some(time));
             }
             if is_in == Some(true) || begins {
-                let since = self.open.remove(&replica).flatten();
+                let since = self.pending.remove(&replica).flatten();
                 self.found.extend(since.map(|since| (replica, since)));
             }
         }
@@ -173,7 +173,7 @@ mod tests {
     fn since(log: &[MetadataRecord]) -> Option<i64> {
         let mut search = Search::for_replicas([(TOPIC, 0, 3)].into_iter());
         for (n, record) in log.iter().enumerate().rev() {
-            search.look(1_000 * n as i64, record);
+            search.visit(1_000 * n as i64, record);
         }
         search.found.get(&(TOPIC, 0, 3)).copied()
     }

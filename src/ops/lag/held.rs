@@ -31,7 +31,12 @@ impl JudgedPartition {
     /// Changes the verdict to `HeldBack` if an open transaction explains why the group does not advance.
     ///
     /// `resumes_at` is the offset of its first unread record.
-    pub(super) fn explain(&mut self, held: &BTreeMap<At, HeldBack>, resumes_at: Option<i64>, activity: &Activity) {
+    pub(super) fn apply_held_back(
+        &mut self,
+        held: &BTreeMap<At, HeldBack>,
+        resumes_at: Option<i64>,
+        activity: &Activity,
+    ) {
         if self.verdict.may_be_held_back(activity)
             && let Some(held) = held.get(&(self.topic.clone(), self.partition))
             && let Some(whose) = held.keeps(resumes_at.or(self.committed))

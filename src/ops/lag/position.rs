@@ -51,18 +51,18 @@ mod tests {
 
     #[test]
     fn deleted_records_are_counted_separately_from_lag() {
-        let told = |standing: GroupPosition| (standing.lag(), standing.deleted_unread(), standing.is_past_end());
-        assert_eq!(told(at(Some(10), 1_000, 1_000)), (0, 990, false), "trimmed to nothing");
-        assert_eq!(told(at(Some(10), 400, 1_000)), (600, 390, false));
-        assert_eq!(told(at(Some(700), 400, 1_000)), (300, 0, false));
-        assert_eq!(told(at(Some(1_000), 400, 1_000)), (0, 0, false));
+        let summary = |position: GroupPosition| (position.lag(), position.deleted_unread(), position.is_past_end());
+        assert_eq!(summary(at(Some(10), 1_000, 1_000)), (0, 990, false), "trimmed to nothing");
+        assert_eq!(summary(at(Some(10), 400, 1_000)), (600, 390, false));
+        assert_eq!(summary(at(Some(700), 400, 1_000)), (300, 0, false));
+        assert_eq!(summary(at(Some(1_000), 400, 1_000)), (0, 0, false));
     }
 
     #[test]
     fn all_records_are_lag_without_a_valid_commit() {
         assert_eq!(at(None, 400, 1_000).lag(), 600);
-        let anew = at(Some(5_000), 0, 1_000);
-        assert_eq!((anew.lag(), anew.deleted_unread(), anew.is_past_end()), (1_000, 0, true));
+        let recreated = at(Some(5_000), 0, 1_000);
+        assert_eq!((recreated.lag(), recreated.deleted_unread(), recreated.is_past_end()), (1_000, 0, true));
         assert!(at(Some(5_000), 0, 0).is_past_end(), "even if the log is empty");
     }
 }

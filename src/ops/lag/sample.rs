@@ -18,7 +18,7 @@ const MAX_POLLED_GROUPS: usize = 10;
 pub(super) async fn poll_members(
     cluster: &Cluster,
     groups: &mut [DescribedGroup],
-    begun: Instant,
+    started: Instant,
     sample: Duration,
 ) -> HashMap<String, GroupHistory> {
     let mut histories: HashMap<String, GroupHistory> = HashMap::new();
@@ -28,7 +28,7 @@ pub(super) async fn poll_members(
         for group in &*polled {
             histories.entry(group.group.clone()).or_default().observe(TimestampMs::now().0, group);
         }
-        let left = sample.saturating_sub(begun.elapsed());
+        let left = sample.saturating_sub(started.elapsed());
         if left.is_zero() {
             return histories;
         }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
-use super::waiting::{Place, rounds};
+use super::waiting::{LogPosition, rounds};
 use crate::groups::PartitionLag;
 use logbus_client::{At, Cluster, Target};
 use logbus_wire::batch::BatchHeader;
@@ -27,15 +27,16 @@ const READ_COMMITTED: i8 = 1;
 pub(crate) async fn discount_markers(cluster: &Cluster, rows: &mut [PartitionLag]) {
     let first = first_offsets(cluster, rows.iter()).await;
     for row in rows {
-        if place_of(row).and_then(|place| first.get(&place).copied()).is_some_and(|first| Some(first) >= row.end) {
+        if resume_position(row).and_then(|place| first.get(&place).copied()).is_some_and(|first| Some(first) >= row.end)
+        {
             row.lag = Some(0);
         }
     }
 }
 
 /// Returns the partition and offset at which a lagging group resumes.
-pub(super) fn place_of(row: &PartitionLag) -> Option<Place> {
-    let position = row.standing().filter(|_| row.lag > Some(0))?;
+pub(super) fn resume_position(row: &PartitionLag) -> Option<LogPosition> {
+    let position = row.position().filter(|_| row.lag > Some(0))?;
     Some(((row.topic.clone(), row.partition), position.next()))
 }
 
@@ -46,12 +47,12 @@ pub(super) fn place_of(row: &PartitionLag) -> Option<Place> {
 pub(super) async fn first_offsets<'a>(
     cluster: &Cluster,
     rows: impl Iterator<Item = &'a PartitionLag>,
-) -> BTreeMap<Place, i64> {
+) -> BTreeMap<LogPosition, i64> {
     let deadline = Instant::now() + TIMEOUT;
-    let lagging: BTreeMap<Place, i64> = rows.filter_map(|row| Some((place_of(row)?, row.end?))).collect();
+    let lagging: BTreeMap<LogPosition, i64> = rows.filter_map(|row| Some((resume_position(row)?, row.end?))).collect();
     let last: BTreeMap<At, i64> = lagging.iter().map(|((at, _), end)| (at.clone(), end - 1)).collect();
     let tails = fetch(cluster, last.into_iter().collect(), FETCH_BYTES[0], deadline).await;
-    let is_transactional = |(at, _): &&Place| {
+    let is_transactional = |(at, _): &&LogPosition| {
         tails.get(at).is_some_and(|tail| {
             tail.last_stable_offset < tail.high_watermark || headers(tail).next().is_some_and(|h| h.is_control())
         })
@@ -106,7 +107,12 @@ fn skip_undelivered(data: &PartitionData, mut cursor: i64) -> (i64, bool) {
 }
 
 /// Fetches once with `read_committed`. Partitions that fail or do not respond by the deadline are left out.
-async fn fetch(cluster: &Cluster, wanted: Vec<Place>, bytes: i32, deadline: Instant) -> BTreeMap<At, PartitionData> {
+async fn fetch(
+    cluster: &Cluster,
+    wanted: Vec<LogPosition>,
+    bytes: i32,
+    deadline: Instant,
+) -> BTreeMap<At, PartitionData> {
     let (by_leader, _) = cluster.by_leader(wanted, |((topic, partition), _)| (topic, *partition));
     let mut requests = JoinSet::new();
     for (leader, places) in by_leader {
@@ -126,7 +132,7 @@ async fn fetch(cluster: &Cluster, wanted: Vec<Place>, bytes: i32, deadline: Inst
     found
 }
 
-fn request(places: &[Place], partition_max_bytes: i32) -> FetchRequest {
+fn request(places: &[LogPosition], partition_max_bytes: i32) -> FetchRequest {
     let mut topics: BTreeMap<&str, Vec<FetchPartition>> = BTreeMap::new();
     for &((ref topic, partition), fetch_offset) in places {
         let wanted = FetchPartition { partition, fetch_offset, partition_max_bytes, ..Default::default() };

@@ -188,7 +188,7 @@ impl Verdict {
     }
 
     /// Returns whether the verdict contains a number that is specific to one partition.
-    pub(super) const fn has_figure(&self) -> bool {
+    pub(super) const fn is_partition_specific(&self) -> bool {
         matches!(self, Verdict::FallingBehind { .. } | Verdict::Rewound { .. } | Verdict::PastEnd { .. })
     }
 
@@ -233,14 +233,19 @@ impl std::fmt::Display for Verdict {
             Verdict::HeldBack { whose } => write!(f, "held back: waiting for {whose}"),
             Verdict::Rewound { records } => write!(f, "rewound: offset moved back by {}", plural(records, "record")),
             Verdict::PastEnd { committed, end } => {
-                write!(f, "committed offset {} is past the log end offset {}", grouped(*committed), grouped(*end))
+                write!(
+                    f,
+                    "committed offset {} is past the log end offset {}",
+                    with_separators(*committed),
+                    with_separators(*end)
+                )
             }
         }
     }
 }
 
 /// Formats `1200331` as `1,200,331`. Offsets must not be rounded.
-pub(super) fn grouped(n: i64) -> String {
+pub(super) fn with_separators(n: i64) -> String {
     let digits = n.to_string();
     let place = |(i, digit): (usize, char)| {
         let comma = i > 0 && (digits.len() - i).is_multiple_of(3);
@@ -251,13 +256,13 @@ pub(super) fn grouped(n: i64) -> String {
 
 /// Returns the verdict, and the seconds until the lag is drained if that is known. `reader` is the partition's
 /// consumer.
-pub fn judge(facts: &Facts, reader: &Reader) -> (Verdict, Option<f64>) {
-    judge_with(facts, reader, &Activity::default())
+pub fn evaluate(facts: &Facts, reader: &Reader) -> (Verdict, Option<f64>) {
+    evaluate_with(facts, reader, &Activity::default())
 }
 
 /// Like [`evaluate`], but also uses the group's recent commits and rebalances.
-pub fn judge_with(facts: &Facts, reader: &Reader, activity: &Activity) -> (Verdict, Option<f64>) {
-    let (verdict, drains_in_s) = judge_progress(facts, reader, activity);
+pub fn evaluate_with(facts: &Facts, reader: &Reader, activity: &Activity) -> (Verdict, Option<f64>) {
+    let (verdict, drains_in_s) = evaluate_progress(facts, reader, activity);
     standstill::blame_rebalances(&verdict, facts, activity).map_or((verdict, drains_in_s), |cause| (cause, None))
 }
 
@@ -272,7 +277,7 @@ pub(super) fn out_rate(facts: &Facts, activity: &Activity) -> Option<f64> {
     logged.and_then(|commits| commits.rate()).or(sampled)
 }
 
-fn judge_progress(facts: &Facts, reader: &Reader, activity: &Activity) -> (Verdict, Option<f64>) {
+fn evaluate_progress(facts: &Facts, reader: &Reader, activity: &Activity) -> (Verdict, Option<f64>) {
     let verdict = |verdict| (verdict, None);
     let (Some(standing), Some(lag)) = (facts.standing, facts.lag()) else {
         return verdict(Verdict::Untold { reason: "the partition's offsets are unavailable".to_owned() });
@@ -330,14 +335,14 @@ fn judge_progress(facts: &Facts, reader: &Reader, activity: &Activity) -> (Verdi
 mod tests {
     use super::*;
 
-    fn left(lag: i64) -> Option<GroupPosition> {
+    fn with_lag(lag: i64) -> Option<GroupPosition> {
         Some(GroupPosition { committed: Some(1_000_000), start: 0, end: 1_000_000 + lag })
     }
 
     /// Returns the facts for an assigned partition, sampled for ten seconds.
     fn facts(lag_before: i64, lag: i64, arriving: f64, moved: i64) -> Facts {
         Facts {
-            standing: left(lag),
+            standing: with_lag(lag),
             is_read: true,
             in_rate: Some(arriving),
             watched: Some(Watched { seconds: 10.0, moved, lag_before }),
@@ -345,7 +350,7 @@ mod tests {
         }
     }
 
-    fn of(facts: Facts) -> Verdict {
+    fn verdict_of(facts: Facts) -> Verdict {
         alone(facts).0
     }
 
@@ -357,7 +362,7 @@ mod tests {
     fn among(facts: Facts, others: &[Facts]) -> (Verdict, Option<f64>) {
         let mut reader = Reader::default();
         others.iter().chain([&facts]).for_each(|one| reader.add(one));
-        judge(&facts, &reader)
+        evaluate(&facts, &reader)
     }
 
     #[test]
@@ -375,43 +380,46 @@ mod tests {
 
     #[test]
     fn distinguishes_rewound_stalled_stopped_and_never_committed() {
-        assert_eq!(of(facts(10, 510, 0.0, -500)), Verdict::Rewound { records: 500 });
+        assert_eq!(verdict_of(facts(10, 510, 0.0, -500)), Verdict::Rewound { records: 500 });
         let old = Facts { waits_ms: Some(600_000), ..facts(10, 10, 0.0, 0) };
-        assert_eq!(of(old), Verdict::Stalled);
-        assert_eq!(of(Facts { is_read: false, ..old }), Verdict::Stopped);
+        assert_eq!(verdict_of(old), Verdict::Stalled);
+        assert_eq!(verdict_of(Facts { is_read: false, ..old }), Verdict::Stopped);
         let never = |end| Some(GroupPosition { committed: None, start: 5, end });
-        assert_eq!(of(Facts { standing: never(9), ..facts(0, 0, 0.0, 0) }), Verdict::NoCommits);
-        assert_eq!(of(Facts { standing: never(5), ..facts(0, 0, 0.0, 0) }), Verdict::Ok);
+        assert_eq!(verdict_of(Facts { standing: never(9), ..facts(0, 0, 0.0, 0) }), Verdict::NoCommits);
+        assert_eq!(verdict_of(Facts { standing: never(5), ..facts(0, 0, 0.0, 0) }), Verdict::Ok);
     }
 
     #[test]
     fn an_old_lag_is_unknown_after_a_single_poll() {
-        let glance = |lag, waits_ms| of(Facts { watched: None, waits_ms, ..facts(lag, lag, 0.0, 0) });
-        assert_eq!(glance(149_000, Some(200_000)), Verdict::NotKnownYet);
-        assert_eq!(glance(149_000, None), Verdict::NotKnownYet);
-        assert_eq!(glance(3, Some(2_000)), Verdict::Ok, "the records just arrived");
-        assert_eq!(glance(0, None), Verdict::Ok);
-        assert!(matches!(of(Facts { standing: None, ..facts(0, 0, 0.0, 0) }), Verdict::Untold { .. }));
+        let single_poll = |lag, waits_ms| verdict_of(Facts { watched: None, waits_ms, ..facts(lag, lag, 0.0, 0) });
+        assert_eq!(single_poll(149_000, Some(200_000)), Verdict::NotKnownYet);
+        assert_eq!(single_poll(149_000, None), Verdict::NotKnownYet);
+        assert_eq!(single_poll(3, Some(2_000)), Verdict::Ok, "the records just arrived");
+        assert_eq!(single_poll(0, None), Verdict::Ok);
+        assert!(matches!(verdict_of(Facts { standing: None, ..facts(0, 0, 0.0, 0) }), Verdict::Untold { .. }));
     }
 
     #[test]
     fn an_offset_past_the_end_is_never_ok() {
-        let anew = |end| {
-            of(Facts { standing: Some(GroupPosition { committed: Some(5_000), start: 0, end }), ..Facts::default() })
+        let recreated = |end| {
+            verdict_of(Facts {
+                standing: Some(GroupPosition { committed: Some(5_000), start: 0, end }),
+                ..Facts::default()
+            })
         };
-        assert_eq!(anew(1_000).to_string(), "committed offset 5,000 is past the log end offset 1,000");
-        assert_eq!(anew(0), Verdict::PastEnd { committed: 5_000, end: 0 });
+        assert_eq!(recreated(1_000).to_string(), "committed offset 5,000 is past the log end offset 1,000");
+        assert_eq!(recreated(0), Verdict::PastEnd { committed: 5_000, end: 0 });
     }
 
     #[test]
     fn a_consumer_without_membership_is_not_stopped() {
-        assert_eq!(of(Facts { is_read: false, ..facts(1_000, 500, 0.0, 500) }), Verdict::Ok);
+        assert_eq!(verdict_of(Facts { is_read: false, ..facts(1_000, 500, 0.0, 500) }), Verdict::Ok);
     }
 
     #[test]
     fn a_sample_shorter_than_the_commit_interval_never_reports_stalled() {
         let watched = Some(Watched { seconds: 1.2, moved: 0, lag_before: 10 });
-        assert_eq!(of(Facts { watched, ..facts(10, 10, 0.0, 0) }), Verdict::NoCommitSeen { seconds: 1 });
+        assert_eq!(verdict_of(Facts { watched, ..facts(10, 10, 0.0, 0) }), Verdict::NoCommitSeen { seconds: 1 });
     }
 
     #[test]
@@ -429,37 +437,37 @@ mod tests {
         // The consumer will get to every partition eventually.
         let slow = facts(50_000, 50_900, 100.0, 100);
         assert_eq!(among(slow, &[read]).0, Verdict::Ok);
-        assert_eq!(of(slow), Verdict::FallingBehind { percent: 10 });
+        assert_eq!(verdict_of(slow), Verdict::FallingBehind { percent: 10 });
     }
 
     #[test]
     fn records_since_the_last_commit_are_ok() {
         // One record per hour, which has just arrived.
-        assert_eq!(of(facts(0, 1, 1.0 / 60.0, 0)), Verdict::Ok);
-        assert_eq!(of(Facts { waits_ms: Some(3_000), ..facts(1, 1, 1.0 / 60.0, 0) }), Verdict::Ok);
+        assert_eq!(verdict_of(facts(0, 1, 1.0 / 60.0, 0)), Verdict::Ok);
+        assert_eq!(verdict_of(Facts { waits_ms: Some(3_000), ..facts(1, 1, 1.0 / 60.0, 0) }), Verdict::Ok);
         // A steady consumer just before its next commit.
-        assert_eq!(of(facts(400, 490, 100.0, 0)), Verdict::Ok);
+        assert_eq!(verdict_of(facts(400, 490, 100.0, 0)), Verdict::Ok);
         // The consumer read the whole earlier lag, and more records have arrived.
-        assert_eq!(of(facts(3_000, 3_400, 100.0, 3_000)), Verdict::Ok);
+        assert_eq!(verdict_of(facts(3_000, 3_400, 100.0, 3_000)), Verdict::Ok);
     }
 
     /// Cases that linkedin/Burrow wrongly reported as stopped, stalled or in error, by its issue numbers.
     #[test]
     fn avoids_burrows_known_false_alarms() {
-        let nobody = |facts| Facts { is_read: false, ..facts };
+        let unassigned = |facts| Facts { is_read: false, ..facts };
         let left_of_a_transaction = Facts { counted: Some(0), ..facts(1, 1, 0.0, 0) };
         for (issue, facts) in [
             ("38, 128, 140: no lag, and no records for hours", facts(0, 0, 0.0, 0)),
-            ("195: the same, with no active consumer", nobody(facts(0, 0, 0.0, 0))),
+            ("195: the same, with no active consumer", unassigned(facts(0, 0, 0.0, 0))),
             ("303: the first record after a long idle period", Facts { waits_ms: Some(400), ..facts(0, 1, 0.01, 0) }),
             (
                 "96, 101: the log end offset was fetched before the commit",
-                Facts { standing: left(0), ..facts(0, 0, 90.0, 900) },
+                Facts { standing: with_lag(0), ..facts(0, 0, 90.0, 900) },
             ),
             ("570: only a transaction marker is left", left_of_a_transaction),
-            ("570: the same, with no active consumer", nobody(left_of_a_transaction)),
+            ("570: the same, with no active consumer", unassigned(left_of_a_transaction)),
         ] {
-            assert_eq!(of(facts), Verdict::Ok, "{issue}");
+            assert_eq!(verdict_of(facts), Verdict::Ok, "{issue}");
         }
     }
 }

@@ -10,14 +10,14 @@ use logbus_model::SortRows as _;
 
 /// Maximum number of partitions to fetch a record from when batch headers do not give its timestamp. The largest lags
 /// come first.
-const READ_AT_MOST: usize = 200;
+const MAX_FETCHED_PARTITIONS: usize = 200;
 /// Timeout for these fetches.
-const PATIENCE: Duration = Duration::from_secs(3);
+const TIMEOUT: Duration = Duration::from_secs(3);
 /// Fetch size per partition. The first batch is returned even if it is larger.
 const PARTITION_BYTES: i32 = 64 << 10;
 
 /// Maximum number of distinct group positions to look up in one partition.
-const PLACES: usize = 16;
+const MAX_POSITIONS_PER_PARTITION: usize = 16;
 
 /// The next item that a lagging group reads in a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,7 +39,7 @@ impl Next {
 }
 
 /// A partition and an offset in it.
-pub(super) type Place = (At, i64);
+pub(super) type LogPosition = (At, i64);
 
 /// The first record that a group has not read in a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,18 +60,19 @@ pub async fn since(cluster: &Cluster, groups: &[Vec<PartitionLag>]) -> Vec<BTree
 pub async fn first_unread(cluster: &Cluster, groups: &[Vec<PartitionLag>]) -> Vec<BTreeMap<At, Unread>> {
     let offsets = unread::first_offsets(cluster, groups.iter().flatten()).await;
     let resumes_at = |row: &PartitionLag| {
-        let place = unread::place_of(row)?;
+        let place = unread::resume_position(row)?;
         let offset = offsets.get(&place).copied().unwrap_or(place.1);
         Some(((place.0, offset), row.end? - offset))
     };
-    let mut behind: BTreeMap<Place, i64> =
+    let mut behind: BTreeMap<LogPosition, i64> =
         groups.iter().flatten().filter_map(resumes_at).filter(|(_, left)| *left > 0).collect();
     let mut found = peek(cluster, &behind).await;
     behind.retain(|place, _| !found.contains_key(place));
-    let mut missing: Vec<(Place, i64)> = behind.into_iter().collect();
+    let mut missing: Vec<(LogPosition, i64)> = behind.into_iter().collect();
     missing.sort_rows_by_key(|(_, lag)| std::cmp::Reverse(*lag));
-    let missing: BTreeSet<Place> = missing.into_iter().take(READ_AT_MOST).map(|(place, _)| place).collect();
-    let deadline = Instant::now() + PATIENCE;
+    let missing: BTreeSet<LogPosition> =
+        missing.into_iter().take(MAX_FETCHED_PARTITIONS).map(|(place, _)| place).collect();
+    let deadline = Instant::now() + TIMEOUT;
     for round in rounds(missing.iter()) {
         read(cluster, round.into_iter().collect(), deadline, &mut found).await;
     }
@@ -84,7 +85,7 @@ pub async fn first_unread(cluster: &Cluster, groups: &[Vec<PartitionLag>]) -> Ve
 }
 
 /// Returns the timestamps that batch headers give. A position that starts with a marker is left to [`read`].
-async fn peek(cluster: &Cluster, places: &BTreeMap<Place, i64>) -> BTreeMap<Place, Next> {
+async fn peek(cluster: &Cluster, places: &BTreeMap<LogPosition, i64>) -> BTreeMap<LogPosition, Next> {
     let mut found = BTreeMap::new();
     for round in rounds(places.keys()) {
         let peeked = cluster.peek_times(&round).await;
@@ -104,7 +105,7 @@ pub(super) fn rounds<'a>(places: impl Iterator<Item = &'a (At, i64)>) -> Vec<Vec
     for place in places {
         round = if last == Some(&place.0) { round + 1 } else { 0 };
         last = Some(&place.0);
-        if round == rounds.len() && round < PLACES {
+        if round == rounds.len() && round < MAX_POSITIONS_PER_PARTITION {
             rounds.push(Vec::new());
         }
         if let Some(list) = rounds.get_mut(round) {
@@ -115,7 +116,12 @@ pub(super) fn rounds<'a>(places: impl Iterator<Item = &'a (At, i64)>) -> Vec<Vec
 }
 
 /// Reads the first record at each position.
-async fn read(cluster: &Cluster, places: BTreeMap<At, i64>, deadline: Instant, found: &mut BTreeMap<Place, Next>) {
+async fn read(
+    cluster: &Cluster,
+    places: BTreeMap<At, i64>,
+    deadline: Instant,
+    found: &mut BTreeMap<LogPosition, Next>,
+) {
     let config = ConsumerConfig {
         reset: Some(StartAt::Earliest),
         max_partition_bytes: PARTITION_BYTES,
@@ -151,12 +157,12 @@ mod tests {
     fn each_round_contains_a_partition_once() {
         let place = |partition: i32, offset: i64| (("t".to_owned(), partition), offset);
         let places = [place(0, 5), place(0, 7), place(1, 5), place(2, 1), place(2, 3), place(2, 9)];
-        let told = rounds(places.iter());
+        let actual = rounds(places.iter());
         assert_eq!(
-            told,
+            actual,
             [vec![place(0, 5), place(1, 5), place(2, 1)], vec![place(0, 7), place(2, 3)], vec![place(2, 9)]]
         );
         let many: Vec<_> = (0..40).map(|offset| place(0, offset)).collect();
-        assert_eq!(rounds(many.iter()).len(), PLACES);
+        assert_eq!(rounds(many.iter()).len(), MAX_POSITIONS_PER_PARTITION);
     }
 }

@@ -56,14 +56,14 @@ const fn is_false(flag: &bool) -> bool {
 
 /// A set of operations, written as one string (`read describe`) or as a list.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Rights(Vec<Right>);
+pub struct Rights(Vec<Access>);
 
 /// One name, or a list of them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Names(Vec<String>);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Right {
+enum Access {
     Operation(Operation),
     /// All operations that a producer needs.
     Produce,
@@ -118,7 +118,7 @@ impl<'de> Deserialize<'de> for Rights {
     fn deserialize<D: Deserializer<'de>>(input: D) -> Result<Rights, D::Error> {
         let texts = OneOrMany::read(input)?;
         let words = texts.iter().flat_map(|text| text.split([' ', ','])).filter(|word| !word.is_empty());
-        words.map(Right::parse).collect::<Result<_, _>>().map(Rights).map_err(serde::de::Error::custom)
+        words.map(Access::parse).collect::<Result<_, _>>().map(Rights).map_err(serde::de::Error::custom)
     }
 }
 
@@ -129,32 +129,38 @@ impl Serialize for Rights {
     }
 }
 
-impl Right {
-    fn parse(word: &str) -> Result<Right, String> {
+impl Access {
+    fn parse(word: &str) -> Result<Access, String> {
         match word {
-            "produce" => Ok(Right::Produce),
-            "consume" => Ok(Right::Consume),
+            "produce" => Ok(Access::Produce),
+            "consume" => Ok(Access::Consume),
             _ => Operation::parse(word)
-                .map(Right::Operation)
+                .map(Access::Operation)
                 .map_err(|e| format!("{e} (produce and consume are also accepted)")),
         }
     }
 
     fn word(self) -> String {
         match self {
-            Right::Operation(operation) => operation.typed(),
-            Right::Produce => "produce".into(),
-            Right::Consume => "consume".into(),
+            Access::Operation(operation) => operation.typed(),
+            Access::Produce => "produce".into(),
+            Access::Consume => "consume".into(),
         }
     }
 
     /// Returns the ACLs that allow or deny this operation or role.
-    fn lines(self, patterns: &[Pattern], who: &[String], hosts: &[String], permission: Permission) -> Vec<Acl> {
+    fn to_acls(
+        self,
+        patterns: &[Pattern],
+        principals: &[String],
+        hosts: &[String],
+        permission: Permission,
+    ) -> Vec<Acl> {
         let needed = match self {
-            Right::Produce => acls::producer(patterns, false, who, hosts),
-            Right::Consume => acls::consumer(patterns, who, hosts),
-            Right::Operation(operation) => {
-                let entries = Entry::of(who, hosts, &[operation], permission);
+            Access::Produce => acls::producer(patterns, false, principals, hosts),
+            Access::Consume => acls::consumer(patterns, principals, hosts),
+            Access::Operation(operation) => {
+                let entries = Entry::of(principals, hosts, &[operation], permission);
                 patterns.iter().map(|pattern| (pattern.clone(), entries.clone())).collect()
             }
         };
@@ -191,12 +197,12 @@ impl DeclaredAcl {
     }
 
     /// Returns the ACLs for each operation or role of the rule.
-    fn by_right(&self, principal: &str) -> Vec<(Right, Vec<Acl>)> {
-        let (patterns, who) = (self.patterns(), [principal.to_owned()]);
+    fn acls_by_access(&self, principal: &str) -> Vec<(Access, Vec<Acl>)> {
+        let (patterns, principals) = (self.patterns(), [principal.to_owned()]);
         let anywhere = ["*".to_owned()];
         let hosts = if self.host.is_empty() { &anywhere[..] } else { &self.host.0 };
-        let of = |rights: &Rights, permission| -> Vec<(Right, Vec<Acl>)> {
-            rights.0.iter().map(|right| (*right, right.lines(&patterns, &who, hosts, permission))).collect()
+        let of = |rights: &Rights, permission| -> Vec<(Access, Vec<Acl>)> {
+            rights.0.iter().map(|right| (*right, right.to_acls(&patterns, &principals, hosts, permission))).collect()
         };
         [of(&self.allow, Permission::Allow), of(&self.deny, Permission::Deny)].concat()
     }
@@ -209,10 +215,10 @@ impl DeclaredAcl {
         if self.allow.is_empty() && self.deny.is_empty() {
             return Err(format!("the rule for {} has neither allow nor deny", patterns[0]));
         }
-        if self.deny.0.iter().any(|right| matches!(right, Right::Produce | Right::Consume)) {
+        if self.deny.0.iter().any(|right| matches!(right, Access::Produce | Access::Consume)) {
             return Err("produce and consume can only be allowed: list the individual operations to deny".into());
         }
-        let lines = self.by_right(principal);
+        let lines = self.acls_by_access(principal);
         if let Some((right, _)) = lines.iter().find(|(_, lines)| lines.is_empty()) {
             return Err(format!("{} does not apply to {}", right.word(), patterns[0]));
         }
@@ -239,17 +245,17 @@ pub(super) fn check(declared: &DeclaredAcls) -> Result<(), String> {
 }
 
 /// Expands rules into ACLs.
-pub(super) fn unfold(declared: &DeclaredAcls) -> BTreeSet<Acl> {
+pub(super) fn expand(declared: &DeclaredAcls) -> BTreeSet<Acl> {
     let rules = declared.iter().flat_map(|(principal, rules)| rules.iter().map(move |rule| (principal, rule)));
-    rules.flat_map(|(principal, rule)| rule.by_right(principal)).flat_map(|(_, lines)| lines).collect()
+    rules.flat_map(|(principal, rule)| rule.acls_by_access(principal)).flat_map(|(_, lines)| lines).collect()
 }
 
 /// Groups ACLs into equivalent rules, one for all operations of a principal on a resource.
-pub(super) fn fold(lines: Vec<Acl>) -> DeclaredAcls {
-    let mut together: BTreeMap<(String, Pattern, String, Permission), Vec<Right>> = BTreeMap::new();
+pub(super) fn group_into_rules(lines: Vec<Acl>) -> DeclaredAcls {
+    let mut together: BTreeMap<(String, Pattern, String, Permission), Vec<Access>> = BTreeMap::new();
     for Acl { pattern, entry } in lines {
         let key = (entry.principal, pattern, entry.host, entry.permission);
-        together.entry(key).or_default().push(Right::Operation(entry.operation));
+        together.entry(key).or_default().push(Access::Operation(entry.operation));
     }
     let mut declared = DeclaredAcls::new();
     for ((principal, pattern, host, permission), rights) in together {
@@ -295,7 +301,7 @@ mod tests {
                 acl.pattern
             )
         };
-        unfold(&declared.acls.unwrap()).into_iter().map(line).collect()
+        expand(&declared.acls.unwrap()).into_iter().map(line).collect()
     }
 
     #[test]
@@ -328,9 +334,9 @@ mod tests {
             {allow: all, topic: team.*, host: 10.0.0.1}, {allow: read, group: '*'},
             {allow: read, group: odd*, literal: true}, {allow: create, cluster: true}]}";
         let declared = Declared::parse(written).unwrap().acls.unwrap();
-        let there = unfold(&declared);
-        let folded = fold(there.iter().cloned().collect());
-        assert_eq!(unfold(&folded), there);
+        let expanded = expand(&declared);
+        let folded = group_into_rules(expanded.iter().cloned().collect());
+        assert_eq!(expand(&folded), expanded);
         assert_eq!(folded["User:a"].len(), declared["User:a"].len());
         let json = serde_json::to_string(&folded).unwrap();
         assert!(json.contains(r#"{"allow":"read describe","topic":"clicks"}"#), "{json}");

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
-use super::acls::unfold;
+use super::acls::expand;
 use super::spec::{Declared, DeclaredTopic, DeclaredUser, Quota, Scalar};
 use super::state::Read;
 use crate::acls::{Acl, Entry};
@@ -102,7 +102,7 @@ pub fn diff(wanted: &Declared, read: &Read, prune: bool) -> Vec<Change> {
     let mut changes = Vec::new();
     let now = &read.now;
     if let (Some(wanted_topics), Some(now_topics)) = (&wanted.topics, &now.topics) {
-        topics(wanted_topics, now_topics, prune, &mut changes);
+        diff_topics(wanted_topics, now_topics, prune, &mut changes);
         if prune {
             let owned = |name: &str| wanted.owns.iter().any(|prefix| name.starts_with(prefix.as_str()));
             let gone = now_topics.keys().filter(|name| !wanted_topics.contains_key(*name) && owned(name));
@@ -115,22 +115,22 @@ pub fn diff(wanted: &Declared, read: &Read, prune: bool) -> Vec<Change> {
     }
     if let (Some(wanted), Some(now)) = (&wanted.configs, &now.configs) {
         let none = BTreeMap::new();
-        let mut of = |kind, name: &str, resource: &Resource, wanted, now| {
-            configs(kind, name, resource, wanted, now, prune, &mut changes);
+        let mut compare = |kind, name: &str, resource: &Resource, wanted, now| {
+            diff_configs(kind, name, resource, wanted, now, prune, &mut changes);
         };
-        of(Kind::Broker, "all", &Resource::broker(None), &wanted.all_brokers, &now.all_brokers);
+        compare(Kind::Broker, "all", &Resource::broker(None), &wanted.all_brokers, &now.all_brokers);
         for (id, settings) in &wanted.brokers {
             let resource = Resource::broker(id.parse().ok());
-            of(Kind::Broker, id, &resource, settings, now.brokers.get(id).unwrap_or(&none));
+            compare(Kind::Broker, id, &resource, settings, now.brokers.get(id).unwrap_or(&none));
         }
         for (name, settings) in &wanted.groups {
-            of(Kind::Group, name, &Resource::group(name), settings, now.groups.get(name).unwrap_or(&none));
+            compare(Kind::Group, name, &Resource::group(name), settings, now.groups.get(name).unwrap_or(&none));
         }
     }
-    quotas(wanted, now, prune, &mut changes);
-    users(wanted, now, prune, &mut changes);
-    acls(wanted, now, prune, &mut changes);
-    for ((kind, name), why) in read.unread.iter().filter(|((kind, name), _)| wanted.names(*kind, name)) {
+    diff_quotas(wanted, now, prune, &mut changes);
+    diff_users(wanted, now, prune, &mut changes);
+    diff_acls(wanted, now, prune, &mut changes);
+    for ((kind, name), why) in read.unread.iter().filter(|((kind, name), _)| wanted.mentions(*kind, name)) {
         changes.retain(|change| (change.kind, &change.name) != (*kind, name));
         changes.push(Change {
             impossible: Some(format!("cannot read its current state: {why}")),
@@ -148,7 +148,7 @@ pub fn diff(wanted: &Declared, read: &Read, prune: bool) -> Vec<Change> {
 
 impl Declared {
     /// Returns whether the manifest mentions a resource.
-    fn names(&self, kind: Kind, name: &str) -> bool {
+    fn mentions(&self, kind: Kind, name: &str) -> bool {
         let configs = self.configs.as_ref();
         match kind {
             Kind::Topic => self.topics.as_ref().is_some_and(|topics| topics.contains_key(name)),
@@ -173,16 +173,16 @@ fn change(action: Action, kind: Kind, name: &str, what: &str) -> Change {
     }
 }
 
-fn topics(
+fn diff_topics(
     wanted: &BTreeMap<String, DeclaredTopic>,
     now: &BTreeMap<String, DeclaredTopic>,
     prune: bool,
     changes: &mut Vec<Change>,
 ) {
     for (name, topic) in wanted {
-        let Some(there) = now.get(name) else {
+        let Some(existing) = now.get(name) else {
             changes.push(Change {
-                wanted: Some(shape(topic)),
+                wanted: Some(summarize_topic(topic)),
                 step: Step::CreateTopic {
                     partitions: topic.partitions,
                     replication_factor: topic.replication_factor,
@@ -192,7 +192,7 @@ fn topics(
             });
             continue;
         };
-        if let (Some(wanted), Some(count)) = (topic.partitions, there.partitions)
+        if let (Some(wanted), Some(count)) = (topic.partitions, existing.partitions)
             && wanted != count
         {
             changes.push(Change {
@@ -203,7 +203,7 @@ fn topics(
                 ..change(Action::Change, Kind::Topic, name, "partitions")
             });
         }
-        if let (Some(wanted), Some(factor)) = (topic.replication_factor, there.replication_factor)
+        if let (Some(wanted), Some(factor)) = (topic.replication_factor, existing.replication_factor)
             && wanted != factor
         {
             changes.push(Change {
@@ -219,12 +219,12 @@ fn topics(
                 ..change(Action::Change, Kind::Topic, name, "replication_factor")
             });
         }
-        configs(Kind::Topic, name, &Resource::topic(name), &topic.configs, &there.configs, prune, changes);
+        diff_configs(Kind::Topic, name, &Resource::topic(name), &topic.configs, &existing.configs, prune, changes);
     }
 }
 
 /// Summarizes a topic in one line.
-fn shape(topic: &DeclaredTopic) -> String {
+fn summarize_topic(topic: &DeclaredTopic) -> String {
     let count = topic.partitions.map_or("default".to_owned(), |n| n.to_string());
     let factor = topic.replication_factor.map_or("default".to_owned(), |n| n.to_string());
     let head = [format!("partitions={count}"), format!("replication_factor={factor}")];
@@ -232,7 +232,7 @@ fn shape(topic: &DeclaredTopic) -> String {
     head.into_iter().chain(rest).collect::<Vec<_>>().join(", ")
 }
 
-fn configs(
+fn diff_configs(
     kind: Kind,
     name: &str,
     resource: &Resource,
@@ -243,12 +243,12 @@ fn configs(
 ) {
     let keys: BTreeSet<&String> = wanted.keys().chain(now.keys().filter(|_| prune)).collect();
     for key in keys {
-        let (value, there) = (wanted.get(key), now.get(key));
-        if value.zip(there).is_some_and(|(value, there)| is_same_value(&value.0, &there.0)) {
+        let (value, existing) = (wanted.get(key), now.get(key));
+        if value.zip(existing).is_some_and(|(value, existing)| is_same_value(&value.0, &existing.0)) {
             continue;
         }
         changes.push(Change {
-            now: there.map(|v| v.0.clone()),
+            now: existing.map(|v| v.0.clone()),
             wanted: value.map(|v| v.0.clone()),
             step: Step::Config { resource: resource.clone(), value: value.map(|v| v.0.clone()) },
             ..change(if value.is_some() { Action::Change } else { Action::Delete }, kind, name, key)
@@ -273,10 +273,10 @@ fn quota_name(entity: &Quota) -> String {
     entity.iter().rev().map(part).collect::<Vec<_>>().join(", ")
 }
 
-fn quotas(wanted: &Declared, now: &Declared, prune: bool, changes: &mut Vec<Change>) {
+fn diff_quotas(wanted: &Declared, now: &Declared, prune: bool, changes: &mut Vec<Change>) {
     let (Some(wanted), Some(now)) = (&wanted.quotas, &now.quotas) else { return };
     let none = BTreeMap::new();
-    let of = |all: &[super::DeclaredQuota]| -> BTreeMap<Quota, BTreeMap<String, f64>> {
+    let by_entity = |all: &[super::DeclaredQuota]| -> BTreeMap<Quota, BTreeMap<String, f64>> {
         let mut limits: BTreeMap<Quota, BTreeMap<String, f64>> = BTreeMap::new();
         for quota in all {
             // A manifest may list the same entity more than once.
@@ -284,13 +284,13 @@ fn quotas(wanted: &Declared, now: &Declared, prune: bool, changes: &mut Vec<Chan
         }
         limits
     };
-    let (wanted, now) = (of(wanted), of(now));
+    let (wanted, now) = (by_entity(wanted), by_entity(now));
     let entities: BTreeSet<&Quota> = wanted.keys().chain(now.keys().filter(|_| prune)).collect();
     for entity in entities {
-        let (limits, there) = (wanted.get(entity).unwrap_or(&none), now.get(entity).unwrap_or(&none));
-        let keys: BTreeSet<&String> = limits.keys().chain(there.keys().filter(|_| prune)).collect();
+        let (limits, existing) = (wanted.get(entity).unwrap_or(&none), now.get(entity).unwrap_or(&none));
+        let keys: BTreeSet<&String> = limits.keys().chain(existing.keys().filter(|_| prune)).collect();
         for key in keys {
-            let (value, current) = (limits.get(key), there.get(key));
+            let (value, current) = (limits.get(key), existing.get(key));
             if value == current {
                 continue;
             }
@@ -309,15 +309,15 @@ fn quotas(wanted: &Declared, now: &Declared, prune: bool, changes: &mut Vec<Chan
     }
 }
 
-fn users(wanted: &Declared, now: &Declared, prune: bool, changes: &mut Vec<Change>) {
+fn diff_users(wanted: &Declared, now: &Declared, prune: bool, changes: &mut Vec<Change>) {
     let (Some(wanted), Some(now)) = (&wanted.users, &now.users) else { return };
     let none = BTreeMap::new();
     let names: BTreeSet<&String> = wanted.keys().chain(now.keys().filter(|_| prune)).collect();
     for name in names {
-        let (credentials, there) = (wanted.get(name).unwrap_or(&none), now.get(name).unwrap_or(&none));
-        let mechanisms: BTreeSet<&String> = credentials.keys().chain(there.keys().filter(|_| prune)).collect();
+        let (credentials, existing) = (wanted.get(name).unwrap_or(&none), now.get(name).unwrap_or(&none));
+        let mechanisms: BTreeSet<&String> = credentials.keys().chain(existing.keys().filter(|_| prune)).collect();
         for mechanism in mechanisms {
-            let (value, current) = (credentials.get(mechanism), there.get(mechanism));
+            let (value, current) = (credentials.get(mechanism), existing.get(mechanism));
             // Passwords cannot be compared, so a credential with the same iteration count is treated as unchanged.
             if value.map(|v| v.iterations) == current.map(|v| v.iterations) {
                 continue;
@@ -343,9 +343,9 @@ fn users(wanted: &Declared, now: &Declared, prune: bool, changes: &mut Vec<Chang
 }
 
 /// ACLs are only created or deleted. An ACL that differs in any field is a different ACL.
-fn acls(wanted: &Declared, now: &Declared, prune: bool, changes: &mut Vec<Change>) {
+fn diff_acls(wanted: &Declared, now: &Declared, prune: bool, changes: &mut Vec<Change>) {
     let (Some(wanted), Some(now)) = (&wanted.acls, &now.acls) else { return };
-    let (wanted, now) = (unfold(wanted), unfold(now));
+    let (wanted, now) = (expand(wanted), expand(now));
     let about = |action, acl: &Acl| {
         let Entry { principal, host, operation, .. } = &acl.entry;
         let from = if host == "*" { String::new() } else { format!(" from {host}") };
@@ -434,8 +434,8 @@ acls:
         let file =
             "owns: [dark, team.]\ntopics: {a: {}, team.old: {}, dark: {partitions: 3, configs: {retention.ms: 5}}}";
         let changes = diff(&Declared::parse(file).unwrap(), &read, false);
-        let told: Vec<_> = changes.iter().map(|c| (c.action, c.name.as_str(), c.impossible.as_deref())).collect();
-        assert_eq!(told, [(Action::Change, "dark", Some("cannot read its current state: not authorized"))]);
+        let actual: Vec<_> = changes.iter().map(|c| (c.action, c.name.as_str(), c.impossible.as_deref())).collect();
+        assert_eq!(actual, [(Action::Change, "dark", Some("cannot read its current state: not authorized"))]);
         let file = "topics: {a: {}}";
         assert!(diff(&Declared::parse(file).unwrap(), &read, false).is_empty(), "the manifest does not mention it");
     }

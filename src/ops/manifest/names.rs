@@ -8,7 +8,7 @@ use super::spec::{Declared, Scalar};
 use logbus_config::{Scope, table};
 
 /// The known quota keys (KIP-546, KIP-599, KIP-612).
-const LIMITS: [&str; 5] = [
+const QUOTA_KEYS: [&str; 5] = [
     "producer_byte_rate",
     "consumer_byte_rate",
     "request_percentage",
@@ -50,28 +50,28 @@ impl Declared {
     pub fn unknown_names(&self) -> Vec<Unknown> {
         let mut found = Vec::new();
         for (topic, declared) in self.topics.iter().flatten() {
-            settings(Kind::Topic, topic, &declared.configs, &mut found);
+            check_configs(Kind::Topic, topic, &declared.configs, &mut found);
         }
         if let Some(configs) = &self.configs {
-            settings(Kind::Broker, "all", &configs.all_brokers, &mut found);
-            configs.brokers.iter().for_each(|(id, own)| settings(Kind::Broker, id, own, &mut found));
-            configs.groups.iter().for_each(|(group, own)| settings(Kind::Group, group, own, &mut found));
+            check_configs(Kind::Broker, "all", &configs.all_brokers, &mut found);
+            configs.brokers.iter().for_each(|(id, own)| check_configs(Kind::Broker, id, own, &mut found));
+            configs.groups.iter().for_each(|(group, own)| check_configs(Kind::Group, group, own, &mut found));
         }
         for quota in self.quotas.iter().flatten() {
             let of = || quota.entity.values().map(|name| name.as_deref().unwrap_or("default")).collect::<Vec<_>>();
-            let unknown = quota.limits.keys().filter(|name| !LIMITS.contains(&name.as_str()));
+            let unknown = quota.limits.keys().filter(|name| !QUOTA_KEYS.contains(&name.as_str()));
             found.extend(unknown.map(|name| Unknown {
                 kind: Kind::Quota,
                 of: of().join(", "),
                 name: name.clone(),
-                nearest: table::nearest_of(name, LIMITS),
+                nearest: table::nearest_of(name, QUOTA_KEYS),
             }));
         }
         found
     }
 }
 
-fn settings(kind: Kind, of: &str, configs: &BTreeMap<String, Scalar>, found: &mut Vec<Unknown>) {
+fn check_configs(kind: Kind, resource: &str, configs: &BTreeMap<String, Scalar>, found: &mut Vec<Unknown>) {
     let scope = match kind {
         Kind::Broker => Scope::Broker,
         Kind::Group => Scope::Group,
@@ -81,15 +81,15 @@ fn settings(kind: Kind, of: &str, configs: &BTreeMap<String, Scalar>, found: &mu
         let base = table::listener_base_name(name).filter(|_| kind == Kind::Broker).unwrap_or(name);
         if table::find(scope, base).is_none() {
             let nearest = table::nearest(scope, base);
-            found.push(Unknown { kind, of: of.to_owned(), name: name.clone(), nearest });
+            found.push(Unknown { kind, of: resource.to_owned(), name: name.clone(), nearest });
         }
     }
 }
 
 /// Suggests the intended field for a parser error such as "unknown field `partition`, expected one of partitions,
 /// configs".
-pub(super) fn meant(complaint: &str) -> Option<String> {
-    let (_, rest) = complaint.split_once("unknown field `")?;
+pub(super) fn suggest_field(message: &str) -> Option<String> {
+    let (_, rest) = message.split_once("unknown field `")?;
     let (written, rest) = rest.split_once('`')?;
     let (_, expected) = rest.lines().next()?.split_once("expected ")?;
     let names = expected.split([' ', ',', '`']).filter(|name| !name.is_empty());
@@ -100,39 +100,39 @@ pub(super) fn meant(complaint: &str) -> Option<String> {
 mod tests {
     use super::*;
 
-    fn said(file: &str) -> Vec<String> {
+    fn warnings(file: &str) -> Vec<String> {
         Declared::parse(file).unwrap().unknown_names().iter().map(Unknown::to_string).collect()
     }
 
     #[test]
     fn suggests_a_name_for_a_misspelled_config() {
         assert_eq!(
-            said("topics: {clicks: {configs: {retention.mss: 5, retention.ms: 5}}}"),
+            warnings("topics: {clicks: {configs: {retention.mss: 5, retention.ms: 5}}}"),
             ["topic clicks: unknown setting retention.mss: did you mean retention.ms?"]
         );
         assert_eq!(
-            said("configs: {all_brokers: {log.retention.msec: 5, listener.name.x.ssl.keystore.type: JKS}}"),
+            warnings("configs: {all_brokers: {log.retention.msec: 5, listener.name.x.ssl.keystore.type: JKS}}"),
             ["broker all: unknown setting log.retention.msec: did you mean log.retention.ms?"]
         );
         assert_eq!(
-            said("configs: {groups: {g: {consumer.sesion.timeout.ms: 5}}}"),
+            warnings("configs: {groups: {g: {consumer.sesion.timeout.ms: 5}}}"),
             ["group g: unknown setting consumer.sesion.timeout.ms: did you mean consumer.session.timeout.ms?"]
         );
         assert_eq!(
-            said("quotas: [{entity: {user: ann}, limits: {producer_byte_rat: 5, request_percentage: 1}}]"),
+            warnings("quotas: [{entity: {user: ann}, limits: {producer_byte_rat: 5, request_percentage: 1}}]"),
             ["quota of ann: unknown limit producer_byte_rat: did you mean producer_byte_rate?"]
         );
         assert_eq!(
-            said("topics: {t: {configs: {vendor.tier.enable: true}}}"),
+            warnings("topics: {t: {configs: {vendor.tier.enable: true}}}"),
             ["topic t: unknown setting vendor.tier.enable"]
         );
     }
 
     #[test]
     fn suggests_a_name_for_a_misspelled_field() {
-        let complaint = "line 3: unknown field `partition`, expected one of partitions, replication_factor, configs";
-        assert_eq!(meant(complaint).as_deref(), Some("partitions"));
-        assert_eq!(meant("unknown field `colour`, expected one of iterations, password_env"), None);
-        assert_eq!(meant("expected a number"), None);
+        let message = "line 3: unknown field `partition`, expected one of partitions, replication_factor, configs";
+        assert_eq!(suggest_field(message).as_deref(), Some("partitions"));
+        assert_eq!(suggest_field("unknown field `colour`, expected one of iterations, password_env"), None);
+        assert_eq!(suggest_field("expected a number"), None);
     }
 }

@@ -12,13 +12,13 @@ use logbus_wire::messages::describe_client_quotas::DescribeClientQuotasRequest;
 /// Reads every quota.
 pub(super) async fn read(cluster: &Cluster) -> Result<Vec<DeclaredQuota>> {
     let connection = cluster.connection(Target::Any).await?;
-    let answer = connection.send(&DescribeClientQuotasRequest { components: Vec::new(), strict: false }).await?;
-    ClientError::check(answer.error_code, answer.error_message.as_deref(), || "cannot read the quotas".into())?;
+    let response = connection.send(&DescribeClientQuotasRequest { components: Vec::new(), strict: false }).await?;
+    ClientError::check(response.error_code, response.error_message.as_deref(), || "cannot read the quotas".into())?;
     let quota = |entry: logbus_wire::messages::describe_client_quotas::EntryData| DeclaredQuota {
         entity: entry.entity.into_iter().map(|part| (part.entity_type, part.entity_name)).collect(),
         limits: entry.values.into_iter().map(|value| (value.key, value.value)).collect(),
     };
-    let mut found: Vec<DeclaredQuota> = answer.entries.unwrap_or_default().into_iter().map(quota).collect();
+    let mut found: Vec<DeclaredQuota> = response.entries.unwrap_or_default().into_iter().map(quota).collect();
     found.sort_rows_by(|a, b| a.entity.cmp(&b.entity));
     Ok(found)
 }
@@ -40,8 +40,8 @@ pub(super) async fn alter(
         ops: vec![OpData { key: key.to_owned(), value: value.unwrap_or_default(), remove: value.is_none() }],
     };
     let request = AlterClientQuotasRequest { entries: vec![entry], validate_only };
-    let answer = cluster.request(Target::Controller, &request).await?;
-    for entry in answer.entries {
+    let response = cluster.request(Target::Controller, &request).await?;
+    for entry in response.entries {
         ClientError::check(entry.error_code, entry.error_message.as_deref(), || "cannot change the quota".into())?;
     }
     Ok(())

@@ -13,7 +13,7 @@ use logbus_client::{ClientError, Cluster, Topics};
 use logbus_model::ErrorCode;
 
 /// Maximum number of partitions per request.
-const PAGE: i32 = 2_000;
+const PARTITIONS_PER_REQUEST: i32 = 2_000;
 
 /// The parts of a cluster to read.
 #[derive(Clone, Debug, Default)]
@@ -98,25 +98,25 @@ pub async fn read(cluster: &Cluster, kinds: Kinds) -> Result<Read> {
         read.now.configs = Some(read_configs(cluster, &resources, &mut read).await?);
     }
     if kinds.quotas {
-        read.now.quotas = told("quotas", quotas::read(cluster).await, kinds.lenient, &mut read.silent)?;
+        read.now.quotas = skip_if_unserved("quotas", quotas::read(cluster).await, kinds.lenient, &mut read.silent)?;
     }
     if kinds.users {
-        read.now.users = told("users", users::read(cluster).await, kinds.lenient, &mut read.silent)?;
+        read.now.users = skip_if_unserved("users", users::read(cluster).await, kinds.lenient, &mut read.silent)?;
     }
     if kinds.acls {
         let found = list(cluster, Side::Brokers, &Filter::default()).await;
-        read.now.acls = told("ACLs", found.map(acls::fold), kinds.lenient, &mut read.silent)?;
+        read.now.acls = skip_if_unserved("ACLs", found.map(acls::group_into_rules), kinds.lenient, &mut read.silent)?;
     }
     Ok(read)
 }
 
-fn told<T>(what: &str, answer: Result<T>, lenient: bool, silent: &mut Vec<String>) -> Result<Option<T>> {
-    match answer {
+fn skip_if_unserved<T>(what: &str, result: Result<T>, lenient: bool, skipped: &mut Vec<String>) -> Result<Option<T>> {
+    match result {
         Err(OpsError::Client(e)) if lenient && is_unserved(&e) => {
-            silent.push(format!("skipped {what}: {e}"));
+            skipped.push(format!("skipped {what}: {e}"));
             Ok(None)
         }
-        answer => answer.map(Some),
+        result => result.map(Some),
     }
 }
 
@@ -131,7 +131,7 @@ fn is_unserved(e: &ClientError) -> bool {
 
 async fn read_topics(cluster: &Cluster, internal: bool, read: &mut Read) -> Result<BTreeMap<String, DeclaredTopic>> {
     let mut found = BTreeMap::new();
-    for (name, described) in topics::describe(cluster, None, PAGE).await? {
+    for (name, described) in topics::describe(cluster, None, PARTITIONS_PER_REQUEST).await? {
         let topic = match described {
             Ok(topic) => topic,
             // The topic was deleted after it was listed.
@@ -168,7 +168,7 @@ async fn read_configs(cluster: &Cluster, resources: &[Resource], read: &mut Read
     let mut described = configs::describe(cluster, &shared, false).await?;
     for broker in own {
         match configs::describe(cluster, std::slice::from_ref(&broker), false).await {
-            Ok(told) => described.extend(told),
+            Ok(result) => described.extend(result),
             Err(e) => drop(read.unread.insert((Kind::Broker, broker.name), e.to_string())),
         }
     }

@@ -18,10 +18,10 @@ pub(super) type Users = BTreeMap<String, BTreeMap<String, DeclaredUser>>;
 /// Reads every user.
 pub(super) async fn read(cluster: &Cluster) -> Result<Users> {
     let connection = cluster.connection(Target::Controller).await?;
-    let answer = connection.send(&DescribeUserScramCredentialsRequest { users: None }).await?;
-    ClientError::check(answer.error_code, answer.error_message.as_deref(), || "cannot read the users".into())?;
+    let response = connection.send(&DescribeUserScramCredentialsRequest { users: None }).await?;
+    ClientError::check(response.error_code, response.error_message.as_deref(), || "cannot read the users".into())?;
     let mut users = Users::new();
-    for user in answer.results {
+    for user in response.results {
         if ErrorCode::from_code(user.error_code) == ErrorCode::ResourceNotFound {
             continue;
         }
@@ -70,8 +70,8 @@ pub(super) async fn alter(
             });
         }
     }
-    let answer = cluster.connection(Target::Controller).await?.send(&request).await?;
-    for result in answer.results {
+    let response = cluster.connection(Target::Controller).await?.send(&request).await?;
+    for result in response.results {
         let about = || format!("cannot change user {user}");
         ClientError::check(result.error_code, result.error_message.as_deref(), about)?;
     }

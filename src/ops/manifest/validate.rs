@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::carry_out::{Failure, Results, add_partitions, config_proposals, set_configs, set_quotas};
+use super::apply::{Failure, Results, add_partitions, config_proposals, set_configs, set_quotas};
 use super::diff::{Change, Step};
 use super::users;
 use crate::Result;

@@ -126,7 +126,8 @@ fn describe(error: &Error, max_nodes: usize) -> String {
         _ => {
             let text = error.to_string();
             let line = text.lines().next().unwrap_or_default();
-            names::meant(&text).map_or_else(|| line.to_owned(), |meant| format!("{line}: did you mean {meant}?"))
+            names::suggest_field(&text)
+                .map_or_else(|| line.to_owned(), |meant| format!("{line}: did you mean {meant}?"))
         }
     }
 }

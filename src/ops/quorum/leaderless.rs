@@ -9,16 +9,16 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use super::{Quorum, Replica, describe};
 use crate::cluster::{self, Node, Side};
 use crate::{OpsError, Result};
-use logbus_client::{ClientConfig, Cluster, Target, who_leads};
+use logbus_client::{ClientConfig, Cluster, Target, describe_quorum_request};
 use logbus_model::{ErrorCode, Uuid};
 use logbus_wire::messages::describe_quorum::DescribeQuorumResponse;
 
 /// Time to wait for a leader, which is long enough for an election.
-const ELECTION: Duration = Duration::from_secs(3);
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(3);
 /// Timeout for each node's own view of the quorum.
-const WORD: Duration = Duration::from_secs(1);
+const NODE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Delay between retries.
-const PAUSE: Duration = Duration::from_millis(200);
+const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// Describes the quorum. Without an active controller, returns within seconds even if the client's API timeout is
 /// longer. [`Quorum::is_led`] is then false, and the voters are those known to the nodes that respond.
@@ -27,36 +27,37 @@ const PAUSE: Duration = Duration::from_millis(200);
 /// [`OpsError`] if the cluster is unreachable or does not use KRaft.
 pub async fn describe_soon(cluster: &Cluster, side: Side) -> Result<Quorum> {
     // An unreachable cluster is a different problem, and gets the client's full timeout.
-    let begun = Instant::now();
+    let started = Instant::now();
     let known = cluster::nodes(cluster, side, false).await?;
     // Do not mistake a distant or slow cluster for one without a leader.
     let config = cluster.config();
-    let patience = ELECTION.max(begun.elapsed() * 5).max(config.patience.unwrap_or_default()).min(config.api_timeout);
-    let until = Instant::now() + patience;
+    let max_wait =
+        ELECTION_TIMEOUT.max(started.elapsed() * 5).max(config.patience.unwrap_or_default()).min(config.api_timeout);
+    let until = Instant::now() + max_wait;
     loop {
         match timeout_at(until, describe(cluster, side)).await {
             Ok(Ok(quorum)) if quorum.is_led() => return Ok(quorum),
             Ok(Err(error)) if !is_leaderless(&error) => return Err(error),
-            _ if Instant::now() + PAUSE >= until => break,
-            _ => sleep(PAUSE).await,
+            _ if Instant::now() + RETRY_DELAY >= until => break,
+            _ => sleep(RETRY_DELAY).await,
         }
     }
-    let mut answers = JoinSet::new();
+    let mut requests = JoinSet::new();
     for node in &known.nodes {
-        let (config, cluster_id) = (alone(config, node), known.cluster_id.clone());
-        answers.spawn(async move { timeout(WORD, ask(config, cluster_id)).await.ok()?.ok() });
+        let (config, cluster_id) = (single_node_config(config, node), known.cluster_id.clone());
+        requests.spawn(async move { timeout(NODE_TIMEOUT, describe_from_node(config, cluster_id)).await.ok()?.ok() });
     }
-    let told = answers.join_all().await.into_iter().flatten();
+    let views = requests.join_all().await.into_iter().flatten();
     // The node with the latest epoch has the most recent voter set.
     let best =
-        told.filter(|quorum| !quorum.voters.is_empty()).max_by_key(|quorum| (quorum.is_led(), quorum.leader_epoch));
+        views.filter(|quorum| !quorum.voters.is_empty()).max_by_key(|quorum| (quorum.is_led(), quorum.leader_epoch));
     Ok(best.unwrap_or_else(|| Quorum {
         cluster_id: known.cluster_id,
         leader_id: -1,
         leader_epoch: -1,
         high_watermark: -1,
         // Controllers list each other.
-        voters: if side == Side::Controllers { known.nodes.iter().map(unheard).collect() } else { Vec::new() },
+        voters: if side == Side::Controllers { known.nodes.iter().map(unknown_replica).collect() } else { Vec::new() },
         observers: Vec::new(),
         nodes: Vec::new(),
     }))
@@ -68,20 +69,20 @@ fn is_leaderless(error: &OpsError) -> bool {
 }
 
 /// Returns a client config that contacts only `node`.
-fn alone(config: &ClientConfig, node: &Node) -> ClientConfig {
+fn single_node_config(config: &ClientConfig, node: &Node) -> ClientConfig {
     let mut config = config.clone();
     config.bootstrap = vec![node.address()];
-    config.set_timeout(WORD);
+    config.set_timeout(NODE_TIMEOUT);
     config
 }
 
-async fn ask(config: ClientConfig, cluster_id: String) -> Result<Quorum> {
+async fn describe_from_node(config: ClientConfig, cluster_id: String) -> Result<Quorum> {
     let connection = Cluster::new(config).connection(Target::Any).await?;
     // A logbus node without a leader returns an error code together with what it knows about the quorum.
-    let answer = DescribeQuorumResponse { error_code: 0, ..connection.send(&who_leads()).await? };
-    Quorum::of(cluster_id, answer)
+    let response = DescribeQuorumResponse { error_code: 0, ..connection.send(&describe_quorum_request()).await? };
+    Quorum::from_response(cluster_id, response)
 }
 
-fn unheard(node: &Node) -> Replica {
+fn unknown_replica(node: &Node) -> Replica {
     Replica { id: node.id, directory_id: Uuid::ZERO, log_end_offset: -1, last_fetch: None, last_caught_up: None }
 }

@@ -45,18 +45,18 @@ pub async fn add_voter(cluster: &Cluster, side: Side, voter: &NewVoter) -> Resul
             .collect(),
         ..Default::default()
     };
-    let answer = cluster.request(Target::Any, &request).await?;
+    let response = cluster.request(Target::Any, &request).await?;
     let about = || format!("cannot add controller {}", voter.id);
-    Ok(ClientError::check(answer.error_code, answer.error_message.as_deref(), about)?)
+    Ok(ClientError::check(response.error_code, response.error_message.as_deref(), about)?)
 }
 
 /// Removes a voter.
 pub async fn remove_voter(cluster: &Cluster, side: Side, id: i32, directory_id: Uuid) -> Result<()> {
     let cluster = cluster::administrator(cluster, side).await?;
     let request = RemoveRaftVoterRequest { cluster_id: None, voter_id: id, voter_directory_id: directory_id };
-    let answer = cluster.request(Target::Any, &request).await?;
+    let response = cluster.request(Target::Any, &request).await?;
     let about = || format!("cannot remove controller {id}");
-    Ok(ClientError::check(answer.error_code, answer.error_message.as_deref(), about)?)
+    Ok(ClientError::check(response.error_code, response.error_message.as_deref(), about)?)
 }
 
 /// Builds a new voter from a controller's config.

@@ -14,21 +14,21 @@ use logbus_model::SuggestedCommand;
 use logbus_model::plural;
 
 /// Interval between progress polls.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Interval between throttle adjustments. ISRs need some time to show that a rate is too high.
-const ADAPT_EVERY: Duration = Duration::from_secs(10);
+const ADAPT_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Time that a broker may take to learn of the controller's changes.
-const HEARSAY: Duration = Duration::from_secs(5);
+const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(5);
 /// Time to keep retrying while the cluster is unavailable. It is longer than an election or a broker restart.
-const PATIENCE: Duration = Duration::from_secs(120);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Retries `request` on retriable errors for a limited time, because brokers may restart during a reassignment.
-async fn patiently<T>(mut ask: impl AsyncFnMut() -> Result<T>) -> Result<T> {
-    let begun = Instant::now();
+async fn with_retries<T>(mut request: impl AsyncFnMut() -> Result<T>) -> Result<T> {
+    let started = Instant::now();
     loop {
-        match ask().await {
-            Err(e) if e.may_pass() && begun.elapsed() < PATIENCE => tokio::time::sleep(LOOK_EVERY).await,
+        match request().await {
+            Err(e) if e.is_retriable() && started.elapsed() < RETRY_TIMEOUT => tokio::time::sleep(POLL_INTERVAL).await,
             outcome => return outcome,
         }
     }
@@ -36,7 +36,7 @@ async fn patiently<T>(mut ask: impl AsyncFnMut() -> Result<T>) -> Result<T> {
 
 /// Options for starting a reassignment.
 #[derive(Clone, Copy, Debug)]
-pub struct Order<'a> {
+pub struct StartOptions<'a> {
     /// The replication throttle in bytes per second, or `None` for no limit.
     pub throttle: Option<u64>,
     /// The path of the undo file.
@@ -88,18 +88,18 @@ pub async fn nothing_moves(cluster: &Cluster) -> Result<()> {
 ///
 /// # Errors
 /// [`OpsError`] if the file cannot be written, or the cluster is unreachable or rejects a request.
-pub async fn start(cluster: &Cluster, plan: &Plan, order: Order<'_>) -> Result<Option<Throttle>> {
+pub async fn start(cluster: &Cluster, plan: &Plan, options: StartOptions<'_>) -> Result<Option<Throttle>> {
     nothing_moves(cluster).await?;
-    let throttle = match order.throttle {
-        Some(rate) => Some(Throttle::before(cluster, plan, rate).await?),
+    let throttle = match options.throttle {
+        Some(rate) => Some(Throttle::prepare(cluster, plan, rate).await?),
         None => None,
     };
-    file::save(order.undo, &plan.undo(), throttle.as_ref().map(|throttle| &throttle.standing)).map_err(|e| {
-        let there = e.kind() == std::io::ErrorKind::AlreadyExists;
+    file::save(options.undo, &plan.undo(), throttle.as_ref().map(|throttle| &throttle.prior)).map_err(|e| {
+        let exists = e.kind() == std::io::ErrorKind::AlreadyExists;
         OpsError::Blocked {
-            message: format!("cannot write {}: {e}", order.undo.display()),
+            message: format!("cannot write {}: {e}", options.undo.display()),
             details: Vec::new(),
-            hint: if there {
+            hint: if exists {
                 "it may be the undo file of an earlier reassignment: keep it, and choose another path with --undo"
                     .to_owned()
             } else {
@@ -116,7 +116,7 @@ pub async fn start(cluster: &Cluster, plan: &Plan, order: Order<'_>) -> Result<O
     let none_started = refused.as_ref().map_or(true, |refused| refused.len() == plan.moves.len());
     if none_started && let Some(throttle) = &throttle {
         // Report why the reassignment did not start, not why the throttle remains. `status` removes it later.
-        let _ = settle(cluster, Some(&throttle.standing)).await;
+        let _ = settle(cluster, Some(&throttle.prior)).await;
     }
     let refused = refused?;
     if refused.is_empty() {
@@ -139,13 +139,13 @@ pub struct Throttle {
     /// The throttled leader and follower replicas, by topic.
     lists: BTreeMap<String, (String, String)>,
     /// The throttles to restore afterwards.
-    standing: PriorThrottles,
+    prior: PriorThrottles,
 }
 
 impl Throttle {
     /// Determines what to throttle for a plan. First removes leftovers of earlier reassignments. Keeps existing
     /// throttles that are at least as strict.
-    async fn before(cluster: &Cluster, plan: &Plan, ceiling: u64) -> Result<Throttle> {
+    async fn prepare(cluster: &Cluster, plan: &Plan, ceiling: u64) -> Result<Throttle> {
         // If this fails, the leftovers only affect a later `status`.
         let _ = settle(cluster, None).await;
         let routes = throttle::routes(&BTreeMap::new(), &plan.target(), &plan.undo());
@@ -153,9 +153,9 @@ impl Throttle {
         // A broker that is down, often the reason for the reassignment, sends nothing and cannot be configured.
         let live = cluster.metadata(Topics::None).await?.brokers;
         let brokers = throttle::brokers(&routes).into_iter().filter(|id| live.contains_key(id)).collect();
-        let standing = PriorThrottles::look(cluster, &brokers, lists.keys().collect()).await?;
-        lists.retain(|topic, _| !standing.limits_all_of(topic));
-        Ok(Throttle { ceiling, brokers: standing.slowed_by(ceiling), lists, standing })
+        let prior = PriorThrottles::read(cluster, &brokers, lists.keys().collect()).await?;
+        lists.retain(|topic, _| !prior.limits_all_of(topic));
+        Ok(Throttle { ceiling, brokers: prior.slowed_by(ceiling), lists, prior })
     }
 
     async fn set(&self, cluster: &Cluster, rate: u64) -> Result<()> {
@@ -168,7 +168,7 @@ impl Throttle {
 
 /// A progress report for a running reassignment.
 #[derive(Clone, Debug)]
-pub struct Seen {
+pub struct ProgressUpdate {
     /// The partitions that are still being reassigned.
     pub progress: Progress,
     /// Bytes per second since the last poll.
@@ -189,18 +189,18 @@ pub async fn finish(
     cluster: &Cluster,
     plan: &Plan,
     throttle: Option<&Throttle>,
-    mut watch: impl FnMut(&Seen),
+    mut watch: impl FnMut(&ProgressUpdate),
 ) -> Result<throttle::Limits> {
     let partitions: BTreeSet<At> = plan.moves.iter().map(super::Move::at).collect();
     let mut rate = throttle.map(|throttle| throttle.ceiling);
     // Replicas that were already out of sync are not caused by the reassignment, so a lower rate would not help them.
     let lagged = match throttle {
-        Some(_) => patiently(async || out_of_sync(cluster, &partitions).await).await?,
+        Some(_) => with_retries(async || out_of_sync(cluster, &partitions).await).await?,
         None => BTreeSet::new(),
     };
-    let (mut judged, mut before) = (Instant::now(), None::<(Instant, Progress)>);
+    let (mut adapted_at, mut before) = (Instant::now(), None::<(Instant, Progress)>);
     loop {
-        let mut progress = patiently(async || progress::look(cluster, Some(&partitions)).await).await?;
+        let mut progress = with_retries(async || progress::poll(cluster, Some(&partitions)).await).await?;
         if progress.partitions.is_empty() {
             break;
         }
@@ -209,30 +209,32 @@ pub async fn finish(
             progress.remember(earlier);
         }
         let speed = before.as_ref().map_or(0.0, |(at, earlier)| progress.rate_since(earlier, now.duration_since(*at)));
-        watch(&Seen { progress: progress.clone(), rate: speed, throttle: rate });
+        watch(&ProgressUpdate { progress: progress.clone(), rate: speed, throttle: rate });
         before = Some((now, progress));
         if let (Some(throttle), Some(old)) = (throttle, rate)
-            && judged.elapsed() >= ADAPT_EVERY
+            && adapted_at.elapsed() >= ADAPT_INTERVAL
         {
-            judged = Instant::now();
-            let behind = patiently(async || out_of_sync(cluster, &partitions).await).await?;
+            adapted_at = Instant::now();
+            let behind = with_retries(async || out_of_sync(cluster, &partitions).await).await?;
             let new = throttle::adapted(old, throttle.ceiling, !behind.is_subset(&lagged));
             if new != old {
-                patiently(async || throttle.set(cluster, new).await).await?;
+                with_retries(async || throttle.set(cluster, new).await).await?;
                 rate = Some(new);
             }
         }
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     let cleared = match throttle {
-        Some(throttle) => patiently(async || settle(cluster, Some(&throttle.standing)).await).await?,
+        Some(throttle) => with_retries(async || settle(cluster, Some(&throttle.prior)).await).await?,
         None => throttle::Limits::default(),
     };
     let done = Instant::now();
     loop {
         // A broker's metadata may lag behind the controller, which has reported completion.
-        match patiently(async || arrived(cluster, plan).await).await {
-            Err(OpsError::Blocked { .. }) if done.elapsed() < HEARSAY => tokio::time::sleep(LOOK_EVERY / 4).await,
+        match with_retries(async || verify_assignment(cluster, plan).await).await {
+            Err(OpsError::Blocked { .. }) if done.elapsed() < PROPAGATION_TIMEOUT => {
+                tokio::time::sleep(POLL_INTERVAL / 4).await
+            }
             outcome => return outcome.map(|()| cleared),
         }
     }
@@ -248,7 +250,7 @@ async fn out_of_sync(cluster: &Cluster, moving: &BTreeSet<At>) -> Result<BTreeSe
 }
 
 /// Fails if a partition does not have its planned replicas after the reassignment has ended.
-async fn arrived(cluster: &Cluster, plan: &Plan) -> Result<()> {
+async fn verify_assignment(cluster: &Cluster, plan: &Plan) -> Result<()> {
     let topics: BTreeSet<&String> = plan.moves.iter().map(|m| &m.topic).collect();
     let topics: Vec<String> = topics.into_iter().cloned().collect();
     let metadata = cluster.metadata(Topics::Named(&topics)).await?;
@@ -280,7 +282,7 @@ async fn arrived(cluster: &Cluster, plan: &Plan) -> Result<()> {
 pub async fn cancel(
     cluster: &Cluster,
     only: Option<&BTreeSet<At>>,
-    standing: Option<&PriorThrottles>,
+    prior: Option<&PriorThrottles>,
 ) -> Result<(Vec<At>, throttle::Limits)> {
     let moving = requests::moving(cluster, only).await?;
     let wanted: BTreeMap<At, Option<Vec<i32>>> = moving.into_keys().map(|at| (at, None)).collect();
@@ -294,7 +296,7 @@ pub async fn cancel(
             });
         }
     }
-    Ok((wanted.into_keys().collect(), settle(cluster, standing).await?))
+    Ok((wanted.into_keys().collect(), settle(cluster, prior).await?))
 }
 
 /// Removes leftover reassignment throttles if no reassignment is in progress. Restores the earlier throttles if they
@@ -302,12 +304,12 @@ pub async fn cancel(
 ///
 /// # Errors
 /// [`OpsError`] if the cluster is unreachable or rejects a request.
-pub async fn settle(cluster: &Cluster, standing: Option<&PriorThrottles>) -> Result<throttle::Limits> {
+pub async fn settle(cluster: &Cluster, prior: Option<&PriorThrottles>) -> Result<throttle::Limits> {
     if !requests::moving(cluster, None).await?.is_empty() {
         return Ok(throttle::Limits::default());
     }
-    match standing {
-        Some(standing) => standing.restore(cluster).await,
+    match prior {
+        Some(prior) => prior.restore(cluster).await,
         None => throttle::clear_leftovers(cluster).await,
     }
 }

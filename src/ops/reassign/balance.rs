@@ -42,8 +42,8 @@ struct Step {
 /// them.
 pub fn rebalance(layout: &Layout, tolerance: f64) -> Plan {
     let mut draft = Draft::new(layout, layout.brokers.keys().copied().collect());
-    even_counts(&mut draft);
-    even_bytes(&mut draft, tolerance);
+    balance_counts(&mut draft);
+    balance_bytes(&mut draft, tolerance);
     draft.plan()
 }
 
@@ -58,12 +58,12 @@ pub fn onto(layout: &Layout, brokers: &BTreeSet<i32>) -> Result<Plan, PlanError>
     let mut draft = Draft::new(layout, brokers.clone());
     let held = layout.partitions.values().flat_map(|p| p.replicas.iter().copied());
     let gone: BTreeSet<i32> = held.filter(|id| !brokers.contains(id)).collect();
-    draft.leave(&gone, None)?;
-    even_counts(&mut draft);
+    draft.evacuate(&gone, None)?;
+    balance_counts(&mut draft);
     Ok(draft.plan())
 }
 
-fn even_counts(draft: &mut Draft<'_>) {
+fn balance_counts(draft: &mut Draft<'_>) {
     let usable: Vec<i32> = draft.usable.iter().copied().collect();
     if usable.len() < 2 {
         return;
@@ -71,21 +71,21 @@ fn even_counts(draft: &mut Draft<'_>) {
     let total: u64 = usable.iter().map(|id| draft.load(*id).1).sum();
     let (floor, rest) = (total / usable.len() as u64, total % usable.len() as u64);
     let ceiling = floor + u64::from(rest > 0);
-    let off = |count: i64| (floor as i64 - count).max(0) + (count - ceiling as i64).max(0);
+    let imbalance = |count: i64| (floor as i64 - count).max(0) + (count - ceiling as i64).max(0);
     let mut arcs = Arcs::new(draft);
-    while let Some(path) = cheapest_path(draft, &arcs, &usable, off) {
+    while let Some(path) = cheapest_path(draft, &arcs, &usable, imbalance) {
         for step in path {
-            arcs.take(draft, &step);
+            arcs.apply(draft, &step);
         }
     }
 }
 
 /// Returns the path that improves the balance most, if any does.
-fn cheapest_path(draft: &Draft<'_>, arcs: &Arcs, usable: &[i32], off: impl Fn(i64) -> i64) -> Option<Vec<Step>> {
+fn cheapest_path(draft: &Draft<'_>, arcs: &Arcs, usable: &[i32], imbalance: impl Fn(i64) -> i64) -> Option<Vec<Step>> {
     let arcs = arcs.cheapest();
     let count = |id: i32| draft.load(id).1 as i64;
-    let giving = |id: i32| Cost(off(count(id) - 1) - off(count(id)), 0, 0, 0);
-    let taking = |id: i32| Cost(off(count(id) + 1) - off(count(id)), 0, 0, 0);
+    let giving = |id: i32| Cost(imbalance(count(id) - 1) - imbalance(count(id)), 0, 0, 0);
+    let taking = |id: i32| Cost(imbalance(count(id) + 1) - imbalance(count(id)), 0, 0, 0);
     let mut reached: BTreeMap<i32, (Cost, Vec<&Step>)> = usable.iter().map(|id| (*id, (giving(*id), vec![]))).collect();
     // Bellman-Ford: arcs may have negative costs, but there are no negative cycles.
     for _ in 1..usable.len() {
@@ -121,7 +121,7 @@ struct Arcs {
 
 impl Arcs {
     fn new(draft: &Draft<'_>) -> Arcs {
-        let mut arcs = Arcs { names: draft.now.keys().cloned().collect(), by_pair: BTreeMap::new() };
+        let mut arcs = Arcs { names: draft.assignment.keys().cloned().collect(), by_pair: BTreeMap::new() };
         for index in 0..arcs.names.len() {
             arcs.add(draft, index);
         }
@@ -129,19 +129,19 @@ impl Arcs {
     }
 
     fn add(&mut self, draft: &Draft<'_>, index: usize) {
-        for (pair, cost) in steps_of(draft, &self.names[index]) {
+        for (pair, cost) in candidate_moves(draft, &self.names[index]) {
             self.by_pair.entry(pair).or_default().insert((cost, index));
         }
     }
 
-    fn take(&mut self, draft: &mut Draft<'_>, step: &Step) {
+    fn apply(&mut self, draft: &mut Draft<'_>, step: &Step) {
         let Ok(index) = self.names.binary_search(&step.at) else { return };
-        for (pair, cost) in steps_of(draft, &step.at) {
+        for (pair, cost) in candidate_moves(draft, &step.at) {
             if let Some(candidates) = self.by_pair.get_mut(&pair) {
                 candidates.remove(&(cost, index));
             }
         }
-        take(draft, step);
+        apply_step(draft, step);
         self.add(draft, index);
     }
 
@@ -155,15 +155,17 @@ impl Arcs {
 }
 
 /// Returns the possible moves of a partition's replicas, with their costs.
-fn steps_of(draft: &Draft<'_>, at: &At) -> Vec<((i32, i32), Cost)> {
-    let (Some(placed), Some(replicas)) = (draft.layout.partitions.get(at), draft.now.get(at)) else { return vec![] };
-    let homes = |id: i32| placed.replicas.contains(&id);
+fn candidate_moves(draft: &Draft<'_>, at: &At) -> Vec<((i32, i32), Cost)> {
+    let (Some(placed), Some(replicas)) = (draft.layout.partitions.get(at), draft.assignment.get(at)) else {
+        return vec![];
+    };
+    let is_original = |id: i32| placed.replicas.contains(&id);
     let mut steps = Vec::new();
     for from in replicas.iter().copied().filter(|id| draft.usable.contains(id)) {
         for to in draft.usable.iter().copied().filter(|id| !replicas.contains(id)) {
             // Moving to a broker without the original replica copies bytes, and moving back saves them.
-            let copies = i64::from(!homes(to)) - i64::from(!homes(from));
-            let leader = i64::from(homes(from) && placed.leader == Some(from));
+            let copies = i64::from(!is_original(to)) - i64::from(!is_original(from));
+            let leader = i64::from(is_original(from) && placed.leader == Some(from));
             if keeps_spread(draft.layout, placed, replicas, from, to) {
                 steps.push(((from, to), Cost(0, i128::from(placed.bytes) * i128::from(copies), copies, leader)));
             }
@@ -178,8 +180,8 @@ fn keeps_spread(layout: &Layout, placed: &super::Placed, replicas: &[i32], from:
     layout.spread(&after) >= layout.spread(&placed.replicas).min(layout.spread(replicas))
 }
 
-fn take(draft: &mut Draft<'_>, step: &Step) {
-    let index = draft.now.get(&step.at).and_then(|replicas| replicas.iter().position(|id| *id == step.from));
+fn apply_step(draft: &mut Draft<'_>, step: &Step) {
+    let index = draft.assignment.get(&step.at).and_then(|replicas| replicas.iter().position(|id| *id == step.from));
     if let Some(index) = index {
         let to = draft.replaced(&step.at, index, step.to);
         draft.set(&step.at, to);
@@ -187,10 +189,10 @@ fn take(draft: &mut Draft<'_>, step: &Step) {
 }
 
 /// Swaps replicas between the fullest and the emptiest broker while that reduces their difference.
-fn even_bytes(draft: &mut Draft<'_>, tolerance: f64) {
+fn balance_bytes(draft: &mut Draft<'_>, tolerance: f64) {
     let usable: Vec<i32> = draft.usable.iter().copied().collect();
     // Every swap reduces the sum of squares, so this terminates. The bound limits a long series of tiny swaps.
-    for _ in 0..draft.now.len() * 2 {
+    for _ in 0..draft.assignment.len() * 2 {
         let by_bytes = |id: &&i32| draft.load(**id).0;
         let (Some(&full), Some(&empty)) = (usable.iter().max_by_key(by_bytes), usable.iter().min_by_key(by_bytes))
         else {
@@ -202,16 +204,16 @@ fn even_bytes(draft: &mut Draft<'_>, tolerance: f64) {
         if gap == 0 || (within(full) && within(empty)) {
             return;
         }
-        let Some((out, back)) = best_exchange(draft, full, empty, gap) else { return };
-        take(draft, &Step { cost: Cost::default(), at: out, from: full, to: empty });
-        take(draft, &Step { cost: Cost::default(), at: back, from: empty, to: full });
+        let Some((out, back)) = best_swap(draft, full, empty, gap) else { return };
+        apply_step(draft, &Step { cost: Cost::default(), at: out, from: full, to: empty });
+        apply_step(draft, &Step { cost: Cost::default(), at: back, from: empty, to: full });
     }
 }
 
 /// Returns the pair of replicas whose size difference is closest to half the gap. A swap keeps the counts.
-fn best_exchange(draft: &Draft<'_>, full: i32, empty: i32, gap: u64) -> Option<(At, At)> {
+fn best_swap(draft: &Draft<'_>, full: i32, empty: i32, gap: u64) -> Option<(At, At)> {
     let only = |on: i32, not: i32| -> Vec<(&At, u64)> {
-        let may = draft.now.iter().filter_map(|(at, replicas)| {
+        let may = draft.assignment.iter().filter_map(|(at, replicas)| {
             let placed = draft.layout.partitions.get(at)?;
             let goes = replicas.contains(&on) && !replicas.contains(&not);
             (goes && keeps_spread(draft.layout, placed, replicas, on, not)).then_some((at, placed.bytes))

@@ -45,7 +45,7 @@ struct Document {
 
 /// The extra fields of an undo file, which Kafka's tool ignores.
 #[derive(Deserialize)]
-struct Beside {
+struct UndoExtras {
     throttles: Option<PriorThrottles>,
 }
 
@@ -111,8 +111,8 @@ pub fn parse(text: &str) -> Result<Vec<Entry>, PlanFileError> {
 }
 
 /// Returns the earlier throttles that an undo file records, if its reassignment was throttled.
-pub fn standing(text: &str) -> Option<PriorThrottles> {
-    serde_json::from_str(text).ok().and_then(|beside: Beside| beside.throttles)
+pub fn prior_throttles(text: &str) -> Option<PriorThrottles> {
+    serde_json::from_str(text).ok().and_then(|extras: UndoExtras| extras.throttles)
 }
 
 /// Checks that a plan can be applied (`parseExecuteAssignmentArgs`).
@@ -124,15 +124,15 @@ pub fn check(entries: &[Entry]) -> Result<(), PlanFileError> {
         return Err(PlanFileError::NoReplicas);
     }
     let names: Vec<String> = entries.iter().map(|entry| super::name(&entry.at())).collect();
-    let twice = repeated(&names);
-    if !twice.is_empty() {
-        return Err(PlanFileError::Twice(twice.join(",")));
+    let duplicates = repeated(&names);
+    if !duplicates.is_empty() {
+        return Err(PlanFileError::Twice(duplicates.join(",")));
     }
     let in_lists = entries.iter().filter_map(|entry| {
         let ids: Vec<String> = entry.replicas.iter().map(i32::to_string).collect();
-        let twice = repeated(&ids);
-        (!twice.is_empty())
-            .then(|| format!("{} contains multiple entries for {}", super::name(&entry.at()), twice.join(",")))
+        let duplicates = repeated(&ids);
+        (!duplicates.is_empty())
+            .then(|| format!("{} contains multiple entries for {}", super::name(&entry.at()), duplicates.join(",")))
     });
     let in_lists: Vec<String> = in_lists.collect();
     if in_lists.is_empty() { Ok(()) } else { Err(PlanFileError::TwiceInList(in_lists.join(". "))) }
@@ -140,13 +140,13 @@ pub fn check(entries: &[Entry]) -> Result<(), PlanFileError> {
 
 /// Returns the names that occur more than once, each listed once.
 pub fn repeated(names: &[String]) -> Vec<String> {
-    let mut twice: Vec<String> = Vec::new();
+    let mut duplicates: Vec<String> = Vec::new();
     for (i, name) in names.iter().enumerate() {
-        if names[..i].contains(name) && !twice.contains(name) {
-            twice.push(name.clone());
+        if names[..i].contains(name) && !duplicates.contains(name) {
+            duplicates.push(name.clone());
         }
     }
-    twice
+    duplicates
 }
 
 /// Returns the log directories that a plan specifies.
@@ -189,11 +189,11 @@ pub fn format(replicas: &BTreeMap<At, Vec<i32>>, log_dirs: &LogDirs) -> String {
 
 /// Writes and syncs the undo file, including the throttles from before a throttled reassignment. Never overwrites a
 /// file, because it may be the only undo file of an earlier reassignment.
-pub fn save(path: &Path, replicas: &BTreeMap<At, Vec<i32>>, standing: Option<&PriorThrottles>) -> std::io::Result<()> {
+pub fn save(path: &Path, replicas: &BTreeMap<At, Vec<i32>>, prior: Option<&PriorThrottles>) -> std::io::Result<()> {
     let mut text = format(replicas, &LogDirs::new());
-    if let Some(standing) = standing {
+    if let Some(prior) = prior {
         text.truncate(text.len() - 1);
-        text = format!("{text},\"throttles\":{}}}", serde_json::to_string(standing)?);
+        text = format!("{text},\"throttles\":{}}}", serde_json::to_string(prior)?);
     }
     let mut file = std::fs::OpenOptions::new().write(true).create_new(true).open(path)?;
     writeln!(file, "{text}")?;
@@ -223,24 +223,24 @@ mod tests {
 
     #[test]
     fn invalid_plans_get_the_messages_of_kafkas_tool() {
-        let told = |partitions: &str| {
+        let error = |partitions: &str| {
             let entries = parse(&format!("{{\"partitions\":[{partitions}]}}"));
             entries.and_then(|entries| check(&entries)).unwrap_err().to_string()
         };
         let entry =
             |partition: i32, rest: &str| format!(r#"{{"topic":"t","partition":{partition},"replicas":{rest}}}"#);
-        assert_eq!(told(""), "Partition reassignment list cannot be empty");
-        assert_eq!(told(&entry(0, "[]")), "Partition replica list cannot be empty");
+        assert_eq!(error(""), "Partition reassignment list cannot be empty");
+        assert_eq!(error(&entry(0, "[]")), "Partition replica list cannot be empty");
         assert_eq!(
-            told(&[entry(0, "[1]"), entry(0, "[2]")].join(",")),
+            error(&[entry(0, "[1]"), entry(0, "[2]")].join(",")),
             "Partition reassignment contains duplicate topic partitions: t-0"
         );
         assert_eq!(
-            told(&entry(0, "[1,1,2]")),
+            error(&entry(0, "[1,1,2]")),
             "Partition replica lists may not contain duplicate entries: t-0 contains multiple entries for 1"
         );
         assert_eq!(
-            told(&entry(0, r#"[1,2],"log_dirs":["any"]"#)),
+            error(&entry(0, r#"[1,2],"log_dirs":["any"]"#)),
             "Size of replicas list [1, 2] is different from size of log dirs list [any] for partition t-0"
         );
     }
@@ -250,11 +250,11 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("undo.json");
         let replicas = replicas(&parse(PLAN).unwrap());
-        let standing = PriorThrottles { brokers: [(1, BTreeMap::new())].into(), topics: BTreeMap::new() };
-        save(&path, &replicas, Some(&standing)).unwrap();
+        let prior = PriorThrottles { brokers: [(1, BTreeMap::new())].into(), topics: BTreeMap::new() };
+        save(&path, &replicas, Some(&prior)).unwrap();
         let text = std::fs::read_to_string(&path).unwrap();
         assert_eq!(parse(&text).unwrap().len(), 2);
-        assert_eq!((super::standing(&text), super::standing(PLAN)), (Some(standing), None));
+        assert_eq!((super::prior_throttles(&text), super::prior_throttles(PLAN)), (Some(prior), None));
         assert_eq!(save(&path, &replicas, None).unwrap_err().kind(), std::io::ErrorKind::AlreadyExists);
     }
 }

@@ -83,8 +83,8 @@ pub async fn gather(cluster: &Cluster, topics: Option<&[String]>) -> Result<Layo
     let mut sizes: BTreeMap<(At, i32), u64> = BTreeMap::new();
     for id in layout.brokers.keys().copied() {
         let request = DescribeLogDirsRequest { topics: None };
-        let Ok(answer) = cluster.request(Target::Broker(id), &request).await else { continue };
-        for topic in answer.results.iter().flat_map(|dir| &dir.topics) {
+        let Ok(response) = cluster.request(Target::Broker(id), &request).await else { continue };
+        for topic in response.results.iter().flat_map(|dir| &dir.topics) {
             for p in topic.partitions.iter().filter(|p| !p.is_future_key) {
                 let at = (topic.name.clone(), p.partition_index);
                 sizes.insert((at, id), u64::try_from(p.partition_size).unwrap_or(0));

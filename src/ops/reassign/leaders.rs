@@ -40,10 +40,10 @@ pub fn even_leaders(layout: &Layout, plan: &Plan) -> Plan {
 /// Finds a path that passes one leadership from the most loaded broker that can give one up. Returns the partitions on
 /// it, with their new leaders.
 fn next_path(layout: &Layout, now: &BTreeMap<At, Vec<i32>>, leads: &BTreeMap<i32, usize>) -> Option<Vec<(At, i32)>> {
-    let mut most: Vec<(usize, i32)> = leads.iter().map(|(id, count)| (*count, *id)).collect();
-    most.sort_rows_by_key(|(count, id)| (std::cmp::Reverse(*count), *id));
-    most.into_iter().find_map(|(count, from)| {
-        let reached = reach(layout, now, from);
+    let mut by_load: Vec<(usize, i32)> = leads.iter().map(|(id, count)| (*count, *id)).collect();
+    by_load.sort_rows_by_key(|(count, id)| (std::cmp::Reverse(*count), *id));
+    by_load.into_iter().find_map(|(count, from)| {
+        let reached = reachable_brokers(layout, now, from);
         let to = |id: &i32| leads.get(id).copied().unwrap_or(0);
         let least = reached.keys().copied().filter(|id| to(id) + 2 <= count).min_by_key(|id| (to(id), *id))?;
         let (mut path, mut at) = (Vec::new(), least);
@@ -57,7 +57,7 @@ fn next_path(layout: &Layout, now: &BTreeMap<At, Vec<i32>>, leads: &BTreeMap<i32
 
 /// Returns the brokers that a leadership of `from` can reach, each with the last partition on the path and that
 /// partition's leader.
-fn reach(layout: &Layout, now: &BTreeMap<At, Vec<i32>>, from: i32) -> BTreeMap<i32, (At, i32)> {
+fn reachable_brokers(layout: &Layout, now: &BTreeMap<At, Vec<i32>>, from: i32) -> BTreeMap<i32, (At, i32)> {
     let mut reached: BTreeMap<i32, (At, i32)> = BTreeMap::new();
     let (mut seen, mut queue) = (BTreeSet::from([from]), VecDeque::from([from]));
     while let Some(leader) = queue.pop_front() {
@@ -156,8 +156,8 @@ mod tests {
     fn leadership_passes_through_a_third_broker_if_necessary() {
         let chain = layout(&[1, 2, 3], &[&[1, 2], &[1, 2], &[1, 2], &[2, 3], &[2, 3]]);
         let plan = even_leaders(&chain, &Plan::default());
-        let told: Vec<usize> = leaders(&chain, &plan).into_values().collect();
-        assert_eq!((told.iter().sum::<usize>(), told.iter().max()), (5, Some(&2)), "{plan:?}");
+        let counts: Vec<usize> = leaders(&chain, &plan).into_values().collect();
+        assert_eq!((counts.iter().sum::<usize>(), counts.iter().max()), (5, Some(&2)), "{plan:?}");
     }
 
     #[test]

@@ -122,7 +122,7 @@ pub(super) struct Draft<'a> {
     pub layout: &'a Layout,
     /// The brokers that may get replicas.
     pub usable: BTreeSet<i32>,
-    pub now: BTreeMap<At, Vec<i32>>,
+    pub assignment: BTreeMap<At, Vec<i32>>,
     loads: BTreeMap<i32, (u64, u64)>,
     leads: BTreeMap<i32, u64>,
 }
@@ -130,7 +130,7 @@ pub(super) struct Draft<'a> {
 impl<'a> Draft<'a> {
     pub fn new(layout: &'a Layout, usable: BTreeSet<i32>) -> Draft<'a> {
         let now = layout.partitions.iter().map(|(at, placed)| (at.clone(), placed.replicas.clone())).collect();
-        let mut draft = Draft { layout, usable, now, loads: BTreeMap::new(), leads: BTreeMap::new() };
+        let mut draft = Draft { layout, usable, assignment: now, loads: BTreeMap::new(), leads: BTreeMap::new() };
         for placed in layout.partitions.values() {
             for id in &placed.replicas {
                 let load = draft.loads.entry(*id).or_default();
@@ -151,7 +151,7 @@ impl<'a> Draft<'a> {
     /// Sets the replicas of a partition.
     pub fn set(&mut self, at: &At, to: Vec<i32>) {
         let bytes = self.layout.partitions.get(at).map_or(0, |placed| placed.bytes);
-        let from = self.now.insert(at.clone(), to.clone()).unwrap_or_default();
+        let from = self.assignment.insert(at.clone(), to.clone()).unwrap_or_default();
         for id in &from {
             let load = self.loads.entry(*id).or_default();
             *load = (load.0.saturating_sub(bytes), load.1.saturating_sub(1));
@@ -171,16 +171,17 @@ impl<'a> Draft<'a> {
 
     /// Chooses the broker for one more replica in addition to `kept`.
     fn choose(&self, kept: &[i32]) -> Option<i32> {
-        let beside = |id: i32| kept.iter().filter(|other| self.layout.rack(**other) == self.layout.rack(id)).count();
+        let on_same_rack =
+            |id: i32| kept.iter().filter(|other| self.layout.rack(**other) == self.layout.rack(id)).count();
         let free = self.usable.iter().copied().filter(|id| !kept.contains(id));
-        free.min_by_key(|id| (beside(*id), self.load(*id), *id))
+        free.min_by_key(|id| (on_same_rack(*id), self.load(*id), *id))
     }
 
     /// Returns the partition's replicas with the one at `index` replaced by `new`. If that was the preferred leader, an
     /// in-sync replica comes first instead, preferably the current leader, because a new replica cannot lead until it
     /// is copied.
     pub fn replaced(&self, at: &At, index: usize, new: i32) -> Vec<i32> {
-        let mut replicas = self.now.get(at).cloned().unwrap_or_default();
+        let mut replicas = self.assignment.get(at).cloned().unwrap_or_default();
         if index != 0 || replicas.len() < 2 {
             if let Some(slot) = replicas.get_mut(index) {
                 *slot = new;
@@ -194,18 +195,18 @@ impl<'a> Draft<'a> {
             let in_sync = placed.is_some_and(|p| p.isr.contains(&id));
             (!leads, !in_sync, self.leads.get(&id).copied().unwrap_or(0))
         };
-        let heir = (0..replicas.len()).min_by_key(|i| (rank(replicas[*i]), *i)).unwrap_or(0);
-        let heir = replicas.remove(heir);
-        replicas.insert(0, heir);
+        let successor = (0..replicas.len()).min_by_key(|i| (rank(replicas[*i]), *i)).unwrap_or(0);
+        let successor = replicas.remove(successor);
+        replicas.insert(0, successor);
         replicas.push(new);
         replicas
     }
 
     /// Moves every replica off the brokers in `gone`.
-    pub fn leave(&mut self, gone: &BTreeSet<i32>, prefer: Option<i32>) -> Result<(), PlanError> {
+    pub fn evacuate(&mut self, gone: &BTreeSet<i32>, prefer: Option<i32>) -> Result<(), PlanError> {
         for at in self.largest_first() {
-            while let Some(index) = self.now.get(&at).and_then(|r| r.iter().position(|id| gone.contains(id))) {
-                let mut kept = self.now.get(&at).cloned().unwrap_or_default();
+            while let Some(index) = self.assignment.get(&at).and_then(|r| r.iter().position(|id| gone.contains(id))) {
+                let mut kept = self.assignment.get(&at).cloned().unwrap_or_default();
                 kept.remove(index);
                 let preferred = prefer.filter(|id| !kept.contains(id));
                 let new = preferred.or_else(|| self.choose(&kept)).ok_or_else(|| self.too_few(&at, kept.len() + 1))?;
@@ -229,7 +230,7 @@ impl<'a> Draft<'a> {
     /// Returns the plan so far. Steps may have cancelled each other out, so the original preferred leader stays first
     /// if it is still a replica, and an unchanged replica set keeps its order.
     pub fn plan(&self) -> Plan {
-        let mut wanted = self.now.clone();
+        let mut wanted = self.assignment.clone();
         for (at, to) in &mut wanted {
             let Some(placed) = self.layout.partitions.get(at) else { continue };
             if to.len() == placed.replicas.len() && to.iter().all(|id| placed.replicas.contains(id)) {
@@ -246,7 +247,7 @@ impl<'a> Draft<'a> {
 pub fn replication_factor(layout: &Layout, factor: usize) -> Result<Plan, PlanError> {
     let mut draft = Draft::new(layout, layout.brokers.keys().copied().collect());
     for at in draft.largest_first() {
-        let mut replicas = draft.now.get(&at).cloned().unwrap_or_default();
+        let mut replicas = draft.assignment.get(&at).cloned().unwrap_or_default();
         while replicas.len() < factor {
             replicas.push(draft.choose(&replicas).ok_or_else(|| draft.too_few(&at, factor))?);
             draft.set(&at, replicas.clone());
@@ -263,13 +264,13 @@ pub fn replication_factor(layout: &Layout, factor: usize) -> Result<Plan, PlanEr
 /// those on the rack with the most replicas.
 fn least_needed(draft: &Draft<'_>, at: &At, replicas: &[i32]) -> usize {
     let placed = draft.layout.partitions.get(at);
-    let beside = |id: i32| replicas.iter().filter(|o| draft.layout.rack(**o) == draft.layout.rack(id)).count();
+    let on_same_rack = |id: i32| replicas.iter().filter(|o| draft.layout.rack(**o) == draft.layout.rack(id)).count();
     let key = |i: &usize| {
         let id = replicas[*i];
         let leads = placed.is_some_and(|p| p.leader == Some(id));
         let in_sync = placed.is_some_and(|p| p.isr.contains(&id));
         let alive = draft.layout.brokers.contains_key(&id);
-        (leads, alive, in_sync, Reverse(beside(id)), *i == 0, Reverse(draft.load(id)), Reverse(*i))
+        (leads, alive, in_sync, Reverse(on_same_rack(id)), *i == 0, Reverse(draft.load(id)), Reverse(*i))
     };
     (0..replicas.len()).min_by_key(key).unwrap_or(0)
 }
@@ -285,7 +286,7 @@ pub fn drain(layout: &Layout, broker: i32) -> Result<Plan, PlanError> {
         return Err(PlanError::NoSuchBroker(broker));
     }
     let mut draft = Draft::new(layout, layout.brokers.keys().copied().filter(|id| *id != broker).collect());
-    draft.leave(&BTreeSet::from([broker]), None)?;
+    draft.evacuate(&BTreeSet::from([broker]), None)?;
     Ok(draft.plan())
 }
 
@@ -298,7 +299,7 @@ pub fn replace(layout: &Layout, old: i32, new: i32) -> Result<Plan, PlanError> {
         return Err(PlanError::NoSuchBroker(new));
     }
     let mut draft = Draft::new(layout, layout.brokers.keys().copied().filter(|id| *id != old).collect());
-    draft.leave(&BTreeSet::from([old]), Some(new))?;
+    draft.evacuate(&BTreeSet::from([old]), Some(new))?;
     Ok(draft.plan())
 }
 

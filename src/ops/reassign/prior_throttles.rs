@@ -27,17 +27,17 @@ impl PriorThrottles {
     ///
     /// # Errors
     /// [`crate::OpsError`] if the cluster or one of the brokers is unreachable.
-    pub async fn look(cluster: &Cluster, brokers: &BTreeSet<i32>, topics: BTreeSet<&String>) -> Result<PriorThrottles> {
-        let mut standing = PriorThrottles::default();
+    pub async fn read(cluster: &Cluster, brokers: &BTreeSet<i32>, topics: BTreeSet<&String>) -> Result<PriorThrottles> {
+        let mut prior = PriorThrottles::default();
         for id in brokers {
-            let found = own(cluster, Resource::broker(Some(*id)), Source::DynamicBroker, &RATES).await?;
-            standing.brokers.insert(*id, found);
+            let found = read_overrides(cluster, Resource::broker(Some(*id)), Source::DynamicBroker, &RATES).await?;
+            prior.brokers.insert(*id, found);
         }
         for topic in topics {
-            let found = own(cluster, Resource::topic(topic), Source::Topic, &LISTS).await?;
-            standing.topics.insert(topic.clone(), found);
+            let found = read_overrides(cluster, Resource::topic(topic), Source::Topic, &LISTS).await?;
+            prior.topics.insert(topic.clone(), found);
         }
-        Ok(standing)
+        Ok(prior)
     }
 
     /// Returns the brokers that a throttle of `rate` slows down. A broker with a stricter throttle keeps it.
@@ -64,7 +64,7 @@ impl PriorThrottles {
                 return Ok(Limits::default());
             }
         }
-        let back = |names: &[&str], settings: &Settings| -> Vec<(String, Change)> {
+        let restoring_changes = |names: &[&str], settings: &Settings| -> Vec<(String, Change)> {
             let change = |name: &&str| settings.get(*name).map_or(Change::Unset, |value| Change::Set(value.clone()));
             names.iter().map(|name| ((*name).to_owned(), change(name))).collect()
         };
@@ -76,14 +76,14 @@ impl PriorThrottles {
                 freed.down.insert(*id);
                 continue;
             }
-            configs::alter(cluster, &Resource::broker(Some(*id)), &back(&RATES, settings), false).await?;
+            configs::alter(cluster, &Resource::broker(Some(*id)), &restoring_changes(&RATES, settings), false).await?;
             if settings.is_empty() {
                 freed.brokers.insert(*id, 0);
             }
         }
         // Restore the lists last, because they mark the restore as unfinished.
         for (topic, settings) in &self.topics {
-            configs::alter(cluster, &Resource::topic(topic), &back(&LISTS, settings), false).await?;
+            configs::alter(cluster, &Resource::topic(topic), &restoring_changes(&LISTS, settings), false).await?;
             if settings.is_empty() {
                 freed.moved_topics.insert(topic.clone());
             }
@@ -96,7 +96,7 @@ const RATES: [&str; 2] = [LEADER_RATE, FOLLOWER_RATE];
 const LISTS: [&str; 2] = [LEADER_REPLICAS, FOLLOWER_REPLICAS];
 
 /// Returns the named configs that are set on the resource itself.
-async fn own(cluster: &Cluster, resource: Resource, source: Source, names: &[&str]) -> Result<Settings> {
+async fn read_overrides(cluster: &Cluster, resource: Resource, source: Source, names: &[&str]) -> Result<Settings> {
     let mut settings = Settings::new();
     for described in configs::describe(cluster, &[resource], false).await? {
         let entries = described.result.map_err(|refusal| refusal.about(described.resource.to_string()))?;
@@ -121,26 +121,26 @@ mod tests {
     fn a_stricter_broker_throttle_is_kept() {
         let rates =
             [(1, held(&RATES, "10")), (2, held(&RATES, "100")), (3, held(&RATES[..1], "10")), (4, Settings::new())];
-        let standing = PriorThrottles { brokers: rates.into(), topics: BTreeMap::new() };
-        assert_eq!(standing.slowed_by(50), BTreeSet::from([2, 3, 4]));
+        let prior = PriorThrottles { brokers: rates.into(), topics: BTreeMap::new() };
+        assert_eq!(prior.slowed_by(50), BTreeSet::from([2, 3, 4]));
     }
 
     #[tokio::test]
     async fn an_offline_broker_does_not_block_restoring_the_others() {
-        let cluster = scripted::cluster(|asked| match asked.key {
-            ApiKey::IncrementalAlterConfigs => asked.answer(&IncrementalAlterConfigsResponse::default()),
+        let cluster = scripted::cluster(|request| match request.key {
+            ApiKey::IncrementalAlterConfigs => request.answer(&IncrementalAlterConfigsResponse::default()),
             _ => None,
         });
         let brokers = [(scripted::NODE, Settings::new()), (9, Settings::new())];
-        let standing = PriorThrottles { brokers: brokers.into(), topics: BTreeMap::new() };
-        let freed = standing.restore(&cluster.await).await.unwrap();
+        let prior = PriorThrottles { brokers: brokers.into(), topics: BTreeMap::new() };
+        let freed = prior.restore(&cluster.await).await.unwrap();
         assert_eq!((freed.brokers, freed.down), ([(scripted::NODE, 0)].into(), [9].into()));
     }
 
     #[test]
     fn a_fully_throttled_topic_needs_no_replica_list() {
         let topics = [("all".to_owned(), held(&LISTS, "*")), ("one".to_owned(), held(&LISTS, "0:1"))];
-        let standing = PriorThrottles { topics: topics.into(), brokers: BTreeMap::new() };
-        assert_eq!(["all", "one", "other"].map(|topic| standing.limits_all_of(topic)), [true, false, false]);
+        let prior = PriorThrottles { topics: topics.into(), brokers: BTreeMap::new() };
+        assert_eq!(["all", "one", "other"].map(|topic| prior.limits_all_of(topic)), [true, false, false]);
     }
 }

@@ -87,7 +87,7 @@ impl Progress {
 ///
 /// # Errors
 /// [`crate::OpsError`] if the cluster is unreachable.
-pub async fn look(cluster: &Cluster, only: Option<&BTreeSet<At>>) -> Result<Progress> {
+pub async fn poll(cluster: &Cluster, only: Option<&BTreeSet<At>>) -> Result<Progress> {
     let moving = requests::moving(cluster, only).await?;
     if moving.is_empty() {
         return Ok(Progress::default());
@@ -109,9 +109,9 @@ pub async fn look(cluster: &Cluster, only: Option<&BTreeSet<At>>) -> Result<Prog
     for broker in brokers {
         let here = wanted.iter().filter(|(_, id)| *id == broker).cloned().collect();
         match requests::on_disk(cluster, &here).await {
-            Ok(there) => found.extend(there),
+            Ok(sizes) => found.extend(sizes),
             // A reassignment continues while a broker is down, so polling does too.
-            Err(e) if e.may_pass() => {}
+            Err(e) if e.is_retriable() => {}
             Err(e) => return Err(e),
         }
     }

@@ -128,7 +128,7 @@ pub async fn on_disk(cluster: &Cluster, replicas: &BTreeSet<(At, i32)>) -> Resul
 
 /// Moves replicas between the log directories of their brokers. Returns an error code for each, including successes.
 pub async fn alter_log_dirs(cluster: &Cluster, wanted: &LogDirs) -> Result<BTreeMap<(At, i32), ErrorCode>> {
-    let mut answers = BTreeMap::new();
+    let mut results = BTreeMap::new();
     let brokers: BTreeSet<i32> = wanted.keys().map(|(_, id)| *id).collect();
     for id in brokers {
         let here = || wanted.iter().filter(move |((_, on), _)| *on == id);
@@ -143,32 +143,32 @@ pub async fn alter_log_dirs(cluster: &Cluster, wanted: &LogDirs) -> Result<BTree
         for topic in response.results {
             for p in topic.partitions {
                 let at = (topic.topic_name.clone(), p.partition_index);
-                answers.insert((at, id), ErrorCode::from_code(p.error_code));
+                results.insert((at, id), ErrorCode::from_code(p.error_code));
             }
         }
     }
-    Ok(answers)
+    Ok(results)
 }
 
 /// Predicts the result of [`alter_log_dirs`] from the brokers' log directories, without changing anything.
 pub async fn try_log_dirs(cluster: &Cluster, wanted: &LogDirs) -> Result<BTreeMap<(At, i32), ErrorCode>> {
     let brokers: BTreeSet<i32> = wanted.keys().map(|(_, id)| *id).collect();
-    let mut answers = BTreeMap::new();
+    let mut results = BTreeMap::new();
     for (id, dirs) in log_dirs::describe(cluster, &Vec::from_iter(brokers)).await {
         let dirs = dirs?;
         let replicas = dirs.iter().flat_map(|dir| &dir.replicas);
-        let there: HashSet<(&str, i32)> = replicas.map(|r| (r.topic.as_str(), r.partition)).collect();
+        let hosted: HashSet<(&str, i32)> = replicas.map(|r| (r.topic.as_str(), r.partition)).collect();
         for ((at, _), path) in wanted.iter().filter(|((_, on), _)| *on == id) {
             let code = match dirs.iter().find(|dir| dir.path == *path) {
                 None => ErrorCode::LogDirNotFound,
                 Some(dir) if !dir.error.is_ok() => dir.error,
-                _ if there.contains(&(at.0.as_str(), at.1)) => ErrorCode::None,
+                _ if hosted.contains(&(at.0.as_str(), at.1)) => ErrorCode::None,
                 _ => ErrorCode::ReplicaNotAvailable,
             };
-            answers.insert((at.clone(), id), code);
+            results.insert((at.clone(), id), code);
         }
     }
-    Ok(answers)
+    Ok(results)
 }
 
 /// Groups partitions by topic, keeping their order.

@@ -169,20 +169,20 @@ pub type Silent = BTreeMap<i32, OpsError>;
 /// # Errors
 /// [`crate::OpsError`] if the cluster or one of its brokers is unreachable.
 pub async fn limits(cluster: &Cluster) -> Result<Limits> {
-    let (limits, silent) = limits_told(cluster).await?;
-    silent.into_values().next().map_or(Ok(limits), Err)
+    let (limits, failed) = available_limits(cluster).await?;
+    failed.into_values().next().map_or(Ok(limits), Err)
 }
 
 /// Returns the throttles that can be read, and the brokers that failed.
-pub async fn limits_told(cluster: &Cluster) -> Result<(Limits, Silent)> {
+pub async fn available_limits(cluster: &Cluster) -> Result<(Limits, Silent)> {
     let metadata = cluster.metadata(Topics::All).await?;
     let topics: Vec<Resource> = metadata.topics.keys().map(|name| Resource::topic(name)).collect();
     let mut described = configs::describe(cluster, &topics, false).await?;
-    let mut silent = Silent::new();
+    let mut failed = Silent::new();
     for id in metadata.brokers.into_keys() {
         match configs::describe(cluster, &[Resource::broker(Some(id))], false).await {
-            Ok(told) => described.extend(told),
-            Err(error) => drop(silent.insert(id, error)),
+            Ok(result) => described.extend(result),
+            Err(error) => drop(failed.insert(id, error)),
         }
     }
     let mut limits = Limits::default();
@@ -206,7 +206,7 @@ pub async fn limits_told(cluster: &Cluster) -> Result<(Limits, Silent)> {
             }
         }
     }
-    Ok((limits, silent))
+    Ok((limits, failed))
 }
 
 /// Removes the throttles that reassignments left behind, and returns them. Call it only when no reassignment is in
@@ -231,7 +231,7 @@ pub async fn clear_leftovers(cluster: &Cluster) -> Result<Limits> {
 ///
 /// # Errors
 /// [`crate::OpsError`] if the cluster is unreachable or rejects a request, or if no broker could be configured.
-pub async fn hold(
+pub async fn set_throttle(
     cluster: &Cluster,
     brokers: &[i32],
     topics: &[String],
@@ -247,19 +247,19 @@ pub async fn hold(
         configs::alter(cluster, &Resource::topic(topic), &replicas(ALL_REPLICAS, ALL_REPLICAS), dry_run).await?;
     }
     let rates = [LEADER_RATE, FOLLOWER_RATE].map(|name| (name.to_owned(), Change::Set(rate.to_string())));
-    let (mut held, mut silent) = (BTreeMap::new(), Silent::new());
+    let (mut throttled, mut failed) = (BTreeMap::new(), Silent::new());
     for id in brokers {
         match configs::alter(cluster, &Resource::broker(Some(id)), &rates, dry_run).await {
-            Ok(()) => drop(held.insert(id, rate)),
-            Err(error) => drop(silent.insert(id, error)),
+            Ok(()) => drop(throttled.insert(id, rate)),
+            Err(error) => drop(failed.insert(id, error)),
         }
     }
-    if held.is_empty()
-        && let Some((_, error)) = silent.pop_first()
+    if throttled.is_empty()
+        && let Some((_, error)) = failed.pop_first()
     {
         return Err(error);
     }
-    Ok((Limits { brokers: held, whole_topics: topics, ..Limits::default() }, silent))
+    Ok((Limits { brokers: throttled, whole_topics: topics, ..Limits::default() }, failed))
 }
 
 /// Removes the throttles of `brokers` and `topics`, or all throttles if both are empty. Returns the removed throttles
@@ -267,16 +267,21 @@ pub async fn hold(
 ///
 /// # Errors
 /// [`crate::OpsError`] if the cluster is unreachable or rejects a request, or if nothing could be removed.
-pub async fn release(cluster: &Cluster, brokers: &[i32], topics: &[String], dry_run: bool) -> Result<(Limits, Silent)> {
-    let (mut found, mut silent) = limits_told(cluster).await?;
+pub async fn remove_throttle(
+    cluster: &Cluster,
+    brokers: &[i32],
+    topics: &[String],
+    dry_run: bool,
+) -> Result<(Limits, Silent)> {
+    let (mut found, mut failed) = available_limits(cluster).await?;
     // Naming only brokers leaves topics unchanged, and vice versa.
     let everything = brokers.is_empty() && topics.is_empty();
     found.brokers.retain(|id, _| everything || brokers.contains(id));
-    silent.retain(|id, _| everything || brokers.contains(id));
+    failed.retain(|id, _| everything || brokers.contains(id));
     // Metadata omits a broker that is down, but its throttle still applies when it returns.
     for id in brokers.iter().copied().filter(|id| !found.brokers.contains_key(id)) {
         if let Err(error) = configs::describe(cluster, &[Resource::broker(Some(id))], false).await {
-            silent.insert(id, error);
+            failed.insert(id, error);
         }
     }
     found.whole_topics.retain(|topic| everything || topics.contains(topic));
@@ -287,24 +292,24 @@ pub async fn release(cluster: &Cluster, brokers: &[i32], topics: &[String], dry_
     for id in found.brokers.keys().copied().collect::<Vec<_>>() {
         if let Err(error) = configs::alter(cluster, &Resource::broker(Some(id)), &unset(ALL_RATES), dry_run).await {
             found.brokers.remove(&id);
-            silent.insert(id, error);
+            failed.insert(id, error);
         }
     }
     if found == Limits::default()
-        && let Some((_, error)) = silent.pop_first()
+        && let Some((_, error)) = failed.pop_first()
     {
         return Err(error);
     }
-    Ok((found, silent))
+    Ok((found, failed))
 }
 
 /// Lowest adapted rate in bytes per second. A partition that is written faster than the throttle never catches up.
-const SLOWEST: u64 = 1_000_000;
+const MIN_RATE: u64 = 1_000_000;
 
 /// Returns the next throttle rate. It is halved while other partitions fall out of sync, because they share disks and
 /// network with the reassignment. Otherwise it rises towards the ceiling.
-pub fn adapted(rate: u64, ceiling: u64, in_trouble: bool) -> u64 {
-    if in_trouble { (rate / 2).max(SLOWEST.min(ceiling)) } else { rate.saturating_add(rate / 4 + 1).min(ceiling) }
+pub fn adapted(rate: u64, ceiling: u64, is_lagging: bool) -> u64 {
+    if is_lagging { (rate / 2).max(MIN_RATE.min(ceiling)) } else { rate.saturating_add(rate / 4 + 1).min(ceiling) }
 }
 
 #[cfg(test)]
@@ -341,7 +346,7 @@ mod tests {
 
     #[tokio::test]
     async fn reports_a_named_broker_that_is_down() {
-        let cluster = scripted::cluster(|asked| match asked.key {
+        let cluster = scripted::cluster(|request| match request.key {
             ApiKey::DescribeConfigs => {
                 let rate = DescribeConfigsResourceResult {
                     name: LEADER_RATE.to_owned(),
@@ -355,16 +360,16 @@ mod tests {
                     configs: vec![rate],
                     ..Default::default()
                 };
-                asked.answer(&DescribeConfigsResponse { results: vec![result], ..Default::default() })
+                request.answer(&DescribeConfigsResponse { results: vec![result], ..Default::default() })
             }
-            ApiKey::IncrementalAlterConfigs => asked.answer(&IncrementalAlterConfigsResponse::default()),
+            ApiKey::IncrementalAlterConfigs => request.answer(&IncrementalAlterConfigsResponse::default()),
             _ => None,
         });
         let cluster = cluster.await;
-        let (released, silent) = release(&cluster, &[scripted::NODE, 9], &[], false).await.unwrap();
+        let (released, failed) = remove_throttle(&cluster, &[scripted::NODE, 9], &[], false).await.unwrap();
         assert_eq!(released.brokers, [(scripted::NODE, 5_000)].into());
-        assert_eq!(silent.into_keys().collect::<Vec<_>>(), [9]);
-        assert!(release(&cluster, &[9], &[], false).await.is_err(), "nothing was removed");
+        assert_eq!(failed.into_keys().collect::<Vec<_>>(), [9]);
+        assert!(remove_throttle(&cluster, &[9], &[], false).await.is_err(), "nothing was removed");
     }
 
     #[test]

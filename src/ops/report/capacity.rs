@@ -12,7 +12,7 @@ use logbus_client::{At, Cluster, FoundOffset, Isolation, OffsetAt, Topics};
 use logbus_model::{ErrorCode, TimestampMs};
 
 /// Maximum number of partitions per request.
-const PAGE: i32 = 2_000;
+const PARTITIONS_PER_REQUEST: i32 = 2_000;
 
 /// The traffic and retention of a topic.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -41,7 +41,7 @@ pub struct Load {
 }
 
 /// Minimum measurement time in seconds for a projection.
-const SHORTEST_S: f64 = 60.0;
+const MIN_MEASURED_S: f64 = 60.0;
 
 /// The capacity that a topic needs.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
@@ -57,7 +57,7 @@ pub struct Needs {
 impl Load {
     /// Returns whether the rate was measured over too short a time for a projection.
     pub fn is_too_young(&self) -> bool {
-        self.records_per_second > 0.0 && self.measured_s.is_some_and(|seconds| seconds < SHORTEST_S)
+        self.records_per_second > 0.0 && self.measured_s.is_some_and(|seconds| seconds < MIN_MEASURED_S)
     }
 
     /// Returns the capacity that this load needs.
@@ -94,48 +94,49 @@ pub struct Measured {
 
 /// Measures the load of topics over the last `window`.
 pub async fn measure(cluster: &Cluster, names: Option<&[String]>, window: Duration) -> Result<Measured> {
-    let (mut described, mut untold) = (Vec::new(), Vec::new());
-    for (name, topic) in topics::describe(cluster, names, PAGE).await? {
+    let (mut described, mut omitted) = (Vec::new(), Vec::new());
+    for (name, topic) in topics::describe(cluster, names, PARTITIONS_PER_REQUEST).await? {
         match topic {
             Ok(topic) if names.is_some() || !topic.internal => described.push(topic),
             Err(refusal) if names.is_some() => return Err(refusal.about(name)),
-            Err(refusal) => untold.push(format!("{name}: {}", refusal.text())),
+            Err(refusal) => omitted.push(format!("{name}: {}", refusal.text())),
             _ => {}
         }
     }
     let metadata = cluster.metadata(Topics::All).await?;
     let now = TimestampMs::now();
     let since = now + -(window.as_millis() as i64);
-    let ask = |at: OffsetAt| {
+    let list_offsets = |at: OffsetAt| {
         let all = described.iter().flat_map(|t| t.partitions.iter().map(|p| (t.name.clone(), p.partition)));
         cluster.list_offsets(all.map(|p| (p, at)).collect::<Vec<_>>(), Isolation::ReadUncommitted)
     };
     let ids: Vec<i32> = metadata.brokers.keys().copied().collect();
     let (starts, ends, firsts, readers, disks) = tokio::join!(
-        ask(OffsetAt::Earliest),
-        ask(OffsetAt::Latest),
-        ask(OffsetAt::Time(since)),
-        readers(cluster, &mut untold),
+        list_offsets(OffsetAt::Earliest),
+        list_offsets(OffsetAt::Latest),
+        list_offsets(OffsetAt::Time(since)),
+        count_readers(cluster, &mut omitted),
         log_dirs::describe(cluster, &ids)
     );
     let (starts, ends, firsts, readers) = (starts?, ends?, firsts?, readers?);
-    let sizes = Sizes::of(&disks);
+    let sizes = Sizes::from_log_dirs(&disks);
     let mut loads = Vec::new();
     for topic in &described {
         // Without its config, the topic would appear to have unlimited retention.
         if topic.configs.is_empty() {
-            untold.push(format!("{}: its config cannot be read, so its requirements are unknown", topic.name));
+            omitted.push(format!("{}: its config cannot be read, so its requirements are unknown", topic.name));
             continue;
         }
         let (mut kept, mut bytes, mut logs) = (0, 0, Vec::new());
         for p in &topic.partitions {
             let at = (topic.name.clone(), p.partition);
-            let told = |map: &BTreeMap<At, std::result::Result<FoundOffset, ErrorCode>>| match map.get(&at) {
+            let offset_in = |map: &BTreeMap<At, std::result::Result<FoundOffset, ErrorCode>>| match map.get(&at) {
                 Some(Ok(found)) => Some(*found),
                 _ => None,
             };
-            let (Some(start), Some(end), Some(first)) = (told(&starts), told(&ends), told(&firsts)) else {
-                untold.push(format!(
+            let (Some(start), Some(end), Some(first)) = (offset_in(&starts), offset_in(&ends), offset_in(&firsts))
+            else {
+                omitted.push(format!(
                     "{}-{}: its offsets are unavailable, so its rate is unknown",
                     topic.name, p.partition
                 ));
@@ -164,8 +165,8 @@ pub async fn measure(cluster: &Cluster, names: Option<&[String]>, window: Durati
             disk_now: replicas.map(|(p, id)| sizes.of_replica(&(topic.name.clone(), p), id)).sum(),
         });
     }
-    let (disk_total, disk_free) = room(&disks);
-    Ok(Measured { loads, disk_total, disk_free, untold })
+    let (disk_total, disk_free) = disk_space(&disks);
+    Ok(Measured { loads, disk_total, disk_free, untold: omitted })
 }
 
 /// Replica sizes from the brokers that responded.
@@ -175,13 +176,13 @@ struct Sizes {
 }
 
 impl Sizes {
-    fn of(disks: &BTreeMap<i32, Directories>) -> Sizes {
-        let told = || disks.iter().filter_map(|(id, dirs)| Some((*id, dirs.as_ref().ok()?)));
-        let replicas = told().flat_map(|(id, dirs)| {
+    fn from_log_dirs(disks: &BTreeMap<i32, Directories>) -> Sizes {
+        let reported = || disks.iter().filter_map(|(id, dirs)| Some((*id, dirs.as_ref().ok()?)));
+        let replicas = reported().flat_map(|(id, dirs)| {
             let here = dirs.iter().flat_map(|dir| &dir.replicas).filter(|replica| !replica.is_future);
             here.map(move |replica| (((replica.topic.clone(), replica.partition), id), replica.size))
         });
-        Sizes { brokers: told().map(|(id, _)| id).collect(), replicas: replicas.collect() }
+        Sizes { brokers: reported().map(|(id, _)| id).collect(), replicas: replicas.collect() }
     }
 
     /// Returns `None` if the broker did not respond. A replica that it omits is still empty.
@@ -191,32 +192,32 @@ impl Sizes {
 }
 
 /// Returns the total and the free disk space, or `None` if a broker does not report them.
-fn room(disks: &BTreeMap<i32, Directories>) -> (Option<i64>, Option<i64>) {
+fn disk_space(disks: &BTreeMap<i32, Directories>) -> (Option<i64>, Option<i64>) {
     // A broker's directories may share a disk, so those with the same size and free space count once.
     let mut seen = BTreeSet::new();
-    let mut told = (Some(0), Some(0));
+    let mut sums = (Some(0), Some(0));
     for (id, dirs) in disks {
         let Ok(dirs) = dirs else { return (None, None) };
         for dir in dirs {
             if seen.insert((id, dir.total_bytes, dir.usable_bytes)) {
-                told.0 = told.0.zip(dir.total_bytes).map(|(sum, bytes)| sum + bytes);
-                told.1 = told.1.zip(dir.usable_bytes).map(|(sum, bytes)| sum + bytes);
+                sums.0 = sums.0.zip(dir.total_bytes).map(|(sum, bytes)| sum + bytes);
+                sums.1 = sums.1.zip(dir.usable_bytes).map(|(sum, bytes)| sum + bytes);
             }
         }
     }
-    told
+    sums
 }
 
 /// Counts the groups that consume each topic. Adds a message to `omitted` for each failure.
-async fn readers(cluster: &Cluster, untold: &mut Vec<String>) -> Result<BTreeMap<String, usize>> {
-    let (listed, silent) = groups::list(cluster, &[], &[]).await?;
-    untold.extend(silent.iter().map(|(id, why)| format!("groups of broker {id}: {}", why.text())));
+async fn count_readers(cluster: &Cluster, omitted: &mut Vec<String>) -> Result<BTreeMap<String, usize>> {
+    let (listed, failed) = groups::list(cluster, &[], &[]).await?;
+    omitted.extend(failed.iter().map(|(id, why)| format!("groups of broker {id}: {}", why.text())));
     let mut readers: BTreeMap<String, usize> = BTreeMap::new();
     for group in listed.iter().filter(|group| !matches!(group.state.as_str(), "Empty" | "Dead")) {
         let committed = match cluster.committed(&group.group, None).await {
             Ok(committed) => committed,
             Err(e) => {
-                untold.push(format!("group {}: {e}", group.group));
+                omitted.push(format!("group {}: {e}", group.group));
                 continue;
             }
         };
@@ -276,7 +277,7 @@ mod tests {
 
     #[test]
     fn an_unreachable_broker_has_unknown_disk_usage() {
-        let silent = || Err(logbus_client::ClientError::refused("broker 2", ErrorCode::BrokerNotAvailable, None));
+        let failed = || Err(logbus_client::ClientError::refused("broker 2", ErrorCode::BrokerNotAvailable, None));
         let dir = log_dirs::LogDirDescription {
             path: "/a".into(),
             error: ErrorCode::None,
@@ -285,9 +286,9 @@ mod tests {
             replicas: vec![],
         };
         let both = |other| BTreeMap::from([(1, Ok(vec![dir.clone()])), (2, other)]);
-        assert_eq!(room(&both(silent())), (None, None));
-        assert_eq!(room(&both(Ok(vec![dir.clone()]))), (Some(200), Some(80)));
-        let sizes = Sizes::of(&both(silent()));
+        assert_eq!(disk_space(&both(failed())), (None, None));
+        assert_eq!(disk_space(&both(Ok(vec![dir.clone()]))), (Some(200), Some(80)));
+        let sizes = Sizes::from_log_dirs(&both(failed()));
         let at = ("t".to_owned(), 0);
         assert_eq!((sizes.of_replica(&at, 1), sizes.of_replica(&at, 2)), (Some(0), None));
     }

@@ -25,7 +25,7 @@ pub enum Kind {
 /// The reason why a resource appears unused.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case", tag = "is")]
-pub enum Why {
+pub enum StaleReason {
     /// The topic's last record is older than the threshold, and no group reads it.
     Idle,
     /// The topic is empty, and no group reads it.
@@ -52,7 +52,7 @@ pub struct Stale {
     pub name: String,
     /// The reason.
     #[serde(flatten)]
-    pub why: Why,
+    pub why: StaleReason,
     /// Timestamp of the last record in the topic or the group's topics, in milliseconds since the Unix epoch.
     pub last_record_ms: Option<i64>,
     /// Size of a topic's leader replicas in bytes.
@@ -63,7 +63,7 @@ pub struct Stale {
 }
 
 /// Time between two polls of the log end offsets.
-const BETWEEN_LOOKS: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The result of the search.
 #[derive(Clone, Debug, Default)]
@@ -81,17 +81,17 @@ struct Reader {
     name: String,
     is_active: bool,
     /// Topics that its members subscribe to or are assigned.
-    of_members: BTreeSet<String>,
+    member_topics: BTreeSet<String>,
     /// Its committed offsets, or a share group's start offsets.
     committed: Vec<PartitionLag>,
     /// Whether it has consumed a record that is newer than the threshold.
-    has_read_lately: bool,
+    has_read_recently: bool,
     /// Whether it has unread records that are older than the threshold.
-    was_left: bool,
+    has_old_lag: bool,
 }
 
 impl Reader {
-    fn of(group: DescribedGroup, rows: Vec<PartitionLag>) -> Reader {
+    fn new(group: DescribedGroup, rows: Vec<PartitionLag>) -> Reader {
         let mut of_members = BTreeSet::new();
         for member in group.members {
             of_members.extend(member.subscribed);
@@ -100,34 +100,34 @@ impl Reader {
         Reader {
             is_active: !matches!(group.state.as_str(), "Empty" | "Dead"),
             name: group.group,
-            of_members,
+            member_topics: of_members,
             committed: rows.into_iter().filter(|row| row.committed.is_some()).collect(),
-            has_read_lately: false,
-            was_left: false,
+            has_read_recently: false,
+            has_old_lag: false,
         }
     }
 
     fn topics(&self) -> BTreeSet<&str> {
         let committed = self.committed.iter().map(|row| row.topic.as_str());
-        committed.chain(self.of_members.iter().map(String::as_str)).collect()
+        committed.chain(self.member_topics.iter().map(String::as_str)).collect()
     }
 }
 
 /// Finds the topics and groups that appear unused.
 pub async fn stale(cluster: &Cluster, older_than_ms: i64, now_ms: i64) -> Result<Report> {
     let topics = topics::list(cluster, false, true).await?;
-    let (mut readers, untold) = readers(cluster).await?;
+    let (mut readers, failures) = describe_readers(cluster).await?;
     let before_ms = now_ms - older_than_ms;
-    look_back(cluster, &mut readers, before_ms).await?;
-    let mut stale = judge(&topics, &readers, before_ms);
-    stale.retain(|one| untold.is_empty() || one.kind == Kind::Group);
-    look_again(cluster, &mut stale).await?;
-    Ok(Report { stale, untold })
+    check_recent_activity(cluster, &mut readers, before_ms).await?;
+    let mut stale = classify(&topics, &readers, before_ms);
+    stale.retain(|one| failures.is_empty() || one.kind == Kind::Group);
+    recheck_topics(cluster, &mut stale).await?;
+    Ok(Report { stale, untold: failures })
 }
 
 /// Drops topics that grow between two polls, because copied records may have old timestamps. Also marks compacted
 /// topics.
-async fn look_again(cluster: &Cluster, stale: &mut Vec<Stale>) -> Result<()> {
+async fn recheck_topics(cluster: &Cluster, stale: &mut Vec<Stale>) -> Result<()> {
     let names: Vec<String> = stale.iter().filter(|one| one.kind == Kind::Topic).map(|one| one.name.clone()).collect();
     if names.is_empty() {
         return Ok(());
@@ -138,7 +138,7 @@ async fn look_again(cluster: &Cluster, stale: &mut Vec<Stale>) -> Result<()> {
         cluster.list_offsets(all.map(|at| (at, OffsetAt::Latest)).collect::<Vec<_>>(), Isolation::ReadUncommitted)
     };
     let before = ends().await?;
-    tokio::time::sleep(BETWEEN_LOOKS).await;
+    tokio::time::sleep(POLL_INTERVAL).await;
     let after = ends().await?;
     let written: BTreeSet<&String> = after
         .iter()
@@ -161,40 +161,40 @@ async fn look_again(cluster: &Cluster, stale: &mut Vec<Stale>) -> Result<()> {
 }
 
 /// Returns the groups that could be described, and the errors for the others.
-async fn readers(cluster: &Cluster) -> Result<(Vec<Reader>, Vec<(String, OpsError)>)> {
+async fn describe_readers(cluster: &Cluster) -> Result<(Vec<Reader>, Vec<(String, OpsError)>)> {
     let (listed, silent) = groups::list(cluster, &[], &[]).await?;
-    let mut untold: Vec<(String, OpsError)> = Vec::new();
+    let mut failures: Vec<(String, OpsError)> = Vec::new();
     for (id, why) in silent {
         let subject = format!("groups of broker {id}");
-        untold.push((subject.clone(), why.about(subject)));
+        failures.push((subject.clone(), why.about(subject)));
     }
     let mut described = Vec::with_capacity(listed.len());
-    for (name, answer) in groups::describe_listed(cluster, &listed).await? {
-        match answer {
-            Ok(group) if is_shared_out(&group) => described.push(group),
+    for (name, result) in groups::describe_listed(cluster, &listed).await? {
+        match result {
+            Ok(group) if has_known_subscriptions(&group) => described.push(group),
             Ok(_) => {
                 let subject = format!("group {name}");
                 let why = Some("the group is rebalancing: try again".to_owned());
-                untold
+                failures
                     .push((subject.clone(), ClientError::refused(subject, ErrorCode::RebalanceInProgress, why).into()));
             }
-            Err(e) => untold.push((format!("group {name}"), e.into())),
+            Err(e) => failures.push((format!("group {name}"), e.into())),
         }
     }
     let rows = groups::offsets_of(cluster, &described).await?;
     let mut readers = Vec::with_capacity(described.len());
     for (group, rows) in described.into_iter().zip(rows) {
         match rows {
-            Ok(rows) => readers.push(Reader::of(group, rows)),
-            Err(e) => untold.push((format!("group {}", group.group), e)),
+            Ok(rows) => readers.push(Reader::new(group, rows)),
+            Err(e) => failures.push((format!("group {}", group.group), e)),
         }
     }
-    Ok((readers, untold))
+    Ok((readers, failures))
 }
 
 /// Determines which groups were active since `since_ms`. A nightly job has no members and a lag during the day, but has
 /// committed past the first record of that period.
-async fn look_back(cluster: &Cluster, readers: &mut [Reader], since_ms: i64) -> Result<()> {
+async fn check_recent_activity(cluster: &Cluster, readers: &mut [Reader], since_ms: i64) -> Result<()> {
     let at = |row: &PartitionLag| (row.topic.clone(), row.partition);
     // Check all partitions of such a group, including those without lag.
     let is_behind = |reader: &&Reader| reader.committed.iter().any(|row| row.lag.is_some_and(|lag| lag > 0));
@@ -220,19 +220,19 @@ async fn look_back(cluster: &Cluster, readers: &mut [Reader], since_ms: i64) -> 
             Some(Ok(_)) => row.lag.is_some_and(|lag| lag > 0),
             _ => false,
         };
-        reader.has_read_lately = reader.committed.iter().any(is_past);
-        reader.was_left = reader.committed.iter().any(is_left);
+        reader.has_read_recently = reader.committed.iter().any(is_past);
+        reader.has_old_lag = reader.committed.iter().any(is_left);
     }
     Ok(())
 }
 
 /// Returns whether the subscriptions are known. The coordinator does not report them while a classic group rebalances.
-fn is_shared_out(group: &DescribedGroup) -> bool {
-    let is_told = group.members.iter().any(|member| !member.subscribed.is_empty() || !member.assignment.is_empty());
-    is_told || group.members.is_empty() || group.state == "Stable" || group.protocol_type != "consumer"
+fn has_known_subscriptions(group: &DescribedGroup) -> bool {
+    let is_reported = group.members.iter().any(|member| !member.subscribed.is_empty() || !member.assignment.is_empty());
+    is_reported || group.members.is_empty() || group.state == "Stable" || group.protocol_type != "consumer"
 }
 
-fn judge(topics: &[ListedTopic], readers: &[Reader], before_ms: i64) -> Vec<Stale> {
+fn classify(topics: &[ListedTopic], readers: &[Reader], before_ms: i64) -> Vec<Stale> {
     let known: BTreeMap<&str, &ListedTopic> = topics.iter().map(|t| (t.name.as_str(), t)).collect();
     // A non-empty topic whose last timestamp is unknown may be in use.
     let is_quiet = |topic: &&str| match known.get(topic).map(|topic| &topic.detail) {
@@ -243,8 +243,8 @@ fn judge(topics: &[ListedTopic], readers: &[Reader], before_ms: i64) -> Vec<Stal
     let mut found = Vec::new();
     for topic in topics.iter().filter(|topic| !read.contains(topic.name.as_str())) {
         let why = match (topic.detail.last_record_ms, topic.detail.records) {
-            (None, Some(0)) => Why::NoRecords,
-            (Some(last), _) if last < before_ms => Why::Idle,
+            (None, Some(0)) => StaleReason::NoRecords,
+            (Some(last), _) if last < before_ms => StaleReason::Idle,
             _ => continue,
         };
         found.push(Stale {
@@ -261,15 +261,15 @@ fn judge(topics: &[ListedTopic], readers: &[Reader], before_ms: i64) -> Vec<Stal
         let last = topics.iter().filter_map(|topic| known.get(topic)?.detail.last_record_ms).max();
         let lag: i64 = reader.committed.iter().filter_map(|row| row.lag).sum();
         let why = if topics.is_empty() {
-            Why::Nothing
+            StaleReason::Nothing
         } else if reader.committed.iter().all(|row| row.error == Some(ErrorCode::UnknownTopicOrPartition)) {
-            Why::TopicsGone
-        } else if reader.has_read_lately {
+            StaleReason::TopicsGone
+        } else if reader.has_read_recently {
             continue;
-        } else if reader.was_left && lag > 0 {
-            Why::LeftBehind { lag }
+        } else if reader.has_old_lag && lag > 0 {
+            StaleReason::LeftBehind { lag }
         } else if topics.iter().all(is_quiet) {
-            Why::NothingToRead
+            StaleReason::NothingToRead
         } else {
             continue;
         };
@@ -327,24 +327,24 @@ mod tests {
         let readers = [
             reader("works", true, &[("read", Some(0))]),
             reader("lost", false, &[("gone", None)]),
-            Reader { was_left: true, ..reader("behind", false, &[("fresh", Some(8))]) },
+            Reader { has_old_lag: true, ..reader("behind", false, &[("fresh", Some(8))]) },
             reader("just-made", false, &[("fresh", Some(8))]),
-            Reader { has_read_lately: true, ..reader("nightly", false, &[("fresh", Some(8))]) },
+            Reader { has_read_recently: true, ..reader("nightly", false, &[("fresh", Some(8))]) },
             reader("done", false, &[("old", Some(0))]),
             reader("up-to-date", false, &[("fresh", Some(0))]),
             reader("nothing", false, &[]),
         ];
-        let found = judge(&topics, &readers, 50);
-        let told: Vec<(&str, &Why)> = found.iter().map(|s| (s.name.as_str(), &s.why)).collect();
+        let found = classify(&topics, &readers, 50);
+        let actual: Vec<(&str, &StaleReason)> = found.iter().map(|s| (s.name.as_str(), &s.why)).collect();
         assert_eq!(
-            told,
+            actual,
             [
-                ("old", &Why::Idle),
-                ("empty", &Why::NoRecords),
-                ("lost", &Why::TopicsGone),
-                ("behind", &Why::LeftBehind { lag: 8 }),
-                ("done", &Why::NothingToRead),
-                ("nothing", &Why::Nothing),
+                ("old", &StaleReason::Idle),
+                ("empty", &StaleReason::NoRecords),
+                ("lost", &StaleReason::TopicsGone),
+                ("behind", &StaleReason::LeftBehind { lag: 8 }),
+                ("done", &StaleReason::NothingToRead),
+                ("nothing", &StaleReason::Nothing),
             ]
         );
     }
@@ -376,12 +376,12 @@ mod tests {
             members: vec![member.clone()],
         };
         for kind in ["Classic", "Consumer", "Share", "Streams"] {
-            let found = judge(&topics, &[Reader::of(group(kind, "Stable"), Vec::new())], 50);
+            let found = classify(&topics, &[Reader::new(group(kind, "Stable"), Vec::new())], 50);
             let names: Vec<&str> = found.iter().map(|one| one.name.as_str()).collect();
             assert_eq!(names, ["idle"], "{kind}");
         }
         let silent = Member { subscribed: vec![], assignment: vec![], ..member.clone() };
         let rebalancing = DescribedGroup { members: vec![silent], ..group("Classic", "PreparingRebalance") };
-        assert!(!is_shared_out(&rebalancing) && is_shared_out(&group("Classic", "Stable")));
+        assert!(!has_known_subscriptions(&rebalancing) && has_known_subscriptions(&group("Classic", "Stable")));
     }
 }

@@ -49,14 +49,14 @@ pub struct TopicDetail {
 pub async fn list(cluster: &Cluster, include_internal: bool, detail: bool) -> Result<Vec<ListedTopic>> {
     let metadata = cluster.metadata(Topics::All).await?;
     let mut details = if detail { details(cluster, &metadata).await? } else { BTreeMap::new() };
-    let made = in_sync::made(cluster, &metadata).await;
+    let adding = in_sync::adding_replicas(cluster, &metadata).await;
     let shown = metadata.topics.into_values().filter(|t| include_internal || !t.internal);
     let listed = shown.map(|t| ListedTopic {
         id: (!t.id.is_zero()).then(|| t.id.to_string()),
         internal: t.internal,
         partitions: t.partitions.len(),
         replication_factor: t.partitions.first().map_or(0, |p| p.replicas.len()),
-        under_replicated: t.partitions.iter().filter(|p| !in_sync::out_of(&t.name, p, &made).is_empty()).count(),
+        under_replicated: t.partitions.iter().filter(|p| !in_sync::out_of(&t.name, p, &adding).is_empty()).count(),
         offline: t.partitions.iter().filter(|p| p.leader < 0).count(),
         detail: details.remove(&t.name).unwrap_or_default(),
         name: t.name,
@@ -82,41 +82,41 @@ async fn details(cluster: &Cluster, metadata: &Metadata) -> Result<BTreeMap<Stri
     }
     // Omit a topic's size if any partition is missing, because a partial sum would look complete. A broker that reports
     // no replicas may be empty, unless the partition has records.
-    let told: BTreeSet<i32> = sizes.keys().map(|(.., broker)| *broker).collect();
-    let offset = |found: &BTreeMap<At, _>, at: &At| found.get(at).and_then(known);
+    let reporting: BTreeSet<i32> = sizes.keys().map(|(.., broker)| *broker).collect();
+    let offset = |found: &BTreeMap<At, _>, at: &At| found.get(at).and_then(offset_of);
     for topic in metadata.topics.values() {
-        let is_silent = |p: &Partition| {
+        let is_unreported = |p: &Partition| {
             let at = (topic.name.clone(), p.index);
-            !told.contains(&p.leader) && offset(&ends, &at) > offset(&starts, &at)
+            !reporting.contains(&p.leader) && offset(&ends, &at) > offset(&starts, &at)
         };
-        if topic.partitions.iter().any(|p| p.leader < 0 || is_silent(p)) {
+        if topic.partitions.iter().any(|p| p.leader < 0 || is_unreported(p)) {
             details.entry(topic.name.clone()).or_default().bytes = None;
         }
     }
-    let records = whole(&ends, |at, end| Some(end.offset - starts.get(at)?.ok()?.offset), |a, b| a + b);
+    let records = aggregate_by_topic(&ends, |at, end| Some(end.offset - starts.get(at)?.ok()?.offset), |a, b| a + b);
     for (topic, records) in records {
         details.entry(topic).or_default().records = Some(records);
     }
-    let last = whole(&newest, |_, found| Some(found.timestamp), i64::max);
+    let last = aggregate_by_topic(&newest, |_, found| Some(found.timestamp), i64::max);
     for (topic, last) in last.into_iter().filter(|(_, last)| *last >= 0) {
         details.entry(topic).or_default().last_record_ms = Some(last);
     }
     Ok(details)
 }
 
-fn known(answer: &std::result::Result<FoundOffset, ErrorCode>) -> Option<i64> {
-    answer.as_ref().ok().map(|found| found.offset)
+fn offset_of(result: &std::result::Result<FoundOffset, ErrorCode>) -> Option<i64> {
+    result.as_ref().ok().map(|found| found.offset)
 }
 
 /// Combines the partitions' values into one per topic. Omits a topic if any of its values is missing.
-fn whole(
-    answers: &BTreeMap<At, std::result::Result<FoundOffset, ErrorCode>>,
+fn aggregate_by_topic(
+    results: &BTreeMap<At, std::result::Result<FoundOffset, ErrorCode>>,
     figure: impl Fn(&At, FoundOffset) -> Option<i64>,
     sum: impl Fn(i64, i64) -> i64,
 ) -> BTreeMap<String, i64> {
     let mut topics: BTreeMap<&String, Option<i64>> = BTreeMap::new();
-    for (at, answer) in answers {
-        let figure = answer.ok().and_then(|found| figure(at, found));
+    for (at, result) in results {
+        let figure = result.ok().and_then(|found| figure(at, found));
         topics
             .entry(&at.0)
             .and_modify(|known| *known = known.zip(figure).map(|(known, figure)| sum(known, figure)))
@@ -127,16 +127,16 @@ fn whole(
 
 /// Returns the size of each replica, by topic, partition and broker. Brokers that do not respond are omitted.
 pub async fn sizes(cluster: &Cluster, metadata: &Metadata) -> BTreeMap<(String, i32, i32), i64> {
-    let mut asked = tokio::task::JoinSet::new();
+    let mut requests = tokio::task::JoinSet::new();
     for &broker in metadata.brokers.keys() {
         let cluster = cluster.clone();
-        asked.spawn(async move {
+        requests.spawn(async move {
             let request = DescribeLogDirsRequest { topics: None };
             (broker, cluster.request(Target::Broker(broker), &request).await)
         });
     }
     let mut sizes = BTreeMap::new();
-    while let Some(done) = asked.join_next().await {
+    while let Some(done) = requests.join_next().await {
         let Ok((broker, Ok(response))) = done else { continue };
         for topic in response.results.into_iter().flat_map(|dir| dir.topics) {
             for p in topic.partitions.iter().filter(|p| !p.is_future_key) {

@@ -11,7 +11,7 @@ use logbus_client::{At, Cluster, Consumer, ConsumerConfig, Isolation, OffsetAt, 
 use logbus_model::{SortRows as _, TimestampMs};
 
 /// Maximum time for reading the sample.
-const LONGEST: Duration = Duration::from_secs(60);
+const SAMPLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// One partition.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -75,26 +75,26 @@ pub async fn skew(cluster: &Cluster, topic: &str, window: Duration, sample: u64,
     let metadata = cluster.metadata(Topics::Named(&[topic.to_owned()])).await?;
     let now = TimestampMs::now();
     let since = now + -(window.as_millis() as i64);
-    let ask = |at: OffsetAt| {
+    let list_offsets = |at: OffsetAt| {
         let all = described.partitions.iter().map(|p| ((topic.to_owned(), p.index), at));
         cluster.list_offsets(all.collect::<Vec<_>>(), Isolation::ReadUncommitted)
     };
     let (sizes, starts, ends, firsts) = tokio::join!(
         super::sizes(cluster, &metadata),
-        ask(OffsetAt::Earliest),
-        ask(OffsetAt::Latest),
-        ask(OffsetAt::Time(since))
+        list_offsets(OffsetAt::Earliest),
+        list_offsets(OffsetAt::Latest),
+        list_offsets(OffsetAt::Time(since))
     );
     let (starts, ends, firsts) = (starts?, ends?, firsts?);
-    let (mut shares, mut logs, mut untold) = (Vec::new(), Vec::new(), Vec::new());
+    let (mut shares, mut logs, mut unavailable) = (Vec::new(), Vec::new(), Vec::new());
     for p in &described.partitions {
         let at = (topic.to_owned(), p.index);
-        let told = |map: &BTreeMap<At, std::result::Result<logbus_client::FoundOffset, _>>| {
+        let offset_in = |map: &BTreeMap<At, std::result::Result<logbus_client::FoundOffset, _>>| {
             map.get(&at).and_then(|found| found.as_ref().ok()).copied()
         };
         // Counting this partition as empty would inflate the shares of the others.
-        let (Some(start), Some(end), Some(first)) = (told(&starts), told(&ends), told(&firsts)) else {
-            untold.push(p.index);
+        let (Some(start), Some(end), Some(first)) = (offset_in(&starts), offset_in(&ends), offset_in(&firsts)) else {
+            unavailable.push(p.index);
             continue;
         };
         let (start, end) = (start.offset, end.offset);
@@ -111,12 +111,12 @@ pub async fn skew(cluster: &Cluster, topic: &str, window: Duration, sample: u64,
     }
     let (rates, _) = rates(&logs, now, window);
     shares.iter_mut().zip(rates).for_each(|(share, rate)| share.rate = rate);
-    beside_the_mean(&mut shares);
+    relate_to_mean(&mut shares);
     let (sampled, keys) = if sample > 0 { hot_keys(cluster, topic, &shares, sample, keys).await? } else { (0, vec![]) };
-    Ok(Skew { topic: topic.to_owned(), partitions: shares, untold, sampled, keys })
+    Ok(Skew { topic: topic.to_owned(), partitions: shares, untold: unavailable, sampled, keys })
 }
 
-fn beside_the_mean(shares: &mut [Share]) {
+fn relate_to_mean(shares: &mut [Share]) {
     let n = shares.len() as f64;
     let records: i64 = shares.iter().map(|s| s.records).sum();
     let rate: f64 = shares.iter().map(|s| s.rate).sum();
@@ -141,12 +141,13 @@ async fn hot_keys(
         .filter(|s| part(s) > 0)
         .map(|s| ((topic.to_owned(), s.partition), StartAt::BeforeEnd(part(s))))
         .collect();
-    let mut open: BTreeMap<i32, i64> = shares.iter().map(|s| (s.partition, part(s))).filter(|(_, n)| *n > 0).collect();
+    let mut remaining: BTreeMap<i32, i64> =
+        shares.iter().map(|s| (s.partition, part(s))).filter(|(_, n)| *n > 0).collect();
     let config = ConsumerConfig { reset: Some(StartAt::Earliest), ..ConsumerConfig::default() };
     let mut consumer = Consumer::assign(cluster.clone(), config, start).await?;
     let mut counts: HashMap<Option<Vec<u8>>, BTreeMap<i32, u64>> = HashMap::new();
-    let (begun, mut sampled) = (Instant::now(), 0);
-    while !open.is_empty() && begun.elapsed() < LONGEST {
+    let (started, mut sampled) = (Instant::now(), 0);
+    while !remaining.is_empty() && started.elapsed() < SAMPLE_TIMEOUT {
         let polled = consumer.poll(Duration::from_secs(1)).await?;
         // No more records will come: transaction markers have offsets but are not delivered.
         if polled.is_empty() {
@@ -154,7 +155,7 @@ async fn hot_keys(
         }
         for records in polled {
             let partition = records.partition;
-            let Some(left) = open.get_mut(&partition) else { continue };
+            let Some(left) = remaining.get_mut(&partition) else { continue };
             records.for_each(|record| {
                 let key = record.key.map(<[u8]>::to_vec);
                 *counts.entry(key).or_default().entry(partition).or_default() += 1;
@@ -163,7 +164,7 @@ async fn hot_keys(
                 *left > 0
             })?;
             if *left <= 0 {
-                open.remove(&partition);
+                remaining.remove(&partition);
                 consumer.drop_partition(topic, partition);
             }
         }
@@ -199,7 +200,7 @@ mod tests {
             rate_of_mean: 0.0,
         };
         let mut shares = vec![share(0, 30, 0.0), share(1, 10, 0.0), share(2, 20, 6.0)];
-        beside_the_mean(&mut shares);
+        relate_to_mean(&mut shares);
         let told: Vec<(f64, f64)> = shares.iter().map(|s| (s.of_mean, s.rate_of_mean)).collect();
         assert_eq!(told, [(1.5, 0.0), (0.5, 0.0), (1.0, 3.0)]);
         let skew = Skew { topic: "t".into(), partitions: shares, untold: vec![], sampled: 0, keys: vec![] };

@@ -44,8 +44,8 @@ pub async fn abort(cluster: &Cluster, spec: &AbortSpec) -> Result<()> {
         ..Default::default()
     };
     let request = WriteTxnMarkersRequest { markers: vec![marker] };
-    let answer = cluster.request(Target::Broker(partition.leader), &request).await?;
-    let codes: Vec<i16> = answer
+    let response = cluster.request(Target::Broker(partition.leader), &request).await?;
+    let codes: Vec<i16> = response
         .markers
         .iter()
         .flat_map(|m| m.topics.iter().flat_map(|t| t.partitions.iter().map(|p| p.error_code)))
@@ -65,15 +65,15 @@ pub async fn terminate(cluster: &Cluster, transactional_id: &str) -> Result<()> 
         transaction_timeout_ms: i32::try_from(timeout).unwrap_or(i32::MAX),
         ..Default::default()
     };
-    let mut pause = logbus_client::Backoff::new(cluster.config());
+    let mut backoff = logbus_client::Backoff::new(cluster.config());
     loop {
-        let answer = cluster.request(Target::Transaction(transactional_id), &request).await?;
+        let response = cluster.request(Target::Transaction(transactional_id), &request).await?;
         // The coordinator is still completing the transaction.
-        let busy = ErrorCode::from_code(answer.error_code) == ErrorCode::ConcurrentTransactions;
-        if busy && pause.pause().await {
+        let busy = ErrorCode::from_code(response.error_code) == ErrorCode::ConcurrentTransactions;
+        if busy && backoff.pause().await {
             continue;
         }
         let about = || format!("cannot end the transaction of {transactional_id}");
-        return Ok(ClientError::check(answer.error_code, None, about)?);
+        return Ok(ClientError::check(response.error_code, None, about)?);
     }
 }

@@ -34,8 +34,8 @@ pub struct Search {
 /// # Errors
 /// [`crate::OpsError`] if the cluster is unreachable or a topic does not exist.
 pub async fn partitions_to_search(cluster: &Cluster, topics: &[String], broker: Option<i32>) -> Result<Vec<At>> {
-    let asked = if topics.is_empty() { Topics::All } else { Topics::Named(topics) };
-    let described = cluster.metadata(asked).await?;
+    let selection = if topics.is_empty() { Topics::All } else { Topics::Named(topics) };
+    let described = cluster.metadata(selection).await?;
     let mut found = Vec::new();
     for topic in described.topics.into_values() {
         ClientError::check(topic.error.code(), None, || topic.name.clone())?;
@@ -55,10 +55,10 @@ pub async fn find_hanging(
     now_ms: i64,
 ) -> Result<Search> {
     let mut open: Vec<(At, Producer)> = Vec::new();
-    let mut untold = Vec::new();
+    let mut unchecked = Vec::new();
     for ((topic, partition), producers) in describe_producers(cluster, partitions, broker).await? {
         let producers = producers.unwrap_or_else(|refusal| {
-            untold.push(((topic.clone(), partition), refusal));
+            unchecked.push(((topic.clone(), partition), refusal));
             Vec::new()
         });
         for producer in producers {
@@ -74,9 +74,9 @@ pub async fn find_hanging(
     for ((at, producer), owner) in open.into_iter().zip(owners) {
         match owner {
             Owner::Hanging => found.push(Hanging { topic: at.0, partition: at.1, producer }),
-            Owner::Unknown(refusal) if untold.iter().all(|(other, _)| *other != at) => untold.push((at, refusal)),
+            Owner::Unknown(refusal) if unchecked.iter().all(|(other, _)| *other != at) => unchecked.push((at, refusal)),
             Owner::Unknown(_) | Owner::Coordinator(_) | Owner::Ended => {}
         }
     }
-    Ok(Search { found, untold })
+    Ok(Search { found, untold: unchecked })
 }

@@ -39,14 +39,14 @@ impl HeldBack {
 
     /// Returns the transaction's start time, in milliseconds since the Unix epoch.
     pub fn began_ms(&self) -> Option<i64> {
-        let told = self.transaction.as_ref().and_then(|transaction| transaction.started_ms);
-        told.or_else(|| Some(self.producer.as_ref()?.last_timestamp_ms))
+        let started = self.transaction.as_ref().and_then(|transaction| transaction.started_ms);
+        started.or_else(|| Some(self.producer.as_ref()?.last_timestamp_ms))
     }
 }
 
 /// The result of a search for blocked partitions.
 #[derive(Clone, Debug, Default)]
-pub struct Answer {
+pub struct HeldBackReport {
     /// The partitions that an open transaction blocks.
     pub held_back: Vec<HeldBack>,
     /// The partitions that could not be checked, with the reason.
@@ -54,52 +54,52 @@ pub struct Answer {
 }
 
 /// Finds the transaction that blocks `read_committed` consumers in each of `partitions`.
-pub async fn held_back(cluster: &Cluster, partitions: &[At]) -> Result<Answer> {
+pub async fn held_back(cluster: &Cluster, partitions: &[At]) -> Result<HeldBackReport> {
     let latest = || partitions.iter().map(|at| (at.clone(), OffsetAt::Latest)).collect::<Vec<_>>();
     // Keep this order, so that records appended between the two requests do not look blocked.
     let ends = cluster.list_offsets(latest(), Isolation::ReadUncommitted).await?;
     let mut stable = cluster.list_offsets(latest(), Isolation::ReadCommitted).await?;
-    let mut answer = Answer::default();
+    let mut report = HeldBackReport::default();
     let mut held = BTreeMap::new();
     for (at, end) in ends {
         let stable = stable.remove(&at).unwrap_or(Err(ErrorCode::UnknownServerError));
         match end.and_then(|end| Ok((stable?.offset, end.offset))) {
             Ok((stable, end)) if stable < end => drop(held.insert(at, (stable, end))),
             Ok(_) => {}
-            Err(code) => answer.untold.push((at, Refusal { code, message: None })),
+            Err(code) => report.untold.push((at, Refusal { code, message: None })),
         }
     }
     if held.is_empty() {
-        return Ok(answer);
+        return Ok(report);
     }
-    let asked: Vec<At> = held.keys().cloned().collect();
-    for (at, producers) in describe_producers(cluster, &asked, None).await? {
+    let blocked: Vec<At> = held.keys().cloned().collect();
+    for (at, producers) in describe_producers(cluster, &blocked, None).await? {
         let Some((stable_offset, end_offset)) = held.remove(&at) else { continue };
         let producer = match producers {
             Ok(all) => all.into_iter().filter(|p| p.transaction_start.is_some()).min_by_key(|p| p.transaction_start),
             Err(refusal) => {
-                answer.untold.push((at, refusal));
+                report.untold.push((at, refusal));
                 continue;
             }
         };
         let (topic, partition) = at;
-        answer.held_back.push(HeldBack { topic, partition, stable_offset, end_offset, producer, transaction: None });
+        report.held_back.push(HeldBack { topic, partition, stable_offset, end_offset, producer, transaction: None });
     }
     let open = |held: &HeldBack| Some(((held.topic.clone(), held.partition), held.producer.clone()?));
-    let open: Vec<(At, Producer)> = answer.held_back.iter().filter_map(open).collect();
+    let open: Vec<(At, Producer)> = report.held_back.iter().filter_map(open).collect();
     let owners = owners(cluster, &open, None, MAX_TIMEOUT_MS).await?;
     let mut owners: BTreeMap<At, Owner> = open.into_iter().map(|(at, _)| at).zip(owners).collect();
-    answer.held_back.retain_mut(|held| {
+    report.held_back.retain_mut(|held| {
         match owners.remove_entry(&(held.topic.clone(), held.partition)) {
             Some((_, Owner::Coordinator(described))) => held.transaction = Some(described),
             Some((_, Owner::Ended)) => held.producer = None,
             Some((at, Owner::Unknown(refusal))) => {
-                answer.untold.push((at, refusal));
+                report.untold.push((at, refusal));
                 return false;
             }
             Some((_, Owner::Hanging)) | None => {}
         }
         true
     });
-    Ok(answer)
+    Ok(report)
 }

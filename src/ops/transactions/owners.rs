@@ -155,7 +155,7 @@ mod tests {
 
     /// A cluster in which no coordinator lists producer 7, whose transaction was open at offset 3.
     #[derive(Clone, Copy)]
-    struct Scene {
+    struct Scenario {
         open_at: i64,
         age_ms: i64,
         coordinator: i32,
@@ -163,7 +163,7 @@ mod tests {
         probe: ErrorCode,
     }
 
-    const HANGING: Scene = Scene {
+    const HANGING: Scenario = Scenario {
         open_at: 3,
         age_ms: 677,
         coordinator: scripted::NODE,
@@ -171,7 +171,7 @@ mod tests {
         probe: ErrorCode::TransactionalIdNotFound,
     };
 
-    async fn owner_in(scene: Scene) -> Owner {
+    async fn owner_in(scene: Scenario) -> Owner {
         let last_timestamp = TimestampMs::now().0 - scene.age_ms;
         let topics =
             [scripted::topic("t", &[scripted::NODE]), scripted::topic(TRANSACTIONS_TOPIC, &[scene.coordinator])];
@@ -214,22 +214,22 @@ mod tests {
     #[tokio::test]
     async fn a_transaction_that_ends_during_the_lookup_does_not_hang() {
         assert_eq!(owner_in(HANGING).await, Owner::Hanging);
-        assert_eq!(owner_in(Scene { open_at: -1, ..HANGING }).await, Owner::Ended);
-        assert_eq!(owner_in(Scene { open_at: 9, ..HANGING }).await, Owner::Ended, "the next one has begun");
+        assert_eq!(owner_in(Scenario { open_at: -1, ..HANGING }).await, Owner::Ended);
+        assert_eq!(owner_in(Scenario { open_at: 9, ..HANGING }).await, Owner::Ended, "the next one has begun");
     }
 
     #[tokio::test]
     async fn a_transaction_whose_coordinator_may_be_offline_is_unknown() {
-        assert!(matches!(owner_in(Scene { coordinator: -1, ..HANGING }).await, Owner::Unknown(_)));
+        assert!(matches!(owner_in(Scenario { coordinator: -1, ..HANGING }).await, Owner::Unknown(_)));
     }
 
     #[tokio::test]
     async fn a_transaction_that_acls_may_hide_is_unknown() {
-        let secured = Scene { acls: ErrorCode::None, ..HANGING };
+        let secured = Scenario { acls: ErrorCode::None, ..HANGING };
         assert!(matches!(owner_in(secured).await, Owner::Unknown(_)));
-        let old = Scene { age_ms: 2 * MAX_TIMEOUT_MS, ..secured };
+        let old = Scenario { age_ms: 2 * MAX_TIMEOUT_MS, ..secured };
         assert_eq!(owner_in(old).await, Owner::Hanging);
-        let denied = Scene { probe: ErrorCode::TransactionalIdAuthorizationFailed, ..old };
+        let denied = Scenario { probe: ErrorCode::TransactionalIdAuthorizationFailed, ..old };
         assert!(matches!(owner_in(denied).await, Owner::Unknown(_)));
     }
 }

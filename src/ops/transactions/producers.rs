@@ -65,7 +65,7 @@ pub async fn describe_producers(
         let topic = |(name, partition_indexes)| TopicRequest { name, partition_indexes };
         let request = DescribeProducersRequest { topics: topics.into_iter().map(topic).collect() };
         match cluster.request(Target::Broker(id), &request).await {
-            Ok(answer) => found.extend(read(answer)),
+            Ok(response) => found.extend(parse_response(response)),
             Err(silent) if broker.is_none() && silent.is_unreachable() => {
                 let refusal = Refusal { code: ErrorCode::LeaderNotAvailable, message: Some(silent.to_string()) };
                 found.extend(partitions.into_iter().map(|at| (at, Err(refusal.clone()))));
@@ -76,8 +76,8 @@ pub async fn describe_producers(
     Ok(found)
 }
 
-fn read(answer: DescribeProducersResponse) -> impl Iterator<Item = (At, ProducersOf)> {
-    answer.topics.into_iter().flat_map(|t| {
+fn parse_response(response: DescribeProducersResponse) -> impl Iterator<Item = (At, ProducersOf)> {
+    response.topics.into_iter().flat_map(|t| {
         t.partitions.into_iter().map(move |p| {
             let producers = p.active_producers.into_iter().map(|s| Producer {
                 producer_id: s.producer_id,

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use crate::groups::reset::{self, ResetPlan, ResetTo, Scope};
 use crate::groups::saved::{self, SavedOffsets};
-use crate::groups::{execute_evicting, share, way_back};
+use crate::groups::{execute_evicting, share, undo_file};
 use crate::{OpsError, Result};
 use logbus_client::{At, Cluster};
 
@@ -51,7 +51,7 @@ impl From<OpsError> for OffsetsError {
 /// Fails for unknown or leaderless partitions, and for share groups.
 pub async fn plan(cluster: &Cluster, group: &str, scope: &Scope, to: &ResetTo) -> Result<ResetPlan> {
     let plan = reset::plan_after_elections(cluster, group, scope, to).await?;
-    share::refuse(cluster, &plan).await?;
+    share::reject_share_group(cluster, &plan).await?;
     Ok(plan)
 }
 
@@ -66,10 +66,10 @@ pub async fn apply(
     undo_file: Option<&Path>,
 ) -> Result<OffsetsChanged, OffsetsError> {
     if members == ActiveMembers::Reject {
-        reset::movable(cluster, &plan.group).await?;
+        reset::check_inactive(cluster, &plan.group).await?;
     }
     let partitions: Vec<At> = plan.moves.iter().map(|m| (m.topic.clone(), m.partition)).collect();
-    let undo_file = way_back::write(cluster, &plan.group, &partitions, undo_file).await?;
+    let undo_file = undo_file::write(cluster, &plan.group, &partitions, undo_file).await?;
     let evicted = match members {
         ActiveMembers::Reject => reset::execute(cluster, plan).await.map(|()| Vec::new()),
         ActiveMembers::Evict => execute_evicting(cluster, plan).await,
@@ -86,9 +86,9 @@ pub async fn restore(
     saved: &SavedOffsets,
     undo_file: Option<&Path>,
 ) -> Result<OffsetsChanged, OffsetsError> {
-    reset::movable(cluster, &saved.group).await?;
+    reset::check_inactive(cluster, &saved.group).await?;
     let partitions: Vec<At> = saved.offsets.iter().map(|offset| (offset.topic.clone(), offset.partition)).collect();
-    let undo_file = way_back::write(cluster, &saved.group, &partitions, undo_file).await?;
+    let undo_file = undo_file::write(cluster, &saved.group, &partitions, undo_file).await?;
     outcome(saved::restore(cluster, saved).await.map(|()| Vec::new()), undo_file)
 }
 

@@ -1,6 +1,6 @@
 //! Deletes topics, and detects those that a running producer creates again.
 
-use crate::topics::busy::{Back, BusyTopic, busy, come_back};
+use crate::topics::busy::{BusyTopic, RecreatedTopic, busy, come_back};
 use crate::{Outcome, Result, topics};
 use logbus_client::Cluster;
 
@@ -24,7 +24,7 @@ impl TopicDeletion {
     }
 
     /// Returns the deleted topics that were auto-created again. Waits briefly if any of them had producers.
-    pub async fn recreated(&self, cluster: &Cluster) -> Vec<Back> {
+    pub async fn recreated(&self, cluster: &Cluster) -> Vec<RecreatedTopic> {
         let was_deleted = |topic: &&BusyTopic| self.outcomes.iter().any(|o| o.name == topic.topic && o.result.is_ok());
         let deleted: Vec<BusyTopic> = self.active.iter().filter(was_deleted).cloned().collect();
         if deleted.is_empty() { Vec::new() } else { come_back(cluster, &deleted).await }

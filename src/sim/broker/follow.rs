@@ -1,7 +1,7 @@
 //! The follower side of a simulated broker: fetching from partition leaders.
 
 use super::super::context::Ctx;
-use super::super::message::{Addr, Message, PartIndex, ReplicaGot, ReplicaWant, broker_at};
+use super::super::message::{Addr, FetchPartition, FetchedPartition, Message, PartIndex, broker_index};
 use super::super::time::{FETCH_BACKOFF_MS, MS, REQUEST_TIMEOUT};
 use super::Broker;
 use logbus_model::{ErrorCode, LeaderEpoch, Offset};
@@ -10,11 +10,11 @@ use logbus_state::replication::{Action, AppendFailure, FetchAnswer, Want};
 impl Broker {
     /// Sends the requests for all partitions that are followed from one leader, unless a fetch is in flight.
     pub(super) fn fetch_from(&mut self, leader: usize, ctx: &mut Ctx<'_>) {
-        if leader == self.place || !self.opened {
+        if leader == self.index || !self.opened {
             return;
         }
-        if let Some(asked) = self.fetching[leader] {
-            if asked.until > ctx.now {
+        if let Some(request) = self.fetching[leader] {
+            if request.deadline > ctx.now {
                 return;
             }
             self.fetching[leader] = None;
@@ -25,43 +25,43 @@ impl Broker {
             }
         }
         let mut wants = Vec::new();
-        let mut questions = Vec::new();
+        let mut offset_queries = Vec::new();
         for replica in self.replicas.iter_mut().filter(|replica| replica.follows() == Some(leader)) {
             match replica.follower.as_ref().and_then(|follower| follower.wants(ctx.wall)) {
-                Some(Want::Records(position)) => wants.push(ReplicaWant { part: replica.part, position }),
-                Some(Want::LeaderEnd(epoch)) => questions.push((replica.part, epoch, true)),
-                Some(Want::LeaderStart(epoch)) => questions.push((replica.part, epoch, false)),
+                Some(Want::Records(position)) => wants.push(FetchPartition { part: replica.part, position }),
+                Some(Want::LeaderEnd(epoch)) => offset_queries.push((replica.part, epoch, true)),
+                Some(Want::LeaderStart(epoch)) => offset_queries.push((replica.part, epoch, false)),
                 None => {}
             }
         }
-        for (part, epoch, end) in questions {
-            if self.replicas[part].locating.is_none_or(|asked| asked.until <= ctx.now) {
-                let asked = self.ask(ctx.now + REQUEST_TIMEOUT);
-                self.replicas[part].locating = Some(asked);
-                ctx.send(self.me, Addr::Broker(leader), Message::Locate { id: asked.id, part, epoch, end });
+        for (part, epoch, end) in offset_queries {
+            if self.replicas[part].locating.is_none_or(|request| request.deadline <= ctx.now) {
+                let request = self.start_request(ctx.now + REQUEST_TIMEOUT);
+                self.replicas[part].locating = Some(request);
+                ctx.send(self.me, Addr::Broker(leader), Message::ListOffsets { id: request.id, part, epoch, end });
             }
         }
         if !wants.is_empty() {
-            let asked = self.ask(ctx.now + REQUEST_TIMEOUT);
-            self.fetching[leader] = Some(asked);
+            let request = self.start_request(ctx.now + REQUEST_TIMEOUT);
+            self.fetching[leader] = Some(request);
             let (follower, broker_epoch) = (self.id, self.epoch);
-            let message = Message::ReplicaFetch { id: asked.id, follower, broker_epoch, wants };
+            let message = Message::ReplicaFetch { id: request.id, follower, broker_epoch, wants };
             ctx.send(self.me, Addr::Broker(leader), message);
         }
     }
 
-    pub(super) fn fetched(&mut self, from: Addr, id: u64, got: Vec<ReplicaGot>, ctx: &mut Ctx<'_>) {
+    pub(super) fn handle_fetch_response(&mut self, from: Addr, id: u64, got: Vec<FetchedPartition>, ctx: &mut Ctx<'_>) {
         let Addr::Broker(leader) = from else { return };
-        if self.fetching[leader].take_if(|asked| asked.id == id).is_none() {
+        if self.fetching[leader].take_if(|request| request.id == id).is_none() {
             return;
         }
         for got in got {
-            self.replicas[got.part].take(&got, self.place, ctx);
+            self.replicas[got.part].apply_fetch_response(&got, self.index, ctx);
         }
         self.fetch_from(leader, ctx);
     }
 
-    pub(super) fn located(
+    pub(super) fn handle_offset_response(
         &mut self,
         id: u64,
         part: PartIndex,
@@ -70,12 +70,12 @@ impl Broker {
         ctx: &mut Ctx<'_>,
     ) {
         let replica = &mut self.replicas[part];
-        if replica.locating.take_if(|asked| asked.id == id).is_none() {
+        if replica.locating.take_if(|request| request.id == id).is_none() {
             return;
         }
         let Some(follower) = &mut replica.follower else { return };
         let action = follower.located(epoch, result, &replica.log, ctx.wall, FETCH_BACKOFF_MS);
-        replica.cut(action);
+        replica.apply_truncation(action);
         if let Some(leader) = replica.follows() {
             self.fetch_from(leader, ctx);
         }
@@ -86,18 +86,18 @@ impl super::Replica {
     /// Returns the index of the leader that this replica follows.
     pub(super) fn follows(&self) -> Option<usize> {
         let state = self.state.as_ref().filter(|_| self.follower.is_some())?;
-        broker_at(state.assignment().leader)
+        broker_index(state.assignment().leader)
     }
 
     /// Applies a leader's fetch response.
-    fn take(&mut self, got: &ReplicaGot, place: usize, ctx: &mut Ctx<'_>) {
+    fn apply_fetch_response(&mut self, got: &FetchedPartition, index: usize, ctx: &mut Ctx<'_>) {
         let (Some(follower), Some(state)) = (&mut self.follower, &mut self.state) else { return };
-        let answer = FetchAnswer { error: got.error, diverging: got.diverging };
-        match follower.answered(&got.position, &answer, &self.log, ctx.wall, FETCH_BACKOFF_MS) {
+        let response = FetchAnswer { error: got.error, diverging: got.diverging };
+        match follower.answered(&got.position, &response, &self.log, ctx.wall, FETCH_BACKOFF_MS) {
             Action::Append => {
-                let terms = got.batches.iter().map(|batch| batch.header.leader_epoch);
-                let good = follower.of_this_term(terms);
-                if self.log.append_copies(&got.batches[..good]).is_err() {
+                let epochs = got.batches.iter().map(|batch| batch.header.leader_epoch);
+                let good = follower.appendable_batches(epochs);
+                if self.log.append_as_follower(&got.batches[..good]).is_err() {
                     follower.append_failed(AppendFailure::Records, ctx.wall, FETCH_BACKOFF_MS);
                     return;
                 }
@@ -107,16 +107,16 @@ impl super::Replica {
                 // its log, so they must not be readable.
                 self.log.delete_below(got.log_start.min(state.high_watermark()));
                 if moved {
-                    ctx.oracle.ledger.followed(self.part, place, before, state.high_watermark(), &self.log);
+                    ctx.oracle.ledger.followed(self.part, index, before, state.high_watermark(), &self.log);
                 }
                 follower.appended(&self.log);
             }
-            action => self.cut(action),
+            action => self.apply_truncation(action),
         }
     }
 
     /// Truncates the log as the state machine requests.
-    fn cut(&mut self, action: Action) {
+    fn apply_truncation(&mut self, action: Action) {
         let (Some(follower), Some(state)) = (&mut self.follower, &mut self.state) else { return };
         match action {
             Action::Truncate(to) => self.log.truncate(to),

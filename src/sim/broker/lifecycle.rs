@@ -19,54 +19,64 @@ use logbus_wire::messages::alter_partition::{
 
 impl Broker {
     /// Registers, sends heartbeats and fetches the metadata log.
-    pub(super) fn keep_in_touch(&mut self, ctx: &mut Ctx<'_>) {
-        let late = |asked: &Option<super::Asked>| asked.is_some_and(|asked| asked.until <= ctx.now);
-        if late(&self.registering) || late(&self.beating) || late(&self.observing) || late(&self.altering) {
+    pub(super) fn poll_controller(&mut self, ctx: &mut Ctx<'_>) {
+        let late = |request: &Option<super::InFlight>| request.is_some_and(|request| request.deadline <= ctx.now);
+        if late(&self.registration_request)
+            || late(&self.heartbeat_request)
+            || late(&self.metadata_request)
+            || late(&self.alter_request)
+        {
             self.controller = (self.controller + 1) % self.topology.controllers;
         }
-        if late(&self.altering) {
-            self.altering = None;
+        if late(&self.alter_request) {
+            self.alter_request = None;
             self.alter.failed(ctx.wall);
         }
-        for asked in [&mut self.registering, &mut self.beating, &mut self.observing] {
-            asked.take_if(|asked| asked.until <= ctx.now);
+        for request in [&mut self.registration_request, &mut self.heartbeat_request, &mut self.metadata_request] {
+            request.take_if(|request| request.deadline <= ctx.now);
         }
-        if self.observing.is_none() {
-            let asked = self.ask(ctx.now + REQUEST_TIMEOUT);
-            self.observing = Some(asked);
+        if self.metadata_request.is_none() {
+            let request = self.start_request(ctx.now + REQUEST_TIMEOUT);
+            self.metadata_request = Some(request);
             let from = (self.loader.last().offset.get() + 1) as usize;
-            self.tell_controller(Message::MetadataFetch { id: asked.id, from }, ctx);
+            self.send_to_controller(Message::MetadataFetch { id: request.id, from }, ctx);
         }
         if self.epoch < 0 {
-            if self.registering.is_none() {
-                let asked = self.ask(ctx.now + REQUEST_TIMEOUT);
-                self.registering = Some(asked);
+            if self.registration_request.is_none() {
+                let request = self.start_request(ctx.now + REQUEST_TIMEOUT);
+                self.registration_request = Some(request);
                 let (broker, incarnation, previous_epoch) = (self.id, self.incarnation, self.previous_epoch);
-                self.tell_controller(Message::Register { id: asked.id, broker, incarnation, previous_epoch }, ctx);
+                self.send_to_controller(Message::Register { id: request.id, broker, incarnation, previous_epoch }, ctx);
             }
-        } else if self.opened && self.beating.is_none() && ctx.now >= self.beat_at {
-            let asked = self.ask(ctx.now + REQUEST_TIMEOUT);
-            self.beating = Some(asked);
-            self.beat_at = ctx.now + BROKER_HEARTBEAT;
+        } else if self.opened && self.heartbeat_request.is_none() && ctx.now >= self.heartbeat_at {
+            let request = self.start_request(ctx.now + REQUEST_TIMEOUT);
+            self.heartbeat_request = Some(request);
+            self.heartbeat_at = ctx.now + BROKER_HEARTBEAT;
             let (broker, epoch, want_shut_down) = (self.id, self.epoch, self.stopping);
             let offset = self.image.offset();
-            self.tell_controller(Message::Heartbeat { id: asked.id, broker, epoch, offset, want_shut_down }, ctx);
+            self.send_to_controller(Message::Heartbeat { id: request.id, broker, epoch, offset, want_shut_down }, ctx);
         }
     }
 
-    fn tell_controller(&self, message: Message, ctx: &mut Ctx<'_>) {
+    fn send_to_controller(&self, message: Message, ctx: &mut Ctx<'_>) {
         ctx.send(self.me, Addr::Controller(self.controller), message);
     }
 
     /// Switches to the next controller after a NOT_CONTROLLER error.
-    fn refused_by_controller(&mut self, from: Addr, code: ErrorCode) {
+    fn handle_controller_error(&mut self, from: Addr, code: ErrorCode) {
         if code == ErrorCode::NotController && from == Addr::Controller(self.controller) {
             self.controller = (self.controller + 1) % self.topology.controllers;
         }
     }
 
-    pub(super) fn registered(&mut self, from: Addr, id: u64, result: Result<i64, ErrorCode>, ctx: &mut Ctx<'_>) {
-        if self.registering.take_if(|asked| asked.id == id).is_none() {
+    pub(super) fn handle_registration_response(
+        &mut self,
+        from: Addr,
+        id: u64,
+        result: Result<i64, ErrorCode>,
+        ctx: &mut Ctx<'_>,
+    ) {
+        if self.registration_request.take_if(|request| request.id == id).is_none() {
             return;
         }
         match result {
@@ -74,34 +84,34 @@ impl Broker {
                 self.epoch = epoch;
                 self.open(ctx);
             }
-            Err(code) => self.refused_by_controller(from, code),
+            Err(code) => self.handle_controller_error(from, code),
         }
     }
 
-    pub(super) fn heartbeat_answered(
+    pub(super) fn handle_heartbeat_response(
         &mut self,
         from: Addr,
         id: u64,
         result: Result<HeartbeatAnswer, ErrorCode>,
         ctx: &mut Ctx<'_>,
     ) {
-        if self.beating.take_if(|asked| asked.id == id).is_none() {
+        if self.heartbeat_request.take_if(|request| request.id == id).is_none() {
             return;
         }
         match result {
-            Ok(answer) => {
-                self.may_stop |= self.stopping && answer.should_shut_down;
-                if answer.fenced && !self.stopping {
+            Ok(response) => {
+                self.may_stop |= self.stopping && response.should_shut_down;
+                if response.fenced && !self.stopping {
                     // The broker can be unfenced as soon as it has caught up, so do not wait a whole interval.
-                    self.beat_at = ctx.now + 50 * MS;
+                    self.heartbeat_at = ctx.now + 50 * MS;
                 }
             }
-            Err(code) => self.refused_by_controller(from, code),
+            Err(code) => self.handle_controller_error(from, code),
         }
     }
 
     /// Applies records from the metadata log.
-    pub(super) fn observed(
+    pub(super) fn handle_metadata_response(
         &mut self,
         id: u64,
         from: usize,
@@ -109,7 +119,7 @@ impl Broker {
         leader: Option<usize>,
         ctx: &mut Ctx<'_>,
     ) {
-        if self.observing.take_if(|asked| asked.id == id).is_none() {
+        if self.metadata_request.take_if(|request| request.id == id).is_none() {
             return;
         }
         if let Some(leader) = leader {
@@ -134,23 +144,24 @@ impl Broker {
                 }
             };
             if let Err(error) = loaded {
-                ctx.oracle.broken("metadata", format!("broker {} cannot load the metadata: {error}", self.id));
+                ctx.oracle
+                    .report_violation("metadata", format!("broker {} cannot load the metadata: {error}", self.id));
                 return;
             }
         }
         if let Some(update) = self.loader.publish() {
             if self.opened {
                 self.image = update.new;
-                self.take_changes(&update.changes, &update.old, ctx);
+                self.apply_changes(&update.changes, &update.old, ctx);
             } else {
                 self.image = update.new;
                 self.open(ctx);
             }
         }
-        let asked = self.ask(ctx.now + REQUEST_TIMEOUT);
-        self.observing = Some(asked);
+        let request = self.start_request(ctx.now + REQUEST_TIMEOUT);
+        self.metadata_request = Some(request);
         let from = (self.loader.last().offset.get() + 1) as usize;
-        self.tell_controller(Message::MetadataFetch { id: asked.id, from }, ctx);
+        self.send_to_controller(Message::MetadataFetch { id: request.id, from }, ctx);
     }
 
     /// Opens the partitions once the metadata includes this incarnation's registration. Earlier metadata is stale.
@@ -160,13 +171,13 @@ impl Broker {
             return;
         }
         self.opened = true;
-        self.beat_at = ctx.now;
+        self.heartbeat_at = ctx.now;
         let before = MetadataImage::default();
         let changes = MetadataChanges::between(&before, &self.image);
-        self.take_changes(&changes, &before, ctx);
+        self.apply_changes(&changes, &before, ctx);
     }
 
-    fn take_changes(&mut self, changes: &MetadataChanges, old: &MetadataImage, ctx: &mut Ctx<'_>) {
+    fn apply_changes(&mut self, changes: &MetadataChanges, old: &MetadataImage, ctx: &mut Ctx<'_>) {
         // As in the runtime, a higher minimum applies before the new assignments and a lower one after them.
         let min_isr = topic_config(&self.image, "min.insync.replicas").unwrap_or(self.rules.min_insync);
         self.rules.min_insync = self.rules.min_insync.max(min_isr);
@@ -175,7 +186,7 @@ impl Broker {
                 LocalChange::Lead { partition, state, .. } | LocalChange::Follow { partition, state, .. } => {
                     let part = partition as PartIndex;
                     let checkpoint = self.checkpoint[part];
-                    self.replicas[part].assign(self.id, self.place, &state, checkpoint, self.rules, ctx);
+                    self.replicas[part].assign(self.id, self.index, &state, checkpoint, self.rules, ctx);
                 }
                 LocalChange::Remove { partition, .. } => {
                     let part = partition as PartIndex;
@@ -187,14 +198,14 @@ impl Broker {
         if min_isr < self.rules.min_insync {
             self.rules.min_insync = min_isr;
             for replica in &mut self.replicas {
-                replica.advance(self.place, self.rules, ctx);
+                replica.advance(self.index, self.rules, ctx);
             }
         }
         for id in &changes.brokers {
-            let standing = self.standing(*id);
+            let eligibility = self.eligibility(*id);
             for replica in &mut self.replicas {
-                if replica.state.as_mut().is_some_and(|state| state.broker_changed(*id, standing)) {
-                    replica.advance(self.place, self.rules, ctx);
+                if replica.state.as_mut().is_some_and(|state| state.broker_changed(*id, eligibility)) {
+                    replica.advance(self.index, self.rules, ctx);
                 }
             }
         }
@@ -202,7 +213,7 @@ impl Broker {
     }
 
     /// Proposes removing lagging replicas from the ISRs.
-    pub(super) fn shrink(&mut self, ctx: &mut Ctx<'_>) {
+    pub(super) fn shrink_isrs(&mut self, ctx: &mut Ctx<'_>) {
         if ctx.now < self.shrink_at {
             return;
         }
@@ -218,7 +229,7 @@ impl Broker {
 
     /// Sends the queued ISR proposals.
     pub(super) fn propose(&mut self, ctx: &mut Ctx<'_>) {
-        if self.altering.is_some() || self.epoch < 0 {
+        if self.alter_request.is_some() || self.epoch < 0 {
             return;
         }
         let (id, epoch) = (self.id, self.epoch);
@@ -226,25 +237,25 @@ impl Broker {
         let partitions = proposals.iter().map(|((_, part), proposal)| proposed(id, epoch, *part, proposal)).collect();
         let topic = AlterPartitionRequestTopicData { topic_id: super::super::controller::TOPIC_ID, partitions };
         let request = Box::new(AlterPartitionRequest { broker_id: id.get(), broker_epoch: epoch, topics: vec![topic] });
-        let asked = self.ask(ctx.now + REQUEST_TIMEOUT);
-        self.altering = Some(asked);
-        self.tell_controller(Message::Alter { id: asked.id, request }, ctx);
+        let in_flight = self.start_request(ctx.now + REQUEST_TIMEOUT);
+        self.alter_request = Some(in_flight);
+        self.send_to_controller(Message::Alter { id: in_flight.id, request }, ctx);
     }
 
-    pub(super) fn altered(
+    pub(super) fn handle_alter_response(
         &mut self,
         from: Addr,
         id: u64,
         result: Result<Box<AlterPartitionResponse>, ErrorCode>,
         ctx: &mut Ctx<'_>,
     ) {
-        if self.altering.take_if(|asked| asked.id == id).is_none() {
+        if self.alter_request.take_if(|request| request.id == id).is_none() {
             return;
         }
         let response = match result {
             Ok(response) => response,
             Err(code) => {
-                self.refused_by_controller(from, code);
+                self.handle_controller_error(from, code);
                 return self.alter.failed(ctx.wall);
             }
         };
@@ -262,7 +273,7 @@ impl Broker {
         }
         for (key, proposal, outcome) in self.alter.answered(outcomes, ctx.wall) {
             let part = key.1 as PartIndex;
-            if self.replicas[part].altered(&proposal, &outcome, self.place, self.rules, ctx) {
+            if self.replicas[part].altered(&proposal, &outcome, self.index, self.rules, ctx) {
                 self.alter.retry(key, proposal, ctx.wall);
             }
         }
@@ -274,7 +285,7 @@ impl Broker {
     pub(super) fn leaders(&self) -> Vec<(Option<usize>, LeaderEpoch)> {
         let topic = self.image.topic(super::super::controller::TOPIC);
         let partitions = topic.into_iter().flat_map(|topic| topic.partitions.iter());
-        partitions.map(|p| (super::super::message::broker_at(p.leader), p.leader_epoch)).collect()
+        partitions.map(|p| (super::super::message::broker_index(p.leader), p.leader_epoch)).collect()
     }
 }
 

@@ -3,8 +3,8 @@
 use super::super::context::Ctx;
 use super::super::log::{Batch, SimLog};
 use super::super::message::{Addr, Message, PartIndex};
-use super::Asked;
-use logbus_log::producers::{Judgement, ProducerRefusal};
+use super::InFlight;
+use logbus_log::producers::{AppendDecision, ProducerRefusal};
 use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset};
 use logbus_state::metadata::PartitionImage;
 use logbus_state::partition::{
@@ -32,15 +32,23 @@ pub struct Replica {
     /// Set while the replica is a follower.
     pub(super) follower: Option<FollowerState>,
     /// The in-flight ListOffsets request to the leader.
-    pub(super) locating: Option<Asked>,
+    pub(super) locating: Option<InFlight>,
     /// The high watermark last sent to each follower in this leader epoch, by follower index.
-    told: Vec<Offset>,
+    sent_high_watermarks: Vec<Offset>,
     pending: Vec<PendingProduce>,
 }
 
 impl Replica {
     pub(super) const fn new(part: PartIndex, log: SimLog) -> Replica {
-        Replica { part, log, state: None, follower: None, locating: None, told: Vec::new(), pending: Vec::new() }
+        Replica {
+            part,
+            log,
+            state: None,
+            follower: None,
+            locating: None,
+            sent_high_watermarks: Vec::new(),
+            pending: Vec::new(),
+        }
     }
 
     pub(super) fn into_log(self) -> SimLog {
@@ -68,7 +76,7 @@ impl Replica {
     }
 
     /// Returns the leader epoch if this replica is the leader.
-    pub fn leads_in(&self) -> Option<LeaderEpoch> {
+    pub fn leader_epoch(&self) -> Option<LeaderEpoch> {
         let state = self.state.as_ref().filter(|state| state.is_leader())?;
         Some(state.assignment().leader_epoch)
     }
@@ -93,7 +101,7 @@ impl Replica {
     pub(super) fn assign(
         &mut self,
         me: BrokerId,
-        place: usize,
+        index: usize,
         image: &PartitionImage,
         checkpoint: Offset,
         rules: IsrRules,
@@ -121,15 +129,15 @@ impl Replica {
         match assigned {
             Assigned::Stale => return,
             Assigned::Leads => {
-                ctx.oracle.leaders.leads(self.part, epoch, place);
+                ctx.oracle.leaders.record_leader(self.part, epoch, index);
                 self.log.begin_epoch(epoch);
                 (self.follower, self.locating) = (None, None);
-                self.told.clear();
+                self.sent_high_watermarks.clear();
                 // Records from an earlier leader epoch may still be committed. Their producers retry.
-                self.refuse_pending(me, ctx);
+                self.fail_pending(me, ctx);
             }
             Assigned::Follows => {
-                self.refuse_pending(me, ctx);
+                self.fail_pending(me, ctx);
                 if ctx.bug.truncates_to_high_watermark()
                     && let Some(state) = &mut self.state
                 {
@@ -141,16 +149,16 @@ impl Replica {
             }
             Assigned::Updated => {}
         }
-        self.advance(place, rules, ctx);
+        self.advance(index, rules, ctx);
     }
 
     /// Deletes the replica and its log after the partition was reassigned to other brokers.
     pub(super) fn leave(&mut self, me: BrokerId, ctx: &mut Ctx<'_>) {
-        self.refuse_pending(me, ctx);
+        self.fail_pending(me, ctx);
         *self = Replica::new(self.part, SimLog::default());
     }
 
-    fn refuse_pending(&mut self, me: BrokerId, ctx: &mut Ctx<'_>) {
+    fn fail_pending(&mut self, me: BrokerId, ctx: &mut Ctx<'_>) {
         let from = Addr::Broker(me.get() as usize - 1);
         for pending in std::mem::take(&mut self.pending) {
             let result = Err(ErrorCode::NotLeaderOrFollower);
@@ -159,30 +167,30 @@ impl Replica {
     }
 
     /// Advances the high watermark as far as possible. Returns whether it changed.
-    pub(super) fn advance(&mut self, place: usize, rules: IsrRules, ctx: &mut Ctx<'_>) -> bool {
+    pub(super) fn advance(&mut self, index: usize, rules: IsrRules, ctx: &mut Ctx<'_>) -> bool {
         let Some(state) = &mut self.state else { return false };
         let before = state.high_watermark();
         if !state.advance(self.log.end(), rules, ctx.wall) {
             return false;
         }
-        self.moved(before, place, rules, ctx);
+        self.on_high_watermark_advanced(before, index, rules, ctx);
         true
     }
 
     /// Completes the produce requests that the new high watermark covers.
-    fn moved(&mut self, before: Offset, place: usize, rules: IsrRules, ctx: &mut Ctx<'_>) {
+    fn on_high_watermark_advanced(&mut self, before: Offset, index: usize, rules: IsrRules, ctx: &mut Ctx<'_>) {
         let Some(state) = &self.state else { return };
         let high_watermark = state.high_watermark();
         let epoch = state.assignment().leader_epoch;
-        ctx.oracle.watermarks.leader(self.part, epoch, place, high_watermark);
-        ctx.oracle.ledger.committed(self.part, place, epoch, before, high_watermark, &self.log);
+        ctx.oracle.watermarks.leader(self.part, epoch, index, high_watermark);
+        ctx.oracle.ledger.committed(self.part, index, epoch, before, high_watermark, &self.log);
         let part = self.part;
         self.pending.retain(|pending| {
             if pending.end > high_watermark {
                 return true;
             }
-            let result = state.judge_committed(rules.min_insync).map(|()| pending.base);
-            ctx.send(Addr::Broker(place), pending.to, Message::Produced { id: pending.id, part, result });
+            let result = state.check_enough_replicas(rules.min_insync).map(|()| pending.base);
+            ctx.send(Addr::Broker(index), pending.to, Message::Produced { id: pending.id, part, result });
             false
         });
     }
@@ -197,24 +205,26 @@ impl Replica {
         bug: super::super::bug::Bug,
     ) -> Option<Result<Offset, ErrorCode>> {
         let Some(state) = &self.state else { return Some(Err(ErrorCode::NotLeaderOrFollower)) };
-        let epoch = match state.judge_append(Acks::All, rules.min_insync) {
+        let epoch = match state.validate_append(Acks::All, rules.min_insync) {
             Ok(epoch) => epoch,
             Err(code) => return Some(Err(code)),
         };
-        let (base, end) = match self.log.judge(&batch.header) {
-            Ok(Judgement::Duplicate(_)) if bug.appends_duplicates() => (self.log.append(batch, epoch), self.log.end()),
-            Ok(Judgement::Duplicate(known)) => (known.first_offset(), known.last_offset.next()),
-            Ok(Judgement::Append) => (self.log.append(batch, epoch), self.log.end()),
+        let (base, end) = match self.log.validate(&batch.header) {
+            Ok(AppendDecision::Duplicate(_)) if bug.appends_duplicates() => {
+                (self.log.append(batch, epoch), self.log.end())
+            }
+            Ok(AppendDecision::Duplicate(known)) => (known.first_offset(), known.last_offset.next()),
+            Ok(AppendDecision::Append) => (self.log.append(batch, epoch), self.log.end()),
             Err(ProducerRefusal::OutOfOrderSequence { .. }) => {
                 return Some(Err(ErrorCode::OutOfOrderSequenceNumber));
             }
             Err(_) => return Some(Err(ErrorCode::InvalidProducerEpoch)),
         };
-        if bug.answers_before_commit() {
+        if bug.acks_before_commit() {
             return Some(Ok(base));
         }
         if end <= state.high_watermark() {
-            return Some(state.judge_committed(rules.min_insync).map(|()| base));
+            return Some(state.check_enough_replicas(rules.min_insync).map(|()| base));
         }
         self.pending.push(PendingProduce { end, base, to: from, id });
         None
@@ -224,17 +234,17 @@ impl Replica {
     pub(super) fn follower_fetched(
         &mut self,
         fetch: &FollowerFetch,
-        standing: ReplicaEligibility,
-        place: usize,
+        eligibility: ReplicaEligibility,
+        index: usize,
         rules: IsrRules,
         ctx: &mut Ctx<'_>,
     ) -> Result<Fetched, ErrorCode> {
         let state = self.state.as_mut().ok_or(ErrorCode::NotLeaderOrFollower)?;
         let before = state.high_watermark();
         let ends = LogEnds { end: self.log.end(), counted: self.log.end() };
-        let fetched = state.follower_fetched(fetch, standing, ends, rules, ctx.wall)?;
+        let fetched = state.follower_fetched(fetch, eligibility, ends, rules, ctx.wall)?;
         if fetched.advanced {
-            self.moved(before, place, rules, ctx);
+            self.on_high_watermark_advanced(before, index, rules, ctx);
         }
         Ok(fetched)
     }
@@ -244,14 +254,14 @@ impl Replica {
         &mut self,
         sent: &IsrProposal,
         outcome: &AlterOutcome,
-        place: usize,
+        index: usize,
         rules: IsrRules,
         ctx: &mut Ctx<'_>,
     ) -> bool {
         let Some(state) = &mut self.state else { return false };
         match state.altered(sent, outcome) {
             Altered::Committed | Altered::Withdrawn => {
-                self.advance(place, rules, ctx);
+                self.advance(index, rules, ctx);
                 false
             }
             Altered::Retry => true,
@@ -260,15 +270,15 @@ impl Replica {
     }
 
     /// Returns whether the high watermark is higher than the one last sent to a follower.
-    pub(super) fn has_news(&self, follower: usize, high_watermark: Offset) -> bool {
-        self.told.get(follower).copied().unwrap_or(Offset::NONE) < high_watermark
+    pub(super) fn has_newer_high_watermark(&self, follower: usize, high_watermark: Offset) -> bool {
+        self.sent_high_watermarks.get(follower).copied().unwrap_or(Offset::NONE) < high_watermark
     }
 
     /// Records the high watermark sent to a follower.
-    pub(super) fn tell(&mut self, follower: usize, high_watermark: Offset) {
-        if self.told.len() <= follower {
-            self.told.resize(follower + 1, Offset::NONE);
+    pub(super) fn record_sent_high_watermark(&mut self, follower: usize, high_watermark: Offset) {
+        if self.sent_high_watermarks.len() <= follower {
+            self.sent_high_watermarks.resize(follower + 1, Offset::NONE);
         }
-        self.told[follower] = high_watermark;
+        self.sent_high_watermarks[follower] = high_watermark;
     }
 }

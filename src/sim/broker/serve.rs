@@ -3,9 +3,9 @@
 use super::super::bug::Bug;
 use super::super::context::Ctx;
 use super::super::log::Batch;
-use super::super::message::{Addr, Message, PartIndex, ReplicaGot, ReplicaWant, broker_at};
+use super::super::message::{Addr, FetchPartition, FetchedPartition, Message, PartIndex, broker_index};
 use super::super::time::FETCH_WAIT;
-use super::{Broker, HeldFetch};
+use super::{Broker, DelayedFetch};
 use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset};
 use logbus_state::partition::FollowerFetch;
 
@@ -14,14 +14,14 @@ const REPLICA_BATCHES: usize = 40;
 
 impl Broker {
     pub(super) fn produce(&mut self, from: Addr, id: u64, part: PartIndex, batch: Batch, ctx: &mut Ctx<'_>) {
-        let (rules, place) = (self.rules, self.place);
+        let (rules, index) = (self.rules, self.index);
         let replica = &mut self.replicas[part];
         let end = replica.log.end();
         if let Some(result) = replica.produce(from, id, batch, rules, ctx.bug) {
             ctx.send(self.me, from, Message::Produced { id, part, result });
         }
         if replica.log.end() != end {
-            replica.advance(place, rules, ctx);
+            replica.advance(index, rules, ctx);
             self.wake(part, ctx);
         }
     }
@@ -53,7 +53,7 @@ impl Broker {
     /// committed (KIP-207).
     pub(super) fn readable_end(&self, part: PartIndex, epoch: LeaderEpoch, bug: Bug) -> Result<Offset, ErrorCode> {
         let state = self.replicas[part].leading(epoch)?;
-        if state.knows_high_watermark() || bug.tells_unknown_ends() {
+        if state.knows_high_watermark() || bug.reports_unknown_end_offset() {
             Ok(state.high_watermark())
         } else {
             Err(ErrorCode::OffsetNotAvailable)
@@ -66,15 +66,15 @@ impl Broker {
         id: u64,
         follower: BrokerId,
         broker_epoch: i64,
-        wants: Vec<ReplicaWant>,
+        wants: Vec<FetchPartition>,
         ctx: &mut Ctx<'_>,
     ) {
-        let standing = self.standing(follower);
+        let eligibility = self.eligibility(follower);
         let mut moved = Vec::new();
-        let mut refused = Vec::new();
+        let mut rejected = Vec::new();
         for want in &wants {
             let replica = &mut self.replicas[want.part];
-            if replica.fit(want, ctx.bug.truncates_to_high_watermark()) != Fit::Follows {
+            if replica.check_position(want, ctx.bug.truncates_to_high_watermark()) != PositionCheck::Matches {
                 continue;
             }
             let fetch = FollowerFetch {
@@ -84,7 +84,7 @@ impl Broker {
                 log_start: Offset::ZERO,
                 knows_epoch: true,
             };
-            match replica.follower_fetched(&fetch, standing, self.place, self.rules, ctx) {
+            match replica.follower_fetched(&fetch, eligibility, self.index, self.rules, ctx) {
                 Ok(fetched) => {
                     if let Some(proposal) = fetched.proposal {
                         self.alter.submit(Broker::key(want.part), proposal);
@@ -93,44 +93,44 @@ impl Broker {
                         moved.push(want.part);
                     }
                 }
-                Err(code) => refused.push((want.part, code)),
+                Err(code) => rejected.push((want.part, code)),
             }
         }
-        let held = HeldFetch { from, id, follower, wants, until: ctx.now + FETCH_WAIT };
-        self.answer_or_hold(held, &refused, ctx);
+        let delayed = DelayedFetch { from, id, follower, wants, deadline: ctx.now + FETCH_WAIT };
+        self.respond_or_delay(delayed, &rejected, ctx);
         for part in moved {
             self.wake(part, ctx);
         }
         self.propose(ctx);
     }
 
-    fn answer_or_hold(&mut self, held: HeldFetch, refused: &[(PartIndex, ErrorCode)], ctx: &mut Ctx<'_>) {
-        let place = broker_at(held.follower).unwrap_or_default();
+    fn respond_or_delay(&mut self, delayed: DelayedFetch, rejected: &[(PartIndex, ErrorCode)], ctx: &mut Ctx<'_>) {
+        let index = broker_index(delayed.follower).unwrap_or_default();
         let fenced = ctx.bug.truncates_to_high_watermark();
-        let is_due = !refused.is_empty() || held.until <= ctx.now;
-        if !is_due && !held.wants.iter().any(|want| self.replicas[want.part].has_answer(want, place, fenced)) {
-            self.held.push(held);
+        let is_due = !rejected.is_empty() || delayed.deadline <= ctx.now;
+        if !is_due && !delayed.wants.iter().any(|want| self.replicas[want.part].has_response(want, index, fenced)) {
+            self.delayed_fetches.push(delayed);
             return;
         }
-        let mut got = Vec::with_capacity(held.wants.len());
-        for want in &held.wants {
+        let mut got = Vec::with_capacity(delayed.wants.len());
+        for want in &delayed.wants {
             let replica = &mut self.replicas[want.part];
-            let mut answer = replica.answer(want, fenced);
-            if let Some((_, code)) = refused.iter().find(|(part, _)| *part == want.part) {
-                answer.error = *code;
-                answer.batches.clear();
+            let mut response = replica.fetch_response(want, fenced);
+            if let Some((_, code)) = rejected.iter().find(|(part, _)| *part == want.part) {
+                response.error = *code;
+                response.batches.clear();
             }
-            if answer.error == ErrorCode::None {
-                replica.tell(place, answer.high_watermark);
+            if response.error == ErrorCode::None {
+                replica.record_sent_high_watermark(index, response.high_watermark);
             }
-            got.push(answer);
+            got.push(response);
         }
-        ctx.send(self.me, held.from, Message::ReplicaFetched { id: held.id, got });
+        ctx.send(self.me, delayed.from, Message::ReplicaFetched { id: delayed.id, got });
     }
 
     /// Tries to complete the delayed fetches of a partition.
     fn wake(&mut self, part: PartIndex, ctx: &mut Ctx<'_>) {
-        self.wake_if(|held| held.wants.iter().any(|want| want.part == part), ctx);
+        self.wake_if(|delayed| delayed.wants.iter().any(|want| want.part == part), ctx);
     }
 
     /// Tries to complete all delayed fetches.
@@ -139,20 +139,20 @@ impl Broker {
     }
 
     /// Completes the delayed fetches that have timed out.
-    pub(super) fn let_held_go(&mut self, ctx: &mut Ctx<'_>) {
+    pub(super) fn expire_delayed_fetches(&mut self, ctx: &mut Ctx<'_>) {
         let now = ctx.now;
-        self.wake_if(|held| held.until <= now, ctx);
+        self.wake_if(|delayed| delayed.deadline <= now, ctx);
     }
 
-    fn wake_if(&mut self, which: impl Fn(&HeldFetch) -> bool, ctx: &mut Ctx<'_>) {
-        if !self.held.iter().any(&which) {
+    fn wake_if(&mut self, predicate: impl Fn(&DelayedFetch) -> bool, ctx: &mut Ctx<'_>) {
+        if !self.delayed_fetches.iter().any(&predicate) {
             return;
         }
-        for held in std::mem::take(&mut self.held) {
-            if which(&held) {
-                self.answer_or_hold(held, &[], ctx);
+        for delayed in std::mem::take(&mut self.delayed_fetches) {
+            if predicate(&delayed) {
+                self.respond_or_delay(delayed, &[], ctx);
             } else {
-                self.held.push(held);
+                self.delayed_fetches.push(delayed);
             }
         }
     }
@@ -160,8 +160,8 @@ impl Broker {
 
 /// Rereads the records of a fetch response at delivery time. A real response refers to a range of the leader's file,
 /// which can contain other records if the broker has since lost leadership and truncated its log.
-pub fn read_late(leader: &Broker, got: &mut [ReplicaGot]) {
-    for ReplicaGot { part, batches, .. } in got {
+pub fn read_late(leader: &Broker, got: &mut [FetchedPartition]) {
+    for FetchedPartition { part, batches, .. } in got {
         let Some(first) = batches.first().map(|batch| batch.header.base_offset) else { continue };
         let log = &leader.replicas[*part].log;
         let found = log.read(first, log.end(), batches.len());
@@ -173,47 +173,47 @@ pub fn read_late(leader: &Broker, got: &mut [ReplicaGot]) {
 
 /// How a follower's position relates to a leader's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Fit {
+pub(super) enum PositionCheck {
     /// The leader has all records before the position.
-    Follows,
+    Matches,
     /// The logs diverge before the position.
     Diverges(LeaderEpoch, Offset),
     /// The leader rejects the position.
-    Refused(ErrorCode),
+    Rejected(ErrorCode),
 }
 
 impl super::Replica {
     /// Validates a follower's position (`Partition.readRecords`). `skip_epoch_check` omits the divergence check of
     /// KIP-101 and KIP-595.
-    pub(super) fn fit(&self, want: &ReplicaWant, blind: bool) -> Fit {
+    pub(super) fn check_position(&self, want: &FetchPartition, skip_epoch_check: bool) -> PositionCheck {
         let position = &want.position;
         if let Err(code) = self.leading(position.leader_epoch) {
-            return Fit::Refused(code);
+            return PositionCheck::Rejected(code);
         }
-        if position.last_epoch != LeaderEpoch::NONE && !blind {
+        if position.last_epoch != LeaderEpoch::NONE && !skip_epoch_check {
             let (epoch, end) = self.log.end_offset_for(position.last_epoch);
             if epoch == LeaderEpoch::NONE {
-                return Fit::Refused(ErrorCode::OffsetOutOfRange);
+                return PositionCheck::Rejected(ErrorCode::OffsetOutOfRange);
             }
             if epoch < position.last_epoch || end < position.offset {
-                return Fit::Diverges(epoch, end);
+                return PositionCheck::Diverges(epoch, end);
             }
         }
         if position.offset < self.log.start() || position.offset > self.log.end() {
-            return Fit::Refused(ErrorCode::OffsetOutOfRange);
+            return PositionCheck::Rejected(ErrorCode::OffsetOutOfRange);
         }
-        Fit::Follows
+        PositionCheck::Matches
     }
 
-    fn has_answer(&self, want: &ReplicaWant, follower: usize, blind: bool) -> bool {
+    fn has_response(&self, want: &FetchPartition, follower: usize, skip_epoch_check: bool) -> bool {
         let high_watermark = self.high_watermark().unwrap_or(Offset::ZERO);
-        self.fit(want, blind) != Fit::Follows
+        self.check_position(want, skip_epoch_check) != PositionCheck::Matches
             || want.position.offset < self.log.end()
-            || self.has_news(follower, high_watermark)
+            || self.has_newer_high_watermark(follower, high_watermark)
     }
 
-    fn answer(&self, want: &ReplicaWant, blind: bool) -> ReplicaGot {
-        let mut got = ReplicaGot {
+    fn fetch_response(&self, want: &FetchPartition, skip_epoch_check: bool) -> FetchedPartition {
+        let mut got = FetchedPartition {
             part: want.part,
             position: want.position,
             error: ErrorCode::None,
@@ -222,12 +222,12 @@ impl super::Replica {
             log_start: self.log.start(),
             batches: Vec::new(),
         };
-        match self.fit(want, blind) {
-            Fit::Follows => {
+        match self.check_position(want, skip_epoch_check) {
+            PositionCheck::Matches => {
                 got.batches = self.log.read(want.position.offset, self.log.end(), REPLICA_BATCHES).to_vec();
             }
-            Fit::Diverges(epoch, end) => got.diverging = Some((epoch, end)),
-            Fit::Refused(code) => got.error = code,
+            PositionCheck::Diverges(epoch, end) => got.diverging = Some((epoch, end)),
+            PositionCheck::Rejected(code) => got.error = code,
         }
         got
     }

@@ -3,16 +3,16 @@
 use std::collections::BTreeMap;
 
 use super::super::history::{Client, Part};
-use super::book::{Book, Sent};
+use super::history_index::{HistoryIndex, Sent};
 use super::{Anomaly, Finding};
 
-pub(super) fn find(book: &Book<'_>, found: &mut Vec<Finding>) {
-    if !book.history.setup.idempotent {
+pub(super) fn find(index: &HistoryIndex<'_>, found: &mut Vec<Finding>) {
+    if !index.history.setup.idempotent {
         return;
     }
     let mut by_producer: BTreeMap<(Client, Part), Vec<(&Sent, i64)>> = BTreeMap::new();
-    for sent in &book.sends {
-        let seen = book.sightings_of(sent.value).iter().map(|at| &book.sightings[*at as usize]);
+    for sent in &index.sends {
+        let seen = index.observations_of(sent.value).iter().map(|at| &index.observations[*at as usize]);
         let seen = seen.filter(|sighting| sighting.part == sent.part).map(|sighting| sighting.seen.offset).min();
         if let Some(offset) = seen.or(sent.offset) {
             by_producer.entry((sent.client, sent.part)).or_default().push((sent, offset));
@@ -26,10 +26,10 @@ pub(super) fn find(book: &Book<'_>, found: &mut Vec<Finding>) {
                 Some((earlier, at)) if offset < at => {
                     let what = format!(
                         "{} is at offset {offset}, before {} at offset {at}, which was sent earlier",
-                        book.name(sent),
-                        book.name(earlier)
+                        index.name(sent),
+                        index.name(earlier)
                     );
-                    found.push(book.finding(Anomaly::NonMonotonicSend, part, what, &[earlier.entry, sent.entry]));
+                    found.push(index.finding(Anomaly::NonMonotonicSend, part, what, &[earlier.entry, sent.entry]));
                 }
                 _ => highest = Some((sent, offset)),
             }

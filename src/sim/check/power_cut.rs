@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::super::history::{Event, Part};
-use super::book::{Book, Fate};
+use super::history_index::{HistoryIndex, SendOutcome};
 
 /// An acknowledgement or a read that places a record at an offset.
 struct Witness {
@@ -24,14 +24,14 @@ struct Witness {
 }
 
 /// Removes the records that power cuts were allowed to lose from the index, and returns their number.
-pub(super) fn allow(book: &mut Book<'_>, window: Duration) -> usize {
-    let entries = book.history.entries();
+pub(super) fn remove_allowed_losses(index: &mut HistoryIndex<'_>, window: Duration) -> usize {
+    let entries = index.history.entries();
     let cuts: Vec<usize> = (0..entries.len()).filter(|entry| entries[*entry].event == Event::PowerCut).collect();
     if cuts.is_empty() {
         return 0;
     }
     let window = u64::try_from(window.as_micros()).unwrap_or(u64::MAX);
-    let (kept, gone): (Vec<Witness>, Vec<Witness>) = witnesses(book).partition(|witness| is_kept(book, witness));
+    let (kept, gone): (Vec<Witness>, Vec<Witness>) = witnesses(index).partition(|witness| is_kept(index, witness));
     // For each partition and power cut, the highest surviving offset among those known before the cut.
     let mut left: BTreeMap<(Part, usize), i64> = BTreeMap::new();
     for witness in &kept {
@@ -47,45 +47,45 @@ pub(super) fn allow(book: &mut Book<'_>, window: Duration) -> usize {
         };
         let mut later = cuts.iter().copied().filter(|cut| witness.entry < *cut);
         later.any(|cut| entries[cut].at.saturating_sub(entries[witness.entry].at) <= window && is_at_the_end(cut))
-            && !leaves_a_hole(book, witness)
+            && !leaves_gap(index, witness)
     };
     let gone: BTreeSet<(u64, usize)> =
         gone.iter().filter(|witness| may_be_gone(witness)).map(|witness| (witness.value, witness.entry)).collect();
-    for sent in &mut book.sends {
+    for sent in &mut index.sends {
         if sent.outcome.is_some_and(|outcome| gone.contains(&(sent.value, outcome))) {
-            (sent.fate, sent.offset) = (Fate::Unknown, None);
+            (sent.status, sent.offset) = (SendOutcome::Unknown, None);
         }
     }
-    book.sightings.retain(|sighting| !gone.contains(&(sighting.seen.value, sighting.entry)));
-    book.sort();
-    forget_copies(book, &cuts);
+    index.observations.retain(|sighting| !gone.contains(&(sighting.seen.value, sighting.entry)));
+    index.sort();
+    remove_allowed_duplicates(index, &cuts);
     gone.iter().map(|(value, _)| value).collect::<BTreeSet<_>>().len()
 }
 
 /// Keeps only the first copy of each send that was in flight during a power cut.
-fn forget_copies(book: &mut Book<'_>, cuts: &[usize]) {
+fn remove_allowed_duplicates(index: &mut HistoryIndex<'_>, cuts: &[usize]) {
     let mut first = BTreeMap::new();
-    for at in 0..book.sends.len() {
-        let sent = &book.sends[at];
+    for at in 0..index.sends.len() {
+        let sent = &index.sends[at];
         let is_open = |cut: &usize| sent.entry < *cut && sent.outcome.is_none_or(|outcome| *cut < outcome);
-        let places = book.sightings_of(sent.value).iter().map(|at| &book.sightings[*at as usize]);
+        let places = index.observations_of(sent.value).iter().map(|at| &index.observations[*at as usize]);
         let mut places = places.filter(|s| s.part == sent.part).map(|s| s.seen.offset);
         let Some(lowest) = places.next().filter(|lowest| places.any(|other| other != *lowest)) else { continue };
         if cuts.iter().any(is_open) {
             first.insert(sent.value, lowest);
-            book.sends[at].offset = None;
+            index.sends[at].offset = None;
         }
     }
-    book.sightings.retain(|s| first.get(&s.seen.value).is_none_or(|lowest| *lowest == s.seen.offset));
-    book.sort();
+    index.observations.retain(|s| first.get(&s.seen.value).is_none_or(|lowest| *lowest == s.seen.offset));
+    index.sort();
 }
 
 /// Returns every acknowledgement and every polled record.
-fn witnesses(book: &Book<'_>) -> impl Iterator<Item = Witness> {
-    let acked = book.sends.iter().filter(|sent| sent.fate == Fate::Acked).filter_map(|sent| {
+fn witnesses(index: &HistoryIndex<'_>) -> impl Iterator<Item = Witness> {
+    let acked = index.sends.iter().filter(|sent| sent.status == SendOutcome::Acked).filter_map(|sent| {
         Some(Witness { part: sent.part, offset: sent.offset, value: sent.value, entry: sent.outcome? })
     });
-    let polled = book.sightings.iter().filter(|sighting| !sighting.at_end).map(|sighting| Witness {
+    let polled = index.observations.iter().filter(|sighting| !sighting.at_end).map(|sighting| Witness {
         part: sighting.part,
         offset: Some(sighting.seen.offset),
         value: sighting.seen.value,
@@ -95,16 +95,16 @@ fn witnesses(book: &Book<'_>) -> impl Iterator<Item = Witness> {
 }
 
 /// Returns whether the final read has the record at the witnessed offset.
-fn is_kept(book: &Book<'_>, witness: &Witness) -> bool {
-    let mut at_end = book.sightings_of(witness.value).iter().map(|at| &book.sightings[*at as usize]);
+fn is_kept(index: &HistoryIndex<'_>, witness: &Witness) -> bool {
+    let mut at_end = index.observations_of(witness.value).iter().map(|at| &index.observations[*at as usize]);
     at_end.any(|s| s.at_end && s.part == witness.part && witness.offset.is_none_or(|offset| offset == s.seen.offset))
 }
 
 /// Returns whether a lost record leaves a gap that is followed by other records. With transactions, a gap is allowed,
 /// because it can be a control record, which consumers never see.
-fn leaves_a_hole(book: &Book<'_>, witness: &Witness) -> bool {
-    let (Some(offset), true) = (witness.offset, book.txns.is_empty()) else { return false };
-    let records = book.sightings_in(witness.part);
+fn leaves_gap(index: &HistoryIndex<'_>, witness: &Witness) -> bool {
+    let (Some(offset), true) = (witness.offset, index.txns.is_empty()) else { return false };
+    let records = index.observations_in(witness.part);
     let behind = &records[records.partition_point(|s| s.seen.offset < offset)..];
     let mut at_end = behind.iter().filter(|s| s.at_end);
     at_end.next().is_some_and(|next| next.seen.offset > offset)
@@ -129,7 +129,7 @@ mod tests {
         s.acked(4, 2);
         s.poll(C, &[(0, v[0]), (1, v[1]), (2, after)]);
         s.read_at_end(0, &[(0, v[0]), (1, v[1]), (2, after)]);
-        let report = s.shows(check_unsynced(&s.history, LONG), &[]);
+        let report = s.assert_result(check_unsynced(&s.history, LONG), &[]);
         assert_eq!((report.allowed_losses, report.acked, report.unknown), (2, 3, 2));
         // If acknowledgements wait for a sync, this history has anomalies.
         let strict = super::super::check(&s.history).unwrap();
@@ -143,8 +143,8 @@ mod tests {
         s.power_cut();
         s.read_at_end(0, &[(0, v[0])]);
         // Each event takes one microsecond, and the last acknowledgement is the event before the power cut.
-        s.shows(check_unsynced(&s.history, Duration::from_micros(1)), &[Anomaly::Unseen]);
-        s.shows(check_unsynced(&s.history, Duration::from_micros(3)), &[]);
+        s.assert_result(check_unsynced(&s.history, Duration::from_micros(1)), &[Anomaly::Unseen]);
+        s.assert_result(check_unsynced(&s.history, Duration::from_micros(3)), &[]);
     }
 
     #[test]
@@ -153,7 +153,7 @@ mod tests {
         let v = s.log(3);
         s.power_cut();
         s.read_at_end(0, &[(0, v[0]), (2, v[2])]);
-        s.shows(check_unsynced(&s.history, LONG), &[Anomaly::LostWrite]);
+        s.assert_result(check_unsynced(&s.history, LONG), &[Anomaly::LostWrite]);
     }
 
     #[test]
@@ -163,7 +163,7 @@ mod tests {
         let unknown = s.send(2, None);
         s.power_cut();
         s.read_at_end(0, &[(0, v[0]), (2, unknown)]);
-        s.shows(check_unsynced(&s.history, LONG), &[Anomaly::LostWrite]);
+        s.assert_result(check_unsynced(&s.history, LONG), &[Anomaly::LostWrite]);
     }
 
     #[test]
@@ -174,7 +174,7 @@ mod tests {
         s.send(1, None);
         s.acked(1, 1);
         s.read_at_end(0, &[(0, v[0])]);
-        s.shows(check_unsynced(&s.history, LONG), &[Anomaly::Unseen]);
+        s.assert_result(check_unsynced(&s.history, LONG), &[Anomaly::Unseen]);
     }
 
     #[test]
@@ -188,7 +188,7 @@ mod tests {
         s.acked(1, 1);
         s.acked(2, 2);
         s.read_at_end(0, &[(0, v[0]), (1, again), (2, other)]);
-        s.shows(check_unsynced(&s.history, LONG), &[]);
+        s.assert_result(check_unsynced(&s.history, LONG), &[]);
     }
 
     #[test]
@@ -199,7 +199,7 @@ mod tests {
         s.power_cut();
         s.acked(1, 2);
         s.read_at_end(0, &[(0, v[0]), (1, again), (2, again)]);
-        s.shows(check_unsynced(&s.history, LONG), &[]);
+        s.assert_result(check_unsynced(&s.history, LONG), &[]);
     }
 
     #[test]
@@ -208,6 +208,6 @@ mod tests {
         let v = s.log(2);
         s.power_cut();
         s.read_at_end(0, &[(0, v[0]), (1, v[1]), (2, v[1])]);
-        s.shows(check_unsynced(&s.history, LONG), &[Anomaly::Duplicate]);
+        s.assert_result(check_unsynced(&s.history, LONG), &[Anomaly::Duplicate]);
     }
 }

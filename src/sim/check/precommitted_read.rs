@@ -2,24 +2,25 @@
 //! the same transaction.
 
 use super::super::history::{Event, Isolation};
-use super::book::Book;
+use super::history_index::HistoryIndex;
 use super::{Anomaly, Finding};
 
-pub(super) fn find(book: &Book<'_>, found: &mut Vec<Finding>) {
-    if book.history.setup.isolation != Isolation::ReadCommitted {
+pub(super) fn find(index: &HistoryIndex<'_>, found: &mut Vec<Finding>) {
+    if index.history.setup.isolation != Isolation::ReadCommitted {
         return;
     }
-    for sent in &book.sends {
-        let Some((id, txn)) = sent.txn.and_then(|id| Some((id, book.txns.get(&id)?))) else { continue };
-        let early = book.sightings_of(sent.value).iter().map(|at| &book.sightings[*at as usize]).find(|sighting| {
-            let own = matches!(&book.history.entries()[sighting.entry].event,
+    for sent in &index.sends {
+        let Some((id, txn)) = sent.txn.and_then(|id| Some((id, index.txns.get(&id)?))) else { continue };
+        let early =
+            index.observations_of(sent.value).iter().map(|at| &index.observations[*at as usize]).find(|sighting| {
+                let own = matches!(&index.history.entries()[sighting.entry].event,
                 Event::Poll { txn: Some(reading), .. } if *reading == id);
-            own || txn.commit_asked.is_none_or(|asked| sighting.entry < asked)
-        });
+                own || txn.commit_requested.is_none_or(|requested| sighting.entry < requested)
+            });
         // For an aborted transaction, A5 already reports this.
         let Some(sighting) = early.filter(|_| txn.committed != Some(false)) else { continue };
-        let reader = book.reader(sighting);
-        let what = format!("{} was read by {reader} before the commit of transaction {id}", book.name(sent));
-        found.push(book.finding(Anomaly::PrecommittedRead, sighting.part, what, &[sent.entry, sighting.entry]));
+        let reader = index.reader(sighting);
+        let what = format!("{} was read by {reader} before the commit of transaction {id}", index.name(sent));
+        found.push(index.finding(Anomaly::PrecommittedRead, sighting.part, what, &[sent.entry, sighting.entry]));
     }
 }

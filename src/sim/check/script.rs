@@ -126,14 +126,14 @@ impl Script {
 
     /// Asserts that the checker finds exactly these anomalies, each with valid line numbers.
     #[track_caller]
-    pub fn holds(self, expected: &[Anomaly]) -> Report {
-        self.shows(check(&self.history), expected)
+    pub fn assert_anomalies(self, expected: &[Anomaly]) -> Report {
+        self.assert_result(check(&self.history), expected)
     }
 
     /// Like `assert_anomalies`, for an existing result.
     #[track_caller]
-    pub fn shows(&self, judged: Result<Report, HistoryError>, expected: &[Anomaly]) -> Report {
-        let report = judged.unwrap();
+    pub fn assert_result(&self, result: Result<Report, HistoryError>, expected: &[Anomaly]) -> Report {
+        let report = result.unwrap();
         let found: Vec<Anomaly> = report.findings.iter().map(|finding| finding.anomaly).collect();
         assert_eq!(found, expected, "{:#?}", report.findings);
         let lines = self.history.entries().len() + 1;

@@ -17,7 +17,7 @@ fn a_clean_run_passes_and_is_counted() {
     s.poll(C, &[(1, v[1]), (2, v[2]), (3, v[3])]);
     s.read_at_end(0, &[(0, v[0]), (1, v[1])]);
     s.read_at_end(0, &[(2, v[2]), (3, v[3])]);
-    let report = s.holds(&[]);
+    let report = s.assert_anomalies(&[]);
     assert!(report.holds());
     assert_eq!((report.sends, report.acked, report.failed, report.unknown), (6, 4, 1, 1));
     assert_eq!((report.polled, report.final_records), (6, 4));
@@ -31,7 +31,7 @@ fn unknown_send_may_be_present_or_absent() {
         let maybe = s.send(1, None);
         let both = [(0, v[0]), (1, maybe)];
         s.read_at_end(0, &both[..if there { 2 } else { 1 }]);
-        s.holds(&[]);
+        s.assert_anomalies(&[]);
     }
 }
 
@@ -44,7 +44,7 @@ fn offsets_may_have_gaps() {
     s.acked(1, 2);
     s.poll(C, &[(0, a), (2, b)]);
     s.read_at_end(0, &[(0, a), (2, b)]);
-    s.holds(&[]);
+    s.assert_anomalies(&[]);
 }
 
 #[test]
@@ -56,7 +56,7 @@ fn a1_one_offset_with_two_records() {
     s.poll(C, &[(0, v[0]), (1, other)]);
     s.read_at_end(0, &[(0, v[0]), (1, maybe), (2, other)]);
     // The record that moved is at two offsets as well.
-    s.holds(&[Anomaly::InconsistentOffset, Anomaly::Duplicate]);
+    s.assert_anomalies(&[Anomaly::InconsistentOffset, Anomaly::Duplicate]);
 }
 
 #[test]
@@ -66,7 +66,7 @@ fn a1_wrong_offset_in_the_acknowledgement() {
     let late = s.send(1, None);
     s.acked(1, 0);
     s.read_at_end(0, &[(0, v[0]), (1, late)]);
-    s.holds(&[Anomaly::InconsistentOffset]);
+    s.assert_anomalies(&[Anomaly::InconsistentOffset]);
 }
 
 #[test]
@@ -74,7 +74,7 @@ fn a2_an_acknowledged_record_missing_between_others() {
     let mut s = Script::new();
     let v = s.log(3);
     s.read_at_end(0, &[(0, v[0]), (2, v[2])]);
-    s.holds(&[Anomaly::LostWrite]);
+    s.assert_anomalies(&[Anomaly::LostWrite]);
 }
 
 #[test]
@@ -86,7 +86,7 @@ fn a2_consumed_record_that_disappeared() {
     let after = s.send(2, None);
     s.acked(2, 2);
     s.read_at_end(0, &[(0, v[0]), (2, after)]);
-    s.holds(&[Anomaly::LostWrite]);
+    s.assert_anomalies(&[Anomaly::LostWrite]);
 }
 
 #[test]
@@ -94,7 +94,7 @@ fn deleted_records_are_not_lost() {
     let mut s = Script::new();
     let v = s.log(3);
     s.read_at_end(2, &[(2, v[2])]);
-    s.holds(&[]);
+    s.assert_anomalies(&[]);
 }
 
 #[test]
@@ -102,7 +102,7 @@ fn a3_an_acknowledged_record_beyond_the_end() {
     let mut s = Script::new();
     let v = s.log(3);
     s.read_at_end(0, &[(0, v[0]), (1, v[1])]);
-    s.holds(&[Anomaly::Unseen]);
+    s.assert_anomalies(&[Anomaly::Unseen]);
 }
 
 #[test]
@@ -112,7 +112,7 @@ fn a3_an_acknowledged_record_of_which_no_offset_is_known() {
     s.send(2, None);
     s.acked_somewhere(2);
     s.read_at_end(0, &[(0, v[0]), (1, v[1])]);
-    s.holds(&[Anomaly::Unseen]);
+    s.assert_anomalies(&[Anomaly::Unseen]);
 }
 
 #[test]
@@ -120,7 +120,7 @@ fn a3_a_partition_that_came_back_empty() {
     let mut s = Script::new();
     s.log(2);
     s.read_at_end(0, &[]);
-    s.holds(&[Anomaly::Unseen, Anomaly::Unseen]);
+    s.assert_anomalies(&[Anomaly::Unseen, Anomaly::Unseen]);
 }
 
 #[test]
@@ -129,12 +129,12 @@ fn a4_one_send_at_two_offsets() {
     let mut s = Script::new();
     let v = s.log(2);
     s.read_at_end(0, &records(&v));
-    s.holds(&[Anomaly::Duplicate]);
+    s.assert_anomalies(&[Anomaly::Duplicate]);
 
     let mut s = Script::with(Setup { idempotent: false, ..Setup::default() });
     let v = s.log(2);
     s.read_at_end(0, &records(&v));
-    assert_eq!(s.holds(&[]).allowed_duplicates, 1);
+    assert_eq!(s.assert_anomalies(&[]).allowed_duplicates, 1);
 }
 
 #[test]
@@ -143,7 +143,7 @@ fn a5_failed_send_that_was_read() {
     let v = s.log(1);
     let failed = s.failed_send(1);
     s.read_at_end(0, &[(0, v[0]), (1, failed)]);
-    s.holds(&[Anomaly::AbortedRead]);
+    s.assert_anomalies(&[Anomaly::AbortedRead]);
 }
 
 #[test]
@@ -157,8 +157,8 @@ fn a5_a_record_of_an_aborted_transaction() {
         s.read_at_end(0, &[(0, aborted)]);
         s
     };
-    planted(Isolation::ReadCommitted).holds(&[Anomaly::AbortedRead]);
-    planted(Isolation::ReadUncommitted).holds(&[]);
+    planted(Isolation::ReadCommitted).assert_anomalies(&[Anomaly::AbortedRead]);
+    planted(Isolation::ReadUncommitted).assert_anomalies(&[]);
 }
 
 #[test]
@@ -172,7 +172,7 @@ fn a6_consumer_that_skips_records() {
     s.assigned("c3");
     s.poll("c3", &[(3, v[3])]);
     s.read_at_end(0, &[(0, v[0]), (1, v[1]), (2, v[2]), (3, v[3])]);
-    let report = s.holds(&[Anomaly::PollSkip, Anomaly::PollSkip]);
+    let report = s.assert_anomalies(&[Anomaly::PollSkip, Anomaly::PollSkip]);
     assert!(report.findings[0].what.contains("inside a poll") && report.findings[1].what.contains("between two polls"));
 }
 
@@ -187,7 +187,7 @@ fn a7_a_consumer_that_goes_back() {
     s.assigned("c3");
     s.poll("c3", &[(0, v[0])]);
     s.read_at_end(0, &[(0, v[0]), (1, v[1]), (2, v[2])]);
-    let report = s.holds(&[Anomaly::NonMonotonicPoll, Anomaly::NonMonotonicPoll]);
+    let report = s.assert_anomalies(&[Anomaly::NonMonotonicPoll, Anomaly::NonMonotonicPoll]);
     assert!(report.findings[0].what.contains("inside a poll") && report.findings[1].what.contains("between two polls"));
 }
 
@@ -202,8 +202,8 @@ fn a8_a_later_send_before_an_earlier_one() {
         s.read_at_end(0, &[(0, second), (1, first)]);
         s
     };
-    planted(true).holds(&[Anomaly::NonMonotonicSend]);
-    planted(false).holds(&[]);
+    planted(true).assert_anomalies(&[Anomaly::NonMonotonicSend]);
+    planted(false).assert_anomalies(&[]);
 }
 
 #[test]
@@ -215,7 +215,7 @@ fn a9_record_read_before_the_commit_request() {
     s.end(7, true);
     s.ended(7, true);
     s.read_at_end(0, &[(0, own)]);
-    s.holds(&[Anomaly::PrecommittedRead]);
+    s.assert_anomalies(&[Anomaly::PrecommittedRead]);
 }
 
 #[test]
@@ -227,7 +227,7 @@ fn a9_a_transaction_that_reads_its_own_writes() {
     s.poll_in(C, &[(0, own)], Some(7));
     s.ended(7, true);
     s.read_at_end(0, &[(0, own)]);
-    s.holds(&[Anomaly::PrecommittedRead]);
+    s.assert_anomalies(&[Anomaly::PrecommittedRead]);
 }
 
 #[test]
@@ -242,7 +242,7 @@ fn a10_transactions_that_read_each_other() {
     s.poll_in("c7", &[(1, two)], Some(7));
     s.poll_in("c8", &[(0, one)], Some(8));
     s.read_at_end(0, &[(0, one), (1, two)]);
-    let report = s.holds(&[Anomaly::WriteCycle]);
+    let report = s.assert_anomalies(&[Anomaly::WriteCycle]);
     assert!(report.findings[0].what.contains("7 → 8"), "{}", report.findings[0].what);
     assert_eq!(report.findings[0].lines.len(), 2);
 }
@@ -256,7 +256,7 @@ fn interleaved_writes_of_two_transactions_are_counted_and_legal() {
         s.ended(txn, true);
     }
     s.read_at_end(0, &[(0, v[0]), (1, v[1]), (2, v[2])]);
-    assert_eq!(s.holds(&[]).interleaved, 1);
+    assert_eq!(s.assert_anomalies(&[]).interleaved, 1);
 }
 
 #[test]
@@ -270,7 +270,7 @@ fn partly_read_transaction_must_be_complete() {
     s.acked(2, 2);
     s.end(7, true);
     s.read_at_end(0, &[(0, one), (2, after)]);
-    s.holds(&[Anomaly::LostWrite]);
+    s.assert_anomalies(&[Anomaly::LostWrite]);
 }
 
 #[test]
@@ -280,7 +280,7 @@ fn transaction_with_unknown_outcome_may_be_absent() {
     s.acked(0, 0);
     s.end(7, true);
     s.read_at_end(0, &[]);
-    s.holds(&[]);
+    s.assert_anomalies(&[]);
 }
 
 #[test]
@@ -289,7 +289,7 @@ fn unsent_record_is_reported_once() {
     let v = s.log(1);
     s.poll(C, &[(0, v[0]), (1, 9)]);
     s.read_at_end(0, &[(0, v[0]), (1, 9)]);
-    s.holds(&[Anomaly::Unsent]);
+    s.assert_anomalies(&[Anomaly::Unsent]);
 }
 
 #[test]
@@ -297,7 +297,7 @@ fn a_partition_without_a_final_read_is_a_failure() {
     let mut s = Script::new();
     let v = s.log(2);
     s.poll(C, &[(0, v[0])]);
-    let report = s.holds(&[Anomaly::Unread]);
+    let report = s.assert_anomalies(&[Anomaly::Unread]);
     assert!(report.findings[0].what.contains("2 acknowledged sends"));
 }
 
@@ -357,8 +357,8 @@ fn a_record_that_is_copied_twice_or_not_at_all() {
         s.copies_at_end(&there.copied().collect::<Vec<_>>());
         s
     };
-    copied(false, true).holds(&[]);
-    copied(true, true).holds(&[Anomaly::Miscopied]);
+    copied(false, true).assert_anomalies(&[]);
+    copied(true, true).assert_anomalies(&[Anomaly::Miscopied]);
     // The second original has no copy, and the first has two.
-    copied(true, false).holds(&[Anomaly::Miscopied, Anomaly::Miscopied]);
+    copied(true, false).assert_anomalies(&[Anomaly::Miscopied, Anomaly::Miscopied]);
 }

@@ -5,7 +5,7 @@ use super::super::history::{Part, Seen};
 use super::super::log::Batch;
 use super::super::message::{Addr, Message};
 use super::super::time::{Micros, REQUEST_TIMEOUT};
-use super::Leaders;
+use super::LeaderCache;
 use logbus_model::Offset;
 
 /// Maximum number of batches in one fetch.
@@ -16,11 +16,11 @@ const FETCH: usize = 500;
 pub struct Auditor {
     me: Addr,
     parts: Vec<Part>,
-    leaders: Leaders,
+    leaders: LeaderCache,
     /// The position in each partition; `None` until its start offset is known.
     positions: Vec<Option<i64>>,
     starts: Vec<i64>,
-    asked: Vec<Option<(u64, Micros)>>,
+    in_flight: Vec<Option<(u64, Micros)>>,
     reads: bool,
 }
 
@@ -29,10 +29,10 @@ impl Auditor {
     pub fn new(n: usize, parts: Vec<Part>, brokers: usize) -> Auditor {
         Auditor {
             me: Addr::Client(n),
-            leaders: Leaders::new(Addr::Client(n), brokers),
+            leaders: LeaderCache::new(Addr::Client(n), brokers),
             positions: vec![None; parts.len()],
             starts: vec![0; parts.len()],
-            asked: vec![None; parts.len()],
+            in_flight: vec![None; parts.len()],
             parts,
             reads: false,
         }
@@ -52,39 +52,39 @@ impl Auditor {
     pub fn tick(&mut self, ctx: &mut Ctx<'_>) {
         self.leaders.tick(ctx);
         for part in 0..self.parts.len() {
-            if self.reads && self.asked[part].is_none_or(|(_, until)| until <= ctx.now) {
-                self.ask(part, ctx);
+            if self.reads && self.in_flight[part].is_none_or(|(_, until)| until <= ctx.now) {
+                self.send_request(part, ctx);
             }
         }
     }
 
-    fn ask(&mut self, part: usize, ctx: &mut Ctx<'_>) {
-        let Some((leader, epoch)) = self.leaders.of(part) else { return };
-        let id = self.leaders.request();
-        self.asked[part] = Some((id, ctx.now + REQUEST_TIMEOUT));
-        let question = match self.positions[part] {
-            None => Message::Locate { id, part, epoch, end: false },
+    fn send_request(&mut self, part: usize, ctx: &mut Ctx<'_>) {
+        let Some((leader, epoch)) = self.leaders.get(part) else { return };
+        let id = self.leaders.next_request_id();
+        self.in_flight[part] = Some((id, ctx.now + REQUEST_TIMEOUT));
+        let request = match self.positions[part] {
+            None => Message::ListOffsets { id, part, epoch, end: false },
             Some(offset) => Message::Fetch { id, part, offset: Offset(offset), epoch, max: FETCH },
         };
-        ctx.send(self.me, Addr::Broker(leader), question);
+        ctx.send(self.me, Addr::Broker(leader), request);
     }
 
     /// Handles a message.
     pub fn receive(&mut self, message: Message, ctx: &mut Ctx<'_>) {
         match message {
-            Message::MetadataAnswered { id, leaders } => self.leaders.answered(id, &leaders, ctx.now),
-            Message::Located { id, part, result, .. } => {
-                if self.asked[part].take_if(|(asked, _)| *asked == id).is_none() {
+            Message::MetadataResponse { id, leaders } => self.leaders.update(id, &leaders, ctx.now),
+            Message::ListOffsetsResponse { id, part, result, .. } => {
+                if self.in_flight[part].take_if(|(request_id, _)| *request_id == id).is_none() {
                     return;
                 }
                 let Ok(Offset(start)) = result else { return self.leaders.refresh(ctx.now) };
                 (self.positions[part], self.starts[part]) = (Some(start), start);
                 // Record the read even if the partition is empty.
                 ctx.history.read_at_end(ctx.now, self.parts[part], start, &[]);
-                self.ask(part, ctx);
+                self.send_request(part, ctx);
             }
             Message::Fetched { id, part, result } => {
-                if self.asked[part].take_if(|(asked, _)| *asked == id).is_none() {
+                if self.in_flight[part].take_if(|(request_id, _)| *request_id == id).is_none() {
                     return;
                 }
                 let Ok((_, _, batches)) = result else { return self.leaders.refresh(ctx.now) };
@@ -98,7 +98,7 @@ impl Auditor {
                 if let Some(last) = seen.last() {
                     self.positions[part] = Some(last.offset + 1);
                     ctx.history.read_at_end(ctx.now, self.parts[part], self.starts[part], &seen);
-                    self.ask(part, ctx);
+                    self.send_request(part, ctx);
                 }
             }
             _ => {}

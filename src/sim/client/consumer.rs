@@ -4,7 +4,7 @@ use super::super::context::Ctx;
 use super::super::history::{Client, Event, Part, Seen};
 use super::super::message::{Addr, Message, PartIndex};
 use super::super::time::{Micros, REQUEST_TIMEOUT};
-use super::Leaders;
+use super::LeaderCache;
 use logbus_model::{ErrorCode, LeaderEpoch, Offset};
 
 use super::super::log::Batch;
@@ -17,13 +17,13 @@ pub struct Consumer {
     me: Addr,
     client: Client,
     parts: Vec<Part>,
-    leaders: Leaders,
+    leaders: LeaderCache,
     positions: Vec<Offset>,
-    asked: Vec<Option<(u64, Micros)>>,
+    in_flight: Vec<Option<(u64, Micros)>>,
     /// In-flight requests for start offsets, sent when retention has deleted the next record to read.
-    asked_for_start: Vec<Option<(u64, Micros)>>,
+    start_requests: Vec<Option<(u64, Micros)>>,
     /// In-flight requests for end offsets. There is at most one per partition, so that responses are in time order.
-    asked_for_end: Vec<Option<(u64, Micros)>>,
+    end_requests: Vec<Option<(u64, Micros)>>,
     seen: Vec<Seen>,
 }
 
@@ -33,11 +33,11 @@ impl Consumer {
         Consumer {
             me: Addr::Client(n),
             client,
-            leaders: Leaders::new(Addr::Client(n), brokers),
+            leaders: LeaderCache::new(Addr::Client(n), brokers),
             positions: vec![Offset::ZERO; parts.len()],
-            asked: vec![None; parts.len()],
-            asked_for_start: vec![None; parts.len()],
-            asked_for_end: vec![None; parts.len()],
+            in_flight: vec![None; parts.len()],
+            start_requests: vec![None; parts.len()],
+            end_requests: vec![None; parts.len()],
             parts,
             seen: Vec::new(),
         }
@@ -54,66 +54,66 @@ impl Consumer {
         if ctx.rng.below(400) == 0 {
             let part = ctx.rng.index(self.parts.len());
             let back = ctx.rng.below(60) as i64;
-            self.asked[part] = None;
+            self.in_flight[part] = None;
             self.positions[part] = Offset((self.positions[part].get() - back).max(0));
             ctx.history.push(ctx.now, Event::Assigned { consumer: self.client, part: self.parts[part] });
         }
-        self.ask_for_an_end(ctx);
+        self.request_end_offset(ctx);
         for part in 0..self.parts.len() {
-            if self.asked[part].is_some_and(|(_, until)| until > ctx.now) {
+            if self.in_flight[part].is_some_and(|(_, until)| until > ctx.now) {
                 continue;
             }
-            if self.asked[part].take().is_some() {
+            if self.in_flight[part].take().is_some() {
                 self.leaders.refresh(ctx.now);
             }
             // Skip some ticks, so that records accumulate and a poll returns several batches.
-            if let Some((leader, epoch)) = self.leaders.of(part)
+            if let Some((leader, epoch)) = self.leaders.get(part)
                 && ctx.rng.chance(40)
             {
-                let id = self.leaders.request();
-                self.asked[part] = Some((id, ctx.now + REQUEST_TIMEOUT));
+                let id = self.leaders.next_request_id();
+                self.in_flight[part] = Some((id, ctx.now + REQUEST_TIMEOUT));
                 let offset = self.positions[part];
                 ctx.send(self.me, Addr::Broker(leader), Message::Fetch { id, part, offset, epoch, max: POLL });
             }
         }
     }
 
-    fn ask_for_an_end(&mut self, ctx: &mut Ctx<'_>) {
+    fn request_end_offset(&mut self, ctx: &mut Ctx<'_>) {
         let part = ctx.rng.index(self.parts.len());
-        self.asked_for_end[part].take_if(|(_, until)| *until <= ctx.now);
-        if let (None, Some((leader, epoch))) = (self.asked_for_end[part], self.leaders.of(part)) {
-            let id = self.leaders.request();
-            self.asked_for_end[part] = Some((id, ctx.now + REQUEST_TIMEOUT));
-            ctx.send(self.me, Addr::Broker(leader), Message::Locate { id, part, epoch, end: true });
+        self.end_requests[part].take_if(|(_, until)| *until <= ctx.now);
+        if let (None, Some((leader, epoch))) = (self.end_requests[part], self.leaders.get(part)) {
+            let id = self.leaders.next_request_id();
+            self.end_requests[part] = Some((id, ctx.now + REQUEST_TIMEOUT));
+            ctx.send(self.me, Addr::Broker(leader), Message::ListOffsets { id, part, epoch, end: true });
         }
     }
 
     /// Handles a message.
     pub fn receive(&mut self, message: Message, ctx: &mut Ctx<'_>) {
         match message {
-            Message::MetadataAnswered { id, leaders } => self.leaders.answered(id, &leaders, ctx.now),
+            Message::MetadataResponse { id, leaders } => self.leaders.update(id, &leaders, ctx.now),
             Message::Fetched { id, part, result } => self.fetched(id, part, result, ctx),
-            Message::Located { id, part, result, .. } => {
-                let is_awaited = self.asked_for_end[part].take_if(|(asked, _)| *asked == id).is_some();
+            Message::ListOffsetsResponse { id, part, result, .. } => {
+                let is_awaited = self.end_requests[part].take_if(|(request_id, _)| *request_id == id).is_some();
                 if let (true, Ok(end)) = (is_awaited, &result) {
-                    ctx.oracle.watermarks.told(part, self.client, *end);
+                    ctx.oracle.watermarks.check_end_offset(part, self.client, *end);
                 }
-                if self.asked_for_start[part].take_if(|(asked, _)| *asked == id).is_some() {
-                    self.go_on_from_start(part, result, ctx);
+                if self.start_requests[part].take_if(|(request_id, _)| *request_id == id).is_some() {
+                    self.reset_to_start(part, result, ctx);
                 }
             }
             _ => {}
         }
     }
 
-    fn go_on_from_start(&mut self, part: PartIndex, start: Result<Offset, ErrorCode>, ctx: &mut Ctx<'_>) {
-        self.asked[part] = None;
+    fn reset_to_start(&mut self, part: PartIndex, start: Result<Offset, ErrorCode>, ctx: &mut Ctx<'_>) {
+        self.in_flight[part] = None;
         let (at, Ok(start)) = (self.positions[part], start) else { return self.leaders.refresh(ctx.now) };
         // After an unclean election, the consumer resets its position as `auto.offset.reset=earliest` does.
         if at > start && ctx.oracle.elections.unclean == 0 {
             // Retention only deletes from the start, so an out-of-range offset after the start must be beyond the end.
             let what = format!("consumer position {at} is out of range in partition {part}, which starts at {start}");
-            return ctx.oracle.broken("what consumers read stays there", what);
+            return ctx.oracle.report_violation("what consumers read stays there", what);
         }
         self.positions[part] = start;
         ctx.history.push(ctx.now, Event::Assigned { consumer: self.client, part: self.parts[part] });
@@ -126,7 +126,7 @@ impl Consumer {
         result: Result<(Offset, LeaderEpoch, Vec<Batch>), ErrorCode>,
         ctx: &mut Ctx<'_>,
     ) {
-        if self.asked[part].take_if(|(asked, _)| *asked == id).is_none() {
+        if self.in_flight[part].take_if(|(request_id, _)| *request_id == id).is_none() {
             return;
         }
         match result {
@@ -144,11 +144,11 @@ impl Consumer {
             }
             Err(ErrorCode::OffsetOutOfRange) => {
                 // The position is out of range. The next fetch waits until the start offset is known.
-                let Some((leader, epoch)) = self.leaders.of(part) else { return };
-                let id = self.leaders.request();
+                let Some((leader, epoch)) = self.leaders.get(part) else { return };
+                let id = self.leaders.next_request_id();
                 let until = ctx.now + REQUEST_TIMEOUT;
-                (self.asked[part], self.asked_for_start[part]) = (Some((id, until)), Some((id, until)));
-                ctx.send(self.me, Addr::Broker(leader), Message::Locate { id, part, epoch, end: false });
+                (self.in_flight[part], self.start_requests[part]) = (Some((id, until)), Some((id, until)));
+                ctx.send(self.me, Addr::Broker(leader), Message::ListOffsets { id, part, epoch, end: false });
             }
             Err(_) => self.leaders.refresh(ctx.now),
         }

@@ -61,7 +61,7 @@ impl Controller {
         }
         let position = LogPosition { offset: active.tip.offset().next(), epoch: LeaderEpoch(active.term as i32) };
         active.tip = std::mem::take(&mut active.tip).at(position);
-        self.go_on(ctx);
+        self.process_quorum_state(ctx);
         true
     }
 
@@ -75,7 +75,7 @@ impl Controller {
         let rules = rules::Rules { min_insync: self.topic.min_insync };
         let records = decide(&Context { image: &active.tip, rules: &rules, defaults: DEFAULTS });
         let proposed = !records.is_empty() && self.propose(records, ctx);
-        self.go_on(ctx);
+        self.process_quorum_state(ctx);
         proposed
     }
 }

@@ -161,13 +161,13 @@ impl History {
                     let what = "the run is described a second time: a file can contain only one history".to_owned();
                     return Err(HistoryError::Contradiction { line, what });
                 }
-                (Some(history), event) => history.take(event),
+                (Some(history), event) => history.push_line(event),
             }
         }
         history.ok_or(HistoryError::NoSetup)
     }
 
-    fn take(&mut self, line: Line) {
+    fn push_line(&mut self, line: Line) {
         let seen = |records: Vec<(i64, u64)>| {
             records.into_iter().map(|(offset, value)| Seen { offset, value }).collect::<Vec<_>>()
         };
@@ -293,16 +293,16 @@ mod tests {
 
     #[test]
     fn errors_name_the_invalid_line() {
-        let told = |text: &str| History::read(text.as_bytes()).unwrap_err().to_string();
+        let error = |text: &str| History::read(text.as_bytes()).unwrap_err().to_string();
         let setup = FILE.lines().next().unwrap();
-        assert!(told("").starts_with("line 1 must describe the run"));
-        assert!(told("{\"event\":\"failed\",\"at\":1,\"client\":\"p\",\"seq\":1}").starts_with("line 1 must"));
-        assert!(told(&setup.replace(":1,", ":2,")).contains("version 2"));
-        assert!(told(&format!("{setup}\n{{\"event\":\"sent\"}}")).starts_with("line 2 is not an event"));
+        assert!(error("").starts_with("line 1 must describe the run"));
+        assert!(error("{\"event\":\"failed\",\"at\":1,\"client\":\"p\",\"seq\":1}").starts_with("line 1 must"));
+        assert!(error(&setup.replace(":1,", ":2,")).contains("version 2"));
+        assert!(error(&format!("{setup}\n{{\"event\":\"sent\"}}")).starts_with("line 2 is not an event"));
         assert!(
-            told(&format!("{setup}\n{{\"event\":\"failed\",\"at\":1,\"client\":\"p\",\"seq\":1,\"x\":1}}"))
+            error(&format!("{setup}\n{{\"event\":\"failed\",\"at\":1,\"client\":\"p\",\"seq\":1,\"x\":1}}"))
                 .contains("`x`")
         );
-        assert!(told(&format!("{setup}\n{setup}")).starts_with("line 2: the run is described a second time"));
+        assert!(error(&format!("{setup}\n{setup}")).starts_with("line 2: the run is described a second time"));
     }
 }

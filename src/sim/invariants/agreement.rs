@@ -3,17 +3,17 @@
 
 use super::super::log::SimLog;
 use super::super::message::PartIndex;
-use super::{Broken, Found};
+use super::{Violation, Violations};
 use logbus_model::{LeaderEpoch, Offset};
 
 /// A committed record: its value and the leader epoch in which it was written.
-type Settled = (u64, LeaderEpoch);
+type CommittedRecord = (u64, LeaderEpoch);
 
 /// The committed records, by partition.
 #[derive(Debug, Default)]
 pub struct Agreement {
-    parts: Vec<Vec<Settled>>,
-    pub(super) found: Found,
+    parts: Vec<Vec<CommittedRecord>>,
+    pub(super) found: Violations,
 }
 
 impl Agreement {
@@ -36,7 +36,7 @@ impl Agreement {
     pub fn committed(
         &mut self,
         part: PartIndex,
-        place: usize,
+        broker: usize,
         epoch: LeaderEpoch,
         from: Offset,
         to: Offset,
@@ -45,18 +45,18 @@ impl Agreement {
         if self.parts.len() <= part {
             self.parts.resize(part + 1, Vec::new());
         }
-        let who = || format!("broker {place}, leader in epoch {epoch},");
-        self.compare(part, from, to, log, who, true);
+        let replica = || format!("broker {broker}, leader in epoch {epoch},");
+        self.compare(part, from, to, log, replica, true);
     }
 
     /// Checks the records that a follower's high watermark has passed.
-    pub fn followed(&mut self, part: PartIndex, place: usize, from: Offset, to: Offset, log: &SimLog) {
-        self.compare(part, from, to, log, || format!("follower {place}"), false);
+    pub fn followed(&mut self, part: PartIndex, broker: usize, from: Offset, to: Offset, log: &SimLog) {
+        self.compare(part, from, to, log, || format!("follower {broker}"), false);
     }
 
     /// Compares a whole log, up to `to`.
-    pub fn holds(&mut self, part: PartIndex, place: usize, to: Offset, log: &SimLog) {
-        self.compare(part, Offset::ZERO, to, log, || format!("replica {place}"), false);
+    pub fn check_log(&mut self, part: PartIndex, broker: usize, to: Offset, log: &SimLog) {
+        self.compare(part, Offset::ZERO, to, log, || format!("replica {broker}"), false);
     }
 
     fn compare(
@@ -65,11 +65,11 @@ impl Agreement {
         from: Offset,
         to: Offset,
         log: &SimLog,
-        who: impl Fn() -> String,
+        replica: impl Fn() -> String,
         settles: bool,
     ) {
         let mut wrong = |what: String| {
-            self.found.push(Broken { rule: "replicas agree below the high watermark", what });
+            self.found.push(Violation { rule: "replicas agree below the high watermark", what });
         };
         let settled = match self.parts.get_mut(part) {
             Some(settled) => settled,
@@ -78,7 +78,7 @@ impl Agreement {
         if to > log.end() {
             return wrong(format!(
                 "{} has high watermark {to} in partition {part}, but its log ends at {}",
-                who(),
+                replica(),
                 log.end()
             ));
         }
@@ -93,14 +93,14 @@ impl Agreement {
                         return wrong(format!(
                             "{} has value {value} of epoch {epoch} at offset {offset} of partition {part}, where value \
                              {other} of epoch {in_epoch} is committed",
-                            who()
+                            replica()
                         ));
                     }
                     None if settles && index == settled.len() => settled.push((value, epoch)),
                     None => {
                         return wrong(format!(
                             "{} considers offset {offset} of partition {part} committed, but no leader committed it",
-                            who()
+                            replica()
                         ));
                     }
                 }
@@ -144,7 +144,7 @@ mod tests {
         assert!(ledger.found.is_empty());
         ledger.followed(0, 1, Offset(1), Offset(2), &one);
         assert_eq!(ledger.found.len(), 1);
-        ledger.holds(0, 1, Offset(9), &one);
+        ledger.check_log(0, 1, Offset(9), &one);
         assert_eq!(ledger.found.len(), 2, "the log ends below the high watermark");
     }
 }

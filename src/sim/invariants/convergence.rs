@@ -5,8 +5,8 @@ use super::super::broker::Broker;
 use super::super::client::Producer;
 use super::super::controller::{Controller, TOPIC};
 use super::super::log::SimLog;
-use super::super::message::broker_at;
-use super::super::time::{HEALED_WITHIN, MS, SECOND};
+use super::super::message::broker_index;
+use super::super::time::{MS, RECOVERY_TIMEOUT, SECOND};
 use super::super::world::{Slot, World};
 
 /// Ends all faults and waits until producers make progress, replicas catch up and all records are read. Returns `false`
@@ -14,8 +14,8 @@ use super::super::world::{Slot, World};
 pub(in super::super) fn converges(world: &mut World) -> bool {
     let healed = world.now;
     heal(world);
-    let deadline = healed + HEALED_WITHIN;
-    let mut stage = Stage::GoesOn;
+    let deadline = healed + RECOVERY_TIMEOUT;
+    let mut stage = Stage::Producing;
     while world.now < deadline {
         if !world.run(world.now + 250 * MS) {
             return false;
@@ -24,27 +24,27 @@ pub(in super::super) fn converges(world: &mut World) -> bool {
             return false;
         }
         stage = match stage {
-            Stage::GoesOn if world.producers.iter().all(|producer| producer.went_on_since(healed)) => {
+            Stage::Producing if world.producers.iter().all(|producer| producer.made_progress_since(healed)) => {
                 world.producers.iter_mut().for_each(Producer::stop);
-                Stage::Settles
+                Stage::Settling
             }
-            Stage::Settles if what_is_open(world).is_none() && world.producers.iter().all(|p| p.is_drained()) => {
+            Stage::Settling if unsettled_reason(world).is_none() && world.producers.iter().all(|p| p.is_drained()) => {
                 world.begin_audit();
-                Stage::IsRead
+                Stage::Reading
             }
-            Stage::IsRead if is_read(world) => return true,
+            Stage::Reading if is_read(world) => return true,
             same => same,
         };
     }
     let open = match stage {
-        Stage::GoesOn => "a producer makes no progress in some partition".to_owned(),
-        Stage::Settles => "producers are still waiting for responses".to_owned(),
-        Stage::IsRead => "the partitions cannot be read to their ends".to_owned(),
+        Stage::Producing => "a producer makes no progress in some partition".to_owned(),
+        Stage::Settling => "producers are still waiting for responses".to_owned(),
+        Stage::Reading => "the partitions cannot be read to their ends".to_owned(),
     };
-    let open = what_is_open(world).map_or(open.clone(), |what| format!("{open}, and {what}"));
-    world.oracle.broken(
+    let open = unsettled_reason(world).map_or(open.clone(), |what| format!("{open}, and {what}"));
+    world.oracle.report_violation(
         "the cluster is whole again in time",
-        format!("{} s after all faults ended, {open}", HEALED_WITHIN / SECOND),
+        format!("{} s after all faults ended, {open}", RECOVERY_TIMEOUT / SECOND),
     );
     false
 }
@@ -61,22 +61,22 @@ fn heal(world: &mut World) {
 pub(in super::super) fn recovers(world: &mut World) {
     heal(world);
     // The faults may have blocked every write so far, and empty logs would agree trivially.
-    let deadline = world.now + HEALED_WITHIN;
+    let deadline = world.now + RECOVERY_TIMEOUT;
     while world.oracle.durability.count() == 0 {
         if world.now >= deadline {
             return world
                 .oracle
-                .broken("the cluster recovers from an unclean election", "no write succeeds".to_owned());
+                .report_violation("the cluster recovers from an unclean election", "no write succeeds".to_owned());
         }
         if !world.run(world.now + 250 * MS) {
             return;
         }
     }
     world.producers.iter_mut().for_each(Producer::stop);
-    let deadline = world.now + HEALED_WITHIN;
-    while let Some(what) = what_is_open(world).or_else(|| divergence(world)) {
+    let deadline = world.now + RECOVERY_TIMEOUT;
+    while let Some(what) = unsettled_reason(world).or_else(|| divergence(world)) {
         if world.now >= deadline {
-            return world.oracle.broken("the cluster recovers from an unclean election", what);
+            return world.oracle.report_violation("the cluster recovers from an unclean election", what);
         }
         if !world.run(world.now + 250 * MS) {
             return;
@@ -87,7 +87,7 @@ pub(in super::super) fn recovers(world: &mut World) {
 /// Returns a replica whose log differs from its leader's, if there is one.
 fn divergence(world: &World) -> Option<String> {
     for (part, partition) in world.newest_image().topic(TOPIC)?.iter() {
-        let log = |id| Some(world.brokers[broker_at(id)?].broker()?.replicas()[part as usize].log());
+        let log = |id| Some(world.brokers[broker_index(id)?].broker()?.replicas()[part as usize].log());
         let leader = log(partition.leader)?;
         for id in &partition.replicas {
             let replica = log(*id)?;
@@ -104,9 +104,9 @@ fn divergence(world: &World) -> Option<String> {
 }
 
 enum Stage {
-    GoesOn,
-    Settles,
-    IsRead,
+    Producing,
+    Settling,
+    Reading,
 }
 
 /// Returns whether the auditor and all consumers have read every record.
@@ -117,17 +117,17 @@ fn is_read(world: &World) -> bool {
 }
 
 /// Returns the reason why the cluster is not yet healthy and idle, if any.
-fn what_is_open(world: &World) -> Option<String> {
+fn unsettled_reason(world: &World) -> Option<String> {
     let restless = || {
         let at_rest = |slot: &Slot| slot.broker().is_some_and(Broker::is_settled);
-        let place = world.brokers.iter().position(|slot| !at_rest(slot))?;
-        Some(format!("broker {place} is not settled"))
+        let index = world.brokers.iter().position(|slot| !at_rest(slot))?;
+        Some(format!("broker {index} is not settled"))
     };
-    what_lacks(world).or_else(restless)
+    unhealthy_reason(world).or_else(restless)
 }
 
 /// Returns the reason why the cluster is not healthy, if any.
-pub(in super::super) fn what_lacks(world: &World) -> Option<String> {
+pub(in super::super) fn unhealthy_reason(world: &World) -> Option<String> {
     if let Some(down) = world.machines.iter().position(|machine| !machine.up) {
         return Some(format!("machine {down} is down"));
     }
@@ -138,8 +138,8 @@ pub(in super::super) fn what_lacks(world: &World) -> Option<String> {
         return Some("the topic does not exist".to_owned());
     };
     for (part, partition) in topic.iter() {
-        let leader = broker_at(partition.leader).and_then(|place| world.brokers[place].broker());
-        let leads = leader.and_then(|broker| broker.replicas()[part as usize].leads_in());
+        let leader = broker_index(partition.leader).and_then(|index| world.brokers[index].broker());
+        let leads = leader.and_then(|broker| broker.replicas()[part as usize].leader_epoch());
         let moves = partition.is_reassigning();
         if leads != Some(partition.leader_epoch) || partition.isr.len() < partition.replicas.len() || moves {
             return Some(format!(
@@ -156,16 +156,16 @@ mod tests {
     use super::super::super::bug::Bug;
     use super::super::super::rng::Rng;
     use super::super::super::time::Micros;
-    use super::super::super::world::{Ending, Plan};
+    use super::super::super::world::{Plan, StopKind};
     use super::*;
 
     fn running() -> World {
         let mut rng = Rng::new(1);
         let plan = Plan::draw(&mut rng, Bug::None, false);
         let mut world = World::new(plan, rng);
-        assert_eq!(what_lacks(&world).as_deref(), Some("no controller is active"));
+        assert_eq!(unhealthy_reason(&world).as_deref(), Some("no controller is active"));
         assert!(world.run(10 * SECOND));
-        assert_eq!(what_lacks(&world), None);
+        assert_eq!(unhealthy_reason(&world), None);
         world
     }
 
@@ -177,7 +177,7 @@ mod tests {
     #[test]
     fn reports_a_machine_that_is_still_down_at_the_deadline() {
         let mut world = running();
-        world.end(0, Ending::Killed, Micros::MAX);
+        world.stop_machine(0, StopKind::Killed, Micros::MAX);
         assert!(!converges(&mut world));
         let broken = world.oracle.take();
         assert_eq!((broken.len(), broken[0].rule), (1, "the cluster is whole again in time"));

@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 
 use super::super::log::SimLog;
 use super::super::message::PartIndex;
-use super::{Broken, Found};
+use super::{Violation, Violations};
 use logbus_model::Sequence;
 
 /// Checks one log.
-pub fn check_log(part: PartIndex, place: usize, log: &SimLog, found: &mut Found) {
+pub fn check_log(part: PartIndex, broker: usize, log: &SimLog, found: &mut Violations) {
     let mut wrong = |rule, what: String| {
-        found.push(Broken { rule, what: format!("broker {place}, partition {part}: {what}") });
+        found.push(Violation { rule, what: format!("broker {broker}, partition {part}: {what}") });
     };
     let mut next = log.start().get();
     let mut epoch = -1;
@@ -49,7 +49,7 @@ mod tests {
         for (sequence, epoch) in batches {
             log.append(batch(*sequence, 2, 0), LeaderEpoch(*epoch));
         }
-        let mut found = Found::new();
+        let mut found = Violations::new();
         check_log(0, 0, &log, &mut found);
         found.into_iter().map(|broken| broken.rule).collect()
     }

@@ -3,14 +3,14 @@
 
 use super::super::message::PartIndex;
 use super::agreement::Agreement;
-use super::{Broken, Found};
+use super::{Violation, Violations};
 use logbus_model::Offset;
 
 /// Checks acknowledged records.
 #[derive(Debug, Default)]
 pub struct Durability {
     acknowledged: u64,
-    pub(super) found: Found,
+    pub(super) found: Violations,
 }
 
 impl Durability {
@@ -22,7 +22,7 @@ impl Durability {
             let what = format!(
                 "value {value} is acknowledged at offset {offset} of partition {part}, where {there} is committed"
             );
-            self.found.push(Broken { rule: "what is acknowledged is committed", what });
+            self.found.push(Violation { rule: "what is acknowledged is committed", what });
         }
     }
 
@@ -32,13 +32,13 @@ impl Durability {
     }
 
     /// Checks at the end of a run that a replica has every committed record.
-    pub fn survives(&mut self, part: PartIndex, place: usize, end: Offset, ledger: &Agreement) {
+    pub fn survives(&mut self, part: PartIndex, broker: usize, end: Offset, ledger: &Agreement) {
         let committed = ledger.len(part) as i64;
         if end.get() < committed {
             let what = format!(
-                "replica {place} of partition {part} ends at {end}, but the committed end offset is {committed}"
+                "replica {broker} of partition {part} ends at {end}, but the committed end offset is {committed}"
             );
-            self.found.push(Broken { rule: "what is committed survives", what });
+            self.found.push(Violation { rule: "what is committed survives", what });
         }
     }
 }

@@ -6,25 +6,25 @@
 
 use super::super::message::PartIndex;
 use super::agreement::Agreement;
-use super::{Broken, Found};
+use super::{Violation, Violations};
 use logbus_model::Offset;
 
 /// Checks the replicas that can be elected.
 #[derive(Debug, Default)]
 pub struct Electable {
-    pub(super) found: Found,
+    pub(super) found: Violations,
 }
 
 impl Electable {
     /// Checks an in-sync replica whose log ends at `end` and whose broker is running and unfenced.
-    pub(super) fn is_in_sync(&mut self, part: PartIndex, place: usize, end: Offset, ledger: &Agreement) {
+    pub(super) fn check(&mut self, part: PartIndex, broker: usize, end: Offset, ledger: &Agreement) {
         let committed = ledger.len(part) as i64;
         if end.get() < committed {
             let what = format!(
-                "replica {place} of partition {part} is listed as in sync and ends at {end}, but the committed end \
+                "replica {broker} of partition {part} is listed as in sync and ends at {end}, but the committed end \
                  offset is {committed}"
             );
-            self.found.push(Broken { rule: "whoever may lead has what is committed", what });
+            self.found.push(Violation { rule: "whoever may lead has what is committed", what });
         }
     }
 }
@@ -45,11 +45,11 @@ mod tests {
         let mut ledger = Agreement::default();
         ledger.committed(0, 0, LeaderEpoch(1), Offset(0), Offset(2), &log);
         let mut electable = Electable::default();
-        electable.is_in_sync(0, 1, Offset(2), &ledger);
-        electable.is_in_sync(0, 2, Offset(3), &ledger);
-        electable.is_in_sync(1, 1, Offset(0), &ledger);
+        electable.check(0, 1, Offset(2), &ledger);
+        electable.check(0, 2, Offset(3), &ledger);
+        electable.check(1, 1, Offset(0), &ledger);
         assert!(electable.found.is_empty());
-        electable.is_in_sync(0, 1, Offset(1), &ledger);
+        electable.check(0, 1, Offset(1), &ledger);
         assert_eq!(electable.found.len(), 1);
     }
 }

@@ -1,7 +1,7 @@
 //! An unclean leader election needs `unclean.leader.election.enable`, and is the last resort even then.
 
 use super::super::controller::{TOPIC, topic_config};
-use super::{Broken, Found};
+use super::{Violation, Violations};
 use logbus_model::BrokerId;
 use logbus_state::metadata::{MetadataImage, RecoveryState};
 
@@ -10,7 +10,7 @@ use logbus_state::metadata::{MetadataImage, RecoveryState};
 pub struct Elections {
     /// The number of unclean elections that the config allowed. Each may have lost committed records.
     pub unclean: u64,
-    pub(super) found: Found,
+    pub(super) found: Violations,
 }
 
 impl Elections {
@@ -39,7 +39,7 @@ impl Elections {
                 }
             };
             let what = format!("broker {leader} wins an unclean election of partition {part}, although {objection}");
-            self.found.push(Broken { rule: "an unclean election is enabled and the last resort", what });
+            self.found.push(Violation { rule: "an unclean election is enabled and the last resort", what });
         }
     }
 }

@@ -4,22 +4,22 @@ use std::collections::BTreeMap;
 use std::fmt::Debug;
 
 use super::super::message::PartIndex;
-use super::{Broken, Found};
+use super::{Violation, Violations};
 use logbus_model::LeaderEpoch;
 
 /// The leader of each epoch.
 #[derive(Debug, Default)]
 pub struct Leaders<T> {
     terms: BTreeMap<T, usize>,
-    pub(super) found: Found,
+    pub(super) found: Violations,
 }
 
 impl<T: Ord + Copy + Debug> Leaders<T> {
-    fn note(&mut self, term: T, place: usize) {
-        let first = *self.terms.entry(term).or_insert(place);
-        if first != place {
-            let what = format!("nodes {first} and {place} are both leaders in {term:?}");
-            self.found.push(Broken { rule: "one leader per term", what });
+    fn record(&mut self, term: T, index: usize) {
+        let first = *self.terms.entry(term).or_insert(index);
+        if first != index {
+            let what = format!("nodes {first} and {index} are both leaders in {term:?}");
+            self.found.push(Violation { rule: "one leader per term", what });
         }
     }
 
@@ -31,15 +31,15 @@ impl<T: Ord + Copy + Debug> Leaders<T> {
 
 impl Leaders<(PartIndex, LeaderEpoch)> {
     /// Records that a broker became the leader of a partition.
-    pub fn leads(&mut self, part: PartIndex, epoch: LeaderEpoch, place: usize) {
-        self.note((part, epoch), place);
+    pub fn record_leader(&mut self, part: PartIndex, epoch: LeaderEpoch, index: usize) {
+        self.record((part, epoch), index);
     }
 }
 
 impl Leaders<u32> {
     /// Records that a controller became active.
-    pub fn decides(&mut self, term: u32, place: usize) {
-        self.note(term, place);
+    pub fn record_active(&mut self, term: u32, index: usize) {
+        self.record(term, index);
     }
 }
 
@@ -50,12 +50,12 @@ mod tests {
     #[test]
     fn two_leaders_of_one_term_are_found() {
         let mut leaders = Leaders::default();
-        leaders.leads(0, LeaderEpoch(1), 1);
-        leaders.leads(0, LeaderEpoch(1), 1);
-        leaders.leads(1, LeaderEpoch(1), 2);
-        leaders.leads(0, LeaderEpoch(2), 2);
+        leaders.record_leader(0, LeaderEpoch(1), 1);
+        leaders.record_leader(0, LeaderEpoch(1), 1);
+        leaders.record_leader(1, LeaderEpoch(1), 2);
+        leaders.record_leader(0, LeaderEpoch(2), 2);
         assert!(leaders.found.is_empty());
-        leaders.leads(0, LeaderEpoch(2), 0);
+        leaders.record_leader(0, LeaderEpoch(2), 0);
         assert_eq!(leaders.found.len(), 1);
         assert_eq!(leaders.terms(), 3);
     }

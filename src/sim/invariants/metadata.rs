@@ -1,13 +1,13 @@
 //! The metadata log has one history: all controllers have the same committed entry at each offset.
 
 use super::super::raft::Entry;
-use super::{Broken, Found};
+use super::{Violation, Violations};
 
 /// The committed entries.
 #[derive(Debug, Default)]
 pub struct Metadata {
     entries: Vec<Entry>,
-    pub(super) found: Found,
+    pub(super) found: Violations,
 }
 
 impl Metadata {
@@ -26,7 +26,7 @@ impl Metadata {
             Some(known) if same(known) => {}
             known => {
                 let what = format!("offset {at} has {entry:?}, where {known:?} is committed");
-                self.found.push(Broken { rule: "the metadata log has one history", what });
+                self.found.push(Violation { rule: "the metadata log has one history", what });
             }
         }
     }

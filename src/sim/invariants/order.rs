@@ -3,13 +3,13 @@
 
 use super::super::message::PartIndex;
 use super::agreement::Agreement;
-use super::{Broken, Found};
+use super::{Violation, Violations};
 
 /// Checks consumed records.
 #[derive(Debug, Default)]
 pub struct Order {
     consumed: u64,
-    pub(super) found: Found,
+    pub(super) found: Violations,
 }
 
 impl Order {
@@ -20,7 +20,7 @@ impl Order {
             let there = committed.map_or_else(|| "nothing".to_owned(), |other| format!("value {other}"));
             let what =
                 format!("value {value} is read at offset {offset} of partition {part}, where {there} is committed");
-            self.found.push(Broken { rule: "consumers see committed records only", what });
+            self.found.push(Violation { rule: "consumers see committed records only", what });
         }
     }
 

@@ -4,31 +4,31 @@
 use std::collections::BTreeMap;
 
 use super::super::message::PartIndex;
-use super::{Broken, Found};
+use super::{Violation, Violations};
 use logbus_model::Offset;
 
 /// The start and end offsets of each log when its broker stopped.
 #[derive(Debug, Default)]
 pub struct Restarts {
     left: BTreeMap<(PartIndex, usize), (Offset, Offset)>,
-    pub(super) found: Found,
+    pub(super) found: Violations,
 }
 
 impl Restarts {
     /// Records the offsets of a log on the disk of a stopped broker.
-    pub fn ended(&mut self, part: PartIndex, place: usize, start: Offset, end: Offset) {
-        self.left.insert((part, place), (start, end));
+    pub fn ended(&mut self, part: PartIndex, broker: usize, start: Offset, end: Offset) {
+        self.left.insert((part, broker), (start, end));
     }
 
     /// Checks the offsets of a log when its broker restarts.
-    pub fn started(&mut self, part: PartIndex, place: usize, start: Offset, end: Offset) {
-        let Some((before, until)) = self.left.remove(&(part, place)) else { return };
+    pub fn started(&mut self, part: PartIndex, broker: usize, start: Offset, end: Offset) {
+        let Some((before, until)) = self.left.remove(&(part, broker)) else { return };
         if start < before || end < until {
             let what = format!(
-                "partition {part} on broker {place} spans offsets {start} to {end} after a restart, but spanned \
+                "partition {part} on broker {broker} spans offsets {start} to {end} after a restart, but spanned \
                  {before} to {until} before it"
             );
-            self.found.push(Broken { rule: "an offset never goes back", what });
+            self.found.push(Violation { rule: "an offset never goes back", what });
         }
     }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use super::super::history::Client;
 use super::super::message::PartIndex;
-use super::{Broken, Found};
+use super::{Violation, Violations};
 use logbus_model::{LeaderEpoch, Offset};
 
 /// The highest high watermark of each epoch, and the highest end offset reported to each client.
@@ -13,30 +13,30 @@ use logbus_model::{LeaderEpoch, Offset};
 pub struct Watermarks {
     terms: BTreeMap<(PartIndex, LeaderEpoch), Offset>,
     reported: BTreeMap<(PartIndex, Client), Offset>,
-    pub(super) found: Found,
+    pub(super) found: Violations,
 }
 
 impl Watermarks {
     /// Checks a leader's new high watermark.
-    pub fn leader(&mut self, part: PartIndex, epoch: LeaderEpoch, place: usize, at: Offset) {
+    pub fn leader(&mut self, part: PartIndex, epoch: LeaderEpoch, broker: usize, at: Offset) {
         let highest = self.terms.entry((part, epoch)).or_insert(at);
         if at < *highest {
             let what = format!(
-                "the high watermark of partition {part} in epoch {epoch} on broker {place} decreased from {highest} \
+                "the high watermark of partition {part} in epoch {epoch} on broker {broker} decreased from {highest} \
                  to {at}"
             );
-            self.found.push(Broken { rule: "the high watermark never goes back", what });
+            self.found.push(Violation { rule: "the high watermark never goes back", what });
         }
         *highest = (*highest).max(at);
     }
 
     /// Checks an end offset reported to a client. The request must have been sent after the previous response arrived.
-    pub fn told(&mut self, part: PartIndex, client: Client, end: Offset) {
+    pub fn check_end_offset(&mut self, part: PartIndex, client: Client, end: Offset) {
         let highest = self.reported.entry((part, client)).or_insert(end);
         if end < *highest {
             let what =
                 format!("client {} received end offset {highest} for partition {part}, and then {end}", client.0);
-            self.found.push(Broken { rule: "the end that clients are told never goes back", what });
+            self.found.push(Violation { rule: "the end that clients are told never goes back", what });
         }
         *highest = (*highest).max(end);
     }
@@ -61,10 +61,10 @@ mod tests {
     fn detects_decreasing_end_offset_for_a_client_across_leaders() {
         let mut marks = Watermarks::default();
         for (part, client, end) in [(0, 1, 5), (0, 1, 9), (0, 2, 7), (1, 1, 0), (0, 1, 9)] {
-            marks.told(part, Client(client), Offset(end));
+            marks.check_end_offset(part, Client(client), Offset(end));
         }
         assert!(marks.found.is_empty());
-        marks.told(0, Client(2), Offset(6));
+        marks.check_end_offset(0, Client(2), Offset(6));
         assert_eq!(marks.found.len(), 1);
     }
 }

@@ -12,7 +12,7 @@ use super::header::{controls, section};
 use super::table::{Cell, Column, Table};
 use super::theme::Theme;
 use logbus_ops::log_dirs::LogDirDescription;
-use logbus_watch::details::{Answer, Setting};
+use logbus_watch::details::{DetailsResponse, Setting};
 use logbus_watch::format;
 use logbus_watch::rows::{BrokerRow, Health, brokers};
 
@@ -23,18 +23,18 @@ pub(super) fn draw(model: &Model, id: i32, theme: &Theme, area: Rect, buf: &mut 
     let endpoint = broker.as_ref().map_or("gone", |broker| broker.endpoint.as_str());
     let mut body = section(&format!("Brokers › {id}: {endpoint}"), "", theme, area, buf);
     let answer = model.details.as_ref().and_then(|details| details.answer.as_ref());
-    let mut lines: Vec<(String, Style)> = broker.iter().map(|broker| (about(broker), Style::new())).collect();
+    let mut lines: Vec<(String, Style)> = broker.iter().map(|broker| (summary(broker), Style::new())).collect();
     match answer {
-        Some(Ok(Answer::Broker(Ok(dirs), _))) => lines.extend(dirs.iter().map(|dir| directory(dir, theme))),
-        Some(Ok(Answer::Broker(Err(why), _)) | Err(why)) => {
+        Some(Ok(DetailsResponse::Broker(Ok(dirs), _))) => lines.extend(dirs.iter().map(|dir| directory(dir, theme))),
+        Some(Ok(DetailsResponse::Broker(Err(why), _)) | Err(why)) => {
             lines.push((format!("cannot describe log directories: {why}"), theme.health(Health::AtRisk)));
         }
         _ => lines.push(("loading log directories …".to_owned(), theme.dim())),
     }
-    let room = usize::from(body.width).saturating_sub(1);
+    let max_width = usize::from(body.width).saturating_sub(1);
     for (line, style) in lines.into_iter().take(usize::from(body.height / 2)) {
-        if room > 0 {
-            buf.set_stringn(body.x + 1, body.y, shorten(&line, room), room, style);
+        if max_width > 0 {
+            buf.set_stringn(body.x + 1, body.y, shorten(&line, max_width), max_width, style);
         }
         body = Rect { y: body.y + 1, height: body.height - 1, ..body };
     }
@@ -47,14 +47,14 @@ pub(super) fn draw(model: &Model, id: i32, theme: &Theme, area: Rect, buf: &mut 
     };
     let empty = match answer {
         None => "loading …".to_owned(),
-        Some(Ok(Answer::Broker(_, Err(why))) | Err(why)) => format!("cannot describe configs: {why}"),
+        Some(Ok(DetailsResponse::Broker(_, Err(why))) | Err(why)) => format!("cannot describe configs: {why}"),
         Some(Ok(_)) => "none".to_owned(),
     };
     Table { columns: COLUMNS, rows: &settings, cells: &cells, selected: selected(model, &settings), empty: &empty }
         .draw(theme, body, buf)
 }
 
-fn about(broker: &BrokerRow) -> String {
+fn summary(broker: &BrokerRow) -> String {
     let rack = broker.rack.as_deref().unwrap_or(format::EMPTY);
     let role = if broker.controller { ", active controller" } else { "" };
     let BrokerRow { leaders, out_of_sync, .. } = broker;

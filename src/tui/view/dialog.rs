@@ -4,16 +4,16 @@ use ratatui::buffer::Buffer;
 use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::style::Style;
 
-use super::super::acts::{Foreseen, Sheet};
 use super::super::dialog::Dialog;
-use super::super::text::{width, wrapped};
+use super::super::operations::{Preview, Sheet};
+use super::super::text::{width, wrap};
 use super::header::section;
 use super::table::{Cell, Column, Table};
 use super::theme::Theme;
 use logbus_watch::rows::Health;
 
 /// Minimum number of preview rows that stay visible on a short screen.
-const LEAST_ROWS: usize = 4;
+const MIN_ROWS: usize = 4;
 
 /// The content of a dialog: text, an optional table, and more text.
 struct Page<'a> {
@@ -26,15 +26,15 @@ struct Page<'a> {
 
 /// Draws the dialog at the bottom of the area and returns the area above it.
 pub(super) fn draw(dialog: &Dialog, theme: &Theme, area: Rect, buf: &mut Buffer) -> Rect {
-    let room = usize::from(area.width).saturating_sub(1);
-    let page = page(dialog, theme, room);
+    let max_width = usize::from(area.width).saturating_sub(1);
+    let page = page(dialog, theme, max_width);
     let lines = page.above.len() + page.below.len() + 1;
     let rows = page.sheet.map_or(0, |(sheet, _)| sheet.rows.len() + 1);
-    let most = usize::from(area.height) * 2 / 3;
-    let wanted = (lines + rows).min(most.max(lines + rows.min(LEAST_ROWS)));
+    let max_height = usize::from(area.height) * 2 / 3;
+    let wanted = (lines + rows).min(max_height.max(lines + rows.min(MIN_ROWS)));
     let height = u16::try_from(wanted).unwrap_or(u16::MAX).min(area.height);
-    let [rest, mine] = Layout::vertical([Constraint::Fill(1), Constraint::Length(height)]).areas(area);
-    let body = section(&page.title, page.keys, theme, mine, buf);
+    let [rest, dialog_area] = Layout::vertical([Constraint::Fill(1), Constraint::Length(height)]).areas(area);
+    let body = section(&page.title, page.keys, theme, dialog_area, buf);
     let tall = |n: usize| Constraint::Length(u16::try_from(n).unwrap_or(u16::MAX));
     // If space is short, the prompt takes priority.
     let [top, middle, bottom] =
@@ -48,24 +48,24 @@ pub(super) fn draw(dialog: &Dialog, theme: &Theme, area: Rect, buf: &mut Buffer)
         }
         None => (top, middle),
     };
-    put(&page.above, top, buf);
+    draw_lines(&page.above, top, buf);
     if let Some((sheet, at)) = page.sheet {
-        rows_of(sheet, at, theme, middle, buf);
+        draw_table(sheet, at, theme, middle, buf);
     }
-    put(&page.below, bottom, buf);
+    draw_lines(&page.below, bottom, buf);
     rest
 }
 
-fn put(lines: &[(String, Style)], area: Rect, buf: &mut Buffer) {
-    let room = usize::from(area.width).saturating_sub(1);
+fn draw_lines(lines: &[(String, Style)], area: Rect, buf: &mut Buffer) {
+    let max_width = usize::from(area.width).saturating_sub(1);
     for ((line, style), y) in lines.iter().zip(area.y..area.y.saturating_add(area.height)) {
-        if room > 0 {
-            buf.set_stringn(area.x + 1, y, line, room, *style);
+        if max_width > 0 {
+            buf.set_stringn(area.x + 1, y, line, max_width, *style);
         }
     }
 }
 
-fn rows_of(sheet: &Sheet, at: usize, theme: &Theme, area: Rect, buf: &mut Buffer) {
+fn draw_table(sheet: &Sheet, at: usize, theme: &Theme, area: Rect, buf: &mut Buffer) {
     let last = sheet.columns.len().saturating_sub(1);
     let columns = sheet.columns.iter().enumerate().map(|(i, (title, is_number))| {
         // The last column is a remark, so it is dropped first.
@@ -81,14 +81,14 @@ fn rows_of(sheet: &Sheet, at: usize, theme: &Theme, area: Rect, buf: &mut Buffer
     Table { columns: &columns, rows: &sheet.rows, cells: &cells, selected: Some(at), empty: "" }.draw(theme, area, buf);
 }
 
-fn page<'a>(dialog: &'a Dialog, theme: &Theme, room: usize) -> Page<'a> {
+fn page<'a>(dialog: &'a Dialog, theme: &Theme, max_width: usize) -> Page<'a> {
     let lines = |texts: &[String], style: Style| -> Vec<(String, Style)> {
-        texts.iter().flat_map(|text| wrapped(std::slice::from_ref(text), room)).map(|line| (line, style)).collect()
+        texts.iter().flat_map(|text| wrap(std::slice::from_ref(text), max_width)).map(|line| (line, style)).collect()
     };
     let plain = Page { title: String::new(), keys: "Esc close", above: Vec::new(), sheet: None, below: Vec::new() };
     match dialog {
         Dialog::Choose { choices, at } => {
-            let line = |(i, (key, act)): (usize, &(char, super::super::acts::Act))| {
+            let line = |(i, (key, act)): (usize, &(char, super::super::operations::Operation))| {
                 let (mark, style) = if i == *at { ('▸', theme.selected()) } else { (' ', Style::new()) };
                 (format!("{mark}{key}  {}", act.text()), style)
             };
@@ -115,16 +115,20 @@ fn page<'a>(dialog: &'a Dialog, theme: &Theme, room: usize) -> Page<'a> {
             below: vec![(format!("time: {text}▏"), Style::new())],
             ..plain
         },
-        Dialog::LookingUp(act) => {
-            Page {
-                title: capital(&act.text()), above: lines(&["loading preview …".to_owned()], theme.dim()), ..plain
-            }
-        }
+        Dialog::LookingUp(act) => Page {
+            title: capitalize(&act.text()),
+            above: lines(&["loading preview …".to_owned()], theme.dim()),
+            ..plain
+        },
         Dialog::Confirm { foreseen, typed, at } => {
             let mut below = lines(&[format!("command: {}", foreseen.command)], theme.dim());
-            below.extend(question(foreseen, typed, theme, room));
+            below.extend(question(foreseen, typed, theme, max_width));
             Page {
-                title: format!("{}{}", capital(&foreseen.act.text()), if foreseen.plan.is_some() { "?" } else { "" }),
+                title: format!(
+                    "{}{}",
+                    capitalize(&foreseen.act.text()),
+                    if foreseen.plan.is_some() { "?" } else { "" }
+                ),
                 keys: "Esc cancel",
                 above: lines(&foreseen.says, Style::new()),
                 sheet: Some((&foreseen.sheet, *at)).filter(|(sheet, _)| !sheet.rows.is_empty()),
@@ -132,7 +136,7 @@ fn page<'a>(dialog: &'a Dialog, theme: &Theme, room: usize) -> Page<'a> {
             }
         }
         Dialog::Doing(act) => Page {
-            title: capital(&act.text()),
+            title: capitalize(&act.text()),
             above: lines(&["running; the result will also appear on the Events tab".to_owned()], theme.dim()),
             ..plain
         },
@@ -140,13 +144,13 @@ fn page<'a>(dialog: &'a Dialog, theme: &Theme, room: usize) -> Page<'a> {
             let style = theme.health(if *is_bad { Health::Broken } else { Health::Ok });
             let (first, rest) = said.split_at(said.len().min(1));
             let above = lines(first, style).into_iter().chain(lines(rest, Style::new())).collect();
-            Page { title: capital(&act.text()), keys: "press any key to close", above, ..plain }
+            Page { title: capitalize(&act.text()), keys: "press any key to close", above, ..plain }
         }
     }
 }
 
 /// Returns the confirmation prompt.
-fn question(foreseen: &Foreseen, typed: &str, theme: &Theme, room: usize) -> Vec<(String, Style)> {
+fn question(foreseen: &Preview, typed: &str, theme: &Theme, max_width: usize) -> Vec<(String, Style)> {
     let text = match (&foreseen.plan, foreseen.act.name_to_type()) {
         (None, _) => return vec![("nothing to do".to_owned(), theme.heading())],
         (_, None) => "press y to confirm".to_owned(),
@@ -154,7 +158,7 @@ fn question(foreseen: &Foreseen, typed: &str, theme: &Theme, room: usize) -> Vec
             let typed = format!("{typed}▏");
             let question = format!("type {name} and press Enter to confirm: ");
             let joined = format!("{question}{typed}");
-            if width(&joined) > room {
+            if width(&joined) > max_width {
                 return vec![
                     ("type the name and press Enter to confirm:".to_owned(), theme.heading()),
                     (typed, Style::new()),
@@ -166,7 +170,7 @@ fn question(foreseen: &Foreseen, typed: &str, theme: &Theme, room: usize) -> Vec
     vec![(text, theme.heading())]
 }
 
-fn capital(text: &str) -> String {
+fn capitalize(text: &str) -> String {
     let mut chars = text.chars();
     chars.next().map_or_else(String::new, |first| first.to_uppercase().chain(chars).collect())
 }

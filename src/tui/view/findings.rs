@@ -4,13 +4,13 @@ use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
 use ratatui::style::Style;
 
-use super::super::text::wrapped;
+use super::super::text::wrap;
 use super::header::section;
 use super::theme::Theme;
 use logbus_watch::findings::Finding;
 
 /// Returns the lines of all findings.
-pub(super) fn lines(findings: &[Finding], theme: &Theme, room: usize) -> Vec<(String, Style)> {
+pub(super) fn lines(findings: &[Finding], theme: &Theme, max_width: usize) -> Vec<(String, Style)> {
     let mut lines = Vec::new();
     for finding in findings {
         let colon = if finding.effects.is_empty() { "" } else { ":" };
@@ -20,7 +20,7 @@ pub(super) fn lines(findings: &[Finding], theme: &Theme, room: usize) -> Vec<(St
             .extend(finding.effects.iter().enumerate().map(|(i, e)| format!("{e}{}", if i < last { "," } else { "" })));
         pieces.push(format!("  next: {}", finding.next));
         let style = theme.health(finding.health);
-        lines.extend(wrapped(&pieces, room).into_iter().map(|line| (line, style)));
+        lines.extend(wrap(&pieces, max_width).into_iter().map(|line| (line, style)));
     }
     lines
 }
@@ -34,15 +34,21 @@ pub(super) fn draw(lines: &[(String, Style)], causes: usize, theme: &Theme, area
         area,
         buf,
     );
-    let (height, room) = (usize::from(body.height), usize::from(body.width).saturating_sub(1));
-    if room == 0 {
+    let (height, max_width) = (usize::from(body.height), usize::from(body.width).saturating_sub(1));
+    if max_width == 0 {
         return;
     }
     let shown = if lines.len() > height { height.saturating_sub(1) } else { height };
     for (y, (line, style)) in lines.iter().take(shown).enumerate() {
-        buf.set_stringn(body.x + 1, body.y + y as u16, line, room, *style);
+        buf.set_stringn(body.x + 1, body.y + y as u16, line, max_width, *style);
     }
     if lines.len() > height && height > 0 {
-        buf.set_stringn(body.x + 1, body.y + shown as u16, "… run `logbus health` to see the rest", room, theme.dim());
+        buf.set_stringn(
+            body.x + 1,
+            body.y + shown as u16,
+            "… run `logbus health` to see the rest",
+            max_width,
+            theme.dim(),
+        );
     }
 }

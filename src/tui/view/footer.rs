@@ -10,9 +10,9 @@ use super::theme::Theme;
 use logbus_watch::rows::Health;
 
 /// Minimum height for a footer. Shorter screens need every line for rows.
-const LEAST_HEIGHT: u16 = 8;
+const MIN_HEIGHT: u16 = 8;
 /// How long the outcome of an operation stays in the footer.
-const NEWS_MS: i64 = 15_000;
+const NOTICE_MS: i64 = 15_000;
 
 const HELP: &str = "? help";
 /// The replay keys. Row keys work as on a live cluster, except for operations.
@@ -20,33 +20,33 @@ const REPLAY: &str = "Space pause  , . step  [ ] minute  n N event  t time  + - 
 
 /// Draws the footer and returns the area above it.
 pub(super) fn draw(model: &Model, theme: &Theme, area: Rect, buf: &mut Buffer) -> Rect {
-    if area.height < LEAST_HEIGHT || area.width < 2 {
+    if area.height < MIN_HEIGHT || area.width < 2 {
         return area;
     }
-    let news = model.notice.as_ref().filter(|notice| model.picture.now - notice.at < NEWS_MS);
-    let (room, height) = (usize::from(area.width) - 1, area.height - 1);
-    let (text, style) = match news {
+    let recent = model.notice.as_ref().filter(|notice| model.picture.now - notice.at < NOTICE_MS);
+    let (max_width, height) = (usize::from(area.width) - 1, area.height - 1);
+    let (text, style) = match recent {
         Some(notice) if notice.is_bad => (format!("⚠ {}", notice.text), theme.health(Health::Broken)),
         Some(notice) => (format!("✓ {}", notice.text), theme.heading()),
-        None => (fitting(model, area.width), theme.dim()),
+        None => (key_hints(model, area.width), theme.dim()),
     };
-    buf.set_stringn(area.x + 1, area.y + height, shorten(&text, room), room, style);
+    buf.set_stringn(area.x + 1, area.y + height, shorten(&text, max_width), max_width, style);
     Rect { height, ..area }
 }
 
 /// Returns as many key hints as fit. On a narrow screen, the last one is the help key.
-fn fitting(model: &Model, room: u16) -> String {
+fn key_hints(model: &Model, max_width: u16) -> String {
     let keys = if model.replay.is_some() { REPLAY } else { keys(model) };
-    if room >= WIDE {
+    if max_width >= WIDE {
         return keys.to_owned();
     }
-    let room = usize::from(room).saturating_sub(2 + HELP.len());
+    let max_width = usize::from(max_width).saturating_sub(2 + HELP.len());
     let mut pieces: Vec<&str> = keys.split("  ").collect();
-    while pieces.len() > 1 && width(&pieces.join("  ")) + 2 > room {
+    while pieces.len() > 1 && width(&pieces.join("  ")) + 2 > max_width {
         pieces.pop();
     }
     let keys = pieces.join("  ");
-    format!("{keys}{:gap$}{HELP}", "", gap = room.saturating_sub(width(&keys)).max(2))
+    format!("{keys}{:gap$}{HELP}", "", gap = max_width.saturating_sub(width(&keys)).max(2))
 }
 
 fn keys(model: &Model) -> &'static str {

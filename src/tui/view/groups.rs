@@ -4,15 +4,15 @@ use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
 
 use super::super::model::Model;
-use super::super::rows::{self, Shown};
+use super::super::rows::{self, FrameRows};
 use super::header::{controls, section};
 use super::table::{Cell, Column, Table};
 use super::theme::Theme;
-use logbus_watch::findings::out_of_sight;
+use logbus_watch::findings::unavailable_offsets_partitions;
 use logbus_watch::format;
 use logbus_watch::parts::Part;
 use logbus_watch::rows::{GroupRow, OffsetRow, Row};
-use logbus_watch::verdict::Doing;
+use logbus_watch::verdict::GroupStatus;
 
 const COLUMNS: &[Column] = &[
     Column::name("GROUP", 0, 12),
@@ -38,9 +38,9 @@ const OPEN_COLUMNS: &[Column] = &[
     Column::name("CLIENT", 4, 10),
 ];
 
-pub(super) fn draw(model: &Model, shown: Shown, theme: &Theme, area: Rect, buf: &mut Buffer) -> usize {
+pub(super) fn draw(model: &Model, shown: FrameRows, theme: &Theme, area: Rect, buf: &mut Buffer) -> usize {
     if let Some(group) = model.ui.group() {
-        return open(model, group, theme, area, buf);
+        return draw_partitions(model, group, theme, area, buf);
     }
     let rows = shown.groups(model);
     let body = section(&format!("Groups ({})", rows.len()), &controls(model), theme, area, buf);
@@ -57,14 +57,14 @@ pub(super) fn selected<R: Row>(model: &Model, rows: &[R]) -> Option<usize> {
 /// Draws only the table, for the overview.
 pub(super) fn table(model: &Model, rows: &[GroupRow], theme: &Theme, area: Rect, buf: &mut Buffer) -> usize {
     let selected = selected(model, rows);
-    let is_told = model.picture.is_fresh(Part::Groups) && out_of_sight(&model.picture) == 0;
-    let empty = if is_told { "no consumer groups" } else { "no groups reported (the list may be incomplete)" };
+    let is_complete = model.picture.is_fresh(Part::Groups) && unavailable_offsets_partitions(&model.picture) == 0;
+    let empty = if is_complete { "no consumer groups" } else { "no groups reported (the list may be incomplete)" };
     let spark = if area.width >= 150 { 30 } else { 10 };
     let cells = |r: &GroupRow| -> Vec<Cell> {
         let style = theme.health(r.health());
         let drains = match (r.lag, r.rate_in.zip(r.rate_out), r.drains_in_ms) {
             // A group that keeps up has no backlog: its lag is only the records since its last commit.
-            _ if r.verdict.doing == Doing::Ok => format::EMPTY.to_owned(),
+            _ if r.verdict.doing == GroupStatus::Ok => format::EMPTY.to_owned(),
             (Some(0) | None, ..) | (_, None, _) => format::EMPTY.to_owned(),
             (_, _, Some(ms)) => format::duration_ms(ms),
             (_, _, None) => "never".to_owned(),
@@ -89,7 +89,7 @@ pub(super) fn table(model: &Model, rows: &[GroupRow], theme: &Theme, area: Rect,
     Table { columns: COLUMNS, rows, cells: &cells, selected, empty }.draw(theme, area, buf)
 }
 
-fn open(model: &Model, group: &str, theme: &Theme, area: Rect, buf: &mut Buffer) -> usize {
+fn draw_partitions(model: &Model, group: &str, theme: &Theme, area: Rect, buf: &mut Buffer) -> usize {
     let rows = rows::offsets(model);
     let offset = |o: Option<i64>| format::or_dash(o.and_then(|o| u64::try_from(o).ok()), format::grouped);
     let cells = |r: &OffsetRow| -> Vec<Cell> {
@@ -104,13 +104,13 @@ fn open(model: &Model, group: &str, theme: &Theme, area: Rect, buf: &mut Buffer)
         ]
     };
     let sample = model.picture.snapshot.groups.iter().find(|g| g.id == group);
-    let about = sample.map_or("gone".to_owned(), |g| {
+    let summary = sample.map_or("gone".to_owned(), |g| {
         let coordinator = format::or_dash(g.coordinator, |id| id.to_string());
         let kind = if g.kind.is_empty() { String::new() } else { format!("{} protocol, ", g.kind) };
         let plural = if g.members == 1 { "" } else { "s" };
         format!("{}, {} member{plural}, {kind}coordinator {coordinator}", g.state, g.members)
     });
-    let title = format!("Groups › {group}: {about}");
+    let title = format!("Groups › {group}: {summary}");
     let body = section(&title, &controls(model), theme, area, buf);
     let selected = selected(model, &rows);
     Table {

@@ -7,10 +7,10 @@ use ratatui::layout::Rect;
 use ratatui::style::Style;
 
 use super::super::model::{Model, Screen};
-use super::super::orders;
+use super::super::sort_keys;
 use super::super::text::{shorten, width};
 use super::theme::Theme;
-use logbus_watch::findings::{findings, lacking, lacking_of, named, no_controller};
+use logbus_watch::findings::{findings, named, no_controller, part_warnings, poll_warnings};
 use logbus_watch::format;
 use logbus_watch::partition::Trust;
 use logbus_watch::parts::Part as Source;
@@ -21,14 +21,14 @@ use logbus_watch::samples::BrokerStatus;
 pub(super) const WIDE: u16 = 100;
 
 /// A rank, a text and its style. If the line is too long, the highest rank is dropped first.
-struct Part(u8, String, Style);
+struct Segment(u8, String, Style);
 
 /// Draws the header and returns the area below it.
 pub(super) fn draw(model: &Model, totals: &Totals, theme: &Theme, area: Rect, buf: &mut Buffer) -> Rect {
-    let (left, mut right) = state(model, theme, totals);
+    let (left, mut right) = status_line(model, theme, totals);
     // On a narrow screen, the footer shows the help key.
     right.retain(|_| area.width >= WIDE);
-    let lines = [identity(model, theme, totals), (left, right)];
+    let lines = [summary_line(model, theme, totals), (left, right)];
     let mut rest = area;
     for (left, right) in lines {
         if rest.height == 0 {
@@ -44,9 +44,9 @@ pub(super) fn draw(model: &Model, totals: &Totals, theme: &Theme, area: Rect, bu
     Rect { y: rest.y + 1, height: rest.height - 1, ..rest }
 }
 
-fn identity(model: &Model, theme: &Theme, totals: &Totals) -> (Vec<Part>, Vec<Part>) {
+fn summary_line(model: &Model, theme: &Theme, totals: &Totals) -> (Vec<Segment>, Vec<Segment>) {
     let s = &model.picture.snapshot;
-    let mut left = vec![Part(0, "logbus top".to_owned(), theme.heading())];
+    let mut left = vec![Segment(0, "logbus top".to_owned(), theme.heading())];
     let mut right = Vec::new();
     if !s.brokers.is_empty() {
         let mut brokers = format::plural(s.brokers.len(), "broker", "brokers");
@@ -56,42 +56,42 @@ fn identity(model: &Model, theme: &Theme, totals: &Totals) -> (Vec<Part>, Vec<Pa
             }
         }
         let health = if totals.silent + totals.fenced > 0 { Health::Broken } else { Health::Ok };
-        left.push(Part(5, s.cluster_id.clone(), theme.dim()));
-        left.push(Part(1, brokers, theme.health(health)));
+        left.push(Segment(5, s.cluster_id.clone(), theme.dim()));
+        left.push(Segment(1, brokers, theme.health(health)));
         let controller = format::or_dash(s.controller, |id| id.to_string());
-        left.push(Part(4, format!("ctrl {controller}"), Style::new()));
+        left.push(Segment(4, format!("ctrl {controller}"), Style::new()));
     }
     if !s.topics.is_empty() {
         let bytes = totals.bytes_in.known.filter(|_| !totals.bytes_in.is_partial);
         let bytes = bytes.map(|b| format!(" {}", format::byte_rate(b))).unwrap_or_default();
-        left.push(Part(2, format!("in {}{bytes}", rate(totals.rate_in)), Style::new()));
-        left.push(Part(3, format!("out {}", rate(totals.rate_out)), Style::new()));
+        left.push(Segment(2, format!("in {}{bytes}", rate(totals.rate_in)), Style::new()));
+        left.push(Segment(3, format!("out {}", rate(totals.rate_out)), Style::new()));
     }
     if let Some(replay) = &model.replay {
         // Show the date too, because the recording may be from another day.
         let pace = if model.ui.frozen { "paused at".to_owned() } else { format!("replay ×{}", replay.speed) };
-        right.push(Part(0, format!("{pace} {}", format::time(model.picture.now)), theme.health(Health::AtRisk)));
+        right.push(Segment(0, format!("{pace} {}", format::time(model.picture.now)), theme.health(Health::AtRisk)));
     } else if model.ui.frozen {
         // The user must be able to see that the screen is frozen.
-        right.push(Part(0, format!("frozen at {}", format::clock(model.picture.now)), theme.health(Health::AtRisk)));
+        right.push(Segment(0, format!("frozen at {}", format::clock(model.picture.now)), theme.health(Health::AtRisk)));
     } else {
         if model.tape == Some(true) {
-            right.push(Part(1, "● rec".to_owned(), theme.dim()));
+            right.push(Segment(1, "● rec".to_owned(), theme.dim()));
         }
         if model.picture.now > 0 {
-            right.push(Part(1, format::clock(model.picture.now), Style::new()));
+            right.push(Segment(1, format::clock(model.picture.now), Style::new()));
         }
-        right.push(Part(6, pace(model.picture.interval.as_millis() as u64), theme.dim()));
+        right.push(Segment(6, pace(model.picture.interval.as_millis() as u64), theme.dim()));
     }
     (left, right)
 }
 
 /// Formats a sum of rates. A partial sum is shown as a lower bound.
 fn rate(sum: Sum) -> String {
-    let least = if sum.is_partial { "≥" } else { "" };
+    let prefix = if sum.is_partial { "≥" } else { "" };
     // A lower bound of zero carries no information.
     let known = sum.known.filter(|known| *known > 0.0 || !sum.is_partial);
-    format::or_dash(known, |known| format!("{least}{}/s", format::rate(known)))
+    format::or_dash(known, |known| format!("{prefix}{}/s", format::rate(known)))
 }
 
 fn pace(ms: u64) -> String {
@@ -99,20 +99,20 @@ fn pace(ms: u64) -> String {
 }
 
 /// Returns the status line. It never reports a healthy cluster from stale or missing data.
-fn state(model: &Model, theme: &Theme, t: &Totals) -> (Vec<Part>, Vec<Part>) {
-    let help = vec![Part(9, "? help  q quit".to_owned(), theme.dim())];
-    let mut left: Vec<Part> =
-        missing(model).into_iter().map(|text| Part(0, text, theme.health(Health::Broken))).collect();
+fn status_line(model: &Model, theme: &Theme, t: &Totals) -> (Vec<Segment>, Vec<Segment>) {
+    let help = vec![Segment(9, "? help  q quit".to_owned(), theme.dim())];
+    let mut left: Vec<Segment> =
+        unreachable_nodes(model).into_iter().map(|text| Segment(0, text, theme.health(Health::Broken))).collect();
     let tally = &t.tally;
     let is_broken = tally.offline + tally.under_min_isr > 0;
     let is_at_risk = tally.under_replicated + t.groups_behind > 0;
     let trust = Trust::of(&model.picture);
-    let is_told = trust.is_vouched && model.picture.is_fresh(Source::Groups);
+    let is_known = trust.is_vouched && model.picture.is_fresh(Source::Groups);
     let behind = if t.groups_behind == 1 { "group behind" } else { "groups behind" };
     if is_broken || is_at_risk {
         let part = |rank: u8, n: usize, words: &str, worst: Health| {
             let style = if n > 0 { theme.health(worst) } else { theme.dim() };
-            Part(rank, format!("{n} {words}"), style)
+            Segment(rank, format!("{n} {words}"), style)
         };
         // Next to a cause, the counts are shown only if there is space.
         let rank = if left.is_empty() { 0 } else { 4 };
@@ -125,9 +125,9 @@ fn state(model: &Model, theme: &Theme, t: &Totals) -> (Vec<Part>, Vec<Part>) {
         });
     } else if !left.is_empty() {
         // The line already names the unreachable nodes.
-    } else if !is_told {
+    } else if !is_known {
         if !model.picture.snapshot.topics.is_empty() {
-            left.push(Part(0, "? Status unknown".to_owned(), theme.dim()));
+            left.push(Segment(0, "? Status unknown".to_owned(), theme.dim()));
         }
         return (left, help);
     } else {
@@ -142,9 +142,9 @@ fn state(model: &Model, theme: &Theme, t: &Totals) -> (Vec<Part>, Vec<Part>) {
             n => format!("{n} groups unknown"),
         };
         let is_healthy =
-            t.groups_not_known == 0 && findings(&model.picture).is_empty() && lacking(&model.picture).is_empty();
+            t.groups_not_known == 0 && findings(&model.picture).is_empty() && poll_warnings(&model.picture).is_empty();
         let status = if is_healthy { format!("✓ Healthy: {all}") } else { format!("✓ {all}") };
-        return (vec![Part(0, status, Style::new()), Part(1, groups, theme.dim())], help);
+        return (vec![Segment(0, status, Style::new()), Segment(1, groups, theme.dim())], help);
     }
     if let Some(first) = left.first_mut() {
         first.1.insert_str(0, "⚠ ");
@@ -153,55 +153,55 @@ fn state(model: &Model, theme: &Theme, t: &Totals) -> (Vec<Part>, Vec<Part>) {
 }
 
 /// Describes the brokers and the controller that are unreachable, and for how long.
-fn missing(model: &Model) -> Vec<String> {
+fn unreachable_nodes(model: &Model) -> Vec<String> {
     let s = &model.picture.snapshot;
-    if let Some(since) = model.picture.seen.deaf() {
+    if let Some(since) = model.picture.seen.unreachable_since() {
         if s.brokers.is_empty() {
             return vec![since.why.clone()];
         }
         let shown = "showing the last known state".to_owned();
         return vec![format!("cluster unreachable {}", format::since(since)), shown];
     }
-    let mut said: Vec<String> = s.leaderless.iter().map(no_controller).collect();
+    let mut messages: Vec<String> = s.leaderless.iter().map(no_controller).collect();
     let silent = s.brokers.iter().filter(|b| b.standing == BrokerStatus::Silent);
     let ids: BTreeSet<i32> = silent.clone().map(|b| b.id).collect();
     if let Some(since) = silent.filter_map(|b| b.out.as_ref()).map(|since| since.at).min() {
         let ms = u64::try_from(model.picture.now - since).unwrap_or(0).max(1_000);
-        said.push(format!("{} unreachable for {}", named(&ids), format::duration_ms(ms)));
+        messages.push(format!("{} unreachable for {}", named(&ids), format::duration_ms(ms)));
     }
-    said
+    messages
 }
 
 /// Draws the tabs with full titles, short titles or only the active tab's title, whichever fits.
-fn tabs(front: Screen, theme: &Theme, area: Rect, buf: &mut Buffer) {
+fn tabs(active: Screen, theme: &Theme, area: Rect, buf: &mut Buffer) {
     let label = |name: &dyn Fn(Screen) -> &'static str| {
         Screen::ALL.map(|screen| format!("{} {}", screen.index() + 1, name(screen)).trim_end().to_owned())
     };
     let (long, short) = (label(&Screen::title), label(&Screen::short_title));
-    let least = label(&|screen| if screen == front { screen.short_title() } else { "" });
+    let minimal = label(&|screen| if screen == active { screen.short_title() } else { "" });
     let total = |labels: &[String]| labels.iter().map(|label| width(label) + 1).sum::<usize>() + 1;
-    let room = usize::from(area.width);
-    let (labels, gap) = match room {
-        _ if total(&long) + long.len() < room => (long, 2),
-        _ if total(&short) <= room => (short, 1),
-        _ => (least, 1),
+    let max_width = usize::from(area.width);
+    let (labels, gap) = match max_width {
+        _ if total(&long) + long.len() < max_width => (long, 2),
+        _ if total(&short) <= max_width => (short, 1),
+        _ => (minimal, 1),
     };
     let mut x = gap - 1;
     for (screen, label) in Screen::ALL.iter().zip(&labels) {
-        let is_front = *screen == front;
+        let is_active = *screen == active;
         let (text, style) =
-            if is_front { (format!("[{label}]"), theme.heading()) } else { (label.clone(), Style::new()) };
+            if is_active { (format!("[{label}]"), theme.heading()) } else { (label.clone(), Style::new()) };
         // The brackets are drawn in the gaps, which may be only one cell wide.
-        let at = x + usize::from(!is_front);
-        if at < room {
-            buf.set_stringn(area.x + at as u16, area.y, text, room - at, style);
+        let at = x + usize::from(!is_active);
+        if at < max_width {
+            buf.set_stringn(area.x + at as u16, area.y, text, max_width - at, style);
         }
         x += width(label) + gap;
     }
 }
 
 /// Returns the placeholder for an empty table whose part is polled only while its tab is active.
-pub(super) fn nothing(model: &Model, none: &str) -> String {
+pub(super) fn empty_text(model: &Model, none: &str) -> String {
     let Some(part) = model.ui.screen.needs() else { return none.to_owned() };
     match (model.picture.seen.failing(part), model.picture.seen.last(part)) {
         (Some(since), _) => format!("cannot load: {}", since.why),
@@ -211,13 +211,14 @@ pub(super) fn nothing(model: &Model, none: &str) -> String {
 }
 
 /// Draws `left` left-aligned and `right` right-aligned, dropping segments by rank until both fit.
-fn line(mut left: Vec<Part>, mut right: Vec<Part>, area: Rect, buf: &mut Buffer) {
+fn line(mut left: Vec<Segment>, mut right: Vec<Segment>, area: Rect, buf: &mut Buffer) {
     let gap = if area.width < 100 { 2 } else { 3 };
-    let total = |parts: &[Part]| parts.iter().map(|p| width(&p.1)).sum::<usize>() + gap * parts.len().saturating_sub(1);
-    let room = usize::from(area.width);
-    let empty = |p: &Part| p.1.is_empty();
+    let total =
+        |parts: &[Segment]| parts.iter().map(|p| width(&p.1)).sum::<usize>() + gap * parts.len().saturating_sub(1);
+    let max_width = usize::from(area.width);
+    let empty = |p: &Segment| p.1.is_empty();
     left.retain(|p| !empty(p));
-    while total(&left) + total(&right) + gap + 2 > room {
+    while total(&left) + total(&right) + gap + 2 > max_width {
         let rank = left.iter().chain(&right).map(|p| p.0).max().unwrap_or(0);
         if rank == 0 {
             break;
@@ -225,28 +226,28 @@ fn line(mut left: Vec<Part>, mut right: Vec<Part>, area: Rect, buf: &mut Buffer)
         left.retain(|p| p.0 < rank);
         right.retain(|p| p.0 < rank);
     }
-    put(&left, 1, gap, area, buf);
-    put(&right, room.saturating_sub(total(&right) + 1).max(total(&left) + 1 + gap), gap, area, buf);
+    draw_segments(&left, 1, gap, area, buf);
+    draw_segments(&right, max_width.saturating_sub(total(&right) + 1).max(total(&left) + 1 + gap), gap, area, buf);
 }
 
-fn put(parts: &[Part], mut x: usize, gap: usize, area: Rect, buf: &mut Buffer) {
-    for Part(_, text, style) in parts {
-        let room = usize::from(area.width).saturating_sub(x);
-        if room == 0 {
+fn draw_segments(parts: &[Segment], mut x: usize, gap: usize, area: Rect, buf: &mut Buffer) {
+    for Segment(_, text, style) in parts {
+        let max_width = usize::from(area.width).saturating_sub(x);
+        if max_width == 0 {
             return;
         }
-        buf.set_stringn(area.x + x as u16, area.y, shorten(text, room), room, *style);
+        buf.set_stringn(area.x + x as u16, area.y, shorten(text, max_width), max_width, *style);
         x += width(text) + gap;
     }
 }
 
 /// Returns the pieces of a remark that fit. Hints are dropped first, and active filters are never dropped.
-fn fitting(remark: &str, room: usize) -> String {
-    let is_said = |piece: &&str| *piece == FAULTS_ONLY || piece.starts_with('/') && *piece != FILTER;
+fn fit_remark(remark: &str, max_width: usize) -> String {
+    let is_filter = |piece: &&str| *piece == PROBLEMS_ONLY || piece.starts_with('/') && *piece != FILTER;
     let mut pieces: Vec<&str> = remark.split(GAP).collect();
-    while width(&pieces.join(GAP)) > room {
+    while width(&pieces.join(GAP)) > max_width {
         let hint = pieces.iter().position(|piece| *piece == FILTER);
-        let Some(at) = hint.or_else(|| pieces.iter().position(|piece| !is_said(piece))) else { break };
+        let Some(at) = hint.or_else(|| pieces.iter().position(|piece| !is_filter(piece))) else { break };
         pieces.remove(at);
     }
     pieces.join(GAP)
@@ -257,15 +258,15 @@ pub(super) fn section(title: &str, remark: &str, theme: &Theme, area: Rect, buf:
     if area.height == 0 || area.width == 0 {
         return area;
     }
-    let room = usize::from(area.width);
-    buf.set_stringn(area.x, area.y, "─".repeat(room), room, theme.dim());
-    if room > 4 {
-        let remark = fitting(remark, room.saturating_sub(width(title) + 7));
+    let max_width = usize::from(area.width);
+    buf.set_stringn(area.x, area.y, "─".repeat(max_width), max_width, theme.dim());
+    if max_width > 4 {
+        let remark = fit_remark(remark, max_width.saturating_sub(width(title) + 7));
         let used = if remark.is_empty() { 0 } else { width(&remark) + 3 };
-        let title = format!(" {} ", shorten(title, (room - 4).saturating_sub(used)));
-        buf.set_stringn(area.x + 1, area.y, title, room - 2, theme.heading());
-        if (1..room).contains(&used) {
-            buf.set_stringn(area.x + (room - used) as u16, area.y, format!(" {remark} "), used - 1, theme.dim());
+        let title = format!(" {} ", shorten(title, (max_width - 4).saturating_sub(used)));
+        buf.set_stringn(area.x + 1, area.y, title, max_width - 2, theme.heading());
+        if (1..max_width).contains(&used) {
+            buf.set_stringn(area.x + (max_width - used) as u16, area.y, format!(" {remark} "), used - 1, theme.dim());
         }
     }
     Rect { y: area.y + 1, height: area.height - 1, ..area }
@@ -273,18 +274,18 @@ pub(super) fn section(title: &str, remark: &str, theme: &Theme, area: Rect, buf:
 
 /// Separator between the pieces of a remark.
 const GAP: &str = "  ";
-const FAULTS_ONLY: &str = "problems only";
+const PROBLEMS_ONLY: &str = "problems only";
 /// The hint shown when no filter is set.
 const FILTER: &str = "/ filter";
 
 /// Returns the sort order and filter of the active table, for the right end of its rule.
 pub(super) fn controls(model: &Model) -> String {
     let ui = &model.ui;
-    let (_, title, descending) = orders::sort_of(model);
+    let (_, title, descending) = sort_keys::current_sort(model);
     let mut words = format!("sort {title} {}", if descending { '▼' } else { '▲' });
     if ui.faults_only {
         words.push_str(GAP);
-        words.push_str(FAULTS_ONLY);
+        words.push_str(PROBLEMS_ONLY);
     }
     match (ui.editing_filter, ui.filter.is_empty()) {
         (true, _) => words.push_str(&format!("  /{}▏", ui.filter)),
@@ -295,8 +296,8 @@ pub(super) fn controls(model: &Model) -> String {
 }
 
 /// Draws the placeholder shown before the first response.
-pub(super) fn waiting(model: &Model, theme: &Theme, area: Rect, buf: &mut Buffer) {
-    let words = match model.picture.seen.deaf() {
+pub(super) fn draw_connecting(model: &Model, theme: &Theme, area: Rect, buf: &mut Buffer) {
+    let words = match model.picture.seen.unreachable_since() {
         Some(_) => format!("no response from {} yet; retrying", model.bootstrap),
         None => format!("connecting to {} …", model.bootstrap),
     };
@@ -306,21 +307,21 @@ pub(super) fn waiting(model: &Model, theme: &Theme, area: Rect, buf: &mut Buffer
 }
 
 /// Draws warnings about stale and missing data at the bottom. Returns the area above them.
-pub(super) fn gaps(model: &Model, theme: &Theme, area: Rect, buf: &mut Buffer) -> Rect {
+pub(super) fn draw_warnings(model: &Model, theme: &Theme, area: Rect, buf: &mut Buffer) -> Rect {
     // One line each, up to a quarter of the height.
-    let said: Vec<String> = untold(model).into_iter().take(usize::from(area.height / 4)).collect();
-    if said.is_empty() || area.width < 2 {
+    let messages: Vec<String> = data_warnings(model).into_iter().take(usize::from(area.height / 4)).collect();
+    if messages.is_empty() || area.width < 2 {
         return area;
     }
-    let (room, above) = (usize::from(area.width) - 1, area.height - said.len() as u16);
-    for (text, y) in said.iter().zip(area.y + above..) {
-        buf.set_stringn(area.x + 1, y, shorten(text, room), room, theme.health(Health::AtRisk));
+    let (max_width, above) = (usize::from(area.width) - 1, area.height - messages.len() as u16);
+    for (text, y) in messages.iter().zip(area.y + above..) {
+        buf.set_stringn(area.x + 1, y, shorten(text, max_width), max_width, theme.health(Health::AtRisk));
     }
     Rect { height: above, ..area }
 }
 
 /// Returns the warnings about stale parts and about data missing from the last responses.
-fn untold(model: &Model) -> Vec<String> {
+fn data_warnings(model: &Model) -> Vec<String> {
     let is_old = |part: &Source| !model.picture.is_fresh(*part);
     let needs = model.ui.screen.needs();
     let old = Source::ALL
@@ -329,14 +330,14 @@ fn untold(model: &Model) -> Vec<String> {
         .filter(is_old)
         .filter_map(|part| Some((part.name(), model.picture.seen.last(part)?)));
     let (names, since): (Vec<&str>, Vec<i64>) = old.unzip();
-    let mut said: Vec<String> = model.replay.iter().flat_map(|replay| replay.damage.iter().cloned()).collect();
+    let mut messages: Vec<String> = model.replay.iter().flat_map(|replay| replay.damage.iter().cloned()).collect();
     if model.tape == Some(false) {
-        said.push("recording failed: quit to see the error".to_owned());
+        messages.push("recording failed: quit to see the error".to_owned());
     }
     if let Some(since) = since.into_iter().min() {
-        said.push(format!("stale since {}: {}", format::clock(since), names.join(", ")));
+        messages.push(format!("stale since {}: {}", format::clock(since), names.join(", ")));
     }
-    said.extend(lacking(&model.picture));
-    said.extend(needs.into_iter().flat_map(|part| lacking_of(&model.picture, part)));
-    said
+    messages.extend(poll_warnings(&model.picture));
+    messages.extend(needs.into_iter().flat_map(|part| part_warnings(&model.picture, part)));
+    messages
 }

@@ -8,7 +8,7 @@ use super::super::keys::bindings;
 use super::header::section;
 use super::theme::Theme;
 
-const WORDS: &[(&str, &str)] = &[
+const GLOSSARY: &[(&str, &str)] = &[
     ("IN/S", "records produced per second, over the last 10s"),
     ("OUT/S", "records committed by the group per second, over the last 10s"),
     ("LAG TIME", "age of the oldest unconsumed record, by its timestamp"),
@@ -18,15 +18,15 @@ const WORDS: &[(&str, &str)] = &[
 
 pub(super) fn draw(is_replay: bool, theme: &Theme, area: Rect, buf: &mut Buffer) {
     let body = section("Help", "press any key to close", theme, area, buf);
-    let keys = bindings(is_replay).map(|b| (b.label, b.does));
-    for (i, (label, does)) in keys.chain([("", "")]).chain(WORDS.iter().copied()).enumerate() {
+    let keys = bindings(is_replay).map(|b| (b.label, b.description));
+    for (i, (label, description)) in keys.chain([("", "")]).chain(GLOSSARY.iter().copied()).enumerate() {
         if i >= usize::from(body.height) || body.width < 2 {
             return;
         }
-        let (y, room) = (body.y + i as u16, usize::from(body.width) - 1);
-        buf.set_stringn(body.x + 1, y, label, room, theme.heading());
-        if room > 12 {
-            buf.set_stringn(body.x + 13, y, does, room - 12, Style::new());
+        let (y, max_width) = (body.y + i as u16, usize::from(body.width) - 1);
+        buf.set_stringn(body.x + 1, y, label, max_width, theme.heading());
+        if max_width > 12 {
+            buf.set_stringn(body.x + 13, y, description, max_width - 12, Style::new());
         }
     }
 }

@@ -6,7 +6,7 @@ use ratatui::layout::Rect;
 use super::super::model::Model;
 use super::super::rows;
 use super::groups::selected;
-use super::header::{controls, nothing, section};
+use super::header::{controls, empty_text, section};
 use super::table::{Cell, Column, Table};
 use super::theme::Theme;
 use logbus_watch::format;
@@ -46,7 +46,7 @@ pub(super) fn draw(model: &Model, theme: &Theme, area: Rect, buf: &mut Buffer) -
     };
     let title = format!("Moves ({}){}", rows.len(), sum(model));
     let body = section(&title, &controls(model), theme, area, buf);
-    let empty = nothing(model, "no reassignments in progress");
+    let empty = empty_text(model, "no reassignments in progress");
     Table { columns: COLUMNS, rows: &rows, cells: &cells, selected: selected(model, &rows), empty: &empty }
         .draw(theme, body, buf)
 }

@@ -4,7 +4,7 @@ use ratatui::buffer::Buffer;
 use ratatui::layout::{Constraint, Layout, Rect};
 
 use super::super::model::Model;
-use super::super::rows::Shown;
+use super::super::rows::FrameRows;
 use super::super::text::shorten;
 use super::header::{controls, section};
 use super::theme::Theme;
@@ -18,17 +18,17 @@ use logbus_watch::rows::{Health, TopicRow};
 /// Minimum width at which topics are drawn beside the events instead of above them.
 const TWO_COLUMNS: u16 = 150;
 
-pub(super) fn draw(model: &Model, shown: Shown, theme: &Theme, area: Rect, buf: &mut Buffer) -> usize {
-    let Shown { topics, groups } = shown;
-    let topics = Shown { topics, groups: Vec::new() }.topics(model);
-    let group_rows = Shown { topics: Vec::new(), groups }.groups(model);
+pub(super) fn draw(model: &Model, shown: FrameRows, theme: &Theme, area: Rect, buf: &mut Buffer) -> usize {
+    let FrameRows { topics, groups } = shown;
+    let topics = FrameRows { topics, groups: Vec::new() }.topics(model);
+    let group_rows = FrameRows { topics: Vec::new(), groups }.groups(model);
     let found = findings(&model.picture);
     let lines = causes::lines(&found, theme, usize::from(area.width).saturating_sub(1));
     // Problems come first and may take up to half of the screen.
     let wanted = if lines.is_empty() { 0 } else { (lines.len() as u16).saturating_add(1).min(area.height / 2) };
-    let [wrong, area] = Layout::vertical([Constraint::Length(wanted), Constraint::Fill(1)]).areas(area);
+    let [problems_area, area] = Layout::vertical([Constraint::Length(wanted), Constraint::Fill(1)]).areas(area);
     if wanted > 0 {
-        causes::draw(&lines, found.len(), theme, wrong, buf);
+        causes::draw(&lines, found.len(), theme, problems_area, buf);
     }
     // A rule, a header and the rows, limited to just under half of the screen.
     let wanted = (group_rows.len().max(1) as u16).saturating_add(2);
@@ -45,8 +45,8 @@ pub(super) fn draw(model: &Model, shown: Shown, theme: &Theme, area: Rect, buf: 
     } else {
         // Events also get the space that the topics do not need.
         let wanted = u16::try_from(topics.len()).unwrap_or(u16::MAX).saturating_add(2);
-        let room = bottom.height.saturating_sub(wanted).max(bottom.height / 3);
-        let log_height = (model.picture.incidents.len() as u16).saturating_add(1).min(room);
+        let available = bottom.height.saturating_sub(wanted).max(bottom.height / 3);
+        let log_height = (model.picture.incidents.len() as u16).saturating_add(1).min(available);
         let log_height = if model.picture.incidents.is_empty() { 0 } else { log_height };
         let [traffic, log] = Layout::vertical([Constraint::Fill(1), Constraint::Length(log_height)]).areas(bottom);
         draw_topics(topics, theme, traffic, buf);
@@ -69,7 +69,7 @@ fn draw_incidents(model: &Model, theme: &Theme, area: Rect, buf: &mut Buffer) {
     let line = |i: &Incident| format!("{}  {}", format::clock(i.at), i.text);
     for (y, incident) in model.picture.incidents.iter().rev().take(usize::from(body.height)).enumerate() {
         let style = theme.health(if incident.bad { Health::AtRisk } else { Health::Ok });
-        let room = usize::from(body.width) - 1;
-        buf.set_stringn(body.x + 1, body.y + y as u16, shorten(&line(incident), room), room, style);
+        let available = usize::from(body.width) - 1;
+        buf.set_stringn(body.x + 1, body.y + y as u16, shorten(&line(incident), available), available, style);
     }
 }

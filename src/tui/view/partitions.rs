@@ -5,11 +5,11 @@ use ratatui::layout::Rect;
 
 use super::super::model::{Model, Open};
 use super::super::rows;
-use super::super::text::wrapped;
+use super::super::text::wrap;
 use super::header::{controls, section};
 use super::table::{Cell, Column, Table};
 use super::theme::Theme;
-use logbus_watch::details::{Answer, Setting};
+use logbus_watch::details::{DetailsResponse, Setting};
 use logbus_watch::format;
 use logbus_watch::rows::{PartitionRow, Row};
 
@@ -54,29 +54,31 @@ pub(super) fn draw(model: &Model, theme: &Theme, area: Rect, buf: &mut Buffer) -
         _ => format!("Partitions ({})", rows.len()),
     };
     let body = section(&title, &controls(model), theme, area, buf);
-    let body = set(model, theme, body, buf);
+    let body = draw_configs(model, theme, body, buf);
     Table { columns: COLUMNS, rows: &rows, cells: &cells, selected: Some(selected), empty: "no partitions" }
         .draw(theme, body, buf)
 }
 
 /// Draws the configs of the open topic above its partitions. Returns the area below them.
-fn set(model: &Model, theme: &Theme, area: Rect, buf: &mut Buffer) -> Rect {
+fn draw_configs(model: &Model, theme: &Theme, area: Rect, buf: &mut Buffer) -> Rect {
     let Some(Open::Topic(_)) = &model.ui.open else { return area };
-    let said = match model.details.as_ref().and_then(|details| details.answer.as_ref()) {
-        Some(Ok(Answer::Topic(settings))) if settings.is_empty() => vec!["all configs have default values".to_owned()],
-        Some(Ok(Answer::Topic(settings))) => {
+    let pieces = match model.details.as_ref().and_then(|details| details.answer.as_ref()) {
+        Some(Ok(DetailsResponse::Topic(settings))) if settings.is_empty() => {
+            vec!["all configs have default values".to_owned()]
+        }
+        Some(Ok(DetailsResponse::Topic(settings))) => {
             let one = |s: &Setting| format!("{}={}", s.name, s.value.as_deref().unwrap_or("(secret)"));
             std::iter::once("configs:".to_owned()).chain(settings.iter().map(one)).collect()
         }
         Some(Err(why)) => vec![format!("cannot describe configs: {why}")],
         _ => vec!["loading configs …".to_owned()],
     };
-    let room = usize::from(area.width).saturating_sub(1);
+    let max_width = usize::from(area.width).saturating_sub(1);
     // Leave most of the screen for the partitions.
-    let lines: Vec<String> = wrapped(&said, room).into_iter().take(usize::from(area.height / 3)).collect();
+    let lines: Vec<String> = wrap(&pieces, max_width).into_iter().take(usize::from(area.height / 3)).collect();
     for (line, y) in lines.iter().zip(area.y..) {
-        if room > 0 {
-            buf.set_stringn(area.x + 1, y, line, room, theme.dim());
+        if max_width > 0 {
+            buf.set_stringn(area.x + 1, y, line, max_width, theme.dim());
         }
     }
     let used = lines.len() as u16;

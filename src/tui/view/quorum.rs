@@ -6,7 +6,7 @@ use ratatui::layout::Rect;
 use super::super::model::Model;
 use super::super::rows;
 use super::groups::selected;
-use super::header::{controls, nothing, section};
+use super::header::{controls, empty_text, section};
 use super::table::{Cell, Column, Table};
 use super::theme::Theme;
 use logbus_watch::format;
@@ -41,7 +41,7 @@ pub(super) fn draw(model: &Model, theme: &Theme, area: Rect, buf: &mut Buffer) -
             Cell::from(state).styled(theme.health(r.health())),
         ]
     };
-    let about = model.picture.snapshot.quorum.as_ref().map_or_else(String::new, |quorum| {
+    let summary = model.picture.snapshot.quorum.as_ref().map_or_else(String::new, |quorum| {
         let voters = format::plural(quorum.voters.len(), "voter", "voters");
         if quorum.is_led() {
             format!(": leader {}, epoch {}, {voters}", quorum.leader_id, quorum.leader_epoch)
@@ -49,8 +49,8 @@ pub(super) fn draw(model: &Model, theme: &Theme, area: Rect, buf: &mut Buffer) -
             format!(": no leader, {voters}")
         }
     });
-    let body = section(&format!("Quorum{about}"), &controls(model), theme, area, buf);
-    let empty = nothing(model, "no metadata log replicas reported");
+    let body = section(&format!("Quorum{summary}"), &controls(model), theme, area, buf);
+    let empty = empty_text(model, "no metadata log replicas reported");
     Table { columns: COLUMNS, rows: &rows, cells: &cells, selected: selected(model, &rows), empty: &empty }
         .draw(theme, body, buf)
 }

@@ -4,7 +4,7 @@ use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
 
 use super::super::model::Model;
-use super::super::{open, rows};
+use super::super::{navigation, rows};
 use super::groups::selected;
 use super::header::{controls, section};
 use super::table::{Cell, Column, Table};
@@ -22,12 +22,12 @@ const COLUMNS: &[Column] = &[
     Column::words("VALUE", 0, 20),
 ];
 /// Maximum number of characters of a value that the widest screen can show.
-const SEEN: usize = 500;
+const MAX_PREVIEW_CHARS: usize = 500;
 
 pub(super) fn draw(model: &Model, reading: &Reading, theme: &Theme, area: Rect, buf: &mut Buffer) -> usize {
     let rows = rows::records(model);
     let short = |text: &Option<String>| match text {
-        Some(text) => text.chars().take(SEEN).collect::<String>(),
+        Some(text) => text.chars().take(MAX_PREVIEW_CHARS).collect::<String>(),
         None => format::EMPTY.to_owned(),
     };
     let cells = |r: &ReadRecord| -> Vec<Cell> {
@@ -57,7 +57,7 @@ pub(super) fn draw(model: &Model, reading: &Reading, theme: &Theme, area: Rect, 
 
 /// Draws one record in full.
 pub(super) fn draw_one(model: &Model, topic: &str, key: &str, theme: &Theme, area: Rect, buf: &mut Buffer) -> usize {
-    let lines = open::record_lines(model);
+    let lines = navigation::record_lines(model);
     let (partition, offset) = key.split_once('/').unwrap_or((key, ""));
     let title = format!("Messages › {topic}-{partition}, offset {offset}");
     let body = section(&title, "", theme, area, buf);

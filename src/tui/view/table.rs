@@ -13,7 +13,7 @@ const GAP: usize = 2;
 /// Width reserved for the cursor marker.
 const MARGIN: usize = 1;
 /// Columns of this rank or higher are dropped before any name is shortened.
-const SPARE: u8 = 5;
+const OPTIONAL_RANK: u8 = 5;
 
 /// The layout of a column.
 pub(super) struct Column<'a> {
@@ -22,29 +22,29 @@ pub(super) struct Column<'a> {
     /// Drop order: the highest rank is dropped first, and rank 0 never. See [`OPTIONAL_RANK`].
     rank: u8,
     /// Minimum width. `None` for columns that are never shortened.
-    squeeze_to: Option<usize>,
-    cut: fn(&str, usize) -> String,
+    min_width: Option<usize>,
+    truncate: fn(&str, usize) -> String,
 }
 
 impl<'a> Column<'a> {
     /// Creates a left-aligned column that is never shortened.
     pub(super) const fn text(title: &'a str, rank: u8) -> Column<'a> {
-        Column { title, right: false, rank, squeeze_to: None, cut: shorten }
+        Column { title, right: false, rank, min_width: None, truncate: shorten }
     }
 
     /// Creates a column that may be shortened in the middle, down to `min_width`.
-    pub(super) const fn name(title: &'a str, rank: u8, squeeze_to: usize) -> Column<'a> {
-        Column { title, right: false, rank, squeeze_to: Some(squeeze_to), cut: shorten_name }
+    pub(super) const fn name(title: &'a str, rank: u8, min_width: usize) -> Column<'a> {
+        Column { title, right: false, rank, min_width: Some(min_width), truncate: shorten_name }
     }
 
     /// Creates a column that may be truncated at the end, down to `min_width`.
-    pub(super) const fn words(title: &'a str, rank: u8, squeeze_to: usize) -> Column<'a> {
-        Column { title, right: false, rank, squeeze_to: Some(squeeze_to), cut: shorten }
+    pub(super) const fn words(title: &'a str, rank: u8, min_width: usize) -> Column<'a> {
+        Column { title, right: false, rank, min_width: Some(min_width), truncate: shorten }
     }
 
     /// Creates a right-aligned column.
     pub(super) const fn number(title: &'a str, rank: u8) -> Column<'a> {
-        Column { title, right: true, rank, squeeze_to: None, cut: shorten }
+        Column { title, right: true, rank, min_width: None, truncate: shorten }
     }
 }
 
@@ -92,15 +92,15 @@ impl<R> Table<'_, R> {
         }
         let has_titles = self.columns.iter().any(|column| !column.title.is_empty());
         let head = u16::from(has_titles);
-        let room = usize::from(area.height - head);
+        let available = usize::from(area.height - head);
         if self.rows.is_empty() {
             buf.set_stringn(area.x + 1, area.y, self.empty, usize::from(area.width) - 1, theme.dim());
-            return room;
+            return available;
         }
         let selected = self.selected.map(|i| i.min(self.rows.len() - 1));
         // The cursor stays in the middle except at both ends, so no scroll position needs to be stored.
-        let first = selected.unwrap_or(0).saturating_sub(room / 2).min(self.rows.len().saturating_sub(room));
-        let shown = &self.rows[first..(first + room).min(self.rows.len())];
+        let first = selected.unwrap_or(0).saturating_sub(available / 2).min(self.rows.len().saturating_sub(available));
+        let shown = &self.rows[first..(first + available).min(self.rows.len())];
         let cells: Vec<Vec<Cell>> = shown.iter().map(|row| (self.cells)(row)).collect();
         let widths = self.widths(&cells, usize::from(area.width).saturating_sub(MARGIN));
 
@@ -116,11 +116,11 @@ impl<R> Table<'_, R> {
                 buf.set_style(line, theme.selected());
             }
         }
-        room
+        available
     }
 
     /// Returns the width of each column, or `None` for dropped columns.
-    fn widths(&self, cells: &[Vec<Cell>], room: usize) -> Vec<Option<usize>> {
+    fn widths(&self, cells: &[Vec<Cell>], available: usize) -> Vec<Option<usize>> {
         let natural = |i: usize| {
             let widest = cells.iter().filter_map(|row| row.get(i)).map(|c| width(&c.text)).max().unwrap_or(0);
             widest.max(width(self.columns[i].title))
@@ -130,15 +130,15 @@ impl<R> Table<'_, R> {
             let kept: Vec<usize> = (0..widths.len()).filter(|i| widths[*i].is_some()).collect();
             let total: usize =
                 kept.iter().filter_map(|i| widths[*i]).sum::<usize>() + GAP * kept.len().saturating_sub(1);
-            let mut excess = total.saturating_sub(room);
+            let mut excess = total.saturating_sub(available);
             if excess == 0 {
                 return widths;
             }
-            let slack = |w: usize, i: usize| self.columns[i].squeeze_to.map_or(0, |least| w.saturating_sub(least));
+            let slack = |w: usize, i: usize| self.columns[i].min_width.map_or(0, |least| w.saturating_sub(least));
             let squeezable: usize = kept.iter().filter_map(|i| Some(slack(widths[*i]?, *i))).sum();
             let droppable = kept.iter().copied().filter(|i| self.columns[*i].rank > 0);
             match droppable.max_by_key(|i| self.columns[*i].rank) {
-                Some(least) if squeezable < excess || self.columns[least].rank >= SPARE => widths[least] = None,
+                Some(least) if squeezable < excess || self.columns[least].rank >= OPTIONAL_RANK => widths[least] = None,
                 _ => {
                     // As a last resort, shorten columns, starting with the widest.
                     while excess > 0 {
@@ -158,7 +158,7 @@ impl<R> Table<'_, R> {
         let mut x = MARGIN;
         for ((column, cell), w) in self.columns.iter().zip(cells).zip(widths) {
             let Some(w) = *w else { continue };
-            let text = (column.cut)(&cell.text, w);
+            let text = (column.truncate)(&cell.text, w);
             let pad = if column.right { w - width(&text) } else { 0 };
             if x + pad < end {
                 buf.set_stringn(area.x + (x + pad) as u16, area.y, text, end - x - pad, cell.style);

@@ -29,10 +29,10 @@ fn partition(index: i32, replicas: [i32; 3], broker_3_is_out: bool) -> Partition
 }
 
 /// A topic's name, partition count, record count and record size.
-type Made = (&'static str, i32, i64, i64);
+type TopicSpec = (&'static str, i32, i64, i64);
 
 /// Returns the topics at second `t`.
-fn made(t: i64) -> [Made; 4] {
+fn made(t: i64) -> [TopicSpec; 4] {
     [
         ("__consumer_offsets", 3, 40_000 + 3 * t, 90),
         ("clicks", 6, 61_000_000 + 9_000 * t, 680),
@@ -41,7 +41,7 @@ fn made(t: i64) -> [Made; 4] {
     ]
 }
 
-fn topic((name, partitions, ..): Made, out: bool) -> TopicSample {
+fn topic((name, partitions, ..): TopicSpec, out: bool) -> TopicSample {
     let replicas = |i: i32| match i % 3 {
         0 => [1, 2, 3],
         1 => [2, 3, 1],
@@ -55,7 +55,7 @@ fn topic((name, partitions, ..): Made, out: bool) -> TopicSample {
     }
 }
 
-fn each<T>(t: i64, value: impl Fn(Made) -> T) -> ByPartition<T> {
+fn each<T>(t: i64, value: impl Fn(TopicSpec) -> T) -> ByPartition<T> {
     made(t).into_iter().map(|made| (made.0.to_owned(), (0..made.1).map(|i| (i, value(made))).collect())).collect()
 }
 
@@ -112,9 +112,9 @@ fn brokers(away: &[(i32, BrokerStatus)]) -> Brokers {
     }
 }
 
-fn looked(t: i64, part: Part, look: Look) -> Event {
+fn looked(t: i64, part: Part, look: PartData) -> Event {
     let at = START + t * 1000;
-    Event::Looked(Box::new(Looked { part, begun: at, at, answer: Ok(look) }))
+    Event::Looked(Box::new(PollResult { part, begun: at, at, answer: Ok(look) }))
 }
 
 /// Returns the poll results at second `t`. Broker 3 is fenced in the last minute, one group falls behind and one drains
@@ -136,31 +136,31 @@ fn at(t: i64) -> Vec<Event> {
     let ages = [("billing", 19_000), ("click-analytics", 2_470_000), ("nightly-export", 93_600_000)];
     let waiting = |(id, age): (&str, i64)| {
         let group = groups(t).into_iter().find(|g| g.id == id).unwrap_or_default();
-        let mut told = ByPartition::new();
+        let mut by_topic = ByPartition::new();
         for o in group.offsets {
             let (committed, written) = (o.committed.unwrap_or(0), Some(now - age));
             let waiting = Waiting { committed, written, looked: now, ..Waiting::default() };
-            told.entry(o.topic).or_insert_with(std::collections::HashMap::new).insert(o.partition, waiting);
+            by_topic.entry(o.topic).or_insert_with(std::collections::HashMap::new).insert(o.partition, waiting);
         }
-        (id.to_owned(), told)
+        (id.to_owned(), by_topic)
     };
     vec![
-        looked(t, Part::Brokers, Look::Brokers(brokers(fenced))),
-        looked(t, Part::Partitions, Look::Partitions(made(t).map(|made| topic(made, out)).to_vec())),
-        looked(t, Part::Ends, Look::Ends(each(t, |(_, n, end, _)| end / i64::from(n)))),
-        looked(t, Part::Groups, Look::Groups(Groups { groups: groups(t), told_by: vec![1, 2, 3], gaps: vec![] })),
-        looked(t, Part::Waiting, Look::Waiting(ages.into_iter().map(waiting).collect())),
-        looked(t, Part::Sizes, Look::Sizes(sizes)),
-        looked(t, Part::Settings, Look::Settings(made(t).map(|(name, ..)| (name.to_owned(), 2)).into())),
+        looked(t, Part::Brokers, PartData::Brokers(brokers(fenced))),
+        looked(t, Part::Partitions, PartData::Partitions(made(t).map(|made| topic(made, out)).to_vec())),
+        looked(t, Part::Ends, PartData::Ends(each(t, |(_, n, end, _)| end / i64::from(n)))),
+        looked(t, Part::Groups, PartData::Groups(Groups { groups: groups(t), told_by: vec![1, 2, 3], gaps: vec![] })),
+        looked(t, Part::Waiting, PartData::Waiting(ages.into_iter().map(waiting).collect())),
+        looked(t, Part::Sizes, PartData::Sizes(sizes)),
+        looked(t, Part::Settings, PartData::Settings(made(t).map(|(name, ..)| (name.to_owned(), 2)).into())),
     ]
 }
 
 fn watched() -> Model {
     let model = (0..=LAST).flat_map(at).fold(Model::default(), update);
-    let told = [(LAST - 10, 20), (LAST, 30)].into_iter().flat_map(|(t, seconds)| {
-        made_up::on_demand(START + t * 1000, seconds).map(|(part, look)| looked(t, part, look))
+    let on_demand = [(LAST - 10, 20), (LAST, 30)].into_iter().flat_map(|(t, seconds)| {
+        fixtures::on_demand(START + t * 1000, seconds).map(|(part, look)| looked(t, part, look))
     });
-    told.fold(model, update)
+    on_demand.fold(model, update)
 }
 
 /// Returns the same cluster some time after losing brokers 1 and 2, and with them the controller. Broker 3 still serves
@@ -171,13 +171,13 @@ fn dark() -> Model {
         let away = [(1, BrokerStatus::Silent), (2, BrokerStatus::Silent)];
         let leaderless = Some("no active controller".to_owned());
         let brokers = Brokers { controller: None, leaderless, ..brokers(&away) };
-        model = update(model, looked(t, Part::Brokers, Look::Brokers(brokers)));
+        model = update(model, looked(t, Part::Brokers, PartData::Brokers(brokers)));
         model = update(
             model,
-            looked(t, Part::Partitions, Look::Partitions(made(t).map(|made| topic(made, false)).to_vec())),
+            looked(t, Part::Partitions, PartData::Partitions(made(t).map(|made| topic(made, false)).to_vec())),
         );
         let none = Groups { groups: Vec::new(), told_by: vec![3], gaps: Vec::new() };
-        model = update(model, looked(t, Part::Groups, Look::Groups(none)));
+        model = update(model, looked(t, Part::Groups, PartData::Groups(none)));
     }
     model
 }
@@ -247,8 +247,8 @@ fn every_screen(width: u16, height: u16) -> Vec<String> {
     };
     let mut frames: Vec<String> =
         screens.iter().map(|(name, keys)| frame(&watched, &format!("keys: {name}"), keys)).collect();
-    frames.extend(made_up::opened(&watched).iter().map(|(name, model)| frame(model, name, &[])));
-    frames.extend(talks::all(&watched).iter().map(|(name, model)| frame(model, name, &[])));
+    frames.extend(fixtures::detail_views(&watched).iter().map(|(name, model)| frame(model, name, &[])));
+    frames.extend(dialog_fixtures::all(&watched).iter().map(|(name, model)| frame(model, name, &[])));
     frames.extend(replayed(&watched).iter().map(|(name, model)| frame(model, name, &[])));
     frames.push(frame(&dark, "two of three brokers and the controller are gone: keys: 1", &[]));
     frames.push(frame(&dark, "two of three brokers and the controller are gone: keys: 3", &[Key::Char('3')]));
@@ -307,7 +307,9 @@ fn no_screen_panics_at_any_size() {
             frame_as_text(&model, w, h);
         }
     }
-    for (_, model) in talks::all(&base).into_iter().chain(made_up::opened(&base)).chain(replayed(&base)) {
+    for (_, model) in
+        dialog_fixtures::all(&base).into_iter().chain(fixtures::detail_views(&base)).chain(replayed(&base))
+    {
         for (w, h) in (0..45u16).flat_map(|w| [0, 1, 2, 3, 4, 5, 7, 9, 12].map(|h| (w, h))) {
             frame_as_text(&model, w, h);
         }
@@ -316,16 +318,16 @@ fn no_screen_panics_at_any_size() {
     frame_as_text(&base, 400, 200);
 }
 
-fn in_vain(part: Part, t: i64, why: &str) -> Event {
+fn failed_poll(part: Part, t: i64, why: &str) -> Event {
     let at = START + t * 1000;
-    Event::Looked(Box::new(Looked { part, begun: at, at, answer: Err(why.to_owned()) }))
+    Event::Looked(Box::new(PollResult { part, begun: at, at, answer: Err(why.to_owned()) }))
 }
 
 #[test]
 fn shows_the_bootstrap_servers_before_the_first_response() {
     let model = Model { bootstrap: "localhost:9092".into(), ..Model::default() };
     assert!(frame_as_text(&model, 80, 24).contains("connecting to localhost:9092"));
-    let failed = update(model, in_vain(Part::Brokers, 0, "cannot reach localhost:9092 (refused)"));
+    let failed = update(model, failed_poll(Part::Brokers, 0, "cannot reach localhost:9092 (refused)"));
     let frame = frame_as_text(&failed, 80, 24);
     assert!(frame.contains("⚠ cannot reach localhost:9092 (refused)"), "{frame}");
 }
@@ -334,19 +336,19 @@ fn shows_the_bootstrap_servers_before_the_first_response() {
 fn reports_missing_data() {
     let model = (0..3).flat_map(at).fold(Model::default(), update);
     let gaps = vec![Gap { broker: Some(1), text: "sizes of broker 1: not allowed".into() }];
-    let model = update(model, looked(3, Part::Sizes, Look::Sizes(Sizes { gaps, ..Default::default() })));
+    let model = update(model, looked(3, Part::Sizes, PartData::Sizes(Sizes { gaps, ..Default::default() })));
     assert!(frame_as_text(&model, 80, 24).contains("\n missing sizes of broker 1: not allowed\n"));
 }
 
 /// Returns the poll results at second `t` with only the group that keeps up.
-fn well(t: i64) -> Vec<Event> {
+fn healthy(t: i64) -> Vec<Event> {
     let audit = Groups { groups: groups(t)[..1].to_vec(), told_by: vec![1, 2, 3], gaps: Vec::new() };
-    at(t).into_iter().chain([looked(t, Part::Groups, Look::Groups(audit))]).collect()
+    at(t).into_iter().chain([looked(t, Part::Groups, PartData::Groups(audit))]).collect()
 }
 
 #[test]
 fn stale_data_is_never_shown_as_healthy() {
-    let model = (0..30).flat_map(well).fold(Model::default(), update);
+    let model = (0..30).flat_map(healthy).fold(Model::default(), update);
     let frame = frame_as_text(&model, 80, 24);
     assert!(frame.contains("✓ Healthy: all 27 partitions in sync  no groups behind"), "{frame}");
     for tab in ['1', '2', '3', '4', '5'] {
@@ -378,7 +380,7 @@ fn every_tab_shows_the_active_filters() {
 #[test]
 fn hanging_part_is_marked_stale_while_others_update() {
     let is_of_groups = |event: &Event| matches!(event, Event::Looked(looked) if looked.part == Part::Groups);
-    let looks = (0..60).flat_map(|t| well(t).into_iter().filter(move |event| t < 20 || !is_of_groups(event)));
+    let looks = (0..60).flat_map(|t| healthy(t).into_iter().filter(move |event| t < 20 || !is_of_groups(event)));
     let frame = frame_as_text(&looks.fold(Model::default(), update), 80, 24);
     assert!(frame.contains("\n stale since 02:09:26Z: groups\n"), "{frame}");
     assert!(frame.contains("? Status unknown") && !frame.contains("no groups behind"), "{frame}");
@@ -389,9 +391,9 @@ fn empty_table_distinguishes_loading_empty_and_failed() {
     let model = (0..3).flat_map(at).fold(Model::default(), update);
     let shown = |model: &Model| frame_as_text(&press(model.clone(), &[Key::Char('6')]), 80, 24);
     assert!(shown(&model).contains("loading …"));
-    let none = update(model.clone(), looked(3, Part::Moves, Look::Moves(Default::default())));
+    let none = update(model.clone(), looked(3, Part::Moves, PartData::Moves(Default::default())));
     assert!(shown(&none).contains("no reassignments in progress"));
-    let refused = update(model, in_vain(Part::Moves, 3, "not authorized"));
+    let refused = update(model, failed_poll(Part::Moves, 3, "not authorized"));
     assert!(shown(&refused).contains("cannot load: not authorized"));
 }
 

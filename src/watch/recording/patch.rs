@@ -10,15 +10,15 @@ use serde_json::{Map, Value};
 use super::keyed::{Keyed, sort};
 
 /// Returns the patch that turns `old` into `new`, or `None` if they are equal.
-pub(super) fn between(old: &Value, new: &Value) -> Option<Value> {
+pub(super) fn diff(old: &Value, new: &Value) -> Option<Value> {
     let (Value::Object(old), Value::Object(new)) = (old, new) else {
-        return (old != new).then(|| bare(new.clone()));
+        return (old != new).then(|| strip_nulls(new.clone()));
     };
     let mut patch = Map::new();
     for (name, new) in new.iter().filter(|(_, new)| !new.is_null()) {
         match old.get(name).filter(|old| !old.is_null()) {
-            Some(old) => patch.extend(between(old, new).map(|change| (name.clone(), change))),
-            None => drop(patch.insert(name.clone(), bare(new.clone()))),
+            Some(old) => patch.extend(diff(old, new).map(|change| (name.clone(), change))),
+            None => drop(patch.insert(name.clone(), strip_nulls(new.clone()))),
         }
     }
     let is_gone = |name: &String| new.get(name).is_none_or(Value::is_null);
@@ -28,10 +28,10 @@ pub(super) fn between(old: &Value, new: &Value) -> Option<Value> {
 }
 
 /// Removes null fields recursively.
-fn bare(value: Value) -> Value {
+fn strip_nulls(value: Value) -> Value {
     match value {
         Value::Object(fields) => {
-            fields.into_iter().filter(|(_, v)| !v.is_null()).map(|(name, v)| (name, bare(v))).collect()
+            fields.into_iter().filter(|(_, v)| !v.is_null()).map(|(name, v)| (name, strip_nulls(v))).collect()
         }
         value => value,
     }
@@ -58,10 +58,7 @@ pub(super) fn apply(to: &mut Value, patch: Value) {
 
 /// Returns the patch that turns one sorted list into another. Lists may have tens of thousands of items, so only the
 /// items that differ are serialized.
-pub(super) fn between_lists<T: Keyed + PartialEq + Serialize>(
-    old: &[T],
-    new: &[T],
-) -> serde_json::Result<Option<Value>> {
+pub(super) fn diff_lists<T: Keyed + PartialEq + Serialize>(old: &[T], new: &[T]) -> serde_json::Result<Option<Value>> {
     let mut patch = Map::new();
     let mut old = old.iter().peekable();
     for item in new {
@@ -71,10 +68,10 @@ pub(super) fn between_lists<T: Keyed + PartialEq + Serialize>(
         match old.next_if(|old| old.place().cmp(&item.place()) == Ordering::Equal) {
             Some(old) if old == item => {}
             Some(old) => {
-                let change = between(&serde_json::to_value(old)?, &serde_json::to_value(item)?);
+                let change = diff(&serde_json::to_value(old)?, &serde_json::to_value(item)?);
                 patch.extend(change.map(|change| (item.key(), change)));
             }
-            None => drop(patch.insert(item.key(), bare(serde_json::to_value(item)?))),
+            None => drop(patch.insert(item.key(), strip_nulls(serde_json::to_value(item)?))),
         }
     }
     patch.extend(old.map(|gone| (gone.key(), Value::Null)));
@@ -133,12 +130,12 @@ mod tests {
         for old in &documents {
             for new in &documents {
                 let mut now = old.clone();
-                if let Some(patch) = between(old, new) {
+                if let Some(patch) = diff(old, new) {
                     apply(&mut now, patch);
                 }
-                assert_eq!(between(&now, new), None, "{old} to {new}: {now}");
+                assert_eq!(diff(&now, new), None, "{old} to {new}: {now}");
             }
         }
-        assert_eq!(between(&documents[1], &documents[2]), Some(json!({"b": {"c": [2], "d": null}})));
+        assert_eq!(diff(&documents[1], &documents[2]), Some(json!({"b": {"c": [2], "d": null}})));
     }
 }

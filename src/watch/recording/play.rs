@@ -9,11 +9,11 @@ use serde_json::Value;
 use super::patch::{apply, apply_to_list};
 use super::{Line, Recording};
 use crate::Picture;
-use crate::parts::Seen;
+use crate::parts::PollStatus;
 use crate::samples::Snapshot;
 
 /// A seek starts this many milliseconds early, because rates and sparklines need the last few minutes.
-const LEAD: i64 = 300_000;
+const LOOKBACK_MS: i64 = 300_000;
 
 /// A cursor over a recording.
 #[derive(Debug)]
@@ -47,19 +47,19 @@ impl Player {
         let (from, until) = self.recording.span();
         let to = to.clamp(from, until);
         let before = |time: i64| self.recording.chapters.partition_point(|c| c.from <= time).saturating_sub(1);
-        let start = before(to - LEAD);
+        let start = before(to - LOOKBACK_MS);
         if self.at.is_none_or(|at| to < at) || start > self.chapter {
             *picture = Picture::default();
             self.open(start, picture);
         }
         self.at = Some(to);
         loop {
-            while let Some(line) = self.line()? {
+            while let Some(line) = self.next_line()? {
                 if line.at > to {
                     self.next = Some(line);
                     break;
                 }
-                show(picture, line).map_err(|e| format!("cannot apply a line of the recording: {e}"))?;
+                apply_line(picture, line).map_err(|e| format!("cannot apply a line of the recording: {e}"))?;
             }
             let next = self.recording.chapters.get(self.chapter + 1);
             if self.next.is_some() || next.is_none_or(|chapter| chapter.from > to) {
@@ -75,12 +75,12 @@ impl Player {
     fn open(&mut self, chapter: usize, picture: &mut Picture) {
         let Some(found) = self.recording.chapters.get(chapter) else { return };
         (self.lines, self.read, self.next, self.chapter) = (found.lines(), 0, None, chapter);
-        (picture.snapshot, picture.seen) = (Snapshot::default(), Seen::default());
+        (picture.snapshot, picture.seen) = (Snapshot::default(), PollStatus::default());
         picture.incidents.clear();
         picture.interval = found.interval.max(Duration::from_millis(1));
     }
 
-    fn line(&mut self) -> Result<Option<Line>, String> {
+    fn next_line(&mut self) -> Result<Option<Line>, String> {
         if let Some(line) = self.next.take() {
             return Ok(Some(line));
         }
@@ -95,7 +95,7 @@ impl Player {
     }
 }
 
-fn show(picture: &mut Picture, line: Line) -> serde_json::Result<()> {
+fn apply_line(picture: &mut Picture, line: Line) -> serde_json::Result<()> {
     let known = &mut picture.snapshot;
     for (name, patch) in line.change {
         match name.as_str() {
@@ -114,8 +114,8 @@ fn show(picture: &mut Picture, line: Line) -> serde_json::Result<()> {
         }
     }
     line.events.into_iter().for_each(|incident| picture.note(incident));
-    line.parts.into_iter().for_each(|part| picture.count(part, line.at));
-    line.lost.into_iter().for_each(|part| picture.lose(part));
+    line.parts.into_iter().for_each(|part| picture.update_history(part, line.at));
+    line.lost.into_iter().for_each(|part| picture.mark_gap(part));
     picture.now = picture.now.max(line.at);
     Ok(())
 }

@@ -7,13 +7,13 @@ use std::time::Duration;
 use serde::Deserialize;
 use zstd::stream::read::Decoder;
 
-use super::{Head, NAME, VERSION};
+use super::{ChapterHeader, NAME, VERSION};
 use crate::format;
 
 /// The magic number of a zstd frame.
 const MAGIC: [u8; 4] = [0x28, 0xb5, 0x2f, 0xfd];
 /// Maximum uncompressed size of a chapter. Real chapters are far smaller, but an untrusted file may expand to any size.
-const MOST: u64 = 2 << 30;
+const MAX_CHAPTER_BYTES: u64 = 2 << 30;
 
 /// An error from opening a recording.
 #[derive(Debug, thiserror::Error)]
@@ -56,19 +56,19 @@ pub(super) struct Chapter {
     pub(super) until: i64,
     pub(super) interval: Duration,
     /// The lines, including the header, as one zstd frame.
-    packed: Vec<u8>,
+    compressed: Vec<u8>,
 }
 
 /// The fields of a line that are needed for indexing: its time and the times of its events.
 #[derive(Deserialize)]
-struct Brief {
+struct LineTimes {
     at: i64,
     #[serde(default)]
-    events: Vec<When>,
+    events: Vec<EventTime>,
 }
 
 #[derive(Deserialize)]
-struct When {
+struct EventTime {
     at: i64,
 }
 
@@ -83,12 +83,12 @@ impl Recording {
         let mut newest = 0;
         let mut rest = &bytes[..];
         while !rest.is_empty() {
-            let is_packed = rest.starts_with(&MAGIC);
-            let (text, used) = if is_packed { unpacked(rest) } else { (rest.to_vec(), Some(rest.len())) };
-            let frame = used.filter(|_| is_packed).map(|used| &rest[..used]);
+            let is_compressed = rest.starts_with(&MAGIC);
+            let (text, used) = if is_compressed { decompress(rest) } else { (rest.to_vec(), Some(rest.len())) };
+            let frame = used.filter(|_| is_compressed).map(|used| &rest[..used]);
             newest = newest.max(recording.add(&text, frame));
             if used.is_none() {
-                recording.miss();
+                recording.note_damage();
             }
             // After damage, the next frame may be intact.
             let next = || rest.windows(MAGIC.len()).skip(1).position(|at| at == MAGIC).map(|at| at + 1);
@@ -114,17 +114,17 @@ impl Recording {
     /// headers.
     fn add(&mut self, text: &[u8], frame: Option<&[u8]>) -> u32 {
         let (mut newest, mut begun, mut at) = (0, None, 0);
-        let mut is_whole = true;
+        let mut is_intact = true;
         for line in text.split_inclusive(|byte| *byte == b'\n') {
-            let head = serde_json::from_slice::<Head>(line).ok().filter(|head| head.recording == NAME);
+            let head = serde_json::from_slice::<ChapterHeader>(line).ok().filter(|head| head.recording == NAME);
             if let Some(head) = head {
                 self.close(begun.take(), &text[..at], None);
                 newest = newest.max(head.version);
                 let interval = Duration::from_millis(head.interval_ms);
-                begun = Some((at, Chapter { from: head.at, until: head.at, interval, packed: Vec::new() }));
-                is_whole = true;
-            } else if let Some((_, chapter)) = begun.as_mut().filter(|_| is_whole) {
-                match serde_json::from_slice::<Brief>(line) {
+                begun = Some((at, Chapter { from: head.at, until: head.at, interval, compressed: Vec::new() }));
+                is_intact = true;
+            } else if let Some((_, chapter)) = begun.as_mut().filter(|_| is_intact) {
+                match serde_json::from_slice::<LineTimes>(line) {
                     Ok(brief) => {
                         chapter.until = chapter.until.max(brief.at);
                         self.events.extend(brief.events.iter().map(|event| event.at));
@@ -132,8 +132,8 @@ impl Recording {
                     Err(_) => {
                         // The rest of the chapter depends on this line.
                         self.close(begun.take(), &text[..at], None);
-                        self.miss();
-                        is_whole = false;
+                        self.note_damage();
+                        is_intact = false;
                     }
                 }
             }
@@ -149,11 +149,11 @@ impl Recording {
             Some(frame) if at == 0 => Ok(frame.to_vec()),
             _ => zstd::encode_all(&text[at..], 1),
         };
-        self.chapters.extend(packed.ok().map(|packed| Chapter { packed, ..chapter }));
+        self.chapters.extend(packed.ok().map(|packed| Chapter { compressed: packed, ..chapter }));
     }
 
     /// Records that data is missing after the last chapter read.
-    fn miss(&mut self) {
+    fn note_damage(&mut self) {
         self.damage.extend(
             self.chapters
                 .last()
@@ -165,7 +165,7 @@ impl Recording {
 impl Chapter {
     /// Returns the lines without the header.
     pub(super) fn lines(&self) -> Vec<u8> {
-        let (mut text, _) = unpacked(&self.packed);
+        let (mut text, _) = decompress(&self.compressed);
         let head = text.iter().position(|byte| *byte == b'\n').map_or(text.len(), |end| end + 1);
         text.drain(..head);
         text
@@ -173,11 +173,11 @@ impl Chapter {
 }
 
 /// Decompresses the intact part of a frame. Also returns the frame's length if it is fully intact.
-fn unpacked(from: &[u8]) -> (Vec<u8>, Option<usize>) {
+fn decompress(from: &[u8]) -> (Vec<u8>, Option<usize>) {
     let mut text = Vec::new();
     let Ok(decoder) = Decoder::with_buffer(from) else { return (text, None) };
-    let mut decoder = decoder.single_frame().take(MOST);
+    let mut decoder = decoder.single_frame().take(MAX_CHAPTER_BYTES);
     let read = decoder.read_to_end(&mut text);
-    let is_whole = read.is_ok() && decoder.limit() > 0;
-    (text, is_whole.then(|| from.len() - decoder.into_inner().finish().len()))
+    let is_intact = read.is_ok() && decoder.limit() > 0;
+    (text, is_intact.then(|| from.len() - decoder.into_inner().finish().len()))
 }

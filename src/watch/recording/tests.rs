@@ -6,21 +6,21 @@ use std::time::Duration;
 
 use super::*;
 use crate::Picture;
-use crate::parts::{Brokers, ByPartition, Groups, Look, Looked, Node};
+use crate::parts::{Brokers, ByPartition, Groups, Node, PartData, PollResult};
 use crate::rows;
 use crate::samples::{BrokerStatus, GroupOffset, GroupSample, PartitionSample, TopicSample};
 
 const START: i64 = 1_763_777_347_000;
 
 /// A simulated cluster. Each topic has ten partitions.
-struct Made {
+struct TestCluster {
     topics: usize,
     groups: usize,
 }
 
-const SMALL: Made = Made { topics: 3, groups: 2 };
+const SMALL: TestCluster = TestCluster { topics: 3, groups: 2 };
 
-impl Made {
+impl TestCluster {
     fn topic(&self, i: usize, is_out: bool) -> TopicSample {
         let isr = if is_out { vec![1, 2] } else { vec![1, 2, 3] };
         let partition = |index| PartitionSample {
@@ -42,14 +42,15 @@ impl Made {
     }
 
     fn ends(&self, t: i64) -> ByPartition<i64> {
-        let of = |i: usize| (0..10).map(|p| (p, Made::end(t, i, p))).collect();
+        let of = |i: usize| (0..10).map(|p| (p, TestCluster::end(t, i, p))).collect();
         (0..self.topics).map(|i| (format!("topic-{i:04}"), of(i))).collect()
     }
 
     fn group(&self, t: i64, i: usize) -> GroupSample {
         let topics = (0..self.topics).skip(i % self.topics).step_by(self.groups.max(1)).take(2);
         let offset = |topic: usize, partition: i32| {
-            let (end, committed) = (Made::end(t, topic, partition), Made::end(t - t % 5, topic, partition) - 40);
+            let (end, committed) =
+                (TestCluster::end(t, topic, partition), TestCluster::end(t - t % 5, topic, partition) - 40);
             GroupOffset {
                 topic: format!("topic-{topic:04}"),
                 partition,
@@ -66,31 +67,31 @@ impl Made {
     }
 
     /// Returns the poll results at second `t`. From second 100 to 160, broker 3 is fenced and group polls fail.
-    fn at(&self, t: i64) -> Vec<Looked> {
+    fn at(&self, t: i64) -> Vec<PollResult> {
         let (at, is_out) = (START + t * 1000, (100..160).contains(&t));
         let standing = |id| if is_out && id == 3 { BrokerStatus::Fenced } else { BrokerStatus::Serves };
         let node = |id| Node { id, standing: standing(id), why: "no heartbeat".into(), ..Node::default() };
         let brokers = Brokers { controller: Some(1), nodes: [1, 2, 3].map(node).to_vec(), ..Brokers::default() };
         let topics = (0..self.topics).map(|i| self.topic(i, is_out)).collect();
         let groups = Groups { groups: (0..self.groups).map(|i| self.group(t, i)).collect(), ..Groups::default() };
-        let groups = if is_out { Err("no answer within 30s".to_owned()) } else { Ok(Look::Groups(groups)) };
-        let looked = |part, answer| Looked { part, begun: at, at, answer };
+        let groups = if is_out { Err("no answer within 30s".to_owned()) } else { Ok(PartData::Groups(groups)) };
+        let looked = |part, answer| PollResult { part, begun: at, at, answer };
         vec![
-            looked(Part::Brokers, Ok(Look::Brokers(brokers))),
-            looked(Part::Partitions, Ok(Look::Partitions(topics))),
-            looked(Part::Ends, Ok(Look::Ends(self.ends(t)))),
+            looked(Part::Brokers, Ok(PartData::Brokers(brokers))),
+            looked(Part::Partitions, Ok(PartData::Partitions(topics))),
+            looked(Part::Ends, Ok(PartData::Ends(self.ends(t)))),
             looked(Part::Groups, groups),
-            looked(Part::Settings, Ok(Look::Settings(HashMap::from([("topic-0000".to_owned(), 2)])))),
+            looked(Part::Settings, Ok(PartData::Settings(HashMap::from([("topic-0000".to_owned(), 2)])))),
         ]
     }
 }
 
 /// Returns the bytes of a recording, and the cluster state at the end of each second.
-fn recorded(made: &Made, seconds: i64) -> (Vec<u8>, Vec<Picture>) {
+fn recorded(cluster: &TestCluster, seconds: i64) -> (Vec<u8>, Vec<Picture>) {
     let mut recorder = Recorder::new(Duration::from_secs(1)).unwrap();
     let (mut bytes, mut picture, mut seen) = (Vec::new(), Picture::default(), Vec::new());
     for t in 0..seconds {
-        for looked in made.at(t) {
+        for looked in cluster.at(t) {
             bytes.extend(recorder.take(looked.clone()).unwrap());
             picture.take(looked);
         }
@@ -197,13 +198,13 @@ fn rejects_other_files_and_newer_versions() {
 /// `UPDATE_GOLDEN=1` creates the file if it is missing. An existing file was released and is never rewritten.
 #[test]
 fn reads_recordings_of_earlier_versions() {
-    let made = Made { topics: 1, groups: 1 };
+    let cluster = TestCluster { topics: 1, groups: 1 };
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/fixtures/recordings/version-1.jsonl.zst");
     if std::env::var_os("UPDATE_GOLDEN").is_some() && !path.exists() {
         std::fs::create_dir_all(path.parent().unwrap()).unwrap();
-        std::fs::write(&path, recorded(&made, 110).0).unwrap();
+        std::fs::write(&path, recorded(&cluster, 110).0).unwrap();
     }
-    let (_, seen) = recorded(&made, 110);
+    let (_, seen) = recorded(&cluster, 110);
     let (mut player, mut picture) = (Player::new(Recording::open(&path).unwrap()), Picture::default());
     for t in [60, 105] {
         player.seek(&mut picture, START + t * 1000).unwrap();
@@ -213,19 +214,19 @@ fn reads_recordings_of_earlier_versions() {
 
 #[test]
 fn records_offsets_only_as_often_as_the_budget_allows() {
-    let made = Made { topics: 40, groups: 20 };
+    let cluster = TestCluster { topics: 40, groups: 20 };
     let mut recorder = Recorder::new(Duration::from_secs(1)).unwrap();
-    let looks = |recorder: &mut Recorder, t: i64| -> usize {
-        made.at(t).into_iter().map(|looked| recorder.take(looked).unwrap().len()).sum()
+    let polls = |recorder: &mut Recorder, t: i64| -> usize {
+        cluster.at(t).into_iter().map(|looked| recorder.take(looked).unwrap().len()).sum()
     };
-    looks(&mut recorder, 0);
+    polls(&mut recorder, 0);
     // The first poll is always written in full. Later ones omit offsets while the budget is exhausted.
-    looks(&mut recorder, 0);
+    polls(&mut recorder, 0);
     recorder.spend_all();
-    looks(&mut recorder, 1);
-    let without = looks(&mut recorder, 2);
+    polls(&mut recorder, 1);
+    let without = polls(&mut recorder, 2);
     // The last lines are flushed only by the next poll.
-    let later = looks(&mut recorder, 200) + looks(&mut recorder, 201);
+    let later = polls(&mut recorder, 200) + polls(&mut recorder, 201);
     assert!(without * 5 < later, "{without} bytes without offsets, {later} with them");
 }
 
@@ -234,17 +235,17 @@ fn records_offsets_only_as_often_as_the_budget_allows() {
 #[ignore = "a measurement that takes minutes"]
 fn sizes_of_recordings() {
     for (topics, groups, seconds) in [(30, 20, 300), (4000, 2000, 60)] {
-        let made = Made { topics, groups };
+        let cluster = TestCluster { topics, groups };
         let mut recorder = Recorder::new(Duration::from_secs(1)).unwrap();
         let (mut written, mut busy) = (Vec::new(), Duration::ZERO);
         for t in 1000..1000 + seconds {
-            let looks = made.at(t);
+            let polls = cluster.at(t);
             let begun = std::time::Instant::now();
-            written.push(looks.into_iter().map(|looked| recorder.take(looked).unwrap().len()).sum::<usize>());
+            written.push(polls.into_iter().map(|looked| recorder.take(looked).unwrap().len()).sum::<usize>());
             busy += begun.elapsed();
         }
-        let (sum, most) = (written.iter().sum::<usize>(), written.iter().max().unwrap());
-        println!("{}0 partitions, {groups} groups: {sum} bytes in {seconds}s, {most} at most, {busy:?} busy", topics);
+        let (sum, max) = (written.iter().sum::<usize>(), written.iter().max().unwrap());
+        println!("{}0 partitions, {groups} groups: {sum} bytes in {seconds}s, {max} at most, {busy:?} busy", topics);
         println!("  second by second: {:?}", &written[..written.len().min(40)]);
     }
 }

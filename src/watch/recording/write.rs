@@ -8,19 +8,19 @@ use serde::Serialize;
 use serde_json::{Map, Value};
 use zstd::stream::write::Encoder;
 
-use super::patch::{between, between_lists};
-use super::{Head, Line, NAME, VERSION};
+use super::patch::{diff, diff_lists};
+use super::{ChapterHeader, Line, NAME, VERSION};
 use crate::Picture;
-use crate::events::{Incident, keep};
-use crate::parts::{Looked, Part, Seen};
+use crate::events::{Incident, append};
+use crate::parts::{Part, PollResult, PollStatus};
 use crate::samples::Snapshot;
 
 /// Minimum duration of a chapter, because each chapter repeats the full state.
-const SHORTEST: i64 = 60_000;
+const MIN_CHAPTER_MS: i64 = 60_000;
 /// Maximum duration of a chapter, because a seek must read from the start of one.
-const LONGEST: i64 = 600_000;
+const MAX_CHAPTER_MS: i64 = 600_000;
 /// Flush interval, which bounds the data lost in a crash.
-const HELD_BACK: i64 = 1_000;
+const FLUSH_INTERVAL_MS: i64 = 1_000;
 /// zstd's default level. Higher levels take several times the CPU time to save a tenth of the size.
 const LEVEL: i32 = 3;
 
@@ -36,13 +36,13 @@ impl Budget {
     /// Bytes per second: 115 MB per hour.
     const RATE: i64 = 32 << 10;
     /// Maximum burst, which is enough for the full state of a large cluster.
-    const MOST: i64 = 4 << 20;
+    const MAX_BURST: i64 = 4 << 20;
     /// This many bytes of JSON count as one written byte, because even text that compresses well takes time to produce.
-    const TEXT: usize = 16;
+    const TEXT_RATIO: usize = 16;
 
     fn allows(&mut self, now: i64) -> bool {
-        let more = (now - self.at).clamp(0, LONGEST) * Self::RATE / 1000;
-        (self.left, self.at) = ((self.left + more).min(Self::MOST), now.max(self.at));
+        let more = (now - self.at).clamp(0, MAX_CHAPTER_MS) * Self::RATE / 1000;
+        (self.left, self.at) = ((self.left + more).min(Self::MAX_BURST), now.max(self.at));
         self.left > 0
     }
 }
@@ -55,12 +55,12 @@ pub struct Recorder {
     events: VecDeque<Incident>,
     /// The state that the lines written so far describe.
     written: Snapshot,
-    seen: Seen,
+    seen: PollStatus,
     /// Parts polled successfully since offsets were last written.
-    answered: BTreeSet<Part>,
+    updated_parts: BTreeSet<Part>,
     encoder: Encoder<'static, Vec<u8>>,
     chapter: Option<Chapter>,
-    handed_over: i64,
+    flushed_at: i64,
     budget: Budget,
 }
 
@@ -68,7 +68,7 @@ pub struct Recorder {
 struct Chapter {
     begun: i64,
     /// Size of the JSON of the initial full state, and of the changes since.
-    whole: usize,
+    initial_bytes: usize,
     changes: usize,
 }
 
@@ -82,30 +82,30 @@ impl Recorder {
             picture: Picture { interval, ..Picture::default() },
             events: VecDeque::new(),
             written: Snapshot::default(),
-            seen: Seen::default(),
-            answered: BTreeSet::new(),
+            seen: PollStatus::default(),
+            updated_parts: BTreeSet::new(),
             encoder: encoder()?,
             chapter: None,
-            handed_over: 0,
-            budget: Budget { left: Budget::MOST, at: 0 },
+            flushed_at: 0,
+            budget: Budget { left: Budget::MAX_BURST, at: 0 },
         })
     }
 
     /// Records the result of a poll. Returns the bytes to append to the file.
-    pub fn take(&mut self, looked: Looked) -> io::Result<Vec<u8>> {
-        let (part, is_told) = (looked.part, looked.answer.is_ok());
-        if is_told {
-            self.answered.insert(part);
+    pub fn take(&mut self, looked: PollResult) -> io::Result<Vec<u8>> {
+        let (part, succeeded) = (looked.part, looked.answer.is_ok());
+        if succeeded {
+            self.updated_parts.insert(part);
         }
-        self.picture.learn(looked);
-        self.line((!is_told).then_some(part))
+        self.picture.update_snapshot(looked);
+        self.write_line((!succeeded).then_some(part))
     }
 
     /// Records an event that polls cannot observe, such as an operation run from `top`.
     pub fn note(&mut self, incident: Incident) -> io::Result<Vec<u8>> {
         self.picture.now = self.picture.now.max(incident.at);
         self.picture.note(incident);
-        self.line(None)
+        self.write_line(None)
     }
 
     /// Changes the poll interval.
@@ -127,49 +127,49 @@ impl Recorder {
         self.budget.left = -Budget::RATE * 60;
     }
 
-    fn line(&mut self, lost: Option<Part>) -> io::Result<Vec<u8>> {
+    fn write_line(&mut self, lost: Option<Part>) -> io::Result<Vec<u8>> {
         let at = self.picture.now;
         let is_over = |c: &Chapter| {
             let age = at - c.begun;
-            age >= LONGEST || age >= SHORTEST && c.changes >= c.whole
+            age >= MAX_CHAPTER_MS || age >= MIN_CHAPTER_MS && c.changes >= c.initial_bytes
         };
         if self.chapter.as_ref().is_some_and(is_over) {
             self.end_chapter()?;
         }
         let happened: Vec<Incident> = self.picture.incidents.drain(..).collect();
-        happened.iter().for_each(|incident| keep(&mut self.events, incident.clone()));
+        happened.iter().for_each(|incident| append(&mut self.events, incident.clone()));
         let is_first = self.chapter.is_none();
         let mut line = Line { at, parts: Vec::new(), lost, events: happened, change: Map::new() };
         if is_first {
             let interval_ms = u64::try_from(self.picture.interval.as_millis()).unwrap_or(u64::MAX);
-            self.put(&Head { recording: NAME.to_owned(), version: VERSION, at, interval_ms })?;
+            self.write_json(&ChapterHeader { recording: NAME.to_owned(), version: VERSION, at, interval_ms })?;
             line.events = self.events.iter().cloned().collect();
         }
         if self.budget.allows(at) || is_first {
-            line.parts = std::mem::take(&mut self.answered).into_iter().collect();
-            self.lists(&mut line.change)?;
+            line.parts = std::mem::take(&mut self.updated_parts).into_iter().collect();
+            self.diff_large_fields(&mut line.change)?;
         }
-        self.rest(&mut line.change)?;
-        let bytes = self.put(&line)?;
+        self.diff_small_fields(&mut line.change)?;
+        let bytes = self.write_json(&line)?;
         match &mut self.chapter {
             Some(chapter) => chapter.changes += bytes,
-            None => self.chapter = Some(Chapter { begun: at, whole: bytes, changes: 0 }),
+            None => self.chapter = Some(Chapter { begun: at, initial_bytes: bytes, changes: 0 }),
         }
-        if at - self.handed_over >= HELD_BACK {
+        if at - self.flushed_at >= FLUSH_INTERVAL_MS {
             self.encoder.flush()?;
-            self.handed_over = at;
+            self.flushed_at = at;
         }
         let ready = std::mem::take(self.encoder.get_mut());
-        self.budget.left -= i64::try_from(ready.len() + bytes / Budget::TEXT).unwrap_or(i64::MAX);
+        self.budget.left -= i64::try_from(ready.len() + bytes / Budget::TEXT_RATIO).unwrap_or(i64::MAX);
         Ok(ready)
     }
 
     /// Adds the changes to the lists that may have tens of thousands of items.
-    fn lists(&mut self, change: &mut Map<String, Value>) -> io::Result<()> {
+    fn diff_large_fields(&mut self, change: &mut Map<String, Value>) -> io::Result<()> {
         let (old, new) = (&mut self.written, &self.picture.snapshot);
         let lists = [
-            ("topics", between_lists(&old.topics, &new.topics)?),
-            ("groups", between_lists(&old.groups, &new.groups)?),
+            ("topics", diff_lists(&old.topics, &new.topics)?),
+            ("groups", diff_lists(&old.groups, &new.groups)?),
             ("moves", changed(&old.moves, &new.moves)?),
         ];
         for (name, patch) in lists {
@@ -182,13 +182,13 @@ impl Recorder {
     }
 
     /// Adds the changes to all other fields.
-    fn rest(&mut self, change: &mut Map<String, Value>) -> io::Result<()> {
+    fn diff_small_fields(&mut self, change: &mut Map<String, Value>) -> io::Result<()> {
         let (old, new) = (&mut self.written, &self.picture.snapshot);
         let rest = [
             ("cluster_id", changed(&old.cluster_id, &new.cluster_id)?),
             ("controller", changed(&old.controller, &new.controller)?),
             ("leaderless", changed(&old.leaderless, &new.leaderless)?),
-            ("brokers", between_lists(&old.brokers, &new.brokers)?),
+            ("brokers", diff_lists(&old.brokers, &new.brokers)?),
             ("quorum", changed(&old.quorum, &new.quorum)?),
             ("transactions", changed(&old.transactions, &new.transactions)?),
             ("seen", changed(&self.seen, &self.picture.seen)?),
@@ -207,7 +207,7 @@ impl Recorder {
     }
 
     /// Writes a line and returns its length.
-    fn put(&mut self, line: &impl Serialize) -> io::Result<usize> {
+    fn write_json(&mut self, line: &impl Serialize) -> io::Result<usize> {
         let mut text = serde_json::to_vec(line)?;
         text.push(b'\n');
         self.encoder.write_all(&text)?;
@@ -221,7 +221,7 @@ impl Recorder {
         }
         let ended = std::mem::replace(&mut self.encoder, encoder()?).finish()?;
         *self.encoder.get_mut() = ended;
-        (self.written, self.seen, self.handed_over) = (Snapshot::default(), Seen::default(), 0);
+        (self.written, self.seen, self.flushed_at) = (Snapshot::default(), PollStatus::default(), 0);
         Ok(())
     }
 }
@@ -237,5 +237,5 @@ fn changed<T: Serialize + PartialEq>(old: &T, new: &T) -> io::Result<Option<Valu
     if old == new {
         return Ok(None);
     }
-    Ok(between(&serde_json::to_value(old)?, &serde_json::to_value(new)?))
+    Ok(diff(&serde_json::to_value(old)?, &serde_json::to_value(new)?))
 }

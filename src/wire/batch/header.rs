@@ -300,7 +300,7 @@ impl BatchHeader {
     }
 }
 
-fn whole<'a>(header: &BatchHeader, bytes: &'a [u8]) -> Result<&'a [u8], BatchError> {
+fn batch_bytes<'a>(header: &BatchHeader, bytes: &'a [u8]) -> Result<&'a [u8], BatchError> {
     let needed = header.size_in_bytes();
     bytes.get(..needed).ok_or(BatchError::Truncated { needed, have: bytes.len() })
 }
@@ -319,7 +319,7 @@ pub fn compute_crc(batch: &[u8]) -> u32 {
 /// [`BatchError`] if the batch is truncated, is not magic 2, or does not match its checksum.
 pub fn validate_crc(bytes: &[u8]) -> Result<BatchHeader, BatchError> {
     let header = BatchHeader::parse(bytes)?;
-    let computed = compute_crc(whole(&header, bytes)?);
+    let computed = compute_crc(batch_bytes(&header, bytes)?);
     if computed != header.crc {
         return Err(BatchError::CrcMismatch { stored: header.crc, computed });
     }
@@ -334,7 +334,7 @@ pub fn batches(bytes: &[u8]) -> impl Iterator<Item = Result<(BatchHeader, &[u8])
         if rest.is_empty() {
             return None;
         }
-        let result = BatchHeader::parse(rest).and_then(|header| Ok((header, whole(&header, rest)?)));
+        let result = BatchHeader::parse(rest).and_then(|header| Ok((header, batch_bytes(&header, rest)?)));
         rest = match &result {
             Ok((_, batch)) => &rest[batch.len()..],
             Err(_) => &[],

@@ -173,10 +173,10 @@ impl<'a> RecordsIter<'a> {
 pub fn max_timestamp(header: &BatchHeader, mut body: &[u8]) -> Option<TimestampMs> {
     let (mut latest, mut left) = (None, usize::try_from(header.record_count).ok()?);
     while left > 0 {
-        let short = short_record(body);
-        let (delta, rest) = short.or_else(|| any_record(body))?;
+        let short = read_short_timestamp_delta(body);
+        let (delta, rest) = short.or_else(|| read_timestamp_delta(body))?;
         let size = body.len() - rest.len();
-        let alike = short.and(body.first_chunk()).map_or(0, |&head| begin_alike(head, size, rest));
+        let alike = short.and(body.first_chunk()).map_or(0, |&head| count_same_prefix(head, size, rest));
         (latest, left) = (latest.max(Some(delta)), left.saturating_sub(1 + alike));
         body = rest.get(alike * size..)?;
     }
@@ -186,7 +186,7 @@ pub fn max_timestamp(header: &BatchHeader, mut body: &[u8]) -> Option<TimestampM
 /// Counts the consecutive records that start with the same bytes as a short record, and so have the same size and
 /// timestamp. With a fixed stride, the CPU can read ahead without waiting for each length.
 #[inline]
-fn begin_alike(head: [u8; 4], size: usize, body: &[u8]) -> usize {
+fn count_same_prefix(head: [u8; 4], size: usize, body: &[u8]) -> usize {
     let mask = if head[0] < 0x80 { 0x00ff_ffff } else { u32::MAX };
     let is_alike = |record: &[u8]| {
         record.first_chunk().is_some_and(|its| (u32::from_le_bytes(*its) ^ u32::from_le_bytes(head)) & mask == 0)
@@ -199,7 +199,7 @@ fn begin_alike(head: [u8; 4], size: usize, body: &[u8]) -> usize {
 }
 
 /// Returns the timestamp delta of the first record, and the bytes after the record.
-fn any_record(mut body: &[u8]) -> Option<(i64, &[u8])> {
+fn read_timestamp_delta(mut body: &[u8]) -> Option<(i64, &[u8])> {
     let size = usize::try_from(read_varint(&mut body)?).ok()?;
     let (record, rest) = body.split_at_checked(size)?;
     // The attributes come first.
@@ -209,7 +209,7 @@ fn any_record(mut body: &[u8]) -> Option<(i64, &[u8])> {
 /// Fast path of `read_timestamp_delta` that needs one memory load. It handles a one- or two-byte length and a one-byte
 /// timestamp delta, which covers nearly all records.
 #[inline]
-fn short_record(body: &[u8]) -> Option<(i64, &[u8])> {
+fn read_short_timestamp_delta(body: &[u8]) -> Option<(i64, &[u8])> {
     let word = u64::from_le_bytes(*body.first_chunk()?);
     let (raw, taken) = match word & 0x8080 {
         0 | 0x8000 => (word & 0x7f, 1),
@@ -282,8 +282,8 @@ mod tests {
         ) {
             // Random bytes rarely form a valid length.
             body.iter_mut().zip([size, second]).for_each(|(byte, wanted)| *byte = wanted);
-            if let Some(found) = short_record(&body) {
-                prop_assert_eq!(Some(found), any_record(&body));
+            if let Some(found) = read_short_timestamp_delta(&body) {
+                prop_assert_eq!(Some(found), read_timestamp_delta(&body));
             }
         }
     }

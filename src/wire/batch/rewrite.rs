@@ -45,7 +45,7 @@ impl BatchRewriter {
             self.out.extend_from_slice(raw);
         } else {
             let bad = BatchError::BadRecord { index: self.count, reason: "timestamp" };
-            shifted(raw, self.shift, &mut self.out).ok_or(bad)?;
+            write_shifted(raw, self.shift, &mut self.out).ok_or(bad)?;
         }
         self.count += 1;
         self.max_timestamp = self.max_timestamp.max(timestamp);
@@ -89,7 +89,7 @@ impl BatchRewriter {
 }
 
 /// Writes a record with its timestamp delta adjusted by `shift`.
-fn shifted(mut raw: &[u8], shift: i64, out: &mut Vec<u8>) -> Option<()> {
+fn write_shifted(mut raw: &[u8], shift: i64, out: &mut Vec<u8>) -> Option<()> {
     let size = usize::try_from(read_varint(&mut raw)?).ok()?;
     let (&attributes, mut rest) = raw.get(..size)?.split_first()?;
     let delta = read_varlong(&mut rest)?.wrapping_add(shift);

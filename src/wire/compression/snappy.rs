@@ -27,19 +27,19 @@ pub(super) fn compress(input: &[u8], out: &mut Vec<u8>) -> Result<(), Compressio
 
 pub(super) fn decompress(input: &[u8], limit: usize, out: &mut Vec<u8>) -> Result<(), CompressionError> {
     let start = out.len();
-    let result = unpack(input, limit, out);
+    let result = decompress_stream(input, limit, out);
     if result.is_err() {
         out.truncate(start);
     }
     result
 }
 
-fn unpack(input: &[u8], limit: usize, out: &mut Vec<u8>) -> Result<(), CompressionError> {
+fn decompress_stream(input: &[u8], limit: usize, out: &mut Vec<u8>) -> Result<(), CompressionError> {
     let start = out.len();
     let mut decoder = snap::raw::Decoder::new();
     // Some clients (old Sarama versions, kafka-python without framing) send a single unframed block.
     if !input.starts_with(&MAGIC) {
-        return unpack_block(&mut decoder, input, limit, out);
+        return decompress_block(&mut decoder, input, limit, out);
     }
     let mut rest = input;
     while !rest.is_empty() {
@@ -52,7 +52,7 @@ fn unpack(input: &[u8], limit: usize, out: &mut Vec<u8>) -> Result<(), Compressi
         let len = u32::from_be_bytes(*len) as usize;
         let (block, tail) = tail.split_at_checked(len).ok_or_else(|| corrupt("a block is truncated"))?;
         let left = limit - (out.len() - start);
-        unpack_block(&mut decoder, block, left, out).map_err(|e| match e {
+        decompress_block(&mut decoder, block, left, out).map_err(|e| match e {
             CompressionError::TooLarge { codec, .. } => CompressionError::TooLarge { codec, limit },
             e => e,
         })?;
@@ -61,7 +61,7 @@ fn unpack(input: &[u8], limit: usize, out: &mut Vec<u8>) -> Result<(), Compressi
     Ok(())
 }
 
-fn unpack_block(
+fn decompress_block(
     decoder: &mut snap::raw::Decoder,
     block: &[u8],
     limit: usize,

@@ -8,21 +8,21 @@ use logbus::wire::batch::{Attributes, BatchHeader, HEADER_LEN, LOG_OVERHEAD, Tim
 use logbus::wire::compression::Codec;
 
 use crate::support::harness::Broker;
-use crate::support::talk::{Talk, code};
+use crate::support::test_client::{TestClient, code};
 
 const MIB: usize = 1 << 20;
 /// Maximum memory that a bomb may use in addition to its own size.
-const BOUND: usize = 64 * MIB;
+const MAX_OVERHEAD: usize = 64 * MIB;
 
 /// Encodes the start of a record with a key and a value of `value_len` bytes. Any number of zeros may follow.
-fn record_front(value_len: u32) -> Vec<u8> {
+fn record_prefix(value_len: u32) -> Vec<u8> {
     // Attributes, timestamp and offset deltas, a one-byte key, the value length, and no headers.
     let mut body = vec![0, 0, 0, 2, b'k'];
     varint(&mut body, value_len);
-    let mut front = Vec::new();
-    varint(&mut front, body.len() as u32 + value_len + 1);
-    front.extend(body);
-    front
+    let mut prefix = Vec::new();
+    varint(&mut prefix, body.len() as u32 + value_len + 1);
+    prefix.extend(body);
+    prefix
 }
 
 /// Appends a non-negative number as a zigzag varint.
@@ -60,23 +60,23 @@ fn batch(codec: Codec, body: &[u8]) -> Vec<u8> {
 
 /// Compresses a prefix and `mib` MiB of zeros with gzip. The format allows concatenated members, so one 1 MiB member is
 /// compressed and then repeated.
-fn gzip(front: &[u8], mib: usize) -> Vec<u8> {
+fn gzip(prefix: &[u8], mib: usize) -> Vec<u8> {
     let member = |bytes: &[u8]| {
         let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::best());
         encoder.write_all(bytes).unwrap();
         encoder.finish().unwrap()
     };
     let zeros = member(&vec![0; MIB]);
-    [member(front), zeros.repeat(mib)].concat()
+    [member(prefix), zeros.repeat(mib)].concat()
 }
 
 /// Hand-encodes one zstd frame with a prefix and `mib` MiB of zeros. A run of 128 KiB takes four bytes. The frame
 /// requests a 128 MiB window, the largest that decoders accept by default.
-fn zstd(front: &[u8], mib: usize) -> Vec<u8> {
+fn zstd(prefix: &[u8], mib: usize) -> Vec<u8> {
     let block = |last: bool, kind: u32, size: usize| (u32::from(last) | kind << 1 | (size as u32) << 3).to_le_bytes();
     let mut frame = vec![0x28, 0xb5, 0x2f, 0xfd, 0x00, 17 << 3];
-    frame.extend_from_slice(&block(false, 0, front.len())[..3]);
-    frame.extend_from_slice(front);
+    frame.extend_from_slice(&block(false, 0, prefix.len())[..3]);
+    frame.extend_from_slice(prefix);
     let runs = mib * 8;
     for n in 1..=runs {
         frame.extend_from_slice(&block(n == runs, 1, MIB / 8)[..3]);
@@ -86,24 +86,24 @@ fn zstd(front: &[u8], mib: usize) -> Vec<u8> {
 }
 
 /// Encodes an lz4 frame with the largest block size.
-fn lz4(front: &[u8], mib: usize) -> Vec<u8> {
+fn lz4(prefix: &[u8], mib: usize) -> Vec<u8> {
     use lz4_flex::frame::{BlockMode, BlockSize, FrameEncoder, FrameInfo};
     let info = FrameInfo::new().block_size(BlockSize::Max4MB).block_mode(BlockMode::Independent);
     let mut encoder = FrameEncoder::with_frame_info(info, Vec::new());
-    encoder.write_all(front).unwrap();
+    encoder.write_all(prefix).unwrap();
     let zeros = vec![0; MIB];
     (0..mib).for_each(|_| encoder.write_all(&zeros).unwrap());
     encoder.finish().unwrap()
 }
 
 /// Encodes Snappy with xerial framing, in 1 MiB blocks.
-fn snappy(front: &[u8], mib: usize) -> Vec<u8> {
+fn snappy(prefix: &[u8], mib: usize) -> Vec<u8> {
     let block = |bytes: &[u8]| {
         let packed = snap::raw::Encoder::new().compress_vec(bytes).unwrap();
         [&(packed.len() as u32).to_be_bytes()[..], &packed].concat()
     };
     let header = [&[0x82][..], b"SNAPPY\0", &[0, 0, 0, 1, 0, 0, 0, 1]].concat();
-    [header, block(front), block(&vec![0; MIB]).repeat(mib)].concat()
+    [header, block(prefix), block(&vec![0; MIB]).repeat(mib)].concat()
 }
 
 /// Returns the peak resident memory of a process since [`reset_peak`], in bytes.
@@ -114,50 +114,58 @@ fn peak(pid: u32) -> usize {
 }
 
 /// Resets the peak to the current resident size (proc(5), clear_refs).
-fn forget_peak(pid: u32) {
+fn reset_peak(pid: u32) {
     std::fs::write(format!("/proc/{pid}/clear_refs"), "5").unwrap();
 }
 
 /// Starts a broker with topics that require decompression and one that does not.
-fn broker() -> (Broker, Talk) {
+fn broker() -> (Broker, TestClient) {
     let broker = Broker::start();
-    let talk = Talk::with(&broker.bootstrap());
+    let client = TestClient::connect(&broker.bootstrap());
     // Snappy compresses by a factor of 21 at most, so its bomb exceeds the default maximum batch size.
-    talk.create("compacted", 1, &["cleanup.policy=compact", "max.message.bytes=8388608"]);
-    talk.create("recoded", 1, &["compression.type=uncompressed", "max.message.bytes=8388608"]);
-    talk.create("recoded-small", 1, &["compression.type=zstd", "max.message.bytes=8388608"]);
-    talk.create("plain", 1, &[]);
-    (broker, talk)
+    client.create("compacted", 1, &["cleanup.policy=compact", "max.message.bytes=8388608"]);
+    client.create("recoded", 1, &["compression.type=uncompressed", "max.message.bytes=8388608"]);
+    client.create("recoded-small", 1, &["compression.type=zstd", "max.message.bytes=8388608"]);
+    client.create("plain", 1, &[]);
+    (broker, client)
 }
 
 /// Produces a batch and returns the error code. Fails if the broker's memory grew by more than the limit.
-fn throw(broker: &Broker, talk: &Talk, topic: &str, what: &str, batch: &[u8]) -> ErrorCode {
-    forget_peak(broker.pid());
+fn produce_measured(broker: &Broker, client: &TestClient, topic: &str, label: &str, batch: &[u8]) -> ErrorCode {
+    reset_peak(broker.pid());
     let before = peak(broker.pid());
-    let answer = code(&talk.produce(topic, 0, batch.to_vec()));
+    let error = code(&client.produce(topic, 0, batch.to_vec()));
     let grown = peak(broker.pid()).saturating_sub(before);
-    println!("{what} of {} bytes to {topic}: {answer}, {grown} bytes more", batch.len());
-    assert!(grown <= BOUND + batch.len(), "{what} to {topic} took {grown} bytes for {} on the wire", batch.len());
-    answer
+    println!("{label} of {} bytes to {topic}: {error}, {grown} bytes more", batch.len());
+    assert!(
+        grown <= MAX_OVERHEAD + batch.len(),
+        "{label} to {topic} took {grown} bytes for {} on the wire",
+        batch.len()
+    );
+    error
 }
 
 #[test]
 fn bombs_of_every_codec_are_rejected_within_64_mib() {
-    let (broker, talk) = broker();
-    let front = record_front(i32::MAX as u32 / 2);
+    let (broker, client) = broker();
+    let prefix = record_prefix(i32::MAX as u32 / 2);
     for (codec, mib, body) in [
-        (Codec::Gzip, 900, gzip(&front, 900)),
-        (Codec::Zstd, 10 << 10, zstd(&front, 10 << 10)),
-        (Codec::Lz4, 240, lz4(&front, 240)),
-        (Codec::Snappy, 120, snappy(&front, 120)),
+        (Codec::Gzip, 900, gzip(&prefix, 900)),
+        (Codec::Zstd, 10 << 10, zstd(&prefix, 10 << 10)),
+        (Codec::Lz4, 240, lz4(&prefix, 240)),
+        (Codec::Snappy, 120, snappy(&prefix, 120)),
     ] {
         let batch = batch(codec, &body);
         assert!(batch.len() < if codec == Codec::Snappy { 8 * MIB } else { MIB }, "{codec:?}: {}", batch.len());
         // A topic that stores the batch's own codec does not decompress it.
-        let looks_inside = |topic: &&str| *topic != "recoded-small" || codec != Codec::Zstd;
-        for topic in ["compacted", "recoded", "recoded-small"].into_iter().filter(looks_inside) {
-            let what = format!("{mib} MiB of {}", codec.name());
-            assert_eq!(throw(&broker, &talk, topic, &what, &batch), ErrorCode::CorruptMessage, "{what} to {topic}");
+        let decompresses = |topic: &&str| *topic != "recoded-small" || codec != Codec::Zstd;
+        for topic in ["compacted", "recoded", "recoded-small"].into_iter().filter(decompresses) {
+            let label = format!("{mib} MiB of {}", codec.name());
+            assert_eq!(
+                produce_measured(&broker, &client, topic, &label, &batch),
+                ErrorCode::CorruptMessage,
+                "{label} to {topic}"
+            );
         }
     }
     assert!(!broker.log().contains("panicked"), "log:\n{}", broker.log());
@@ -165,42 +173,46 @@ fn bombs_of_every_codec_are_rejected_within_64_mib() {
 
 #[test]
 fn batch_just_under_the_limit_is_held_in_memory_only_once() {
-    let (broker, talk) = broker();
-    let mut front = record_front(44 * MIB as u32);
+    let (broker, client) = broker();
+    let mut prefix = record_prefix(44 * MIB as u32);
     // One extra zero after the value encodes the header count.
-    front.push(0);
+    prefix.push(0);
     for (codec, body) in [
-        (Codec::Gzip, gzip(&front, 44)),
-        (Codec::Zstd, zstd(&front, 44)),
-        (Codec::Lz4, lz4(&front, 44)),
-        (Codec::Snappy, snappy(&front, 44)),
+        (Codec::Gzip, gzip(&prefix, 44)),
+        (Codec::Zstd, zstd(&prefix, 44)),
+        (Codec::Lz4, lz4(&prefix, 44)),
+        (Codec::Snappy, snappy(&prefix, 44)),
     ] {
         let batch = batch(codec, &body);
-        let what = format!("44 MiB of {}", codec.name());
-        assert_eq!(throw(&broker, &talk, "compacted", &what, &batch), ErrorCode::None, "{what}");
-        assert_eq!(throw(&broker, &talk, "recoded", &what, &batch), ErrorCode::MessageTooLarge, "{what}");
+        let label = format!("44 MiB of {}", codec.name());
+        assert_eq!(produce_measured(&broker, &client, "compacted", &label, &batch), ErrorCode::None, "{label}");
+        assert_eq!(
+            produce_measured(&broker, &client, "recoded", &label, &batch),
+            ErrorCode::MessageTooLarge,
+            "{label}"
+        );
         if codec != Codec::Zstd {
-            assert_eq!(throw(&broker, &talk, "recoded-small", &what, &batch), ErrorCode::None, "{what}");
+            assert_eq!(produce_measured(&broker, &client, "recoded-small", &label, &batch), ErrorCode::None, "{label}");
         }
     }
 }
 
 #[test]
 fn bomb_inside_a_record_value_is_not_decompressed() {
-    let (broker, talk) = broker();
-    let bomb = zstd(&record_front(i32::MAX as u32 / 2), 10 << 10);
-    let mut record = record_front(bomb.len() as u32);
+    let (broker, client) = broker();
+    let bomb = zstd(&record_prefix(i32::MAX as u32 / 2), 10 << 10);
+    let mut record = record_prefix(bomb.len() as u32);
     record.extend_from_slice(&bomb);
     record.push(0);
     let nested = batch(Codec::Gzip, &gzip(&record, 0));
     for topic in ["compacted", "recoded", "recoded-small", "plain"] {
-        assert_eq!(throw(&broker, &talk, topic, "a bomb in a value", &nested), ErrorCode::None);
+        assert_eq!(produce_measured(&broker, &client, topic, "a bomb in a value", &nested), ErrorCode::None);
     }
 }
 
 #[test]
 fn bomb_in_a_legacy_wrapper_message_is_rejected_without_decompression() {
-    let (broker, talk) = broker();
+    let (broker, client) = broker();
     let bomb = gzip(&[], 900);
     // A v1 message: offset, size, checksum, magic, attributes (gzip), timestamp, null key, and the wrapped message set.
     let mut message = vec![0; 8];
@@ -209,6 +221,6 @@ fn bomb_in_a_legacy_wrapper_message_is_rejected_without_decompression() {
     message.extend_from_slice(&(bomb.len() as i32).to_be_bytes());
     message.extend_from_slice(&bomb);
     for topic in ["compacted", "recoded", "recoded-small", "plain"] {
-        assert_eq!(throw(&broker, &talk, topic, "a wrapper", &message), ErrorCode::InvalidRecord);
+        assert_eq!(produce_measured(&broker, &client, topic, "a wrapper", &message), ErrorCode::InvalidRecord);
     }
 }

@@ -42,7 +42,7 @@ impl Cluster {
         match self {
             Cluster::Logbus(broker) => {
                 broker.terminate();
-                broker.start_again();
+                broker.restart();
             }
             Cluster::Kafka(kafka) => kafka.kill_and_start_again(),
         }
@@ -173,11 +173,11 @@ impl Clients {
 }
 
 /// `logbus consume` reads one topic at a time.
-fn consume_with_logbus(bootstrap: &str, group: &str, topics: &[String], of_each: usize) -> Vec<Record> {
+fn consume_with_logbus(bootstrap: &str, group: &str, topics: &[String], per_topic: usize) -> Vec<Record> {
     let mut read = Vec::new();
     for topic in topics {
         let mut tool = logbus(["consume", topic, "-b", bootstrap, "--group", group, "--from-beginning"]);
-        tool.args(["--max-messages", &of_each.to_string(), "--format", r"{topic}\t{partition}\t{key}\t{value}\n"]);
+        tool.args(["--max-messages", &per_topic.to_string(), "--format", r"{topic}\t{partition}\t{key}\t{value}\n"]);
         let output = tool.stdin(Stdio::null()).output().expect("the binary is built");
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
         let text = String::from_utf8(output.stdout).expect("text");
@@ -217,8 +217,8 @@ impl Record {
 
 fn run(client: &str, command: &mut Command, stdout: Stdio) {
     let output = command.stdout(stdout).stderr(Stdio::piped()).output().unwrap_or_else(|e| panic!("{client}: {e}"));
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{client}: {}\n{command:?}\n{said}", output.status);
+    let error_text = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{client}: {}\n{command:?}\n{error_text}", output.status);
 }
 
 /// Returns a file with the first `count` flights of the data set, as `key<TAB>value` lines.
@@ -234,8 +234,8 @@ fn flights(python: &Path, count: usize) -> PathBuf {
     path
 }
 
-fn flight_count(unless_told: usize) -> usize {
-    std::env::var("LOGBUS_FLIGHTS").ok().and_then(|text| text.parse().ok()).unwrap_or(unless_told)
+fn flight_count(default_count: usize) -> usize {
+    std::env::var("LOGBUS_FLIGHTS").ok().and_then(|text| text.parse().ok()).unwrap_or(default_count)
 }
 
 fn hash(text: &str) -> u64 {
@@ -268,10 +268,10 @@ fn check(client: &str, read: &[Record], expected: &[String], copies: i64) {
     let missing: i64 = balance.values().filter(|n| **n > 0).sum();
     let extra: i64 = -balance.values().filter(|n| **n < 0).sum::<i64>();
     let lost = expected.iter().find(|line| balance[&hash(line)] > 0);
-    let odd = read.iter().map(|record| &record.text).find(|text| balance[&hash(text)] < 0);
+    let unexpected = read.iter().map(|record| &record.text).find(|text| balance[&hash(text)] < 0);
     assert!(
         missing == 0 && extra == 0,
-        "{client}: {missing} records missing, such as {lost:?}; {extra} unexpected, such as {odd:?}"
+        "{client}: {missing} records missing, such as {lost:?}; {extra} unexpected, such as {unexpected:?}"
     );
     let mut last: HashMap<(&str, &str), u64> = HashMap::new();
     for record in read {

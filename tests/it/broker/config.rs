@@ -17,7 +17,7 @@ fn configs_are_described_and_validated_as_in_apache_kafka() {
     let output =
         program(kafka.class_path(), "DescribeConfigs").arg(kafka.bootstrap()).stdin(Stdio::null()).output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    let kafka_says = String::from_utf8(output.stdout).unwrap();
+    let kafka_output = String::from_utf8(output.stdout).unwrap();
 
     let file = Properties::parse(&std::fs::read(kafka.properties()).unwrap());
     let (broker, _) = BrokerConfig::from_properties(&file).unwrap();
@@ -35,18 +35,18 @@ fn configs_are_described_and_validated_as_in_apache_kafka() {
     ] {
         ours.extend(entries.iter().map(|entry| ((kind.to_owned(), entry.name.clone()), line(kind, entry))));
     }
-    let mut wrong = Vec::new();
-    for theirs in kafka_says.lines().filter(|line| !line.starts_with("REFUSED")) {
-        let mut fields = theirs.split('\t');
+    let mut differences = Vec::new();
+    for from_kafka in kafka_output.lines().filter(|line| !line.starts_with("REFUSED")) {
+        let mut fields = from_kafka.split('\t');
         let key = (fields.next().unwrap().to_owned(), fields.next().unwrap().to_owned());
         let own = ours.remove(&key);
         // Kafka has a quirk: once log.retention.ms is set dynamically, it drops the static value of
         // log.retention.hours.
-        if own.as_deref() != Some(theirs) && key.1 != "log.retention.hours" {
-            wrong.push(format!("kafka:  {theirs}\nlogbus: {}", own.unwrap_or_default()));
+        if own.as_deref() != Some(from_kafka) && key.1 != "log.retention.hours" {
+            differences.push(format!("kafka:  {from_kafka}\nlogbus: {}", own.unwrap_or_default()));
         }
     }
-    assert!(wrong.is_empty(), "{} differ:\n{}", wrong.len(), wrong.join("\n"));
+    assert!(differences.is_empty(), "{} differ:\n{}", differences.len(), differences.join("\n"));
     let only_ours: Vec<_> = ours.into_keys().map(|(_, name)| name).collect();
     let own = [
         "log.cache.bytes",
@@ -74,8 +74,8 @@ fn configs_are_described_and_validated_as_in_apache_kafka() {
     .into_iter()
     .map(|result| result.unwrap_err().to_string())
     .collect();
-    let theirs = kafka_says.lines().filter_map(|line| line.strip_prefix("REFUSED\t")?.split('\t').nth(1));
-    assert_eq!(refusals, theirs.collect::<Vec<_>>());
+    let from_kafka = kafka_output.lines().filter_map(|line| line.strip_prefix("REFUSED\t")?.split('\t').nth(1));
+    assert_eq!(refusals, from_kafka.collect::<Vec<_>>());
 }
 
 /// Formats an entry as `DescribeConfigs.java` does.

@@ -10,7 +10,7 @@ use std::process::{Child, Stdio};
 use serde_json::{Value, json};
 
 use crate::support::apache_kafka::{class_path, java, with_classes_of};
-use crate::support::harness::{Broker, feed, free_port, logbus, wait_until};
+use crate::support::harness::{Broker, free_port, logbus, run_with_stdin, wait_until};
 use crate::support::http;
 
 /// A Connect worker. Dropping it kills the process.
@@ -37,44 +37,44 @@ impl Worker {
         );
         std::fs::write(&settings, text).unwrap();
         let log = directory.join(format!("{rest}.log"));
-        let said = File::create(&log).unwrap();
+        let log_file = File::create(&log).unwrap();
         let mut command = java(libs);
         command.arg("org.apache.kafka.connect.cli.ConnectDistributed").arg(settings);
-        let command = command.stdin(Stdio::null()).stdout(said.try_clone().unwrap()).stderr(said);
+        let command = command.stdin(Stdio::null()).stdout(log_file.try_clone().unwrap()).stderr(log_file);
         Worker { process: command.spawn().expect("java runs"), rest, log }
     }
 
-    fn ask(&self, method: &str, path: &str, body: &Value) -> Option<Value> {
+    fn request(&self, method: &str, path: &str, body: &Value) -> Option<Value> {
         let host = format!("Host: {}\r\n", self.rest);
-        let answer = http::ask(&self.rest, method, path, &body.to_string(), &host).ok()?;
-        (answer.status < 300).then(|| answer.json())
+        let response = http::send_to(&self.rest, method, path, &body.to_string(), &host).ok()?;
+        (response.status < 300).then(|| response.json())
     }
 
     /// Creates or updates a file connector.
-    fn connect(&self, name: &str, class: &str, file: &Path, more: Value) {
+    fn put_connector(&self, name: &str, class: &str, file: &Path, more: Value) {
         let mut settings = json!({
             "connector.class": format!("org.apache.kafka.connect.file.FileStream{class}Connector"),
             "file": file,
             "tasks.max": "1",
         });
         settings.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
-        let is_taken = wait_until(|| self.ask("PUT", &format!("/connectors/{name}/config"), &settings).is_some());
-        assert!(is_taken, "connector {name} was not accepted:\n{}", self.told());
+        let accepted = wait_until(|| self.request("PUT", &format!("/connectors/{name}/config"), &settings).is_some());
+        assert!(accepted, "connector {name} was not accepted:\n{}", self.read_log());
     }
 
     /// Waits until a connector's task is running and returns its worker ID.
-    fn runs(&self, name: &str) -> String {
+    fn task_worker(&self, name: &str) -> String {
         let mut found = None;
         wait_until(|| {
-            let status = self.ask("GET", &format!("/connectors/{name}/status"), &Value::Null);
+            let status = self.request("GET", &format!("/connectors/{name}/status"), &Value::Null);
             let task = status.map(|status| status["tasks"][0].clone()).filter(|task| task["state"] == "RUNNING");
             found = task.and_then(|task| Some(task["worker_id"].as_str()?.to_owned()));
             found.is_some()
         });
-        found.unwrap_or_else(|| panic!("no worker runs {name}:\n{}", self.told()))
+        found.unwrap_or_else(|| panic!("no worker runs {name}:\n{}", self.read_log()))
     }
 
-    fn told(&self) -> String {
+    fn read_log(&self) -> String {
         std::fs::read_to_string(&self.log).unwrap_or_default()
     }
 }
@@ -96,9 +96,9 @@ fn expected(lines: Range<usize>) -> Vec<String> {
 }
 
 fn read(broker: &Broker, topic: &str) -> Vec<String> {
-    let words = format!("consume {topic} --from-beginning --until end -q -X isolation.level=read_committed");
-    let mut command = logbus(words.split_whitespace());
-    feed(command.args(["-b", &broker.bootstrap()]), "").out.lines().map(str::to_owned).collect()
+    let command_line = format!("consume {topic} --from-beginning --until end -q -X isolation.level=read_committed");
+    let mut command = logbus(command_line.split_whitespace());
+    run_with_stdin(command.args(["-b", &broker.bootstrap()]), "").out.lines().map(str::to_owned).collect()
 }
 
 #[test]
@@ -112,19 +112,19 @@ fn connect_copies_each_line_once_when_the_source_worker_is_killed() {
     let one = Worker::start(&libs, &broker, directory.path());
     let two = Worker::start(&libs, &broker, directory.path());
     write(&from, 0..5_000);
-    one.connect("reads", "Source", &from, json!({ "topic": "lines", "exactly.once.support": "required" }));
-    assert!(wait_until(|| !read(&broker, "lines").is_empty()), "{}", one.told());
+    one.put_connector("reads", "Source", &from, json!({ "topic": "lines", "exactly.once.support": "required" }));
+    assert!(wait_until(|| !read(&broker, "lines").is_empty()), "{}", one.read_log());
 
-    let (killed, left) = if one.runs("reads") == one.rest { (one, two) } else { (two, one) };
+    let (killed, left) = if one.task_worker("reads") == one.rest { (one, two) } else { (two, one) };
     write(&from, 5_000..10_000);
     drop(killed);
     write(&from, 10_000..15_000);
-    assert!(wait_until(|| read(&broker, "lines").len() >= 15_000), "{}", left.told());
+    assert!(wait_until(|| read(&broker, "lines").len() >= 15_000), "{}", left.read_log());
     assert_eq!(read(&broker, "lines"), expected(0..15_000));
 
     // A third worker triggers a rebalance of the tasks.
-    left.connect("writes", "Sink", &to, json!({ "topics": "lines" }));
-    left.runs("writes");
+    left.put_connector("writes", "Sink", &to, json!({ "topics": "lines" }));
+    left.task_worker("writes");
     let third = Worker::start(&libs, &broker, directory.path());
     write(&from, 15_000..20_000);
     // Deduplicate, because a sink rewrites the records that it had not committed.
@@ -132,12 +132,12 @@ fn connect_copies_each_line_once_when_the_source_worker_is_killed() {
         let (text, mut seen) = (std::fs::read_to_string(&to).unwrap_or_default(), HashSet::new());
         text.lines().filter(|line| seen.insert(*line)).map(str::to_owned).collect::<Vec<_>>()
     };
-    assert!(wait_until(|| written().len() >= 20_000), "{}{}", left.told(), third.told());
+    assert!(wait_until(|| written().len() >= 20_000), "{}{}", left.read_log(), third.read_log());
     assert_eq!(written(), expected(0..20_000));
     let internal = ["connect-config", "connect-offset", "connect-status"];
     for topic in internal {
-        let words = format!("configs describe --topic {topic} -o json -b {}", broker.bootstrap());
-        let told = feed(&mut logbus(words.split_whitespace()), "").out;
-        assert!(told.contains("compact"), "{topic}: {told}");
+        let command_line = format!("configs describe --topic {topic} -o json -b {}", broker.bootstrap());
+        let described = run_with_stdin(&mut logbus(command_line.split_whitespace()), "").out;
+        assert!(described.contains("compact"), "{topic}: {described}");
     }
 }

@@ -6,32 +6,32 @@ use std::time::Duration;
 
 use logbus::model::{ErrorCode, TimestampMs};
 
-use crate::support::harness::{Broker, PATIENCE, wait_until};
-use crate::support::talk::{Talk, batch_of, code};
+use crate::support::harness::{Broker, TEST_TIMEOUT, wait_until};
+use crate::support::test_client::{TestClient, batch_of, code};
 
 /// ApiVersions v0: length; API key 18, version 0; correlation id; no client id.
-const HELLO: [u8; 14] = [0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 1, 0xff, 0xff];
+const API_VERSIONS_REQUEST: [u8; 14] = [0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 1, 0xff, 0xff];
 
 fn connect(broker: &Broker) -> TcpStream {
     let stream = TcpStream::connect(broker.bootstrap()).unwrap();
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
     stream
 }
 
 /// Returns `true` if the broker responds on a connection, and `false` if it closes it.
 fn is_served(mut stream: &TcpStream) -> bool {
     // The broker may have closed already.
-    let _ = stream.write_all(&HELLO);
+    let _ = stream.write_all(&API_VERSIONS_REQUEST);
     let mut length = [0; 4];
     if stream.read_exact(&mut length).is_err() {
         return false;
     }
-    let mut answer = vec![0; i32::from_be_bytes(length) as usize];
-    stream.read_exact(&mut answer).is_ok()
+    let mut response = vec![0; i32::from_be_bytes(length) as usize];
+    stream.read_exact(&mut response).is_ok()
 }
 
 fn lines_with(broker: &Broker, text: &str) -> usize {
-    broker.log_with(text).lines().filter(|line| line.contains(text)).count()
+    broker.wait_for_log(text).lines().filter(|line| line.contains(text)).count()
 }
 
 #[test]
@@ -52,13 +52,13 @@ fn connections_over_max_connections_wait_for_one_to_close() {
     let (first, second) = (connect(&broker), connect(&broker));
     assert!(is_served(&first) && is_served(&second));
     let mut third = connect(&broker);
-    third.write_all(&HELLO).unwrap();
+    third.write_all(&API_VERSIONS_REQUEST).unwrap();
     third.set_read_timeout(Some(Duration::from_millis(300))).unwrap();
     let waits = third.read(&mut [0; 4]).unwrap_err();
     assert_eq!(waits.kind(), std::io::ErrorKind::WouldBlock, "the connection is open but gets no response");
     assert!(is_served(&first) && is_served(&second), "existing connections stay open");
     drop(first);
-    third.set_read_timeout(Some(PATIENCE)).unwrap();
+    third.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
     third.read_exact(&mut [0; 4]).unwrap();
     assert_eq!(lines_with(&broker, "max.connections reached"), 1, "log:\n{}", broker.log());
 }
@@ -80,9 +80,9 @@ fn frame_over_socket_request_max_bytes_closes_the_connection_and_is_logged_once(
 #[test]
 fn batch_over_message_max_bytes_is_rejected_unless_the_topic_overrides_it() {
     let broker = Broker::with(&["message.max.bytes=2000"]);
-    let talk = Talk::with(&broker.bootstrap());
-    talk.create("small", 1, &[]);
-    talk.create("large", 1, &["max.message.bytes=20000"]);
+    let client = TestClient::connect(&broker.bootstrap());
+    client.create("small", 1, &[]);
+    client.create("large", 1, &["max.message.bytes=20000"]);
     let sized = |bytes: usize| {
         // The varint lengths take one or two more bytes in a larger batch.
         let about = batch_of(&vec![b'x'; bytes - 100], TimestampMs(0)).len();
@@ -90,12 +90,12 @@ fn batch_over_message_max_bytes_is_rejected_unless_the_topic_overrides_it() {
         assert_eq!(batch.len(), bytes);
         batch
     };
-    assert_eq!(code(&talk.produce("small", 0, sized(2000))), ErrorCode::None);
-    let refused = talk.produce("small", 0, sized(2001));
+    assert_eq!(code(&client.produce("small", 0, sized(2000))), ErrorCode::None);
+    let refused = client.produce("small", 0, sized(2001));
     assert_eq!(code(&refused), ErrorCode::MessageTooLarge);
     assert!(refused.error_message.unwrap().contains("2000"), "the message contains the limit");
-    assert_eq!(code(&talk.produce("large", 0, sized(2001))), ErrorCode::None);
-    assert_eq!(code(&talk.produce("large", 0, sized(20_001))), ErrorCode::MessageTooLarge);
+    assert_eq!(code(&client.produce("large", 0, sized(2001))), ErrorCode::None);
+    assert_eq!(code(&client.produce("large", 0, sized(20_001))), ErrorCode::MessageTooLarge);
 }
 
 #[test]
@@ -103,14 +103,14 @@ fn broker_writes_to_more_partitions_than_its_open_file_limit() {
     use rustix::process::{Pid, Resource, Rlimit, prlimit};
     const PARTITIONS: i32 = 300;
     let broker = Broker::start();
-    let talk = Talk::with(&broker.bootstrap());
-    talk.create("many", PARTITIONS, &[]);
+    let client = TestClient::connect(&broker.bootstrap());
+    client.create("many", PARTITIONS, &[]);
     let pid = Pid::from_raw(i32::try_from(broker.pid()).unwrap());
     prlimit(pid, Resource::Nofile, Rlimit { current: Some(100), maximum: Some(100) }).unwrap();
     for round in ["first", "second"] {
         for partition in 0..PARTITIONS {
-            let answer = talk.produce("many", partition, batch_of(round.as_bytes(), TimestampMs::now()));
-            assert_eq!(code(&answer), ErrorCode::None, "{round} record of partition {partition}");
+            let response = client.produce("many", partition, batch_of(round.as_bytes(), TimestampMs::now()));
+            assert_eq!(code(&response), ErrorCode::None, "{round} record of partition {partition}");
         }
     }
     assert!(is_served(&connect(&broker)), "a file descriptor is left for a new connection");

@@ -6,7 +6,7 @@ use logbus::client::{
     ClientConfig, Cluster, Consumer, ConsumerConfig, Producer, ProducerConfig, ProducerRecord, StartAt, Topics,
 };
 
-use crate::support::harness::{Broker, PATIENCE, logbus};
+use crate::support::harness::{Broker, TEST_TIMEOUT, logbus};
 
 fn runtime() -> tokio::runtime::Runtime {
     tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap()
@@ -17,8 +17,8 @@ fn cluster(broker: &Broker) -> Cluster {
 }
 
 fn run(broker: &Broker, args: &[&str]) {
-    let done = logbus(args).args(["-b", &broker.bootstrap()]).output().unwrap();
-    assert!(done.status.success(), "{args:?}: {}", String::from_utf8_lossy(&done.stderr));
+    let output_of_command = logbus(args).args(["-b", &broker.bootstrap()]).output().unwrap();
+    assert!(output_of_command.status.success(), "{args:?}: {}", String::from_utf8_lossy(&output_of_command.stderr));
 }
 
 /// Counts the partition directories of a topic.
@@ -67,13 +67,13 @@ async fn count(broker: &Broker, topic: &str, partition: i32) -> i64 {
 
 /// Returns a topic's partition count. Asserts that two clients agree, and that a repeated request gets the same result.
 async fn partitions_of(one: &Cluster, two: &Cluster, topic: &str) -> Option<usize> {
-    let mut heard = Vec::new();
+    let mut counts = Vec::new();
     for cluster in [one, two, one] {
         let metadata = cluster.metadata(Topics::All).await.unwrap();
-        heard.push(metadata.topics.get(topic).map(|topic| topic.partitions.len()));
+        counts.push(metadata.topics.get(topic).map(|topic| topic.partitions.len()));
     }
-    assert!(heard.windows(2).all(|two| two[0] == two[1]), "{heard:?}");
-    heard[0]
+    assert!(counts.windows(2).all(|two| two[0] == two[1]), "{counts:?}");
+    counts[0]
 }
 
 #[test]
@@ -81,15 +81,15 @@ fn metadata_responses_are_never_stale_after_a_change() {
     let broker = Broker::start();
     let (one, two) = (cluster(&broker), cluster(&broker));
     let runtime = runtime();
-    let told = |what: &str| runtime.block_on(partitions_of(&one, &two, what));
-    assert_eq!(told("t"), None);
+    let partition_count = |what: &str| runtime.block_on(partitions_of(&one, &two, what));
+    assert_eq!(partition_count("t"), None);
     for round in 0..3 {
         run(&broker, &["topics", "create", "t", "--partitions", "2"]);
-        assert_eq!(told("t"), Some(2), "round {round}");
+        assert_eq!(partition_count("t"), Some(2), "round {round}");
         run(&broker, &["topics", "create", "other", "--partitions", "1"]);
-        assert_eq!((told("t"), told("other")), (Some(2), Some(1)));
+        assert_eq!((partition_count("t"), partition_count("other")), (Some(2), Some(1)));
         run(&broker, &["topics", "delete", "t", "other", "--yes"]);
-        assert_eq!((told("t"), told("other")), (None, None));
+        assert_eq!((partition_count("t"), partition_count("other")), (None, None));
     }
 }
 
@@ -121,7 +121,7 @@ fn partition_directories_are_created_by_the_first_record_and_survive_restarts() 
         } else {
             assert!(broker.terminate().success());
         }
-        broker.start_again();
+        broker.restart();
         for partition in [7, 299] {
             assert_eq!(runtime.block_on(count(&broker, "many", partition)), 5, "round {round}");
         }
@@ -142,8 +142,8 @@ fn long_log_is_checkpointed_during_writes_and_survives_a_kill() {
     let (records, bytes) = (180, 500_000);
     runtime.block_on(produce(&broker, "long", 0, records, bytes));
     let file = broker.data().join("logbus-written-offset-checkpoint");
-    let end = std::time::Instant::now() + PATIENCE;
-    let marked = loop {
+    let end = std::time::Instant::now() + TEST_TIMEOUT;
+    let checkpointed = loop {
         let text = std::fs::read_to_string(&file).unwrap_or_default();
         if let Some(offset) = text.lines().find_map(|line| line.strip_prefix("long 0 ")) {
             break offset.parse::<usize>().unwrap();
@@ -151,10 +151,10 @@ fn long_log_is_checkpointed_during_writes_and_survives_a_kill() {
         assert!(std::time::Instant::now() < end, "no checkpoint after more than 64 MiB");
         std::thread::sleep(Duration::from_millis(10));
     };
-    assert!(marked > 100 && marked <= records, "{marked}");
+    assert!(checkpointed > 100 && checkpointed <= records, "{checkpointed}");
     for _ in 0..2 {
         broker.kill();
-        broker.start_again();
+        broker.restart();
         assert_eq!(runtime.block_on(count(&broker, "long", 0)), records as i64);
     }
     assert!(broker.terminate().success());

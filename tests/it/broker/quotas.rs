@@ -16,33 +16,34 @@ use logbus::wire::messages::fetch::{FetchPartition, FetchRequest, FetchResponse,
 use logbus::wire::messages::metadata::MetadataRequest;
 use logbus::wire::messages::produce::{PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData};
 
-use crate::support::harness::{Broker, PATIENCE, wait_until};
+use crate::support::harness::{Broker, TEST_TIMEOUT, wait_until};
 use crate::support::http::get;
 use crate::support::local_cluster::LocalCluster;
-use crate::support::talk::{Talk, batch_of};
+use crate::support::test_client::{TestClient, batch_of};
 
 /// Sets or removes a quota.
-fn set(talk: &Talk, kind: &str, name: Option<&str>, key: &str, value: Option<f64>) {
+fn set(client: &TestClient, kind: &str, name: Option<&str>, key: &str, value: Option<f64>) {
     let part = AlterClientQuotasRequestEntityData { entity_type: kind.into(), entity_name: name.map(str::to_owned) };
     let op = OpData { key: key.into(), value: value.unwrap_or_default(), remove: value.is_none() };
     let entries = vec![AlterClientQuotasRequestEntryData { entity: vec![part], ops: vec![op] }];
-    let answer = talk.ask(&AlterClientQuotasRequest { entries, validate_only: false });
-    assert_eq!(answer.entries[0].error_code, 0, "{answer:?}");
+    let response = client.send(&AlterClientQuotasRequest { entries, validate_only: false });
+    assert_eq!(response.entries[0].error_code, 0, "{response:?}");
 }
 
-fn produce(talk: &Talk, acks: i16, bytes: usize) -> ProduceResponse {
+fn produce(client: &TestClient, acks: i16, bytes: usize) -> ProduceResponse {
     let records = Some(batch_of(&vec![b'x'; bytes], TimestampMs::now()).into());
     let partition_data = vec![PartitionProduceData { index: 0, records }];
     let topic_data = vec![TopicProduceData { name: "t".into(), partition_data, ..TopicProduceData::default() }];
-    let answer = talk.ask_in(&ProduceRequest { acks, timeout_ms: 30_000, topic_data, ..Default::default() }, 9);
-    assert_eq!(answer.responses[0].partition_responses[0].error_code, 0, "{answer:?}");
-    answer
+    let response =
+        client.send_version(&ProduceRequest { acks, timeout_ms: 30_000, topic_data, ..Default::default() }, 9);
+    assert_eq!(response.responses[0].partition_responses[0].error_code, 0, "{response:?}");
+    response
 }
 
-fn fetch(talk: &Talk, fetch_offset: i64) -> FetchResponse {
+fn fetch(client: &TestClient, fetch_offset: i64) -> FetchResponse {
     let partition = FetchPartition { fetch_offset, partition_max_bytes: 1 << 20, ..FetchPartition::default() };
     let topics = vec![FetchTopic { topic: "t".into(), partitions: vec![partition], ..FetchTopic::default() }];
-    talk.ask_in(&FetchRequest { max_wait_ms: 500, min_bytes: 1, topics, ..FetchRequest::default() }, 12)
+    client.send_version(&FetchRequest { max_wait_ms: 500, min_bytes: 1, topics, ..FetchRequest::default() }, 12)
 }
 
 fn millis(ms: i32) -> Duration {
@@ -52,16 +53,16 @@ fn millis(ms: i32) -> Duration {
 #[test]
 fn producer_over_its_quota_gets_the_response_and_is_then_muted_unlike_other_clients() {
     let broker = Broker::start();
-    let [greedy, other] = ["greedy", "other"].map(|id| Talk::named(id, &broker.bootstrap()));
+    let [greedy, other] = ["greedy", "other"].map(|id| TestClient::with_client_id(id, &broker.bootstrap()));
     other.create("t", 1, &[]);
     assert_eq!(produce(&greedy, -1, 400_000).throttle_time_ms, 0, "no quota");
     set(&other, "client-id", Some("greedy"), "producer_byte_rate", Some(20_000.0));
-    let is_held = wait_until(|| produce(&greedy, -1, 250_000).throttle_time_ms > 0);
-    assert!(is_held, "the quota is not enforced");
-    let asked = Instant::now();
-    let pause = millis(produce(&greedy, -1, 40_000).throttle_time_ms);
-    let answered = Instant::now();
-    assert!(pause > Duration::from_secs(1), "{pause:?}");
+    let is_throttled = wait_until(|| produce(&greedy, -1, 250_000).throttle_time_ms > 0);
+    assert!(is_throttled, "the quota is not enforced");
+    let sent_at = Instant::now();
+    let throttle_time = millis(produce(&greedy, -1, 40_000).throttle_time_ms);
+    let received_at = Instant::now();
+    assert!(throttle_time > Duration::from_secs(1), "{throttle_time:?}");
     assert_eq!(produce(&other, -1, 400_000).throttle_time_ms, 0, "another client");
     let page = get(&broker, "/metrics").body;
     for metric in ["kafka_server_quota_throttle_time", "kafka_server_quota_byte_rate", "logbus_server_quota_limit"] {
@@ -69,10 +70,16 @@ fn producer_over_its_quota_gets_the_response_and_is_then_muted_unlike_other_clie
         assert!(page.contains(&format!("\n{metric}{labels} ")), "{metric}:\n{page}");
     }
     assert!(!page.contains("clientId=\"other\""), "only clients with a quota have metrics");
-    greedy.ask(&MetadataRequest::default());
+    greedy.send(&MetadataRequest::default());
     // The broker's throttle time started between `sent_at` and `received_at`.
-    assert!(asked.elapsed() >= pause, "a request was served before the throttle time of {pause:?} ended");
-    assert!(answered - asked < pause + Duration::from_secs(30), "the response was sent before the throttle time ended");
+    assert!(
+        sent_at.elapsed() >= throttle_time,
+        "a request was served before the throttle time of {throttle_time:?} ended"
+    );
+    assert!(
+        received_at - sent_at < throttle_time + Duration::from_secs(30),
+        "the response was sent before the throttle time ended"
+    );
     set(&other, "client-id", Some("greedy"), "producer_byte_rate", None);
     assert!(wait_until(|| produce(&greedy, -1, 1).throttle_time_ms == 0), "the quota is removed");
 }
@@ -80,7 +87,8 @@ fn producer_over_its_quota_gets_the_response_and_is_then_muted_unlike_other_clie
 #[test]
 fn consumer_over_its_quota_is_delayed_and_misses_no_records() {
     let broker = Broker::with(&["quota.window.num=3"]);
-    let (slow, other) = (Talk::named("slow", &broker.bootstrap()), Talk::with(&broker.bootstrap()));
+    let (slow, other) =
+        (TestClient::with_client_id("slow", &broker.bootstrap()), TestClient::connect(&broker.bootstrap()));
     other.create("t", 1, &[]);
     (0..6).for_each(|_| drop(produce(&other, -1, 10_000)));
     set(&other, "client-id", None, "consumer_byte_rate", Some(10_000.0));
@@ -88,9 +96,9 @@ fn consumer_over_its_quota_is_delayed_and_misses_no_records() {
     assert!(wait_until(|| fetch(&slow, 0).throttle_time_ms > 0));
     let mut offset = 0;
     let done = wait_until(|| {
-        let answer = fetch(&slow, offset);
-        let Some(topic) = answer.responses.first() else {
-            assert!(answer.throttle_time_ms > 0 && answer.error_code == 0, "{answer:?}");
+        let response = fetch(&slow, offset);
+        let Some(topic) = response.responses.first() else {
+            assert!(response.throttle_time_ms > 0 && response.error_code == 0, "{response:?}");
             return false;
         };
         let records = topic.partitions[0].records.as_ref().map_or(0, |records| records.len());
@@ -104,26 +112,27 @@ fn consumer_over_its_quota_is_delayed_and_misses_no_records() {
 #[test]
 fn producer_with_acks_0_is_throttled_too() {
     let broker = Broker::with(&["quota.window.num=2"]);
-    let (silent, other) = (Talk::named("silent", &broker.bootstrap()), Talk::with(&broker.bootstrap()));
+    let (silent, other) =
+        (TestClient::with_client_id("silent", &broker.bootstrap()), TestClient::connect(&broker.bootstrap()));
     other.create("t", 1, &[]);
     set(&other, "user", None, "producer_byte_rate", Some(100_000.0));
     assert!(wait_until(|| produce(&other, -1, 90_000).throttle_time_ms > 0), "the default user quota applies");
     // Use a raw socket, because a request without a response cannot be awaited.
     let mut stream = TcpStream::connect(broker.bootstrap()).unwrap();
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
     drop(silent);
-    let asked = Instant::now();
-    stream.write_all(&without_answer(300_000)).unwrap();
-    stream.write_all(&HELLO).unwrap();
+    let sent_at = Instant::now();
+    stream.write_all(&produce_with_acks_0(300_000)).unwrap();
+    stream.write_all(&API_VERSIONS_REQUEST).unwrap();
     stream.read_exact(&mut [0; 4]).unwrap();
-    assert!(asked.elapsed() >= Duration::from_secs(1), "{:?}", asked.elapsed());
+    assert!(sent_at.elapsed() >= Duration::from_secs(1), "{:?}", sent_at.elapsed());
 }
 
 /// ApiVersions v0: length; API key 18, version 0; correlation id; no client id.
-const HELLO: [u8; 14] = [0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 1, 0xff, 0xff];
+const API_VERSIONS_REQUEST: [u8; 14] = [0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 1, 0xff, 0xff];
 
 /// Encodes a Produce request with acks=0, including the length prefix.
-fn without_answer(bytes: usize) -> Vec<u8> {
+fn produce_with_acks_0(bytes: usize) -> Vec<u8> {
     use logbus::wire::schema::Message as _;
     let records = Some(batch_of(&vec![b'x'; bytes], TimestampMs::now()).into());
     let partition_data = vec![PartitionProduceData { index: 0, records }];
@@ -137,21 +146,25 @@ fn without_answer(bytes: usize) -> Vec<u8> {
 #[test]
 fn request_percentage_quota_is_enforced() {
     let broker = Broker::start();
-    let (busy, other) = (Talk::named("busy", &broker.bootstrap()), Talk::with(&broker.bootstrap()));
+    let (busy, other) =
+        (TestClient::with_client_id("busy", &broker.bootstrap()), TestClient::connect(&broker.bootstrap()));
     set(&other, "client-id", Some("busy"), "request_percentage", Some(0.000_001));
-    let pause = || busy.ask_in(&MetadataRequest::default(), 12).throttle_time_ms;
-    assert!(wait_until(|| pause() > 0), "the quota is not enforced");
-    let asked = Instant::now();
-    let told = pause();
-    assert!((1..=1_000).contains(&told), "{told}");
-    pause();
-    assert!(asked.elapsed() >= millis(told), "a request was served before the throttle time of {told} ms ended");
-    assert_eq!(other.ask_in(&MetadataRequest::default(), 12).throttle_time_ms, 0);
+    let throttle_time = || busy.send_version(&MetadataRequest::default(), 12).throttle_time_ms;
+    assert!(wait_until(|| throttle_time() > 0), "the quota is not enforced");
+    let sent_at = Instant::now();
+    let throttle_ms = throttle_time();
+    assert!((1..=1_000).contains(&throttle_ms), "{throttle_ms}");
+    throttle_time();
+    assert!(
+        sent_at.elapsed() >= millis(throttle_ms),
+        "a request was served before the throttle time of {throttle_ms} ms ended"
+    );
+    assert_eq!(other.send_version(&MetadataRequest::default(), 12).throttle_time_ms, 0);
 }
 
-fn create(talk: &Talk, name: &str, num_partitions: i32, version: i16) -> CreateTopicsResponse {
+fn create(client: &TestClient, name: &str, num_partitions: i32, version: i16) -> CreateTopicsResponse {
     let topic = CreatableTopic { name: name.into(), num_partitions, replication_factor: 1, ..Default::default() };
-    talk.ask_in(&CreateTopicsRequest { topics: vec![topic], timeout_ms: 30_000, validate_only: false }, version)
+    client.send_version(&CreateTopicsRequest { topics: vec![topic], timeout_ms: 30_000, validate_only: false }, version)
 }
 
 #[test]
@@ -159,65 +172,65 @@ fn controller_mutation_quota_is_shared_across_brokers() {
     const REFUSED: i16 = ErrorCode::ThrottlingQuotaExceeded.code();
     let cluster = LocalCluster::start(3, &["controller.quota.window.num=20"]);
     let brokers: Vec<&str> = cluster.bootstrap().split(',').collect();
-    let talks: Vec<Talk> = brokers.iter().map(|broker| Talk::named("builder", broker)).collect();
-    let [first, second, third] = talks.as_slice() else { panic!("{brokers:?}") };
+    let clients: Vec<TestClient> = brokers.iter().map(|broker| TestClient::with_client_id("builder", broker)).collect();
+    let [first, second, third] = clients.as_slice() else { panic!("{brokers:?}") };
     assert_eq!(create(first, "before", 100, 7).topics[0].error_code, 0, "no quota");
     set(first, "client-id", Some("builder"), "controller_mutation_rate", Some(1.0));
     let made = create(first, "large", 100, 7);
     assert_eq!((made.topics[0].error_code, made.throttle_time_ms), (0, 0), "a burst may exceed the quota once");
-    for talk in [second, third] {
-        let refused = create(talk, "refused", 1, 7);
+    for client in [second, third] {
+        let refused = create(client, "refused", 1, 7);
         assert_eq!(refused.topics[0].error_code, REFUSED);
         assert!((40_000..=80_000).contains(&refused.throttle_time_ms), "{}", refused.throttle_time_ms);
     }
     // These connections are now muted, but new connections of the same client are served. A client whose request
     // version predates THROTTLING_QUOTA_EXCEEDED still gets its topic.
-    let old = create(&Talk::named("builder", brokers[1]), "old", 1, 5);
+    let old = create(&TestClient::with_client_id("builder", brokers[1]), "old", 1, 5);
     assert_eq!(old.topics[0].error_code, 0);
     assert!(old.throttle_time_ms > 0);
-    let again = Talk::named("builder", brokers[0]);
+    let again = TestClient::with_client_id("builder", brokers[0]);
     let more = CreatePartitionsTopic { name: "old".into(), count: 2, assignments: None };
-    let grown =
-        again.ask_in(&CreatePartitionsRequest { topics: vec![more], timeout_ms: 30_000, validate_only: false }, 3);
+    let grown = again
+        .send_version(&CreatePartitionsRequest { topics: vec![more], timeout_ms: 30_000, validate_only: false }, 3);
     assert_eq!(grown.results[0].error_code, REFUSED);
-    let again = Talk::named("builder", brokers[2]);
+    let again = TestClient::with_client_id("builder", brokers[2]);
     let gone = DeleteTopicsRequest { topic_names: vec!["old".into()], timeout_ms: 30_000, ..Default::default() };
-    assert_eq!(again.ask_in(&gone, 5).responses[0].error_code, REFUSED);
-    assert_eq!(create(&Talk::named("other", brokers[1]), "other", 1, 7).topics[0].error_code, 0);
+    assert_eq!(again.send_version(&gone, 5).responses[0].error_code, REFUSED);
+    assert_eq!(create(&TestClient::with_client_id("other", brokers[1]), "other", 1, 7).topics[0].error_code, 0);
 }
 
 /// Returns `true` if the broker responds on a new connection, and `false` if it closes it.
-fn lets_in(broker: &Broker) -> bool {
+fn accepts_connection(broker: &Broker) -> bool {
     let mut stream = TcpStream::connect(broker.bootstrap()).unwrap();
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
     // The broker may have closed already.
-    let _ = stream.write_all(&HELLO);
+    let _ = stream.write_all(&API_VERSIONS_REQUEST);
     stream.read_exact(&mut [0; 4]).is_ok()
 }
 
 #[test]
 fn connection_creation_rate_rejects_new_connections_and_keeps_existing_ones() {
     let broker = Broker::with(&["quota.window.num=2"]);
-    let talk = Talk::with(&broker.bootstrap());
-    set(&talk, "ip", None, "connection_creation_rate", Some(1_000_000.0));
-    assert!(wait_until(|| lets_in(&broker)));
-    set(&talk, "ip", Some("127.0.0.1"), "connection_creation_rate", Some(1.0));
-    assert!(wait_until(|| !lets_in(&broker)), "no connection was rejected");
-    talk.ask(&MetadataRequest::default());
-    set(&talk, "ip", Some("127.0.0.1"), "connection_creation_rate", None);
-    assert!(wait_until(|| lets_in(&broker)), "the high default quota applies again");
+    let client = TestClient::connect(&broker.bootstrap());
+    set(&client, "ip", None, "connection_creation_rate", Some(1_000_000.0));
+    assert!(wait_until(|| accepts_connection(&broker)));
+    set(&client, "ip", Some("127.0.0.1"), "connection_creation_rate", Some(1.0));
+    assert!(wait_until(|| !accepts_connection(&broker)), "no connection was rejected");
+    client.send(&MetadataRequest::default());
+    set(&client, "ip", Some("127.0.0.1"), "connection_creation_rate", None);
+    assert!(wait_until(|| accepts_connection(&broker)), "the high default quota applies again");
 }
 
 #[test]
 fn listener_has_its_own_max_connections() {
     let broker = Broker::with(&["listener.name.plaintext.max.connections=1"]);
-    let first = Talk::with(&broker.bootstrap());
+    let first = TestClient::connect(&broker.bootstrap());
     let mut second = TcpStream::connect(broker.bootstrap()).unwrap();
-    second.write_all(&HELLO).unwrap();
+    second.write_all(&API_VERSIONS_REQUEST).unwrap();
     second.set_read_timeout(Some(Duration::from_millis(300))).unwrap();
     assert!(second.read_exact(&mut [0; 4]).is_err(), "only one connection is allowed");
-    first.ask(&MetadataRequest::default());
+    first.send(&MetadataRequest::default());
     drop(first);
-    second.set_read_timeout(Some(PATIENCE)).unwrap();
+    second.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
     second.read_exact(&mut [0; 4]).unwrap();
 }

@@ -7,14 +7,14 @@ use logbus::wire::messages::leave_group::{LeaveGroupRequest, MemberIdentity};
 
 use crate::support::harness::{Broker, wait_until};
 use crate::support::http::get;
-use crate::support::talk::Talk;
+use crate::support::test_client::TestClient;
 
 #[test]
 fn rebalances_are_logged_with_the_clients_reason_and_counted_until_the_group_is_deleted() {
     let broker = Broker::with(&["group.initial.rebalance.delay.ms=0"]);
-    let talk = Talk::with(&broker.bootstrap());
+    let client = TestClient::connect(&broker.bootstrap());
     let find = FindCoordinatorRequest { coordinator_keys: vec!["billing".into()], ..Default::default() };
-    assert!(wait_until(|| talk.ask(&find).coordinators[0].error_code == 0));
+    assert!(wait_until(|| client.send(&find).coordinators[0].error_code == 0));
     let mut join = JoinGroupRequest {
         group_id: "billing".into(),
         session_timeout_ms: 600_000,
@@ -25,7 +25,7 @@ fn rebalances_are_logged_with_the_clients_reason_and_counted_until_the_group_is_
         ..Default::default()
     };
     assert!(wait_until(|| {
-        let response = talk.ask(&join);
+        let response = client.send(&join);
         join.member_id = response.member_id;
         response.error_code == 0
     }));
@@ -33,11 +33,11 @@ fn rebalances_are_logged_with_the_clients_reason_and_counted_until_the_group_is_
     let reason = Some("consumer poll timeout has expired.".into());
     let members = vec![MemberIdentity { member_id: member.clone(), group_instance_id: None, reason }];
     assert_eq!(
-        talk.ask(&LeaveGroupRequest { group_id: "billing".into(), members, ..Default::default() }).error_code,
+        client.send(&LeaveGroupRequest { group_id: "billing".into(), members, ..Default::default() }).error_code,
         0
     );
 
-    let log = broker.log_with("Group billing with generation 2 is now empty.");
+    let log = broker.wait_for_log("Group billing with generation 2 is now empty.");
     for line in [
         format!(
             "Preparing to rebalance group billing in state Empty with old generation 0 (reason: Adding new member {member} \
@@ -52,6 +52,6 @@ fn rebalances_are_logged_with_the_clients_reason_and_counted_until_the_group_is_
     }
     let metrics = || get(&broker, "/metrics").body;
     assert!(metrics().contains("logbus_group_rebalances_total{group=\"billing\"} 2\n"), "{}", metrics());
-    assert_eq!(talk.ask(&DeleteGroupsRequest { groups_names: vec!["billing".into()] }).results[0].error_code, 0);
+    assert_eq!(client.send(&DeleteGroupsRequest { groups_names: vec!["billing".into()] }).results[0].error_code, 0);
     assert!(!metrics().contains("logbus_group_rebalances_total{"), "{}", metrics());
 }

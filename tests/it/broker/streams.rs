@@ -8,7 +8,7 @@ use std::process::{Child, Stdio};
 use std::time::Duration;
 
 use crate::support::apache_kafka::{class_path, program};
-use crate::support::harness::{PATIENCE, feed, logbus, wait_until};
+use crate::support::harness::{TEST_TIMEOUT, logbus, run_with_stdin, wait_until};
 use crate::support::local_cluster::LocalCluster;
 
 const WORDS: [&str; 7] = ["broker", "log", "record", "offset", "leader", "replica", "epoch"];
@@ -23,10 +23,10 @@ struct Application(Child);
 impl Application {
     /// Starts the application with `timeout` as its session timeout and transaction timeout.
     fn start(libs: &str, cluster: &LocalCluster, directory: &Path, state: &str, timeout: Duration) -> Application {
-        let said = File::create(directory.join(format!("{state}.log"))).unwrap();
+        let log_file = File::create(directory.join(format!("{state}.log"))).unwrap();
         let mut command = program(libs, "WordsAndClicks");
         command.arg(cluster.bootstrap()).arg(directory.join(state)).arg(timeout.as_millis().to_string());
-        let command = command.stdin(Stdio::null()).stdout(said.try_clone().unwrap()).stderr(said);
+        let command = command.stdin(Stdio::null()).stdout(log_file.try_clone().unwrap()).stderr(log_file);
         Application(command.spawn().expect("java runs"))
     }
 }
@@ -43,33 +43,33 @@ fn line(n: usize) -> String {
 }
 
 /// Returns the key and timestamp of an impression. `clicked` does the same for a click.
-fn shown(begun: i64, n: usize) -> (usize, i64) {
-    (n % 11, begun + n as i64 * 700)
+fn shown(base_time: i64, n: usize) -> (usize, i64) {
+    (n % 11, base_time + n as i64 * 700)
 }
 
-fn clicked(begun: i64, n: usize) -> (usize, i64) {
-    (n * 5 % 11, begun + n as i64 * 690 + 3)
+fn clicked(base_time: i64, n: usize) -> (usize, i64) {
+    (n * 5 % 11, base_time + n as i64 * 690 + 3)
 }
 
 fn send(cluster: &LocalCluster, topic: &str, lines: impl Iterator<Item = String>) {
     let mut command = logbus(["produce", topic, "-k", ",", "-b", cluster.bootstrap()]);
-    let sent = feed(&mut command, &lines.map(|line| line + "\n").collect::<String>());
+    let sent = run_with_stdin(&mut command, &lines.map(|line| line + "\n").collect::<String>());
     assert_eq!(sent.code, 0, "{topic}: {}", sent.err);
 }
 
-fn send_part(cluster: &LocalCluster, begun: i64, part: usize) {
+fn send_part(cluster: &LocalCluster, base_time: i64, part: usize) {
     let all = || part * PART..(part + 1) * PART;
     let keyed = |(key, time): (usize, i64)| format!("k{key},{time}");
     send(cluster, "lines", all().map(|n| format!("{n},{}", line(n))));
-    send(cluster, "clicks", all().map(|n| keyed(clicked(begun, n))));
-    send(cluster, "shows", all().map(|n| keyed(shown(begun, n))));
+    send(cluster, "clicks", all().map(|n| keyed(clicked(base_time, n))));
+    send(cluster, "shows", all().map(|n| keyed(shown(base_time, n))));
 }
 
 /// Returns the committed records as `key value`, in order within each partition.
 fn read(cluster: &LocalCluster, topic: &str) -> Vec<String> {
-    let words = format!("consume {topic} --from-beginning --until end -q -X isolation.level=read_committed");
-    let mut command = logbus(words.split_whitespace());
-    let read = feed(command.args(["-f", "{key} {value}", "-b", cluster.bootstrap()]), "");
+    let command_line = format!("consume {topic} --from-beginning --until end -q -X isolation.level=read_committed");
+    let mut command = logbus(command_line.split_whitespace());
+    let read = run_with_stdin(command.args(["-f", "{key} {value}", "-b", cluster.bootstrap()]), "");
     read.out.lines().map(str::to_owned).collect()
 }
 
@@ -81,18 +81,18 @@ fn streams_application_counts_and_joins_exactly_once_when_it_and_a_broker_are_ki
         cluster.tool(&format!("topics create {topic} -p 3 --rf 3"));
     }
     let directory = tempfile::tempdir().unwrap();
-    let begun = logbus::model::TimestampMs::now().0 - 3_600_000;
+    let base_time = logbus::model::TimestampMs::now().0 - 3_600_000;
 
     // Use a short timeout, because the test has to wait until this instance's session and transactions expire.
     let first = Application::start(&libs, &cluster, directory.path(), "first", Duration::from_secs(20));
-    send_part(&cluster, begun, 0);
-    assert!(wait_until(|| !read(&cluster, "counts").is_empty()), "{}", told(directory.path(), "first"));
-    send_part(&cluster, begun, 1);
+    send_part(&cluster, base_time, 0);
+    assert!(wait_until(|| !read(&cluster, "counts").is_empty()), "{}", read_log(directory.path(), "first"));
+    send_part(&cluster, base_time, 1);
     drop(first);
     // The second instance has no local state. It restores from the changelogs while the leader of one of them is down.
-    cluster.done(&format!("kill {}", cluster.leader("counts", 0)));
-    let second = Application::start(&libs, &cluster, directory.path(), "second", PATIENCE);
-    send_part(&cluster, begun, 2);
+    cluster.run_ok(&format!("kill {}", cluster.leader("counts", 0)));
+    let second = Application::start(&libs, &cluster, directory.path(), "second", TEST_TIMEOUT);
+    send_part(&cluster, base_time, 2);
 
     let mut counts: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
     for n in 0..3 * PART {
@@ -101,27 +101,27 @@ fn streams_application_counts_and_joins_exactly_once_when_it_and_a_broker_are_ki
             counted.push(counted.len() + 1);
         }
     }
-    let pairs =
-        (0..3 * PART).flat_map(|click| (0..3 * PART).map(move |show| (clicked(begun, click), shown(begun, show))));
+    let pairs = (0..3 * PART)
+        .flat_map(|click| (0..3 * PART).map(move |show| (clicked(base_time, click), shown(base_time, show))));
     let met = pairs.filter(|((a, clicked), (b, shown))| a == b && (clicked - shown).abs() <= WITHIN_MS);
     let joined: BTreeSet<String> =
         met.map(|((key, clicked), (_, shown))| format!("k{key} {clicked} {shown}")).collect();
 
     let done =
         wait_until(|| read(&cluster, "counts").len() >= 9 * PART && read(&cluster, "joined").len() >= joined.len());
-    assert!(done, "{}", told(directory.path(), "second"));
+    assert!(done, "{}", read_log(directory.path(), "second"));
     drop(second);
-    let mut told: BTreeMap<String, Vec<usize>> = BTreeMap::new();
+    let mut actual: BTreeMap<String, Vec<usize>> = BTreeMap::new();
     for row in read(&cluster, "counts") {
         let (word, count) = row.split_once(' ').unwrap();
-        told.entry(word.to_owned()).or_default().push(count.parse().unwrap());
+        actual.entry(word.to_owned()).or_default().push(count.parse().unwrap());
     }
-    assert_eq!(told, counts.into_iter().map(|(word, counted)| (word.to_owned(), counted)).collect());
+    assert_eq!(actual, counts.into_iter().map(|(word, counted)| (word.to_owned(), counted)).collect());
     let mut pairs = read(&cluster, "joined");
     pairs.sort();
     assert_eq!(pairs, joined.into_iter().collect::<Vec<_>>());
 }
 
-fn told(directory: &Path, state: &str) -> String {
+fn read_log(directory: &Path, state: &str) -> String {
     std::fs::read_to_string(directory.join(format!("{state}.log"))).unwrap_or_default()
 }

@@ -11,51 +11,51 @@ use serde_json::Value;
 
 use super::clients::java_program;
 use crate::support::apache_kafka::class_path;
-use crate::support::harness::{Broker, Ran, logbus, ran, wait_until};
+use crate::support::harness::{Broker, CommandResult, command_result, logbus, wait_until};
 use crate::support::local_cluster::LocalCluster;
-use crate::support::talk::Talk;
+use crate::support::test_client::TestClient;
 
 /// The last version of AddPartitionsToTxn that producers send.
-const BY_PRODUCER: i16 = 3;
+const ADD_PARTITIONS_VERSION: i16 = 3;
 /// Last Produce version in which the producer must add partitions to the transaction first.
-const NAMED_BEFORE: i16 = 11;
+const EXPLICIT_ADD_VERSION: i16 = 11;
 /// A Produce version that adds partitions to the transaction implicitly, and the matching EndTxn version.
-const JOINING: (i16, i16) = (12, 5);
+const IMPLICIT_ADD_VERSIONS: (i16, i16) = (12, 5);
 
-fn tool(broker: &Broker, words: &str) -> Ran {
-    ran(logbus(words.split_whitespace()).args(["-b", &broker.bootstrap()]).output().unwrap())
+fn tool(broker: &Broker, command_line: &str) -> CommandResult {
+    command_result(logbus(command_line.split_whitespace()).args(["-b", &broker.bootstrap()]).output().unwrap())
 }
 
-fn json(broker: &Broker, words: &str) -> Value {
-    let told = tool(broker, &format!("{words} -o json"));
-    assert_eq!(told.code, 0, "{words}: {}", told.err);
-    serde_json::from_str::<Value>(&told.out).unwrap()["data"].take()
+fn json(broker: &Broker, command_line: &str) -> Value {
+    let outcome = tool(broker, &format!("{command_line} -o json"));
+    assert_eq!(outcome.code, 0, "{command_line}: {}", outcome.err);
+    serde_json::from_str::<Value>(&outcome.out).unwrap()["data"].take()
 }
 
 /// Initializes a transactional producer.
-fn begin(talk: &Talk, id: &str, timeout_ms: i32) -> InitProducerIdResponse {
+fn init_producer(client: &TestClient, id: &str, timeout_ms: i32) -> InitProducerIdResponse {
     let find = FindCoordinatorRequest { key_type: 1, coordinator_keys: vec![id.to_owned()], ..Default::default() };
     // The first FindCoordinator request creates the transaction state topic.
-    assert!(wait_until(|| talk.ask(&find).coordinators[0].error_code == 0));
+    assert!(wait_until(|| client.send(&find).coordinators[0].error_code == 0));
     let request = InitProducerIdRequest {
         transactional_id: Some(id.to_owned()),
         transaction_timeout_ms: timeout_ms,
         ..Default::default()
     };
-    let mut begun = talk.ask(&request);
+    let mut begun = client.send(&request);
     assert!(wait_until(|| {
-        begun = talk.ask(&request);
+        begun = client.send(&request);
         begun.error_code == 0
     }));
     begun
 }
 
 /// Adds partition 0 of topic `t` to the producer's transaction.
-fn join(talk: &Talk, id: &str, producer: &InitProducerIdResponse) -> ErrorCode {
-    add_partition(talk, id, producer, 0)
+fn join(client: &TestClient, id: &str, producer: &InitProducerIdResponse) -> ErrorCode {
+    add_partition(client, id, producer, 0)
 }
 
-fn add_partition(talk: &Talk, id: &str, producer: &InitProducerIdResponse, partition: i32) -> ErrorCode {
+fn add_partition(client: &TestClient, id: &str, producer: &InitProducerIdResponse, partition: i32) -> ErrorCode {
     let request = AddPartitionsToTxnRequest {
         v3_and_below_transactional_id: id.to_owned(),
         v3_and_below_producer_id: producer.producer_id,
@@ -63,21 +63,27 @@ fn add_partition(talk: &Talk, id: &str, producer: &InitProducerIdResponse, parti
         v3_and_below_topics: vec![AddPartitionsToTxnTopic { name: "t".to_owned(), partitions: vec![partition] }],
         ..Default::default()
     };
-    let answer = talk.ask_in(&request, BY_PRODUCER);
-    ErrorCode::from_code(answer.results_by_topic_v3_and_below[0].results_by_partition[0].partition_error_code)
+    let response = client.send_version(&request, ADD_PARTITIONS_VERSION);
+    ErrorCode::from_code(response.results_by_topic_v3_and_below[0].results_by_partition[0].partition_error_code)
 }
 
 /// Writes a record to partition 0 of topic `t`, in the producer's transaction.
-fn write(talk: &Talk, id: &str, producer: &InitProducerIdResponse, sequence: i32) -> ErrorCode {
-    write_in(talk, NAMED_BEFORE, id, producer, sequence)
+fn write(client: &TestClient, id: &str, producer: &InitProducerIdResponse, sequence: i32) -> ErrorCode {
+    write_in(client, EXPLICIT_ADD_VERSION, id, producer, sequence)
 }
 
-fn write_in(talk: &Talk, version: i16, id: &str, producer: &InitProducerIdResponse, sequence: i32) -> ErrorCode {
-    codes(&talk.ask_in(&produce(id, producer, &[(0, sequence)]), version))[0]
+fn write_in(
+    client: &TestClient,
+    version: i16,
+    id: &str,
+    producer: &InitProducerIdResponse,
+    sequence: i32,
+) -> ErrorCode {
+    codes(&client.send_version(&produce(id, producer, &[(0, sequence)]), version))[0]
 }
 
-fn codes(answer: &ProduceResponse) -> Vec<ErrorCode> {
-    answer.responses[0].partition_responses.iter().map(|p| ErrorCode::from_code(p.error_code)).collect()
+fn codes(response: &ProduceResponse) -> Vec<ErrorCode> {
+    response.responses[0].partition_responses.iter().map(|p| ErrorCode::from_code(p.error_code)).collect()
 }
 
 /// Builds a request with one record for each given partition of topic `t` and sequence number.
@@ -103,34 +109,34 @@ fn batch(producer: &InitProducerIdResponse, sequence: i32) -> Vec<u8> {
     batch.build().unwrap()
 }
 
-fn end(talk: &Talk, id: &str, producer: &InitProducerIdResponse, committed: bool) -> ErrorCode {
+fn end(client: &TestClient, id: &str, producer: &InitProducerIdResponse, committed: bool) -> ErrorCode {
     let request = EndTxnRequest {
         transactional_id: id.to_owned(),
         producer_id: producer.producer_id,
         producer_epoch: producer.producer_epoch,
         committed,
     };
-    ErrorCode::from_code(talk.ask_in(&request, 4).error_code)
+    ErrorCode::from_code(client.send_version(&request, 4).error_code)
 }
 
 #[test]
 fn java_program_copies_each_record_once_when_every_third_transaction_aborts() {
     let Some(libs) = class_path("Java consume-transform-produce") else { return };
     let broker = Broker::with(&["group.initial.rebalance.delay.ms=0"]);
-    let talk = Talk::with(&broker.bootstrap());
+    let client = TestClient::connect(&broker.bootstrap());
     for topic in ["from", "to"] {
-        talk.create(topic, 3, &[]);
+        client.create(topic, 3, &[]);
     }
     let lines: String = (0..2_000).map(|n| format!("k{n},v{n}\n")).collect();
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(file.path(), lines).unwrap();
     let sent = tool(&broker, &format!("produce from -k , -f {}", file.path().display()));
     assert_eq!(sent.code, 0, "{}", sent.err);
-    let said = java_program(&libs, "ConsumeTransformProduce", &[&broker.bootstrap(), "from", "to", "2000"]);
-    assert!(said.ends_with(" aborted\n") && !said.contains(", 0 aborted"), "{said}");
+    let printed = java_program(&libs, "ConsumeTransformProduce", &[&broker.bootstrap(), "from", "to", "2000"]);
+    assert!(printed.ends_with(" aborted\n") && !printed.contains(", 0 aborted"), "{printed}");
     let read = |isolation: &str| {
-        let words = format!("consume to --from-beginning --until end -q -X isolation.level={isolation}");
-        let mut values: Vec<String> = tool(&broker, &words).out.lines().map(str::to_owned).collect();
+        let command_line = format!("consume to --from-beginning --until end -q -X isolation.level={isolation}");
+        let mut values: Vec<String> = tool(&broker, &command_line).out.lines().map(str::to_owned).collect();
         values.sort();
         values
     };
@@ -145,32 +151,32 @@ fn java_program_copies_each_record_once_when_every_third_transaction_aborts() {
 #[test]
 fn open_transaction_holds_back_the_lso_until_it_ends_or_times_out() {
     let broker = Broker::with(&["transaction.abort.timed.out.transaction.cleanup.interval.ms=100"]);
-    let talk = Talk::with(&broker.bootstrap());
-    talk.create("t", 1, &[]);
+    let client = TestClient::connect(&broker.bootstrap());
+    client.create("t", 1, &[]);
     let stable = || {
-        let there = talk.fetch("t", 0, 0);
-        (there.last_stable_offset, there.high_watermark)
+        let fetched = client.fetch("t", 0, 0);
+        (fetched.last_stable_offset, fetched.high_watermark)
     };
-    let producer = begin(&talk, "patient", 60_000);
+    let producer = init_producer(&client, "patient", 60_000);
     assert_eq!(
-        write(&talk, "patient", &producer, 0),
+        write(&client, "patient", &producer, 0),
         ErrorCode::TransactionAbortable,
         "the partition was not added to the transaction"
     );
-    assert_eq!(join(&talk, "patient", &producer), ErrorCode::None);
-    assert_eq!(write(&talk, "patient", &producer, 0), ErrorCode::None);
+    assert_eq!(join(&client, "patient", &producer), ErrorCode::None);
+    assert_eq!(write(&client, "patient", &producer, 0), ErrorCode::None);
     assert_eq!(stable(), (0, 1));
     let listed = json(&broker, "transactions list --state Ongoing");
     assert_eq!(listed[0]["transactional_id"], "patient");
-    assert_eq!(end(&talk, "patient", &producer, true), ErrorCode::None);
+    assert_eq!(end(&client, "patient", &producer, true), ErrorCode::None);
     assert!(wait_until(|| stable() == (2, 2)), "the marker is written: {:?}", stable());
 
-    let hasty = begin(&talk, "hasty", 1);
-    assert_eq!(join(&talk, "hasty", &hasty), ErrorCode::None);
+    let hasty = init_producer(&client, "hasty", 1);
+    assert_eq!(join(&client, "hasty", &hasty), ErrorCode::None);
     // The transaction may already have timed out.
-    write(&talk, "hasty", &hasty, 0);
+    write(&client, "hasty", &hasty, 0);
     assert!(wait_until(|| json(&broker, "transactions describe hasty")[0]["state"] == "CompleteAbort"));
-    assert_eq!(end(&talk, "hasty", &hasty, true), ErrorCode::ProducerFenced);
+    assert_eq!(end(&client, "hasty", &hasty, true), ErrorCode::ProducerFenced);
     let (stable, end) = stable();
     assert_eq!(stable, end);
 }
@@ -178,54 +184,54 @@ fn open_transaction_holds_back_the_lso_until_it_ends_or_times_out() {
 #[test]
 fn transaction_survives_a_coordinator_kill_and_a_second_producer_aborts_it() {
     let mut broker = Broker::start();
-    let talk = Talk::with(&broker.bootstrap());
-    talk.create("t", 1, &[]);
-    let first = begin(&talk, "one", 60_000);
-    assert_eq!((join(&talk, "one", &first), write(&talk, "one", &first, 0)), (ErrorCode::None, ErrorCode::None));
+    let client = TestClient::connect(&broker.bootstrap());
+    client.create("t", 1, &[]);
+    let first = init_producer(&client, "one", 60_000);
+    assert_eq!((join(&client, "one", &first), write(&client, "one", &first, 0)), (ErrorCode::None, ErrorCode::None));
     broker.kill();
-    broker.start_again();
-    let talk = Talk::with(&broker.bootstrap());
+    broker.restart();
+    let client = TestClient::connect(&broker.bootstrap());
     assert_eq!(json(&broker, "transactions describe one")[0]["state"], "Ongoing");
-    let second = begin(&talk, "one", 60_000);
+    let second = init_producer(&client, "one", 60_000);
     assert_eq!(second.producer_id, first.producer_id);
     assert!(second.producer_epoch > first.producer_epoch);
-    assert_eq!(end(&talk, "one", &first, true), ErrorCode::ProducerFenced);
-    let there = talk.fetch("t", 0, 0);
-    assert_eq!((there.last_stable_offset, there.high_watermark), (2, 2), "aborted, with its marker");
+    assert_eq!(end(&client, "one", &first, true), ErrorCode::ProducerFenced);
+    let fetched = client.fetch("t", 0, 0);
+    assert_eq!((fetched.last_stable_offset, fetched.high_watermark), (2, 2), "aborted, with its marker");
 }
 
 #[test]
 fn batch_does_not_overtake_one_that_waits_for_coordinator_verification() {
     let broker = Broker::start();
-    let talk = Talk::with(&broker.bootstrap());
-    talk.create("t", 2, &[]);
+    let client = TestClient::connect(&broker.bootstrap());
+    client.create("t", 2, &[]);
     for n in 0..20 {
         let id = format!("pipelined-{n}");
-        let producer = begin(&talk, &id, 60_000);
-        assert_eq!(write_in(&talk, JOINING.0, &id, &producer, 0), ErrorCode::None);
+        let producer = init_producer(&client, &id, 60_000);
+        assert_eq!(write_in(&client, IMPLICIT_ADD_VERSIONS.0, &id, &producer, 0), ErrorCode::None);
         // The first request adds partition 1 to the transaction, and also carries the earlier batch of partition 0.
         let (first, second) = (produce(&id, &producer, &[(0, 1), (1, 0)]), produce(&id, &producer, &[(0, 2)]));
-        let answers = talk.ask_both_in([&first, &second], JOINING.0);
-        let told: Vec<ErrorCode> = answers.iter().flat_map(codes).collect();
-        assert_eq!(told, [ErrorCode::None; 3]);
+        let responses = client.send_pipelined([&first, &second], IMPLICIT_ADD_VERSIONS.0);
+        let outcome: Vec<ErrorCode> = responses.iter().flat_map(codes).collect();
+        assert_eq!(outcome, [ErrorCode::None; 3]);
     }
 }
 
 #[test]
 fn transaction_can_begin_while_the_previous_one_is_completing() {
     let broker = Broker::start();
-    let talk = Talk::with(&broker.bootstrap());
-    talk.create("t", 1, &[]);
-    let mut producer = begin(&talk, "quick", 60_000);
+    let client = TestClient::connect(&broker.bootstrap());
+    client.create("t", 1, &[]);
+    let mut producer = init_producer(&client, "quick", 60_000);
     for _ in 0..200 {
-        assert_eq!(write_in(&talk, JOINING.0, "quick", &producer, 0), ErrorCode::None);
+        assert_eq!(write_in(&client, IMPLICIT_ADD_VERSIONS.0, "quick", &producer, 0), ErrorCode::None);
         let request = EndTxnRequest {
             transactional_id: "quick".to_owned(),
             producer_id: producer.producer_id,
             producer_epoch: producer.producer_epoch,
             committed: true,
         };
-        let ended = talk.ask_in(&request, JOINING.1);
+        let ended = client.send_version(&request, IMPLICIT_ADD_VERSIONS.1);
         assert_eq!(ended.error_code, 0);
         (producer.producer_id, producer.producer_epoch) = (ended.producer_id, ended.producer_epoch);
     }
@@ -234,13 +240,13 @@ fn transaction_can_begin_while_the_previous_one_is_completing() {
 #[test]
 fn a_marker_that_one_partition_rejects_is_written_once_to_the_others() {
     let broker = Broker::start();
-    let talk = Talk::with(&broker.bootstrap());
-    talk.create("t", 2, &[]);
-    let producer = begin(&talk, "fenced", 600_000);
+    let client = TestClient::connect(&broker.bootstrap());
+    client.create("t", 2, &[]);
+    let producer = init_producer(&client, "fenced", 600_000);
     for partition in [0, 1] {
-        assert_eq!(add_partition(&talk, "fenced", &producer, partition), ErrorCode::None);
+        assert_eq!(add_partition(&client, "fenced", &producer, partition), ErrorCode::None);
     }
-    assert_eq!(write(&talk, "fenced", &producer, 0), ErrorCode::None);
+    assert_eq!(write(&client, "fenced", &producer, 0), ErrorCode::None);
     let mut higher_epoch = BatchBuilder::new(BuilderOptions {
         producer_id: ProducerId(producer.producer_id),
         producer_epoch: ProducerEpoch(producer.producer_epoch + 1),
@@ -248,12 +254,12 @@ fn a_marker_that_one_partition_rejects_is_written_once_to_the_others() {
         ..BuilderOptions::default()
     });
     higher_epoch.append(&RecordToWrite { timestamp: TimestampMs::now(), value: Some(b"v"), ..Default::default() });
-    assert_eq!(talk.produce("t", 1, higher_epoch.build().unwrap()).error_code, 0);
-    assert_eq!(end(&talk, "fenced", &producer, true), ErrorCode::None);
+    assert_eq!(client.produce("t", 1, higher_epoch.build().unwrap()).error_code, 0);
+    assert_eq!(end(&client, "fenced", &producer, true), ErrorCode::None);
     let is_complete = || json(&broker, "transactions describe fenced")[0]["state"] == "CompleteCommit";
-    assert!(wait_until(|| talk.fetch("t", 0, 0).high_watermark > 2 || is_complete()));
-    assert_eq!(talk.fetch("t", 0, 0).high_watermark, 2, "one record and one marker");
-    broker.log_with("marker for partition t-1 has permanently failed with error INVALID_PRODUCER_EPOCH");
+    assert!(wait_until(|| client.fetch("t", 0, 0).high_watermark > 2 || is_complete()));
+    assert_eq!(client.fetch("t", 0, 0).high_watermark, 2, "one record and one marker");
+    broker.wait_for_log("marker for partition t-1 has permanently failed with error INVALID_PRODUCER_EPOCH");
 }
 
 #[test]
@@ -271,17 +277,17 @@ fn a_stuck_marker_does_not_delay_other_transactions_between_the_same_brokers() {
     cluster.tool(&format!("topics create __transaction_state --assignment {coordinator}"));
     cluster.tool(&format!("topics create t --assignment {leader}:{paused},{leader}:{coordinator}"));
     cluster.wait_until_in_sync();
-    let talk_to = |id: i32| Talk::with(cluster.bootstrap().split(',').nth(id as usize - 1).unwrap());
-    let (talk, leader) = (talk_to(coordinator), talk_to(leader));
-    let (stuck, other) = (begin(&talk, "stuck", 600_000), begin(&talk, "other", 600_000));
-    assert_eq!(add_partition(&talk, "stuck", &stuck, 0), ErrorCode::None);
+    let connect_to = |id: i32| TestClient::connect(cluster.bootstrap().split(',').nth(id as usize - 1).unwrap());
+    let (client, leader) = (connect_to(coordinator), connect_to(leader));
+    let (stuck, other) = (init_producer(&client, "stuck", 600_000), init_producer(&client, "other", 600_000));
+    assert_eq!(add_partition(&client, "stuck", &stuck, 0), ErrorCode::None);
     assert!(wait_until(|| leader.fetch("t", 0, 0).error_code == 0));
-    cluster.done(&format!("pause {paused}"));
-    assert_eq!(end(&talk, "stuck", &stuck, true), ErrorCode::None);
+    cluster.run_ok(&format!("pause {paused}"));
+    assert_eq!(end(&client, "stuck", &stuck, true), ErrorCode::None);
     assert!(wait_until(|| leader.fetch("t", 0, 1).error_code == 0), "the marker is appended");
 
-    assert_eq!(add_partition(&talk, "other", &other, 1), ErrorCode::None);
-    assert_eq!(end(&talk, "other", &other, true), ErrorCode::None);
-    assert!(wait_until(|| end(&talk, "other", &other, true) == ErrorCode::None), "the second transaction completes");
-    assert_eq!(end(&talk, "stuck", &stuck, true), ErrorCode::ConcurrentTransactions);
+    assert_eq!(add_partition(&client, "other", &other, 1), ErrorCode::None);
+    assert_eq!(end(&client, "other", &other, true), ErrorCode::None);
+    assert!(wait_until(|| end(&client, "other", &other, true) == ErrorCode::None), "the second transaction completes");
+    assert_eq!(end(&client, "stuck", &stuck, true), ErrorCode::ConcurrentTransactions);
 }

@@ -7,7 +7,7 @@ use logbus::wire::codec::Reader;
 use logbus::wire::schema::Message;
 
 /// Compares one message and returns the number of versions compared.
-fn agree<M, O>() -> usize
+fn compare_message<M, O>() -> usize
 where
     M: Message + PartialEq + std::fmt::Debug,
     O: Oracle + Encodable + Decodable + Default + PartialEq + std::fmt::Debug,
@@ -18,12 +18,12 @@ where
             continue;
         }
         let ours = M::default().to_bytes(version);
-        let mut theirs = BytesMut::new();
+        let mut expected = BytesMut::new();
         // Skip a default that is invalid in this version (a null in a non-nullable field).
-        if O::default().encode(&mut theirs, version).is_err() {
+        if O::default().encode(&mut expected, version).is_err() {
             continue;
         }
-        assert_eq!(ours, theirs.freeze(), "{} version {version}", M::NAME);
+        assert_eq!(ours, expected.freeze(), "{} version {version}", M::NAME);
         let read = O::decode(&mut ours.clone(), version).unwrap_or_else(|e| panic!("{} {version}: {e}", M::NAME));
         let mut again = BytesMut::new();
         read.encode(&mut again, version).unwrap();
@@ -38,8 +38,8 @@ where
 macro_rules! pairs {
     ($($module:ident::$request:ident, $module2:ident::$response:ident;)*) => {
         [$(
-            (stringify!($request), agree::<logbus::wire::messages::$module::$request, kafka_protocol::messages::$request>()),
-            (stringify!($response), agree::<logbus::wire::messages::$module2::$response, kafka_protocol::messages::$response>()),
+            (stringify!($request), compare_message::<logbus::wire::messages::$module::$request, kafka_protocol::messages::$request>()),
+            (stringify!($response), compare_message::<logbus::wire::messages::$module2::$response, kafka_protocol::messages::$response>()),
         )*]
     };
 }
@@ -134,7 +134,7 @@ fn every_message_encodes_as_in_an_independent_implementation() {
 }
 
 /// Decodes and re-encodes one message written by Apache Kafka.
-fn as_kafka<M: Message>(version: i16, bytes: &[u8], json: &str) {
+fn check_kafka_message<M: Message>(version: i16, bytes: &[u8], json: &str) {
     let mut input = Reader::new(bytes::Bytes::copy_from_slice(bytes));
     let message = M::read(&mut input, version).unwrap_or_else(|e| panic!("{} {version}: {e}", M::NAME));
     let json: serde_json::Value = serde_json::from_str(json).unwrap();
@@ -153,24 +153,40 @@ fn messages_new_in_kafka_4_4_are_read_and_written_as_kafka_does() {
         let bytes: Vec<u8> =
             (0..hex.len()).step_by(2).map(|at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap()).collect();
         let check = match name {
-            "ApiVersionsRequest" => as_kafka::<m::api_versions::ApiVersionsRequest>,
-            "DeleteGroupsResponse" => as_kafka::<m::delete_groups::DeleteGroupsResponse>,
-            "TxnOffsetCommitRequest" => as_kafka::<m::txn_offset_commit::TxnOffsetCommitRequest>,
-            "TxnOffsetCommitResponse" => as_kafka::<m::txn_offset_commit::TxnOffsetCommitResponse>,
-            "StreamsGroupHeartbeatRequest" => as_kafka::<m::streams_group_heartbeat::StreamsGroupHeartbeatRequest>,
-            "StreamsGroupHeartbeatResponse" => as_kafka::<m::streams_group_heartbeat::StreamsGroupHeartbeatResponse>,
-            "StreamsGroupDescribeRequest" => as_kafka::<m::streams_group_describe::StreamsGroupDescribeRequest>,
-            "StreamsGroupDescribeResponse" => as_kafka::<m::streams_group_describe::StreamsGroupDescribeResponse>,
+            "ApiVersionsRequest" => check_kafka_message::<m::api_versions::ApiVersionsRequest>,
+            "DeleteGroupsResponse" => check_kafka_message::<m::delete_groups::DeleteGroupsResponse>,
+            "TxnOffsetCommitRequest" => check_kafka_message::<m::txn_offset_commit::TxnOffsetCommitRequest>,
+            "TxnOffsetCommitResponse" => check_kafka_message::<m::txn_offset_commit::TxnOffsetCommitResponse>,
+            "StreamsGroupHeartbeatRequest" => {
+                check_kafka_message::<m::streams_group_heartbeat::StreamsGroupHeartbeatRequest>
+            }
+            "StreamsGroupHeartbeatResponse" => {
+                check_kafka_message::<m::streams_group_heartbeat::StreamsGroupHeartbeatResponse>
+            }
+            "StreamsGroupDescribeRequest" => {
+                check_kafka_message::<m::streams_group_describe::StreamsGroupDescribeRequest>
+            }
+            "StreamsGroupDescribeResponse" => {
+                check_kafka_message::<m::streams_group_describe::StreamsGroupDescribeResponse>
+            }
             "StreamsGroupTopologyDescriptionUpdateRequest" => {
-                as_kafka::<m::streams_group_topology_description_update::StreamsGroupTopologyDescriptionUpdateRequest>
+                check_kafka_message::<
+                    m::streams_group_topology_description_update::StreamsGroupTopologyDescriptionUpdateRequest,
+                >
             }
             "StreamsGroupTopologyDescriptionUpdateResponse" => {
-                as_kafka::<m::streams_group_topology_description_update::StreamsGroupTopologyDescriptionUpdateResponse>
+                check_kafka_message::<
+                    m::streams_group_topology_description_update::StreamsGroupTopologyDescriptionUpdateResponse,
+                >
             }
-            "UnregisterControllerRequest" => as_kafka::<m::unregister_controller::UnregisterControllerRequest>,
-            "UnregisterControllerResponse" => as_kafka::<m::unregister_controller::UnregisterControllerResponse>,
-            "UnregisterControllerRecord" => as_kafka::<r::metadata::UnregisterControllerRecord>,
-            "StreamsGroupMetadataValue" => as_kafka::<r::streams_group::StreamsGroupMetadataValue>,
+            "UnregisterControllerRequest" => {
+                check_kafka_message::<m::unregister_controller::UnregisterControllerRequest>
+            }
+            "UnregisterControllerResponse" => {
+                check_kafka_message::<m::unregister_controller::UnregisterControllerResponse>
+            }
+            "UnregisterControllerRecord" => check_kafka_message::<r::metadata::UnregisterControllerRecord>,
+            "StreamsGroupMetadataValue" => check_kafka_message::<r::streams_group::StreamsGroupMetadataValue>,
             other => panic!("{other}"),
         };
         check(version.parse().unwrap(), &bytes, json);

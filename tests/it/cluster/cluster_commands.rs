@@ -26,19 +26,19 @@ fn creates_kills_pauses_stops_and_restarts_a_local_cluster() {
     let missing = cluster.run("kill 7");
     assert_eq!((missing.code, missing.err.starts_with("error: there is no node 7: ")), (1, true), "{}", missing.err);
 
-    assert_eq!(cluster.done("pause 1").out, "paused node 1\n");
+    assert_eq!(cluster.run_ok("pause 1").out, "paused node 1\n");
     assert_eq!(cluster.states(), ["paused"]);
-    assert_eq!(cluster.done("resume").out, "resumed node 1\n");
+    assert_eq!(cluster.run_ok("resume").out, "resumed node 1\n");
     assert!(wait_until(|| cluster.states() == ["ok"]));
-    assert_eq!(cluster.done("kill 1").out, "killed node 1\n");
+    assert_eq!(cluster.run_ok("kill 1").out, "killed node 1\n");
     assert_eq!(cluster.states(), ["down"]);
-    cluster.done("start");
+    cluster.run_ok("start");
     assert_eq!(cluster.states(), ["ok"]);
     assert_eq!(cluster.read("clicks", 0), (0..sent.records).collect::<Vec<_>>());
 
-    cluster.done("pause 1");
-    assert_eq!(cluster.done("stop").out, "stopped node 1\n", "a paused node stops too");
-    assert_eq!(cluster.done("stop").out, "node 1 is already down\n");
+    cluster.run_ok("pause 1");
+    assert_eq!(cluster.run_ok("stop").out, "stopped node 1\n", "a paused node stops too");
+    assert_eq!(cluster.run_ok("stop").out, "node 1 is already down\n");
     let log = fs::read_to_string(cluster.node(1).join("broker.log")).unwrap();
     assert!(log.lines().any(|line| line.ends_with("stopped")), "expected a controlled shutdown:\n{log}");
 }
@@ -46,7 +46,7 @@ fn creates_kills_pauses_stops_and_restarts_a_local_cluster() {
 #[test]
 fn a_failed_start_prints_the_end_of_the_node_log() {
     let cluster = LocalCluster::start(1, &[]);
-    cluster.done("stop");
+    cluster.run_ok("stop");
     let settings = cluster.node(1).join("server.properties");
     let broken = fs::read_to_string(&settings).unwrap() + "log.segment.bytes=1\n";
     fs::write(&settings, broken).unwrap();
@@ -75,23 +75,23 @@ fn a_static_quorum_upgrades_to_a_dynamic_one_and_no_longer_needs_the_voters_conf
     let cluster = LocalCluster::start(3, &[]);
     cluster.tool("topics create before --partitions 3");
     assert_eq!(quorum(&cluster).0, 0);
-    let asked = "features upgrade kraft.version=1";
-    assert!(wait_until(|| cluster.try_tool(asked).code == 0), "{}", cluster.try_tool(asked).err);
+    let upgrade = "features upgrade kraft.version=1";
+    assert!(wait_until(|| cluster.try_tool(upgrade).code == 0), "{}", cluster.try_tool(upgrade).err);
     assert_eq!(quorum(&cluster).0, 0, "without --execute nothing changes");
-    assert_eq!(cluster.tool(&format!("{asked} --execute")).out, "set kraft.version to 1\n");
+    assert_eq!(cluster.tool(&format!("{upgrade} --execute")).out, "set kraft.version to 1\n");
     let id = |id: i32| MetaProperties::read(&cluster.node(id).join("data")).unwrap().unwrap().directory_id.unwrap();
     let directories: BTreeMap<i64, String> = (1..=3).map(|node| (i64::from(node), id(node).to_string())).collect();
     assert_eq!(quorum(&cluster), (1, directories.clone()));
     assert_eq!(
-        cluster.tool(&format!("{asked} --execute")).out,
+        cluster.tool(&format!("{upgrade} --execute")).out,
         "set kraft.version to 1\n",
         "the upgrade is idempotent"
     );
-    let back = cluster.try_tool("features downgrade kraft.version=0 --execute");
-    assert_eq!(back.code, 1, "{}", back.out);
-    assert!(back.err.contains("Can't downgrade the version of this feature."), "{}", back.err);
+    let downgrade = cluster.try_tool("features downgrade kraft.version=0 --execute");
+    assert_eq!(downgrade.code, 1, "{}", downgrade.out);
+    assert!(downgrade.err.contains("Can't downgrade the version of this feature."), "{}", downgrade.err);
 
-    cluster.done("stop");
+    cluster.run_ok("stop");
     for node in 1..=3 {
         let file = cluster.node(node).join("server.properties");
         let text = fs::read_to_string(&file).unwrap();
@@ -99,7 +99,7 @@ fn a_static_quorum_upgrades_to_a_dynamic_one_and_no_longer_needs_the_voters_conf
         assert_eq!(kept.len() + 1, text.lines().count());
         fs::write(&file, kept.join("\n") + "\n").unwrap();
     }
-    cluster.done("start");
+    cluster.run_ok("start");
     assert_eq!(cluster.states(), ["ok", "ok", "ok"]);
     assert_eq!(quorum(&cluster), (1, directories));
     cluster.tool("topics create after --partitions 3");

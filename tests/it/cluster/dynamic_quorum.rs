@@ -10,8 +10,10 @@ use logbus::model::{ErrorCode, Uuid};
 use logbus::wire::messages::add_raft_voter::{AddRaftVoterRequest, Listener};
 
 use crate::support::apache_kafka::{class_path, java};
-use crate::support::harness::{Ran, free_port, logbus, ran, signal_term, wait_for_exit, wait_until};
-use crate::support::talk::Talk;
+use crate::support::harness::{
+    CommandResult, command_result, free_port, logbus, signal_term, wait_for_exit, wait_until,
+};
+use crate::support::test_client::TestClient;
 
 const CLUSTER: &str = "MkU3OEVBNTcwNTJENDM2Qg";
 
@@ -48,7 +50,7 @@ impl Node {
 
     fn format_data(&self, how: &str) {
         let mut format = logbus(["kafka-storage", "format", "--cluster-id", CLUSTER, how, "--config"]);
-        let outcome = ran(format.arg(self.config()).output().unwrap());
+        let outcome = command_result(format.arg(self.config()).output().unwrap());
         assert_eq!(outcome.code, 0, "{outcome:?}");
     }
 
@@ -123,9 +125,9 @@ impl Drop for Node {
 }
 
 /// Runs a native command against the broker on the given port.
-fn tool(broker: u16, words: &str) -> Ran {
+fn tool(broker: u16, words: &str) -> CommandResult {
     let command = format!("{words} -b 127.0.0.1:{broker}");
-    ran(logbus(command.split_whitespace()).output().unwrap())
+    command_result(logbus(command.split_whitespace()).output().unwrap())
 }
 
 fn done(broker: u16, words: &str) -> String {
@@ -138,7 +140,7 @@ fn done(broker: u16, words: &str) -> String {
 fn voters(broker: u16) -> String {
     let address = format!("127.0.0.1:{broker}");
     let status = ["kafka-metadata-quorum", "--bootstrap-server", &address, "describe", "--status"];
-    let outcome = ran(logbus(status).output().unwrap());
+    let outcome = command_result(logbus(status).output().unwrap());
     outcome.out.lines().find(|line| line.starts_with("CurrentVoters:")).unwrap_or_default().to_owned()
 }
 
@@ -149,57 +151,57 @@ fn voters_join_move_and_leave_while_an_observer_follows() {
     let mut one = Node::format(1, Roles::Both { broker, controller: first }, first);
     let mut two = Node::format(2, Roles::Controller { port: ports[0], joins: true }, first);
     let mut three = Node::format(3, Roles::Controller { port: ports[1], joins: false }, first);
-    let mut without_vote = Node::format(4, Roles::Broker(follower), first);
-    for node in [&mut one, &mut two, &mut three, &mut without_vote] {
+    let mut observer = Node::format(4, Roles::Broker(follower), first);
+    for node in [&mut one, &mut two, &mut three, &mut observer] {
         node.start();
     }
-    let votes = |port: u16| voters(broker).contains(&format!("CONTROLLER://127.0.0.1:{port}\""));
-    assert!(wait_until(|| votes(ports[0])), "node 2 auto-joins: {}", voters(broker));
-    assert!(!votes(ports[1]), "node 3 does not auto-join");
+    let is_voter = |port: u16| voters(broker).contains(&format!("CONTROLLER://127.0.0.1:{port}\""));
+    assert!(wait_until(|| is_voter(ports[0])), "node 2 auto-joins: {}", voters(broker));
+    assert!(!is_voter(ports[1]), "node 3 does not auto-join");
     let config = three.config().display().to_string();
     let shown = done(broker, &format!("quorum add --config {config}"));
     assert!(shown.starts_with("would add controller 3 with directory ID "), "{shown}");
     // A controller must catch up before it can become a voter.
     let add = || tool(broker, &format!("quorum add --config {config} --execute"));
-    assert!(wait_until(|| add().code == 0 || votes(ports[1])), "{:?}", add());
-    assert!(wait_until(|| votes(ports[1])), "{}", voters(broker));
+    assert!(wait_until(|| add().code == 0 || is_voter(ports[1])), "{:?}", add());
+    assert!(wait_until(|| is_voter(ports[1])), "{}", voters(broker));
 
     three.stop();
     three.configure(Roles::Controller { port: ports[2], joins: false }, first);
     three.start();
-    assert!(wait_until(|| votes(ports[2]) && !votes(ports[1])), "node 3 updates its endpoint: {}", voters(broker));
+    assert!(
+        wait_until(|| is_voter(ports[2]) && !is_voter(ports[1])),
+        "node 3 updates its endpoint: {}",
+        voters(broker)
+    );
 
     // The moved voter counts: with node 2 down, it is needed for the majority.
     two.stop();
     done(broker, "topics create t --partitions 1 --replication-factor 1");
     let removed = done(broker, "quorum remove 2 --execute");
     assert!(removed.contains(", leaving 2 voters"), "{removed}");
-    assert!(wait_until(|| !votes(ports[0])), "{}", voters(broker));
+    assert!(wait_until(|| !is_voter(ports[0])), "{}", voters(broker));
 
     // The observer follows with Fetch, and serves the partitions assigned to it.
-    assert!(wait_until(|| tool(follower, "topics create led --assignment 4").code == 0), "{}", without_vote.log());
+    assert!(wait_until(|| tool(follower, "topics create led --assignment 4").code == 0), "{}", observer.log());
     let fetched_snapshot = |node: &Node| node.log().contains("fetching a metadata snapshot");
-    assert!(!fetched_snapshot(&without_vote));
-    without_vote.stop();
+    assert!(!fetched_snapshot(&observer));
+    observer.stop();
 
     // Once the log starts with a snapshot, an empty broker fetches the snapshot first.
     done(broker, "topics create many --partitions 600 --replication-factor 1");
     assert!(wait_until(|| one.snapshot().is_some()), "a snapshot is due");
-    fs::remove_dir_all(without_vote.data()).unwrap();
-    without_vote.format_data("-N");
-    without_vote.start();
-    assert!(
-        wait_until(|| tool(follower, "topics create led-again --assignment 4").code == 0),
-        "{}",
-        without_vote.log()
-    );
-    assert!(fetched_snapshot(&without_vote));
+    fs::remove_dir_all(observer.data()).unwrap();
+    observer.format_data("-N");
+    observer.start();
+    assert!(wait_until(|| tool(follower, "topics create led-again --assignment 4").code == 0), "{}", observer.log());
+    assert!(fetched_snapshot(&observer));
     assert!(done(follower, "topics list").contains("many"));
-    apache_kafka_reads(&one.snapshot().unwrap());
+    assert_apache_kafka_reads(&one.snapshot().unwrap());
 }
 
 /// Checks that Kafka's metadata shell finds the topics in a snapshot that logbus wrote.
-fn apache_kafka_reads(snapshot: &Path) {
+fn assert_apache_kafka_reads(snapshot: &Path) {
     let Some(class_path) = class_path("Apache Kafka on a snapshot of logbus") else { return };
     // The shell locks the directory.
     let elsewhere = tempfile::tempdir().unwrap();
@@ -208,13 +210,13 @@ fn apache_kafka_reads(snapshot: &Path) {
     let mut shell = java(&class_path);
     shell.args(["org.apache.kafka.shell.MetadataShell", "--snapshot"]).arg(copy).args(["ls", "/image/topics/byName"]);
     // The shell may respond before it has published the loaded metadata, even with Kafka's own snapshots.
-    let mut said = String::new();
+    let mut output = String::new();
     let is_found = wait_until(|| {
-        let outcome = ran(shell.output().unwrap());
-        said = format!("{outcome:?}");
+        let outcome = command_result(shell.output().unwrap());
+        output = format!("{outcome:?}");
         outcome.code == 0 && outcome.out.contains("many")
     });
-    assert!(is_found, "{said}");
+    assert!(is_found, "{output}");
 }
 
 #[test]
@@ -226,9 +228,9 @@ fn a_voter_with_a_wrong_directory_id_or_endpoint_is_refused_and_the_quorum_keeps
     two.start();
     assert!(wait_until(|| tool(broker, "topics create before").code == 0));
     let directory_id = logbus::log::files::MetaProperties::read(&two.data()).unwrap().unwrap().directory_id.unwrap();
-    let talk = Talk::with(&format!("127.0.0.1:{broker}"));
+    let talk = TestClient::connect(&format!("127.0.0.1:{broker}"));
     let add = |voter_directory_id: Uuid, port: u16| {
-        let response = talk.ask(&AddRaftVoterRequest {
+        let response = talk.send(&AddRaftVoterRequest {
             cluster_id: Some(CLUSTER.to_owned()),
             timeout_ms: 10_000,
             voter_id: 2,
@@ -263,7 +265,7 @@ fn a_voter_update_at_the_first_start_logs_no_warning() {
     let voters = format!("1@localhost:{controller}:{}", Uuid(77_777));
     let mut format = logbus(["kafka-storage", "format", "--cluster-id", CLUSTER, "--initial-controllers", &voters]);
     format.args(["--add-scram", "SCRAM-SHA-512=[name=admin,password=secret]", "--config"]).arg(node.config());
-    assert_eq!(ran(format.output().unwrap()).code, 0);
+    assert_eq!(command_result(format.output().unwrap()).code, 0);
     node.start();
     assert!(wait_until(|| self::voters(broker).contains("CONTROLLER://127.0.0.1")), "{}", node.log());
     done(broker, "topics create t");

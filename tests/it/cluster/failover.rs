@@ -13,17 +13,17 @@ use logbus::wire::messages::alter_partition_reassignments::{
 use logbus::wire::messages::elect_leaders::{ElectLeadersRequest, TopicPartitions};
 use serde_json::Value;
 
-use crate::support::harness::{logbus, ran, wait_until};
+use crate::support::harness::{command_result, logbus, wait_until};
 use crate::support::local_cluster::LocalCluster;
-use crate::support::talk::{Talk, batch_of, code};
+use crate::support::test_client::{TestClient, batch_of, code};
 
 /// A session timeout below Kafka's default of 9 s, so that tests see it expire.
 const SESSION: &[&str] = &["broker.session.timeout.ms=3000", "broker.heartbeat.interval.ms=500"];
 const SESSION_TIME: Duration = Duration::from_secs(3);
 
 /// Asserts that `took` is within the limit, if `LOGBUS_STRICT` is set.
-fn check_time(took: Duration, promised: Duration) {
-    assert!(took <= promised || std::env::var_os("LOGBUS_STRICT").is_none(), "took {took:?}, limit {promised:?}");
+fn check_time(took: Duration, limit: Duration) {
+    assert!(took <= limit || std::env::var_os("LOGBUS_STRICT").is_none(), "took {took:?}, limit {limit:?}");
 }
 
 #[test]
@@ -52,13 +52,13 @@ fn writes_resume_without_loss_after_a_leader_is_killed() {
     let load = cluster.load("clicks", 0);
     let leader = cluster.leader("clicks", 0);
     let killed = Instant::now();
-    cluster.done(&format!("kill {leader}"));
+    cluster.run_ok(&format!("kill {leader}"));
     load.wait_for_more(20);
     let resumed = Instant::now();
-    cluster.done("start");
+    cluster.run_ok("start");
     cluster.wait_until_in_sync();
     let sent = load.stop();
-    let gap = sent.longest(killed, resumed);
+    let gap = sent.max_latency(killed, resumed);
     eprintln!("writes resumed {gap:?} after the kill of the leader");
     check_time(gap, SESSION_TIME + Duration::from_secs(1));
     assert_eq!(cluster.read("clicks", 0), (0..sent.records).collect::<Vec<_>>());
@@ -77,10 +77,10 @@ fn a_dead_node_is_fenced_before_its_session_expires_and_can_restart_immediately(
         cluster.wait_until_in_sync();
         let load = cluster.load(topic, 0);
         let killed = Instant::now();
-        cluster.done(&format!("kill {leader}"));
+        cluster.run_ok(&format!("kill {leader}"));
         load.wait_for_more(20);
         eprintln!("writes resumed {:?} after the kill of the leader of {topic}", killed.elapsed());
-        cluster.done("start");
+        cluster.run_ok("start");
         cluster.wait_until_in_sync();
         let sent = load.stop();
         assert_eq!(cluster.read(topic, 0), (0..sent.records).collect::<Vec<_>>());
@@ -95,27 +95,27 @@ fn a_pending_produce_returns_the_new_leader_after_a_leader_change() {
     cluster.tool(&format!("topics create clicks --assignment {old}:{new}:{paused}"));
     cluster.wait_until_in_sync();
     let address = cluster.bootstrap().split(',').nth(old as usize - 1).unwrap().to_owned();
-    let talk = Talk::with(&address);
-    cluster.done(&format!("pause {paused}"));
+    let talk = TestClient::connect(&address);
+    cluster.run_ok(&format!("pause {paused}"));
     let producing =
-        std::thread::spawn(move || Talk::with(&address).produce("clicks", 0, batch_of(b"x", TimestampMs(1))));
+        std::thread::spawn(move || TestClient::connect(&address).produce("clicks", 0, batch_of(b"x", TimestampMs(1))));
     let log = cluster.node(old).join("data/clicks-0/00000000000000000000.log");
     assert!(wait_until(|| fs::metadata(&log).is_ok_and(|log| log.len() > 0)), "nothing is appended");
-    prefer(&talk, "clicks", [new, old, paused]);
+    elect_preferred(&talk, "clicks", [new, old, paused]);
     let refused = producing.join().unwrap();
-    cluster.done(&format!("resume {paused}"));
+    cluster.run_ok(&format!("resume {paused}"));
     assert_eq!(code(&refused), ErrorCode::NotLeaderOrFollower);
     assert_eq!((refused.current_leader.leader_id, refused.current_leader.leader_epoch), (new, 1));
 }
 
 /// Reorders the replicas of partition 0 and elects the first one as leader.
-fn prefer(talk: &Talk, topic: &str, replicas: [i32; 3]) {
+fn elect_preferred(talk: &TestClient, topic: &str, replicas: [i32; 3]) {
     let order = ReassignablePartition { partition_index: 0, replicas: Some(replicas.to_vec()) };
     let topics = vec![ReassignableTopic { name: topic.to_owned(), partitions: vec![order] }];
-    let reordered = talk.ask(&AlterPartitionReassignmentsRequest { topics, ..Default::default() });
+    let reordered = talk.send(&AlterPartitionReassignmentsRequest { topics, ..Default::default() });
     assert_eq!((reordered.error_code, reordered.responses[0].partitions[0].error_code), (0, 0), "{reordered:?}");
     let topic_partitions = Some(vec![TopicPartitions { topic: topic.to_owned(), partitions: vec![0] }]);
-    let elected = talk.ask(&ElectLeadersRequest { election_type: 0, topic_partitions, timeout_ms: 30_000 });
+    let elected = talk.send(&ElectLeadersRequest { election_type: 0, topic_partitions, timeout_ms: 30_000 });
     assert_eq!(elected.replica_election_results[0].partition_result[0].error_code, 0, "{elected:?}");
 }
 
@@ -128,11 +128,11 @@ fn controlled_shutdown_moves_leadership_before_the_session_expires() {
     let load = cluster.load("clicks", 0);
     let leader = cluster.leader("clicks", 0);
     let from = Instant::now();
-    cluster.done(&format!("stop {leader}"));
+    cluster.run_ok(&format!("stop {leader}"));
     load.wait_for_more(20);
     let until = Instant::now();
     let sent = load.stop();
-    let gap = sent.longest(from, until);
+    let gap = sent.max_latency(from, until);
     eprintln!("the controlled shutdown of the leader delayed writes by {gap:?}");
     check_time(gap, Duration::from_millis(200));
     assert_eq!(cluster.read("clicks", 0), (0..sent.records).collect::<Vec<_>>());
@@ -143,20 +143,20 @@ fn another_controller_takes_over_after_a_kill() {
     let cluster = LocalCluster::start(3, SESSION);
     let first = cluster.controller();
     let killed = Instant::now();
-    cluster.done(&format!("kill {first}"));
-    let mut made = false;
+    cluster.run_ok(&format!("kill {first}"));
+    let mut created = false;
     wait_until(|| {
         let mut create = logbus(["topics", "create", "after", "--partitions", "1", "--replication-factor", "2"]);
         create.args(["--if-not-exists", "--timeout", "2s", "-b", cluster.bootstrap()]);
-        made = ran(create.output().unwrap()).code == 0;
-        made
+        created = command_result(create.output().unwrap()).code == 0;
+        created
     });
     let took = killed.elapsed();
-    assert!(made, "cannot create a topic without node {first}");
+    assert!(created, "cannot create a topic without node {first}");
     eprintln!("created a topic {took:?} after the active controller was killed");
     check_time(took, Duration::from_secs(3));
     assert_ne!(cluster.controller(), first);
-    cluster.done("start");
+    cluster.run_ok("start");
     assert_eq!(cluster.states(), ["ok", "ok", "ok"]);
 }
 
@@ -167,8 +167,8 @@ fn a_rolling_restart_under_load_causes_no_loss_and_no_error() {
     cluster.wait_until_in_sync();
     let loads: Vec<_> = (0..3).map(|partition| cluster.load("clicks", partition)).collect();
     for node in 1..=3 {
-        cluster.done(&format!("stop {node}"));
-        cluster.done(&format!("start {node}"));
+        cluster.run_ok(&format!("stop {node}"));
+        cluster.run_ok(&format!("start {node}"));
         cluster.wait_until_in_sync();
     }
     for load in &loads {
@@ -187,20 +187,20 @@ fn a_wiped_node_restarts_empty_and_catches_up_before_it_leads() {
     cluster.wait_until_in_sync();
     let loads: Vec<_> = (0..3).map(|partition| cluster.load("clicks", partition)).collect();
     let wiped = (1..=3).find(|id| *id != cluster.controller()).unwrap();
-    cluster.done(&format!("kill {wiped}"));
+    cluster.run_ok(&format!("kill {wiped}"));
     let meta = |id: i32| MetaProperties::read(&cluster.node(id).join("data")).unwrap().unwrap();
     let cluster_id = meta(wiped).cluster_id;
     fs::remove_dir_all(cluster.node(wiped).join("data")).unwrap();
     for load in &loads {
         load.wait_for_more(20);
     }
-    cluster.done(&format!("start {wiped}"));
+    cluster.run_ok(&format!("start {wiped}"));
     assert_eq!(meta(wiped).cluster_id, cluster_id, "it is formatted for the same cluster");
     cluster.wait_until_in_sync();
     let counts: Vec<u64> = loads.into_iter().map(|load| load.stop().records).collect();
     // Only the wiped node and one other remain. They must take over the third node's partitions with all records.
     let other = (1..=3).find(|id| *id != wiped && *id != cluster.controller()).unwrap();
-    cluster.done(&format!("stop {other}"));
+    cluster.run_ok(&format!("stop {other}"));
     for (partition, count) in (0..).zip(counts) {
         assert_eq!(cluster.read("clicks", partition), (0..count).collect::<Vec<_>>());
     }

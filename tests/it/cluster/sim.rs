@@ -4,7 +4,7 @@ use std::process::Stdio;
 
 use logbus::sim::{Fault, Options, run_seed};
 
-use crate::support::harness::{Ran, feed, logbus, ran};
+use crate::support::harness::{CommandResult, command_result, logbus, run_with_stdin};
 
 /// Number of seeds in every test run.
 const SEEDS: u64 = 200;
@@ -12,11 +12,11 @@ const SEEDS: u64 = 200;
 const STEPS: u64 = 100;
 
 /// Calls `check` for every seed, spread over `threads` threads.
-fn seeds_in_parallel(threads: u64, judge: impl Fn(u64) + Sync) {
+fn seeds_in_parallel(threads: u64, check: impl Fn(u64) + Sync) {
     std::thread::scope(|scope| {
         for first in 0..threads {
-            let judge = &judge;
-            scope.spawn(move || (first..SEEDS).step_by(threads as usize).for_each(judge));
+            let check = &check;
+            scope.spawn(move || (first..SEEDS).step_by(threads as usize).for_each(check));
         }
     });
 }
@@ -49,8 +49,8 @@ fn no_seed_loses_duplicates_or_reorders_an_acknowledged_record_and_all_recover()
     assert!(lost > 0 && copied > 0 && delayed > 0 && batches > 0, "{lost} {copied} {delayed} {batches}");
 }
 
-fn sim(words: &str) -> Ran {
-    ran(logbus(["sim"]).args(words.split_whitespace()).stdin(Stdio::null()).output().unwrap())
+fn sim(words: &str) -> CommandResult {
+    command_result(logbus(["sim"]).args(words.split_whitespace()).stdin(Stdio::null()).output().unwrap())
 }
 
 #[test]
@@ -61,12 +61,12 @@ fn a_run_prints_a_report_is_deterministic_and_writes_a_valid_history() {
     let (first, again) = (sim(&run), sim(&run));
     assert_eq!((first.code, first.err.as_str()), (0, ""), "{}", first.out);
     assert_eq!(first.out, again.out);
-    let told: serde_json::Value = serde_json::from_str(&first.out).unwrap();
-    assert_eq!((&told["kind"], &told["data"]["seeds"]), (&"simulation".into(), &1.into()));
-    assert!(told["data"]["acked"].as_u64().unwrap() > 0);
+    let document: serde_json::Value = serde_json::from_str(&first.out).unwrap();
+    assert_eq!((&document["kind"], &document["data"]["seeds"]), (&"simulation".into(), &1.into()));
+    assert!(document["data"]["acked"].as_u64().unwrap() > 0);
     let text = sim("--seed 7 --steps 40");
     assert!(text.out.ends_with("all invariants hold\n"), "{}", text.out);
-    assert!(text.out.contains(told["data"]["fingerprint"].as_str().unwrap()), "{}", text.out);
+    assert!(text.out.contains(document["data"]["fingerprint"].as_str().unwrap()), "{}", text.out);
 
     let checked = sim(&format!("check {}", file.display()));
     assert_eq!((checked.code, checked.err.as_str()), (0, ""), "{}", checked.out);
@@ -79,7 +79,7 @@ fn a_run_prints_a_report_is_deterministic_and_writes_a_valid_history() {
     let end = first_read[at..].find("],").unwrap() + at;
     let without = format!("{}[{}", &first_read[..at], &first_read[end + 2..]);
     let doctored = history.replace(first_read, &without);
-    let lost = feed(&mut logbus(["sim", "check", "-"]), &doctored);
+    let lost = run_with_stdin(&mut logbus(["sim", "check", "-"]), &doctored);
     assert_eq!(lost.code, 5, "{}", lost.out);
     assert!(lost.out.contains("A2 lost write"), "{}", lost.out);
     assert!(

@@ -31,14 +31,14 @@ fn check_rate(cluster: &LocalCluster, node: i32, topic: &str, from: u64) {
     assert!(all > 60_000_000, "{all}");
     let mut seen: Option<(Instant, u64)> = None;
     let mut arrived = from;
-    let whole = wait_until(|| {
+    let is_complete = wait_until(|| {
         arrived = bytes_on(cluster, node, topic);
         if arrived > from {
             seen.get_or_insert_with(|| (Instant::now(), arrived));
         }
         arrived == all
     });
-    assert!(whole, "{arrived} of {all} bytes arrived");
+    assert!(is_complete, "{arrived} of {all} bytes arrived");
     let (began, first) = seen.unwrap();
     let rate = (all - first) as f64 / began.elapsed().as_secs_f64();
     eprintln!("{topic}: {} bytes arrived at {rate:.0} B/s", all - first);
@@ -55,7 +55,7 @@ fn a_reassignment_respects_its_throttle_and_restores_the_previous_one() {
     fill(&cluster, "moved");
     cluster.wait_until_in_sync();
     cluster.tool("brokers throttle --rate 30MB --broker 1");
-    let by_hand = cluster.tool("brokers throttle").out;
+    let manual = cluster.tool("brokers throttle").out;
     let moves = (0..PARTITIONS).map(|p| json!({"topic": "moved", "partition": p, "replicas": [1, 3]}));
     let plan = json!({"version": 1, "partitions": moves.collect::<Vec<_>>()});
     let (file, undo) = (cluster.node(1).join("plan.json"), cluster.node(1).join("undo.json"));
@@ -64,12 +64,12 @@ fn a_reassignment_respects_its_throttle_and_restores_the_previous_one() {
     let begun = cluster.tool(&format!("partitions reassign apply {file} --throttle 10MB --undo {undo} --no-wait"));
     let next = format!("logbus partitions reassign status {undo}");
     assert!(begun.err.contains(&next), "{begun:?}");
-    assert_ne!(cluster.tool("brokers throttle").out, by_hand);
+    assert_ne!(cluster.tool("brokers throttle").out, manual);
     check_rate(&cluster, 3, "moved", 0);
     // The reassignment's throttle is removed when it finishes, and the manual throttle is restored.
     let status = || cluster.tool(&format!("partitions reassign status {undo} -o json")).out;
     assert!(wait_until(|| status().contains("\"partitions\": []")));
-    assert_eq!(cluster.tool("brokers throttle").out, by_hand);
+    assert_eq!(cluster.tool("brokers throttle").out, manual);
 }
 
 #[test]
@@ -78,9 +78,9 @@ fn a_restarted_node_catches_up_no_faster_than_the_broker_throttle() {
     let assignment = ["1:2:3"; PARTITIONS].join(",");
     cluster.tool(&format!("topics create missed --assignment {assignment}"));
     cluster.tool("brokers throttle --rate 10MB");
-    cluster.done("stop 3");
+    cluster.run_ok("stop 3");
     fill(&cluster, "missed");
-    cluster.done("start 3");
+    cluster.run_ok("start 3");
     check_rate(&cluster, 3, "missed", 0);
     cluster.wait_until_in_sync();
     // In-sync replicas are not throttled.
@@ -95,9 +95,9 @@ fn removing_a_throttle_releases_followers_immediately() {
     let cluster = LocalCluster::start(3, &[]);
     cluster.tool("topics create held --assignment 1:2");
     cluster.tool("brokers throttle --rate 1");
-    cluster.done("stop 2");
+    cluster.run_ok("stop 2");
     cluster.tool("bench produce held -n 3000 -s 1000 --batch-records 100 --acks 1");
-    cluster.done("start 2");
+    cluster.run_ok("start 2");
     // At this rate, the first fetch response exceeds the quota for many days.
     let log = cluster.node(2).join("data/held-0/00000000000000000000.log");
     assert!(wait_until(|| fs::metadata(&log).is_ok_and(|log| log.len() > 0)));

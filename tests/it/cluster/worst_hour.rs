@@ -9,11 +9,11 @@ use std::process::{Command, Stdio};
 use std::sync::Mutex;
 use std::time::Duration;
 
-use crate::support::harness::{Ran, logbus, logbus_bin, ran, repository};
+use crate::support::harness::{CommandResult, command_result, logbus, logbus_bin, repository};
 use crate::support::local_cluster::LocalCluster;
 
 /// Read-only native commands and their arguments. [`prepared_cluster`] creates the resources that they need.
-const LOOKS: &[(&str, &str)] = &[
+const INSPECTING: &[(&str, &str)] = &[
     ("brokers api-versions", ""),
     ("brokers can-restart", "1"),
     ("brokers describe", "1"),
@@ -47,7 +47,7 @@ const LOOKS: &[(&str, &str)] = &[
 ];
 
 /// Read-only commands that do not query a cluster's brokers.
-const ELSEWHERE: &[&str] = &["cluster status", "links list", "metrics get", "metrics list", "metrics subscriptions"];
+const NO_BROKER: &[&str] = &["cluster status", "links list", "metrics get", "metrics list", "metrics subscriptions"];
 
 /// Commands that a broker without an authorizer or authentication rejects, and one that describes a missing quota.
 const NOT_SERVED: &[&str] = &["acls explain", "acls list", "quotas describe", "tokens list"];
@@ -64,7 +64,7 @@ const VERDICTS: &[&str] = &[
 ];
 
 /// Kafka-named tools that report cluster state.
-const KAFKA_LOOKS: &[&str] = &[
+const KAFKA_INSPECTING: &[&str] = &[
     "kafka-topics --list",
     "kafka-topics --describe",
     "kafka-topics --describe --under-replicated-partitions",
@@ -87,29 +87,29 @@ const SCRIPTS: &[&str] = &[
 ];
 
 /// Number of commands that run concurrently.
-const AT_ONCE: usize = 8;
+const CONCURRENCY: usize = 8;
 
-fn scene(settings: &[&str]) -> LocalCluster {
-    scene_on(LocalCluster::start(3, settings))
+fn prepared_cluster(settings: &[&str]) -> LocalCluster {
+    prepare(LocalCluster::start(3, settings))
 }
 
-fn scene_on(cluster: LocalCluster) -> LocalCluster {
+fn prepare(cluster: LocalCluster) -> LocalCluster {
     cluster.tool("topics create clicks -p 3");
     cluster.tool("groups reset-offsets billing --topic clicks --to-earliest --execute");
     cluster.tool("topics create paid -p 1");
     let perf =
         "kafka-producer-perf-test --topic paid --num-records 1 --record-size 1 --throughput -1 --transactional-id one";
     let words = perf.split(' ').chain(["--bootstrap-server", cluster.bootstrap()]);
-    assert_eq!(ran(logbus(words).output().unwrap()).code, 0);
+    assert_eq!(command_result(logbus(words).output().unwrap()).code, 0);
     cluster.wait_until_in_sync();
     cluster
 }
 
 /// Runs all command lines and returns their results.
-fn run_all(lines: Vec<String>, run: impl Fn(&str) -> Ran + Sync) -> Vec<(String, Ran)> {
+fn run_all(lines: Vec<String>, run: impl Fn(&str) -> CommandResult + Sync) -> Vec<(String, CommandResult)> {
     let (waiting, done) = (Mutex::new(lines), Mutex::new(Vec::new()));
     std::thread::scope(|scope| {
-        for _ in 0..AT_ONCE {
+        for _ in 0..CONCURRENCY {
             scope.spawn(|| {
                 loop {
                     let Some(line) = waiting.lock().unwrap().pop() else { return };
@@ -124,25 +124,25 @@ fn run_all(lines: Vec<String>, run: impl Fn(&str) -> Ran + Sync) -> Vec<(String,
 
 /// Runs the native commands, Kafka-named tools and runbooks on a degraded cluster. None may succeed, and each must name
 /// one of `missing`.
-fn nothing_is_green(cluster: &LocalCluster, missing: &[&str]) {
+fn assert_none_succeeds(cluster: &LocalCluster, missing: &[&str]) {
     let mut wrong = Vec::new();
-    let mut judge = |line: String, ran: Ran| {
-        let said = format!("{}{}", ran.out, ran.err);
-        let is_named = missing.iter().any(|who| said.contains(who));
+    let mut check = |line: String, ran: CommandResult| {
+        let output = format!("{}{}", ran.out, ran.err);
+        let is_named = missing.iter().any(|who| output.contains(who));
         // Some of Kafka's tools always exit with 0, and report errors on stderr.
-        let is_green = ran.code == 0 && (ran.err.is_empty() || !line.starts_with("kafka-"));
-        if is_green || !is_named {
-            wrong.push(format!("--- {line}: exit {}\n{said}", ran.code));
+        let succeeded = ran.code == 0 && (ran.err.is_empty() || !line.starts_with("kafka-"));
+        if succeeded || !is_named {
+            wrong.push(format!("--- {line}: exit {}\n{output}", ran.code));
         }
     };
-    let looks = LOOKS.iter().map(|(command, words)| format!("{command} {words}"));
-    let native = looks.chain(VERDICTS.iter().map(|line| (*line).to_owned())).collect();
-    run_all(native, |line| cluster.try_tool(line)).into_iter().for_each(|(line, ran)| judge(line, ran));
-    let kafka = run_all(KAFKA_LOOKS.iter().map(|line| (*line).to_owned()).collect(), |line| {
+    let inspecting = INSPECTING.iter().map(|(command, words)| format!("{command} {words}"));
+    let native = inspecting.chain(VERDICTS.iter().map(|line| (*line).to_owned())).collect();
+    run_all(native, |line| cluster.try_tool(line)).into_iter().for_each(|(line, ran)| check(line, ran));
+    let kafka = run_all(KAFKA_INSPECTING.iter().map(|line| (*line).to_owned()).collect(), |line| {
         let words = line.split_whitespace().chain(["--bootstrap-server", cluster.bootstrap()]);
-        ran(logbus(words).output().unwrap())
+        command_result(logbus(words).output().unwrap())
     });
-    kafka.into_iter().for_each(|(line, ran)| judge(line, ran));
+    kafka.into_iter().for_each(|(line, ran)| check(line, ran));
     if Command::new("jq").arg("--version").stdout(Stdio::null()).status().is_ok() {
         let scripts = run_all(SCRIPTS.iter().map(|line| (*line).to_owned()).collect(), |line| {
             let mut words = line.split_whitespace();
@@ -150,11 +150,11 @@ fn nothing_is_green(cluster: &LocalCluster, missing: &[&str]) {
             let mut command = Command::new(repository().join(script));
             command.args(words).args(["--dry-run", "-b", cluster.bootstrap()]);
             command.env("LOGBUS", logbus_bin()).env("XDG_CONFIG_HOME", "/dev/null/config");
-            ran(command.stdin(Stdio::null()).output().unwrap())
+            command_result(command.stdin(Stdio::null()).output().unwrap())
         });
         for (line, ran) in scripts {
             assert_ne!(ran.code, 4, "{line} claims to have changed something: {}{}", ran.out, ran.err);
-            judge(line, ran);
+            check(line, ran);
         }
     }
     assert!(
@@ -167,34 +167,34 @@ fn nothing_is_green(cluster: &LocalCluster, missing: &[&str]) {
 
 #[test]
 fn every_command_reports_two_of_three_nodes_down() {
-    let cluster = scene(&[]);
+    let cluster = prepared_cluster(&[]);
     let addresses: Vec<String> = cluster.bootstrap().split(',').skip(1).map(str::to_owned).collect();
-    cluster.done("kill 2 3");
+    cluster.run_ok("kill 2 3");
     assert_eq!(cluster.states()[0], "ok");
-    nothing_is_green(&cluster, &["controller", "broker 2", "broker 3", &addresses[0], &addresses[1]]);
+    assert_none_succeeds(&cluster, &["controller", "broker 2", "broker 3", &addresses[0], &addresses[1]]);
 }
 
 #[test]
 fn every_command_reports_a_lost_controller_while_brokers_serve() {
-    let cluster = scene_on(LocalCluster::of("--nodes 3 --controllers 1", &[]));
+    let cluster = prepare(LocalCluster::with_options("--nodes 3 --controllers 1", &[]));
     let address = cluster.bootstrap().split(',').next().unwrap().to_owned();
-    cluster.done("kill 1");
-    nothing_is_green(&cluster, &["controller", "broker 1", &address]);
+    cluster.run_ok("kill 1");
+    assert_none_succeeds(&cluster, &["controller", "broker 1", &address]);
 }
 
 #[test]
 fn every_command_names_a_hanging_node() {
     // The node must not be fenced during the test, or the cluster itself would report it.
-    let cluster = scene(&["broker.session.timeout.ms=600000"]);
+    let cluster = prepared_cluster(&["broker.session.timeout.ms=600000"]);
     let hanging = (1..=3).find(|id| *id != cluster.controller()).unwrap();
     let address = cluster.bootstrap().split(',').nth(hanging as usize - 1).unwrap().to_owned();
-    cluster.done(&format!("pause {hanging}"));
-    nothing_is_green(&cluster, &[&format!("broker {hanging}"), &format!("controller {hanging}"), &address]);
-    cluster.done(&format!("resume {hanging}"));
+    cluster.run_ok(&format!("pause {hanging}"));
+    assert_none_succeeds(&cluster, &[&format!("broker {hanging}"), &format!("controller {hanging}"), &address]);
+    cluster.run_ok(&format!("resume {hanging}"));
 }
 
 /// Starts a proxy to a broker that delays every response. Returns the proxy's address.
-fn slow_way(to: String, delay: Duration) -> String {
+fn slow_proxy(to: String, delay: Duration) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap().to_string();
     std::thread::spawn(move || {
@@ -202,13 +202,13 @@ fn slow_way(to: String, delay: Duration) -> String {
             let (Ok(client), Ok(broker)) = (client, TcpStream::connect(&to)) else { continue };
             let (mut from_client, mut to_broker) = (client.try_clone().unwrap(), broker.try_clone().unwrap());
             std::thread::spawn(move || std::io::copy(&mut from_client, &mut to_broker));
-            std::thread::spawn(move || carry_slowly(broker, client, delay));
+            std::thread::spawn(move || forward_slowly(broker, client, delay));
         }
     });
     address
 }
 
-fn carry_slowly(mut from: TcpStream, mut to: TcpStream, delay: Duration) {
+fn forward_slowly(mut from: TcpStream, mut to: TcpStream, delay: Duration) {
     let mut bytes = [0; 64 << 10];
     while let Ok(read @ 1..) = from.read(&mut bytes) {
         std::thread::sleep(delay);
@@ -220,18 +220,18 @@ fn carry_slowly(mut from: TcpStream, mut to: TcpStream, delay: Duration) {
 
 #[test]
 fn every_command_names_a_slow_broker() {
-    let cluster = scene(&["broker.session.timeout.ms=600000"]);
+    let cluster = prepared_cluster(&["broker.session.timeout.ms=600000"]);
     let slow = (1..=3).find(|id| *id != cluster.controller()).unwrap();
-    let own = cluster.bootstrap().split(',').nth(slow as usize - 1).unwrap().to_owned();
-    let way = slow_way(own.clone(), Duration::from_secs(3));
+    let direct = cluster.bootstrap().split(',').nth(slow as usize - 1).unwrap().to_owned();
+    let proxy = slow_proxy(direct.clone(), Duration::from_secs(3));
     let file = cluster.node(slow).join("server.properties");
     let settings = std::fs::read_to_string(&file).unwrap();
     let advertised = |line: &&str| !line.starts_with("advertised.listeners=");
     let kept: String = settings.lines().filter(advertised).map(|line| format!("{line}\n")).collect();
-    std::fs::write(&file, format!("{kept}advertised.listeners=PLAINTEXT://{way}\n")).unwrap();
-    cluster.done(&format!("stop {slow}"));
-    cluster.done(&format!("start {slow}"));
-    nothing_is_green(&cluster, &["controller", &format!("broker {slow}"), &way, &own]);
+    std::fs::write(&file, format!("{kept}advertised.listeners=PLAINTEXT://{proxy}\n")).unwrap();
+    cluster.run_ok(&format!("stop {slow}"));
+    cluster.run_ok(&format!("start {slow}"));
+    assert_none_succeeds(&cluster, &["controller", &format!("broker {slow}"), &proxy, &direct]);
 }
 
 /// Collects every command, and whether it inspects a cluster.
@@ -250,13 +250,14 @@ fn commands(command: &clap::Command, path: &str, found: &mut Vec<(String, bool)>
 fn every_command_that_inspects_a_cluster_has_a_row() {
     let mut all = Vec::new();
     commands(&logbus::cli::command(), "", &mut all);
-    let looks: BTreeSet<&str> = all.iter().filter(|(_, looks)| *looks).map(|(path, _)| path.as_str()).collect();
-    let rows: BTreeSet<&str> = LOOKS.iter().map(|(path, _)| *path).collect();
-    let without: Vec<_> = looks
+    let inspecting: BTreeSet<&str> =
+        all.iter().filter(|(_, inspecting)| *inspecting).map(|(path, _)| path.as_str()).collect();
+    let rows: BTreeSet<&str> = INSPECTING.iter().map(|(path, _)| *path).collect();
+    let without: Vec<_> = inspecting
         .iter()
-        .filter(|path| !rows.contains(*path) && !ELSEWHERE.contains(path) && !NOT_SERVED.contains(path))
+        .filter(|path| !rows.contains(*path) && !NO_BROKER.contains(path) && !NOT_SERVED.contains(path))
         .collect();
     assert!(without.is_empty(), "add these to INSPECTING: {without:?}");
-    let gone: Vec<_> = rows.iter().filter(|path| !looks.contains(*path)).collect();
+    let gone: Vec<_> = rows.iter().filter(|path| !inspecting.contains(*path)).collect();
     assert!(gone.is_empty(), "these do not inspect a cluster: {gone:?}");
 }

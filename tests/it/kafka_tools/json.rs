@@ -11,7 +11,7 @@ use logbus::cli::kafka;
 use serde_json::{Value, json};
 
 use crate::support::apache_kafka::ApacheKafka;
-use crate::support::harness::{Broker, Ran, feed, logbus, repository};
+use crate::support::harness::{Broker, CommandResult, logbus, repository, run_with_stdin};
 
 /// Returns the documented fields for each tool and kind. The value is `true` if the field is required in every row.
 fn documented() -> BTreeMap<(String, String), BTreeMap<String, bool>> {
@@ -40,22 +40,22 @@ fn every_json_kind_of_every_tool_is_documented() {
 }
 
 /// Runs a command line with both variables set. `@B` is replaced by the bootstrap server option.
-fn run(broker: &str, line: &str, input: &str) -> Ran {
+fn run(broker: &str, line: &str, input: &str) -> CommandResult {
     let logs = tempfile::tempdir().unwrap();
     let line = line.replace("@B", &format!("--bootstrap-server {broker}"));
     let mut command = logbus(line.split_whitespace());
-    feed(command.env("LOGBUS_OUTPUT", "json").env("LOGBUS_STRICT", "1").env("LOG_DIR", logs.path()), input)
+    run_with_stdin(command.env("LOGBUS_OUTPUT", "json").env("LOGBUS_STRICT", "1").env("LOG_DIR", logs.path()), input)
 }
 
 /// Validates a tool's JSON documents against the docs and returns their kinds.
-fn check(line: &str, ran: &Ran, page: &BTreeMap<(String, String), BTreeMap<String, bool>>) -> Vec<String> {
+fn check(line: &str, result: &CommandResult, page: &BTreeMap<(String, String), BTreeMap<String, bool>>) -> Vec<String> {
     let tool = line.split_whitespace().next().unwrap();
     let form = kafka::find(tool).unwrap();
     let parse = |text: &str| serde_json::from_str::<Value>(text).unwrap_or_else(|e| panic!("{line}: {e}\n{text}"));
     let documents: Vec<Value> = match form.lines {
-        true => ran.out.lines().map(parse).collect(),
-        false if ran.out.is_empty() => Vec::new(),
-        false => vec![parse(&ran.out)],
+        true => result.out.lines().map(parse).collect(),
+        false if result.out.is_empty() => Vec::new(),
+        false => vec![parse(&result.out)],
     };
     let mut kinds = Vec::new();
     for document in documents {
@@ -85,9 +85,10 @@ fn check(line: &str, ran: &Ran, page: &BTreeMap<(String, String), BTreeMap<Strin
             one => vec![one],
         };
         for row in rows {
-            let there: BTreeSet<&String> = row.as_object().unwrap_or_else(|| panic!("{line}: {row}")).keys().collect();
-            let unknown: Vec<_> = there.iter().filter(|name| !fields.contains_key(**name)).collect();
-            let missing: Vec<_> = fields.iter().filter(|(name, always)| **always && !there.contains(name)).collect();
+            let present: BTreeSet<&String> =
+                row.as_object().unwrap_or_else(|| panic!("{line}: {row}")).keys().collect();
+            let unknown: Vec<_> = present.iter().filter(|name| !fields.contains_key(**name)).collect();
+            let missing: Vec<_> = fields.iter().filter(|(name, always)| **always && !present.contains(name)).collect();
             assert!(
                 unknown.is_empty() && missing.is_empty(),
                 "{line}: undocumented fields {unknown:?}, missing fields {missing:?}"
@@ -302,9 +303,9 @@ fn every_tool_prints_json_and_exits_with_a_strict_code() {
             .replace("@R", repository().to_str().unwrap())
             .replace("@D", scratch.path().to_str().unwrap())
             .replace("@Z", &broker.bootstrap());
-        let ran = run(&broker.bootstrap(), &typed, input);
-        assert_eq!(ran.code, *exit, "{line}\n{}{}", ran.out, ran.err);
-        let found = check(line, &ran, &page);
+        let result = run(&broker.bootstrap(), &typed, input);
+        assert_eq!(result.code, *exit, "{line}\n{}{}", result.out, result.err);
+        let found = check(line, &result, &page);
         let mut each = found.clone();
         each.dedup();
         let as_expected =
@@ -313,10 +314,10 @@ fn every_tool_prints_json_and_exits_with_a_strict_code() {
         let tool = line.split(' ').next().unwrap().to_owned();
         seen.extend(found.into_iter().map(|kind| (tool.clone(), kind)));
         if *exit == 0 {
-            assert!(!ran.err.starts_with('{'), "{line}: {}", ran.err);
+            assert!(!result.err.starts_with('{'), "{line}: {}", result.err);
             continue;
         }
-        let error: Value = serde_json::from_str(&ran.err).unwrap_or_else(|e| panic!("{line}: {e}\n{}", ran.err));
+        let error: Value = serde_json::from_str(&result.err).unwrap_or_else(|e| panic!("{line}: {e}\n{}", result.err));
         assert_eq!(
             (&error["schema"], &error["kind"], &error["data"]["exit"]),
             (&json!(1), &json!("error"), &json!(exit))
@@ -388,9 +389,9 @@ fn features_of_apache_kafka_only_have_json_output_too() {
     let Some(kafka) = ApacheKafka::start_in(test, tempfile::tempdir().unwrap(), &settings) else { return };
     let page = documented();
     for Case { line, input, exit, kinds } in KAFKA_CASES {
-        let ran = run(&kafka.bootstrap(), line, input);
-        assert_eq!(ran.code, *exit, "{line}\n{}{}", ran.out, ran.err);
-        let mut found = check(line, &ran, &page);
+        let result = run(&kafka.bootstrap(), line, input);
+        assert_eq!(result.code, *exit, "{line}\n{}{}", result.out, result.err);
+        let mut found = check(line, &result, &page);
         found.dedup();
         assert_eq!(found, *kinds, "{line}");
     }
@@ -399,8 +400,8 @@ fn features_of_apache_kafka_only_have_json_output_too() {
 #[test]
 fn long_running_tool_streams_json_lines() {
     let broker = Broker::start();
-    let made = run(&broker.bootstrap(), "kafka-topics @B --create --topic t --partitions 1", "");
-    assert_eq!(made.code, 0, "{}", made.err);
+    let created = run(&broker.bootstrap(), "kafka-topics @B --create --topic t --partitions 1", "");
+    assert_eq!(created.code, 0, "{}", created.err);
     let line = format!("kafka-replica-verification --broker-list {} --report-interval-ms 100", broker.bootstrap());
     let mut command = logbus(line.split_whitespace());
     command.env("LOGBUS_OUTPUT", "json").stdout(Stdio::piped()).stderr(Stdio::null());
@@ -412,9 +413,9 @@ fn long_running_tool_streams_json_lines() {
     }
     tool.kill().unwrap();
     tool.wait().unwrap();
-    let ran = Ran { out, ..made };
-    assert_eq!(check(&line, &ran, &documented()), ["replica-lag"; 2]);
-    let first: Value = serde_json::from_str(ran.out.lines().next().unwrap()).unwrap();
+    let result = CommandResult { out, ..created };
+    assert_eq!(check(&line, &result, &documented()), ["replica-lag"; 2]);
+    let first: Value = serde_json::from_str(result.out.lines().next().unwrap()).unwrap();
     assert_eq!((&first["data"]["topic"], &first["data"]["partitions"]), (&json!("t"), &json!(1)), "{first}");
 }
 
@@ -441,8 +442,9 @@ fn files(dir: &Path, broker: &Broker) {
     write("server.properties", &properties("formatted"));
     write("other.properties", &properties("nowhere"));
     write("empty.properties", "");
-    let of = |kind: &str| format!("{kind}.storage.topic=connect-{kind}\n{kind}.storage.replication.factor=1\n");
-    let worker = ["offset", "config", "status"].map(of).concat();
+    let storage_config =
+        |kind: &str| format!("{kind}.storage.topic=connect-{kind}\n{kind}.storage.replication.factor=1\n");
+    let worker = ["offset", "config", "status"].map(storage_config).concat();
     write("worker.properties", &format!("bootstrap.servers={}\n{worker}", broker.bootstrap()));
     std::os::unix::fs::symlink(broker.data(), dir.join("data")).unwrap();
 }
@@ -452,7 +454,7 @@ fn strict_mode_and_json_output_work_independently() {
     let line = ["kafka-consumer-groups", "--bootstrap-server", "127.0.0.1:1", "--list"];
     let run = |variables: &[(&str, &str)]| {
         let mut command = logbus(line);
-        feed(command.envs(variables.iter().copied()), "")
+        run_with_stdin(command.envs(variables.iter().copied()), "")
     };
     let plain = run(&[]);
     assert_eq!(plain.code, 0, "{}{}", plain.out, plain.err);
@@ -462,7 +464,7 @@ fn strict_mode_and_json_output_work_independently() {
     assert_eq!((json.code, json.out.as_str()), (0, ""));
     assert_eq!(serde_json::from_str::<Value>(&json.err).unwrap()["data"]["error"], "unreachable");
     let mut help = logbus(["kafka-verifiable-producer", "--help"]);
-    let help = feed(help.env("LOGBUS_OUTPUT", "json").env("LOGBUS_STRICT", "1"), "");
+    let help = run_with_stdin(help.env("LOGBUS_OUTPUT", "json").env("LOGBUS_STRICT", "1"), "");
     assert!(help.code == 0 && help.out.starts_with("usage: verifiable-producer"), "{}{}", help.out, help.err);
     let wrong = run(&[("LOGBUS_OUTPUT", "xml")]);
     assert_eq!(wrong.code, 2);

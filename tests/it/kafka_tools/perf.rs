@@ -4,32 +4,32 @@ use std::process::Output;
 
 use crate::support::harness::{Broker, free_port, logbus, logbus_bin};
 
-struct Ran {
+struct CommandResult {
     code: i32,
     out: String,
     err: String,
 }
 
-fn ran(output: Output) -> Ran {
-    Ran {
+fn command_result(output: Output) -> CommandResult {
+    CommandResult {
         code: output.status.code().unwrap_or(-1),
         out: String::from_utf8_lossy(&output.stdout).into_owned(),
         err: String::from_utf8_lossy(&output.stderr).into_owned(),
     }
 }
 
-fn run(words: &str) -> Ran {
-    ran(logbus(words.split(' ')).output().unwrap())
+fn run(arguments: &str) -> CommandResult {
+    command_result(logbus(arguments.split(' ')).output().unwrap())
 }
 
-fn done(words: &str) -> String {
-    let ran = run(words);
-    assert_eq!(ran.code, 0, "{words}\n{}{}", ran.out, ran.err);
-    ran.out
+fn run_ok(arguments: &str) -> String {
+    let result = run(arguments);
+    assert_eq!(result.code, 0, "{arguments}\n{}{}", result.out, result.err);
+    result.out
 }
 
 fn create(broker: &Broker, topic: &str, partitions: u32) {
-    done(&format!("topics create {topic} -p {partitions} -b {}", broker.bootstrap()));
+    run_ok(&format!("topics create {topic} -p {partitions} -b {}", broker.bootstrap()));
 }
 
 /// Replaces every number with `N`, so that measured values do not matter.
@@ -48,10 +48,10 @@ fn shape(line: &str) -> String {
 #[test]
 fn producer_perf_test_sends_records_and_prints_a_summary() {
     let broker = Broker::start();
-    let at = broker.bootstrap();
+    let bootstrap_server = broker.bootstrap();
     create(&broker, "load", 3);
-    let out = done(&format!(
-        "kafka-producer-perf-test --bootstrap-server {at} --topic load --num-records 20000 --record-size 100 --throughput -1"
+    let out = run_ok(&format!(
+        "kafka-producer-perf-test --bootstrap-server {bootstrap_server} --topic load --num-records 20000 --record-size 100 --throughput -1"
     ));
     // On a slow machine, interval reports precede the summary.
     let last = out.lines().last().unwrap();
@@ -60,7 +60,7 @@ fn producer_perf_test_sends_records_and_prints_a_summary() {
         shape(last),
         "N records sent, N.N records/sec (N.N MB/sec), N.N ms avg latency, N.N ms max latency, N ms Nth, N ms Nth, N ms Nth, N ms N.Nth."
     );
-    let read = done(&format!("consume load --from-beginning --until end -b {at}"));
+    let read = run_ok(&format!("consume load --from-beginning --until end -b {bootstrap_server}"));
     assert_eq!(read.lines().count(), 20_000);
     assert!(read.lines().all(|line| line.len() == 100 && line.bytes().all(|b| b.is_ascii_uppercase())));
 }
@@ -68,10 +68,10 @@ fn producer_perf_test_sends_records_and_prints_a_summary() {
 #[test]
 fn producer_perf_test_sends_the_same_bytes_as_kafkas() {
     let broker = Broker::start();
-    let at = broker.bootstrap();
+    let bootstrap_server = broker.bootstrap();
     create(&broker, "load", 1);
-    let out = done(&format!(
-        "kafka-producer-perf-test --topic load --num-records 2 --record-size 10 --throughput -1 --producer-props bootstrap.servers={at} acks=1"
+    let out = run_ok(&format!(
+        "kafka-producer-perf-test --topic load --num-records 2 --record-size 10 --throughput -1 --producer-props bootstrap.servers={bootstrap_server} acks=1"
     ));
     assert!(
         out.starts_with(
@@ -79,8 +79,10 @@ fn producer_perf_test_sends_the_same_bytes_as_kafkas() {
         ),
         "{out}"
     );
-    done(&format!("kafka-producer-perf-test --boot {at} --topic load --num-r 2 --payload-mono --thr 1000"));
-    let read = done(&format!("consume load --from-beginning --until end -b {at}"));
+    run_ok(&format!(
+        "kafka-producer-perf-test --boot {bootstrap_server} --topic load --num-r 2 --payload-mono --thr 1000"
+    ));
+    let read = run_ok(&format!("consume load --from-beginning --until end -b {bootstrap_server}"));
     assert_eq!(read, "YQHHNEBSEP\nDNSEIFGAMS\n0\n1\n");
 }
 
@@ -88,7 +90,7 @@ fn producer_perf_test_sends_the_same_bytes_as_kafkas() {
 fn warmup_records_are_reported_separately() {
     let broker = Broker::start();
     create(&broker, "load", 1);
-    let out = done(&format!(
+    let out = run_ok(&format!(
         "kafka-producer-perf-test --bootstrap-server {} --topic load --num-records 50 --payload-monotonic --throughput -1 --warmup-records 20",
         broker.bootstrap()
     ));
@@ -103,10 +105,10 @@ fn warmup_records_are_reported_separately() {
 #[test]
 fn producer_perf_test_reports_a_delivery_failure_once_and_fails() {
     let broker = Broker::with(&["auto.create.topics.enable=false", "min.insync.replicas=1"]);
-    let at = broker.bootstrap();
-    let words = "--num-records 1000 --record-size 10 --throughput -1";
+    let bootstrap_server = broker.bootstrap();
+    let arguments = "--num-records 1000 --record-size 10 --throughput -1";
     let missing = run(&format!(
-        "kafka-producer-perf-test --bootstrap-server {at} --topic nothing {words} --command-property max.block.ms=300"
+        "kafka-producer-perf-test --bootstrap-server {bootstrap_server} --topic nothing {arguments} --command-property max.block.ms=300"
     ));
     assert_eq!((missing.code, missing.err.lines().count()), (1, 1), "{}", missing.err);
     assert!(missing.out.starts_with("0 records sent, "), "{}", missing.out);
@@ -116,25 +118,26 @@ fn producer_perf_test_reports_a_delivery_failure_once_and_fails() {
 fn transactional_producer_perf_test_commits_every_transaction() {
     let broker = Broker::start();
     create(&broker, "load", 3);
-    let at = broker.bootstrap();
-    let out = done(&format!(
-        "kafka-producer-perf-test --bootstrap-server {at} --topic load --num-records 500 --record-size 10 --throughput 5000 --transactional-id perf --transaction-duration-ms 20"
+    let bootstrap_server = broker.bootstrap();
+    let out = run_ok(&format!(
+        "kafka-producer-perf-test --bootstrap-server {bootstrap_server} --topic load --num-records 500 --record-size 10 --throughput 5000 --transactional-id perf --transaction-duration-ms 20"
     ));
     assert!(out.starts_with("500 records sent, "), "{out}");
-    let described = done(&format!("kafka-transactions --bootstrap-server {at} describe --transactional-id perf"));
+    let described =
+        run_ok(&format!("kafka-transactions --bootstrap-server {bootstrap_server} describe --transactional-id perf"));
     assert!(described.contains("CompleteCommit"), "{described}");
 }
 
 #[test]
 fn consumer_perf_test_reads_whole_polls_and_commits_them() {
     let broker = Broker::start();
-    let at = broker.bootstrap();
+    let bootstrap_server = broker.bootstrap();
     create(&broker, "load", 3);
-    done(&format!(
-        "kafka-producer-perf-test --bootstrap-server {at} --topic load --num-records 5000 --record-size 100 --throughput -1 --command-property batch.size=2000"
+    run_ok(&format!(
+        "kafka-producer-perf-test --bootstrap-server {bootstrap_server} --topic load --num-records 5000 --record-size 100 --throughput -1 --command-property batch.size=2000"
     ));
-    let out = done(&format!(
-        "kafka-consumer-perf-test --bootstrap-server {at} --topic load --num-records 1200 --group g --command-property max.poll.records=100"
+    let out = run_ok(&format!(
+        "kafka-consumer-perf-test --bootstrap-server {bootstrap_server} --topic load --num-records 1200 --group g --command-property max.poll.records=100"
     ));
     let lines: Vec<&str> = out.lines().collect();
     assert_eq!(
@@ -146,8 +149,8 @@ fn consumer_perf_test_reads_whole_polls_and_commits_them() {
     assert_eq!(shape(row[0]), "N-N-N N:N:N:N");
     let read: u32 = row[4].parse().unwrap();
     assert!((1200..1300).contains(&read), "{out}");
-    let rest = done(&format!(
-        "kafka-consumer-perf-test --bootstrap-server {at} --include lo.d --messages {} --group g --hide-header",
+    let rest = run_ok(&format!(
+        "kafka-consumer-perf-test --bootstrap-server {bootstrap_server} --include lo.d --messages {} --group g --hide-header",
         5000 - read
     ));
     let lines: Vec<&str> = rest.lines().collect();
@@ -158,14 +161,14 @@ fn consumer_perf_test_reads_whole_polls_and_commits_them() {
 #[test]
 fn the_console_consumer_commits_only_what_it_printed() {
     let broker = Broker::start();
-    let at = broker.bootstrap();
+    let bootstrap_server = broker.bootstrap();
     create(&broker, "load", 3);
-    done(&format!(
-        "kafka-producer-perf-test --bootstrap-server {at} --topic load --num-records 300 --record-size 100 --throughput -1 --command-property batch.size=500"
+    run_ok(&format!(
+        "kafka-producer-perf-test --bootstrap-server {bootstrap_server} --topic load --num-records 300 --record-size 100 --throughput -1 --command-property batch.size=500"
     ));
     let read = |count: usize| {
-        let out = done(&format!(
-            "kafka-console-consumer --bootstrap-server {at} --topic load --group g --from-beginning --max-messages {count}"
+        let out = run_ok(&format!(
+            "kafka-console-consumer --bootstrap-server {bootstrap_server} --topic load --group g --from-beginning --max-messages {count}"
         ));
         out.lines().map(str::to_owned).collect::<Vec<_>>()
     };
@@ -181,19 +184,19 @@ fn the_console_consumer_commits_only_what_it_printed() {
 fn consumer_perf_test_without_records_warns_and_succeeds() {
     let address = format!("127.0.0.1:{}", free_port());
     for options in ["--topic t", "--include t"] {
-        let ran = run(&format!(
+        let result = run(&format!(
             "kafka-consumer-perf-test --bootstrap-server {address} {options} --num-records 10 --timeout 1500 --hide-header"
         ));
-        assert_eq!(ran.code, 0, "{}", ran.err);
+        assert_eq!(result.code, 0, "{}", result.err);
         assert!(
-            ran.out.starts_with("WARNING: Exiting before consuming the expected number of records: timeout (1500 ms) exceeded. You can use the --timeout option to increase the timeout.\n"),
+            result.out.starts_with("WARNING: Exiting before consuming the expected number of records: timeout (1500 ms) exceeded. You can use the --timeout option to increase the timeout.\n"),
             "{}",
-            ran.out
+            result.out
         );
         assert!(
-            ran.err.contains(" WARN [Consumer clientId=perf-consumer-client, groupId=perf-consumer-"),
+            result.err.contains(" WARN [Consumer clientId=perf-consumer-client, groupId=perf-consumer-"),
             "{}",
-            ran.err
+            result.err
         );
     }
 }
@@ -201,9 +204,9 @@ fn consumer_perf_test_without_records_warns_and_succeeds() {
 #[test]
 fn e2e_latency_creates_its_topic_and_reports_latencies() {
     let broker = Broker::start();
-    let at = broker.bootstrap();
-    let out = done(&format!(
-        "kafka-e2e-latency --bootstrap-server {at} --topic trip --num-records 20 --producer-acks all --record-size 30 --record-key-size 5 --num-headers 2 --record-header-key-size 3 --record-header-size -1"
+    let bootstrap_server = broker.bootstrap();
+    let out = run_ok(&format!(
+        "kafka-e2e-latency --bootstrap-server {bootstrap_server} --topic trip --num-records 20 --producer-acks all --record-size 30 --record-key-size 5 --num-headers 2 --record-header-key-size 3 --record-header-size -1"
     ));
     let lines: Vec<&str> = out.lines().collect();
     assert_eq!(
@@ -213,7 +216,7 @@ fn e2e_latency_creates_its_topic_and_reports_latencies() {
     assert_eq!(shape(lines[1]), "N\tN.N");
     assert_eq!(shape(lines[2]), "Avg latency: N.N ms");
     assert_eq!(shape(lines[3]), "Percentiles: Nth = N, Nth = N, N.Nth = N");
-    let old = done(&format!("kafka-e2e-latency {at} trip 2 1 10"));
+    let old = run_ok(&format!("kafka-e2e-latency {bootstrap_server} trip 2 1 10"));
     assert!(old.starts_with("WARNING: Positional argument usage is deprecated"), "{old}");
     assert_eq!(old.lines().count(), 4);
 }
@@ -224,8 +227,12 @@ fn tools_run_through_symlinks_with_their_names() {
     for name in ["kafka-producer-perf-test", "kafka-consumer-perf-test.sh", "kafka-e2e-latency.sh"] {
         let link = directory.path().join(name);
         std::os::unix::fs::symlink(logbus_bin(), &link).unwrap();
-        let ran = ran(std::process::Command::new(&link).arg("--foo").output().unwrap());
-        assert_eq!(ran.code, 1, "{name}");
-        assert!(ran.err.contains("foo") || ran.err.starts_with("Invalid number of arguments."), "{name}: {}", ran.err);
+        let result = command_result(std::process::Command::new(&link).arg("--foo").output().unwrap());
+        assert_eq!(result.code, 1, "{name}");
+        assert!(
+            result.err.contains("foo") || result.err.starts_with("Invalid number of arguments."),
+            "{name}: {}",
+            result.err
+        );
     }
 }

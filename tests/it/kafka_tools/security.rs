@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use crate::support::apache_kafka::{ApacheKafka, java};
-use crate::support::harness::{Ran, feed, logbus, ran};
+use crate::support::harness::{CommandResult, command_result, logbus, run_with_stdin};
 
 const AUTHORIZER: &[&str] =
     &["authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:ANONYMOUS"];
@@ -12,19 +12,19 @@ fn kafka(test: &str) -> Option<ApacheKafka> {
     ApacheKafka::start_in(test, tempfile::tempdir().unwrap(), AUTHORIZER)
 }
 
-fn run(kafka: &ApacheKafka, words: &str) -> Ran {
-    let args: Vec<&str> = words.split(' ').collect();
-    ran(logbus(args).env("LOGBUS_BOOTSTRAP_SERVER", kafka.bootstrap()).output().unwrap())
+fn run(kafka: &ApacheKafka, command_line: &str) -> CommandResult {
+    let args: Vec<&str> = command_line.split(' ').collect();
+    command_result(logbus(args).env("LOGBUS_BOOTSTRAP_SERVER", kafka.bootstrap()).output().unwrap())
 }
 
-fn done(kafka: &ApacheKafka, words: &str) -> String {
-    let ran = run(kafka, words);
-    assert_eq!(ran.code, 0, "{words}\n{}{}", ran.out, ran.err);
-    ran.out
+fn run_ok(kafka: &ApacheKafka, command_line: &str) -> String {
+    let result = run(kafka, command_line);
+    assert_eq!(result.code, 0, "{command_line}\n{}{}", result.out, result.err);
+    result.out
 }
 
-fn json(kafka: &ApacheKafka, words: &str) -> Value {
-    let document: Value = serde_json::from_str(&done(kafka, &format!("{words} -o json"))).unwrap();
+fn json(kafka: &ApacheKafka, command_line: &str) -> Value {
+    let document: Value = serde_json::from_str(&run_ok(kafka, &format!("{command_line} -o json"))).unwrap();
     assert_eq!(document["schema"], 1);
     document["data"].clone()
 }
@@ -33,16 +33,16 @@ fn json(kafka: &ApacheKafka, words: &str) -> Value {
 fn native_and_kafka_named_tools_add_list_and_remove_acls() {
     let Some(kafka) = kafka("native_and_kafka_named_tools_add_list_and_remove_acls") else { return };
     assert_eq!(
-        done(&kafka, "acls add --topic clicks --allow User:alice --operation read --dry-run"),
+        run_ok(&kafka, "acls add --topic clicks --allow User:alice --operation read --dry-run"),
         "would add allow User:alice Read on topic clicks\nNothing was changed: leave out --dry-run to add.\n"
     );
-    assert_eq!(done(&kafka, "acls list -o name"), "");
+    assert_eq!(run_ok(&kafka, "acls list -o name"), "");
     assert_eq!(
-        done(&kafka, "acls add --topic clicks --allow User:alice --operation read,describe"),
+        run_ok(&kafka, "acls add --topic clicks --allow User:alice --operation read,describe"),
         "added allow User:alice Read on topic clicks\nadded allow User:alice Describe on topic clicks\n"
     );
-    done(&kafka, "acls add --topic clicks --producer --allow User:bob");
-    done(&kafka, "acls add --topic cl --prefixed --deny User:eve --host 10.0.0.1");
+    run_ok(&kafka, "acls add --topic clicks --producer --allow User:bob");
+    run_ok(&kafka, "acls add --topic cl --prefixed --deny User:eve --host 10.0.0.1");
     let listed = json(&kafka, "acls list --topic clicks");
     assert_eq!(listed.as_array().unwrap().len(), 5);
     let applying = json(&kafka, "acls list --topic clicks --applying --principal User:eve");
@@ -51,30 +51,30 @@ fn native_and_kafka_named_tools_add_list_and_remove_acls() {
 
     let server = format!("--bootstrap-server {}", kafka.bootstrap());
     assert_eq!(
-        done(&kafka, &format!("kafka-acls {server} --list --topic clicks --principal User:alice")),
+        run_ok(&kafka, &format!("kafka-acls {server} --list --topic clicks --principal User:alice")),
         "ACLs for principal `User:alice`\n\
          Current ACLs for resource `ResourcePattern(resourceType=TOPIC, name=clicks, patternType=LITERAL)`:\n\
          \t(principal=User:alice, host=*, operation=READ, permissionType=ALLOW)\n\
          \t(principal=User:alice, host=*, operation=DESCRIBE, permissionType=ALLOW)\n\n"
     );
     // The prompt reads standard input, and anything other than y means no.
-    let ask = |answer: &str| {
-        let words =
+    let remove_with_input = |answer: &str| {
+        let command_line =
             format!("kafka-acls {server} --remove --topic clicks --allow-principal User:alice --operation read");
-        let asked = feed(&mut logbus(words.split(' ')), answer);
-        assert_eq!(asked.code, 0, "{}{}", asked.out, asked.err);
+        let prompted = run_with_stdin(&mut logbus(command_line.split(' ')), answer);
+        assert_eq!(prompted.code, 0, "{}{}", prompted.out, prompted.err);
         assert!(
-            asked.out.starts_with("Are you sure you want to remove ACLs: \n \t(principal=User:alice,"),
+            prompted.out.starts_with("Are you sure you want to remove ACLs: \n \t(principal=User:alice,"),
             "{}",
-            asked.out
+            prompted.out
         );
         json(&kafka, "acls list --topic clicks").as_array().unwrap().len()
     };
-    assert_eq!((ask("n\n"), ask(""), ask("Y\n")), (5, 5, 4));
+    assert_eq!((remove_with_input("n\n"), remove_with_input(""), remove_with_input("Y\n")), (5, 5, 4));
 
-    let shown = done(&kafka, "acls remove --topic clicks --principal User:bob");
+    let shown = run_ok(&kafka, "acls remove --topic clicks --principal User:bob");
     assert!(shown.ends_with("Nothing was changed: add --yes to remove.\n"), "{shown}");
-    assert_eq!(done(&kafka, "acls remove --topic clicks --principal User:bob --yes").lines().count(), 3);
+    assert_eq!(run_ok(&kafka, "acls remove --topic clicks --principal User:bob --yes").lines().count(), 3);
     assert_eq!(json(&kafka, "acls list --topic clicks").as_array().unwrap().len(), 1);
     let wrong = run(&kafka, "acls add --topic clicks --allow User:alice --operation idempotent-write");
     assert_eq!(
@@ -92,7 +92,7 @@ fn manifest_acls_are_applied_once_exported_unchanged_and_deleted_only_by_prune()
         std::fs::write(dir.path().join(name), text).unwrap();
         dir.path().join(name).display().to_string()
     };
-    done(&kafka, "acls add --topic others --allow User:zoe --operation read");
+    run_ok(&kafka, "acls add --topic others --allow User:zoe --operation read");
     let file = write(
         "cluster.yaml",
         "acls:\n  User:alice:\n    - {allow: consume, topic: clicks, group: billing}\n    \
@@ -100,10 +100,10 @@ fn manifest_acls_are_applied_once_exported_unchanged_and_deleted_only_by_prune()
     );
     let plan = run(&kafka, &format!("plan -f {file}"));
     assert!(plan.code == 5 && plan.out.ends_with("5 to create, 0 to change, 0 to delete\n"), "{}", plan.out);
-    assert!(done(&kafka, &format!("apply -f {file}")).ends_with("applied 5 of 5 changes\n"));
-    assert_eq!(done(&kafka, &format!("apply -f {file}")), "No changes are needed.\n");
+    assert!(run_ok(&kafka, &format!("apply -f {file}")).ends_with("applied 5 of 5 changes\n"));
+    assert_eq!(run_ok(&kafka, &format!("apply -f {file}")), "No changes are needed.\n");
     assert_eq!(
-        done(&kafka, "export --only acls").split_once("acls:\n").unwrap().1,
+        run_ok(&kafka, "export --only acls").split_once("acls:\n").unwrap().1,
         "  User:alice:
     - allow: read describe
       topic: clicks
@@ -120,18 +120,18 @@ fn manifest_acls_are_applied_once_exported_unchanged_and_deleted_only_by_prune()
       topic: others
 "
     );
-    let exported = write("exported.yaml", &done(&kafka, "export"));
-    assert_eq!(done(&kafka, &format!("plan -f {exported} --prune")), "No changes are needed.\n");
+    let exported = write("exported.yaml", &run_ok(&kafka, "export"));
+    assert_eq!(run_ok(&kafka, &format!("plan -f {exported} --prune")), "No changes are needed.\n");
 
-    done(&kafka, "acls remove --group billing --principal User:alice --yes");
+    run_ok(&kafka, "acls remove --group billing --principal User:alice --yes");
     let drift = run(&kafka, &format!("plan -f {file} -o csv"));
     assert_eq!(
         (drift.code, drift.out.lines().nth(1)),
         (5, Some("+ create,acl,User:alice,read on group billing,,allow,"))
     );
-    let shown = done(&kafka, &format!("apply -f {file} --prune"));
+    let shown = run_ok(&kafka, &format!("apply -f {file} --prune"));
     assert!(shown.ends_with("Nothing was changed: add --yes to delete 1 of these.\n"), "{shown}");
-    done(&kafka, &format!("apply -f {file} --prune --yes"));
+    run_ok(&kafka, &format!("apply -f {file} --prune --yes"));
     let left = json(&kafka, "acls list");
     assert_eq!(left.as_array().unwrap().len(), 5);
     assert!(!left.to_string().contains("User:zoe"), "{left}");
@@ -140,7 +140,7 @@ fn manifest_acls_are_applied_once_exported_unchanged_and_deleted_only_by_prune()
 #[test]
 fn transactions_are_listed_described_and_aborted() {
     let Some(kafka) = kafka("transactions_are_listed_described_and_aborted") else { return };
-    done(&kafka, "topics create clicks");
+    run_ok(&kafka, "topics create clicks");
     let sent = java(kafka.class_path())
         .args(["org.apache.kafka.tools.ProducerPerformance", "--topic", "clicks", "--num-records", "10"])
         .args(["--throughput", "-1", "--record-size", "10", "--transactional-id", "one"])
@@ -157,18 +157,18 @@ fn transactions_are_listed_described_and_aborted() {
     assert_eq!(producers[0]["producer_id"], listed[0]["producer_id"]);
     assert_eq!(producers[0]["transaction_start"], Value::Null);
     assert!(
-        done(&kafka, "transactions find-hanging --topic clicks")
+        run_ok(&kafka, "transactions find-hanging --topic clicks")
             .starts_with("No hanging transactions found in 1 partition")
     );
 
     let epoch = |v: &Value| v[0]["producer_epoch"].as_i64().unwrap();
-    let shown = done(&kafka, "transactions abort --transactional-id one");
+    let shown = run_ok(&kafka, "transactions abort --transactional-id one");
     assert!(shown.starts_with("would terminate the transaction of one "), "{shown}");
     assert_eq!(epoch(&json(&kafka, "transactions describe one")), epoch(&described));
-    done(&kafka, "transactions abort --transactional-id one --yes");
+    run_ok(&kafka, "transactions abort --transactional-id one --yes");
     assert!(epoch(&json(&kafka, "transactions describe one")) > epoch(&described), "the old producer is fenced");
-    let nobody = run(&kafka, "transactions abort clicks:0 --start-offset 3 --yes");
-    assert_eq!(nobody.code, 1);
-    assert!(nobody.err.starts_with("error: clicks-0: no open transaction starts at offset 3"), "{}", nobody.err);
+    let missing = run(&kafka, "transactions abort clicks:0 --start-offset 3 --yes");
+    assert_eq!(missing.code, 1);
+    assert!(missing.err.starts_with("error: clicks-0: no open transaction starts at offset 3"), "{}", missing.err);
     assert_eq!(run(&kafka, "transactions describe two").code, 1);
 }

@@ -6,7 +6,7 @@ use std::process::{Child, Command, Stdio};
 
 use crate::support::apache_kafka::ApacheKafka;
 use crate::support::harness::{
-    Ran, collect, free_port, logbus, logbus_bin, ran, signal_term, wait_for_exit, wait_until,
+    CommandResult, collect, command_result, free_port, logbus, logbus_bin, signal_term, wait_for_exit, wait_until,
 };
 
 /// A child process that is killed on drop.
@@ -19,12 +19,12 @@ impl Drop for Running {
     }
 }
 
-fn tool(words: &str) -> Ran {
-    ran(logbus(words.split_whitespace()).output().unwrap())
+fn tool(command_line: &str) -> CommandResult {
+    command_result(logbus(command_line.split_whitespace()).output().unwrap())
 }
 
 /// Returns the names of the events that a verifiable client printed.
-fn events(ran: &Ran) -> Vec<String> {
+fn events(ran: &CommandResult) -> Vec<String> {
     let event = |line: &str| {
         let event: serde_json::Value = serde_json::from_str(line).unwrap_or_else(|e| panic!("{line}: {e}"));
         event["name"].as_str().unwrap().to_owned()
@@ -61,10 +61,14 @@ fn kafka_named_tools_start_use_and_stop_a_broker() {
     assert_eq!(events(&produced), ["startup_complete", success, success, success, "shutdown_complete", "tool_data"]);
     let consumed = tool(&format!("kafka-verifiable-consumer {server} --topic t --group-id g --max-messages 3"));
     assert_eq!(consumed.code, 0, "{consumed:?}");
-    let told = events(&consumed);
-    assert_eq!(told[..2], ["startup_complete", "partitions_assigned"], "num.partitions was overridden: {consumed:?}");
+    let printed = events(&consumed);
+    assert_eq!(
+        printed[..2],
+        ["startup_complete", "partitions_assigned"],
+        "num.partitions was overridden: {consumed:?}"
+    );
     assert!(consumed.out.contains("\"partition\":1}"), "{consumed:?}");
-    assert_eq!(told[told.len() - 3..], ["partitions_revoked", "shutdown_complete", "shutdown_requested"]);
+    assert_eq!(printed[printed.len() - 3..], ["partitions_revoked", "shutdown_complete", "shutdown_requested"]);
     let reset = tool(&format!("kafka-streams-application-reset {server} --application-id g --input-topics t"));
     assert_eq!(reset.code, 0, "{reset:?}");
     let offsets = tool(&format!("kafka-consumer-groups {server} --describe --group g --offsets")).out;
@@ -86,20 +90,20 @@ fn kafka_named_tools_start_use_and_stop_a_broker() {
 #[test]
 fn server_stop_fails_when_no_broker_is_running() {
     // Use a separate PID namespace, because this machine may be running other brokers.
-    let alone = |words: &str| {
+    let run_isolated = |command_line: &str| {
         let mut unshare = Command::new("unshare");
-        unshare.args(["--pid", "--fork", "--mount-proc"]).arg(logbus_bin()).args(words.split(' '));
-        unshare.output().map(ran)
+        unshare.args(["--pid", "--fork", "--mount-proc"]).arg(logbus_bin()).args(command_line.split(' '));
+        unshare.output().map(command_result)
     };
-    if !alone("--version").is_ok_and(|version| version.code == 0) {
+    if !run_isolated("--version").is_ok_and(|version| version.code == 0) {
         let _ = writeln!(
             std::io::stderr(),
             "SKIPPED kafka-server-stop without a broker: cannot create a PID namespace (needs root)"
         );
         return;
     }
-    let stop = |words: &str| {
-        let stopped = alone(words).unwrap();
+    let stop = |command_line: &str| {
+        let stopped = run_isolated(command_line).unwrap();
         (stopped.code, stopped.out)
     };
     assert_eq!(stop("kafka-server-stop"), (1, "No kafka server to stop\n".to_owned()));
@@ -117,24 +121,29 @@ fn consumer_protocol_members_follow_the_coordinators_assignment() {
     let created = tool(&format!("kafka-topics {server} --create --topic t --partitions 4"));
     assert_eq!(created.code, 0, "{created:?}");
     let member = || {
-        let words = format!("kafka-verifiable-consumer {server} --topic t --group-id g --group-protocol consumer");
-        let mut member = Running(logbus(words.split_whitespace()).stdout(Stdio::piped()).spawn().unwrap());
-        let told = collect(member.0.stdout.take().unwrap());
-        (member, told)
+        let command_line =
+            format!("kafka-verifiable-consumer {server} --topic t --group-id g --group-protocol consumer");
+        let mut member = Running(logbus(command_line.split_whitespace()).stdout(Stdio::piped()).spawn().unwrap());
+        let printed = collect(member.0.stdout.take().unwrap());
+        (member, printed)
     };
     // Returns the partition count of each event with the given name.
-    let shares = |told: &str, name: &str| -> Vec<usize> {
-        let events = told.lines().filter_map(|line| serde_json::from_str::<serde_json::Value>(line).ok());
+    let partition_counts = |printed: &str, name: &str| -> Vec<usize> {
+        let events = printed.lines().filter_map(|line| serde_json::from_str::<serde_json::Value>(line).ok());
         events.filter(|e| e["name"] == name).map(|e| e["partitions"].as_array().unwrap().len()).collect()
     };
-    let sum = |told: &str, name: &str| shares(told, name).iter().sum::<usize>();
+    let sum = |printed: &str, name: &str| partition_counts(printed, name).iter().sum::<usize>();
 
-    let (mut first, told) = member();
-    assert!(wait_until(|| sum(&told.lock().unwrap(), "partitions_assigned") == 4), "{}", told.lock().unwrap());
-    let (mut second, also) = member();
-    assert!(wait_until(|| sum(&also.lock().unwrap(), "partitions_assigned") == 2), "{}", also.lock().unwrap());
+    let (mut first, printed) = member();
+    assert!(wait_until(|| sum(&printed.lock().unwrap(), "partitions_assigned") == 4), "{}", printed.lock().unwrap());
+    let (mut second, second_printed) = member();
+    assert!(
+        wait_until(|| sum(&second_printed.lock().unwrap(), "partitions_assigned") == 2),
+        "{}",
+        second_printed.lock().unwrap()
+    );
     // The first member gives up only the partitions that move.
-    assert_eq!(shares(&told.lock().unwrap(), "partitions_revoked"), [2], "{}", told.lock().unwrap());
+    assert_eq!(partition_counts(&printed.lock().unwrap(), "partitions_revoked"), [2], "{}", printed.lock().unwrap());
     let produced = tool(&format!("kafka-verifiable-producer {server} --topic t --max-messages 100"));
     assert_eq!(produced.code, 0, "{produced:?}");
     let lag = || {
@@ -142,22 +151,22 @@ fn consumer_protocol_members_follow_the_coordinators_assignment() {
         let lags = offsets.lines().filter_map(|line| line.split_whitespace().nth(5)?.parse::<i64>().ok());
         lags.sum::<i64>()
     };
-    let read = |told: &str| told.matches("\"records_consumed\"").count();
-    let is_read = || read(&told.lock().unwrap()) + read(&also.lock().unwrap()) > 0 && lag() == 0;
-    assert!(wait_until(is_read), "{}\n{}", told.lock().unwrap(), also.lock().unwrap());
+    let read = |printed: &str| printed.matches("\"records_consumed\"").count();
+    let is_read = || read(&printed.lock().unwrap()) + read(&second_printed.lock().unwrap()) > 0 && lag() == 0;
+    assert!(wait_until(is_read), "{}\n{}", printed.lock().unwrap(), second_printed.lock().unwrap());
     let described = tool(&format!("groups describe g -o json -b {}", kafka.bootstrap())).out;
     assert!(described.contains("\"type\": \"consumer\"") || described.contains("\"Consumer\""), "{described}");
 
     signal_term(second.0.id());
     assert!(wait_for_exit(&mut second.0).is_some());
     // When a member leaves, the other one gets its partitions immediately.
-    assert!(wait_until(|| sum(&told.lock().unwrap(), "partitions_assigned") == 6), "{}", told.lock().unwrap());
+    assert!(wait_until(|| sum(&printed.lock().unwrap(), "partitions_assigned") == 6), "{}", printed.lock().unwrap());
     signal_term(first.0.id());
     assert!(wait_for_exit(&mut first.0).is_some());
-    assert_eq!(sum(&told.lock().unwrap(), "partitions_revoked"), 6, "{}", told.lock().unwrap());
+    assert_eq!(sum(&printed.lock().unwrap(), "partitions_revoked"), 6, "{}", printed.lock().unwrap());
 
-    let words = "consume t -g late -X group.protocol=consumer --from-beginning -n 100 --timeout 60s -b";
-    let read = tool(&format!("{words} {}", kafka.bootstrap()));
+    let command_line = "consume t -g late -X group.protocol=consumer --from-beginning -n 100 --timeout 60s -b";
+    let read = tool(&format!("{command_line} {}", kafka.bootstrap()));
     assert_eq!((read.code, read.out.lines().count()), (0, 100), "{read:?}");
     let offsets = tool(&format!("kafka-consumer-groups {server} --describe --group late --offsets"));
     let lag = |line: &str| line.split_whitespace().nth(5).and_then(|lag| lag.parse::<i64>().ok());

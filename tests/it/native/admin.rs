@@ -5,8 +5,8 @@ use std::net::TcpStream;
 
 use serde_json::json;
 
-use crate::support::harness::{Broker, PATIENCE, logbus, wait_until};
-use crate::support::http::{Answer, cluster, get, request, request_as};
+use crate::support::harness::{Broker, TEST_TIMEOUT, logbus, wait_until};
+use crate::support::http::{HttpResponse, cluster, get, request, request_as};
 
 #[test]
 fn a_started_broker_is_healthy_and_ready() {
@@ -75,9 +75,13 @@ fn rejects_foreign_origins_and_unknown_hosts() {
     let from = |site: &str| request_as(&broker, "POST", &topics, wanted, &format!("Host: {own}\r\nOrigin: {site}\r\n"));
     assert_eq!(from("http://elsewhere.example").status, 403);
     for path in ["/metrics", "/v3/clusters", "/healthz"] {
-        let answer = request_as(&broker, "GET", path, "", "Host: elsewhere.example\r\n");
-        assert_eq!(answer.status, 421, "{path}");
-        assert!(answer.json()["message"].as_str().unwrap().contains("logbus.admin.allowed.hosts"), "{}", answer.body);
+        let response = request_as(&broker, "GET", path, "", "Host: elsewhere.example\r\n");
+        assert_eq!(response.status, 421, "{path}");
+        assert!(
+            response.json()["message"].as_str().unwrap().contains("logbus.admin.allowed.hosts"),
+            "{}",
+            response.body
+        );
     }
     assert_eq!(get(&broker, &format!("{topics}/made")).status, 404);
     assert_eq!(from(&broker.admin()).status, 201);
@@ -112,7 +116,7 @@ fn a_group_named_with_dots_has_a_working_link() {
 fn not_found_and_bad_request_errors_are_json() {
     let broker = Broker::start();
     let topics = format!("{}/topics", cluster(&broker));
-    for (answer, status) in [
+    for (response, status) in [
         (get(&broker, "/v3/nothing"), 404),
         (get(&broker, "/v3/clusters/another"), 404),
         (request(&broker, "DELETE", "/healthz", ""), 405),
@@ -121,8 +125,8 @@ fn not_found_and_bad_request_errors_are_json() {
         (request(&broker, "POST", &topics, r#"{"topic_name":"a b"}"#), 400),
         (request(&broker, "POST", &topics, r#"{"topic_name":"x","replication_factor":3}"#), 400),
     ] {
-        assert_eq!(answer.status, status, "{}", answer.body);
-        let body = answer.json();
+        assert_eq!(response.status, status, "{}", response.body);
+        let body = response.json();
         assert!(body["error_code"].is_i64() && body["message"].is_string(), "{body}");
     }
 }
@@ -162,15 +166,15 @@ fn every_openapi_route_is_served() {
             .replace("{consumer_id}", "nosuch")
             .replace("{transactional_id}", "nosuch")
             .replace("{offset}", "0");
-        let mut answer = Answer { status: 0, body: String::new() };
+        let mut response = HttpResponse { status: 0, body: String::new() };
         // The first group request makes the broker create the offsets topic, so it briefly returns 503.
         wait_until(|| {
-            answer = get(&broker, &filled);
-            answer.status < 500
+            response = get(&broker, &filled);
+            response.status < 500
         });
         // A 404 for a missing topic comes from the handler. Only the router's fallback returns this text.
-        assert!(!answer.body.contains("HTTP 404"), "{path} is in the OpenAPI document but not in the router");
-        assert!(answer.status < 500, "{path}: {}", answer.body);
+        assert!(!response.body.contains("HTTP 404"), "{path} is in the OpenAPI document but not in the router");
+        assert!(response.status < 500, "{path}: {}", response.body);
     }
 }
 
@@ -179,16 +183,16 @@ fn events_are_streamed_until_the_broker_stops() {
     let mut broker = Broker::start();
     let admin = broker.admin().trim_start_matches("http://").to_owned();
     let mut stream = TcpStream::connect(&admin).unwrap();
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
     write!(stream, "GET {}/events HTTP/1.1\r\nHost: {admin}\r\n\r\n", cluster(&broker)).unwrap();
     let mut lines = BufReader::new(stream).lines().map_while(Result::ok);
     assert_eq!(lines.next().as_deref(), Some("HTTP/1.1 200 OK"));
     // The first poll produces no events. Only later changes do.
-    let picture = format!("{}/picture", cluster(&broker));
+    let snapshot_path = format!("{}/picture", cluster(&broker));
     for topic in ["first", "second"] {
-        let made = logbus(["topics", "create", topic, "-b", &broker.bootstrap()]).output().unwrap();
-        assert!(made.status.success());
-        assert!(wait_until(|| get(&broker, &picture).body.contains(&format!("\"topic_name\":\"{topic}\""))));
+        let created = logbus(["topics", "create", topic, "-b", &broker.bootstrap()]).output().unwrap();
+        assert!(created.status.success());
+        assert!(wait_until(|| get(&broker, &snapshot_path).body.contains(&format!("\"topic_name\":\"{topic}\""))));
     }
     assert!(lines.any(|line| line.contains("\"text\":\"topic second created\"")));
     assert!(broker.terminate().success());

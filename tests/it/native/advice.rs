@@ -9,20 +9,20 @@ use logbus::client::{ClientConfig, Cluster, Consumer, ConsumerConfig};
 use logbus::model::TimestampMs;
 use serde_json::Value;
 
-use crate::support::harness::{Broker, Ran, logbus, ran, wait_until};
-use crate::support::http::ask;
+use crate::support::harness::{Broker, CommandResult, command_result, logbus, wait_until};
+use crate::support::http::send_to;
 use crate::support::local_cluster::LocalCluster;
-use crate::support::talk::{Talk, batch_of};
+use crate::support::test_client::{TestClient, batch_of};
 
-fn run(broker: &Broker, words: &str) -> Ran {
-    ran(logbus(words.split(' ')).env("LOGBUS_BOOTSTRAP_SERVER", broker.bootstrap()).output().unwrap())
+fn run(broker: &Broker, words: &str) -> CommandResult {
+    command_result(logbus(words.split(' ')).env("LOGBUS_BOOTSTRAP_SERVER", broker.bootstrap()).output().unwrap())
 }
 
-fn data(ran: &Ran) -> Value {
+fn data(ran: &CommandResult) -> Value {
     serde_json::from_str::<Value>(&ran.out).unwrap_or_else(|_| panic!("{}{}", ran.out, ran.err))["data"].take()
 }
 
-fn check(health: &Ran, name: &str) -> Value {
+fn check(health: &CommandResult, name: &str) -> Value {
     let found = data(health).as_array().unwrap().iter().find(|check| check["check"] == name).cloned();
     found.unwrap_or_else(|| panic!("no check {name}: {}", health.out))
 }
@@ -30,7 +30,7 @@ fn check(health: &Ran, name: &str) -> Value {
 /// Starts a broker with a topic `t` whose ten records are an hour old.
 fn with_backlog() -> Broker {
     let broker = Broker::with(&["group.initial.rebalance.delay.ms=0"]);
-    let talk = Talk::with(&broker.bootstrap());
+    let talk = TestClient::connect(&broker.bootstrap());
     talk.create("t", 1, &[]);
     for _ in 0..10 {
         assert_eq!(talk.produce("t", 0, batch_of(b"x", TimestampMs::now() + -3_600_000)).error_code, 0);
@@ -87,7 +87,7 @@ fn a_rebalance_loop_is_named_although_the_group_is_empty_and_has_no_offsets() {
 #[test]
 fn transaction_markers_do_not_count_against_a_limit() {
     let broker = Broker::start();
-    Talk::with(&broker.bootstrap()).create("t", 1, &[]);
+    TestClient::connect(&broker.bootstrap()).create("t", 1, &[]);
     let load = "--topic t --num-records 3 --record-size 10 --throughput -1 --transactional-id x";
     let produced = run(&broker, &format!("kafka-producer-perf-test {load} --bootstrap-server {}", broker.bootstrap()));
     assert_eq!(produced.code, 0, "{}", produced.err);
@@ -108,7 +108,7 @@ fn transaction_markers_do_not_count_against_a_limit() {
 #[test]
 fn a_running_transaction_is_not_recommended_for_abort_and_the_preview_names_the_loss() {
     let broker = Broker::start();
-    Talk::with(&broker.bootstrap()).create("t", 1, &[]);
+    TestClient::connect(&broker.bootstrap()).create("t", 1, &[]);
     let load = "kafka-producer-perf-test --topic t --num-records 100000 --record-size 10 --throughput 50 \
                 --transactional-id sink --transaction-duration-ms 600000 --bootstrap-server";
     let mut producer = logbus(load.split(' ')).arg(broker.bootstrap()).stdout(Stdio::null()).spawn().unwrap();
@@ -127,10 +127,10 @@ fn a_running_transaction_is_not_recommended_for_abort_and_the_preview_names_the_
 
 #[test]
 fn a_lag_with_an_offline_partition_is_unknown_and_never_a_partial_sum() {
-    let cluster = LocalCluster::of("--nodes 2 --controllers 1", &["offsets.topic.replication.factor=1"]);
+    let cluster = LocalCluster::with_options("--nodes 2 --controllers 1", &["offsets.topic.replication.factor=1"]);
     cluster.tool("topics create t -p 2 -r 1");
     let survivor = (0..2).find(|partition| cluster.leader("t", *partition) == 1).unwrap();
-    let talk = Talk::with(cluster.bootstrap().split(',').next().unwrap());
+    let talk = TestClient::connect(cluster.bootstrap().split(',').next().unwrap());
     assert!(wait_until(|| talk.produce("t", survivor as i32, batch_of(b"x", TimestampMs::now())).error_code == 0));
     let is_on_survivor = |group: &String| {
         cluster.tool(&format!("groups reset-offsets {group} --topic t --to-earliest --execute"));
@@ -138,7 +138,7 @@ fn a_lag_with_an_offline_partition_is_unknown_and_never_a_partial_sum() {
     };
     let group = (0..50).map(|n| format!("g{n}")).find(is_on_survivor).unwrap();
     let admin = cluster.status()[0]["admin"].as_str().unwrap().trim_start_matches("http://").to_owned();
-    cluster.done("kill 2");
+    cluster.run_ok("kill 2");
 
     let shown = cluster.try_tool(&format!("lag {group} --sample 0s"));
     assert!(shown.code == 4 && shown.out.contains("≥ 1"), "{}{}", shown.out, shown.err);
@@ -148,6 +148,6 @@ fn a_lag_with_an_offline_partition_is_unknown_and_never_a_partial_sum() {
     let health = cluster.try_tool("health --sample 0s -o json");
     assert_eq!(check(&health, "consumer lag")["value"], Value::Null);
     assert_eq!(check(&health, "offline partitions")["level"], "fail");
-    let page = ask(&admin, "GET", "/metrics", "", "").unwrap().body;
+    let page = send_to(&admin, "GET", "/metrics", "", "").unwrap().body;
     assert!(page.contains("\nlogbus_group_lag_unknown 1\n") && !page.contains("logbus_group_lag_records{"), "{page}");
 }

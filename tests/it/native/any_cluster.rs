@@ -3,21 +3,21 @@
 use serde_json::Value;
 
 use crate::support::apache_kafka::ApacheKafka;
-use crate::support::harness::{Ran, feed, logbus, ran, wait_until};
+use crate::support::harness::{CommandResult, command_result, logbus, run_with_stdin, wait_until};
 
-fn run(kafka: &ApacheKafka, words: &str) -> Ran {
+fn run(kafka: &ApacheKafka, words: &str) -> CommandResult {
     let mut command = logbus(words.split(' '));
     command.env("LOGBUS_BOOTSTRAP_SERVER", kafka.bootstrap()).env("ALICE_PASSWORD", "alice-secret");
-    ran(command.output().unwrap())
+    command_result(command.output().unwrap())
 }
 
-fn done(kafka: &ApacheKafka, words: &str) -> Ran {
+fn done(kafka: &ApacheKafka, words: &str) -> CommandResult {
     let ran = run(kafka, words);
     assert_eq!(ran.code, 0, "{words}\n{}{}", ran.out, ran.err);
     ran
 }
 
-fn json(ran: &Ran) -> Value {
+fn json(ran: &CommandResult) -> Value {
     let document: Value = serde_json::from_str(&ran.out).unwrap();
     document["data"].clone()
 }
@@ -77,7 +77,7 @@ fn health_wait_reset_copy_and_reports_work_on_apache_kafka() {
     done(&kafka, "topics create to -p 3 -r 1");
     done(&kafka, "wait --until topic-ready from to");
     let lines: String = (0..2_000).map(|n| format!("k{}:v{n}\n", n % 40)).collect();
-    let sent = feed(&mut logbus(["produce", "from", "-k", ":", "-b", &kafka.bootstrap()]), &lines);
+    let sent = run_with_stdin(&mut logbus(["produce", "from", "-k", ":", "-b", &kafka.bootstrap()]), &lines);
     assert_eq!(sent.code, 0, "{}", sent.err);
 
     done(&kafka, "groups reset-offsets g --topic from --to-latest --execute");
@@ -104,8 +104,8 @@ fn health_wait_reset_copy_and_reports_work_on_apache_kafka() {
 
     // A topic that a share group reads is in use too.
     let is_in_use = || {
-        let told = run(&kafka, "report stale --older-than 0s -o name");
-        told.code == 0 && !told.out.lines().any(|name| name == "from")
+        let report = run(&kafka, "report stale --older-than 0s -o name");
+        report.code == 0 && !report.out.lines().any(|name| name == "from")
     };
     let words = ["kafka-console-share-consumer", "--topic", "from", "--group", "sharing", "--bootstrap-server"];
     let mut sharing = logbus(words.iter().copied().chain([kafka.bootstrap().as_str()]))

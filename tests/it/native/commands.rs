@@ -2,11 +2,11 @@
 
 use serde_json::Value;
 
-use crate::support::harness::{Broker, Ran, feed, free_port, logbus, ran};
+use crate::support::harness::{Broker, CommandResult, command_result, free_port, logbus, run_with_stdin};
 
-fn run(broker: &Broker, words: &str) -> Ran {
+fn run(broker: &Broker, words: &str) -> CommandResult {
     let args: Vec<&str> = words.split(' ').collect();
-    ran(logbus(args).env("LOGBUS_BOOTSTRAP_SERVER", broker.bootstrap()).output().unwrap())
+    command_result(logbus(args).env("LOGBUS_BOOTSTRAP_SERVER", broker.bootstrap()).output().unwrap())
 }
 
 fn done(broker: &Broker, words: &str) -> String {
@@ -21,9 +21,9 @@ fn json(broker: &Broker, words: &str) -> Value {
     document["data"].clone()
 }
 
-fn produce(broker: &Broker, words: &str, lines: &str) -> Ran {
+fn produce(broker: &Broker, words: &str, lines: &str) -> CommandResult {
     let args: Vec<&str> = words.split(' ').collect();
-    feed(logbus(args).env("LOGBUS_BOOTSTRAP_SERVER", broker.bootstrap()), lines)
+    run_with_stdin(logbus(args).env("LOGBUS_BOOTSTRAP_SERVER", broker.bootstrap()), lines)
 }
 
 #[test]
@@ -176,7 +176,8 @@ fn a_tool_can_be_run_by_its_java_class_name() {
 #[test]
 fn quotas_and_scram_credentials_are_set_and_removed() {
     let broker = Broker::start();
-    let run = |words: &str| ran(logbus(words.split(' ')).args(["-b", &broker.bootstrap()]).output().unwrap());
+    let run =
+        |words: &str| command_result(logbus(words.split(' ')).args(["-b", &broker.bootstrap()]).output().unwrap());
     let done = |words: &str| {
         let ran = run(words);
         assert_eq!(ran.code, 0, "{words}\n{}{}", ran.out, ran.err);
@@ -193,11 +194,11 @@ fn quotas_and_scram_credentials_are_set_and_removed() {
     assert_eq!(run("quotas describe --user alice --default-client").code, 1);
 
     let words = ["users", "set-scram", "alice", "--iterations", "8192", "-b", &broker.bootstrap()];
-    let tried = feed(logbus(words).arg("--dry-run"), "secret\n");
+    let tried = run_with_stdin(logbus(words).arg("--dry-run"), "secret\n");
     let sentence = "would set the SCRAM-SHA-512 credential of user alice; the user does not have one yet\n";
     assert!(tried.code == 0 && tried.out.starts_with(sentence), "{}{}", tried.out, tried.err);
     assert_eq!(done("users list"), "");
-    let given = feed(&mut logbus(words), "secret\n");
+    let given = run_with_stdin(&mut logbus(words), "secret\n");
     assert_eq!(
         (given.code, given.out.as_str()),
         (0, "set the SCRAM-SHA-512 credential of user alice\n"),
@@ -226,17 +227,17 @@ fn a_dry_run_describes_the_change_without_applying_it() {
     done(&broker, "topics create clicks -p 2");
     assert_eq!(produce(&broker, "produce clicks", "a\nb\n").code, 0);
     done(&broker, "groups reset-offsets readers --topic clicks --to-earliest --execute");
-    let looks = [
+    let queries = [
         "topics list -o json",
         "groups describe readers -o json",
         "configs describe --topic clicks",
         "brokers throttle",
     ];
-    let state = || looks.map(|words| done(&broker, words));
+    let state = || queries.map(|words| done(&broker, words));
     let before = state();
     let directory = json(&broker, "brokers log-dirs")[0]["path"].as_str().unwrap().to_owned();
     let move_dir = format!("partitions move-dir clicks:0 --broker 1 --to {directory}");
-    for (words, beginning) in [
+    for (words, prefix) in [
         ("topics delete clicks", "would delete topic clicks (2 partitions, 2 records"),
         ("topics trim clicks --all", "TOPIC "),
         ("groups delete readers", "would delete group readers (Empty, 0 members)"),
@@ -249,9 +250,9 @@ fn a_dry_run_describes_the_change_without_applying_it() {
         ("brokers throttle --clear", "would remove throttles from 0 topics"),
         (move_dir.as_str(), "TOPIC   P  BROKER  TO"),
     ] {
-        let said = done(&broker, &format!("{words} --dry-run"));
-        assert!(said.starts_with(beginning), "{words}: {said}");
-        assert!(beginning.starts_with("No") || said.contains("Nothing was changed: "), "{words}: {said}");
+        let output = done(&broker, &format!("{words} --dry-run"));
+        assert!(output.starts_with(prefix), "{words}: {output}");
+        assert!(prefix.starts_with("No") || output.contains("Nothing was changed: "), "{words}: {output}");
     }
     assert_eq!(state(), before);
     for words in [
@@ -310,7 +311,7 @@ fn lists_broker_ids_and_api_versions() {
 #[test]
 fn an_unreachable_cluster_is_exit_code_3_with_a_hint() {
     let address = format!("127.0.0.1:{}", free_port());
-    let ran = ran(logbus(["topics", "list", "-b", &address]).output().unwrap());
+    let ran = command_result(logbus(["topics", "list", "-b", &address]).output().unwrap());
     assert_eq!(ran.code, 3, "{}", ran.err);
     assert_eq!(ran.err.lines().next().unwrap(), format!("error: cannot reach {address} (connection refused)"));
     assert!(ran.err.lines().nth(1).unwrap().starts_with("hint: "), "{}", ran.err);
@@ -319,7 +320,7 @@ fn an_unreachable_cluster_is_exit_code_3_with_a_hint() {
 #[test]
 fn a_usage_error_is_exit_code_2() {
     for words in [&["topics", "frobnicate"][..], &["topics", "list", "-b", "nowhere"], &["consume"]] {
-        assert_eq!(ran(logbus(words).output().unwrap()).code, 2, "{words:?}");
+        assert_eq!(command_result(logbus(words).output().unwrap()).code, 2, "{words:?}");
     }
 }
 
@@ -337,19 +338,19 @@ fn a_group_with_members_is_reset_only_with_evict() {
     assert!(crate::support::harness::wait_until(joined), "the consumer never joined");
     let reset = "groups reset-offsets live --topic clicks --to-offset 1 --execute";
     // A dry run must fail whenever the real run would.
-    for (words, really, why) in [
+    for (words, confirm_flag, why) in [
         ("groups reset-offsets live --topic clicks --to-offset 1", "--execute", "has 1 active member"),
         ("groups delete live", "--yes", "The group is not empty."),
         ("groups delete-offsets live --topic clicks", "--yes", "actively subscribed to it."),
     ] {
-        for how in ["--dry-run", really] {
+        for how in ["--dry-run", confirm_flag] {
             let refused = run(&broker, &format!("{words} {how}"));
             assert!(refused.code == 1 && refused.err.contains(why), "{words} {how}: {}{}", refused.out, refused.err);
             assert!(!refused.out.contains("Nothing was changed: add"), "{words} {how}: {}", refused.out);
         }
     }
-    let asked = done(&broker, &format!("{reset} --evict"));
-    assert!(asked.contains("would remove these members from group live. Nothing was changed"), "{asked}");
+    let preview = done(&broker, &format!("{reset} --evict"));
+    assert!(preview.contains("would remove these members from group live. Nothing was changed"), "{preview}");
     let moved = run(&broker, &format!("{reset} --evict --yes -o json"));
     assert_eq!(moved.code, 0, "{}", moved.err);
     assert!(moved.err.contains("removed members: "), "{}", moved.err);
@@ -387,7 +388,7 @@ fn a_cluster_its_directories_and_its_metrics_are_shown() {
 fn an_http_port_is_identified_as_http() {
     let broker = Broker::start();
     let address = broker.admin().trim_start_matches("http://").to_owned();
-    let told = ran(logbus(["topics", "list", "-b", &address]).output().unwrap());
-    assert_eq!(told.code, 3, "{told:?}");
-    assert!(told.err.contains("the server responded with HTTP"), "{told:?}");
+    let failed = command_result(logbus(["topics", "list", "-b", &address]).output().unwrap());
+    assert_eq!(failed.code, 3, "{failed:?}");
+    assert!(failed.err.contains("the server responded with HTTP"), "{failed:?}");
 }

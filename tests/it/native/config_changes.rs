@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::support::harness::{Broker, Ran, feed, logbus, ran};
+use crate::support::harness::{Broker, CommandResult, command_result, logbus, run_with_stdin};
 use crate::support::terminal::Terminal;
 
 /// A broker with 100 records in `orders` and in `kept`, which overrides the retention time. Retention never runs.
@@ -11,13 +11,16 @@ fn broker() -> Broker {
     done(&broker, "topics create orders -p 1");
     done(&broker, "topics create kept -p 1 -c retention.ms=-1");
     for topic in ["orders", "kept"] {
-        assert_eq!(feed(&mut logbus(["produce", topic, "-b", &broker.bootstrap()]), &"record\n".repeat(100)).code, 0);
+        assert_eq!(
+            run_with_stdin(&mut logbus(["produce", topic, "-b", &broker.bootstrap()]), &"record\n".repeat(100)).code,
+            0
+        );
     }
     broker
 }
 
-fn done(broker: &Broker, words: &str) -> Ran {
-    let ran = ran(logbus(words.split(' ')).args(["-b", &broker.bootstrap()]).output().unwrap());
+fn done(broker: &Broker, words: &str) -> CommandResult {
+    let ran = command_result(logbus(words.split(' ')).args(["-b", &broker.bootstrap()]).output().unwrap());
     assert_eq!(ran.code, 0, "{words}\n{}{}", ran.out, ran.err);
     ran
 }
@@ -60,7 +63,7 @@ fn a_script_gets_a_warning_but_no_prompt() {
     assert!(has_short_retention(&broker));
 
     let manifest = "topics: {kept: {configs: {retention.ms: 1000, segment.ms: 60000}}}";
-    let applied = feed(&mut logbus(["apply", "-f", "-", "-b", &broker.bootstrap()]), manifest);
+    let applied = run_with_stdin(&mut logbus(["apply", "-f", "-", "-b", &broker.bootstrap()]), manifest);
     assert!(applied.code == 0 && applied.err.contains("kept: up to 100 of 100 records"), "{}", applied.err);
     assert!(applied.out.contains("604800000 (default)"), "the inherited segment.ms: {}", applied.out);
 }
@@ -77,10 +80,10 @@ fn a_terminal_gets_a_prompt_before_records_are_deleted() {
         [(&set[..], "n", "cancelled"), (&apply, "no", "cancelled"), (&set, "y", "changed ret")]
     {
         let Some(terminal) = Terminal::run("confirming a config change", command, dir.path()) else { return };
-        assert!(terminal.shows("[y/N]").contains("up to 100 of 100 records"));
-        terminal.types(answer);
+        assert!(terminal.wait_for_text("[y/N]").contains("up to 100 of 100 records"));
+        terminal.type_text(answer);
         terminal.press("Enter");
-        terminal.shows(result);
+        terminal.wait_for_text(result);
         assert_eq!(has_short_retention(&broker), answer == "y");
     }
 }
@@ -88,11 +91,11 @@ fn a_terminal_gets_a_prompt_before_records_are_deleted() {
 #[test]
 fn min_isr_above_the_replication_factor_causes_a_warning() {
     let broker = broker();
-    let warns = |ran: Ran| ran.err.contains("min.insync.replicas=5, replication factor 1");
+    let warns = |ran: CommandResult| ran.err.contains("min.insync.replicas=5, replication factor 1");
     assert!(warns(done(&broker, "configs set --topic orders min.insync.replicas=5")));
     assert!(warns(done(&broker, "topics create strict -c min.insync.replicas=5")));
     let manifest = "topics: {declared: {configs: {min.insync.replicas: 5}}}";
-    assert!(warns(feed(&mut logbus(["plan", "-f", "-", "-b", &broker.bootstrap()]), manifest)));
+    assert!(warns(run_with_stdin(&mut logbus(["plan", "-f", "-", "-b", &broker.bootstrap()]), manifest)));
     assert!(warns(done(&broker, "configs set --all-brokers min.insync.replicas=5")));
     assert!(warns(done(&broker, "topics create inheriting")));
     assert_eq!(done(&broker, "configs set --topic orders min.insync.replicas=1").err, "");
@@ -102,7 +105,7 @@ fn min_isr_above_the_replication_factor_causes_a_warning() {
 fn a_preview_never_prints_a_secret() {
     let broker = Broker::start();
     let words = ["configs", "set", "--broker", "1", "vendor.token=hunter2", "--dry-run", "-b", &broker.bootstrap()];
-    let shown = ran(logbus(words).output().unwrap());
+    let shown = command_result(logbus(words).output().unwrap());
     assert!(
         shown.out.contains("vendor.token: (secret)") && !shown.out.contains("hunter2"),
         "{}{}",

@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::support::harness::{Broker, Ran, feed, logbus, ran, wait_until};
+use crate::support::harness::{Broker, CommandResult, command_result, logbus, run_with_stdin, wait_until};
 
-fn run(broker: &Broker, words: &str) -> Ran {
-    ran(logbus(words.split(' ')).env("LOGBUS_BOOTSTRAP_SERVER", broker.bootstrap()).output().unwrap())
+fn run(broker: &Broker, words: &str) -> CommandResult {
+    command_result(logbus(words.split(' ')).env("LOGBUS_BOOTSTRAP_SERVER", broker.bootstrap()).output().unwrap())
 }
 
-fn done(broker: &Broker, words: &str) -> Ran {
+fn done(broker: &Broker, words: &str) -> CommandResult {
     let ran = run(broker, words);
     assert_eq!(ran.code, 0, "{words}\n{}{}", ran.out, ran.err);
     ran
@@ -21,7 +21,7 @@ fn fill(broker: &Broker, topic: &str, records: usize, more: &[&str]) {
     let lines: String = (0..records).map(|n| format!("k{}:v{n}\n", n % 40)).collect();
     let bootstrap = broker.bootstrap();
     let words = [&["produce", topic, "-k", ":", "-b", &bootstrap], more].concat();
-    let sent = feed(&mut logbus(words), &lines);
+    let sent = run_with_stdin(&mut logbus(words), &lines);
     assert_eq!(sent.code, 0, "{}", sent.err);
 }
 
@@ -41,7 +41,7 @@ fn content(broker: &Broker, topic: &str) -> Vec<String> {
     rows.into_iter().map(|(.., record)| record).collect()
 }
 
-fn counts(ran: &Ran) -> Value {
+fn counts(ran: &CommandResult) -> Value {
     let document: Value = serde_json::from_str(&ran.out).unwrap();
     document["data"].clone()
 }
@@ -97,9 +97,9 @@ fn a_killed_copy_resumes_without_loss_or_duplicates() {
     fill(&broker, "from", 6_000, &[]);
     let expected = content(&broker, "from");
     let state = format!("--state {}", dir.path().join("copy.json").display());
-    for (to, keep) in [("by-file", state.as_str()), ("by-group", "--group mirror")] {
+    for (to, progress_option) in [("by-file", state.as_str()), ("by-group", "--group mirror")] {
         done(&broker, &format!("topics create {to} -p 3"));
-        let words = format!("copy from {to} {keep} -o json");
+        let words = format!("copy from {to} {progress_option} -o json");
         let paced = format!("{words} --rate 2500 -b {}", broker.bootstrap());
         let mut child = logbus(paced.split(' ')).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
         let copied = || content(&broker, to).len();
@@ -176,11 +176,12 @@ fn dead_letters_skipped_by_a_filter_remain_for_a_later_run() {
         fill(&broker, "dead", 20, &["-H", "error=schema"]);
     }
     let expected = content(&broker, "dead").len();
-    for (to, keep) in [("by-group", String::new()), ("by-file", format!(" --state {}", dir.path().join("s").display()))]
+    for (to, progress_option) in
+        [("by-group", String::new()), ("by-file", format!(" --state {}", dir.path().join("s").display()))]
     {
         done(&broker, &format!("topics create {to} -p 3"));
         let copied = |more: &str| {
-            let ran = done(&broker, &format!("redrive dead {to} --keep-partition{keep} -o json{more}"));
+            let ran = done(&broker, &format!("redrive dead {to} --keep-partition{progress_option} -o json{more}"));
             counts(&ran)["copied"].as_u64().unwrap()
         };
         assert_eq!(copied(" --header error=timeout -n 15"), 15);

@@ -4,18 +4,18 @@
 use std::io::Write as _;
 use std::net::TcpListener;
 
-use crate::support::harness::{Broker, Ran, free_port, logbus, ran};
-use crate::support::tls_front::{TlsFront, fixture};
+use crate::support::harness::{Broker, CommandResult, command_result, free_port, logbus};
+use crate::support::tls_proxy::{TlsProxy, fixture};
 
-fn doctor(address: &str, properties: &str, more: &[&str]) -> Ran {
+fn doctor(address: &str, properties: &str, more: &[&str]) -> CommandResult {
     let mut file = tempfile::NamedTempFile::new().unwrap();
     file.write_all(properties.as_bytes()).unwrap();
     let mut command = logbus(["doctor", "-b", address, "--timeout", "3s", "--command-config"]);
-    ran(command.arg(file.path()).args(more).output().unwrap())
+    command_result(command.arg(file.path()).args(more).output().unwrap())
 }
 
 /// Returns the exit code, the name of the failed step, and stderr.
-fn diagnosis(ran: &Ran) -> (i32, String, String) {
+fn diagnosis(ran: &CommandResult) -> (i32, String, String) {
     let failed = ran.out.lines().find_map(|line| line.strip_prefix("FAIL  ")).unwrap_or_default();
     let lines: Vec<&str> = ran.err.lines().collect();
     assert!(
@@ -28,11 +28,11 @@ fn diagnosis(ran: &Ran) -> (i32, String, String) {
 }
 
 #[track_caller]
-fn finds(ran: &Ran, code: i32, step: &str, words: &[&str]) {
-    let (found_code, found_step, said) = diagnosis(ran);
-    assert_eq!((found_code, found_step.as_str()), (code, step), "{}\n{said}", ran.out);
+fn assert_diagnosis(ran: &CommandResult, code: i32, step: &str, words: &[&str]) {
+    let (found_code, found_step, stderr) = diagnosis(ran);
+    assert_eq!((found_code, found_step.as_str()), (code, step), "{}\n{stderr}", ran.out);
     for word in words {
-        assert!(said.contains(word), "`{word}` is not in\n{said}");
+        assert!(stderr.contains(word), "`{word}` is not in\n{stderr}");
     }
 }
 
@@ -41,18 +41,19 @@ fn ssl(trust: &str) -> String {
 }
 
 /// Starts a broker behind a TLS proxy with the given certificate. The broker advertises the proxy's address.
-fn secured(pem: &str) -> (Broker, TlsFront, String) {
+fn broker_behind_tls(pem: &str) -> (Broker, TlsProxy, String) {
     let port = free_port();
     let broker = Broker::with(&[&format!("advertised.listeners=PLAINTEXT://localhost:{port}")]);
-    let front = TlsFront::start(port, pem, broker.bootstrap());
+    let front = TlsProxy::start(port, pem, broker.bootstrap());
     (broker, front, format!("localhost:{port}"))
 }
 
 #[test]
 fn a_healthy_cluster_passes_every_step() {
-    let (broker, _front, address) = secured("broker.pem");
-    let created =
-        ran(logbus(["topics", "create", "clicks", "-b", &address, "--command-config", "/dev/null"]).output().unwrap());
+    let (broker, _front, address) = broker_behind_tls("broker.pem");
+    let created = command_result(
+        logbus(["topics", "create", "clicks", "-b", &address, "--command-config", "/dev/null"]).output().unwrap(),
+    );
     // The broker's own listener is plaintext, but the proxy accepts only TLS.
     assert_eq!(created.code, 1, "{}", created.err);
     assert!(created.err.contains("the listener requires TLS"), "{}", created.err);
@@ -73,18 +74,18 @@ fn a_healthy_cluster_passes_every_step() {
 fn a_topic_is_read_and_on_request_written() {
     let broker = Broker::start();
     let at = broker.bootstrap();
-    assert_eq!(ran(logbus(["topics", "create", "clicks", "-b", &at]).output().unwrap()).code, 0);
+    assert_eq!(command_result(logbus(["topics", "create", "clicks", "-b", &at]).output().unwrap()).code, 0);
     let report = doctor(&at, "", &["--topic", "clicks", "--write"]);
     assert_eq!(report.code, 0, "{}{}", report.out, report.err);
     assert!(report.out.contains("wrote one record to partition 0"), "{}", report.out);
     let report = doctor(&at, "", &["--topic", "clicks"]);
     assert!(report.out.contains("1 partition, read "), "{}", report.out);
-    finds(&doctor(&at, "", &["--topic", "nothing"]), 5, "fetch", &["nothing: there is no such topic"]);
+    assert_diagnosis(&doctor(&at, "", &["--topic", "nothing"]), 5, "fetch", &["nothing: there is no such topic"]);
 }
 
 #[test]
 fn an_unknown_host() {
-    finds(
+    assert_diagnosis(
         &doctor("no-such-host.invalid:9092", "", &[]),
         3,
         "dns",
@@ -95,7 +96,7 @@ fn an_unknown_host() {
 #[test]
 fn a_closed_port() {
     let address = format!("127.0.0.1:{}", free_port());
-    finds(&doctor(&address, "", &[]), 3, "tcp", &["connection refused", "that the port is correct"]);
+    assert_diagnosis(&doctor(&address, "", &[]), 3, "tcp", &["connection refused", "that the port is correct"]);
 }
 
 #[test]
@@ -110,25 +111,30 @@ fn a_port_that_is_not_kafka() {
             let _ = std::io::Read::read(&mut socket, &mut [0; 512]);
         }
     });
-    finds(&doctor(&address, "", &[]), 3, "api-versions", &["not a Kafka listener?", "another program"]);
+    assert_diagnosis(&doctor(&address, "", &[]), 3, "api-versions", &["not a Kafka listener?", "another program"]);
 }
 
 #[test]
 fn a_tls_listener_and_a_plain_client() {
-    let (_broker, _front, address) = secured("broker.pem");
-    finds(&doctor(&address, "", &[]), 5, "tls", &["the listener requires TLS", "security.protocol=SSL"]);
+    let (_broker, _front, address) = broker_behind_tls("broker.pem");
+    assert_diagnosis(&doctor(&address, "", &[]), 5, "tls", &["the listener requires TLS", "security.protocol=SSL"]);
 }
 
 #[test]
 fn a_plain_listener_and_a_tls_client() {
     let broker = Broker::start();
     let address = broker.bootstrap();
-    finds(&doctor(&address, &ssl("trust.p12"), &[]), 5, "tls", &["the listener does not use TLS", "PLAINTEXT"]);
+    assert_diagnosis(
+        &doctor(&address, &ssl("trust.p12"), &[]),
+        5,
+        "tls",
+        &["the listener does not use TLS", "PLAINTEXT"],
+    );
 }
 
 #[test]
 fn an_untrusted_ca() {
-    let (_broker, _front, address) = secured("broker.pem");
+    let (_broker, _front, address) = broker_behind_tls("broker.pem");
     // Trust only the client's own certificate, which did not sign the broker's.
     let file = "security.protocol=SSL\nssl.truststore.type=PEM\nssl.truststore.location=";
     let text = std::fs::read_to_string(fixture("client.pem")).unwrap();
@@ -136,7 +142,7 @@ fn an_untrusted_ca() {
     let trust = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(trust.path(), &own[own.find("-----BEGIN CERTIFICATE").unwrap()..]).unwrap();
     let ran = doctor(&address, &format!("{file}{}\n", trust.path().display()), &[]);
-    finds(
+    assert_diagnosis(
         &ran,
         5,
         "tls",
@@ -146,24 +152,29 @@ fn an_untrusted_ca() {
 
 #[test]
 fn a_certificate_for_another_host() {
-    let (_broker, _front, address) = secured("elsewhere.pem");
+    let (_broker, _front, address) = broker_behind_tls("elsewhere.pem");
     let ran = doctor(&address, &ssl("trust.p12"), &[]);
-    finds(&ran, 5, "tls", &["CN=elsewhere, O=Test is for kafka.example.org, not for localhost"]);
+    assert_diagnosis(&ran, 5, "tls", &["CN=elsewhere, O=Test is for kafka.example.org, not for localhost"]);
     let unchecked = format!("{}ssl.endpoint.identification.algorithm=\n", ssl("trust.p12"));
     assert_eq!(doctor(&address, &unchecked, &[]).code, 0);
 }
 
 #[test]
 fn a_certificate_that_has_expired() {
-    let (_broker, _front, address) = secured("expired.pem");
+    let (_broker, _front, address) = broker_behind_tls("expired.pem");
     let ran = doctor(&address, &ssl("trust.p12"), &[]);
-    finds(&ran, 5, "tls", &["CN=expired, O=Test expired at 2020-01-", "renew the broker's certificate"]);
+    assert_diagnosis(&ran, 5, "tls", &["CN=expired, O=Test expired at 2020-01-", "renew the broker's certificate"]);
 }
 
 #[test]
 fn an_unreachable_advertised_listener() {
-    let nobody = free_port();
-    let broker = Broker::with(&[&format!("advertised.listeners=PLAINTEXT://127.0.0.1:{nobody}")]);
+    let closed_port = free_port();
+    let broker = Broker::with(&[&format!("advertised.listeners=PLAINTEXT://127.0.0.1:{closed_port}")]);
     let ran = doctor(&broker.bootstrap(), "", &[]);
-    finds(&ran, 5, "advertised", &[&format!("broker 1 at 127.0.0.1:{nobody} is unreachable"), "advertised.listeners"]);
+    assert_diagnosis(
+        &ran,
+        5,
+        "advertised",
+        &[&format!("broker 1 at 127.0.0.1:{closed_port} is unreachable"), "advertised.listeners"],
+    );
 }

@@ -9,10 +9,10 @@ use std::process::Stdio;
 
 use self::table::Row;
 pub(super) use self::table::TABLE;
-use crate::support::harness::{Broker, Ran, free_port, logbus, ran};
+use crate::support::harness::{Broker, CommandResult, command_result, free_port, logbus};
 
 /// Invalid command lines and the start of their errors. All are usage errors.
-const WRONG: &[(&str, &str)] = &[
+const USAGE_ERRORS: &[(&str, &str)] = &[
     ("topics list -o pretty", "invalid value 'pretty' for '--output <FORMAT>'"),
     ("topics list --timeout soon", "invalid value 'soon' for '--timeout <TIME>': "),
     ("topics list -b nowhere", "invalid bootstrap server `nowhere`: expected HOST:PORT"),
@@ -55,14 +55,14 @@ const WRONG: &[(&str, &str)] = &[
     ("top", "top requires a terminal"),
 ];
 
-fn run(words: &str) -> Ran {
+fn run(words: &str) -> CommandResult {
     let words: Vec<&str> = words.split_whitespace().collect();
-    ran(logbus(words).stdin(Stdio::null()).output().unwrap())
+    command_result(logbus(words).stdin(Stdio::null()).output().unwrap())
 }
 
 /// Runs command lines concurrently. Checks each one's exit code, that stderr has only an error and a hint, and the
 /// start of the error.
-fn judge(lines: Vec<(String, i32, String)>) {
+fn assert_failures(lines: Vec<(String, i32, String)>) {
     let mut wrong = Vec::new();
     // Run in small batches: a broker that gets all requests at once responds slowly, and the commands time out.
     for some in lines.chunks(12) {
@@ -72,11 +72,11 @@ fn judge(lines: Vec<(String, i32, String)>) {
         });
         for ((words, code, beginning), ran) in some.iter().zip(all) {
             // A broker also logs to stderr. Its lines start with a timestamp.
-            let said: Vec<&str> = ran.err.lines().filter(|line| !line.starts_with("20")).collect();
-            let is_told = matches!(*said, [error, hint]
+            let stderr: Vec<&str> = ran.err.lines().filter(|line| !line.starts_with("20")).collect();
+            let is_expected = matches!(*stderr, [error, hint]
                 if error.strip_prefix("error: ").is_some_and(|error| error.starts_with(beginning.as_str()))
                     && hint.strip_prefix("hint: ").is_some_and(|hint| !hint.is_empty()));
-            if ran.code != *code || !is_told {
+            if ran.code != *code || !is_expected {
                 wrong.push(format!(
                     "logbus {words}\n  exit code {}, expected {code} and `error: {beginning}…`\n{}",
                     ran.code, ran.err
@@ -161,21 +161,22 @@ fn an_invalid_option_is_exit_code_2() {
         let words = format!("{} {} --frobnicate", row.command, row.args);
         (words, 2, "unexpected argument '--frobnicate' found".to_owned())
     });
-    let wrong = WRONG.iter().map(|(words, beginning)| ((*words).to_owned(), 2, (*beginning).to_owned()));
-    judge(rows.chain(wrong).collect());
+    let wrong = USAGE_ERRORS.iter().map(|(words, beginning)| ((*words).to_owned(), 2, (*beginning).to_owned()));
+    assert_failures(rows.chain(wrong).collect());
 }
 
 #[test]
 fn an_unreachable_or_unresponsive_broker_is_exit_code_3() {
-    let nobody = format!("127.0.0.1:{}", free_port());
+    let closed = format!("127.0.0.1:{}", free_port());
     // The kernel accepts connections to this listener, but nothing reads from them.
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
     let silent = silent.local_addr().unwrap().to_string();
-    let talking = || TABLE.iter().filter(|row| row.cluster);
+    let connecting = || TABLE.iter().filter(|row| row.cluster);
     let words = |row: &Row, address: &str| format!("{} {} -b {address} --timeout 1s", row.command, row.args);
-    let absent = talking().map(|row| (words(row, &nobody), 3, format!("cannot reach {nobody} (connection refused)")));
-    let mute = talking().map(|row| (words(row, &silent), 3, "no response to ".to_owned()));
-    judge(absent.chain(mute).collect());
+    let absent =
+        connecting().map(|row| (words(row, &closed), 3, format!("cannot reach {closed} (connection refused)")));
+    let unresponsive = connecting().map(|row| (words(row, &silent), 3, "no response to ".to_owned()));
+    assert_failures(absent.chain(unresponsive).collect());
 }
 
 #[test]
@@ -204,7 +205,7 @@ fn a_rejected_operation_is_exit_code_1() {
     };
     lines.push(taken("listener", &broker.bootstrap()));
     lines.push(taken("admin-listener", broker.admin().trim_start_matches("http://")));
-    judge(lines);
+    assert_failures(lines);
 }
 
 #[test]
@@ -216,10 +217,13 @@ fn partial_success_is_exit_code_4_and_a_failed_condition_is_5() {
     assert_eq!((partly.code, partly.err.lines().count()), (4, 2), "{}", partly.err);
     let partly = run(&format!("topics delete one nothing --yes {at}"));
     assert_eq!((partly.code, partly.out.as_str()), (4, "deleted topic one\n"), "{}", partly.err);
-    assert_eq!(crate::support::harness::feed(logbus(["produce", "two"]).args(at.split(' ')), "a\nb\n").code, 0);
+    assert_eq!(
+        crate::support::harness::run_with_stdin(logbus(["produce", "two"]).args(at.split(' ')), "a\nb\n").code,
+        0
+    );
     let moved = format!("groups reset-offsets readers --topic two --to-earliest --execute {at}");
     assert_eq!(run(&moved).code, 0);
-    judge(vec![
+    assert_failures(vec![
         (format!("topics skew two --max 0.5 {at}"), 5, "a partition of two has 1.0 times the mean".to_owned()),
         (format!("lag readers --sample 0 --max 1 {at}"), 5, "lag is above the limit in 1 of 1 row".to_owned()),
         (format!("health --sample 0 --disk 0 --lag 1 {at}"), 5, "the cluster is unhealthy: ".to_owned()),

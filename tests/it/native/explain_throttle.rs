@@ -5,13 +5,13 @@ use std::io::Write as _;
 use serde_json::Value;
 
 use crate::support::apache_kafka::ApacheKafka;
-use crate::support::harness::{Broker, Ran, feed, logbus, ran, wait_until};
+use crate::support::harness::{Broker, CommandResult, command_result, logbus, run_with_stdin, wait_until};
 
-fn run(bootstrap: &str, words: &str) -> Ran {
-    ran(logbus(words.split(' ')).env("LOGBUS_BOOTSTRAP_SERVER", bootstrap).output().unwrap())
+fn run(bootstrap: &str, words: &str) -> CommandResult {
+    command_result(logbus(words.split(' ')).env("LOGBUS_BOOTSTRAP_SERVER", bootstrap).output().unwrap())
 }
 
-fn done(bootstrap: &str, words: &str) -> Ran {
+fn done(bootstrap: &str, words: &str) -> CommandResult {
     let ran = run(bootstrap, words);
     assert_eq!(ran.code, 0, "{words}\n{}{}", ran.out, ran.err);
     ran
@@ -19,11 +19,12 @@ fn done(bootstrap: &str, words: &str) -> Ran {
 
 /// Returns a client's quotas from the JSON output.
 fn quotas(bootstrap: &str, words: &str) -> Vec<Value> {
-    let told: Value = serde_json::from_str(&done(bootstrap, &format!("explain throttle {words} -o json")).out).unwrap();
-    told["data"]["quotas"].as_array().unwrap().clone()
+    let explained: Value =
+        serde_json::from_str(&done(bootstrap, &format!("explain throttle {words} -o json")).out).unwrap();
+    explained["data"]["quotas"].as_array().unwrap().clone()
 }
 
-fn the_quota_that_counts_is_named_and_whether_it_slows_the_client_down(bootstrap: &str) {
+fn check_explain_throttle(bootstrap: &str) {
     let free = done(bootstrap, "explain throttle reports");
     assert!(free.err.starts_with("no quota applies to client reports of user ANONYMOUS\n"), "{}", free.err);
     assert!(free.err.contains("max.connection.creation.rate"), "{}", free.err);
@@ -34,17 +35,17 @@ fn the_quota_that_counts_is_named_and_whether_it_slows_the_client_down(bootstrap
     done(bootstrap, "quotas set --user alice producer_byte_rate=1MB");
     done(bootstrap, "quotas set --default-user --client-id reports producer_byte_rate=1000");
     // Brokers apply the change after a short delay.
-    let counts = |words: &str, value: f64| {
+    let assert_effective = |words: &str, value: f64| {
         let first = || quotas(bootstrap, words)[0]["limits"][0]["value"].as_f64();
         assert!(wait_until(|| first() == Some(value)), "{words}: {:?}", quotas(bootstrap, words));
     };
-    counts("reports", 1_000.0);
-    counts("reports --user alice", 1_000_000.0);
-    counts("other", 20_000_000.0);
+    assert_effective("reports", 1_000.0);
+    assert_effective("reports --user alice", 1_000_000.0);
+    assert_effective("other", 20_000_000.0);
     let found = quotas(bootstrap, "reports");
-    let behind: Vec<f64> =
+    let by_precedence: Vec<f64> =
         found[0]["limits"].as_array().unwrap().iter().map(|limit| limit["value"].as_f64().unwrap()).collect();
-    assert_eq!(behind, [1_000.0, 20_000_000.0, 50_000_000.0]);
+    assert_eq!(by_precedence, [1_000.0, 20_000_000.0, 50_000_000.0]);
     assert_eq!(found[1]["limits"][0]["shared_by"], "client");
     assert_eq!(found[0]["throttled_ms"]["1"], 0, "{found:?}");
     assert!(
@@ -56,21 +57,21 @@ fn the_quota_that_counts_is_named_and_whether_it_slows_the_client_down(bootstrap
     let named = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(named.path(), "client.id=reports\n").unwrap();
     let mut command = logbus(["produce", "clicks", "-z", "none", "-b", bootstrap, "--command-config"]);
-    assert_eq!(feed(command.arg(named.path()), &"x".repeat(60_000)).code, 0);
-    let waits = || quotas(bootstrap, "reports")[0]["throttled_ms"]["1"].as_i64().unwrap_or(0);
-    assert!(waits() > 0, "{:?}", quotas(bootstrap, "reports"));
-    let told = done(bootstrap, "explain throttle reports");
-    let row = told.out.lines().find(|line| line.starts_with("producer_byte_rate")).unwrap();
-    assert!(row.contains("user (default), client reports") && row.contains(" by broker 1"), "{}", told.out);
+    assert_eq!(run_with_stdin(command.arg(named.path()), &"x".repeat(60_000)).code, 0);
+    let throttle_ms = || quotas(bootstrap, "reports")[0]["throttled_ms"]["1"].as_i64().unwrap_or(0);
+    assert!(throttle_ms() > 0, "{:?}", quotas(bootstrap, "reports"));
+    let explained = done(bootstrap, "explain throttle reports");
+    let row = explained.out.lines().find(|line| line.starts_with("producer_byte_rate")).unwrap();
+    assert!(row.contains("user (default), client reports") && row.contains(" by broker 1"), "{}", explained.out);
     let next = "next: logbus quotas set --default-user --client-id reports producer_byte_rate=LIMIT";
-    assert!(told.err.lines().any(|line| line == next), "{}", told.err);
+    assert!(explained.err.lines().any(|line| line == next), "{}", explained.err);
 }
 
 #[test]
 fn names_the_throttling_quota_on_apache_kafka() {
     let test = "names_the_throttling_quota_on_apache_kafka";
     let Some(kafka) = ApacheKafka::start(test) else { return };
-    the_quota_that_counts_is_named_and_whether_it_slows_the_client_down(&kafka.bootstrap());
+    check_explain_throttle(&kafka.bootstrap());
 }
 
 #[test]
@@ -81,5 +82,5 @@ fn names_the_throttling_quota_on_logbus() {
         let _ = writeln!(std::io::stderr(), "SKIPPED {test}: this broker does not support quotas");
         return;
     }
-    the_quota_that_counts_is_named_and_whether_it_slows_the_client_down(&broker.bootstrap());
+    check_explain_throttle(&broker.bootstrap());
 }

@@ -9,14 +9,14 @@ use logbus::model::ErrorCode;
 use logbus::wire::messages::offset_fetch::OffsetFetchRequest;
 use serde_json::Value;
 
-use crate::support::faults::{changed, faulty, once};
-use crate::support::harness::{Broker, Ran, feed, logbus, ran};
+use crate::support::faults::{proxied_broker, rewrite_responses, when_enabled};
+use crate::support::harness::{Broker, CommandResult, command_result, logbus, run_with_stdin};
 
-fn run(broker: &Broker, words: &str) -> Ran {
-    ran(logbus(words.split(' ')).env("LOGBUS_BOOTSTRAP_SERVER", broker.bootstrap()).output().unwrap())
+fn run(broker: &Broker, words: &str) -> CommandResult {
+    command_result(logbus(words.split(' ')).env("LOGBUS_BOOTSTRAP_SERVER", broker.bootstrap()).output().unwrap())
 }
 
-fn done(broker: &Broker, words: &str) -> Ran {
+fn done(broker: &Broker, words: &str) -> CommandResult {
     let ran = run(broker, words);
     assert_eq!(ran.code, 0, "{words}\n{}{}", ran.out, ran.err);
     ran
@@ -37,13 +37,13 @@ fn with_orders(partitions: i32) -> Broker {
     let broker = Broker::with(&["auto.create.topics.enable=false"]);
     done(&broker, &format!("topics create orders -p {partitions}"));
     let lines: String = (0..300).map(|n| format!("k{n}:v{n}\n")).collect();
-    let sent = feed(&mut logbus(["produce", "orders", "-k", ":", "-b", &broker.bootstrap()]), &lines);
+    let sent = run_with_stdin(&mut logbus(["produce", "orders", "-k", ":", "-b", &broker.bootstrap()]), &lines);
     assert_eq!(sent.code, 0, "{}", sent.err);
     broker
 }
 
 /// Returns the undo file that the command printed.
-fn way_back(ran: &Ran) -> PathBuf {
+fn undo_file(ran: &CommandResult) -> PathBuf {
     let line = ran.err.lines().find_map(|line| line.strip_prefix("to undo: logbus groups undo-reset "));
     PathBuf::from(line.unwrap_or_else(|| panic!("no undo file: {}", ran.err)).trim_end_matches(" --execute"))
 }
@@ -57,7 +57,7 @@ fn undo_reset_restores_every_offset() {
     assert_eq!(before.len(), 2, "partition 2 has no commit");
 
     let reset = done(&broker, "groups reset-offsets g --topic orders --to-earliest --execute");
-    let file = way_back(&reset);
+    let file = undo_file(&reset);
     assert_eq!(committed(&broker, "g").len(), 3);
     let shown = done(&broker, &format!("groups undo-reset {}", file.display()));
     assert!(shown.out.contains("commit deleted") && shown.out.ends_with("add --execute to apply.\n"), "{}", shown.out);
@@ -67,7 +67,7 @@ fn undo_reset_restores_every_offset() {
     let again = done(&broker, &format!("groups undo-reset {} --execute", file.display()));
     assert_eq!(again.out.lines().last(), Some("group g already has these offsets."));
     // An undo writes an undo file too.
-    done(&broker, &format!("groups undo-reset {} --execute", way_back(&undone).display()));
+    done(&broker, &format!("groups undo-reset {} --execute", undo_file(&undone).display()));
     assert_eq!(committed(&broker, "g").len(), 3);
 
     let unwritable = run(&broker, "groups reset-offsets g --topic orders --to-latest --execute --backup /nowhere/x");
@@ -80,11 +80,11 @@ fn undo_reset_restores_every_offset() {
     assert!(committed(&broker, "g").iter().all(|(.., offset)| offset == "0"));
 
     let other = Broker::start();
-    let strange = run(&other, &format!("groups undo-reset {}", file.display()));
+    let foreign = run(&other, &format!("groups undo-reset {}", file.display()));
     assert!(
-        strange.code == 1 && strange.err.starts_with("error: the offsets were saved from cluster "),
+        foreign.code == 1 && foreign.err.starts_with("error: the offsets were saved from cluster "),
         "{}",
-        strange.err
+        foreign.err
     );
 }
 
@@ -159,12 +159,12 @@ fn one_partition_that_cannot_be_read_does_not_hide_the_others() {
 #[test]
 fn one_failing_group_does_not_hide_the_others() {
     let switch = Arc::new(AtomicBool::new(false));
-    let refused = changed::<OffsetFetchRequest>(|answer| {
-        for group in answer.groups.iter_mut().filter(|group| group.group_id == "refused") {
+    let refused = rewrite_responses::<OffsetFetchRequest>(|response| {
+        for group in response.groups.iter_mut().filter(|group| group.group_id == "refused") {
             (group.error_code, group.topics) = (ErrorCode::GroupAuthorizationFailed.code(), Vec::new());
         }
     });
-    let (broker, _) = faulty(&["auto.create.topics.enable=false"], vec![once(&switch, refused)]);
+    let (broker, _) = proxied_broker(&["auto.create.topics.enable=false"], vec![when_enabled(&switch, refused)]);
     done(&broker, "topics create orders -p 1");
     for group in ["a", "refused"] {
         done(&broker, &format!("groups reset-offsets {group} --topic orders --to-earliest --execute"));
@@ -179,9 +179,9 @@ fn one_failing_group_does_not_hide_the_others() {
         assert_eq!(ran.code, 4, "{words}\n{}{}", ran.out, ran.err);
         let row = if is_described { "orders  0" } else { "a      orders" };
         assert!(ran.out.contains(row) && !ran.out.contains("missing"), "{words}\n{}", ran.out);
-        let said =
+        let errors_about =
             |word: &str| ran.err.lines().filter(|line| line.starts_with("error: ") && line.contains(word)).count();
-        assert_eq!((said("group missing"), said("group refused")), (1, 1), "{words}\n{}", ran.err);
+        assert_eq!((errors_about("group missing"), errors_about("group refused")), (1, 1), "{words}\n{}", ran.err);
     }
     // A listing of all groups reports the unauthorized group too. Naming only a missing group is a failure.
     let all = run(&broker, "lag");

@@ -3,12 +3,12 @@
 use logbus::wire::messages::api_versions::ApiVersionsRequest;
 use serde_json::Value;
 
-use crate::support::faults::{changed, faulty};
-use crate::support::harness::{Broker, Ran, feed, logbus, ran};
+use crate::support::faults::{proxied_broker, rewrite_responses};
+use crate::support::harness::{Broker, CommandResult, command_result, logbus, run_with_stdin};
 use crate::support::local_cluster::LocalCluster;
 
-fn run(broker: &Broker, words: &str) -> Ran {
-    ran(logbus(words.split(' ')).env("LOGBUS_BOOTSTRAP_SERVER", broker.bootstrap()).output().unwrap())
+fn run(broker: &Broker, words: &str) -> CommandResult {
+    command_result(logbus(words.split(' ')).env("LOGBUS_BOOTSTRAP_SERVER", broker.bootstrap()).output().unwrap())
 }
 
 fn check<'a>(checks: &'a [Value], name: &str) -> &'a Value {
@@ -25,12 +25,12 @@ fn each_check_has_a_value_a_limit_and_a_level() {
     let broker = Broker::start();
     run(&broker, "topics create orders -p 2");
     let lines = "x\n".repeat(1_500);
-    assert_eq!(feed(&mut logbus(["produce", "orders", "-b", &broker.bootstrap()]), &lines).code, 0);
+    assert_eq!(run_with_stdin(&mut logbus(["produce", "orders", "-b", &broker.bootstrap()]), &lines).code, 0);
     // The test machine's disk may be nearly full.
-    let well = run(&broker, "health --sample 200ms --disk 100 --p99 10s");
-    assert_eq!((well.code, well.err.as_str()), (0, ""), "{}", well.out);
-    let fine = well.out.lines().any(|line| line.starts_with("ok") && line.contains("under-replicated partitions"));
-    assert!(fine, "{}", well.out);
+    let healthy = run(&broker, "health --sample 200ms --disk 100 --p99 10s");
+    assert_eq!((healthy.code, healthy.err.as_str()), (0, ""), "{}", healthy.out);
+    let fine = healthy.out.lines().any(|line| line.starts_with("ok") && line.contains("under-replicated partitions"));
+    assert!(fine, "{}", healthy.out);
 
     run(&broker, "groups reset-offsets billing --topic orders --to-earliest --execute");
     let warned = run(&broker, "health --sample 200ms --disk 100 --p99 10s -o json");
@@ -48,8 +48,8 @@ fn each_check_has_a_value_a_limit_and_a_level() {
     let failed = run(&broker, "health --sample 0 --disk 100 --p99 10s --lag 1000");
     assert_eq!(failed.code, 5);
     assert_eq!(failed.out.lines().next().map(|line| &line[..18]), Some("FAIL  consumer lag"));
-    let told = "error: the cluster is unhealthy: consumer lag\nhint: `logbus lag billing` shows more\n";
-    assert_eq!(failed.err, told);
+    let expected = "error: the cluster is unhealthy: consumer lag\nhint: `logbus lag billing` shows more\n";
+    assert_eq!(failed.err, expected);
 
     run(&broker, "configs set --topic orders min.insync.replicas=2");
     let under = run(&broker, "health --sample 0 --disk 100 --p99 10s -o json");
@@ -75,15 +75,15 @@ fn wait_returns_when_the_condition_holds_or_explains_the_timeout() {
         .spawn()
         .unwrap();
     run(&broker, "topics create late");
-    let waited = ran(waiting.wait_with_output().unwrap());
+    let waited = command_result(waiting.wait_with_output().unwrap());
     assert!(waited.code == 0 && waited.out.starts_with("topic-ready after "), "{}{}", waited.out, waited.err);
 
-    assert_eq!(feed(&mut logbus(["produce", "late", "-b", &broker.bootstrap()]), "a\nb\nc\n").code, 0);
+    assert_eq!(run_with_stdin(&mut logbus(["produce", "late", "-b", &broker.bootstrap()]), "a\nb\nc\n").code, 0);
     run(&broker, "groups reset-offsets g --topic late --to-earliest --execute");
     assert_eq!(run(&broker, "wait --until lag-below=2 g --timeout 5s --interval 50ms").code, 5);
-    for held in ["lag-below=3 g", "group-empty g", "brokers=1", "no-moves", "in-sync late", "topic-gone other"] {
-        let ran = run(&broker, &format!("wait --until {held} --quiet"));
-        assert_eq!((ran.code, ran.out.as_str()), (0, ""), "{held}: {}", ran.err);
+    for condition in ["lag-below=3 g", "group-empty g", "brokers=1", "no-moves", "in-sync late", "topic-gone other"] {
+        let ran = run(&broker, &format!("wait --until {condition} --quiet"));
+        assert_eq!((ran.code, ran.out.as_str()), (0, ""), "{condition}: {}", ran.err);
     }
 }
 
@@ -96,7 +96,7 @@ fn a_lost_broker_is_a_failure_until_it_is_back() {
     for topic in ["clicks", "lone"] {
         cluster.tool(&format!("groups reset-offsets g --topic {topic} --to-earliest --execute"));
     }
-    cluster.done("kill 3");
+    cluster.run_ok("kill 3");
     assert_eq!(cluster.try_tool("wait --until recovered=3 --timeout 6s --interval 100ms").code, 5);
     let shrunk = || {
         let ran = cluster.try_tool("health --sample 0 --disk 100 --p99 10s -o json");
@@ -117,17 +117,18 @@ fn a_lost_broker_is_a_failure_until_it_is_back() {
         cluster.tool("topics describe clicks lone whole --under-replicated -o csv --columns topic,p --no-headers");
     assert_eq!(native.out.replace(',', " ").lines().collect::<Vec<_>>(), lacking);
     let words = ["kafka-topics", "--describe", "--under-replicated-partitions", "--topic", "(?!__).*"];
-    let kafkas = ran(logbus(words).args(["--bootstrap-server", cluster.bootstrap()]).output().unwrap());
+    let kafka_topics =
+        command_result(logbus(words).args(["--bootstrap-server", cluster.bootstrap()]).output().unwrap());
     let row = |line: &str| {
         let words: Vec<&str> = line.split_whitespace().collect();
         format!("{} {}", words[1], words[3])
     };
-    let mut listed: Vec<String> = kafkas.out.lines().map(row).collect();
+    let mut listed: Vec<String> = kafka_topics.out.lines().map(row).collect();
     listed.sort();
-    assert_eq!(listed, lacking, "{}", kafkas.out);
+    assert_eq!(listed, lacking, "{}", kafka_topics.out);
     let waited = cluster.try_tool("wait --until in-sync clicks --timeout 5s --interval 100ms");
     assert!(waited.code == 5 && waited.err.contains("clicks: 3 of 3 partitions out of sync"), "{}", waited.err);
-    cluster.done("start");
+    cluster.run_ok("start");
     cluster.tool("wait --until in-sync clicks --timeout 60s");
     cluster.tool("wait --until brokers=3 --timeout 60s");
     cluster.tool("wait --until recovered=3 --timeout 60s");
@@ -136,13 +137,15 @@ fn a_lost_broker_is_a_failure_until_it_is_back() {
 #[test]
 fn restart_checks_work_without_describe_quorum() {
     // Pre-KRaft brokers and some managed services do not support DescribeQuorum.
-    let older = changed::<ApiVersionsRequest>(|answer| answer.api_keys.retain(|api| api.api_key != 55));
-    let (_broker, bootstrap) = faulty(&[], vec![older]);
-    let run = |words: &str| ran(logbus(words.split(' ')).env("LOGBUS_BOOTSTRAP_SERVER", &bootstrap).output().unwrap());
-    let judged = run("brokers can-restart 1");
-    assert_eq!(judged.code, 0, "{}{}", judged.out, judged.err);
-    assert!(judged.out.starts_with("yes: broker 1 can be restarted "), "{}", judged.out);
-    assert!(judged.out.contains("\n  the metadata quorum was not checked: "), "{}", judged.out);
+    let older = rewrite_responses::<ApiVersionsRequest>(|response| response.api_keys.retain(|api| api.api_key != 55));
+    let (_broker, bootstrap) = proxied_broker(&[], vec![older]);
+    let run = |words: &str| {
+        command_result(logbus(words.split(' ')).env("LOGBUS_BOOTSTRAP_SERVER", &bootstrap).output().unwrap())
+    };
+    let checked = run("brokers can-restart 1");
+    assert_eq!(checked.code, 0, "{}{}", checked.out, checked.err);
+    assert!(checked.out.starts_with("yes: broker 1 can be restarted "), "{}", checked.out);
+    assert!(checked.out.contains("\n  the metadata quorum was not checked: "), "{}", checked.out);
     assert_eq!(run("wait --until recovered=1 --quiet --timeout 5s").code, 0);
     assert_eq!(run("wait --until recovered=9 --quiet --timeout 5s").code, 5);
 }

@@ -4,11 +4,11 @@
 use logbus::client::{ClientConfig, Cluster};
 use serde_json::Value;
 
-use crate::support::harness::{Broker, Ran, feed, logbus, ran};
+use crate::support::harness::{Broker, CommandResult, command_result, logbus, run_with_stdin};
 use crate::support::http::{cluster, get};
 
-fn run(broker: &Broker, words: &str) -> Ran {
-    ran(logbus(words.split(' ')).env("LOGBUS_BOOTSTRAP_SERVER", broker.bootstrap()).output().unwrap())
+fn run(broker: &Broker, words: &str) -> CommandResult {
+    command_result(logbus(words.split(' ')).env("LOGBUS_BOOTSTRAP_SERVER", broker.bootstrap()).output().unwrap())
 }
 
 fn done(broker: &Broker, words: &str) -> String {
@@ -23,34 +23,34 @@ fn lag(broker: &Broker) -> Value {
 }
 
 /// Produces `records` records to a partition of topic `t`.
-fn with_records(broker: &Broker, partition: i32, records: usize) {
+fn produce_records(broker: &Broker, partition: i32, records: usize) {
     let bootstrap = broker.bootstrap();
     let words = ["produce", "t", "--partition", &partition.to_string(), "-b", &bootstrap].map(str::to_owned);
-    let sent = feed(&mut logbus(words), &"x\n".repeat(records));
+    let sent = run_with_stdin(&mut logbus(words), &"x\n".repeat(records));
     assert_eq!(sent.code, 0, "{}", sent.err);
 }
 
 /// Commits an offset directly. Unlike a reset, this allows an offset outside the log.
 fn commit(broker: &Broker, offset: i64) {
     let runtime = tokio::runtime::Runtime::new().unwrap();
-    let answers = runtime.block_on(async {
+    let codes = runtime.block_on(async {
         let cluster = Cluster::new(ClientConfig::new(vec![broker.bootstrap()]));
         cluster.commit_offsets("g", &[(("t".to_owned(), 0), offset)]).await.unwrap()
     });
-    assert!(answers.values().all(|code| code.is_ok()), "{answers:?}");
+    assert!(codes.values().all(|code| code.is_ok()), "{codes:?}");
 }
 
 #[test]
 fn trimmed_records_are_reported_but_do_not_count_as_lag() {
     let broker = Broker::start();
     done(&broker, "topics create t -p 1");
-    with_records(&broker, 0, 1_000);
+    produce_records(&broker, 0, 1_000);
     done(&broker, "groups reset-offsets g --topic t --to-offset 10 --execute");
     assert_eq!(lag(&broker)["lag"], 990);
     done(&broker, "topics trim t --all --yes");
 
-    let told = lag(&broker);
-    assert_eq!((&told["lag"], &told["deleted_unread"]), (&0.into(), &990.into()));
+    let reported = lag(&broker);
+    assert_eq!((&reported["lag"], &reported["deleted_unread"]), (&0.into(), &990.into()));
     assert!(done(&broker, "lag g --sample 0 --max 0").contains("ok; 990 records deleted unread"));
     done(&broker, "wait --until lag-below=0 g --timeout 5s");
     assert!(done(&broker, "groups describe g").ends_with("t-0: 990 records deleted before being consumed\n"));
@@ -60,17 +60,17 @@ fn trimmed_records_are_reported_but_do_not_count_as_lag() {
     let path = format!("{}/consumer-groups/g/lag-summary", cluster(&broker));
     assert_eq!(get(&broker, &path).json()["total_lag"], 0);
 
-    let kafkas =
+    let kafka_tool =
         run(&broker, &format!("kafka-consumer-groups --describe --group g --bootstrap-server {}", broker.bootstrap()));
-    let row: Vec<&str> = kafkas.out.lines().last().unwrap().split_whitespace().collect();
-    assert_eq!(row[3..6], ["10", "1000", "990"], "{}", kafkas.out);
+    let row: Vec<&str> = kafka_tool.out.lines().last().unwrap().split_whitespace().collect();
+    assert_eq!(row[3..6], ["10", "1000", "990"], "{}", kafka_tool.out);
 }
 
 #[test]
 fn a_group_past_the_end_is_never_ok() {
     let broker = Broker::start();
     done(&broker, "topics create t -p 1");
-    with_records(&broker, 0, 1_000);
+    produce_records(&broker, 0, 1_000);
     commit(&broker, 5_000);
     assert!(done(&broker, "lag g --sample 0").contains("committed offset 5,000 is past the log end offset 1,000"));
     assert_eq!(lag(&broker)["verdict"]["is"], "past-end");
@@ -89,10 +89,10 @@ fn a_group_past_the_end_is_never_ok() {
 fn a_partition_without_a_commit_counts_as_unread() {
     let broker = Broker::start();
     done(&broker, "topics create t -p 2");
-    with_records(&broker, 1, 1_000);
+    produce_records(&broker, 1, 1_000);
     done(&broker, "groups reset-offsets g --topic t:0 --to-latest --execute");
-    let told = lag(&broker);
-    assert_eq!((&told["lag"], &told["verdict"]["is"]), (&1_000.into(), &"no-commits".into()));
+    let reported = lag(&broker);
+    assert_eq!((&reported["lag"], &reported["verdict"]["is"]), (&1_000.into(), &"no-commits".into()));
     assert!(done(&broker, "lag g --sample 0").contains("no offset committed (t-1)"));
     assert_eq!(run(&broker, "lag g --sample 0 --max 0").code, 5);
     assert!(done(&broker, "groups describe g").ends_with("t-1: 1,000 records, no committed offset\n"));
@@ -108,8 +108,12 @@ fn a_transaction_marker_is_not_an_unread_record() {
     done(&broker, &format!("kafka-producer-perf-test {load} --bootstrap-server {}", broker.bootstrap()));
     // Commit the offset after the last record, as a transactional consumer does.
     commit(&broker, 3);
-    let told = lag(&broker);
-    assert_eq!((&told["lag"], &told["lag_ms"], &told["verdict"]["is"]), (&1.into(), &0.into(), &"ok".into()), "{told}");
+    let reported = lag(&broker);
+    assert_eq!(
+        (&reported["lag"], &reported["lag_ms"], &reported["verdict"]["is"]),
+        (&1.into(), &0.into(), &"ok".into()),
+        "{reported}"
+    );
     commit(&broker, 2);
     assert_eq!(lag(&broker)["min_unread"], 2);
 }

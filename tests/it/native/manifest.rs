@@ -3,24 +3,24 @@
 use std::fs;
 use std::path::PathBuf;
 
-use crate::support::harness::{Broker, Ran, logbus, ran};
+use crate::support::harness::{Broker, CommandResult, command_result, logbus};
 
-struct Bench {
+struct Fixture {
     broker: Broker,
     dir: tempfile::TempDir,
 }
 
-impl Bench {
-    fn new() -> Bench {
-        Bench { broker: Broker::with(&["auto.create.topics.enable=false"]), dir: tempfile::tempdir().unwrap() }
+impl Fixture {
+    fn new() -> Fixture {
+        Fixture { broker: Broker::with(&["auto.create.topics.enable=false"]), dir: tempfile::tempdir().unwrap() }
     }
 
-    fn run(&self, words: &str) -> Ran {
+    fn run(&self, words: &str) -> CommandResult {
         let mut command = logbus(words.split(' '));
-        ran(command.env("LOGBUS_BOOTSTRAP_SERVER", self.broker.bootstrap()).output().unwrap())
+        command_result(command.env("LOGBUS_BOOTSTRAP_SERVER", self.broker.bootstrap()).output().unwrap())
     }
 
-    fn done(&self, words: &str) -> Ran {
+    fn done(&self, words: &str) -> CommandResult {
         let ran = self.run(words);
         assert_eq!(ran.code, 0, "{words}\n{}{}", ran.out, ran.err);
         ran
@@ -46,43 +46,43 @@ configs:
 
 #[test]
 fn applying_twice_is_an_empty_plan() {
-    let bench = Bench::new();
-    let file = bench.file(FILE);
+    let fixture = Fixture::new();
+    let file = fixture.file(FILE);
     let file = file.display();
-    let plan = bench.run(&format!("plan -f {file}"));
+    let plan = fixture.run(&format!("plan -f {file}"));
     assert_eq!(plan.code, 5, "drift: {}{}", plan.out, plan.err);
     assert!(plan.out.ends_with("2 to create, 1 to change, 0 to delete\n"), "{}", plan.out);
-    assert_eq!(bench.done("topics list -o name").out, "", "a plan changes nothing");
-    bench.done(&format!("apply -f {file} --dry-run"));
-    assert_eq!(bench.done("topics list -o name").out, "");
+    assert_eq!(fixture.done("topics list -o name").out, "", "a plan changes nothing");
+    fixture.done(&format!("apply -f {file} --dry-run"));
+    assert_eq!(fixture.done("topics list -o name").out, "");
 
-    assert!(bench.done(&format!("apply -f {file}")).out.ends_with("applied 3 of 3 changes\n"));
-    assert_eq!(bench.done("topics list -o name").out, "clicks\norders\n");
-    assert_eq!(bench.done(&format!("apply -f {file}")).out, "No changes are needed.\n");
-    assert_eq!(bench.done(&format!("plan -f {file}")).out, "No changes are needed.\n");
+    assert!(fixture.done(&format!("apply -f {file}")).out.ends_with("applied 3 of 3 changes\n"));
+    assert_eq!(fixture.done("topics list -o name").out, "clicks\norders\n");
+    assert_eq!(fixture.done(&format!("apply -f {file}")).out, "No changes are needed.\n");
+    assert_eq!(fixture.done(&format!("plan -f {file}")).out, "No changes are needed.\n");
 
-    bench.done("configs set --topic clicks retention.ms=5");
-    let drift = bench.run(&format!("plan -f {file} -o csv"));
+    fixture.done("configs set --topic clicks retention.ms=5");
+    let drift = fixture.run(&format!("plan -f {file} -o csv"));
     assert_eq!(drift.code, 5);
     assert_eq!(drift.out.lines().nth(1), Some("~ change,topic,clicks,retention.ms,5,60000,"));
-    bench.done(&format!("apply -f {file}"));
-    assert!(bench.done("configs describe --topic clicks -o csv").out.contains("retention.ms,60000,"));
+    fixture.done(&format!("apply -f {file}"));
+    assert!(fixture.done("configs describe --topic clicks -o csv").out.contains("retention.ms,60000,"));
 }
 
 #[test]
 fn an_export_matches_the_cluster() {
-    let bench = Bench::new();
-    bench.done(&format!("apply -f {}", bench.file(FILE).display()));
-    let text = bench.done("export").out;
+    let fixture = Fixture::new();
+    fixture.done(&format!("apply -f {}", fixture.file(FILE).display()));
+    let text = fixture.done("export").out;
     assert!(text.starts_with("cluster: ") && text.contains("\n      retention.ms: 60000\n"), "{text}");
     assert!(!text.contains("\n  __"), "internal topics are not exported: {text}");
-    let file = bench.file(&text);
-    assert_eq!(bench.done(&format!("plan -f {}", file.display())).out, "No changes are needed.\n");
-    bench.done("topics delete orders --yes");
-    bench.done(&format!("apply -f {}", file.display()));
-    assert_eq!(bench.done("export").out, text);
+    let file = fixture.file(&text);
+    assert_eq!(fixture.done(&format!("plan -f {}", file.display())).out, "No changes are needed.\n");
+    fixture.done("topics delete orders --yes");
+    fixture.done(&format!("apply -f {}", file.display()));
+    assert_eq!(fixture.done("export").out, text);
 
-    let other = Bench::new();
+    let other = Fixture::new();
     let refused = other.run(&format!("apply -f {}", file.display()));
     assert!(refused.code == 1 && refused.err.starts_with("error: the manifest is for cluster "), "{}", refused.err);
     assert_eq!(other.done("topics list -o name").out, "");
@@ -90,68 +90,68 @@ fn an_export_matches_the_cluster() {
 
 #[test]
 fn only_owned_resources_are_pruned_and_only_with_yes() {
-    let bench = Bench::new();
+    let fixture = Fixture::new();
     for topic in ["team.a", "team.old", "others"] {
-        bench.done(&format!("topics create {topic} -p 1"));
+        fixture.done(&format!("topics create {topic} -p 1"));
     }
-    bench.done("configs set --topic team.a retention.ms=5");
-    let file = bench.file("owns: [team.]\ntopics:\n  team.a: {}\n");
+    fixture.done("configs set --topic team.a retention.ms=5");
+    let file = fixture.file("owns: [team.]\ntopics:\n  team.a: {}\n");
     let file = file.display();
-    assert_eq!(bench.done(&format!("plan -f {file}")).out, "No changes are needed.\n");
-    let shown = bench.done(&format!("apply -f {file} --prune"));
+    assert_eq!(fixture.done(&format!("plan -f {file}")).out, "No changes are needed.\n");
+    let shown = fixture.done(&format!("apply -f {file} --prune"));
     assert!(shown.out.ends_with("Nothing was changed: add --yes to delete 2 of these.\n"), "{}", shown.out);
-    assert_eq!(bench.done("topics list -o name").out, "others\nteam.a\nteam.old\n");
-    bench.done(&format!("apply -f {file} --prune --yes"));
-    assert_eq!(bench.done("topics list -o name").out, "others\nteam.a\n");
-    assert!(!bench.done("configs describe --topic team.a -o csv").out.contains("retention.ms"));
+    assert_eq!(fixture.done("topics list -o name").out, "others\nteam.a\nteam.old\n");
+    fixture.done(&format!("apply -f {file} --prune --yes"));
+    assert_eq!(fixture.done("topics list -o name").out, "others\nteam.a\n");
+    assert!(!fixture.done("configs describe --topic team.a -o csv").out.contains("retention.ms"));
 }
 
 #[test]
 fn an_impossible_change_is_reported_and_the_rest_is_applied() {
-    let bench = Bench::new();
-    bench.done("topics create clicks -p 6");
-    let file = bench.file("topics:\n  clicks: {partitions: 3, configs: {retention.ms: 7}}\n");
-    let partly = bench.run(&format!("apply -f {}", file.display()));
+    let fixture = Fixture::new();
+    fixture.done("topics create clicks -p 6");
+    let file = fixture.file("topics:\n  clicks: {partitions: 3, configs: {retention.ms: 7}}\n");
+    let partly = fixture.run(&format!("apply -f {}", file.display()));
     assert_eq!(partly.code, 4, "{}", partly.err);
     assert!(partly.err.contains("error: topic clicks, partitions: the partition count cannot be reduced\nhint: "));
-    assert!(bench.done("configs describe --topic clicks -o csv").out.contains("retention.ms,7,"));
+    assert!(fixture.done("configs describe --topic clicks -o csv").out.contains("retention.ms,7,"));
 
-    let wrong = bench.file("topics:\n  clicks:\n    partition: 3\n");
-    let refused = bench.run(&format!("plan -f {}", wrong.display()));
+    let wrong = fixture.file("topics:\n  clicks:\n    partition: 3\n");
+    let refused = fixture.run(&format!("plan -f {}", wrong.display()));
     assert!(refused.code == 1 && refused.err.contains("cluster.yaml: ") && refused.err.contains("partition"));
 }
 
 #[test]
 fn a_misspelled_config_rejects_the_whole_manifest() {
-    let bench = Bench::new();
-    let file = bench.file("topics:\n  clicks: {partitions: 1}\n  orders: {configs: {retention.mss: 7}}\n");
+    let fixture = Fixture::new();
+    let file = fixture.file("topics:\n  clicks: {partitions: 1}\n  orders: {configs: {retention.mss: 7}}\n");
     for verb in ["plan", "apply"] {
-        let refused = bench.run(&format!("{verb} -f {}", file.display()));
-        let said = "topic orders: unknown setting retention.mss: did you mean retention.ms?\n\
+        let refused = fixture.run(&format!("{verb} -f {}", file.display()));
+        let expected = "topic orders: unknown setting retention.mss: did you mean retention.ms?\n\
              hint: if a plugin on the cluster defines this name, add --allow-unknown";
-        assert!(refused.code == 1 && refused.err.contains(said), "{}", refused.err);
+        assert!(refused.code == 1 && refused.err.contains(expected), "{}", refused.err);
     }
     // A cluster may know a config that logbus's tables do not have. This cluster does not.
-    let file = bench.file("topics: {clicks: {partitions: 1, configs: {vendor.tier.enable: true}}}");
-    let refused = bench.run(&format!("apply -f {}", file.display()));
+    let file = fixture.file("topics: {clicks: {partitions: 1, configs: {vendor.tier.enable: true}}}");
+    let refused = fixture.run(&format!("apply -f {}", file.display()));
     assert!(refused.code == 1 && refused.err.contains("unknown setting vendor.tier.enable\n"), "{}", refused.err);
-    assert_eq!(bench.done("topics list -o name").out, "", "nothing was changed");
-    assert_eq!(bench.run(&format!("plan -f {} --allow-unknown", file.display())).code, 5);
+    assert_eq!(fixture.done("topics list -o name").out, "", "nothing was changed");
+    assert_eq!(fixture.run(&format!("plan -f {} --allow-unknown", file.display())).code, 5);
 }
 
 #[test]
 fn configs_of_a_group_without_members_are_applied_once() {
-    let bench = Bench::new();
-    let file = bench.file("configs: {groups: {later: {consumer.session.timeout.ms: 50000}}}");
-    bench.done(&format!("apply -f {}", file.display()));
-    assert_eq!(bench.done(&format!("plan -f {}", file.display())).out, "No changes are needed.\n");
+    let fixture = Fixture::new();
+    let file = fixture.file("configs: {groups: {later: {consumer.session.timeout.ms: 50000}}}");
+    fixture.done(&format!("apply -f {}", file.display()));
+    assert_eq!(fixture.done(&format!("plan -f {}", file.display())).out, "No changes are needed.\n");
 }
 
 #[test]
 fn a_change_that_the_cluster_rejects_stops_the_whole_manifest() {
-    let bench = Bench::new();
-    bench.done("topics create clicks -p 1");
-    let before = bench.done("export").out;
+    let fixture = Fixture::new();
+    fixture.done("topics create clicks -p 1");
+    let before = fixture.done("export").out;
     for (invalid, reason) in [
         ("  clicks: {partitions: 4, configs: {cleanup.policy: compacted}}", "compacted"),
         ("  wide: {replication_factor: 3}", "replication factor"),
@@ -161,28 +161,29 @@ fn a_change_that_the_cluster_rejects_stops_the_whole_manifest() {
         ("quotas: [{entity: {user: a}, limits: {producer_byte_rate: -5}}]", "producer_byte_rate"),
         ("users: {a: {SCRAM-SHA-256: {iterations: 1, password_env: PATH}}}", "iterations"),
     ] {
-        let file = bench.file(&format!("topics:\n  valid: {{}}\n{invalid}\n"));
+        let file = fixture.file(&format!("topics:\n  valid: {{}}\n{invalid}\n"));
         for command in ["plan", "apply --dry-run", "apply"] {
-            let ran = bench.run(&format!("{command} -f {}", file.display()));
+            let ran = fixture.run(&format!("{command} -f {}", file.display()));
             let is_named = ran.err.contains("failed validation") && ran.err.contains(reason);
             assert!(ran.code == 1 && is_named, "{command}, {invalid}: {}", ran.err);
         }
     }
-    assert_eq!(bench.done("export").out, before);
+    assert_eq!(fixture.done("export").out, before);
 }
 
 #[test]
 fn a_dry_run_exits_as_the_real_run_would() {
-    let bench = Bench::new();
-    bench.done("topics create clicks -p 6");
-    let file = bench.file("topics: {clicks: {partitions: 3}, orders: {}}");
-    assert_eq!(bench.run(&format!("apply --dry-run -f {}", file.display())).code, 4);
+    let fixture = Fixture::new();
+    fixture.done("topics create clicks -p 6");
+    let file = fixture.file("topics: {clicks: {partitions: 3}, orders: {}}");
+    assert_eq!(fixture.run(&format!("apply --dry-run -f {}", file.display())).code, 4);
 
-    let file = bench.file("topics: {orders: {}}\nusers: {a: {SCRAM-SHA-256: {iterations: 4096, password_env: UNSET}}}");
+    let file =
+        fixture.file("topics: {orders: {}}\nusers: {a: {SCRAM-SHA-256: {iterations: 4096, password_env: UNSET}}}");
     let exits =
-        ["plan", "apply --dry-run", "apply"].map(|verb| bench.run(&format!("{verb} -f {}", file.display())).code);
+        ["plan", "apply --dry-run", "apply"].map(|verb| fixture.run(&format!("{verb} -f {}", file.display())).code);
     assert_eq!(exits, [5, 1, 1], "checking for drift needs no password");
-    assert_eq!(bench.done("topics list -o name").out, "clicks\n");
+    assert_eq!(fixture.done("topics list -o name").out, "clicks\n");
 }
 
 #[test]
@@ -192,7 +193,7 @@ fn an_empty_manifest_is_an_error() {
     for text in ["", "\n", "\u{feff}", "# topics: {}\n", "---\n", "{}", "topics:\n", "owns: [team.]\n"] {
         fs::write(&path, text).unwrap();
         for verb in ["plan", "apply"] {
-            let ran = ran(logbus([verb, "-f"]).arg(&path).output().unwrap());
+            let ran = command_result(logbus([verb, "-f"]).arg(&path).output().unwrap());
             assert!(ran.code == 1 && ran.err.contains("the manifest is empty"), "{text:?}: {}", ran.err);
         }
     }
@@ -200,9 +201,9 @@ fn an_empty_manifest_is_an_error() {
 
 #[test]
 fn topics_beyond_one_controller_batch_are_created() {
-    let bench = Bench::new();
+    let fixture = Fixture::new();
     let others: String = (1..1700).map(|n| format!("  t{n}: *shared\n")).collect();
     let shared = "{partitions: 1, configs: {retention.ms: 1, segment.ms: 60000, flush.ms: 9, retention.bytes: 9}}";
-    let file = bench.file(&format!("topics:\n  t0: &shared {shared}\n{others}"));
-    assert!(bench.done(&format!("apply -f {}", file.display())).out.ends_with("applied 1700 of 1700 changes\n"));
+    let file = fixture.file(&format!("topics:\n  t0: &shared {shared}\n{others}"));
+    assert!(fixture.done(&format!("apply -f {}", file.display())).out.ends_with("applied 1700 of 1700 changes\n"));
 }

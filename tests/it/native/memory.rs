@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use crate::support::harness::{Broker, logbus, logbus_bin, ran, skip};
+use crate::support::harness::{Broker, command_result, logbus, logbus_bin, skip};
 
 /// Script that runs a command and prints its peak RSS in KiB. It is a separate process because the kernel charges a
 /// child with its parent's memory.
@@ -14,7 +14,7 @@ sys.exit(done.returncode)
 ";
 
 /// Documented memory limit in MiB, enforced with `LOGBUS_STRICT=1`. An unoptimized build needs more.
-const PROMISED: u64 = 40;
+const LIMIT_MIB: u64 = 40;
 
 #[test]
 fn a_short_lived_command_stays_below_40_mib() {
@@ -22,12 +22,12 @@ fn a_short_lived_command_stays_below_40_mib() {
         return skip("the memory of commands", "no python3");
     }
     let broker = Broker::start();
-    let there = broker.bootstrap();
+    let bootstrap = broker.bootstrap();
     for words in ["topics create orders -p 12", "groups reset-offsets g --topic orders --to-earliest --execute"] {
-        let done = ran(logbus(words.split(' ')).args(["-b", &there]).output().unwrap());
+        let done = command_result(logbus(words.split(' ')).args(["-b", &bootstrap]).output().unwrap());
         assert_eq!(done.code, 0, "{words}: {}", done.err);
     }
-    let most = if std::env::var_os("LOGBUS_STRICT").is_some() { PROMISED } else { PROMISED * 2 };
+    let limit = if std::env::var_os("LOGBUS_STRICT").is_some() { LIMIT_MIB } else { LIMIT_MIB * 2 };
     for words in [
         "topics list -b @B",
         "kafka-topics --list --bootstrap-server @B",
@@ -37,10 +37,10 @@ fn a_short_lived_command_stays_below_40_mib() {
         "kafka-configs --describe --entity-type topics --entity-name orders --all --bootstrap-server @B",
     ] {
         let mut command = Command::new("python3");
-        command.args(["-c", PEAK]).arg(logbus_bin()).args(words.replace("@B", &there).split(' '));
-        let done = ran(command.output().unwrap());
+        command.args(["-c", PEAK]).arg(logbus_bin()).args(words.replace("@B", &bootstrap).split(' '));
+        let done = command_result(command.output().unwrap());
         assert_eq!(done.code, 0, "{words}: {}", done.err);
         let peak: u64 = done.out.trim().parse().unwrap();
-        assert!(peak < most << 10, "{words}: {} MiB", peak >> 10);
+        assert!(peak < limit << 10, "{words}: {} MiB", peak >> 10);
     }
 }

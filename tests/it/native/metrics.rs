@@ -7,7 +7,7 @@ use logbus::model::TimestampMs;
 
 use crate::support::harness::{Broker, logbus, repository, wait_until};
 use crate::support::http::get;
-use crate::support::talk::{Talk, batch_of};
+use crate::support::test_client::{TestClient, batch_of};
 
 /// Returns the value of the sample with this name and these labels.
 fn value(page: &str, sample: &str) -> Option<f64> {
@@ -17,7 +17,7 @@ fn value(page: &str, sample: &str) -> Option<f64> {
 #[test]
 fn requests_are_timed_and_their_errors_and_topics_counted() {
     let broker = Broker::start();
-    let talk = Talk::with(&broker.bootstrap());
+    let talk = TestClient::connect(&broker.bootstrap());
     talk.create("timed", 2, &["flush.messages=1"]);
     let batch = batch_of(b"value", TimestampMs::now());
     for partition in [0, 1, 1, 9] {
@@ -27,32 +27,32 @@ fn requests_are_timed_and_their_errors_and_topics_counted() {
         logbus(["consume", "timed", "--from-beginning", "--until", "end", "-b", &broker.bootstrap()]).output().unwrap();
     assert_eq!(String::from_utf8_lossy(&consumed.stdout).lines().count(), 3);
     let page = get(&broker, "/metrics").body;
-    let told = |sample: &str| value(&page, sample).unwrap_or_else(|| panic!("{sample}: {page}"));
+    let metric = |sample: &str| value(&page, sample).unwrap_or_else(|| panic!("{sample}: {page}"));
 
-    assert_eq!(told("kafka_network_requestmetrics_totaltimems_count{request=\"Produce\"}"), 4.0);
-    assert_eq!(told("kafka_network_requestmetrics_remotetimems_count{request=\"Produce\"}"), 4.0);
-    assert_eq!(told("logbus_request_duration_seconds_bucket{request=\"Produce\",le=\"+Inf\"}"), 4.0);
-    let [median, most] = ["0.5", "0.999"]
-        .map(|q| told(&format!("kafka_network_requestmetrics_totaltimems{{request=\"Produce\",quantile=\"{q}\"}}")));
-    assert!(0.0 < median && median <= most, "{median} {most}");
+    assert_eq!(metric("kafka_network_requestmetrics_totaltimems_count{request=\"Produce\"}"), 4.0);
+    assert_eq!(metric("kafka_network_requestmetrics_remotetimems_count{request=\"Produce\"}"), 4.0);
+    assert_eq!(metric("logbus_request_duration_seconds_bucket{request=\"Produce\",le=\"+Inf\"}"), 4.0);
+    let [median, p999] = ["0.5", "0.999"]
+        .map(|q| metric(&format!("kafka_network_requestmetrics_totaltimems{{request=\"Produce\",quantile=\"{q}\"}}")));
+    assert!(0.0 < median && median <= p999, "{median} {p999}");
     assert_eq!(
-        told("kafka_network_requestmetrics_errors_total{request=\"Produce\",error=\"UNKNOWN_TOPIC_OR_PARTITION\"}"),
+        metric("kafka_network_requestmetrics_errors_total{request=\"Produce\",error=\"UNKNOWN_TOPIC_OR_PARTITION\"}"),
         1.0
     );
 
     let bytes = 3.0 * batch.len() as f64;
-    assert_eq!(told("kafka_server_brokertopicmetrics_bytesin_total{topic=\"timed\"}"), bytes);
-    assert_eq!(told("kafka_server_brokertopicmetrics_bytesout_total{topic=\"timed\"}"), bytes);
-    assert_eq!(told("kafka_server_brokertopicmetrics_messagesin_total{topic=\"timed\"}"), 3.0);
-    assert_eq!(told("kafka_controller_kafkacontroller_activecontrollercount"), 1.0);
-    assert!(told("kafka_log_logflushstats_logflushrateandtimems_count") >= 3.0);
-    assert!((0.0..=1.0).contains(&told("kafka_server_kafkarequesthandlerpool_requesthandleravgidle_percent")));
+    assert_eq!(metric("kafka_server_brokertopicmetrics_bytesin_total{topic=\"timed\"}"), bytes);
+    assert_eq!(metric("kafka_server_brokertopicmetrics_bytesout_total{topic=\"timed\"}"), bytes);
+    assert_eq!(metric("kafka_server_brokertopicmetrics_messagesin_total{topic=\"timed\"}"), 3.0);
+    assert_eq!(metric("kafka_controller_kafkacontroller_activecontrollercount"), 1.0);
+    assert!(metric("kafka_log_logflushstats_logflushrateandtimems_count") >= 3.0);
+    assert!((0.0..=1.0).contains(&metric("kafka_server_kafkarequesthandlerpool_requesthandleravgidle_percent")));
 }
 
 #[test]
 fn group_lag_is_exported_in_records_and_seconds_and_under_exporter_names() {
     let broker = Broker::with(&["logbus.metrics.exporters=kafka_exporter,kminion"]);
-    let talk = Talk::with(&broker.bootstrap());
+    let talk = TestClient::connect(&broker.bootstrap());
     talk.create("orders", 1, &[]);
     let an_hour_ago = TimestampMs::now() + -3_600_000;
     (0..3).for_each(|_| drop(talk.produce("orders", 0, batch_of(b"value", an_hour_ago))));
@@ -87,11 +87,11 @@ fn the_dashboard_and_alerts_use_only_existing_metrics() {
     let known: BTreeSet<&str> = logbus::admin::metrics::ALL.iter().map(|metric| metric.name).collect();
     for file in ["alerts.yml", "grafana.json"] {
         let text = fs::read_to_string(repository().join("docs/monitoring").join(file)).unwrap();
-        let asked = text.split(|c| !is_name(c)).filter(|word| {
+        let used = text.split(|c| !is_name(c)).filter(|word| {
             ["kafka_", "logbus_", "process_"].iter().any(|prefix| word.starts_with(prefix) && word.len() > prefix.len())
         });
-        let asked: BTreeSet<&str> = asked.map(|name| name.trim_end_matches("_bucket")).collect();
-        assert!(asked.len() > 8, "{asked:?}");
-        assert_eq!(asked.difference(&known).collect::<Vec<_>>(), Vec::<&&str>::new(), "{file}");
+        let used: BTreeSet<&str> = used.map(|name| name.trim_end_matches("_bucket")).collect();
+        assert!(used.len() > 8, "{used:?}");
+        assert_eq!(used.difference(&known).collect::<Vec<_>>(), Vec::<&&str>::new(), "{file}");
     }
 }

@@ -3,11 +3,11 @@
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
-use crate::support::harness::{Broker, Ran, feed, free_port, logbus, logbus_bin, ran};
+use crate::support::harness::{Broker, CommandResult, command_result, free_port, logbus, logbus_bin, run_with_stdin};
 
 /// Runs a command line with `home` as the config directory.
-fn run(home: &Path, words: &str) -> Ran {
-    ran(logbus(words.split_whitespace()).env("XDG_CONFIG_HOME", home).output().unwrap())
+fn run(home: &Path, words: &str) -> CommandResult {
+    command_result(logbus(words.split_whitespace()).env("XDG_CONFIG_HOME", home).output().unwrap())
 }
 
 #[track_caller]
@@ -25,40 +25,43 @@ fn precedence_is_command_line_then_named_profile_then_environment_then_current_p
     done(home, &format!("profiles create named -b 127.0.0.1:{}", ports[1]));
     done(home, &format!("profiles create used -b 127.0.0.1:{}", ports[3]));
     done(home, "profiles use used");
-    let asked = |words: &str, environment: &[(&str, String)]| {
+    let contacted = |words: &str, environment: &[(&str, String)]| {
         let mut command = logbus(words.split_whitespace());
         command.env("XDG_CONFIG_HOME", home).envs(environment.iter().map(|(k, v)| (*k, v)));
-        let said = ran(command.output().unwrap()).err;
-        ports.iter().position(|port| said.contains(&format!("127.0.0.1:{port} "))).unwrap_or_else(|| panic!("{said}"))
+        let output = command_result(command.output().unwrap()).err;
+        ports
+            .iter()
+            .position(|port| output.contains(&format!("127.0.0.1:{port} ")))
+            .unwrap_or_else(|| panic!("{output}"))
     };
     let server = ("LOGBUS_BOOTSTRAP_SERVER", format!("127.0.0.1:{}", ports[2]));
     let profile = ("LOGBUS_PROFILE", "named".to_owned());
     let all = [server.clone(), profile.clone()];
     let list = "topics list --timeout 1s";
-    assert_eq!(asked(&format!("{list} -b 127.0.0.1:{} -C named", ports[0]), &all), 0);
-    assert_eq!(asked(&format!("{list} -C named"), std::slice::from_ref(&server)), 1);
-    assert_eq!(asked(list, &all), 1);
-    assert_eq!(asked(list, &[server]), 2);
-    assert_eq!(asked(list, &[]), 3);
+    assert_eq!(contacted(&format!("{list} -b 127.0.0.1:{} -C named", ports[0]), &all), 0);
+    assert_eq!(contacted(&format!("{list} -C named"), std::slice::from_ref(&server)), 1);
+    assert_eq!(contacted(list, &all), 1);
+    assert_eq!(contacted(list, &[server]), 2);
+    assert_eq!(contacted(list, &[]), 3);
     // The Kafka-named tools use a profile only if the environment names one.
     let tool = format!("kafka-topics --list --bootstrap-server 127.0.0.1:{}", ports[0]);
     let mut command = logbus(tool.split_whitespace());
     command.env("XDG_CONFIG_HOME", home).env("LOGBUS_PROFILE", "nothing");
-    assert_eq!(ran(command.output().unwrap()).err, "LOGBUS_PROFILE: profile nothing does not exist\n");
+    assert_eq!(command_result(command.output().unwrap()).err, "LOGBUS_PROFILE: profile nothing does not exist\n");
 }
 
 #[test]
 fn a_profile_is_readable_only_by_its_owner_and_shown_without_secrets() {
     let home = tempfile::tempdir().unwrap();
     let file = home.path().join("eu.properties");
-    let login = "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nbootstrap.servers=a:9092\n\
+    let properties = "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nbootstrap.servers=a:9092\n\
                  sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required \\\n \
                  username=\"u\" password=\"geheim\";\n";
-    std::fs::write(&file, login).unwrap();
+    std::fs::write(&file, properties).unwrap();
     let home = home.path();
     done(home, &format!("profiles import {} --read-only --protect prod-* --protect audit", file.display()));
-    let kept = home.join("logbus/profiles/eu.properties");
-    assert_eq!(std::fs::metadata(&kept).unwrap().permissions().mode() & 0o777, 0o600);
+    let saved = home.join("logbus/profiles/eu.properties");
+    assert_eq!(std::fs::metadata(&saved).unwrap().permissions().mode() & 0o777, 0o600);
     let shown = done(home, "profiles show eu -o json");
     assert!(!shown.contains("geheim") && shown.contains("SASL_PLAINTEXT") && shown.contains("prod-*,audit"), "{shown}");
     let listed = done(home, "profiles list");
@@ -72,7 +75,7 @@ fn a_profile_is_readable_only_by_its_owner_and_shown_without_secrets() {
     let wrong = run(home, "profiles create x -b a:1 --set security.protocol=SASL_SSL");
     assert!(wrong.code != 0 && wrong.err.contains("sasl.mechanism"), "{}", wrong.err);
     done(home, "profiles delete eu");
-    assert!(!kept.exists());
+    assert!(!saved.exists());
 }
 
 #[test]
@@ -81,7 +84,7 @@ fn a_profile_blocks_changes_by_native_commands_and_kafka_named_tools() {
     let home = tempfile::tempdir().unwrap();
     let (home, at) = (home.path(), broker.bootstrap());
     done(home, &format!("topics create prod-orders test-orders -b {at}"));
-    assert_eq!(feed(&mut logbus(["produce", "prod-orders", "-b", &at]), "a\n").code, 0);
+    assert_eq!(run_with_stdin(&mut logbus(["produce", "prod-orders", "-b", &at]), "a\n").code, 0);
     done(home, &format!("profiles create look -b {at} --read-only"));
     done(home, &format!("profiles create work -b {at} --protect prod-*"));
     done(home, "topics list -C look");
@@ -117,7 +120,7 @@ fn a_profile_blocks_changes_by_native_commands_and_kafka_named_tools() {
         let words = format!("kafka-topics --bootstrap-server {at} --delete --topic {topic}");
         let mut command = logbus(words.split_whitespace());
         command.env("XDG_CONFIG_HOME", home).envs(profile.map(|profile| ("LOGBUS_PROFILE", profile)));
-        ran(command.output().unwrap())
+        command_result(command.output().unwrap())
     };
     let refused = tool(Some("work"), "prod-orders");
     assert!(refused.code == 1 && refused.out.contains("is protected by prod-*"), "{}{}", refused.out, refused.err);
@@ -133,7 +136,7 @@ fn a_copy_reads_from_a_read_only_cluster_and_obeys_the_destination_profile() {
     for broker in [&from, &to] {
         done(home, &format!("topics create orders copies -p 1 -b {}", broker.bootstrap()));
     }
-    let sent = feed(&mut logbus(["produce", "orders", "-b", &from.bootstrap()]), "a\nb\n");
+    let sent = run_with_stdin(&mut logbus(["produce", "orders", "-b", &from.bootstrap()]), "a\nb\n");
     assert_eq!(sent.code, 0, "{}", sent.err);
     done(home, &format!("profiles create prod -b {} --read-only", from.bootstrap()));
     done(home, &format!("profiles create staging -b {}", to.bootstrap()));
@@ -216,18 +219,25 @@ fn every_apache_kafka_script_gets_a_working_link() {
         .collect();
     assert!(missing.is_empty(), "{missing:?}");
     for (script, words) in [("kafka-run-class.sh", "kafka.admin.TopicCommand --version"), ("trogdor.sh", "--help")] {
-        let said = ran(std::process::Command::new(bin.join(script)).args(words.split(' ')).output().unwrap());
-        assert!(!said.out.is_empty() || said.err.starts_with("trogdor: "), "{script}: {}", said.err);
+        let output =
+            command_result(std::process::Command::new(bin.join(script)).args(words.split(' ')).output().unwrap());
+        assert!(!output.out.is_empty() || output.err.starts_with("trogdor: "), "{script}: {}", output.err);
     }
 }
 
 #[test]
 fn a_tool_that_needs_a_jvm_fails_with_one_line() {
-    let version = ran(logbus(["kafka-run-class.sh", "kafka.admin.TopicCommand", "--version"]).output().unwrap());
+    let version =
+        command_result(logbus(["kafka-run-class.sh", "kafka.admin.TopicCommand", "--version"]).output().unwrap());
     assert_eq!((version.code, version.err.as_str()), (0, ""), "{}", version.out);
     for name in ["connect-distributed.sh", "kafka-jmx", "trogdor.sh"] {
-        let said = ran(logbus([name, "--help"]).output().unwrap());
-        assert_eq!((said.code, said.out.as_str(), said.err.lines().count()), (1, "", 1), "{name}: {}", said.err);
-        assert!(said.err.starts_with(name.trim_end_matches(".sh")), "{}", said.err);
+        let output = command_result(logbus([name, "--help"]).output().unwrap());
+        assert_eq!(
+            (output.code, output.out.as_str(), output.err.lines().count()),
+            (1, "", 1),
+            "{name}: {}",
+            output.err
+        );
+        assert!(output.err.starts_with(name.trim_end_matches(".sh")), "{}", output.err);
     }
 }

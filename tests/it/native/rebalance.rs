@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::support::harness::{feed, logbus, wait_until};
+use crate::support::harness::{logbus, run_with_stdin, wait_until};
 use crate::support::local_cluster::LocalCluster;
 use crate::support::terminal::Terminal;
 
@@ -35,17 +35,17 @@ fn a_drain_from_top_is_throttled_until_it_ends() {
     let cluster = LocalCluster::start(3, &[]);
     cluster.tool("topics create orders --assignment 3");
     let records = format!("{}\n", "x".repeat(1000)).repeat(5_000);
-    assert_eq!(feed(&mut logbus(["produce", "orders", "-b", cluster.bootstrap()]), &records).code, 0);
+    assert_eq!(run_with_stdin(&mut logbus(["produce", "orders", "-b", cluster.bootstrap()]), &records).code, 0);
     let undo = tempfile::tempdir().unwrap();
     let args = ["top", "-s", "brokers", "--throttle", "1", "-b", cluster.bootstrap()];
     let Some(top) = Terminal::run("draining from top", &args, undo.path()) else { return };
-    top.shows("1 partition in sync");
-    top.types("G");
-    top.shows("▸ 3");
-    top.types("ad");
-    top.shows("brokers drain 3 --throttle 1 --execute");
-    top.types("y");
-    top.shows("draining broker 3");
+    top.wait_for_text("1 partition in sync");
+    top.type_text("G");
+    top.wait_for_text("▸ 3");
+    top.type_text("ad");
+    top.wait_for_text("brokers drain 3 --throttle 1 --execute");
+    top.type_text("y");
+    top.wait_for_text("draining broker 3");
     let is_throttled = || cluster.tool("configs describe --broker 3").out.contains("leader.replication.throttled.rate");
     assert!(wait_until(is_throttled));
 

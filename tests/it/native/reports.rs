@@ -8,11 +8,11 @@ use logbus::model::ErrorCode;
 use logbus::wire::messages::offset_fetch::OffsetFetchRequest;
 use serde_json::Value;
 
-use crate::support::faults::{changed, faulty, once};
-use crate::support::harness::{Broker, Ran, feed, logbus, ran};
+use crate::support::faults::{proxied_broker, rewrite_responses, when_enabled};
+use crate::support::harness::{Broker, CommandResult, command_result, logbus, run_with_stdin};
 
-fn run(broker: &Broker, words: &str) -> Ran {
-    ran(logbus(words.split(' ')).env("LOGBUS_BOOTSTRAP_SERVER", broker.bootstrap()).output().unwrap())
+fn run(broker: &Broker, words: &str) -> CommandResult {
+    command_result(logbus(words.split(' ')).env("LOGBUS_BOOTSTRAP_SERVER", broker.bootstrap()).output().unwrap())
 }
 
 fn done(broker: &Broker, words: &str) -> String {
@@ -29,7 +29,7 @@ fn json(broker: &Broker, words: &str) -> Value {
 fn send(broker: &Broker, words: &str, lines: &str) {
     let bootstrap = broker.bootstrap();
     let words: Vec<&str> = words.split(' ').chain(["-b", &bootstrap]).collect();
-    let sent = feed(&mut logbus(words), lines);
+    let sent = run_with_stdin(&mut logbus(words), lines);
     assert_eq!(sent.code, 0, "{}", sent.err);
 }
 
@@ -47,13 +47,13 @@ fn unused_resources_are_listed_with_a_reason_and_a_script() {
     let dir = tempfile::tempdir().unwrap();
     let script = dir.path().join("delete.sh");
     let rows = json(&broker, &format!("report stale --older-than 1s --script {}", script.display()));
-    let told: Vec<(&str, &str)> = rows
+    let report: Vec<(&str, &str)> = rows
         .as_array()
         .unwrap()
         .iter()
         .map(|row| (row["name"].as_str().unwrap(), row["is"].as_str().unwrap()))
         .collect();
-    assert_eq!(told, [("idle", "idle"), ("never", "no-records"), ("left", "left-behind")]);
+    assert_eq!(report, [("idle", "idle"), ("never", "no-records"), ("left", "left-behind")]);
     let text = std::fs::read_to_string(script).unwrap();
     // The script names the cluster, because its user's current profile may point to another one.
     for line in ["topics delete 'idle'", "groups delete 'left'"] {
@@ -74,26 +74,26 @@ fn a_topic_with_a_consumer_is_in_use_even_without_commits() {
         .spawn()
         .unwrap();
     done(&broker, "wait --until group-stable g");
-    let told = done(&broker, "report stale --older-than 0s -o name");
+    let report = done(&broker, "report stale --older-than 0s -o name");
     let _ = reader.kill();
     let _ = reader.wait();
-    assert_eq!(told, "idle\n");
+    assert_eq!(report, "idle\n");
 }
 
 #[test]
 fn no_topic_is_stale_while_the_offsets_of_a_group_are_unreadable() {
     let switch = Arc::new(AtomicBool::new(false));
-    let silent = changed::<OffsetFetchRequest>(|answer| {
-        answer.groups.iter_mut().for_each(|group| group.error_code = ErrorCode::GroupAuthorizationFailed.code());
+    let unauthorized = rewrite_responses::<OffsetFetchRequest>(|response| {
+        response.groups.iter_mut().for_each(|group| group.error_code = ErrorCode::GroupAuthorizationFailed.code());
     });
-    let (broker, _) = faulty(&[], vec![once(&switch, silent)]);
+    let (broker, _) = proxied_broker(&[], vec![when_enabled(&switch, unauthorized)]);
     done(&broker, "topics create idle -p 1");
     assert_eq!(done(&broker, "report stale --older-than 0s -o name"), "idle\n");
     done(&broker, "groups reset-offsets g --topic idle --to-earliest --execute");
     switch.store(true, Relaxed);
-    let told = run(&broker, "report stale --older-than 0s -o name");
-    assert_eq!((told.code, told.out.as_str()), (4, ""), "{}", told.err);
-    assert!(told.err.contains("error: cannot read the offsets of group g: "), "{}", told.err);
+    let report = run(&broker, "report stale --older-than 0s -o name");
+    assert_eq!((report.code, report.out.as_str()), (4, ""), "{}", report.err);
+    assert!(report.err.contains("error: cannot read the offsets of group g: "), "{}", report.err);
 }
 
 #[test]
@@ -128,7 +128,7 @@ fn deleting_a_busy_topic_warns_and_detects_its_recreation() {
         move || {
             while !stop.load(Relaxed) {
                 // A record for a partition that the topic no longer has would be retried for two minutes.
-                feed(&mut logbus(["produce", "busy", "-p", "0", "-b", &bootstrap]), "x\n");
+                run_with_stdin(&mut logbus(["produce", "busy", "-p", "0", "-b", &bootstrap]), "x\n");
             }
         }
     });
@@ -136,7 +136,7 @@ fn deleting_a_busy_topic_warns_and_detects_its_recreation() {
     let shown = run(&broker, "topics delete busy");
     let mut deleted = run(&broker, "topics delete busy --yes");
     // The producer may recreate the topic only after the command has stopped checking.
-    let is_back = crate::support::harness::wait_until(|| {
+    let is_recreated = crate::support::harness::wait_until(|| {
         if deleted.code != 4 {
             deleted = run(&broker, "topics delete busy --yes");
         }
@@ -146,10 +146,10 @@ fn deleting_a_busy_topic_warns_and_detects_its_recreation() {
     writer.join().unwrap();
     let warning = "warning: topic busy is still being written to: ";
     assert!(shown.code == 0 && shown.err.starts_with(warning), "{}", shown.err);
-    assert!(is_back && deleted.out == "deleted topic busy\n", "{}", deleted.err);
-    let back = "error: topic busy was recreated by a client that still uses it, with 1 partition and \
+    assert!(is_recreated && deleted.out == "deleted topic busy\n", "{}", deleted.err);
+    let recreated = "error: topic busy was recreated by a client that still uses it, with 1 partition and \
          replication factor 1; it had ";
-    assert!(deleted.err.contains(warning) && deleted.err.contains(back), "{}", deleted.err);
+    assert!(deleted.err.contains(warning) && deleted.err.contains(recreated), "{}", deleted.err);
 }
 
 #[test]

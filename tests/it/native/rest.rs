@@ -5,24 +5,24 @@ use std::process::{Child, Stdio};
 use logbus::client::{ClientConfig, Cluster, Producer, ProducerConfig, ProducerRecord};
 use serde_json::{Value, json};
 
-use crate::support::harness::{Broker, feed, logbus, wait_until};
-use crate::support::http::{Answer, ask, cluster, exchange, get, request};
+use crate::support::harness::{Broker, logbus, run_with_stdin, wait_until};
+use crate::support::http::{HttpResponse, cluster, exchange, get, request, send_to};
 use crate::support::local_cluster::LocalCluster;
 
 /// Posts a JSON body, and returns the response's status and body.
 fn post(broker: &Broker, path: &str, body: &Value) -> (u16, Value) {
-    let answer = request(broker, "POST", path, &body.to_string());
-    let document = if answer.body.is_empty() { Value::Null } else { answer.json() };
-    (answer.status, document)
+    let response = request(broker, "POST", path, &body.to_string());
+    let document = if response.body.is_empty() { Value::Null } else { response.json() };
+    (response.status, document)
 }
 
 /// Starts a broker with a one-partition topic that holds the records `v0`, `v1` and so on.
 fn with_records(topic: &str, records: usize) -> Broker {
     let broker = Broker::start();
-    let (status, made) = post(&broker, &format!("{}/topics", cluster(&broker)), &json!({"topic_name": topic}));
-    assert_eq!(status, 201, "{made}");
+    let (status, created) = post(&broker, &format!("{}/topics", cluster(&broker)), &json!({"topic_name": topic}));
+    assert_eq!(status, 201, "{created}");
     let lines: String = (0..records).map(|n| format!("v{n}\n")).collect();
-    let sent = feed(&mut logbus(["produce", topic, "-b", &broker.bootstrap()]), &lines);
+    let sent = run_with_stdin(&mut logbus(["produce", topic, "-b", &broker.bootstrap()]), &lines);
     assert_eq!(sent.code, 0, "{}", sent.err);
     broker
 }
@@ -122,13 +122,13 @@ fn a_reset_only_previews_its_diff_by_default() {
     let broker = with_records("orders", 30);
     let group = format!("{}/consumer-groups/rest-reset", cluster(&broker));
     let reset = |body: Value| {
-        let mut answer = (0, Value::Null);
+        let mut response = (0, Value::Null);
         // The first group request makes the broker create the offsets topic.
         wait_until(|| {
-            answer = post(&broker, &format!("{group}/offsets:reset"), &body);
-            answer.0 != 503
+            response = post(&broker, &format!("{group}/offsets:reset"), &body);
+            response.0 != 503
         });
-        answer
+        response
     };
     let (status, first) = reset(json!({"topic": "orders", "to_offset": 10, "validate_only": false}));
     assert_eq!((status, &first["offsets"][0]["current_offset"]), (200, &Value::Null), "{first}");
@@ -137,17 +137,17 @@ fn a_reset_only_previews_its_diff_by_default() {
     assert_eq!((status, &shown["validate_only"], &shown["undo"]), (200, &json!(true), &Value::Null), "{shown}");
     let diff = &shown["offsets"][0];
     assert_eq!((&diff["current_offset"], &diff["new_offset"], &diff["change"]), (&json!(10), &json!(30), &json!(20)));
-    let stands_at = || get(&broker, &format!("{group}/lags/orders/partitions/0")).json()["current_offset"].clone();
-    assert_eq!(stands_at(), 10, "nothing was changed");
+    let committed = || get(&broker, &format!("{group}/lags/orders/partitions/0")).json()["current_offset"].clone();
+    assert_eq!(committed(), 10, "nothing was changed");
 
     let (status, done) = reset(json!({"topic": "orders", "to_latest": true, "validate_only": false}));
-    assert_eq!((status, stands_at()), (200, json!(30)), "{done}");
+    assert_eq!((status, committed()), (200, json!(30)), "{done}");
     let undo = done["undo"]["related"].as_str().unwrap().strip_prefix(&broker.admin()).unwrap().to_owned();
     let shown = request(&broker, "POST", &undo, "");
     assert_eq!((shown.status, &shown.json()["offsets"][0]["new_offset"]), (200, &json!(10)), "{}", shown.body);
-    assert_eq!(stands_at(), 30, "nothing was changed");
+    assert_eq!(committed(), 30, "nothing was changed");
     let (status, undone) = post(&broker, &undo, &json!({"validate_only": false}));
-    assert_eq!((status, stands_at()), (200, json!(10)), "{undone}");
+    assert_eq!((status, committed()), (200, json!(10)), "{undone}");
 
     for body in [json!({"topic": "orders"}), json!({"to_latest": true}), json!({"topic": "orders", "to_latset": true})]
     {
@@ -175,10 +175,11 @@ fn a_reset_of_an_active_group_is_rejected_and_names_the_members() {
     assert_eq!(&get(&broker, &path(&only["metadata"]["self"])).json(), only);
     assert_eq!(get(&broker, &format!("{group}/consumers/nobody")).status, 404);
 
-    let wish = |validate_only: bool| json!({"topic": "clicks", "to_earliest": true, "validate_only": validate_only});
-    let (status, shown) = post(&broker, &format!("{group}/offsets:reset"), &wish(true));
+    let reset_body =
+        |validate_only: bool| json!({"topic": "clicks", "to_earliest": true, "validate_only": validate_only});
+    let (status, shown) = post(&broker, &format!("{group}/offsets:reset"), &reset_body(true));
     assert!(status == 200 && shown["blocked_by"].as_str().unwrap().contains(id), "{shown}");
-    let (status, refused) = post(&broker, &format!("{group}/offsets:reset"), &wish(false));
+    let (status, refused) = post(&broker, &format!("{group}/offsets:reset"), &reset_body(false));
     assert!(status == 409 && refused["message"].as_str().unwrap().contains(id), "{refused}");
 }
 
@@ -186,13 +187,13 @@ fn a_reset_of_an_active_group_is_rejected_and_names_the_members() {
 fn a_drain_starts_a_reassignment_that_can_be_watched_and_cancelled() {
     let nodes = LocalCluster::start(2, &[]);
     let authority = nodes.status()[0]["admin"].as_str().unwrap().to_owned();
-    let ask = |method: &str, path: &str, body: Value| -> Answer {
-        ask(&authority, method, path, &body.to_string(), &format!("Host: {authority}\r\n")).unwrap()
+    let ask = |method: &str, path: &str, body: Value| -> HttpResponse {
+        send_to(&authority, method, path, &body.to_string(), &format!("Host: {authority}\r\n")).unwrap()
     };
     let id = ask("GET", "/v3/clusters", json!({})).json()["data"][0]["cluster_id"].as_str().unwrap().to_owned();
     let at = format!("/v3/clusters/{id}");
-    let made = ask("POST", &format!("{at}/topics"), json!({"topic_name": "t", "replicas_assignments": {"0": [2]}}));
-    assert_eq!(made.status, 201, "{}", made.body);
+    let created = ask("POST", &format!("{at}/topics"), json!({"topic_name": "t", "replicas_assignments": {"0": [2]}}));
+    assert_eq!(created.status, 201, "{}", created.body);
     // More data than a follower fetches before the throttle takes effect.
     let value = "x".repeat(700_000);
     let record = json!({"value": {"type": "STRING", "data": value}});
@@ -258,11 +259,11 @@ fn records_are_sent_and_read_as_text_json_and_bytes() {
     assert_eq!((status, &sent["offset"], &sent["value"]["size"]), (200, &json!(0), &json!(7)), "{sent}");
     let two = r#"{"value":{"type":"BINARY","data":"/wA="}} {"partition_id":9,"value":{"type":"STRING","data":"x"}}"#;
     let several = request(&broker, "POST", &records, two);
-    let told: Vec<Value> = several.body.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
-    assert_eq!((&told[0]["offset"], &told[1]["error_code"]), (&json!(1), &json!(40403)), "{}", several.body);
+    let results: Vec<Value> = several.body.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
+    assert_eq!((&results[0]["offset"], &results[1]["error_code"]), (&json!(1), &json!(40403)), "{}", several.body);
 
-    let of = |query: &str| get(&broker, &format!("{topic}/partitions/0/records{query}"));
-    let all = of("").json();
+    let get_records = |query: &str| get(&broker, &format!("{topic}/partitions/0/records{query}"));
+    let all = get_records("").json();
     let (first, second) = (&all["data"][0], &all["data"][1]);
     assert_eq!(first["key"], json!({"type": "STRING", "data": "k"}));
     assert_eq!(first["value"], json!({"type": "STRING", "data": "{\"n\":1}"}));
@@ -270,15 +271,15 @@ fn records_are_sent_and_read_as_text_json_and_bytes() {
     assert_eq!(first["timestamp"], "2026-11-22T02:14:07.000Z");
     assert_eq!(second["value"], json!({"type": "BINARY", "data": "/wA="}));
 
-    let part = of("?from=earliest&limit=1").json();
+    let part = get_records("?from=earliest&limit=1").json();
     assert_eq!((part["data"].as_array().unwrap().len(), &part["data"][0]), (1, first));
     let next = part["metadata"]["next"].as_str().unwrap().strip_prefix(&broker.admin()).unwrap().to_owned();
     assert_eq!(&get(&broker, &next).json()["data"][0], second);
-    assert_eq!(&of("?from=-1").json()["data"], &json!([second]));
-    assert_eq!(&of("?from=latest").json()["data"], &json!([]));
-    assert_eq!(&of("/1").json(), second);
+    assert_eq!(&get_records("?from=-1").json()["data"], &json!([second]));
+    assert_eq!(&get_records("?from=latest").json()["data"], &json!([]));
+    assert_eq!(&get_records("/1").json(), second);
     for (query, status) in [("?from=99", 400), ("?limit=0", 400), ("?from=somewhere", 400), ("/7", 404)] {
-        assert_eq!(of(query).status, status, "{query}");
+        assert_eq!(get_records(query).status, status, "{query}");
     }
     assert_eq!(post(&broker, &format!("{}/topics/nosuch/records", cluster(&broker)), &json!({})).0, 404);
 }
@@ -324,7 +325,7 @@ fn every_response_has_a_request_id_and_a_large_body_gets_413() {
     let broker = Broker::start();
     let authority = broker.admin().trim_start_matches("http://").to_owned();
     let host = format!("Host: {authority}\r\n");
-    let head = |who: &str| exchange(&authority, "GET", "/v3/clusters", "", who).unwrap().0;
+    let head = |headers: &str| exchange(&authority, "GET", "/v3/clusters", "", headers).unwrap().0;
     assert!(head(&format!("{host}X-Request-Id: mine-7\r\n")).contains("x-request-id: mine-7"));
     assert!(head(&host).contains("x-request-id: "));
     let large = json!({"topic_name": "x".repeat(1 << 20)}).to_string();
@@ -339,8 +340,8 @@ fn a_retry_with_the_same_idempotency_key_is_applied_once() {
     let records = format!("{}/topics/t/records", cluster(&broker));
     let body = r#"{"value":{"type":"STRING","data":"paid"}}"#;
     let send = |key: &str| {
-        let who = format!("Host: {authority}\r\nIdempotency-Key: {key}\r\n");
-        exchange(&authority, "POST", &records, body, &who).unwrap()
+        let headers = format!("Host: {authority}\r\nIdempotency-Key: {key}\r\n");
+        exchange(&authority, "POST", &records, body, &headers).unwrap()
     };
     let (first, again, other) = (send("order-1"), send("order-1"), send("order-2"));
     assert_eq!((first.1.status, &first.1.json()["offset"]), (200, &json!(0)), "{}", first.1.body);

@@ -3,8 +3,8 @@
 use std::io::Write as _;
 
 use crate::support::apache_kafka::ApacheKafka;
-use crate::support::harness::{Ran, free_port, logbus, ran, wait_until};
-use crate::support::tls_front::fixture;
+use crate::support::harness::{CommandResult, command_result, free_port, logbus, wait_until};
+use crate::support::tls_proxy::fixture;
 
 /// A client configuration and its expected result.
 struct Case {
@@ -16,15 +16,15 @@ struct Case {
     java: &'static str,
 }
 
-fn run(words: &[&str], port: u16, properties: &str, environment: &[(&str, String)]) -> Ran {
+fn run(words: &[&str], port: u16, properties: &str, environment: &[(&str, String)]) -> CommandResult {
     let mut file = tempfile::NamedTempFile::new().unwrap();
     file.write_all(properties.as_bytes()).unwrap();
     let mut command = logbus(words);
     command.arg(format!("localhost:{port}")).arg("--command-config").arg(file.path());
-    ran(command.envs(environment.iter().map(|(key, value)| (*key, value))).output().unwrap())
+    command_result(command.envs(environment.iter().map(|(key, value)| (*key, value))).output().unwrap())
 }
 
-fn login(mechanism: &str, module: &str, user: &str, password: &str) -> String {
+fn sasl_properties(mechanism: &str, module: &str, user: &str, password: &str) -> String {
     format!(
         "security.protocol=SASL_PLAINTEXT\nsasl.mechanism={mechanism}\n\
          sasl.jaas.config=org.apache.kafka.common.security.{module} required username=\"{user}\" password=\"{password}\";\n"
@@ -113,14 +113,14 @@ fn every_security_protocol_works_and_failures_are_explained() {
         good(mutual, &with_key("client.p12", "PKCS12", "")),
         good(mutual, &with_key("old.p12", "PKCS12", "")),
         good(mutual, &with_key("client.pem", "PEM", "ssl.key.password=keypass\n")),
-        good(sasl, &login("PLAIN", "plain.PlainLoginModule", "alice", "alice-secret")),
-        good(sasl, &login("SCRAM-SHA-256", scram, "bob", "bob-secret")),
-        good(sasl, &login("SCRAM-SHA-512", scram, "carol", "carol-secret")),
+        good(sasl, &sasl_properties("PLAIN", "plain.PlainLoginModule", "alice", "alice-secret")),
+        good(sasl, &sasl_properties("SCRAM-SHA-256", scram, "bob", "bob-secret")),
+        good(sasl, &sasl_properties("SCRAM-SHA-512", scram, "carol", "carol-secret")),
         good(sasl, bearer),
-        good(sasl_ssl, &over_tls(login("SCRAM-SHA-512", scram, "carol", "carol-secret"))),
+        good(sasl_ssl, &over_tls(sasl_properties("SCRAM-SHA-512", scram, "carol", "carol-secret"))),
         case(
             sasl,
-            &login("SCRAM-SHA-256", scram, "bob", "wrong"),
+            &sasl_properties("SCRAM-SHA-256", scram, "bob", "wrong"),
             "SASL SCRAM-SHA-256 authentication with … failed: Authentication failed during authentication due to \
              invalid credentials",
             "Error while executing topic command : Authentication failed during authentication due to invalid credentials \
@@ -128,20 +128,20 @@ fn every_security_protocol_works_and_failures_are_explained() {
         ),
         case(
             sasl,
-            &login("PLAIN", "plain.PlainLoginModule", "alice", "wrong"),
+            &sasl_properties("PLAIN", "plain.PlainLoginModule", "alice", "wrong"),
             "SASL PLAIN authentication with … failed: Authentication failed: Invalid username or password",
             "Error while executing topic command : Authentication failed: Invalid username or password\n",
         ),
         case(
             sasl_ssl,
-            &over_tls(login("PLAIN", "plain.PlainLoginModule", "alice", "alice-secret")),
+            &over_tls(sasl_properties("PLAIN", "plain.PlainLoginModule", "alice", "alice-secret")),
             "the listener does not support this mechanism; it supports SCRAM-SHA-512",
             "Error while executing topic command : Client SASL mechanism 'PLAIN' not enabled in the server, enabled \
              mechanisms are [SCRAM-SHA-512]\n",
         ),
         case(
             plain,
-            &login("PLAIN", "plain.PlainLoginModule", "alice", "alice-secret"),
+            &sasl_properties("PLAIN", "plain.PlainLoginModule", "alice", "alice-secret"),
             "the listener does not use SASL",
             "Error while executing topic command : Unexpected handshake request with client mechanism PLAIN, enabled \
              mechanisms are []\n",
@@ -193,7 +193,7 @@ fn every_security_protocol_works_and_failures_are_explained() {
     assert_eq!(listed.code, 0, "{}", listed.err);
 
     // Producing and consuming work over TLS with SASL too.
-    let secure = over_tls(login("SCRAM-SHA-512", scram, "carol", "carol-secret"));
+    let secure = over_tls(sasl_properties("SCRAM-SHA-512", scram, "carol", "carol-secret"));
     assert_eq!(run(&["topics", "create", "clicks", "-b"], sasl_ssl, &secure, &[]).code, 0);
     let written = run(&["doctor", "--topic", "clicks", "--write", "-b"], sasl_ssl, &secure, &[]);
     assert_eq!(written.code, 0, "{}{}", written.out, written.err);
@@ -202,8 +202,12 @@ fn every_security_protocol_works_and_failures_are_explained() {
 
     // `doctor` names the failed step.
     for (port, properties, words) in [
-        (sasl, login("SCRAM-SHA-256", scram, "bob", "wrong"), "invalid credentials"),
-        (sasl_ssl, over_tls(login("PLAIN", "plain.PlainLoginModule", "alice", "x")), "it supports SCRAM-SHA-512"),
+        (sasl, sasl_properties("SCRAM-SHA-256", scram, "bob", "wrong"), "invalid credentials"),
+        (
+            sasl_ssl,
+            over_tls(sasl_properties("PLAIN", "plain.PlainLoginModule", "alice", "x")),
+            "it supports SCRAM-SHA-512",
+        ),
     ] {
         let found = run(&["doctor", "-b"], port, &properties, &[]);
         let step = found.out.lines().find(|line| line.starts_with("FAIL")).unwrap_or_default();
@@ -237,24 +241,26 @@ fn a_missing_permission_is_named() {
         return;
     };
     let admin = |words: &str| {
-        let done = ran(logbus(words.split(' ')).env("LOGBUS_BOOTSTRAP_SERVER", kafka.bootstrap()).output().unwrap());
+        let done = command_result(
+            logbus(words.split(' ')).env("LOGBUS_BOOTSTRAP_SERVER", kafka.bootstrap()).output().unwrap(),
+        );
         assert_eq!(done.code, 0, "{words}\n{}{}", done.out, done.err);
     };
-    let alice = login("PLAIN", "plain.PlainLoginModule", "alice", "alice-secret");
+    let alice = sasl_properties("PLAIN", "plain.PlainLoginModule", "alice", "alice-secret");
     let doctor = |words: &str| {
         let words: Vec<&str> = "doctor".split(' ').chain(words.split_whitespace()).chain(["-b"]).collect();
         run(&words, sasl, &alice, &[])
     };
     // Brokers apply a new ACL after a short delay.
-    let says = |words: &str, is_so: &dyn Fn(&Ran) -> bool| {
+    let wait_for_doctor = |words: &str, predicate: &dyn Fn(&CommandResult) -> bool| {
         let mut last = None;
-        let said = wait_until(|| is_so(last.insert(doctor(words))));
+        let said = wait_until(|| predicate(last.insert(doctor(words))));
         let last = last.unwrap();
         assert!(said, "doctor {words}: {}\n{}{}", last.code, last.out, last.err);
     };
     let lacks = |words: &str, missing: &str| {
         let error = format!("error: this principal lacks {missing}\nhint: ");
-        says(words, &|ran| {
+        wait_for_doctor(words, &|ran| {
             let is_named = ran.out.lines().any(|line| line.starts_with("FAIL  permissions "));
             ran.code == 5 && is_named && ran.err.starts_with(&error)
         });
@@ -267,12 +273,12 @@ fn a_missing_permission_is_named() {
     assert!(blind.out.contains("WARN  list-topics") && blind.out.contains("lacks Create, "), "{}", blind.out);
     lacks("--topic clicks", "Describe, Read on topic clicks");
     admin("acls add --topic clicks --allow User:alice --operation describe");
-    says("", &|ran| ran.out.contains("1 topic visible, 0 readable, 0 writable"));
+    wait_for_doctor("", &|ran| ran.out.contains("1 topic visible, 0 readable, 0 writable"));
     lacks("--topic clicks", "Read on topic clicks");
     admin("acls add --topic clicks --allow User:alice --operation read");
-    says("--topic clicks", &|ran| ran.code == 0);
+    wait_for_doctor("--topic clicks", &|ran| ran.code == 0);
     lacks("--topic clicks --write", "Write on topic clicks");
     lacks("--group billing", "Describe, Read on group billing");
     admin("acls add --group billing --allow User:alice --operation read");
-    says("--topic clicks --group billing", &|ran| ran.code == 0);
+    wait_for_doctor("--topic clicks --group billing", &|ran| ran.code == 0);
 }

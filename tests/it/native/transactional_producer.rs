@@ -12,24 +12,25 @@ use logbus::wire::messages::produce::{PartitionProduceData, ProduceRequest, Topi
 use serde_json::Value;
 
 use crate::support::apache_kafka::ApacheKafka;
-use crate::support::harness::{PATIENCE, logbus, ran, wait_until};
+use crate::support::harness::{TEST_TIMEOUT, command_result, logbus, wait_until};
 
 fn run(kafka: &ApacheKafka, words: &str) -> String {
     let words = words.replace("@B", &kafka.bootstrap());
-    let ran = ran(logbus(words.split(' ')).env("LOGBUS_BOOTSTRAP_SERVER", kafka.bootstrap()).output().unwrap());
+    let ran =
+        command_result(logbus(words.split(' ')).env("LOGBUS_BOOTSTRAP_SERVER", kafka.bootstrap()).output().unwrap());
     assert_eq!(ran.code, 0, "{words}\n{}{}", ran.out, ran.err);
     ran.out
 }
 
 /// Returns the transactions in the topic's log files.
 fn in_files(kafka: &ApacheKafka) -> Vec<Value> {
-    let told = run(kafka, &format!("dump-log {}/txn-* --summary transactions -o json", kafka.data().display()));
-    serde_json::from_str::<Value>(&told).unwrap()["data"].as_array().unwrap().clone()
+    let dumped = run(kafka, &format!("dump-log {}/txn-* --summary transactions -o json", kafka.data().display()));
+    serde_json::from_str::<Value>(&dumped).unwrap()["data"].as_array().unwrap().clone()
 }
 
 fn count(all: &[Value], state: &str) -> (usize, u64) {
-    let of: Vec<_> = all.iter().filter(|t| t["state"] == state).collect();
-    (of.len(), of.iter().filter_map(|t| t["records"].as_u64()).sum())
+    let matching: Vec<_> = all.iter().filter(|t| t["state"] == state).collect();
+    (matching.len(), matching.iter().filter_map(|t| t["records"].as_u64()).sum())
 }
 
 /// Writes a transactional batch without AddPartitionsToTxn, as was possible before leaders verified transactions. The
@@ -43,11 +44,11 @@ fn leave_hanging(kafka: &ApacheKafka) {
             transaction_timeout_ms: 60_000,
             ..Default::default()
         };
-        let given = cluster.request(Target::Transaction("lost"), &request).await.unwrap();
-        assert_eq!(given.error_code, 0);
+        let producer = cluster.request(Target::Transaction("lost"), &request).await.unwrap();
+        assert_eq!(producer.error_code, 0);
         let mut batch = BatchBuilder::new(BuilderOptions {
-            producer_id: ProducerId(given.producer_id),
-            producer_epoch: ProducerEpoch(given.producer_epoch),
+            producer_id: ProducerId(producer.producer_id),
+            producer_epoch: ProducerEpoch(producer.producer_epoch),
             base_sequence: Sequence(0),
             transactional: true,
             ..BuilderOptions::default()
@@ -66,8 +67,8 @@ fn leave_hanging(kafka: &ApacheKafka) {
             topic_data: vec![topic],
         };
         let connection = cluster.connection(Target::Any).await.unwrap();
-        let answer = connection.send_in(&request, 11, PATIENCE).await.unwrap();
-        assert_eq!(answer.responses[0].partition_responses[0].error_code, 0);
+        let response = connection.send_in(&request, 11, TEST_TIMEOUT).await.unwrap();
+        assert_eq!(response.responses[0].partition_responses[0].error_code, 0);
     });
 }
 
@@ -83,11 +84,11 @@ fn transactions_are_committed_left_open_found_and_aborted() {
             run(&kafka, "kafka-features --bootstrap-server @B downgrade --feature transaction.version=0");
         }
         let id = format!("perf-{level}");
-        let said = run(
+        let output = run(
             &kafka,
             &format!("{perf} --num-records 300 --throughput 60 --transactional-id {id} --transaction-duration-ms 200"),
         );
-        assert!(said.contains("300 records sent, "), "{said}");
+        assert!(output.contains("300 records sent, "), "{output}");
         let mut committed = (0, 0);
         assert!(
             wait_until(|| {

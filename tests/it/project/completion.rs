@@ -2,18 +2,18 @@
 
 use std::process::{Command, Stdio};
 
-use crate::support::harness::{Broker, logbus, logbus_bin, ran, skip, wait_until};
+use crate::support::harness::{Broker, command_result, logbus, logbus_bin, skip, wait_until};
 
 /// A broker and a temporary home directory, with `logbus` and a Kafka-named tool on the PATH.
-struct Desk {
+struct CompletionEnv {
     directory: tempfile::TempDir,
     broker: Broker,
 }
 
-impl Desk {
-    fn new() -> Desk {
-        let desk = Desk { directory: tempfile::tempdir().unwrap(), broker: Broker::start() };
-        let bin = desk.directory.path().join("bin");
+impl CompletionEnv {
+    fn new() -> CompletionEnv {
+        let fixture = CompletionEnv { directory: tempfile::tempdir().unwrap(), broker: Broker::start() };
+        let bin = fixture.directory.path().join("bin");
         std::fs::create_dir(&bin).unwrap();
         for name in ["logbus", "kafka-topics.sh"] {
             std::os::unix::fs::symlink(logbus_bin(), bin.join(name)).unwrap();
@@ -23,10 +23,10 @@ impl Desk {
             "groups reset-offsets billing --topic orders --to-earliest --execute",
             "profiles create production -b 127.0.0.1:1",
         ] {
-            let made = desk.command("logbus", &line.split(' ').collect::<Vec<_>>()).output().unwrap();
+            let made = fixture.command("logbus", &line.split(' ').collect::<Vec<_>>()).output().unwrap();
             assert!(made.status.success(), "{line}: {}", String::from_utf8_lossy(&made.stderr));
         }
-        desk
+        fixture
     }
 
     fn command(&self, program: &str, args: &[&str]) -> Command {
@@ -48,7 +48,7 @@ impl Desk {
     }
 
     /// Returns a shell's completions at the end of a line, and asserts that stderr is empty.
-    fn offers(&self, shell: &str, line: &str) -> Vec<String> {
+    fn complete(&self, shell: &str, line: &str) -> Vec<String> {
         let script = match shell {
             "bash" => {
                 r#"source <(logbus completions bash)
@@ -71,15 +71,15 @@ impl Desk {
             "zsh" => vec!["-fc", script, "zsh", line],
             _ => vec!["--no-config", "-c", script, line],
         };
-        let ran = ran(self.command(shell, &args).output().unwrap());
-        assert_eq!(ran.err, "", "{shell}: {line}");
-        ran.out.lines().filter(|line| !line.is_empty()).map(str::to_owned).collect()
+        let result = command_result(self.command(shell, &args).output().unwrap());
+        assert_eq!(result.err, "", "{shell}: {line}");
+        result.out.lines().filter(|line| !line.is_empty()).map(str::to_owned).collect()
     }
 }
 
 #[test]
 fn shells_complete_resource_names_from_the_cluster() {
-    let desk = Desk::new();
+    let fixture = CompletionEnv::new();
     for shell in ["bash", "zsh", "fish"] {
         if Command::new(shell).arg("--version").stdout(Stdio::null()).status().is_err() {
             skip("shells_complete_resource_names_from_the_cluster", &format!("no {shell}"));
@@ -99,24 +99,24 @@ fn shells_complete_resource_names_from_the_cluster() {
         ] {
             let mut expected: Vec<&str> = expected.to_vec();
             expected.sort_unstable();
-            let mut offers = Vec::new();
+            let mut completions = Vec::new();
             // Retry, because on a busy machine the lookup may time out and return no completions.
             wait_until(|| {
-                offers = desk.offers(shell, line);
-                offers.sort();
-                offers == expected
+                completions = fixture.complete(shell, line);
+                completions.sort();
+                completions == expected
             });
-            assert_eq!(offers, expected, "{shell}: {line}");
+            assert_eq!(completions, expected, "{shell}: {line}");
         }
     }
     // Bash treats `=` as a word break.
-    assert!(wait_until(|| desk.offers("bash", "logbus configs describe --topic=cl") == ["click-rates", "clicks"]));
+    assert!(wait_until(|| fixture.complete("bash", "logbus configs describe --topic=cl") == ["click-rates", "clicks"]));
     // Completion uses the cluster given on the command line, and prints nothing if it is unreachable or unresponsive.
-    let mute = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    for address in ["127.0.0.1:1".to_owned(), mute.local_addr().unwrap().to_string()] {
-        assert_eq!(desk.offers("bash", &format!("logbus topics describe -b {address} cl")), [] as [&str; 0]);
+    let unresponsive = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    for address in ["127.0.0.1:1".to_owned(), unresponsive.local_addr().unwrap().to_string()] {
+        assert_eq!(fixture.complete("bash", &format!("logbus topics describe -b {address} cl")), [] as [&str; 0]);
     }
     // Recent results are cached, so they need no request to the cluster.
-    let cached = desk.directory.path().join("cache/logbus/complete");
+    let cached = fixture.directory.path().join("cache/logbus/complete");
     assert!(cached.read_dir().unwrap().count() > 2, "nothing is cached in {}", cached.display());
 }

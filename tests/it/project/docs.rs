@@ -17,8 +17,8 @@ fn completions_and_man_pages_are_up_to_date() {
             fs::create_dir_all(file.parent().unwrap()).unwrap();
             fs::write(&file, &text).unwrap();
         }
-        let there = fs::read_to_string(&file).unwrap_or_default();
-        assert!(there == text, "{} is stale: run UPDATE_GOLDEN=1 cargo test --test it docs", path.display());
+        let committed = fs::read_to_string(&file).unwrap_or_default();
+        assert!(committed == text, "{} is stale: run UPDATE_GOLDEN=1 cargo test --test it docs", path.display());
         expected.insert(path);
     }
     for folder in ["completions", "man/man1"] {

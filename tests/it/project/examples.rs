@@ -4,78 +4,81 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use crate::support::harness::{Broker, Ran, free_port, logbus, logbus_bin, ran};
+use crate::support::harness::{Broker, CommandResult, command_result, free_port, logbus, logbus_bin};
 
 /// Handling of an example that does not simply exit with 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum How {
+enum Handling {
     /// The example may exit with any of these codes.
-    Ends(&'static [i32]),
+    ExitCodes(&'static [i32]),
     /// The example runs until it is stopped, so the test lets it run briefly.
-    GoesOn,
+    LongRunning,
     /// The example would use this machine's default ports or the user's defaults, so these arguments are appended.
-    With(&'static str),
+    ExtraArgs(&'static str),
     /// The example changes state, which this command restores.
-    Then(&'static str),
+    Cleanup(&'static str),
     /// The example cannot run here, for this reason.
-    NotHere(&'static str),
+    Skip(&'static str),
 }
 
 /// Handling by command prefix. The longest matching prefix wins.
-const SETTINGS: &[(&str, How)] = &[
-    ("logbus bench null-broker", How::GoesOn),
-    ("logbus broker ", How::With("--listener PLAINTEXT://127.0.0.1:@P --admin-listener 127.0.0.1:@P --data-dir ./new")),
-    ("logbus broker --config", How::With("--admin-listener 127.0.0.1:@P")),
-    ("logbus broker --data-dir", How::With("--admin-listener 127.0.0.1:@P")),
-    ("logbus brokers can-restart", How::Ends(&[0, 5])),
-    ("logbus brokers drain", How::Ends(&[0, 5])),
-    ("logbus brokers rebalance", How::Ends(&[0, 5])),
-    ("logbus cluster kill 2", How::Then("logbus cluster start 2")),
-    ("logbus cluster start", How::NotHere("this test starts a cluster itself")),
-    ("logbus cluster stop 3", How::Then("logbus cluster start")),
-    ("logbus copy orders mirror --follow", How::GoesOn),
+const HANDLING: &[(&str, Handling)] = &[
+    ("logbus bench null-broker", Handling::LongRunning),
+    (
+        "logbus broker ",
+        Handling::ExtraArgs("--listener PLAINTEXT://127.0.0.1:@P --admin-listener 127.0.0.1:@P --data-dir ./new"),
+    ),
+    ("logbus broker --config", Handling::ExtraArgs("--admin-listener 127.0.0.1:@P")),
+    ("logbus broker --data-dir", Handling::ExtraArgs("--admin-listener 127.0.0.1:@P")),
+    ("logbus brokers can-restart", Handling::ExitCodes(&[0, 5])),
+    ("logbus brokers drain", Handling::ExitCodes(&[0, 5])),
+    ("logbus brokers rebalance", Handling::ExitCodes(&[0, 5])),
+    ("logbus cluster kill 2", Handling::Cleanup("logbus cluster start 2")),
+    ("logbus cluster start", Handling::Skip("this test starts a cluster itself")),
+    ("logbus cluster stop 3", Handling::Cleanup("logbus cluster start")),
+    ("logbus copy orders mirror --follow", Handling::LongRunning),
     // The node in the config file is not running.
-    ("logbus doctor --node", How::Ends(&[3])),
-    ("logbus health", How::Ends(&[0, 5])),
-    ("logbus metrics watch", How::GoesOn),
-    ("logbus partitions move-dir", How::NotHere("it needs a second disk; log_dir_moves.rs has one")),
-    ("logbus partitions reassign plan", How::Ends(&[0, 5])),
-    ("logbus plan", How::Ends(&[0, 5])),
+    ("logbus doctor --node", Handling::ExitCodes(&[3])),
+    ("logbus health", Handling::ExitCodes(&[0, 5])),
+    ("logbus metrics watch", Handling::LongRunning),
+    ("logbus partitions move-dir", Handling::Skip("it needs a second disk; log_dir_moves.rs has one")),
+    ("logbus partitions reassign plan", Handling::ExitCodes(&[0, 5])),
+    ("logbus plan", Handling::ExitCodes(&[0, 5])),
     // The example checks for drift.
-    ("logbus plan -f cluster.yaml -o json", How::Ends(&[0, 1])),
-    ("logbus quorum add", How::NotHere("it needs a controller that is not a voter yet; dynamic_quorum.rs has one")),
-    ("logbus tokens", How::NotHere("tokens need an authenticated client; the security tests have one")),
-    ("logbus top --record", How::GoesOn),
-    ("logbus topics skew orders --max", How::Ends(&[0, 5])),
-    ("logbus transactions abort", How::NotHere("it needs a hanging transaction")),
-    ("logbus transactions describe", How::NotHere("it needs a transactional producer")),
+    ("logbus plan -f cluster.yaml -o json", Handling::ExitCodes(&[0, 1])),
+    ("logbus quorum add", Handling::Skip("it needs a controller that is not a voter yet; dynamic_quorum.rs has one")),
+    ("logbus tokens", Handling::Skip("tokens need an authenticated client; the security tests have one")),
+    ("logbus top --record", Handling::LongRunning),
+    ("logbus topics skew orders --max", Handling::ExitCodes(&[0, 5])),
+    ("logbus transactions abort", Handling::Skip("it needs a hanging transaction")),
+    ("logbus transactions describe", Handling::Skip("it needs a transactional producer")),
 ];
 
 /// Maximum number of examples that may be [`Handling::Skip`].
-const FEW: usize = 14;
+const MAX_SKIPPED: usize = 14;
 
-fn how(line: &str) -> How {
-    let fitting = SETTINGS.iter().filter(|(begin, _)| line.starts_with(begin) || line == begin.trim());
-    fitting.max_by_key(|(begin, _)| begin.len()).map_or(How::Ends(&[0]), |(_, how)| *how)
+fn handling_for(line: &str) -> Handling {
+    let fitting = HANDLING.iter().filter(|(prefix, _)| line.starts_with(prefix) || line == prefix.trim());
+    fitting.max_by_key(|(prefix, _)| prefix.len()).map_or(Handling::ExitCodes(&[0]), |(_, how)| *how)
 }
 
 /// Returns the command of an example line, without the comment after it.
-fn typed(line: &str) -> &str {
+fn example_command(line: &str) -> &str {
     line.trim().split("   ").next().unwrap_or_default()
 }
 
 /// Collects every runnable command with its examples.
 fn commands(command: &clap::Command, path: &str, found: &mut Vec<(String, Vec<String>)>) {
-    let below: Vec<&clap::Command> = command.get_subcommands().filter(|sub| !sub.is_hide_set()).collect();
-    if !path.is_empty() && (below.is_empty() || !command.is_subcommand_required_set()) {
+    let subcommands: Vec<&clap::Command> = command.get_subcommands().filter(|sub| !sub.is_hide_set()).collect();
+    if !path.is_empty() && (subcommands.is_empty() || !command.is_subcommand_required_set()) {
         let help = command.get_after_help().map(ToString::to_string).unwrap_or_default();
         let lines = help
             .lines()
-            .filter(|line| line.starts_with("  ") && typed(line).contains("logbus "))
-            .map(|line| typed(line).to_owned());
+            .filter(|line| line.starts_with("  ") && example_command(line).contains("logbus "))
+            .map(|line| example_command(line).to_owned());
         found.push((path.to_owned(), lines.collect()));
     }
-    for sub in below.into_iter().filter(|sub| sub.get_name() != "help") {
+    for sub in subcommands.into_iter().filter(|sub| sub.get_name() != "help") {
         commands(sub, format!("{path} {}", sub.get_name()).trim(), found);
     }
 }
@@ -97,7 +100,7 @@ fn every_command_has_an_example() {
 }
 
 /// A working directory and a three-node cluster for running examples.
-struct Place {
+struct Sandbox {
     directory: tempfile::TempDir,
     bootstrap: String,
     admin: String,
@@ -106,7 +109,7 @@ struct Place {
 }
 
 /// Commands that create the topics, records, groups and files that the examples use.
-const SCENE: &[&str] = &[
+const SETUP: &[&str] = &[
     "printf '%s\\n' one two three four five > events.jsonl",
     "printf 'bootstrap.servers=%s\\n' \"$LOGBUS_BOOTSTRAP_SERVER\" > client.properties",
     "printf 'node.id=1\\nlisteners=PLAINTEXT://127.0.0.1:@P\\nlog.dirs=./from-file\\n' > server.properties",
@@ -129,9 +132,9 @@ const SCENE: &[&str] = &[
     "mv logbus-undo-reset-billing-*.json logbus-undo-reset-billing-1790000000000.json",
 ];
 
-impl Place {
-    fn new() -> Place {
-        let mut place = Place {
+impl Sandbox {
+    fn new() -> Sandbox {
+        let mut sandbox = Sandbox {
             directory: tempfile::tempdir().unwrap(),
             bootstrap: String::new(),
             admin: String::new(),
@@ -145,17 +148,18 @@ impl Place {
             "super.users=User:ANONYMOUS",
         ];
         let settings = settings.map(|setting| format!(" --override {setting}")).concat();
-        let started = place.run(&format!("logbus cluster start -o json{settings}"));
+        let started = sandbox.run(&format!("logbus cluster start -o json{settings}"));
         assert_eq!(started.code, 0, "{}{}", started.out, started.err);
-        let status: serde_json::Value = serde_json::from_str(&place.run("logbus cluster status -o json").out).unwrap();
+        let status: serde_json::Value =
+            serde_json::from_str(&sandbox.run("logbus cluster status -o json").out).unwrap();
         let nodes = status["data"].as_array().unwrap();
-        place.bootstrap = nodes.iter().map(|node| node["kafka"].as_str().unwrap()).collect::<Vec<_>>().join(",");
-        place.admin = format!("http://{}", nodes[0]["admin"].as_str().unwrap());
-        for line in SCENE {
-            let ran = place.run(line);
+        sandbox.bootstrap = nodes.iter().map(|node| node["kafka"].as_str().unwrap()).collect::<Vec<_>>().join(",");
+        sandbox.admin = format!("http://{}", nodes[0]["admin"].as_str().unwrap());
+        for line in SETUP {
+            let ran = sandbox.run(line);
             assert_eq!(ran.code, 0, "{line}\n{}{}", ran.out, ran.err);
         }
-        place
+        sandbox
     }
 
     fn path(&self) -> &Path {
@@ -190,12 +194,12 @@ impl Place {
         command
     }
 
-    fn run(&self, line: &str) -> Ran {
-        ran(self.shell(line, &self.bootstrap).output().unwrap())
+    fn run(&self, line: &str) -> CommandResult {
+        command_result(self.shell(line, &self.bootstrap).output().unwrap())
     }
 
     /// Runs a line briefly, kills it, and asserts that it was still running.
-    fn run_for_a_moment(&self, line: &str) {
+    fn run_briefly(&self, line: &str) {
         let mut child = self
             .shell(&format!("exec {line}"), &self.bootstrap)
             .stdout(Stdio::null())
@@ -210,7 +214,7 @@ impl Place {
     }
 }
 
-impl Drop for Place {
+impl Drop for Sandbox {
     fn drop(&mut self) {
         self.run("logbus cluster stop --timeout 1s");
     }
@@ -218,36 +222,36 @@ impl Drop for Place {
 
 #[test]
 fn every_example_runs() {
-    let place = Place::new();
-    let mut not_here = 0;
+    let sandbox = Sandbox::new();
+    let mut skipped = 0;
     let mut slow: Vec<(Duration, String)> = Vec::new();
     for (path, lines) in all() {
         for line in lines {
             let begun = Instant::now();
-            let expect = |ran: &Ran, codes: &[i32]| {
+            let expect = |ran: &CommandResult, codes: &[i32]| {
                 assert!(codes.contains(&ran.code), "{path}: {line}\nexit {}\n{}{}", ran.code, ran.out, ran.err);
             };
-            match how(&line) {
+            match handling_for(&line) {
                 // Skip this one, because the later examples need the cluster.
                 _ if line == "logbus cluster stop" => {}
-                How::Ends(codes) => expect(&place.run(&line), codes),
-                How::Then(mend) => {
-                    expect(&place.run(&line), &[0]);
-                    expect(&place.run(mend), &[0]);
+                Handling::ExitCodes(codes) => expect(&sandbox.run(&line), codes),
+                Handling::Cleanup(cleanup) => {
+                    expect(&sandbox.run(&line), &[0]);
+                    expect(&sandbox.run(cleanup), &[0]);
                 }
-                How::GoesOn => place.run_for_a_moment(&line),
-                How::With(more) => place.run_for_a_moment(&format!("{line} {more}")),
-                How::NotHere(_) => not_here += 1,
+                Handling::LongRunning => sandbox.run_briefly(&line),
+                Handling::ExtraArgs(more) => sandbox.run_briefly(&format!("{line} {more}")),
+                Handling::Skip(_) => skipped += 1,
             }
             slow.push((begun.elapsed(), line));
         }
     }
-    assert!(not_here <= FEW, "{not_here} examples cannot run here");
+    assert!(skipped <= MAX_SKIPPED, "{skipped} examples cannot run here");
     slow.sort();
     let longest = slow.iter().rev().take(5).map(|(took, line)| format!("{took:.1?} {line}")).collect::<Vec<_>>();
     println!("slowest examples: {longest:#?}");
-    for (begin, _) in SETTINGS {
-        let used = slow.iter().any(|(_, line)| line.starts_with(begin) || line == begin.trim());
-        assert!(used, "no example starts with `{begin}`: remove it from HANDLING");
+    for (prefix, _) in HANDLING {
+        let used = slow.iter().any(|(_, line)| line.starts_with(prefix) || line == prefix.trim());
+        assert!(used, "no example starts with `{prefix}`: remove it from HANDLING");
     }
 }

@@ -2,19 +2,19 @@
 
 use std::fs;
 
-use crate::support::harness::{Ran, logbus, ran, repository};
+use crate::support::harness::{CommandResult, command_result, logbus, repository};
 
 const CLUSTER_ID: &str = "5L6g3nShT-eMCtK--X86sw";
 
 /// Runs the unit's `ExecStartPre` on the packaged configuration plus `extra`.
-fn format(dir: &tempfile::TempDir, extra: &str, cluster_id: Option<&str>) -> Ran {
+fn format(dir: &tempfile::TempDir, extra: &str, cluster_id: Option<&str>) -> CommandResult {
     let read = |name| fs::read_to_string(repository().join("packaging").join(name)).unwrap();
     let config = dir.path().join("server.properties");
     let data = dir.path().join("data");
     fs::write(&config, format!("{}log.dirs={}\n{extra}\n", read("server.properties"), data.display())).unwrap();
     let unit = read("logbus.service").replace("/etc/logbus/server.properties", config.to_str().unwrap());
     let words = unit.lines().find_map(|line| line.strip_prefix("ExecStartPre=/usr/bin/logbus ")).unwrap();
-    ran(logbus(words.split(' ')).envs(cluster_id.map(|id| ("LOGBUS_CLUSTER_ID", id))).output().unwrap())
+    command_result(logbus(words.split(' ')).envs(cluster_id.map(|id| ("LOGBUS_CLUSTER_ID", id))).output().unwrap())
 }
 
 #[test]

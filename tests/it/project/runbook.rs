@@ -20,22 +20,25 @@ use self::administration::{
 };
 use self::site::{Running, Site};
 use crate::support::apache_kafka::{self, ApacheKafka};
-use crate::support::harness::{Broker, Ran, collect, feed, logbus_bin, ran, wait_for_exit, wait_until, whole};
+use crate::support::harness::{
+    Broker, CommandResult, collect, command_result, logbus_bin, run_with_stdin, wait_for_exit, wait_for_output,
+    wait_until,
+};
 
 #[test]
 fn every_row_passes_against_logbus() {
     let broker = Broker::start();
     let site = Site::new(broker.bootstrap(), broker.data());
-    kafka_dialect(&site);
-    native_dialect(&site);
+    run_kafka_named_tools(&site);
+    run_native_commands(&site);
 }
 
 #[test]
 fn every_row_passes_against_apache_kafka() {
     let Some(kafka) = ApacheKafka::start("runbook against Apache Kafka") else { return };
     let site = Site::new(kafka.bootstrap(), kafka.data());
-    kafka_dialect(&site);
-    native_dialect(&site);
+    run_kafka_named_tools(&site);
+    run_native_commands(&site);
 }
 
 /// Returns enough keyed lines to reach all six partitions.
@@ -63,7 +66,7 @@ fn check_partitions(site: &Site) {
 
 /// Row 16: checks that a partition has the same files as in Kafka.
 fn check_files(site: &Site) {
-    let listed = site.done("ls -l …/clicks-0/").out;
+    let listed = site.run_ok("ls -l …/clicks-0/").out;
     for suffix in ["log", "index", "timeindex"] {
         assert!(listed.contains(&format!(" 00000000000000000000.{suffix}\n")), "{listed}");
     }
@@ -72,13 +75,13 @@ fn check_files(site: &Site) {
 /// Compares a dump with the output of Kafka's tool for the same segment, if Kafka is installed.
 fn check_dump_against_kafka(segment: &Path, ours: &str) {
     let Some(class_path) = apache_kafka::class_path("kafka-dump-log compared with Apache Kafka's") else { return };
-    let mut theirs = apache_kafka::java(&class_path);
-    theirs.arg("org.apache.kafka.tools.DumpLogSegments").arg("--files").arg(segment).arg("--print-data-log");
-    let Output { stdout, .. } = theirs.output().unwrap();
+    let mut kafka_tool = apache_kafka::java(&class_path);
+    kafka_tool.arg("org.apache.kafka.tools.DumpLogSegments").arg("--files").arg(segment).arg("--print-data-log");
+    let Output { stdout, .. } = kafka_tool.output().unwrap();
     assert_eq!(String::from_utf8_lossy(&stdout), ours);
 }
 
-fn kafka_dialect(site: &Site) {
+fn run_kafka_named_tools(site: &Site) {
     // 1
     let refused = site.run(
         "kafka-topics.sh --bootstrap-server localhost:9092 --create --topic clicks --partitions 6 --replication-factor 3",
@@ -86,12 +89,12 @@ fn kafka_dialect(site: &Site) {
     assert_eq!(refused.code, 1);
     assert!(refused.out.starts_with("Error while executing topic command : "), "{}", refused.out);
     assert!(refused.err.contains("InvalidReplicationFactorException"), "{}", refused.err);
-    let created = site.done(
+    let created = site.run_ok(
         "kafka-topics.sh --bootstrap-server localhost:9092 --create --topic clicks --partitions 6 --replication-factor 1",
     );
     assert_eq!(created.out, "Created topic clicks.\n");
     // 2
-    let described = site.done("kafka-topics.sh --bootstrap-server localhost:9092 --describe --topic clicks").out;
+    let described = site.run_ok("kafka-topics.sh --bootstrap-server localhost:9092 --describe --topic clicks").out;
     let lines: Vec<&str> = described.lines().collect();
     assert_eq!(lines.len(), 7, "{described}");
     assert!(lines[0].starts_with("Topic: clicks\tTopicId: "), "{described}");
@@ -102,7 +105,7 @@ fn kafka_dialect(site: &Site) {
         assert_eq!(*line, expected);
     }
     // 3
-    assert_eq!(site.done("kafka-topics --bootstrap-server localhost:9092 --describe --under-replicated").out, "");
+    assert_eq!(site.run_ok("kafka-topics --bootstrap-server localhost:9092 --describe --under-replicated").out, "");
     // 4
     let keyed = "kafka-console-producer.sh --bootstrap-server localhost:9092 --topic clicks --property parse.key=true --property key.separator=:";
     let sent = site.feed(keyed, &keyed_lines());
@@ -112,18 +115,18 @@ fn kafka_dialect(site: &Site) {
     assert!(bad.err.contains("No key separator found on line number 2: 'no separator here'"), "{}", bad.err);
     // 5
     let events = write_events(site);
-    site.done("kafka-console-producer.sh --bootstrap-server localhost:9092 --topic clicks < clickstream.jsonl");
+    site.run_ok("kafka-console-producer.sh --bootstrap-server localhost:9092 --topic clicks < clickstream.jsonl");
     check_partitions(site);
     assert_eq!(site.records("clicks").len(), 60 + 1 + events);
     // 6
-    site.done("kafka-topics.sh --bootstrap-server localhost:9092 --create --topic packed");
+    site.run_ok("kafka-topics.sh --bootstrap-server localhost:9092 --create --topic packed");
     let packed = "kafka-console-producer.sh --bootstrap-server localhost:9092 --topic packed --producer-property batch.size=16384 --producer-property linger.ms=5 --producer-property compression.type=lz4";
     let sent = site.feed(packed, &"the same line again and again\n".repeat(100));
     assert_eq!(sent.code, 0, "{}", sent.err);
-    let dumped = site.done("kafka-dump-log.sh --files …/packed-0/00000000000000000000.log").out;
+    let dumped = site.run_ok("kafka-dump-log.sh --files …/packed-0/00000000000000000000.log").out;
     assert!(dumped.contains(" compresscodec: lz4 "), "{dumped}");
     // 7, interactively: each line arrives before the next is typed
-    site.done("kafka-topics --bootstrap-server localhost:9092 --create --topic orders");
+    site.run_ok("kafka-topics --bootstrap-server localhost:9092 --create --topic orders");
     type_lines(site, "kafka-console-producer --bootstrap-server localhost:9092 --topic orders", "orders");
     // 8
     let all = 60 + 1 + events;
@@ -135,23 +138,23 @@ fn kafka_dialect(site: &Site) {
     assert!(lines[0].starts_with("Option --property is deprecated"), "{}", lines[0]);
     check_printed(&lines[1..]);
     // 9
-    let listed = site.done("kafka-consumer-groups.sh --bootstrap-server localhost:9092 --list").out;
+    let listed = site.run_ok("kafka-consumer-groups.sh --bootstrap-server localhost:9092 --list").out;
     assert!(listed.lines().any(|group| group == "click-analytics"), "{listed}");
     // 10 and 11, while the group has a member
     let describe = "kafka-consumer-groups.sh --bootstrap-server localhost:9092 --describe --group click-analytics";
-    let active = site.done(describe);
+    let active = site.run_ok(describe);
     assert!(!active.err.contains("has no active members"), "{}", active.err);
     assert!(active.out.contains(" console-consumer"), "{}", active.out);
     let reset = "kafka-consumer-groups.sh --bootstrap-server localhost:9092 --group click-analytics --topic clicks --reset-offsets --to-earliest --execute";
     let blocked = site.run(reset);
-    let said = format!("{}{}", blocked.out, blocked.err);
-    assert!(said.contains("is inactive, but the current state is Stable."), "{said}");
+    let combined = format!("{}{}", blocked.out, blocked.err);
+    assert!(combined.contains("is inactive, but the current state is Stable."), "{combined}");
     let (_, err) = consumer.interrupt();
     assert!(err.contains(&format!("Processed a total of {all} messages")), "{err}");
     // 10, after the consumer has left
-    let described = site.done(describe);
-    let said = format!("{}{}", described.out, described.err);
-    assert!(said.contains("Consumer group 'click-analytics' has no active members."), "{said}");
+    let described = site.run_ok(describe);
+    let combined = format!("{}{}", described.out, described.err);
+    assert!(combined.contains("Consumer group 'click-analytics' has no active members."), "{combined}");
     let rows = table(&described.out);
     let header = "GROUP TOPIC PARTITION CURRENT-OFFSET LOG-END-OFFSET LAG CONSUMER-ID HOST CLIENT-ID";
     assert_eq!(rows[0].join(" "), header, "{}", described.out);
@@ -160,21 +163,21 @@ fn kafka_dialect(site: &Site) {
         assert_eq!((row[3].as_str(), row[5].as_str()), (row[4].as_str(), "0"), "there is no lag: {}", described.out);
     }
     // 11
-    let moved = table(&site.done(reset).out);
+    let moved = table(&site.run_ok(reset).out);
     check_reset(&moved, |_| 0);
     // 12
     let ends: BTreeMap<String, String> = rows[1..].iter().map(|row| (row[2].clone(), row[4].clone())).collect();
-    site.done("kafka-consumer-groups.sh --bootstrap-server localhost:9092 --group click-analytics --topic clicks --reset-offsets --to-latest --execute");
+    site.run_ok("kafka-consumer-groups.sh --bootstrap-server localhost:9092 --group click-analytics --topic clicks --reset-offsets --to-latest --execute");
     let dated = "kafka-consumer-groups.sh --bootstrap-server localhost:9092 --group click-analytics --topic clicks --reset-offsets --to-datetime";
-    let moved = table(&site.done(&format!("{dated} 2024-01-01T00:00:00.000 --execute")).out);
+    let moved = table(&site.run_ok(&format!("{dated} 2024-01-01T00:00:00.000 --execute")).out);
     check_reset(&moved, |_| 0);
-    let moved = table(&site.done(&format!("{dated} 2099-01-01T00:00:00.000 --execute")).out);
+    let moved = table(&site.run_ok(&format!("{dated} 2099-01-01T00:00:00.000 --execute")).out);
     check_reset(&moved, |partition| ends[partition].parse().unwrap());
     // 13 and 14
     kafka_configs(site);
     // 15 and 16
     let segment = site.segment("clicks");
-    let dumped = site.done(&format!("kafka-dump-log.sh --files {} --print-data-log", segment.display())).out;
+    let dumped = site.run_ok(&format!("kafka-dump-log.sh --files {} --print-data-log", segment.display())).out;
     assert!(dumped.contains("\nbaseOffset: 0 lastOffset: "), "{dumped}");
     assert!(dumped.contains("\n| offset: 0 CreateTime: "), "{dumped}");
     assert!(dumped.contains(" key: user") && dumped.contains(" payload: {\"page\":"), "{dumped}");
@@ -189,25 +192,25 @@ fn kafka_dialect(site: &Site) {
     // 20
     zookeeper_shell(site);
     for topic in ["clicks", "packed", "orders"] {
-        site.done(&format!("kafka-topics.sh --bootstrap-server localhost:9092 --delete --topic {topic}"));
+        site.run_ok(&format!("kafka-topics.sh --bootstrap-server localhost:9092 --delete --topic {topic}"));
     }
-    site.done("kafka-consumer-groups.sh --bootstrap-server localhost:9092 --delete --group click-analytics");
+    site.run_ok("kafka-consumer-groups.sh --bootstrap-server localhost:9092 --delete --group click-analytics");
 }
 
-fn native_dialect(site: &Site) {
+fn run_native_commands(site: &Site) {
     // 1
     let refused = site.run("logbus topics create clicks --partitions 6 --replication-factor 3");
     assert_eq!(refused.code, 1);
     assert!(refused.err.starts_with("error: cannot create topic clicks: "), "{}", refused.err);
     assert!(refused.err.contains("\nhint: "), "{}", refused.err);
-    let created = site.done("logbus topics create clicks --partitions 6 --replication-factor 1");
+    let created = site.run_ok("logbus topics create clicks --partitions 6 --replication-factor 1");
     assert_eq!(created.out, "created topic clicks (6 partitions, replication factor 1)\n");
     // 2
-    let described = site.done("logbus topics describe clicks").out;
+    let described = site.run_ok("logbus topics describe clicks").out;
     assert!(described.contains("6 partitions   RF 1"), "{described}");
     assert_eq!(site.json("logbus topics describe clicks")[0]["partitions"].as_array().unwrap().len(), 6);
     // 3
-    assert_eq!(site.done("logbus topics describe --under-replicated").out, "");
+    assert_eq!(site.run_ok("logbus topics describe --under-replicated").out, "");
     // 4
     let sent = site.feed("logbus produce clicks --key-separator :", &keyed_lines());
     assert_eq!(sent.code, 0, "{}", sent.err);
@@ -217,18 +220,18 @@ fn native_dialect(site: &Site) {
     // 5
     let kept = site.records("clicks").len();
     let events = write_events(site);
-    site.done("logbus produce clicks < clickstream.jsonl");
+    site.run_ok("logbus produce clicks < clickstream.jsonl");
     check_partitions(site);
     let all = site.records("clicks").len();
     assert_eq!(all, kept + events);
     // 6
-    site.done("logbus topics create packed");
+    site.run_ok("logbus topics create packed");
     let packed = "logbus produce packed --compression lz4 --linger 5ms --batch-size 16KiB";
     assert_eq!(site.feed(packed, &"the same line again and again\n".repeat(100)).code, 0);
-    let dumped = site.done("logbus dump-log …/packed-0/00000000000000000000.log").out;
+    let dumped = site.run_ok("logbus dump-log …/packed-0/00000000000000000000.log").out;
     assert!(dumped.contains(" compresscodec: lz4 "), "{dumped}");
     // 7
-    site.done("logbus topics create orders");
+    site.run_ok("logbus topics create orders");
     type_lines(site, "logbus produce orders", "orders");
     // 8
     let consumer = Running::start(site.shell(
@@ -236,7 +239,7 @@ fn native_dialect(site: &Site) {
     ));
     check_printed(&consumer.wait_for_lines(all));
     // 9
-    assert_eq!(site.done("logbus groups list -o name").out, "click-analytics\n");
+    assert_eq!(site.run_ok("logbus groups list -o name").out, "click-analytics\n");
     // 10 and 11, while the group has a member
     let active = site.json("logbus groups describe click-analytics");
     assert!(active.to_string().contains("\"Stable\""), "{active}");
@@ -248,48 +251,48 @@ fn native_dialect(site: &Site) {
     let (code, _) = consumer.interrupt();
     assert_eq!(code, Some(0));
     // 10, after the consumer has left
-    let described = site.done("logbus groups describe click-analytics").out;
+    let described = site.run_ok("logbus groups describe click-analytics").out;
     assert!(described.starts_with("click-analytics   Empty   "), "{described}");
     assert!(described.contains("   lag 0   "), "{described}");
     // 11
-    assert!(site.done(reset).out.contains(&format!("replay {all} records in 6 partitions")));
+    assert!(site.run_ok(reset).out.contains(&format!("replay {all} records in 6 partitions")));
     let lag = |site: &Site| site.json("logbus lag click-analytics --sample 0")[0]["lag"].clone();
     assert_eq!(lag(site), all);
     // 12
-    site.done("logbus groups reset-offsets click-analytics --topic clicks --to-latest --execute");
+    site.run_ok("logbus groups reset-offsets click-analytics --topic clicks --to-latest --execute");
     assert_eq!(lag(site), 0);
-    site.done(
+    site.run_ok(
         "logbus groups reset-offsets click-analytics --topic clicks --to-datetime 2024-01-01T00:00:00.000 --execute",
     );
     assert_eq!(lag(site), all);
     // 13
-    site.done("logbus configs set --topic clicks min.insync.replicas=2");
+    site.run_ok("logbus configs set --topic clicks min.insync.replicas=2");
     let settings = site.json("logbus configs describe --topic clicks");
     let set = settings.as_array().unwrap().iter().find(|entry| entry["name"] == "min.insync.replicas").unwrap();
     assert_eq!((&set["value"], &set["source"]), (&Value::from("2"), &Value::from("topic")));
     // 14: the throttle is set on every broker and applies to every topic
-    site.done("logbus brokers throttle --rate 50MB");
+    site.run_ok("logbus brokers throttle --rate 50MB");
     let limits = site.json("logbus brokers throttle");
     assert_eq!(limits["brokers"]["1"], 50_000_000);
     assert!(limits["whole_topics"].as_array().unwrap().contains(&Value::from("clicks")), "{limits}");
-    site.done("logbus brokers throttle --clear");
+    site.run_ok("logbus brokers throttle --clear");
     assert_eq!(site.json("logbus brokers throttle")["brokers"], serde_json::json!({}));
     // 15 and 16
     let segment = site.segment("clicks");
-    let dumped = site.done(&format!("logbus dump-log {} --print-data-log", segment.display())).out;
+    let dumped = site.run_ok(&format!("logbus dump-log {} --print-data-log", segment.display())).out;
     assert!(dumped.contains("\n| offset: 0 CreateTime: ") && dumped.contains(" payload: {\"page\":"), "{dumped}");
     check_files(site);
     // 17
     format_storage(site);
     // 18
     let shell = "logbus metadata shell --snapshot …/__cluster_metadata-0/00000000000000000000.log";
-    assert_eq!(site.done(&format!("{shell} cat /image/topics/byName/clicks/name")).out, "clicks\n");
+    assert_eq!(site.run_ok(&format!("{shell} cat /image/topics/byName/clicks/name")).out, "clicks\n");
     assert_eq!(
         site.json(&format!("{shell} tree /image/topics/byName/clicks/name"))["/image/topics/byName/clicks/name"],
         "clicks"
     );
     // 20
-    assert_eq!(site.done("logbus brokers list -o name").out, "1\n");
+    assert_eq!(site.run_ok("logbus brokers list -o name").out, "1\n");
     assert_eq!(site.json("logbus brokers describe 1")["id"], 1);
     assert_eq!(site.json("logbus quorum describe")["leader_id"], 1);
     // 19
@@ -297,9 +300,9 @@ fn native_dialect(site: &Site) {
     let produce = apis.as_array().unwrap().iter().find(|api| api["name"] == "Produce").unwrap();
     assert_eq!((&produce["key"], &produce["max"]), (&Value::from(0), &Value::from(13)));
     for topic in ["clicks", "packed", "orders"] {
-        assert_eq!(site.done(&format!("logbus topics delete {topic} --yes")).out, format!("deleted topic {topic}\n"));
+        assert_eq!(site.run_ok(&format!("logbus topics delete {topic} --yes")).out, format!("deleted topic {topic}\n"));
     }
-    assert_eq!(site.done("logbus groups delete click-analytics --yes").out, "deleted group click-analytics\n");
+    assert_eq!(site.run_ok("logbus groups delete click-analytics --yes").out, "deleted group click-analytics\n");
 }
 
 /// Row 7: checks that lines arrive one by one while stdin is open, and that the producer exits at EOF.

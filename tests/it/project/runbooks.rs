@@ -17,45 +17,47 @@ use logbus::wire::messages::produce::{PartitionProduceData, ProduceRequest, Topi
 use serde_json::Value;
 
 use crate::support::apache_kafka::ApacheKafka;
-use crate::support::harness::{Ran, TinyDisk, feed, logbus, logbus_bin, ran, repository, skip, wait_until};
+use crate::support::harness::{
+    CommandResult, TinyDisk, command_result, logbus, logbus_bin, repository, run_with_stdin, skip, wait_until,
+};
 use crate::support::local_cluster::LocalCluster;
-use crate::support::talk::{Talk, batch_of, code};
+use crate::support::test_client::{TestClient, batch_of, code};
 
 /// An operator's shell: the scripts, `logbus` on the PATH, and a directory for undo files.
 struct Operator {
     bootstrap: String,
-    desk: tempfile::TempDir,
+    dir: tempfile::TempDir,
 }
 
 impl Operator {
     /// Prints a skip message and returns `None` if `jq` is missing.
-    fn of(test: &str, bootstrap: &str) -> Option<Operator> {
+    fn new(test: &str, bootstrap: &str) -> Option<Operator> {
         if Command::new("jq").arg("--version").stdout(Stdio::null()).status().is_err() {
             skip(test, "no jq");
             return None;
         }
-        let desk = tempfile::tempdir().unwrap();
-        std::os::unix::fs::symlink(logbus_bin(), desk.path().join("logbus")).unwrap();
-        Some(Operator { bootstrap: bootstrap.to_owned(), desk })
+        let dir = tempfile::tempdir().unwrap();
+        std::os::unix::fs::symlink(logbus_bin(), dir.path().join("logbus")).unwrap();
+        Some(Operator { bootstrap: bootstrap.to_owned(), dir })
     }
 
     /// Runs a script.
-    fn run(&self, script: &str, words: &[&str]) -> Ran {
+    fn run(&self, script: &str, words: &[&str]) -> CommandResult {
         let mut command = Command::new(repository().join(format!("docs/runbooks/{script}.sh")));
         let path = std::env::var("PATH").unwrap_or_default();
-        command.args(words).env("PATH", format!("{}:{path}", self.desk.path().display()));
-        command.env("LOGBUS_BOOTSTRAP_SERVER", &self.bootstrap).env("LOGBUS_UNDO_DIR", self.desk.path());
+        command.args(words).env("PATH", format!("{}:{path}", self.dir.path().display()));
+        command.env("LOGBUS_BOOTSTRAP_SERVER", &self.bootstrap).env("LOGBUS_UNDO_DIR", self.dir.path());
         command.env_remove("LOGBUS_PROFILE").env_remove("LOGBUS").env("XDG_CONFIG_HOME", "/dev/null/config");
-        ran(command.stdin(Stdio::null()).output().unwrap())
+        command_result(command.stdin(Stdio::null()).output().unwrap())
     }
 
     /// Runs a script and asserts its exit code and verdict.
-    fn ends(&self, script: &str, words: &[&str], code: i32, verdict: &str) -> Ran {
+    fn expect(&self, script: &str, words: &[&str], code: i32, verdict: &str) -> CommandResult {
         let ran = self.run(script, words);
         let last = ran.out.lines().last().unwrap_or_default();
-        let as_it_should = ran.code == code && last.starts_with(&format!("{verdict}: "));
+        let is_expected = ran.code == code && last.starts_with(&format!("{verdict}: "));
         assert!(
-            as_it_should,
+            is_expected,
             "{script} {words:?} exited with {}, expected {code} {verdict}\n{}{}",
             ran.code, ran.out, ran.err
         );
@@ -65,7 +67,7 @@ impl Operator {
     /// Runs a native command that must succeed, and returns its stdout.
     fn logbus(&self, words: &str) -> String {
         let mut command = logbus(words.split_whitespace());
-        let ran = ran(command.args(["-b", &self.bootstrap, "--timeout", "90s"]).output().unwrap());
+        let ran = command_result(command.args(["-b", &self.bootstrap, "--timeout", "90s"]).output().unwrap());
         // Exit code 4 reports a broker that has just died and is not fenced yet.
         assert!(matches!(ran.code, 0 | 4), "{words}\n{}{}", ran.out, ran.err);
         ran.out
@@ -78,7 +80,7 @@ impl Operator {
 
     fn produce(&self, topic: &str, lines: &str) {
         let mut command = logbus(["produce", topic, "--key-separator", ":", "-b", &self.bootstrap]);
-        let ran = feed(&mut command, lines);
+        let ran = run_with_stdin(&mut command, lines);
         assert_eq!(ran.code, 0, "{}", ran.err);
     }
 
@@ -88,15 +90,15 @@ impl Operator {
     }
 
     /// Returns the state that a script might change: leaders, replicas, configs, throttles and committed offsets.
-    fn picture(&self, group: &str) -> String {
+    fn snapshot(&self, group: &str) -> String {
         let words = ["topics describe", "brokers throttle", "partitions reassign status --sample 0s"];
         let cluster: Vec<String> = words.iter().map(|words| self.json(words).to_string()).collect();
-        let offsets = self.positions(group);
+        let offsets = self.offsets(group);
         format!("{}\n{offsets:?}", cluster.join("\n"))
     }
 
     /// Returns the committed, start and end offset of each partition of a group.
-    fn positions(&self, group: &str) -> BTreeMap<(String, i64), [i64; 3]> {
+    fn offsets(&self, group: &str) -> BTreeMap<(String, i64), [i64; 3]> {
         let described = self.json(&format!("groups describe {group}"));
         let row = |row: &Value| {
             let at = (row["topic"].as_str().unwrap().to_owned(), row["partition"].as_i64().unwrap());
@@ -106,8 +108,8 @@ impl Operator {
     }
 
     /// Asserts that every script, except those listed, finds the cluster healthy and changes nothing.
-    fn leaves_alone_but(&self, group: &str, topic: &str, not: &[&str]) {
-        let before = self.picture(group);
+    fn assert_no_changes_except(&self, group: &str, topic: &str, not: &[&str]) {
+        let before = self.snapshot(group);
         for (script, words) in [
             ("under-replicated-partitions", &["--start-with", "exit 9"][..]),
             ("consumer-lag", &[group, "--sample", "200ms", "--start-with", "exit 9"]),
@@ -121,10 +123,10 @@ impl Operator {
         .into_iter()
         .filter(|(script, _)| !not.contains(script))
         {
-            let ran = self.ends(script, words, 0, "well");
+            let ran = self.expect(script, words, 0, "well");
             assert!(!ran.out.contains("do: "), "{script} took an action:\n{}", ran.out);
         }
-        assert_eq!(self.picture(group), before);
+        assert_eq!(self.snapshot(group), before);
     }
 }
 
@@ -134,7 +136,7 @@ fn lines(count: usize) -> String {
 }
 
 /// Returns the replica count and leader count of each broker.
-fn shares(operator: &Operator) -> BTreeMap<i64, (i64, i64)> {
+fn broker_load(operator: &Operator) -> BTreeMap<i64, (i64, i64)> {
     let brokers = operator.json("brokers list");
     let share = |b: &Value| {
         let number = |name: &str| b[name].as_i64().unwrap();
@@ -147,12 +149,12 @@ fn shares(operator: &Operator) -> BTreeMap<i64, (i64, i64)> {
 fn three_brokers_recover_from_each_incident_in_turn() {
     let settings = ["broker.session.timeout.ms=5000", "replica.lag.time.max.ms=5000", "offsets.topic.num.partitions=3"];
     let cluster = LocalCluster::start(3, &settings);
-    let Some(operator) = Operator::of("runbooks on three brokers", cluster.bootstrap()) else { return };
+    let Some(operator) = Operator::new("runbooks on three brokers", cluster.bootstrap()) else { return };
     operator.logbus("topics create clicks -p 6 -r 3");
     operator.produce("clicks", &lines(1_200));
     operator.logbus("groups reset-offsets billing --topic clicks --to-latest --execute");
     operator.logbus("wait --until in-sync");
-    operator.leaves_alone_but("billing", "clicks", &[]);
+    operator.assert_no_changes_except("billing", "clicks", &[]);
 
     consumer_lag(&operator);
     offset_reset(&operator);
@@ -165,20 +167,20 @@ fn three_brokers_recover_from_each_incident_in_turn() {
 /// A lagging group without consumers.
 fn consumer_lag(operator: &Operator) {
     operator.produce("clicks", &lines(600));
-    let before = operator.picture("billing");
-    let told = operator.ends("consumer-lag", &["billing", "--max", "100", "--sample", "200ms"], 5, "broken");
+    let before = operator.snapshot("billing");
+    let run = operator.expect("consumer-lag", &["billing", "--max", "100", "--sample", "200ms"], 5, "broken");
     assert!(
-        told.out.contains("found: billing on clicks: 600 records left, ") && told.out.contains(" no-commit-seen"),
+        run.out.contains("found: billing on clicks: 600 records left, ") && run.out.contains(" no-commit-seen"),
         "{}",
-        told.out
+        run.out
     );
-    assert!(told.out.contains("\nleft: start consumers of billing, up to 6 more"), "{}", told.out);
+    assert!(run.out.contains("\nleft: start consumers of billing, up to 6 more"), "{}", run.out);
     let start = format!("logbus consume clicks --group $GROUP --idle 3s -b {} >/dev/null 2>&1 &", operator.bootstrap);
     let words = ["billing", "--max", "100", "--sample", "200ms", "--start-with", &start];
-    operator.ends("consumer-lag", &[&words[..], &["--dry-run"]].concat(), 5, "broken");
-    assert_eq!(operator.picture("billing"), before, "a dry run changes nothing");
-    operator.ends("consumer-lag", &words, 0, "mended");
-    let behind: i64 = operator.positions("billing").values().map(|[committed, _, end]| end - committed).sum();
+    operator.expect("consumer-lag", &[&words[..], &["--dry-run"]].concat(), 5, "broken");
+    assert_eq!(operator.snapshot("billing"), before, "a dry run changes nothing");
+    operator.expect("consumer-lag", &words, 0, "mended");
+    let behind: i64 = operator.offsets("billing").values().map(|[committed, _, end]| end - committed).sum();
     assert!(behind <= 100, "{behind} records are left");
     // The consumer leaves the group when it is idle.
     operator.logbus("wait --until group-empty billing");
@@ -188,26 +190,26 @@ fn consumer_lag(operator: &Operator) {
 fn offset_reset(operator: &Operator) {
     operator.logbus("groups reset-offsets billing --topic clicks --to-earliest --execute");
     operator.logbus("topics trim clicks --offset 100 --yes");
-    let lost = operator.positions("billing");
+    let lost = operator.offsets("billing");
     assert!(lost.values().all(|[committed, start, _]| (*committed, *start) == (0, 100)), "{lost:?}");
-    operator.ends("offset-reset", &["billing", "--dry-run"], 5, "broken");
-    assert_eq!(operator.positions("billing"), lost);
-    let mended = operator.ends("offset-reset", &["billing"], 0, "mended");
-    assert!(operator.positions("billing").values().all(|[committed, start, _]| committed == start), "{}", mended.out);
+    operator.expect("offset-reset", &["billing", "--dry-run"], 5, "broken");
+    assert_eq!(operator.offsets("billing"), lost);
+    let fixed = operator.expect("offset-reset", &["billing"], 0, "mended");
+    assert!(operator.offsets("billing").values().all(|[committed, start, _]| committed == start), "{}", fixed.out);
 
-    let back = mended.out.lines().find_map(|line| line.strip_prefix("undo: logbus ")).expect("an undo command");
-    operator.logbus(back);
-    assert_eq!(operator.positions("billing"), lost, "{back}");
+    let undo = fixed.out.lines().find_map(|line| line.strip_prefix("undo: logbus ")).expect("an undo command");
+    operator.logbus(undo);
+    assert_eq!(operator.offsets("billing"), lost, "{undo}");
 
     let mut member = logbus(["consume", "clicks", "--group", "billing", "-b", &operator.bootstrap]);
     let mut member = member.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
     operator.logbus("wait --until group-stable billing");
-    let blocked = operator.ends("offset-reset", &["billing", "--to-earliest"], 5, "broken");
+    let blocked = operator.expect("offset-reset", &["billing", "--to-earliest"], 5, "broken");
     assert!(blocked.out.contains("left: stop its consumers"), "{}", blocked.out);
     let stop = format!("kill -INT {}", member.id());
-    operator.ends("offset-reset", &["billing", "--to-earliest", "--stop-with", &stop], 0, "mended");
+    operator.expect("offset-reset", &["billing", "--to-earliest", "--stop-with", &stop], 0, "mended");
     member.wait().unwrap();
-    assert!(operator.positions("billing").values().all(|[committed, start, _]| committed == start));
+    assert!(operator.offsets("billing").values().all(|[committed, start, _]| committed == start));
     operator.logbus("groups reset-offsets billing --topic clicks --to-latest --execute");
 }
 
@@ -215,11 +217,11 @@ fn offset_reset(operator: &Operator) {
 fn skewed_partitions(operator: &Operator) {
     operator.logbus("topics create hot --assignment 1:2,1:2,1:2,1:2,1:2,1:2");
     operator.produce("hot", &lines(600));
-    let told = operator.ends("skewed-partitions", &["--dry-run"], 5, "broken");
-    assert!(told.out.contains("\nfound: ") && told.out.contains(" partitions to even out"), "{}", told.out);
-    operator.ends("skewed-partitions", &[], 0, "mended");
+    let run = operator.expect("skewed-partitions", &["--dry-run"], 5, "broken");
+    assert!(run.out.contains("\nfound: ") && run.out.contains(" partitions to even out"), "{}", run.out);
+    operator.expect("skewed-partitions", &[], 0, "mended");
     let even = |values: Vec<i64>| values.iter().max().unwrap() - values.iter().min().unwrap() <= 1;
-    let shares = shares(operator);
+    let shares = broker_load(operator);
     assert!(even(shares.values().map(|share| share.0).collect()), "replicas: {shares:?}");
     assert!(even(shares.values().map(|share| share.1).collect()), "leaderships: {shares:?}");
     assert_eq!(operator.committed_records("hot"), 600);
@@ -229,25 +231,25 @@ fn skewed_partitions(operator: &Operator) {
     operator.produce("keyed", &"one:v\n".repeat(900));
     operator.produce("keyed", &lines(90));
     operator.logbus("wait --until in-sync");
-    let before = operator.picture("billing");
-    let told = operator.ends("skewed-partitions", &["--topic", "keyed"], 5, "broken");
-    assert!(told.out.contains(" % of them have the key one"), "{}", told.out);
-    assert_eq!(operator.picture("billing"), before);
+    let before = operator.snapshot("billing");
+    let run = operator.expect("skewed-partitions", &["--topic", "keyed"], 5, "broken");
+    assert!(run.out.contains(" % of them have the key one"), "{}", run.out);
+    assert_eq!(operator.snapshot("billing"), before);
     operator.logbus("topics delete hot keyed --yes");
 }
 
 /// A dead broker and a forgotten throttle.
 fn under_replicated_partitions(operator: &Operator, cluster: &LocalCluster) {
-    cluster.done("kill 3");
+    cluster.run_ok("kill 3");
     let is_out = || operator.json("isr").as_array().unwrap().iter().any(|out| out["why"] == "fenced");
     assert!(wait_until(is_out), "broker 3 is down but still in the ISR");
     operator.logbus("brokers throttle --rate 1");
     operator.produce("clicks", &lines(600));
-    let told = operator.ends("under-replicated-partitions", &["--dry-run"], 5, "broken");
-    assert!(told.out.contains("left: start broker 3 "), "{}", told.out);
+    let run = operator.expect("under-replicated-partitions", &["--dry-run"], 5, "broken");
+    assert!(run.out.contains("left: start broker 3 "), "{}", run.out);
     assert_ne!(operator.json("brokers throttle")["brokers"], serde_json::json!({}), "a dry run changes nothing");
     let start = format!("logbus cluster start $ID --timeout 3m --dir {}", cluster.directory().display());
-    operator.ends("under-replicated-partitions", &["--start-with", &start], 0, "mended");
+    operator.expect("under-replicated-partitions", &["--start-with", &start], 0, "mended");
     assert_eq!(operator.json("isr"), serde_json::json!([]));
     assert_eq!(operator.json("brokers throttle")["brokers"], serde_json::json!({}));
     for topic in operator.json("topics describe").as_array().unwrap() {
@@ -266,15 +268,15 @@ fn broker_restart(operator: &Operator, cluster: &LocalCluster) {
         format!("logbus cluster kill $ID --dir {directory}; logbus cluster start $ID --timeout 3m --dir {directory}");
     operator.logbus("topics create lone --assignment 1");
     let (first, second) = (pid(1), pid(2));
-    let needed = operator.ends("broker-restart", &["1", "--restart-with", &restart, "--timeout", "1s"], 5, "broken");
+    let needed = operator.expect("broker-restart", &["1", "--restart-with", &restart, "--timeout", "1s"], 5, "broken");
     assert!(needed.out.contains("found: only-replica: lone-0"), "{}", needed.out);
     assert_eq!(pid(1), first, "it was not restarted");
     operator.logbus("topics delete lone --yes");
 
-    cluster.done("pause 2");
+    cluster.run_ok("pause 2");
     let hangs = || operator.run("broker-restart", &["2"]).out.contains("found: broker 2 is fenced\n");
     assert!(wait_until(hangs), "the hung broker 2 is not reported");
-    operator.ends("broker-restart", &["2", "--restart-with", &restart], 0, "mended");
+    operator.expect("broker-restart", &["2", "--restart-with", &restart], 0, "mended");
     assert_ne!(pid(2), second);
     assert_eq!(operator.json("isr"), serde_json::json!([]));
     assert_eq!(cluster.states(), ["ok"; 3]);
@@ -286,12 +288,12 @@ fn lost_controller(operator: &Operator, cluster: &LocalCluster) {
     let other = active % 3 + 1;
     let properties = std::fs::read_to_string(cluster.node(1).join("server.properties")).unwrap();
     let voters = properties.lines().find_map(|line| line.strip_prefix("controller.quorum.voters=")).expect("voters");
-    cluster.done(&format!("kill {active} {other}"));
-    let lost = operator.ends("lost-controller", &["--controllers", voters], 5, "broken");
+    cluster.run_ok(&format!("kill {active} {other}"));
+    let lost = operator.expect("lost-controller", &["--controllers", voters], 5, "broken");
     assert!(lost.out.contains(&format!("found: controller {active} is silent")), "{}", lost.out);
     assert!(lost.out.contains(&format!("found: controller {other} is silent")), "{}", lost.out);
     let start = format!("logbus cluster start $ID --timeout 3m --dir {}", cluster.directory().display());
-    operator.ends("lost-controller", &["--controllers", voters, "--start-with", &start], 0, "mended");
+    operator.expect("lost-controller", &["--controllers", voters, "--start-with", &start], 0, "mended");
     operator.logbus("topics create after -r 3");
     operator.logbus("wait --until in-sync");
     assert_eq!(cluster.states(), ["ok"; 3]);
@@ -309,21 +311,21 @@ fn full_disk_is_resolved_by_growing_moving_and_trimming() {
         "log.segment.delete.delay.ms=200",
     ];
     let cluster = LocalCluster::start(1, &settings);
-    let Some(operator) = Operator::of(test, cluster.bootstrap()) else { return };
+    let Some(operator) = Operator::new(test, cluster.bootstrap()) else { return };
     operator.logbus("topics create spread -p 4 -r 1");
-    let talk = Talk::with(cluster.bootstrap());
+    let client = TestClient::connect(cluster.bootstrap());
     let value = vec![b'x'; 300_000];
     // A partition has no directory before its first record.
     let mut written = [1; 4];
     for partition in 0..4 {
-        assert_eq!(code(&talk.produce("spread", partition, batch_of(&value, TimestampMs::now()))), ErrorCode::None);
+        assert_eq!(code(&client.produce("spread", partition, batch_of(&value, TimestampMs::now()))), ErrorCode::None);
     }
-    operator.ends("disk-full", &["--move"], 0, "well");
+    operator.expect("disk-full", &["--move"], 0, "well");
     let on_small: Vec<i32> = (0..4).filter(|p| small.path().join(format!("spread-{p}")).is_dir()).collect();
     assert_eq!(on_small.len(), 2, "partitions are spread over the directories");
     for turn in 0.. {
         let partition = on_small[turn % 2];
-        match code(&talk.produce("spread", partition, batch_of(&value, TimestampMs::now()))) {
+        match code(&client.produce("spread", partition, batch_of(&value, TimestampMs::now()))) {
             ErrorCode::None => written[usize::try_from(partition).unwrap()] += 1,
             ErrorCode::KafkaStorageError => break,
             other => panic!("{other:?}"),
@@ -331,23 +333,23 @@ fn full_disk_is_resolved_by_growing_moving_and_trimming() {
         assert!(turn < 60, "the disk did not fill up");
     }
 
-    let health = ran(logbus(["health", "-b", cluster.bootstrap()]).output().unwrap());
+    let health = command_result(logbus(["health", "-b", cluster.bootstrap()]).output().unwrap());
     assert!(health.code == 5 && health.err.contains("disk"), "{}", health.err);
-    let told = operator.ends("disk-full", &[], 5, "broken");
-    assert!(told.out.contains(&format!("found: {} of broker 1 is ", small.path().display())), "{}", told.out);
-    assert!(!told.out.contains("restart"), "no restart is needed: {}", told.out);
+    let run = operator.expect("disk-full", &[], 5, "broken");
+    assert!(run.out.contains(&format!("found: {} of broker 1 is ", small.path().display())), "{}", run.out);
+    assert!(!run.out.contains("restart"), "no restart is needed: {}", run.out);
     // Growing the disk this much is not enough, so replicas must also move.
     let grow = "mount -o remount,size=9m \"$DIR\"";
-    operator.ends("disk-full", &["--grow-with", grow, "--move"], 0, "mended");
+    operator.expect("disk-full", &["--grow-with", grow, "--move"], 0, "mended");
     for dir in operator.json("brokers log-dirs").as_array().unwrap() {
         let free = dir["usable_bytes"].as_f64().unwrap() / dir["total_bytes"].as_f64().unwrap();
         assert!(dir["error"] == "NONE" && free >= 0.15, "{dir}");
     }
     assert!(on_small.iter().any(|p| large.path().join(format!("spread-{p}")).is_dir()), "nothing was moved");
-    let talk = Talk::with(cluster.bootstrap());
+    let client = TestClient::connect(cluster.bootstrap());
     for (partition, count) in (0..).zip(written) {
-        assert_eq!(talk.read("spread", partition, count).len(), count, "records of spread-{partition}");
-        assert_eq!(code(&talk.produce("spread", partition, batch_of(b"more", TimestampMs::now()))), ErrorCode::None);
+        assert_eq!(client.read("spread", partition, count).len(), count, "records of spread-{partition}");
+        assert_eq!(code(&client.produce("spread", partition, batch_of(b"more", TimestampMs::now()))), ErrorCode::None);
     }
 
     // Old records are deleted only if `--trim` is given.
@@ -357,13 +359,13 @@ fn full_disk_is_resolved_by_growing_moving_and_trimming() {
         dirs.as_array().unwrap().iter().map(used).fold(0.0, f64::max)
     };
     let limit = format!("{:.0}", fullest(&operator) - 10.0);
-    operator.ends("disk-full", &["--limit", &limit], 5, "broken");
-    operator.ends("disk-full", &["--limit", &limit, "--trim", "spread", "--keep", "0s"], 0, "mended");
+    operator.expect("disk-full", &["--limit", &limit], 5, "broken");
+    operator.expect("disk-full", &["--limit", &limit, "--trim", "spread", "--keep", "0s"], 0, "mended");
     assert!(fullest(&operator) <= limit.parse::<f64>().unwrap());
 }
 
 /// Produces one transactional batch without contacting the coordinator.
-fn write_in_transaction(talk: &Talk, topic: &str, id: &str, producer: (i64, i16)) -> ErrorCode {
+fn write_in_transaction(client: &TestClient, topic: &str, id: &str, producer: (i64, i16)) -> ErrorCode {
     let options = BuilderOptions {
         producer_id: ProducerId(producer.0),
         producer_epoch: ProducerEpoch(producer.1),
@@ -378,11 +380,11 @@ fn write_in_transaction(talk: &Talk, topic: &str, id: &str, producer: (i64, i16)
         vec![TopicProduceData { name: topic.to_owned(), partition_data: vec![data], ..TopicProduceData::default() }];
     let request = ProduceRequest { transactional_id: Some(id.to_owned()), acks: -1, timeout_ms: 30_000, topic_data };
     // From version 12 on the broker adds the partition to the transaction.
-    code(&talk.ask_in(&request, 11).responses[0].partition_responses[0])
+    code(&client.send_version(&request, 11).responses[0].partition_responses[0])
 }
 
 /// Starts a transaction with the coordinator, writes to it, and abandons it.
-fn begin_and_die(talk: &Talk, topic: &str, id: &str) {
+fn begin_and_abandon(client: &TestClient, topic: &str, id: &str) {
     let init = InitProducerIdRequest {
         transactional_id: Some(id.to_owned()),
         transaction_timeout_ms: 900_000,
@@ -392,10 +394,10 @@ fn begin_and_die(talk: &Talk, topic: &str, id: &str) {
     let find = FindCoordinatorRequest { key: id.to_owned(), key_type: 1, ..FindCoordinatorRequest::default() };
     let begun = wait_until(|| {
         // The first FindCoordinator request creates the transaction state topic.
-        talk.ask_in(&find, 3);
-        let answer = talk.ask_in(&init, 4);
-        producer = (answer.producer_id, answer.producer_epoch);
-        answer.error_code == 0
+        client.send_version(&find, 3);
+        let response = client.send_version(&init, 4);
+        producer = (response.producer_id, response.producer_epoch);
+        response.error_code == 0
     });
     assert!(begun, "the coordinator returned no producer ID");
     let add = AddPartitionsToTxnRequest {
@@ -406,11 +408,11 @@ fn begin_and_die(talk: &Talk, topic: &str, id: &str) {
         ..AddPartitionsToTxnRequest::default()
     };
     let added = wait_until(|| {
-        let answer = talk.ask_in(&add, 3);
-        answer.results_by_topic_v3_and_below[0].results_by_partition[0].partition_error_code == 0
+        let response = client.send_version(&add, 3);
+        response.results_by_topic_v3_and_below[0].results_by_partition[0].partition_error_code == 0
     });
     assert!(added, "the coordinator did not add the partition");
-    assert_eq!(write_in_transaction(talk, topic, id, producer), ErrorCode::None);
+    assert_eq!(write_in_transaction(client, topic, id, producer), ErrorCode::None);
 }
 
 #[test]
@@ -418,34 +420,34 @@ fn healthy_apache_kafka_is_left_unchanged_and_open_transactions_are_aborted() {
     let settings = ["transaction.partition.verification.enable=false", "transaction.state.log.num.partitions=1"];
     let directory = tempfile::tempdir().unwrap();
     let Some(kafka) = ApacheKafka::start_in("runbooks on Apache Kafka", directory, &settings) else { return };
-    let Some(operator) = Operator::of("runbooks on Apache Kafka", &kafka.bootstrap()) else { return };
+    let Some(operator) = Operator::new("runbooks on Apache Kafka", &kafka.bootstrap()) else { return };
     operator.logbus("topics create payments");
     operator.logbus("topics create orders");
     operator.produce("payments", &lines(10));
     operator.logbus("groups reset-offsets billing --topic payments --to-latest --execute");
-    operator.ends("broker-restart", &["1"], 5, "broken");
-    operator.leaves_alone_but("billing", "payments", &["broker-restart"]);
+    operator.expect("broker-restart", &["1"], 5, "broken");
+    operator.assert_no_changes_except("billing", "payments", &["broker-restart"]);
 
     // One transaction that no coordinator knows, and one that is ongoing.
-    let talk = Talk::with(&kafka.bootstrap());
-    assert_eq!(write_in_transaction(&talk, "payments", "nobody", (4_242, 0)), ErrorCode::None);
-    begin_and_die(&talk, "orders", "shop");
+    let client = TestClient::connect(&kafka.bootstrap());
+    assert_eq!(write_in_transaction(&client, "payments", "nobody", (4_242, 0)), ErrorCode::None);
+    begin_and_abandon(&client, "orders", "shop");
     operator.produce("payments", &lines(5));
     operator.produce("orders", &lines(5));
     let seen = || (operator.committed_records("payments"), operator.committed_records("orders"));
     assert_eq!(seen(), (10, 0), "read_committed consumers are blocked");
     std::thread::sleep(std::time::Duration::from_millis(1_100));
 
-    let before = operator.picture("billing");
-    let told = operator.ends("hanging-transaction", &["--older-than", "1s", "--dry-run"], 5, "broken");
-    assert!(told.out.contains("found: payments-0: producer 4242 hangs since offset 10"), "{}", told.out);
-    assert_eq!((seen(), operator.picture("billing")), ((10, 0), before), "a dry run changes nothing");
-    let told = operator.ends("hanging-transaction", &["--older-than", "1s"], 4, "broken");
-    assert!(told.out.contains("left: shop ends at its transaction.timeout.ms"), "{}", told.out);
+    let before = operator.snapshot("billing");
+    let run = operator.expect("hanging-transaction", &["--older-than", "1s", "--dry-run"], 5, "broken");
+    assert!(run.out.contains("found: payments-0: producer 4242 hangs since offset 10"), "{}", run.out);
+    assert_eq!((seen(), operator.snapshot("billing")), ((10, 0), before), "a dry run changes nothing");
+    let run = operator.expect("hanging-transaction", &["--older-than", "1s"], 4, "broken");
+    assert!(run.out.contains("left: shop ends at its transaction.timeout.ms"), "{}", run.out);
     assert_eq!(seen(), (15, 0), "the hanging transaction is aborted");
-    operator.ends("hanging-transaction", &["--older-than", "1s", "--open"], 0, "mended");
+    operator.expect("hanging-transaction", &["--older-than", "1s", "--open"], 0, "mended");
     assert_eq!(seen(), (15, 5), "the open transaction is aborted");
-    operator.ends("hanging-transaction", &["--older-than", "1s", "--open"], 0, "well");
+    operator.expect("hanging-transaction", &["--older-than", "1s", "--open"], 0, "well");
 }
 
 #[test]
@@ -463,15 +465,16 @@ fn every_runbook_has_a_page_and_a_script_that_documents_its_exit_codes() {
         let parts = ["## Symptom", "## Look", "## Decide", "## Run", "## Over when", "## Undo"];
         let at: Vec<Option<usize>> = parts.iter().map(|part| text.find(part)).collect();
         assert!(at.iter().all(Option::is_some) && at.is_sorted(), "{name} has missing or misordered sections: {at:?}");
-        let help = ran(Command::new(&script).env("LOGBUS", logbus_bin()).arg("--help").output().unwrap());
+        let help = command_result(Command::new(&script).env("LOGBUS", logbus_bin()).arg("--help").output().unwrap());
         assert!(
             help.code == 0 && help.out.contains("\nusage: ") && help.out.contains("\nexit codes: 0 "),
             "{}",
             help.out
         );
-        let strange = ran(Command::new(&script).env("LOGBUS", logbus_bin()).arg("--no-such-option").output().unwrap());
+        let strange =
+            command_result(Command::new(&script).env("LOGBUS", logbus_bin()).arg("--no-such-option").output().unwrap());
         assert_eq!(strange.code, 2, "{}{}", strange.out, strange.err);
-        let checked = ran(Command::new("sh").arg("-n").arg(&script).output().unwrap());
+        let checked = command_result(Command::new("sh").arg("-n").arg(&script).output().unwrap());
         assert_eq!((checked.code, checked.err.as_str()), (0, ""), "{}", script.display());
         let mode = std::os::unix::fs::PermissionsExt::mode(&std::fs::metadata(&script).unwrap().permissions());
         assert_eq!(mode & 0o111, 0o111, "{} is not executable", script.display());
@@ -487,7 +490,7 @@ fn shellcheck_finds_nothing_in_the_runbooks() {
     scripts.retain(|path| path.extension().is_some_and(|end| end == "sh"));
     match command.arg("-x").args(scripts).current_dir(repository()).output() {
         Ok(output) => {
-            let ran = ran(output);
+            let ran = command_result(output);
             assert_eq!(ran.code, 0, "{}{}", ran.out, ran.err);
         }
         Err(_) => skip("the runbooks under shellcheck", "no shellcheck"),

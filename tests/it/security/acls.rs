@@ -1,7 +1,7 @@
 //! Access control lists.
 
 mod clients;
-mod line;
+mod host_client;
 mod matrix;
 mod nodes;
 mod probes;

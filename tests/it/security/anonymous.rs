@@ -4,16 +4,16 @@ use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{Shutdown, TcpStream};
 use std::process::{Command, Stdio};
 
-use super::guarded::{ADMIN, Guarded};
+use super::secured_node::{ADMIN, SecuredNode};
 use crate::support::browser::Tab;
 use crate::support::harness::{Broker, free_port, has_live_broker, logbus_bin, wait_until};
-use crate::support::http::{Answer, ask, cluster, get, request, request_as};
+use crate::support::http::{HttpResponse, cluster, get, request, request_as, send_to};
 
 const AUTHORIZER: &str = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 
 #[test]
 fn with_an_authorizer_unauthenticated_requests_are_anonymous_under_the_acls() {
-    let broker = Guarded::start(&["super.users=User:admin"], &[]);
+    let broker = SecuredNode::start(&["super.users=User:admin"], &[]);
     let as_admin = |words: &str, input: &str| {
         let done = broker.run_as(ADMIN, words, input);
         assert_eq!(done.code, 0, "{words}: {done:?}");
@@ -25,8 +25,8 @@ fn with_an_authorizer_unauthenticated_requests_are_anonymous_under_the_acls() {
     }
     as_admin("acls add --topic public --allow User:ANONYMOUS --operation read", "");
     let authority = format!("127.0.0.1:{}", broker.admin);
-    let call = |method: &str, path: &str, body: &str| -> Answer {
-        ask(&authority, method, path, body, &format!("Host: {authority}\r\n")).unwrap()
+    let call = |method: &str, path: &str, body: &str| -> HttpResponse {
+        send_to(&authority, method, path, body, &format!("Host: {authority}\r\n")).unwrap()
     };
     let id = call("GET", "/v3/clusters", "").json()["data"][0]["cluster_id"].as_str().unwrap().to_owned();
     let rest = |method: &str, path: &str, body: &str| call(method, &format!("/v3/clusters/{id}/{path}"), body);
@@ -61,8 +61,8 @@ fn with_an_authorizer_unauthenticated_requests_are_anonymous_under_the_acls() {
     let Some(mut tab) = Tab::open("the page of an anonymous user", &format!("http://{authority}/#/topics")) else {
         return;
     };
-    tab.shows("public");
-    tab.shows("User:ANONYMOUS");
+    tab.wait_for_text("public");
+    tab.wait_for_text("User:ANONYMOUS");
 }
 
 #[test]
@@ -84,7 +84,7 @@ fn half_sent_requests_leave_file_descriptors_for_kafka_clients_and_probes() {
     let half_sent =
         |_| TcpStream::connect(&admin).and_then(|mut stream| stream.write_all(b"GET /hea").map(|()| stream));
     let held: Vec<_> = (0..300).map_while(|n| half_sent(n).ok()).collect();
-    let probe = ask(&admin, "GET", "/healthz", "", "").map(|response| response.status);
+    let probe = send_to(&admin, "GET", "/healthz", "", "").map(|response| response.status);
     let open_files = std::fs::read_dir(format!("/proc/{}/fd", broker.id())).map(Iterator::count);
     let serves_kafka = wait_until(|| has_live_broker(kafka));
     broker.kill().unwrap();

@@ -9,9 +9,9 @@ use logbus::credentials::oauth::base64_url;
 use logbus::model::TimestampMs;
 use serde_json::json;
 
-use crate::support::harness::{feed, free_port, logbus, ran, repository, skip, wait_until};
+use crate::support::harness::{command_result, free_port, logbus, repository, run_with_stdin, skip, wait_until};
 use crate::support::node::Node;
-use crate::support::tls_front::fixture;
+use crate::support::tls_proxy::fixture;
 
 const MECHANISMS: [&str; 4] = ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER"];
 
@@ -30,11 +30,11 @@ fn programs(test: &str) -> Vec<(&'static str, Vec<PathBuf>)> {
             vec!["node".into(), cache.join("clients/kafkajs.js")],
         ),
     ];
-    let missing: Vec<&str> = all.iter().filter(|(_, is_there, _)| !is_there).map(|(name, ..)| *name).collect();
+    let missing: Vec<&str> = all.iter().filter(|(_, is_installed, _)| !is_installed).map(|(name, ..)| *name).collect();
     if !missing.is_empty() {
         skip(test, &format!("no {}", missing.join(", ")));
     }
-    all.into_iter().filter(|(_, is_there, _)| *is_there).map(|(name, _, words)| (name, words)).collect()
+    all.into_iter().filter(|(_, is_installed, _)| *is_installed).map(|(name, _, words)| (name, words)).collect()
 }
 
 /// Starts a node with listeners for TLS, mutual TLS, SASL over TLS and plaintext.
@@ -66,8 +66,8 @@ fn node([tls, mutual, login, plain]: [u16; 4]) -> Node {
 }
 
 /// Writes the unencrypted key of the client certificate to a file, and returns its path.
-fn client_key(at: &Path) -> Option<PathBuf> {
-    let file = at.join("client.key");
+fn client_key(directory: &Path) -> Option<PathBuf> {
+    let file = directory.join("client.key");
     let from = fixture("client.pem");
     let words = ["pkey", "-in", &from, "-passin", "pass:keypass", "-out"];
     let done = Command::new("openssl").args(words).arg(&file).output().ok()?;
@@ -92,36 +92,38 @@ fn other_client_libraries_authenticate_with_every_method() {
     let [tls, mutual, login, plain] = ports;
     let _node = node(ports);
     let admin = format!("127.0.0.1:{plain}");
-    let is_up = || ran(logbus(["topics", "list", "-b", &admin]).output().unwrap()).code == 0;
+    let is_up = || command_result(logbus(["topics", "list", "-b", &admin]).output().unwrap()).code == 0;
     assert!(wait_until(is_up));
     for mechanism in ["sha-256", "sha-512"] {
-        let set = feed(&mut logbus(["users", "set-scram", "alice", "-m", mechanism, "-b", &admin]), "alice-secret");
+        let set =
+            run_with_stdin(&mut logbus(["users", "set-scram", "alice", "-m", mechanism, "-b", &admin]), "alice-secret");
         assert_eq!(set.code, 0, "{}", set.err);
     }
 
     let ca = fixture("ca.pem");
     let to = |port: u16| BTreeMap::from([("Bootstrap", format!("localhost:{port}")), ("Ca", ca.clone())]);
-    let mut ways = vec![("TLS", to(tls)), ("certificate", to(mutual))];
-    ways[1].1.extend([("Cert", fixture("client.pem")), ("Key", key.display().to_string())]);
+    let mut methods = vec![("TLS", to(tls)), ("certificate", to(mutual))];
+    methods[1].1.extend([("Cert", fixture("client.pem")), ("Key", key.display().to_string())]);
     for mechanism in MECHANISMS {
-        let mut way = to(login);
-        way.extend([
+        let mut method = to(login);
+        method.extend([
             ("Mechanism", mechanism.to_owned()),
             ("User", "alice".into()),
             ("Password", "alice-secret".into()),
         ]);
-        way.insert("Token", token());
-        ways.push((mechanism, way));
+        method.insert("Token", token());
+        methods.push((mechanism, method));
     }
     for (name, words) in &programs {
-        for (way, settings) in &ways {
-            let topic = format!("{name}-{way}");
-            let made = ran(logbus(["topics", "create", &topic, "-p", "1", "-b", &admin]).output().unwrap());
-            assert_eq!(made.code, 0, "{}", made.err);
+        for (method, settings) in &methods {
+            let topic = format!("{name}-{method}");
+            let created =
+                command_result(logbus(["topics", "create", &topic, "-p", "1", "-b", &admin]).output().unwrap());
+            assert_eq!(created.code, 0, "{}", created.err);
             let mut settings = settings.clone();
             settings.insert("Topic", topic.clone());
             let mut command = Command::new(&words[0]);
-            let done = ran(command.args(&words[1..]).arg(json!(settings).to_string()).output().unwrap());
+            let done = command_result(command.args(&words[1..]).arg(json!(settings).to_string()).output().unwrap());
             assert_eq!((done.code, done.out.as_str()), (0, "read what was written\n"), "{topic}\n{}", done.err);
         }
     }

@@ -1,9 +1,9 @@
 //! SASL authentication on a listener: real clients with every mechanism, delegation tokens, a comparison of each
 //! exchange with Apache Kafka, and malformed input.
 
-mod conversations;
+mod exchanges;
+pub mod raw_connection;
 mod server;
-pub mod wire;
 
 use std::process::Command;
 
@@ -17,12 +17,12 @@ use logbus::wire::messages::incremental_alter_configs::{
 };
 use logbus::wire::messages::list_groups::ListGroupsRequest;
 
-use self::conversations::conversations;
-use self::server::{Server, login};
-use self::wire::Wire;
+use self::exchanges::run_exchanges;
+use self::raw_connection::RawConnection;
+use self::server::{Server, sasl_config};
 use crate::support::apache_kafka::{class_path, java};
 use crate::support::harness::{has_live_broker, repository, skip, wait_until};
-use crate::support::mutation::{Dice, fuzz_rounds, mutate};
+use crate::support::mutation::{SeededRng, fuzz_rounds, mutate};
 
 const SHA256: ScramMechanism = ScramMechanism::Sha256;
 
@@ -33,19 +33,25 @@ fn clients_authenticate_with_every_mechanism_and_wrong_passwords_fail() {
                   org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required \
                   unsecuredLoginStringClaim_sub=\"alice\";\n";
     let scram = "Authentication failed during authentication due to invalid credentials with SASL mechanism";
-    for (properties, refusal) in [
-        (login("PLAIN", "alice", "alice-secret"), None),
-        (login("SCRAM-SHA-256", "carol", "carol-secret"), None),
-        (login("SCRAM-SHA-512", "dan", "dan,=secret"), None),
+    for (properties, expected_error) in [
+        (sasl_config("PLAIN", "alice", "alice-secret"), None),
+        (sasl_config("SCRAM-SHA-256", "carol", "carol-secret"), None),
+        (sasl_config("SCRAM-SHA-512", "dan", "dan,=secret"), None),
         (bearer.to_owned(), None),
-        (login("PLAIN", "alice", "guessed"), Some("Authentication failed: Invalid username or password".to_owned())),
-        (login("PLAIN", "eve", "guessed"), Some("Authentication failed: Invalid username or password".to_owned())),
-        (login("SCRAM-SHA-256", "carol", "guessed"), Some(format!("{scram} SCRAM-SHA-256"))),
-        (login("SCRAM-SHA-256", "eve", "guessed"), Some(format!("{scram} SCRAM-SHA-256"))),
-        (login("SCRAM-SHA-512", "carol", "carol-secret"), Some(format!("{scram} SCRAM-SHA-512"))),
+        (
+            sasl_config("PLAIN", "alice", "guessed"),
+            Some("Authentication failed: Invalid username or password".to_owned()),
+        ),
+        (
+            sasl_config("PLAIN", "eve", "guessed"),
+            Some("Authentication failed: Invalid username or password".to_owned()),
+        ),
+        (sasl_config("SCRAM-SHA-256", "carol", "guessed"), Some(format!("{scram} SCRAM-SHA-256"))),
+        (sasl_config("SCRAM-SHA-256", "eve", "guessed"), Some(format!("{scram} SCRAM-SHA-256"))),
+        (sasl_config("SCRAM-SHA-512", "carol", "carol-secret"), Some(format!("{scram} SCRAM-SHA-512"))),
     ] {
         let ran = server.as_user(&["topics", "list"], &properties);
-        match refusal {
+        match expected_error {
             None => assert_eq!(ran.code, 0, "{properties}{}{}", ran.out, ran.err),
             Some(text) => assert!(ran.code != 0 && ran.err.contains(&text), "{properties}{}{}", ran.out, ran.err),
         }
@@ -100,17 +106,20 @@ fn apache_kafka_tools_authenticate_and_create_usable_delegation_tokens() {
         format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr))
     };
     let topics = "org.apache.kafka.tools.TopicCommand";
-    let dan = login("SCRAM-SHA-512", "dan", "dan,=secret");
+    let dan = sasl_config("SCRAM-SHA-512", "dan", "dan,=secret");
     assert!(tool(topics, &["--list"], &dan).contains("clicks\n"));
-    assert!(tool(topics, &["--list"], &login("PLAIN", "alice", "wrong")).contains("Invalid username or password"));
-    let made = tool(
+    assert!(
+        tool(topics, &["--list"], &sasl_config("PLAIN", "alice", "wrong")).contains("Invalid username or password")
+    );
+    let created = tool(
         "org.apache.kafka.tools.DelegationTokenCommand",
         &["--create", "--max-life-time-period", "-1", "--renewer-principal", "User:carol"],
         &dan,
     );
-    let row = made.lines().find(|line| line.contains("User:dan")).unwrap_or_else(|| panic!("{made}"));
+    let row = created.lines().find(|line| line.contains("User:dan")).unwrap_or_else(|| panic!("{created}"));
     let fields: Vec<&str> = row.split_whitespace().collect();
-    let by_token = login("SCRAM-SHA-256", fields[0], fields[1]).replace("required", "required tokenauth=\"true\"");
+    let by_token =
+        sasl_config("SCRAM-SHA-256", fields[0], fields[1]).replace("required", "required tokenauth=\"true\"");
     let listed = tool(topics, &["--list"], &by_token);
     assert!(listed.contains("clicks\n"), "{listed}");
 }
@@ -118,13 +127,14 @@ fn apache_kafka_tools_authenticate_and_create_usable_delegation_tokens() {
 #[test]
 fn scram_users_from_format_work_at_first_start_and_changes_apply_at_once() {
     let server = Server::formatted(&["SCRAM-SHA-256=[name=carol,password=first]"]);
-    let lists =
-        |password: &str| server.as_user(&["topics", "list"], &login("SCRAM-SHA-256", "carol", password)).code == 0;
+    let lists = |password: &str| {
+        server.as_user(&["topics", "list"], &sasl_config("SCRAM-SHA-256", "carol", password)).code == 0
+    };
     assert!(lists("first") && !lists("second"));
     server.set_password("SCRAM-SHA-256", "carol", "second");
     assert!(wait_until(|| lists("second")) && !lists("first"));
-    let gone = "kafka-configs --alter --entity-type users --entity-name carol --delete-config SCRAM-SHA-256";
-    server.admin(gone);
+    let delete = "kafka-configs --alter --entity-type users --entity-name carol --delete-config SCRAM-SHA-256";
+    server.admin(delete);
     assert!(wait_until(|| !lists("second")));
 }
 
@@ -136,54 +146,54 @@ fn plain_passwords_can_be_changed_dynamically() {
         let config = AlterableConfig { name, config_operation: 0, value: Some(value.to_owned()) };
         let resource = AlterConfigsResource { resource_type: 4, resource_name: "1".into(), configs: vec![config] };
         let request = IncrementalAlterConfigsRequest { resources: vec![resource], validate_only: false };
-        Wire::to(server.plain_port).ask(&request, 1).unwrap().responses[0].error_code
+        RawConnection::connect(server.plain_port).send(&request, 1).unwrap().responses[0].error_code
     };
-    let lets_in = |password: &str| Wire::to(server.sasl_port).plain("alice", password).error_code == 0;
-    assert!(lets_in("alice-secret"));
+    let authenticates =
+        |password: &str| RawConnection::connect(server.sasl_port).plain("alice", password).error_code == 0;
+    assert!(authenticates("alice-secret"));
     assert_eq!(set("org.apache.kafka.common.security.plain.PlainLoginModule required user_alice=\"new\";"), 0);
-    assert!(wait_until(|| lets_in("new")) && !lets_in("alice-secret"));
+    assert!(wait_until(|| authenticates("new")) && !authenticates("alice-secret"));
     assert_eq!(set("what is this"), 0);
     // The previous config stays in effect.
-    assert!(wait_until(
-        || lets_in("new") && server.log().contains("cannot parse listener.name.sasl_plaintext.plain.sasl.jaas.config")
-    ));
+    assert!(wait_until(|| authenticates("new")
+        && server.log().contains("cannot parse listener.name.sasl_plaintext.plain.sasl.jaas.config")));
 }
 
 #[test]
 fn a_delegation_token_authenticates_until_it_expires_and_cannot_create_tokens() {
     let server = Server::logbus();
-    let mut alice = Wire::to(server.sasl_port);
+    let mut alice = RawConnection::connect(server.sasl_port);
     assert_eq!(alice.plain("alice", "alice-secret").error_code, 0);
-    let token = alice.ask(&CreateDelegationTokenRequest::default(), 3).unwrap();
+    let token = alice.send(&CreateDelegationTokenRequest::default(), 3).unwrap();
     assert_eq!((token.error_code, token.principal_name.as_str(), token.hmac.len()), (0, "alice", 64));
     let password = base64_encode(&token.hmac);
     let by_token = |password: &str| {
-        let mut line = Wire::to(server.sasl_port);
-        let answer = line.scram(SHA256, &token.token_id, password, &[("tokenauth", "true")]);
-        (line, answer)
+        let mut line = RawConnection::connect(server.sasl_port);
+        let response = line.scram(SHA256, &token.token_id, password, &[("tokenauth", "true")]);
+        (line, response)
     };
-    let (mut line, answer) = by_token(&password);
-    assert!(answer.error_code == 0 && answer.session_lifetime_ms > 0, "{answer:?}");
+    let (mut line, response) = by_token(&password);
+    assert!(response.error_code == 0 && response.session_lifetime_ms > 0, "{response:?}");
     let allowed = ErrorCode::DelegationTokenRequestNotAllowed.code();
-    assert_eq!(line.ask(&CreateDelegationTokenRequest::default(), 3).unwrap().error_code, allowed);
-    assert_eq!(line.ask(&DescribeDelegationTokenRequest::default(), 3).unwrap().error_code, allowed);
-    assert!(line.ask(&ListGroupsRequest::default(), 4).is_some(), "other requests must be served");
+    assert_eq!(line.send(&CreateDelegationTokenRequest::default(), 3).unwrap().error_code, allowed);
+    assert_eq!(line.send(&DescribeDelegationTokenRequest::default(), 3).unwrap().error_code, allowed);
+    assert!(line.send(&ListGroupsRequest::default(), 4).is_some(), "other requests must be served");
     let refused = ErrorCode::SaslAuthenticationFailed.code();
     assert_eq!(by_token("wrong").1.error_code, refused);
     // A token id is not valid as a user name.
-    let mut line = Wire::to(server.sasl_port);
+    let mut line = RawConnection::connect(server.sasl_port);
     assert_eq!(line.scram(SHA256, &token.token_id, &password, &[]).error_code, refused);
 
-    let mine = |alice: &mut Wire| {
-        let answer = alice.ask(&DescribeDelegationTokenRequest { owners: None }, 3).unwrap();
-        answer.tokens.into_iter().map(|t| (t.token_id, t.hmac)).collect::<Vec<_>>()
+    let own_tokens = |alice: &mut RawConnection| {
+        let response = alice.send(&DescribeDelegationTokenRequest { owners: None }, 3).unwrap();
+        response.tokens.into_iter().map(|t| (t.token_id, t.hmac)).collect::<Vec<_>>()
     };
-    assert_eq!(mine(&mut alice), [(token.token_id.clone(), token.hmac.clone())]);
-    let properties = login("PLAIN", "alice", "alice-secret");
+    assert_eq!(own_tokens(&mut alice), [(token.token_id.clone(), token.hmac.clone())]);
+    let properties = sasl_config("PLAIN", "alice", "alice-secret");
     let words = ["kafka-delegation-tokens", "--expire", "--expiry-time-period", "-1", "--hmac", &password];
     let expired = server.tool_as(&words, &properties);
     assert_eq!(expired.code, 0, "{}{}", expired.out, expired.err);
-    assert!(wait_until(|| mine(&mut alice).is_empty()));
+    assert!(wait_until(|| own_tokens(&mut alice).is_empty()));
     assert_eq!(by_token(&password).1.error_code, refused);
 }
 
@@ -191,33 +201,36 @@ fn a_delegation_token_authenticates_until_it_expires_and_cannot_create_tokens() 
 fn a_forwarded_token_request_keeps_the_original_principal() {
     let [first, second] = Server::pair();
     second.admin("topics create clicks --replication-factor 2");
-    let mut alice = Wire::to(second.sasl_port);
+    let mut alice = RawConnection::connect(second.sasl_port);
     assert_eq!(alice.plain("alice", "alice-secret").error_code, 0);
-    let token = alice.ask(&CreateDelegationTokenRequest::default(), 3).unwrap();
+    let token = alice.send(&CreateDelegationTokenRequest::default(), 3).unwrap();
     assert_eq!((token.error_code, token.principal_name.as_str()), (0, "alice"));
-    let lets_in = |server: &Server| {
+    let authenticates = |server: &Server| {
         let password = base64_encode(&token.hmac);
-        Wire::to(server.sasl_port).scram(SHA256, &token.token_id, &password, &[("tokenauth", "true")]).error_code == 0
+        RawConnection::connect(server.sasl_port)
+            .scram(SHA256, &token.token_id, &password, &[("tokenauth", "true")])
+            .error_code
+            == 0
     };
-    assert!(wait_until(|| lets_in(&first) && lets_in(&second)));
+    assert!(wait_until(|| authenticates(&first) && authenticates(&second)));
 }
 
 #[test]
 fn every_sasl_exchange_matches_apache_kafka() {
     let Some(kafka) = Server::apache("every_sasl_exchange_matches_apache_kafka") else { return };
     let logbus = Server::logbus();
-    let (expected, said) = (conversations(&kafka), conversations(&logbus));
-    let differ: Vec<String> = std::iter::zip(&expected, &said)
+    let (expected, actual) = (run_exchanges(&kafka), run_exchanges(&logbus));
+    let differ: Vec<String> = std::iter::zip(&expected, &actual)
         .filter(|(kafka, logbus)| kafka != logbus)
         .map(|((name, kafka), (_, logbus))| format!("{name}\n  kafka  {kafka:?}\n  logbus {logbus:?}"))
         .collect();
-    assert!(differ.is_empty(), "{} of {} differ\n{}", differ.len(), said.len(), differ.join("\n"));
+    assert!(differ.is_empty(), "{} of {} differ\n{}", differ.len(), actual.len(), differ.join("\n"));
 }
 
 #[test]
 fn malformed_sasl_messages_do_not_harm_the_broker() {
     let server = Server::logbus();
-    let mut dice = Dice(17);
+    let mut dice = SeededRng(17);
     let frame = |key: ApiKey, version: i16, body: &[u8]| {
         let head = [key.code().to_be_bytes(), version.to_be_bytes()].concat();
         [&head[..], &[0, 0, 0, 1, 0xff, 0xff], body].concat()
@@ -234,20 +247,20 @@ fn malformed_sasl_messages_do_not_harm_the_broker() {
         b"n,,\x01auth=Bearer a.b.\x01\x01".to_vec(),
     ];
     for _ in 0..fuzz_rounds(2_000).min(20_000) / 10 {
-        let mut line = Wire::to(server.sasl_port);
-        for name in ["SCRAM-SHA-256", "OAUTHBEARER", "PLAIN"].iter().take(dice.roll(2)) {
-            line.handshake(name, dice.roll(2) as i16);
+        let mut line = RawConnection::connect(server.sasl_port);
+        for name in ["SCRAM-SHA-256", "OAUTHBEARER", "PLAIN"].iter().take(dice.next_below(2)) {
+            line.handshake(name, dice.next_below(2) as i16);
         }
         for _ in 0..4 {
-            let mut bytes = seeds[dice.roll(seeds.len())].clone();
+            let mut bytes = seeds[dice.next_below(seeds.len())].clone();
             mutate(&mut dice, &mut bytes);
-            line.say(&bytes);
+            line.send_frame(&bytes);
         }
     }
     assert!(has_live_broker(server.plain_port));
     assert!(!server.log_with("authentication failed: ").contains("panicked"));
     assert_eq!(
-        Wire::to(server.sasl_port).plain("alice", "alice-secret").error_code,
+        RawConnection::connect(server.sasl_port).plain("alice", "alice-secret").error_code,
         0,
         "a valid user must still be able to authenticate"
     );

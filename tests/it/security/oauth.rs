@@ -1,9 +1,9 @@
 //! OAuth tokens from identity providers, AWS credentials, and SNI.
 
 mod aws;
-mod judged;
 mod kafka;
-mod names;
 pub mod provider;
+mod sni;
 mod tools;
 mod transport;
+mod validation;

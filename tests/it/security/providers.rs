@@ -7,9 +7,9 @@ use logbus::wire::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
 
-use super::guarded::Guarded;
-use super::logins::wire::Wire;
-use crate::support::harness::{Ran, feed, logbus, wait_until};
+use super::logins::raw_connection::RawConnection;
+use super::secured_node::SecuredNode;
+use crate::support::harness::{CommandResult, logbus, run_with_stdin, wait_until};
 
 const PROVIDERS: &str = "config.providers=env,dir\n\
     config.providers.env.class=org.apache.kafka.common.config.provider.EnvVarConfigProvider\n\
@@ -19,18 +19,18 @@ const JAAS: &str = "listener.name.sasl_plaintext.plain.sasl.jaas.config";
 const SECRET: &str = "resolved-s3cret";
 
 /// Starts a broker whose user `admin` has the password [`SECRET`], from a file in `directory`.
-fn broker(directory: &Path, env: &[(&str, &str)]) -> Guarded {
+fn broker(directory: &Path, env: &[(&str, &str)]) -> SecuredNode {
     fs::write(directory.join("password"), SECRET).unwrap();
     let users = format!("{JAAS}={PLAIN} user_admin=\"${{dir:{}:password}}\";", directory.display());
-    Guarded::start(&[PROVIDERS, &users], env)
+    SecuredNode::start(&[PROVIDERS, &users], env)
 }
 
-fn run(words: &str, env: &[(&str, &str)]) -> Ran {
-    feed(logbus(words.split(' ')).envs(env.iter().copied()), "")
+fn run(words: &str, env: &[(&str, &str)]) -> CommandResult {
+    run_with_stdin(logbus(words.split(' ')).envs(env.iter().copied()), "")
 }
 
 /// Sets dynamic configs of broker 1, and returns the error message if the broker rejects them.
-fn set_dynamic(broker: &Guarded, settings: &str) -> Option<String> {
+fn set_dynamic(broker: &SecuredNode, settings: &str) -> Option<String> {
     let config = |line: &str| {
         let (name, value) = line.split_once('=').unwrap();
         AlterableConfig { name: name.to_owned(), config_operation: 0, value: Some(value.to_owned()) }
@@ -38,7 +38,7 @@ fn set_dynamic(broker: &Guarded, settings: &str) -> Option<String> {
     let configs = settings.lines().map(config).collect();
     let resource = AlterConfigsResource { resource_type: 4, resource_name: "1".into(), configs };
     let request = IncrementalAlterConfigsRequest { resources: vec![resource], validate_only: false };
-    Wire::to(broker.plain).ask(&request, 1).unwrap().responses.remove(0).error_message
+    RawConnection::connect(broker.plain).send(&request, 1).unwrap().responses.remove(0).error_message
 }
 
 #[test]
@@ -46,8 +46,8 @@ fn brokers_tools_and_profiles_use_the_secret_and_not_its_placeholder() {
     let home = tempfile::tempdir().unwrap();
     let at = home.path().to_str().unwrap();
     let broker = broker(home.path(), &[]);
-    assert_eq!(Wire::to(broker.sasl).plain("admin", SECRET).error_code, 0);
-    assert_ne!(Wire::to(broker.sasl).plain("admin", &format!("${{dir:{at}:password}}")).error_code, 0);
+    assert_eq!(RawConnection::connect(broker.sasl).plain("admin", SECRET).error_code, 0);
+    assert_ne!(RawConnection::connect(broker.sasl).plain("admin", &format!("${{dir:{at}:password}}")).error_code, 0);
     assert!(!broker.log().contains("config.providers"), "{}", broker.log());
 
     let address = format!("127.0.0.1:{}", broker.sasl);
@@ -100,7 +100,7 @@ fn dynamic_placeholders_work_but_do_not_reveal_what_they_resolve_to() {
     let no_automatic = ("KAFKA_OPTS", "-Dorg.apache.kafka.automatic.config.providers=none");
     let broker = broker(home.path(), &[("PASSWORD", SECRET), no_automatic]);
     assert_eq!(set_dynamic(&broker, &format!("{JAAS}={PLAIN} user_dave=\"${{env:PASSWORD}}\";")), None);
-    assert!(wait_until(|| Wire::to(broker.sasl).plain("dave", SECRET).error_code == 0));
+    assert!(wait_until(|| RawConnection::connect(broker.sasl).plain("dave", SECRET).error_code == 0));
 
     let own_provider = format!("{}\nlog.cleaner.threads=${{own:PASSWORD}}", PROVIDERS.replace("env", "own"));
     assert!(set_dynamic(&broker, &own_provider).unwrap().contains("is not allowed"));
@@ -112,7 +112,7 @@ fn dynamic_placeholders_work_but_do_not_reveal_what_they_resolve_to() {
     }
     assert_eq!(set_dynamic(&broker, "listener.name.sasl_plaintext.sasl.enabled.mechanisms=${env:PASSWORD}"), None);
     assert!(wait_until(|| {
-        Wire::to(broker.sasl).plain("dave", SECRET);
+        RawConnection::connect(broker.sasl).plain("dave", SECRET);
         broker.log().contains("the previous settings stay in effect")
     }));
     let described = run(&format!("configs describe --broker 1 --all -o json -b 127.0.0.1:{}", broker.plain), &[]);
@@ -152,7 +152,7 @@ fn jaas_files_expand_system_properties_for_brokers_and_clients() {
         listed.insert(run(&list, &[("KAFKA_OPTS", &options)])).code == 0 || broker.try_wait().unwrap().is_some()
     });
     let is_up = listed.as_ref().is_some_and(|listed| listed.code == 0);
-    let accepts = |password| is_up && Wire::to(port).plain("admin", password).error_code == 0;
+    let accepts = |password| is_up && RawConnection::connect(port).plain("admin", password).error_code == 0;
     let accepted = [accepts(SECRET), accepts("${pw}")];
     broker.kill().unwrap();
     broker.wait().unwrap();

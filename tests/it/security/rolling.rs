@@ -6,8 +6,10 @@ use std::io::{BufRead as _, BufReader, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, Command, Stdio};
 
-use super::page::blocks;
-use crate::support::harness::{Ran, feed, free_port, logbus, ran, repository, skip, wait_until};
+use super::guide::blocks;
+use crate::support::harness::{
+    CommandResult, command_result, free_port, logbus, repository, run_with_stdin, skip, wait_until,
+};
 use crate::support::node::Node;
 
 const SECTION: &str = "## Change a running cluster";
@@ -29,7 +31,8 @@ impl Authority {
             "x509 -req -in node.csr -CA ca.pem -CAkey ca.key -CAcreateserial -days 30 -extfile names -out cert.pem"
                 .into(),
         ] {
-            let made = ran(Command::new("openssl").args(words.split(' ')).current_dir(&own).output().unwrap());
+            let made =
+                command_result(Command::new("openssl").args(words.split(' ')).current_dir(&own).output().unwrap());
             assert_eq!(made.code, 0, "{words}\n{}", made.err);
         }
         Authority(own)
@@ -43,7 +46,7 @@ impl Authority {
 /// The listener ports in the guide, in order.
 const PORTS: [&str; 4] = ["9092", "9093", "9094", "9095"];
 /// The initial config of the nodes.
-const BEFORE: &str = "listeners=PLAINTEXT://k1:9092,CONTROLLER://k1:9094\ncontroller.listener.names=CONTROLLER\n\
+const INITIAL_CONFIG: &str = "listeners=PLAINTEXT://k1:9092,CONTROLLER://k1:9094\ncontroller.listener.names=CONTROLLER\n\
                       controller.quorum.bootstrap.servers=k1:9094,k2:9094,k3:9094\n";
 
 /// Three nodes. Each has its own ports in place of the guide's, and its own directory in place of `/etc/logbus`.
@@ -59,13 +62,13 @@ impl Cluster {
         let ports = [(); 3].map(|()| [(); 4].map(|()| free_port()));
         let mut cluster = Cluster { files, ports, nodes: Vec::new() };
         let voters = (0..3).map(|at| {
-            let disk = ran(logbus(["storage", "random-uuid"]).output().unwrap()).out;
+            let disk = command_result(logbus(["storage", "random-uuid"]).output().unwrap()).out;
             format!("{}@localhost:{}:{}", at + 1, ports[at][2], disk.trim())
         });
         let voters = voters.collect::<Vec<_>>().join(",");
         for at in 0..3 {
             fs::create_dir(cluster.directory(at)).unwrap();
-            let settings = cluster.settings(at, &[BEFORE]);
+            let settings = cluster.settings(at, &[INITIAL_CONFIG]);
             cluster.nodes.push(Node::formatted(&settings, &["--initial-controllers", &voters]));
         }
         for at in 0..3 {
@@ -107,44 +110,46 @@ impl Cluster {
     }
 
     /// Runs a command against a node's plaintext listener, while that exists.
-    fn run(&self, words: &str, at: usize) -> Ran {
-        ran(logbus(words.split(' ')).args(["-b", &format!("localhost:{}", self.ports[at][0])]).output().unwrap())
+    fn run(&self, words: &str, at: usize) -> CommandResult {
+        command_result(
+            logbus(words.split(' ')).args(["-b", &format!("localhost:{}", self.ports[at][0])]).output().unwrap(),
+        )
     }
 
     /// Restarts each node with the config in `blocks`, as the guide describes. `client` has the connection options for
     /// each node.
-    fn go_round(&mut self, blocks: &[&str], client: &[String; 3]) {
+    fn rolling_restart(&mut self, blocks: &[&str], client: &[String; 3]) {
         for at in 0..3 {
             let other = client[(at + 1) % 3].split(' ');
-            let tool = |words: String| ran(logbus(words.split(' ')).args(other.clone()).output().unwrap());
-            let judged = || tool(format!("brokers can-restart {} --timeout 10s", at + 1));
-            assert!(wait_until(|| judged().code == 0), "{:?}", judged());
+            let tool = |words: String| command_result(logbus(words.split(' ')).args(other.clone()).output().unwrap());
+            let can_restart = || tool(format!("brokers can-restart {} --timeout 10s", at + 1));
+            assert!(wait_until(|| can_restart().code == 0), "{:?}", can_restart());
             self.nodes[at].stop();
-            self.nodes[at].set(&self.settings(at, blocks));
-            self.nodes[at].start_again();
-            let back = tool(format!("wait --until recovered={} --timeout 5m", at + 1));
-            assert_eq!(back.code, 0, "{}{}{}", back.out, back.err, self.nodes[at].log());
+            self.nodes[at].set_config(&self.settings(at, blocks));
+            self.nodes[at].restart();
+            let recovered = tool(format!("wait --until recovered={} --timeout 5m", at + 1));
+            assert_eq!(recovered.code, 0, "{}{}{}", recovered.out, recovered.err, self.nodes[at].log());
         }
     }
 }
 
 /// A producer or consumer that runs until it is stopped.
-struct Steady {
+struct SteadyClient {
     child: Child,
     input: Option<ChildStdin>,
 }
 
-impl Steady {
-    fn start(what: &str, bootstrap: &str, state: &Path, settings: &[String]) -> Steady {
+impl SteadyClient {
+    fn start(role: &str, bootstrap: &str, state: &Path, settings: &[String]) -> SteadyClient {
         let script = repository().join("tests/clients/steady_client.py");
         let mut command = Command::new(repository().join(".cache/venv/bin/python"));
-        command.arg(script).args([what, bootstrap, TOPIC]).arg(state.join(what)).args(settings);
+        command.arg(script).args([role, bootstrap, TOPIC]).arg(state.join(role)).args(settings);
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
         let mut line = String::new();
         BufReader::new(child.stdout.take().unwrap()).read_line(&mut line).unwrap();
         let input = child.stdin.take();
-        let steady = Steady { child, input };
-        assert_eq!(line, "running\n", "the {what}r exited");
+        let steady = SteadyClient { child, input };
+        assert_eq!(line, "running\n", "the {role}r exited");
         steady
     }
 
@@ -158,12 +163,12 @@ impl Steady {
         assert!(self.child.wait().unwrap().success(), "the client failed; see its output above");
     }
 
-    fn is_well(&mut self) -> bool {
+    fn is_running(&mut self) -> bool {
         self.child.try_wait().unwrap().is_none()
     }
 }
 
-impl Drop for Steady {
+impl Drop for SteadyClient {
     fn drop(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();
@@ -181,7 +186,7 @@ fn a_cluster_moves_from_plaintext_to_sasl_ssl_and_to_a_new_ca_under_load() {
     }
     let page = fs::read_to_string(repository().join("docs/security.md")).unwrap();
     let (steps, scripts) = (blocks(&page, SECTION, "properties"), blocks(&page, SECTION, "sh"));
-    let [second_listener, among_nodes, alone] = &steps[..] else { panic!("expected three steps: {steps:?}") };
+    let [second_listener, inter_node, secure_only] = &steps[..] else { panic!("expected three steps: {steps:?}") };
     let files = tempfile::tempdir().unwrap();
     let [old, new] = ["old", "new"].map(|name| Authority::new(files.path(), name));
     let mut cluster = Cluster::start(files);
@@ -193,7 +198,7 @@ fn a_cluster_moves_from_plaintext_to_sasl_ssl_and_to_a_new_ca_under_load() {
     }
     for user in ["admin", "alice"] {
         let server = format!("localhost:{}", cluster.ports[0][0]);
-        let set = feed(&mut logbus(["users", "set-scram", user, "-b", &server]), &format!("{user}-secret"));
+        let set = run_with_stdin(&mut logbus(["users", "set-scram", user, "-b", &server]), &format!("{user}-secret"));
         assert_eq!(set.code, 0, "{}", set.err);
     }
     let made = cluster.run(&format!("topics create {TOPIC} -p 3 -r 3"), 0);
@@ -203,13 +208,13 @@ fn a_cluster_moves_from_plaintext_to_sasl_ssl_and_to_a_new_ca_under_load() {
     let [plain, secure] = [0, 1].map(|port| cluster.all(port).map(|port| format!("localhost:{port}")).join(","));
     let by_plain = cluster.all(0).map(|port| format!("-b localhost:{port}"));
     let start = |bootstrap: &str, settings: &[String]| {
-        ["produce", "consume"].map(|what| Steady::start(what, bootstrap, state.path(), settings))
+        ["produce", "consume"].map(|role| SteadyClient::start(role, bootstrap, state.path(), settings))
     };
     let mut clients = start(&plain, &[]);
 
     // 1. Add a second listener.
-    cluster.go_round(&[BEFORE, second_listener], &by_plain);
-    assert!(clients.iter_mut().all(Steady::is_well));
+    cluster.rolling_restart(&[INITIAL_CONFIG, second_listener], &by_plain);
+    assert!(clients.iter_mut().all(SteadyClient::is_running));
 
     // 2. Move the clients to it, then the nodes.
     let trust = state.path().join("ca.pem");
@@ -225,8 +230,8 @@ fn a_cluster_moves_from_plaintext_to_sasl_ssl_and_to_a_new_ca_under_load() {
     };
     clients.into_iter().for_each(|client| client.stop(None));
     let mut clients = start(&secure, &login(&trust));
-    cluster.go_round(&[BEFORE, second_listener, among_nodes], &by_plain);
-    assert!(clients.iter_mut().all(Steady::is_well));
+    cluster.rolling_restart(&[INITIAL_CONFIG, second_listener, inter_node], &by_plain);
+    assert!(clients.iter_mut().all(SteadyClient::is_running));
 
     // 3. Remove the old listener.
     let properties = state.path().join("admin.properties");
@@ -239,8 +244,8 @@ fn a_cluster_moves_from_plaintext_to_sasl_ssl_and_to_a_new_ca_under_load() {
     );
     fs::write(&properties, tool).unwrap();
     let by_secure = cluster.all(1).map(|port| format!("-b localhost:{port} --command-config {}", properties.display()));
-    cluster.go_round(&[BEFORE, second_listener, among_nodes, alone], &by_secure);
-    assert!(clients.iter_mut().all(Steady::is_well));
+    cluster.rolling_restart(&[INITIAL_CONFIG, second_listener, inter_node, secure_only], &by_secure);
+    assert!(clients.iter_mut().all(SteadyClient::is_running));
     assert!(
         (0..3).all(|at| cluster.run("topics list --timeout 5s", at).code == 3),
         "no node may still listen in plaintext"
@@ -267,20 +272,21 @@ fn a_cluster_moves_from_plaintext_to_sasl_ssl_and_to_a_new_ca_under_load() {
     for (number, line) in lines.iter().enumerate() {
         for at in 0..3 {
             let line = line.replace("/etc/logbus", &cluster.directory(at).display().to_string());
-            let done = ran(Command::new("sh").args(["-euc", &line]).current_dir(state.path()).output().unwrap());
+            let done =
+                command_result(Command::new("sh").args(["-euc", &line]).current_dir(state.path()).output().unwrap());
             assert_eq!(done.code, 0, "{line}\n{}", done.err);
         }
         // A node logs the reload for each of its two listeners. The same poll reloads the truststore for its outgoing
         // connections.
-        let taken = "reloaded the TLS config; new connections will use it";
+        let reloaded = "reloaded the TLS config; new connections will use it";
         for node in &cluster.nodes {
-            assert!(wait_until(|| node.log().matches(taken).count() >= 2 * (number + 1)), "{}", node.log());
+            assert!(wait_until(|| node.log().matches(reloaded).count() >= 2 * (number + 1)), "{}", node.log());
         }
     }
-    assert!(clients.iter_mut().all(Steady::is_well));
+    assert!(clients.iter_mut().all(SteadyClient::is_running));
     // The restart renews every connection, so a client that trusts only the new CA must be able to connect.
     fs::copy(new.file("ca.pem"), &trust).unwrap();
-    cluster.go_round(&[BEFORE, second_listener, among_nodes, alone], &by_secure);
+    cluster.rolling_restart(&[INITIAL_CONFIG, second_listener, inter_node, secure_only], &by_secure);
 
     let [producer, consumer] = clients;
     producer.stop(None);
@@ -291,7 +297,7 @@ fn a_cluster_moves_from_plaintext_to_sasl_ssl_and_to_a_new_ca_under_load() {
     let ends = logbus(["offsets", "get", TOPIC, "-o", "csv", "--columns", "offset", "--no-headers"])
         .args(by_secure[0].split(' '))
         .output();
-    let ends = ran(ends.unwrap());
+    let ends = command_result(ends.unwrap());
     let written: u64 = ends.out.lines().map(|line| line.parse::<u64>().unwrap()).sum();
     assert_eq!(written, count.trim().parse::<u64>().unwrap(), "{}", ends.err);
 }

@@ -16,9 +16,10 @@ use logbus::wire::messages::metadata::MetadataRequest;
 
 use crate::support::apache_kafka::{class_path, java};
 use crate::support::harness::{
-    PATIENCE, Ran, collect, feed, free_port, logbus, ran, repository, signal_term, skip, wait_for_exit, wait_until,
+    CommandResult, TEST_TIMEOUT, collect, command_result, free_port, logbus, repository, run_with_stdin, signal_term,
+    skip, wait_for_exit, wait_until,
 };
-use crate::support::tls_front::fixture;
+use crate::support::tls_proxy::fixture;
 
 const CLUSTER: &str = "MkU3OEVBNTcwNTJENDM2Qg";
 
@@ -39,9 +40,9 @@ impl Node {
         let how = if settings.contains("controller.quorum.voters") { "-N" } else { "--standalone" };
         let how = if how == "-N" { vec![] } else { vec![how] };
         let mut format = logbus(["kafka-storage", "format", "--cluster-id", CLUSTER]);
-        let outcome = ran(format.args(how).arg("--config").arg(node.config()).output().unwrap());
+        let outcome = command_result(format.args(how).arg("--config").arg(node.config()).output().unwrap());
         assert_eq!(outcome.code, 0, "{outcome:?}");
-        node.start_again();
+        node.restart();
         node
     }
 
@@ -49,7 +50,7 @@ impl Node {
         self.home.path().join("server.properties")
     }
 
-    fn start_again(&mut self) {
+    fn restart(&mut self) {
         let mut command = logbus(["broker", "--config"]);
         command.arg(self.config()).env("LOGBUS_LOG", "info,openraft=error,logbus_broker::net=debug");
         let mut child = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
@@ -61,7 +62,7 @@ impl Node {
         self.log.lock().unwrap().clone()
     }
 
-    fn says(&self, text: &str) {
+    fn wait_for_log(&self, text: &str) {
         assert!(wait_until(|| self.log().contains(text)), "the log lacks `{text}`:\n{}", self.log());
     }
 
@@ -91,7 +92,7 @@ impl Drop for Node {
 
 /// Returns the config of a single node with these listeners (name, protocol and port). The first is the inter-broker
 /// listener.
-fn lone(listeners: &[(&str, &str, u16)], more: &str) -> String {
+fn single_node_config(listeners: &[(&str, &str, u16)], more: &str) -> String {
     let controller = free_port();
     let at: Vec<String> = listeners.iter().map(|(name, _, port)| format!("{name}://localhost:{port}")).collect();
     let map: Vec<String> = listeners.iter().map(|(name, protocol, _)| format!("{name}:{protocol}")).collect();
@@ -120,8 +121,8 @@ fn client(certificate: Option<&str>) -> String {
 }
 
 /// Runs a logbus command against `localhost`.
-fn tool(words: &str, port: u16, properties: &str) -> Ran {
-    ran(with_properties(words, port, properties).0.output().unwrap())
+fn tool(words: &str, port: u16, properties: &str) -> CommandResult {
+    command_result(with_properties(words, port, properties).0.output().unwrap())
 }
 
 fn with_properties(words: &str, port: u16, properties: &str) -> (Command, tempfile::NamedTempFile) {
@@ -132,7 +133,7 @@ fn with_properties(words: &str, port: u16, properties: &str) -> (Command, tempfi
     (command, file)
 }
 
-fn done(words: &str, port: u16, properties: &str) -> String {
+fn run_ok(words: &str, port: u16, properties: &str) -> String {
     let ran = tool(words, port, properties);
     assert_eq!(ran.code, 0, "{words}\n{}{}", ran.out, ran.err);
     ran.out
@@ -145,12 +146,12 @@ fn wait_for(port: u16, properties: &str) {
 
 fn produce(topic: &str, lines: &str, port: u16, properties: &str) {
     let (mut command, _file) = with_properties(&format!("produce {topic}"), port, properties);
-    let ran = feed(&mut command, lines);
+    let ran = run_with_stdin(&mut command, lines);
     assert_eq!(ran.code, 0, "{}{}", ran.out, ran.err);
 }
 
 fn consume(topic: &str, count: usize, port: u16, properties: &str) -> String {
-    done(&format!("consume {topic} --from-beginning -n {count} --format {{value}}\\n"), port, properties)
+    run_ok(&format!("consume {topic} --from-beginning -n {count} --format {{value}}\\n"), port, properties)
 }
 
 /// Returns the librdkafka config of a client that uses the fixtures.
@@ -201,12 +202,13 @@ for number in range(2000):
 #[test]
 fn every_client_reads_what_it_wrote_with_and_without_a_certificate() {
     let test = "every_client_reads_what_it_wrote_with_and_without_a_certificate";
-    let [ssl, mutual, asking] = [(); 3].map(|()| free_port());
+    let [ssl, mutual, optional] = [(); 3].map(|()| free_port());
     let rule = "ssl.principal.mapping.rules=RULE:^CN=([^,]+),O=Test$/$1/U,DEFAULT\n";
     let settings = store("", "keystore", "broker.p12") + &store("", "truststore", "trust.p12") + rule;
-    let settings = lone(&[("SSL", "SSL", ssl), ("MUTUAL", "SSL", mutual), ("ASKING", "SSL", asking)], &settings);
-    let asked = "listener.name.mutual.ssl.client.auth=required\nlistener.name.asking.ssl.client.auth=requested\n";
-    let node = Node::start(&format!("{settings}{asked}"));
+    let settings =
+        single_node_config(&[("SSL", "SSL", ssl), ("MUTUAL", "SSL", mutual), ("ASKING", "SSL", optional)], &settings);
+    let client_auth = "listener.name.mutual.ssl.client.auth=required\nlistener.name.asking.ssl.client.auth=requested\n";
+    let node = Node::start(&format!("{settings}{client_auth}"));
     wait_for(ssl, &client(None));
     let python = repository().join(".cache/venv/bin/python");
     let kafka = class_path(test);
@@ -216,13 +218,13 @@ fn every_client_reads_what_it_wrote_with_and_without_a_certificate() {
 
         let properties = client(certificate);
         let lines: String = (0..5000).map(|n| format!("{n}-{}\n", "x".repeat(n % 300))).collect();
-        done(&format!("topics create {} --partitions 1", name("logbus")), port, &properties);
+        run_ok(&format!("topics create {} --partitions 1", name("logbus")), port, &properties);
         produce(&name("logbus"), &lines, port, &properties);
         assert!(consume(&name("logbus"), 5000, port, &properties) == lines);
 
         if python.exists() {
             let run = |script: &str, args: Vec<String>| {
-                let ran = ran(Command::new(&python).args(["-c", script]).args(args).output().unwrap());
+                let ran = command_result(Command::new(&python).args(["-c", script]).args(args).output().unwrap());
                 assert_eq!(ran.code, 0, "{}{}", ran.out, ran.err);
             };
             let settings = rdkafka(certificate.is_some()).into_iter().map(|(key, value)| format!("{key}={value}"));
@@ -239,7 +241,7 @@ fn every_client_reads_what_it_wrote_with_and_without_a_certificate() {
             let run = |class: &str, words: &[&str], input: &str| {
                 let mut tool = java(class_path);
                 tool.args([class, "--bootstrap-server", &bootstrap, "--command-config"]).arg(file.path()).args(words);
-                let ran = feed(&mut tool, input);
+                let ran = run_with_stdin(&mut tool, input);
                 assert_eq!(ran.code, 0, "{class}\n{}{}", ran.out, ran.err);
                 ran.out
             };
@@ -250,23 +252,23 @@ fn every_client_reads_what_it_wrote_with_and_without_a_certificate() {
             assert_eq!(run("org.apache.kafka.tools.consumer.ConsoleConsumer", &words, ""), "a\nb\nc\n");
         }
     }
-    node.says("listener=SSL principal=User:ANONYMOUS");
-    node.says("listener=MUTUAL principal=User:CLIENT");
+    node.wait_for_log("listener=SSL principal=User:ANONYMOUS");
+    node.wait_for_log("listener=MUTUAL principal=User:CLIENT");
     for (certificate, user) in [(None, "ANONYMOUS"), (Some("client.pem"), "CLIENT")] {
-        done("topics list", asking, &client(certificate).replace("PEM\n", "PEM\nssl.key.password=keypass\n"));
-        node.says(&format!("listener=ASKING principal=User:{user}"));
+        run_ok("topics list", optional, &client(certificate).replace("PEM\n", "PEM\nssl.key.password=keypass\n"));
+        node.wait_for_log(&format!("listener=ASKING principal=User:{user}"));
     }
 }
 
 /// Sends `bytes` and returns everything that the server sends back. The server must close the connection.
-fn answer_to(port: u16, bytes: &[u8]) -> Vec<u8> {
+fn response_to(port: u16, bytes: &[u8]) -> Vec<u8> {
     let mut socket = TcpStream::connect(("localhost", port)).unwrap();
-    socket.set_read_timeout(Some(PATIENCE)).unwrap();
+    socket.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
     socket.write_all(bytes).unwrap();
-    let mut answer = Vec::new();
-    match socket.read_to_end(&mut answer) {
-        Ok(_) => answer,
-        Err(e) if e.kind() == std::io::ErrorKind::ConnectionReset => answer,
+    let mut response = Vec::new();
+    match socket.read_to_end(&mut response) {
+        Ok(_) => response,
+        Err(e) if e.kind() == std::io::ErrorKind::ConnectionReset => response,
         Err(e) => panic!("the broker did not close the connection: {e}"),
     }
 }
@@ -280,44 +282,45 @@ fn handshake_failures_are_explained_on_both_sides() {
     let settings = store("", "keystore", "broker.p12")
         + &store("", "truststore", "trust.p12")
         + &store("listener.name.old.", "keystore", "expired.pem");
-    let node = Node::start(&lone(&names, &format!("{settings}listener.name.mutual.ssl.client.auth=required\n")));
+    let node =
+        Node::start(&single_node_config(&names, &format!("{settings}listener.name.mutual.ssl.client.auth=required\n")));
     let good = client(None);
     wait_for(ssl, &good);
-    let refused = |port, properties: &str, said: &str| {
+    let refused = |port, properties: &str, message: &str| {
         let ran = tool("topics list --timeout 10s", port, properties);
-        assert!(ran.code != 0 && ran.err.contains(said), "{port}: {}\n{}{}", ran.code, ran.out, ran.err);
+        assert!(ran.code != 0 && ran.err.contains(message), "{port}: {}\n{}{}", ran.code, ran.out, ran.err);
     };
     refused(expired, &good, "expired at");
     refused(mutual, &good, "the broker sent the TLS alert \"certificate required\"");
-    node.says("the client presented no certificate, but ssl.client.auth=required");
+    node.wait_for_log("the client presented no certificate, but ssl.client.auth=required");
     refused(ssl, "", "the listener requires TLS");
-    node.says("the client is not using TLS; this listener requires security.protocol=SSL or SASL_SSL");
+    node.wait_for_log("the client is not using TLS; this listener requires security.protocol=SSL or SASL_SSL");
     refused(plain, &good, "the listener does not use TLS");
-    node.says("the client started a TLS handshake on a listener without TLS");
+    node.wait_for_log("the client started a TLS handshake on a listener without TLS");
 
     // Input that does not come from a Kafka client.
-    assert!(answer_to(ssl, b"GET / HTTP/1.1\r\n\r\n").starts_with(&[0x15, 3]), "expected a TLS alert");
-    answer_to(ssl, &[0x16, 3, 1, 0xff, 0xff, 1, 2, 3]);
-    answer_to(ssl, &[0x16, 3, 3, 0, 5, 1, 0, 0, 1, 0]);
-    answer_to(ssl, &[0x17, 3, 3, 0, 1, 0]);
+    assert!(response_to(ssl, b"GET / HTTP/1.1\r\n\r\n").starts_with(&[0x15, 3]), "expected a TLS alert");
+    response_to(ssl, &[0x16, 3, 1, 0xff, 0xff, 1, 2, 3]);
+    response_to(ssl, &[0x16, 3, 3, 0, 5, 1, 0, 0, 1, 0]);
+    response_to(ssl, &[0x17, 3, 3, 0, 1, 0]);
 
     if let Some(authority) = Authority::new(test) {
         // Each side in turn does not trust the CA of the other's certificate.
-        let stranger = authority.sign("stranger", "client", 30);
-        let strange = format!("{}{}", client(None), store("", "keystore", &stranger));
-        refused(mutual, &strange, "the broker sent the TLS alert ");
-        node.says("the client certificate is invalid");
+        let untrusted = authority.sign("stranger", "client", 30);
+        let untrusted_client = format!("{}{}", client(None), store("", "keystore", &untrusted));
+        refused(mutual, &untrusted_client, "the broker sent the TLS alert ");
+        node.wait_for_log("the client certificate is invalid");
         let wrong_roots = format!("security.protocol=SSL\n{}", store("", "truststore", &authority.path("ca.pem")));
         refused(ssl, &wrong_roots, "is not signed by a trusted CA");
-        node.says("the client aborted the handshake: ");
+        node.wait_for_log("the client aborted the handshake: ");
         let old = ["s_client", "-connect", &format!("localhost:{ssl}"), "-tls1", "-cipher", "DEFAULT@SECLEVEL=0"];
-        let outcome = feed(Command::new("openssl").args(old), "");
+        let outcome = run_with_stdin(Command::new("openssl").args(old), "");
         assert!(outcome.code != 0 && outcome.err.contains("alert"), "{outcome:?}");
-        node.says(
+        node.wait_for_log(
             "the client offered no protocol or cipher suite allowed by ssl.enabled.protocols and ssl.cipher.suites",
         );
     }
-    done("topics list", ssl, &good);
+    run_ok("topics list", ssl, &good);
 }
 
 #[test]
@@ -358,7 +361,7 @@ fn a_tls_only_cluster_elects_replicates_and_serves() {
     nodes[0].kill();
     assert!(wait_until(|| tool("topics describe t --timeout 5s", port(1), &own).code == 0));
     produce("t", &lines(1000, 2000), port(1), &own);
-    nodes[0].start_again();
+    nodes[0].restart();
     let in_sync = || {
         let described = tool("topics describe t -o json --timeout 5s", port(1), &own).out;
         let found: serde_json::Value = serde_json::from_str(&described).unwrap_or_default();
@@ -375,11 +378,11 @@ fn tls_errors_at_startup_name_the_listener_setting_and_file() {
     let refused = |more: &str| {
         let home = tempfile::tempdir().unwrap();
         let file = home.path().join("server.properties");
-        let settings = lone(&[("INSIDE", "SSL", free_port())], more);
+        let settings = single_node_config(&[("INSIDE", "SSL", free_port())], more);
         fs::write(&file, format!("log.dirs={}\n{settings}", home.path().join("data").display())).unwrap();
         let mut format = logbus(["kafka-storage", "format", "--standalone", "--cluster-id", CLUSTER, "--config"]);
-        assert_eq!(ran(format.arg(&file).output().unwrap()).code, 0);
-        let outcome = ran(logbus(["broker", "--config"]).arg(&file).output().unwrap());
+        assert_eq!(command_result(format.arg(&file).output().unwrap()).code, 0);
+        let outcome = command_result(logbus(["broker", "--config"]).arg(&file).output().unwrap());
         assert_ne!(outcome.code, 0);
         outcome.err
     };
@@ -407,7 +410,7 @@ fn tls_errors_at_startup_name_the_listener_setting_and_file() {
         if settings.contains("/etc/ssl") && !Path::new("/etc/ssl/certs/ca-certificates.crt").exists() {
             continue;
         }
-        let said = refused(&settings);
-        assert!(words.iter().all(|word| said.contains(word)), "{words:?}\n{said}");
+        let message = refused(&settings);
+        assert!(words.iter().all(|word| message.contains(word)), "{words:?}\n{message}");
     }
 }

@@ -4,15 +4,15 @@ use std::fs;
 
 use logbus::model::base64_encode;
 
-use super::guarded::Guarded;
-use super::logins::wire::Wire;
+use super::logins::raw_connection::RawConnection;
 use super::oauth::provider;
+use super::secured_node::SecuredNode;
 use crate::support::harness::wait_until;
 
 const WARNING: &str = "INSECURE: listener SASL_PLAINTEXT accepts unsigned OAUTHBEARER tokens";
 
-fn accepts(broker: &Guarded, token: &str) -> bool {
-    let mut connection = Wire::to(broker.sasl);
+fn accepts(broker: &SecuredNode, token: &str) -> bool {
+    let mut connection = RawConnection::connect(broker.sasl);
     connection.handshake("OAUTHBEARER", 1);
     let response = connection.authenticate(format!("n,,\x01auth=Bearer {token}\x01\x01").into_bytes());
     response.error_code == 0 && response.auth_bytes.is_empty()
@@ -34,7 +34,7 @@ fn a_jwks_url_without_the_handler_class_still_verifies_signatures() {
         "sasl.oauthbearer.expected.issuer=https://idp.example",
     ];
     let allowed = format!("-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls={url}");
-    let broker = Guarded::start(&settings, &[("KAFKA_OPTS", &allowed)]);
+    let broker = SecuredNode::start(&settings, &[("KAFKA_OPTS", &allowed)]);
     assert!(!accepts(&broker, &unsigned_token()));
     assert!(accepts(&broker, &provider::token("alice", "kafka", 3600)));
     assert!(!broker.log().contains(WARNING));
@@ -42,7 +42,7 @@ fn a_jwks_url_without_the_handler_class_still_verifies_signatures() {
 
 #[test]
 fn a_listener_that_accepts_unsigned_tokens_warns_at_startup() {
-    let broker = Guarded::start(&[], &[]);
+    let broker = SecuredNode::start(&[], &[]);
     assert!(wait_until(|| broker.log().contains(WARNING)));
     assert!(accepts(&broker, &unsigned_token()));
 }

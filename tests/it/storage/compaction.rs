@@ -14,24 +14,26 @@ use logbus::wire::messages::offset_commit::{
 };
 
 use crate::support::apache_kafka::ApacheKafka;
-use crate::support::harness::{Broker, has_live_broker, logbus, ran, signal_term, wait_for_exit, wait_until};
+use crate::support::harness::{
+    Broker, command_result, has_live_broker, logbus, signal_term, wait_for_exit, wait_until,
+};
 use crate::support::local_cluster::LocalCluster;
-use crate::support::talk::{Talk, code};
+use crate::support::test_client::{TestClient, code};
 
 const KEYS: usize = 200;
 
 /// Writes `batches` batches with one value per key. The last batch has a tombstone for every tenth key.
-fn write(talk: &Talk, topic: &str, from: usize, batches: usize) -> BTreeMap<String, String> {
+fn write(client: &TestClient, topic: &str, from: usize, batches: usize) -> BTreeMap<String, String> {
     let mut table = BTreeMap::new();
     for n in from..from + batches {
         let mut batch = BatchBuilder::new(BuilderOptions::default());
         for key in 0..KEYS {
-            let is_gone = n + 1 == from + batches && key % 10 == 0;
+            let is_deleted = n + 1 == from + batches && key % 10 == 0;
             let (key, value) = (format!("k{key}"), format!("{n}-{}", "x".repeat(100)));
-            let kept = (!is_gone).then_some(value.as_bytes());
+            let kept = (!is_deleted).then_some(value.as_bytes());
             let (timestamp, key_bytes) = (TimestampMs::now(), Some(key.as_bytes()));
             batch.append(&RecordToWrite { timestamp, key: key_bytes, value: kept, headers: &[] });
-            if is_gone {
+            if is_deleted {
                 table.remove(&key)
             } else {
                 table.insert(key, value)
@@ -39,13 +41,13 @@ fn write(talk: &Talk, topic: &str, from: usize, batches: usize) -> BTreeMap<Stri
         }
         let batch = Bytes::from(batch.build().unwrap());
         // After a start, the partition briefly has no leader. Nothing is appended then, so retrying is safe.
-        let mut answered = ErrorCode::NotLeaderOrFollower;
-        let is_led = || {
-            answered = code(&talk.produce(topic, 0, batch.clone()));
-            answered != ErrorCode::NotLeaderOrFollower
+        let mut error = ErrorCode::NotLeaderOrFollower;
+        let has_leader = || {
+            error = code(&client.produce(topic, 0, batch.clone()));
+            error != ErrorCode::NotLeaderOrFollower
         };
-        assert!(wait_until(is_led), "{topic} has no leader");
-        assert_eq!(answered, ErrorCode::None);
+        assert!(wait_until(has_leader), "{topic} has no leader");
+        assert_eq!(error, ErrorCode::None);
     }
     table
 }
@@ -53,10 +55,10 @@ fn write(talk: &Talk, topic: &str, from: usize, batches: usize) -> BTreeMap<Stri
 /// Reads the whole topic and returns the record count and the latest value of each key.
 fn read(bootstrap: &str, topic: &str) -> (usize, BTreeMap<String, String>) {
     let words = ["consume", topic, "--from-beginning", "--until", "end", "-q", "-f", "json", "-b", bootstrap];
-    let told = ran(logbus(words).output().unwrap());
-    assert_eq!(told.code, 0, "{}", told.err);
+    let result = command_result(logbus(words).output().unwrap());
+    assert_eq!(result.code, 0, "{}", result.err);
     let mut table = BTreeMap::new();
-    for line in told.out.lines() {
+    for line in result.out.lines() {
         let record: serde_json::Value = serde_json::from_str(line).unwrap();
         let key = record["key"].as_str().unwrap().to_owned();
         match record["value"].as_str() {
@@ -64,7 +66,7 @@ fn read(bootstrap: &str, topic: &str) -> (usize, BTreeMap<String, String>) {
             None => table.remove(&key),
         };
     }
-    (told.out.lines().count(), table)
+    (result.out.lines().count(), table)
 }
 
 fn compacted_up_to(data: &Path, topic: &str) -> i64 {
@@ -80,9 +82,9 @@ fn compaction_keeps_the_latest_values_across_a_kill_and_a_handover_to_apache_kaf
     let Some(mut kafka) = ApacheKafka::start_in("compaction by both", directory, &settings) else { return };
     let (bootstrap, properties, data) = (kafka.bootstrap(), kafka.properties(), kafka.data());
     let topic = ["cleanup.policy=compact", "segment.bytes=1048576"];
-    let talk = Talk::with(&bootstrap);
-    talk.create("table", 1, &topic);
-    let by_kafka = write(&talk, "table", 0, 100);
+    let client = TestClient::connect(&bootstrap);
+    client.create("table", 1, &topic);
+    let by_kafka = write(&client, "table", 0, 100);
     assert!(wait_until(|| compacted_up_to(&data, "table") > 0), "Apache Kafka compacts");
     let mut table = BTreeMap::new();
     kafka.kill_and_start_again_after(|data| {
@@ -97,7 +99,7 @@ fn compaction_keeps_the_latest_values_across_a_kill_and_a_handover_to_apache_kaf
         let mut broker = start();
         assert!(read(&bootstrap, "table").1 == by_kafka, "logbus reads what Apache Kafka has compacted");
         let before = compacted_up_to(data, "table");
-        table = write(&Talk::with(&bootstrap), "table", 100, 200);
+        table = write(&TestClient::connect(&bootstrap), "table", 100, 200);
         assert!(wait_until(|| compacted_up_to(data, "table") > before + 20_000), "logbus continues compaction");
         let is_short = || {
             let (records, seen) = read(&bootstrap, "table");
@@ -114,7 +116,7 @@ fn compaction_keeps_the_latest_values_across_a_kill_and_a_handover_to_apache_kaf
     });
     assert!(read(&bootstrap, "table").1 == table, "Apache Kafka reads what logbus has compacted");
     let before = compacted_up_to(&data, "table");
-    let table = write(&Talk::with(&bootstrap), "table", 300, 100);
+    let table = write(&TestClient::connect(&bootstrap), "table", 300, 100);
     assert!(wait_until(|| compacted_up_to(&data, "table") > before), "Apache Kafka continues compaction");
     assert!(read(&bootstrap, "table").1 == table);
 }
@@ -129,8 +131,8 @@ fn offsets_topic_stays_small_under_repeated_commits() {
         "log.initial.task.delay.ms=100",
         "log.segment.delete.delay.ms=0",
     ]);
-    let talk = Talk::with(&broker.bootstrap());
-    talk.create("t", 1, &[]);
+    let client = TestClient::connect(&broker.bootstrap());
+    client.create("t", 1, &[]);
     let commit = |offset: i64| {
         let partition = OffsetCommitRequestPartition {
             committed_offset: offset,
@@ -145,10 +147,10 @@ fn offsets_topic_stays_small_under_repeated_commits() {
             topics: vec![topic],
             ..Default::default()
         };
-        ErrorCode::from_code(talk.ask_in(&request, 8).topics[0].partitions[0].error_code)
+        ErrorCode::from_code(client.send_version(&request, 8).topics[0].partitions[0].error_code)
     };
     let find = FindCoordinatorRequest { coordinator_keys: vec!["readers".to_owned()], ..Default::default() };
-    assert!(wait_until(|| talk.ask(&find).coordinators[0].error_code == 0));
+    assert!(wait_until(|| client.send(&find).coordinators[0].error_code == 0));
     assert!(wait_until(|| commit(0) == ErrorCode::None));
     (1..=1_500).for_each(|offset| assert_eq!(commit(offset), ErrorCode::None));
     let size = || {
@@ -157,25 +159,27 @@ fn offsets_topic_stays_small_under_repeated_commits() {
     };
     assert!(wait_until(|| size() < 1_300_000), "{} bytes of 6,000,000", size());
     broker.kill();
-    broker.start_again();
-    let told =
-        ran(logbus(["groups", "describe", "readers", "-o", "json", "-b", &broker.bootstrap()]).output().unwrap());
-    assert!(told.out.contains("1500"), "{}", told.out);
+    broker.restart();
+    let result = command_result(
+        logbus(["groups", "describe", "readers", "-o", "json", "-b", &broker.bootstrap()]).output().unwrap(),
+    );
+    assert!(result.out.contains("1500"), "{}", result.out);
 }
 
 #[test]
 fn corrupt_log_is_reported_as_uncleanable_while_others_are_compacted() {
     let broker = Broker::with(&["log.cleaner.backoff.ms=100"]);
-    let talk = Talk::with(&broker.bootstrap());
+    let client = TestClient::connect(&broker.bootstrap());
     for topic in ["damaged", "whole"] {
-        talk.create(topic, 1, &["segment.bytes=1048576"]);
-        write(&talk, topic, 0, 100);
+        client.create(topic, 1, &["segment.bytes=1048576"]);
+        write(&client, topic, 0, 100);
     }
     let segment = broker.data().join("damaged-0/00000000000000000000.log");
     let mut bytes = fs::read(&segment).unwrap();
     bytes[5_000] ^= 1;
     fs::write(&segment, bytes).unwrap();
-    let tool = |words: &str| ran(logbus(words.split(' ')).args(["-b", &broker.bootstrap()]).output().unwrap());
+    let tool =
+        |words: &str| command_result(logbus(words.split(' ')).args(["-b", &broker.bootstrap()]).output().unwrap());
     for topic in ["damaged", "whole"] {
         let set = tool(&format!("configs set --topic {topic} cleanup.policy=compact"));
         assert_eq!(set.code, 0, "{}", set.err);
@@ -195,6 +199,6 @@ fn health_lists_compacted_partitions_whose_tombstones_wait_for_a_replica() {
     cluster.wait_until_in_sync();
     let is_listed = || cluster.try_tool("health --sample 0s -o json").out.contains("table-0: logbus keeps tombstones");
     assert!(!is_listed());
-    cluster.done(&format!("kill {}", cluster.controller() % 3 + 1));
+    cluster.run_ok(&format!("kill {}", cluster.controller() % 3 + 1));
     assert!(wait_until(is_listed));
 }

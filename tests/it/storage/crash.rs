@@ -45,7 +45,7 @@ fn kill_9_does_not_lose_duplicate_or_reorder_records_when_every_append_is_synced
 #[derive(Default)]
 struct Load {
     delivered: AtomicU64,
-    enough: AtomicBool,
+    stop: AtomicBool,
 }
 
 fn kill_under_load(settings: &[&str]) {
@@ -61,17 +61,17 @@ fn kill_under_load(settings: &[&str]) {
     });
     for killed in 0..from_env("LOGBUS_KILLS", 3) {
         // Vary the record count, so that kills hit appends, segment rolls, checkpoints and startup.
-        let enough = load.delivered.load(Ordering::Acquire) + 1_000 + killed * 6_101 % 9_000;
-        while load.delivered.load(Ordering::Acquire) < enough && !sending.is_finished() {
+        let target = load.delivered.load(Ordering::Acquire) + 1_000 + killed * 6_101 % 9_000;
+        while load.delivered.load(Ordering::Acquire) < target && !sending.is_finished() {
             std::thread::sleep(Duration::from_millis(1));
         }
         broker.kill();
-        broker.start_again();
+        broker.restart();
     }
-    load.enough.store(true, Ordering::Release);
+    load.stop.store(true, Ordering::Release);
     let sent = sending.join().unwrap();
     broker.kill();
-    broker.start_again();
+    broker.restart();
     assert_eq!(runtime().block_on(read_all(&broker.bootstrap())), sent);
 }
 
@@ -80,7 +80,7 @@ async fn produce(bootstrap: &str, load: &Load) -> Vec<u64> {
     let cluster = Cluster::new(ClientConfig::new(vec![bootstrap.to_owned()]));
     let mut producer = Producer::new(cluster, ProducerConfig::default());
     let mut sent = vec![0u64; PARTITIONS as usize];
-    while !load.enough.load(Ordering::Acquire) {
+    while !load.stop.load(Ordering::Acquire) {
         let number: u64 = sent.iter().sum();
         let partition = (number / 100 % PARTITIONS as u64) as usize;
         let value = value(sent[partition]);

@@ -7,16 +7,16 @@ use logbus::log::files::RESERVE_FILE;
 use logbus::model::{ErrorCode, TimestampMs};
 use logbus::wire::messages::produce::PartitionProduceResponse;
 
-use crate::support::harness::{Broker, TinyDisk, logbus, ran, wait_until};
-use crate::support::talk::{Talk, batch_of, code};
+use crate::support::harness::{Broker, TinyDisk, command_result, logbus, wait_until};
+use crate::support::test_client::{TestClient, batch_of, code};
 
 /// Produces 500 kB records until one is rejected. Returns the number accepted and the error response.
-fn fill(talk: &Talk, topic: &str, partition: i32) -> (usize, PartitionProduceResponse) {
+fn fill(client: &TestClient, topic: &str, partition: i32) -> (usize, PartitionProduceResponse) {
     let value = vec![b'x'; 500_000];
     for written in 0..200 {
-        let answer = talk.produce(topic, partition, batch_of(&value, TimestampMs::now()));
-        if code(&answer) != ErrorCode::None {
-            return (written, answer);
+        let response = client.produce(topic, partition, batch_of(&value, TimestampMs::now()));
+        if code(&response) != ErrorCode::None {
+            return (written, response);
         }
     }
     panic!("the disk did not fill up");
@@ -25,46 +25,46 @@ fn fill(talk: &Talk, topic: &str, partition: i32) -> (usize, PartitionProduceRes
 #[test]
 fn full_disk_rejects_appends_serves_reads_and_does_not_affect_other_disks() {
     let Some(disk) = TinyDisk::mount("a full disk", 4) else { return };
-    let sound = tempfile::tempdir().unwrap();
-    let log_dirs = format!("log.dirs={},{}", sound.path().display(), disk.path().display());
+    let healthy = tempfile::tempdir().unwrap();
+    let log_dirs = format!("log.dirs={},{}", healthy.path().display(), disk.path().display());
     let broker = Broker::with(&[&log_dirs]);
-    let talk = Talk::with(&broker.bootstrap());
-    talk.create("spread", 4, &[]);
+    let client = TestClient::connect(&broker.bootstrap());
+    client.create("spread", 4, &[]);
     let now = TimestampMs::now();
     // A partition has no directory before its first record.
     for partition in 0..4 {
-        assert_eq!(code(&talk.produce("spread", partition, batch_of(b"first", now))), ErrorCode::None);
+        assert_eq!(code(&client.produce("spread", partition, batch_of(b"first", now))), ErrorCode::None);
     }
     let (full, other): (Vec<i32>, Vec<i32>) =
         (0..4).partition(|partition| disk.path().join(format!("spread-{partition}")).is_dir());
     assert_eq!((full.len(), other.len()), (2, 2), "partitions are spread over the directories");
 
-    let (written, refused) = fill(&talk, "spread", full[0]);
+    let (written, refused) = fill(&client, "spread", full[0]);
     assert!(written > 0);
     assert_eq!(code(&refused), ErrorCode::KafkaStorageError);
-    let told = refused.error_message.unwrap();
-    assert!(told.contains(&format!("The disk of {} is full", disk.path().display())), "{told}");
+    let message = refused.error_message.unwrap();
+    assert!(message.contains(&format!("The disk of {} is full", disk.path().display())), "{message}");
     for partition in &full {
-        let produced = code(&talk.produce("spread", *partition, batch_of(b"more", now)));
+        let produced = code(&client.produce("spread", *partition, batch_of(b"more", now)));
         assert_eq!(produced, ErrorCode::KafkaStorageError, "produce to spread-{partition}");
-        assert_eq!(talk.read("spread", *partition, 1)[0], b"first");
+        assert_eq!(client.read("spread", *partition, 1)[0], b"first");
     }
     for partition in other {
-        assert_eq!(code(&talk.produce("spread", partition, batch_of(b"served", now))), ErrorCode::None);
-        assert_eq!(talk.read("spread", partition, 2), [&b"first"[..], b"served"]);
+        assert_eq!(code(&client.produce("spread", partition, batch_of(b"served", now))), ErrorCode::None);
+        assert_eq!(client.read("spread", partition, 2), [&b"first"[..], b"served"]);
     }
-    talk.create("later", 2, &[]);
+    client.create("later", 2, &[]);
     for partition in 0..2 {
-        let produced = code(&talk.produce("later", partition, batch_of(b"served", now)));
+        let produced = code(&client.produce("later", partition, batch_of(b"served", now)));
         assert_eq!(produced, ErrorCode::None, "new partitions go to the directory with free space");
     }
     let grown = Command::new("mount").args(["-o", "remount,size=16m"]).arg(disk.path()).status();
     assert!(grown.unwrap().success());
     for partition in full {
-        let again = || code(&talk.produce("spread", partition, batch_of(b"more", now))) == ErrorCode::None;
+        let again = || code(&client.produce("spread", partition, batch_of(b"more", now))) == ErrorCode::None;
         assert!(wait_until(again), "appends resume after space is freed; log:\n{}", broker.log());
     }
-    let log = broker.log_with("the disk has free space again");
+    let log = broker.wait_for_log("the disk has free space again");
     assert_eq!(
         log.lines().filter(|line| line.contains("the disk is full")).count(),
         1,
@@ -76,19 +76,20 @@ fn full_disk_rejects_appends_serves_reads_and_does_not_affect_other_disks() {
 fn broker_restarts_on_a_full_disk_and_accepts_requests_that_free_space() {
     let Some(disk) = TinyDisk::mount("a start on a full disk", 24) else { return };
     let mut broker = Broker::with(&[&format!("log.dirs={}", disk.path().display())]);
-    let talk = Talk::with(&broker.bootstrap());
-    talk.create("kept", 1, &[]);
-    talk.create("trimmed", 1, &[]);
-    talk.create("deleted", 1, &[]);
-    let small = |talk: &Talk, topic: &str| code(&talk.produce(topic, 0, batch_of(b"small", TimestampMs::now())));
-    assert_eq!(small(&talk, "kept"), ErrorCode::None);
+    let client = TestClient::connect(&broker.bootstrap());
+    client.create("kept", 1, &[]);
+    client.create("trimmed", 1, &[]);
+    client.create("deleted", 1, &[]);
+    let small =
+        |client: &TestClient, topic: &str| code(&client.produce(topic, 0, batch_of(b"small", TimestampMs::now())));
+    assert_eq!(small(&client, "kept"), ErrorCode::None);
     let value = vec![b'x'; 500_000];
     for topic in ["trimmed", "deleted"] {
         (0..10).for_each(|_| {
-            assert_eq!(code(&talk.produce(topic, 0, batch_of(&value, TimestampMs::now()))), ErrorCode::None)
+            assert_eq!(code(&client.produce(topic, 0, batch_of(&value, TimestampMs::now()))), ErrorCode::None)
         });
     }
-    let mut kept = 1 + fill(&talk, "kept", 0).0;
+    let mut kept = 1 + fill(&client, "kept", 0).0;
     for words in
         [["topics", "trim", "trimmed", "--all", "--yes"], ["topics", "delete", "deleted", "--yes", "--if-exists"]]
     {
@@ -96,17 +97,17 @@ fn broker_restarts_on_a_full_disk_and_accepts_requests_that_free_space() {
         let mut rest = std::fs::File::create(disk.path().join(format!("rest-{kept}"))).unwrap();
         while std::io::Write::write(&mut rest, &[0; 4096]).is_ok_and(|n| n > 0) {}
         broker.kill();
-        broker.start_again();
-        let talk = Talk::with(&broker.bootstrap());
-        assert_eq!(talk.read("kept", 0, kept).len(), kept, "all records are readable");
-        assert_eq!(small(&talk, "kept"), ErrorCode::KafkaStorageError);
-        let made_room = ran(logbus(words).args(["-b", &broker.bootstrap()]).output().unwrap());
-        assert_eq!(made_room.code, 0, "{words:?}: {made_room:?}; log:\n{}", broker.log());
-        let is_taken = || small(&talk, "kept") == ErrorCode::None;
-        assert!(wait_until(is_taken), "{words:?}: appends resume without a restart; log:\n{}", broker.log());
-        kept += 1 + fill(&talk, "kept", 0).0;
+        broker.restart();
+        let client = TestClient::connect(&broker.bootstrap());
+        assert_eq!(client.read("kept", 0, kept).len(), kept, "all records are readable");
+        assert_eq!(small(&client, "kept"), ErrorCode::KafkaStorageError);
+        let freed = command_result(logbus(words).args(["-b", &broker.bootstrap()]).output().unwrap());
+        assert_eq!(freed.code, 0, "{words:?}: {freed:?}; log:\n{}", broker.log());
+        let is_accepted = || small(&client, "kept") == ErrorCode::None;
+        assert!(wait_until(is_accepted), "{words:?}: appends resume without a restart; log:\n{}", broker.log());
+        kept += 1 + fill(&client, "kept", 0).0;
     }
-    let trimmed = Talk::with(&broker.bootstrap()).fetch("trimmed", 0, 10);
+    let trimmed = TestClient::connect(&broker.bootstrap()).fetch("trimmed", 0, 10);
     assert_eq!((trimmed.error_code, trimmed.log_start_offset, trimmed.high_watermark), (0, 10, 10));
 }
 
@@ -114,19 +115,20 @@ fn broker_restarts_on_a_full_disk_and_accepts_requests_that_free_space() {
 fn disk_filled_by_other_files_is_served_after_a_kill() {
     let Some(disk) = TinyDisk::mount("a start with no free space", 20) else { return };
     let mut broker = Broker::with(&[&format!("log.dirs={}", disk.path().display())]);
-    let talk = Talk::with(&broker.bootstrap());
-    talk.create("kept", 1, &[]);
-    assert_eq!(code(&talk.produce("kept", 0, batch_of(b"small", TimestampMs::now()))), ErrorCode::None);
+    let client = TestClient::connect(&broker.bootstrap());
+    client.create("kept", 1, &[]);
+    assert_eq!(code(&client.produce("kept", 0, batch_of(b"small", TimestampMs::now()))), ErrorCode::None);
     broker.kill();
     // The broker may already have released the reserve.
     let _ = std::fs::remove_file(disk.path().join(RESERVE_FILE));
     let rest = disk.path().join("rest");
     let mut others = std::fs::File::create(&rest).unwrap();
     while std::io::Write::write(&mut others, &[0; 4096]).is_ok_and(|n| n > 0) {}
-    broker.start_again();
-    let talk = Talk::with(&broker.bootstrap());
-    assert_eq!(talk.read("kept", 0, 1), [b"small"]);
-    let deleted = ran(logbus(["topics", "delete", "kept", "--yes", "-b", &broker.bootstrap()]).output().unwrap());
+    broker.restart();
+    let client = TestClient::connect(&broker.bootstrap());
+    assert_eq!(client.read("kept", 0, 1), [b"small"]);
+    let deleted =
+        command_result(logbus(["topics", "delete", "kept", "--yes", "-b", &broker.bootstrap()]).output().unwrap());
     assert_eq!(deleted.code, 0, "{deleted:?}; log:\n{}", broker.log());
 }
 
@@ -140,9 +142,9 @@ fn disk_usage_limit_deletes_the_oldest_closed_segments_across_partitions() {
         "log.retention.disk.usage.percent=50",
         "log.retention.check.interval.ms=100",
     ]);
-    let talk = Talk::with(&broker.bootstrap());
-    talk.create("orders", 1, &["segment.bytes=1048576"]);
-    talk.create("clicks", 1, &["segment.bytes=1048576"]);
+    let client = TestClient::connect(&broker.bootstrap());
+    client.create("orders", 1, &["segment.bytes=1048576"]);
+    client.create("clicks", 1, &["segment.bytes=1048576"]);
     // Alternate between the topics, so that their records have the same age. The total exceeds the limit but fits on
     // the disk.
     let value = vec![b'x'; 200_000];
@@ -150,7 +152,7 @@ fn disk_usage_limit_deletes_the_oldest_closed_segments_across_partitions() {
     let mut turns = 0;
     for turn in 0..30 {
         for topic in ["orders", "clicks"] {
-            assert_eq!(code(&talk.produce(topic, 0, batch_of(&value, start + turn))), ErrorCode::None);
+            assert_eq!(code(&client.produce(topic, 0, batch_of(&value, start + turn))), ErrorCode::None);
         }
         turns += 1;
     }
@@ -167,8 +169,8 @@ fn disk_usage_limit_deletes_the_oldest_closed_segments_across_partitions() {
     let lines =
         || broker.log().lines().filter(|line| line.contains("deleted segment because disk usage exceeds")).count();
     // Five records fit in a segment. Log lines arrive through a pipe, some time after the deletion.
-    let all_told = || files("orders") + files("clicks") + lines() == 2 * (turns / 5);
-    assert!(wait_until(all_told), "each deleted segment is logged; log:\n{}", broker.log());
+    let all_logged = || files("orders") + files("clicks") + lines() == 2 * (turns / 5);
+    assert!(wait_until(all_logged), "each deleted segment is logged; log:\n{}", broker.log());
     let log = broker.log();
     let deleted: Vec<&str> =
         log.lines().filter(|line| line.contains("deleted segment because disk usage exceeds")).collect();
@@ -186,7 +188,7 @@ fn disk_usage_limit_deletes_the_oldest_closed_segments_across_partitions() {
         let gone = order.iter().filter(|(_, partition)| *partition == format!("{topic}-0")).count();
         assert!(gone > 0, "both partitions lose segments: {order:?}");
         assert_eq!(files(topic) + gone, turns / 5, "each deleted segment is logged: {order:?}");
-        let last = talk.fetch(topic, 0, turns as i64 - 1);
+        let last = client.fetch(topic, 0, turns as i64 - 1);
         assert_eq!((last.error_code, last.high_watermark), (0, turns as i64), "the newest records stay");
     }
 }

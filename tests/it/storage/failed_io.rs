@@ -8,14 +8,14 @@ use logbus::model::{ErrorCode, TimestampMs};
 use logbus::wire::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 
 use crate::support::harness::{Broker, signal_term, skip, wait_until};
-use crate::support::talk::{Talk, batch_of, code};
+use crate::support::test_client::{TestClient, batch_of, code};
 
 /// Makes the next call of one system call on one file fail with EIO. Dropping it ends the injection.
-struct Failing(Child);
+struct InjectedFault(Child);
 
-impl Failing {
+impl InjectedFault {
     /// Prints a skip message and returns `None` if processes cannot be traced.
-    fn next(test: &str, pid: u32, call: &str, file: &Path) -> Option<Failing> {
+    fn next(test: &str, pid: u32, call: &str, file: &Path) -> Option<InjectedFault> {
         let mut strace = Command::new("strace");
         strace.args(["-f", "-p", &pid.to_string(), "-e", &format!("trace={call}"), "-P"]).arg(file);
         strace.args(["-e", &format!("inject={call}:error=EIO:when=1")]);
@@ -25,11 +25,11 @@ impl Failing {
             return None;
         };
         let lines = BufReader::new(child.stderr.take().unwrap()).lines();
-        let (said, heard) = std::sync::mpsc::channel();
-        std::thread::spawn(move || lines.map_while(Result::ok).for_each(|line| drop(said.send(line))));
+        let (sender, receiver) = std::sync::mpsc::channel();
+        std::thread::spawn(move || lines.map_while(Result::ok).for_each(|line| drop(sender.send(line))));
         // strace prints "attached" once it has stopped all existing threads.
-        match heard.recv_timeout(crate::support::harness::PATIENCE) {
-            Ok(line) if line.contains("attached") => Some(Failing(child)),
+        match receiver.recv_timeout(crate::support::harness::TEST_TIMEOUT) {
+            Ok(line) if line.contains("attached") => Some(InjectedFault(child)),
             other => {
                 let _ = child.kill();
                 let _ = child.wait();
@@ -40,7 +40,7 @@ impl Failing {
     }
 }
 
-impl Drop for Failing {
+impl Drop for InjectedFault {
     fn drop(&mut self) {
         // On SIGTERM, strace detaches cleanly.
         signal_term(self.0.id());
@@ -54,52 +54,52 @@ fn failed_write_or_sync_is_neither_retried_nor_acknowledged_later() {
         let (first, second) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         let log_dirs = format!("log.dirs={},{}", first.path().display(), second.path().display());
         let mut broker = Broker::with(&[&log_dirs]);
-        let talk = Talk::with(&broker.bootstrap());
-        talk.create("careful", 2, &["flush.messages=1"]);
-        let produce = |talk: &Talk, partition: i32, value: &str| {
-            code(&talk.produce("careful", partition, batch_of(value.as_bytes(), TimestampMs::now())))
+        let client = TestClient::connect(&broker.bootstrap());
+        client.create("careful", 2, &["flush.messages=1"]);
+        let produce = |client: &TestClient, partition: i32, value: &str| {
+            code(&client.produce("careful", partition, batch_of(value.as_bytes(), TimestampMs::now())))
         };
         for partition in 0..2 {
-            assert_eq!(produce(&talk, partition, "first"), ErrorCode::None);
+            assert_eq!(produce(&client, partition, "first"), ErrorCode::None);
         }
         // The first directory holds the metadata log.
         let failing = (0..2).find(|p| second.path().join(format!("careful-{p}")).is_dir()).unwrap();
         let file = second.path().join(format!("careful-{failing}/00000000000000000000.log"));
-        let Some(once) = Failing::next("a disk that fails once", broker.pid(), call, &file) else { return };
-        assert_eq!(produce(&talk, failing, "failed"), ErrorCode::KafkaStorageError, "{call}");
+        let Some(fault) = InjectedFault::next("a disk that fails once", broker.pid(), call, &file) else { return };
+        assert_eq!(produce(&client, failing, "failed"), ErrorCode::KafkaStorageError, "{call}");
         for _ in 0..3 {
             assert_eq!(
-                produce(&talk, failing, "again"),
+                produce(&client, failing, "again"),
                 ErrorCode::KafkaStorageError,
                 "{call}: the directory stays offline after the disk recovers"
             );
         }
-        drop(once);
+        drop(fault);
         assert_eq!(
-            produce(&talk, failing, "later"),
+            produce(&client, failing, "later"),
             ErrorCode::KafkaStorageError,
             "{call}: the directory stays offline after strace detaches"
         );
-        assert_eq!(produce(&talk, 1 - failing, "other"), ErrorCode::None, "{call}: the other directory stays online");
-        let log = broker.log_with("is offline until the broker restarts");
+        assert_eq!(produce(&client, 1 - failing, "other"), ErrorCode::None, "{call}: the other directory stays online");
+        let log = broker.wait_for_log("is offline until the broker restarts");
         assert!(log.contains("Input/output error") && log.contains(&file.display().to_string()), "{call}: {log}");
 
         broker.terminate();
-        broker.start_again();
-        let talk = Talk::with(&broker.bootstrap());
+        broker.restart();
+        let client = TestClient::connect(&broker.bootstrap());
         // The controller learns that the directory is back shortly after the broker starts.
         let mut served = ErrorCode::NotLeaderOrFollower;
         wait_until(|| {
-            served = produce(&talk, failing, "after");
+            served = produce(&client, failing, "after");
             served != ErrorCode::NotLeaderOrFollower
         });
         assert_eq!(served, ErrorCode::None, "{call}");
-        let end = talk.fetch("careful", failing, 0).high_watermark;
-        let values = talk.read("careful", failing, usize::try_from(end).unwrap());
+        let end = client.fetch("careful", failing, 0).high_watermark;
+        let values = client.read("careful", failing, usize::try_from(end).unwrap());
         // Of the unacknowledged records, only the first attempt may be in the log.
         let expected: [&[&[u8]]; 2] = [&[b"first", b"after"], &[b"first", b"failed", b"after"]];
         assert!(expected.iter().any(|expected| values.iter().eq(expected.iter())), "{call}: {values:?}");
-        assert_eq!(talk.read("careful", 1 - failing, 2), [&b"first"[..], b"other"], "{call}");
+        assert_eq!(client.read("careful", 1 - failing, 2), [&b"first"[..], b"other"], "{call}");
     }
 }
 
@@ -108,26 +108,26 @@ fn failed_timestamp_lookup_takes_only_its_log_directory_offline() {
     let (first, second) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let log_dirs = format!("log.dirs={},{}", first.path().display(), second.path().display());
     let broker = Broker::with(&[&log_dirs]);
-    let talk = Talk::with(&broker.bootstrap());
-    talk.create("timed", 2, &[]);
+    let client = TestClient::connect(&broker.bootstrap());
+    client.create("timed", 2, &[]);
     for partition in 0..2 {
-        assert_eq!(code(&talk.produce("timed", partition, batch_of(b"x", TimestampMs(1_000)))), ErrorCode::None);
+        assert_eq!(code(&client.produce("timed", partition, batch_of(b"x", TimestampMs(1_000)))), ErrorCode::None);
     }
     let failing = (0..2).find(|p| second.path().join(format!("timed-{p}")).is_dir()).unwrap();
     let file = second.path().join(format!("timed-{failing}/00000000000000000000.log"));
-    let look_up = |talk: &Talk, partition: i32| {
+    let look_up = |client: &TestClient, partition: i32| {
         let wanted = ListOffsetsPartition { partition_index: partition, timestamp: 500, ..Default::default() };
         let topics = vec![ListOffsetsTopic { name: "timed".into(), partitions: vec![wanted] }];
-        let answer = talk.ask(&ListOffsetsRequest { replica_id: -1, topics, ..Default::default() });
-        ErrorCode::from_code(answer.topics[0].partitions[0].error_code)
+        let response = client.send(&ListOffsetsRequest { replica_id: -1, topics, ..Default::default() });
+        ErrorCode::from_code(response.topics[0].partitions[0].error_code)
     };
-    let Some(once) = Failing::next("a failed timestamp lookup", broker.pid(), "pread64", &file) else { return };
-    assert_eq!(look_up(&talk, failing), ErrorCode::KafkaStorageError);
-    drop(once);
-    assert_eq!(look_up(&talk, 1 - failing), ErrorCode::None, "the other directory stays online");
-    assert!(broker.log_with("is offline until the broker restarts").contains("Input/output error"));
+    let Some(fault) = InjectedFault::next("a failed timestamp lookup", broker.pid(), "pread64", &file) else { return };
+    assert_eq!(look_up(&client, failing), ErrorCode::KafkaStorageError);
+    drop(fault);
+    assert_eq!(look_up(&client, 1 - failing), ErrorCode::None, "the other directory stays online");
+    assert!(broker.wait_for_log("is offline until the broker restarts").contains("Input/output error"));
     assert_eq!(
-        look_up(&talk, failing),
+        look_up(&client, failing),
         ErrorCode::KafkaStorageError,
         "the directory stays offline after the disk recovers"
     );

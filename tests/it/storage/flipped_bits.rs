@@ -12,7 +12,7 @@ use logbus::log::{AppendOptions, BatchToAppend, Log, LogConfig, LogError, ReadEr
 use logbus::model::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
 use logbus::wire::batch::{BatchBuilder, BatchHeader, BuilderOptions, RecordToWrite, batches};
 
-use crate::support::mutation::Dice;
+use crate::support::mutation::SeededRng;
 
 const NOW: TimestampMs = TimestampMs(1_700_000_000_000);
 const KINDS: [&str; 5] = [".log", ".index", ".timeindex", ".snapshot", "leader-epoch-checkpoint"];
@@ -60,14 +60,14 @@ fn write() -> Written {
     }
     log.close_clean(NOW).unwrap();
     let (end, epochs) = (log.end_offset(), log.leader_epochs().to_vec());
-    let mut stand = BTreeMap::new();
+    let mut stored = BTreeMap::new();
     let mut next = Offset(0);
     while let Some(slice) = log.read(next, 1 << 20, end, true).unwrap() {
         let mut bytes = vec![0; slice.len];
         slice.read_exact_at(&mut bytes, 0).unwrap();
         for batch in batches(&bytes) {
             let (header, bytes) = batch.unwrap();
-            stand.insert(header.base_offset.0, bytes.to_vec());
+            stored.insert(header.base_offset.0, bytes.to_vec());
             next = header.next_offset();
         }
     }
@@ -79,46 +79,48 @@ fn write() -> Written {
     for kind in KINDS {
         assert!(files.iter().any(|(name, bytes)| name.ends_with(kind) && !bytes.is_empty()), "no {kind}");
     }
-    Written { files, batches: stand, times, end, epochs, next_sequence: Sequence(sequence) }
+    Written { files, batches: stored, times, end, epochs, next_sequence: Sequence(sequence) }
 }
 
 /// Counts of the outcomes of flips.
 #[derive(Debug, Default)]
-struct Tally {
+struct Outcomes {
     flips: u64,
     /// The flip had no visible effect.
-    unseen: u64,
+    no_effect: u64,
     /// Recovery repaired the damage and reported it.
-    mended: u64,
+    repaired: u64,
     /// Recovery truncated the log at the damage, as after a crash, and reported it.
-    cut: u64,
+    truncated: u64,
     /// Reading one range failed, and the rest was readable.
-    refused: u64,
+    unreadable: u64,
     /// The log failed to open, with an error.
     not_opened: u64,
 }
 
 /// Asserts that an error gives the file and, for a segment, the position.
-fn names_the_place(fault: &LogError, what: &str) {
+fn assert_has_location(fault: &LogError, context: &str) {
     let text = fault.to_string();
     let named = KINDS.iter().any(|kind| text.contains(kind)) && matches!(fault, LogError::Corrupt { .. });
-    assert!(named && (!text.contains(".log") || text.contains("position")), "{what}: {text}");
+    assert!(named && (!text.contains(".log") || text.contains("position")), "{context}: {text}");
 }
 
 /// Byte range of a batch's leader epoch. Neither the CRC nor any other data can verify it.
-const TERM: std::ops::Range<usize> = 12..16;
+const LEADER_EPOCH: std::ops::Range<usize> = 12..16;
 
 /// Returns whether a batch equals the written one, apart from its leader epoch.
 fn is_same(read: &[u8], wrote: &[u8]) -> bool {
-    read.len() == wrote.len() && read[..TERM.start] == wrote[..TERM.start] && read[TERM.end..] == wrote[TERM.end..]
+    read.len() == wrote.len()
+        && read[..LEADER_EPOCH.start] == wrote[..LEADER_EPOCH.start]
+        && read[LEADER_EPOCH.end..] == wrote[LEADER_EPOCH.end..]
 }
 
 /// Returns whether a byte of a segment is part of a batch's leader epoch.
-fn is_term(segment: &[u8], byte: usize) -> bool {
+fn is_in_leader_epoch(segment: &[u8], byte: usize) -> bool {
     let mut at = 0;
     while let Ok(header) = BatchHeader::parse(&segment[at..]) {
         if byte < at + header.size_in_bytes() {
-            return TERM.contains(&(byte - at));
+            return LEADER_EPOCH.contains(&(byte - at));
         }
         at += header.size_in_bytes();
     }
@@ -126,39 +128,46 @@ fn is_term(segment: &[u8], byte: usize) -> bool {
 }
 
 /// Reads the whole log as a broker does for a fetch. Returns the offsets that could not be read.
-fn read_all(log: &mut Log, written: &Written, dice: &mut Dice, what: &str) -> BTreeSet<i64> {
+fn read_all(log: &mut Log, written: &Written, rng: &mut SeededRng, context: &str) -> BTreeSet<i64> {
     let mut refused = BTreeSet::new();
     let end = log.end_offset();
-    assert!(end <= written.end, "{what}: the log ends at {end}, but only {} records were written", written.end);
+    assert!(end <= written.end, "{context}: the log ends at {end}, but only {} records were written", written.end);
     for (&base, whole) in written.batches.range(..end.0) {
-        let offset = Offset(base + dice.roll(written.batch_len(base)) as i64);
-        let most = 1 + dice.roll(3000);
-        let slice = match log.read(offset, most, end, true) {
+        let offset = Offset(base + rng.next_below(written.batch_len(base)) as i64);
+        let max_bytes = 1 + rng.next_below(3000);
+        let slice = match log.read(offset, max_bytes, end, true) {
             Ok(Some(slice)) => slice,
-            Ok(None) => panic!("{what}: nothing at {offset}"),
+            Ok(None) => panic!("{context}: nothing at {offset}"),
             Err(ReadError::Log(fault)) => {
-                names_the_place(&fault, what);
+                assert_has_location(&fault, context);
                 refused.insert(base);
                 continue;
             }
-            Err(error) => panic!("{what}: {error}"),
+            Err(error) => panic!("{context}: {error}"),
         };
         let slice = match slice.check(log.dir()) {
             Ok(bytes) => slice.first(bytes),
             Err(fault) => {
-                names_the_place(&fault, what);
+                assert_has_location(&fault, context);
                 refused.insert(base);
                 continue;
             }
         };
-        log.checked(&slice);
+        log.mark_verified(&slice);
         let mut bytes = vec![0; slice.len];
         slice.read_exact_at(&mut bytes, 0).unwrap();
-        assert!(bytes.get(..whole.len()).is_some_and(|first| is_same(first, whole)), "{what}: wrong bytes at {offset}");
+        assert!(
+            bytes.get(..whole.len()).is_some_and(|first| is_same(first, whole)),
+            "{context}: wrong bytes at {offset}"
+        );
         for batch in batches(&bytes) {
-            let (header, bytes) = batch.unwrap_or_else(|e| panic!("{what}: {e}"));
+            let (header, bytes) = batch.unwrap_or_else(|e| panic!("{context}: {e}"));
             let known = written.batches.get(&header.base_offset.0);
-            assert!(known.is_some_and(|known| is_same(bytes, known)), "{what}: wrong bytes at {}", header.base_offset);
+            assert!(
+                known.is_some_and(|known| is_same(bytes, known)),
+                "{context}: wrong bytes at {}",
+                header.base_offset
+            );
         }
     }
     refused
@@ -171,22 +180,22 @@ impl Written {
     }
 }
 
-fn flip_one(dir: &Path, written: &Written, dice: &mut Dice, tally: &mut Tally) {
+fn flip_one(dir: &Path, written: &Written, rng: &mut SeededRng, outcomes: &mut Outcomes) {
     // Choose the file type uniformly, and then a bit within a file.
-    let kind = KINDS[dice.roll(KINDS.len())];
+    let kind = KINDS[rng.next_below(KINDS.len())];
     let of_kind: Vec<_> =
         written.files.iter().filter(|(name, bytes)| name.ends_with(kind) && !bytes.is_empty()).collect();
-    let (name, bytes) = of_kind[dice.roll(of_kind.len())];
-    let (byte, bit) = (dice.roll(bytes.len()), dice.roll(8));
+    let (name, bytes) = of_kind[rng.next_below(of_kind.len())];
+    let (byte, bit) = (rng.next_below(bytes.len()), rng.next_below(8));
     let end = written.end;
     let none = RecoverySpec::default();
-    let spec = match dice.roll(4) {
+    let spec = match rng.next_below(4) {
         0 => none,
         1 => RecoverySpec { recovery_point: end, ..none },
         2 => RecoverySpec { written: Offset(end.0 / 2), ..none },
         _ => RecoverySpec { recovery_point: end, clean_shutdown: true, ..none },
     };
-    let what = format!("bit {bit} of byte {byte} of {} in {name}, {spec:?}", bytes.len());
+    let context = format!("bit {bit} of byte {byte} of {} in {name}, {spec:?}", bytes.len());
 
     for entry in fs::read_dir(dir).unwrap() {
         fs::remove_file(entry.unwrap().path()).unwrap();
@@ -197,39 +206,39 @@ fn flip_one(dir: &Path, written: &Written, dice: &mut Dice, tally: &mut Tally) {
     let mut damaged = bytes.clone();
     damaged[byte] ^= 1 << bit;
     fs::write(dir.join(name), damaged).unwrap();
-    tally.flips += 1;
+    outcomes.flips += 1;
 
     let (mut log, report) = match Log::open(dir, config(), spec, NOW) {
         Ok(opened) => opened,
         Err(fault) => {
-            names_the_place(&fault, &what);
-            tally.not_opened += 1;
+            assert_has_location(&fault, &context);
+            outcomes.not_opened += 1;
             return;
         }
     };
-    let refused = read_all(&mut log, written, dice, &what);
-    assert!(refused.len() <= 20, "{what}: one bit made {} batches unreadable", refused.len());
-    let is_cut = log.end_offset() < end;
-    assert!(!is_cut || !report.notes.is_empty(), "{what}: records were truncated without a recovery note");
+    let refused = read_all(&mut log, written, rng, &context);
+    assert!(refused.len() <= 20, "{context}: one bit made {} batches unreadable", refused.len());
+    let is_truncated = log.end_offset() < end;
+    assert!(!is_truncated || !report.notes.is_empty(), "{context}: records were truncated without a recovery note");
     for _ in 0..3 {
-        let (timestamp, offset) = written.times[dice.roll(written.times.len())];
+        let (timestamp, offset) = written.times[rng.next_below(written.times.len())];
         match log.offset_for_timestamp(TimestampMs(timestamp)) {
-            Ok(Some(found)) => assert_eq!((found.timestamp.0, found.offset.0), (timestamp, offset), "{what}"),
-            Ok(None) => assert!(is_cut && offset >= log.end_offset().0, "{what}: nothing at {timestamp}"),
-            Err(fault) => names_the_place(&fault, &what),
+            Ok(Some(found)) => assert_eq!((found.timestamp.0, found.offset.0), (timestamp, offset), "{context}"),
+            Ok(None) => assert!(is_truncated && offset >= log.end_offset().0, "{context}: nothing at {timestamp}"),
+            Err(fault) => assert_has_location(&fault, &context),
         }
     }
-    if !is_cut && refused.is_empty() {
-        let is_term = kind == ".log" && is_term(bytes, byte);
-        assert!(is_term || log.leader_epochs() == written.epochs, "{what}: {:?}", report.notes);
+    if !is_truncated && refused.is_empty() {
+        let hit_epoch = kind == ".log" && is_in_leader_epoch(bytes, byte);
+        assert!(hit_epoch || log.leader_epochs() == written.epochs, "{context}: {:?}", report.notes);
         let producer = log.producer_states().get(ProducerId(7)).map(|entry| entry.next_sequence());
-        assert_eq!(producer, Some(written.next_sequence), "{what}: {:?}", report.notes);
+        assert_eq!(producer, Some(written.next_sequence), "{context}: {:?}", report.notes);
     }
-    match (refused.is_empty(), is_cut, report.notes.is_empty()) {
-        (false, ..) => tally.refused += 1,
-        (_, true, _) => tally.cut += 1,
-        (.., false) => tally.mended += 1,
-        _ => tally.unseen += 1,
+    match (refused.is_empty(), is_truncated, report.notes.is_empty()) {
+        (false, ..) => outcomes.unreadable += 1,
+        (_, true, _) => outcomes.truncated += 1,
+        (.., false) => outcomes.repaired += 1,
+        _ => outcomes.no_effect += 1,
     }
 }
 
@@ -239,12 +248,12 @@ fn flipped_bit_in_any_log_file_is_repaired_or_reported_and_never_returned() {
     let written = write();
     let memory = Path::new("/dev/shm");
     let dir = if memory.is_dir() { tempfile::tempdir_in(memory) } else { tempfile::tempdir() }.unwrap();
-    let mut tally = Tally::default();
-    let mut dice = Dice(0xb17_f11b5);
-    while tally.flips < count {
-        flip_one(dir.path(), &written, &mut dice, &mut tally);
+    let mut outcomes = Outcomes::default();
+    let mut rng = SeededRng(0xb17_f11b5);
+    while outcomes.flips < count {
+        flip_one(dir.path(), &written, &mut rng, &mut outcomes);
     }
-    println!("{tally:?}");
+    println!("{outcomes:?}");
     // Each of these outcomes must occur, or the test covers too little.
-    assert!(tally.refused > 0 && tally.mended > 0 && tally.cut > 0, "{tally:?}");
+    assert!(outcomes.unreadable > 0 && outcomes.repaired > 0 && outcomes.truncated > 0, "{outcomes:?}");
 }

@@ -4,7 +4,7 @@ use logbus::model::{ErrorCode, TimestampMs};
 
 use crate::support::harness::{Broker, wait_until};
 use crate::support::http::get;
-use crate::support::talk::{Talk, batch_of, code};
+use crate::support::test_client::{TestClient, batch_of, code};
 
 /// Returns the offset up to which a partition has been flushed.
 fn recovery_point(broker: &Broker, topic: &str) -> i64 {
@@ -17,14 +17,14 @@ fn recovery_point(broker: &Broker, topic: &str) -> i64 {
 #[test]
 fn flush_messages_flushes_before_the_response_only_where_it_is_set() {
     let broker = Broker::start();
-    let talk = Talk::with(&broker.bootstrap());
-    talk.create("careful", 1, &["flush.messages=1"]);
-    talk.create("every-third", 1, &["flush.messages=3"]);
-    talk.create("easy", 1, &[]);
+    let client = TestClient::connect(&broker.bootstrap());
+    client.create("careful", 1, &["flush.messages=1"]);
+    client.create("every-third", 1, &["flush.messages=3"]);
+    client.create("easy", 1, &[]);
     for n in 1..=4 {
         for topic in ["careful", "every-third", "easy"] {
-            let answer = talk.produce(topic, 0, batch_of(b"value", TimestampMs::now()));
-            assert_eq!(code(&answer), ErrorCode::None);
+            let response = client.produce(topic, 0, batch_of(b"value", TimestampMs::now()));
+            assert_eq!(code(&response), ErrorCode::None);
         }
         assert_eq!(recovery_point(&broker, "careful"), n);
         assert_eq!(recovery_point(&broker, "every-third"), n / 3 * 3);
@@ -35,8 +35,8 @@ fn flush_messages_flushes_before_the_response_only_where_it_is_set() {
 #[test]
 fn flush_ms_flushes_an_idle_partition() {
     let broker = Broker::start();
-    let talk = Talk::with(&broker.bootstrap());
-    talk.create("timed", 1, &["flush.ms=50"]);
-    assert_eq!(code(&talk.produce("timed", 0, batch_of(b"value", TimestampMs::now()))), ErrorCode::None);
+    let client = TestClient::connect(&broker.bootstrap());
+    client.create("timed", 1, &["flush.ms=50"]);
+    assert_eq!(code(&client.produce("timed", 0, batch_of(b"value", TimestampMs::now()))), ErrorCode::None);
     assert!(wait_until(|| recovery_point(&broker, "timed") == 1), "log:\n{}", broker.log());
 }

@@ -20,7 +20,7 @@ use logbus::wire::batch::{
 };
 use logbus::wire::compression::{Codec, Compression};
 
-use crate::support::mutation::{Dice, fuzz_rounds, mutate};
+use crate::support::mutation::{SeededRng, fuzz_rounds, mutate};
 
 const NOW: TimestampMs = TimestampMs(1_700_000_000_000);
 const DAY_MS: i64 = 24 * 3_600_000;
@@ -54,7 +54,7 @@ fn append(log: &mut Log, bytes: &[u8], epoch: i32) -> bool {
 
 /// Returns the files of a valid log: three segments with indexes, committed and aborted transactions, producer
 /// snapshots, and a checkpoint with several leader epochs.
-fn sound_files() -> BTreeMap<String, Vec<u8>> {
+fn valid_files() -> BTreeMap<String, Vec<u8>> {
     let dir = tempfile::tempdir().unwrap();
     let (mut log, _) = Log::open(dir.path(), config(), RecoverySpec::default(), NOW).unwrap();
     for n in 0..5 {
@@ -78,7 +78,7 @@ fn sound_files() -> BTreeMap<String, Vec<u8>> {
 }
 
 /// Recomputes the checksums, so that the mutated data reaches the code behind the checksum validation.
-fn mend_checksums(name: &str, bytes: &mut [u8]) {
+fn fix_checksums(name: &str, bytes: &mut [u8]) {
     if name.ends_with(".snapshot") && bytes.len() > 6 {
         let crc = crc_fast::checksum(crc_fast::CrcAlgorithm::Crc32Iscsi, &bytes[6..]) as u32;
         bytes[2..6].copy_from_slice(&crc.to_be_bytes());
@@ -96,7 +96,7 @@ fn mend_checksums(name: &str, bytes: &mut [u8]) {
 
 /// Counters of a fuzz run.
 #[derive(Debug, Default)]
-struct Tally {
+struct FuzzStats {
     files: u64,
     logs: u64,
     opened: u64,
@@ -105,28 +105,28 @@ struct Tally {
 }
 
 /// Opens a log and calls every operation that a broker uses.
-fn use_log(dir: &Path, spec: RecoverySpec, dice: &mut Dice, tally: &mut Tally) -> Result<(), LogError> {
+fn use_log(dir: &Path, spec: RecoverySpec, rng: &mut SeededRng, stats: &mut FuzzStats) -> Result<(), LogError> {
     let (mut log, report) = Log::open(dir, config(), spec, NOW)?;
-    tally.opened += 1;
-    tally.noted += u64::from(!report.notes.is_empty());
+    stats.opened += 1;
+    stats.noted += u64::from(!report.notes.is_empty());
     let (start, end) = (log.start_offset(), log.end_offset());
     assert!(start <= end, "start {start}, end {end}");
-    let most = 1 + dice.roll(2000);
+    let max_bytes = 1 + rng.next_below(2000);
     let mut next = start;
-    while let Ok(Some(slice)) = log.read(next, most, end, true) {
+    while let Ok(Some(slice)) = log.read(next, max_bytes, end, true) {
         assert!(slice.len > 0 && slice.len as u64 <= log.size(), "a slice of {} bytes", slice.len);
         let mut bytes = vec![0; slice.len];
         slice.file.read_exact_at(&mut bytes, slice.position).unwrap();
         let before = next;
         for batch in batches(&bytes) {
             let Ok((header, _)) = batch else { break };
-            tally.records += 1;
+            stats.records += 1;
             next = next.max(header.next_offset());
         }
         if next == before {
             // An invalid batch is allowed only in a range that the checkpoints declared valid. No client reads past it.
-            let vouched = spec.recovery_point.max(spec.written) > Offset(0);
-            assert!(spec.clean_shutdown || vouched, "a reader is stalled at {before}");
+            let checkpointed = spec.recovery_point.max(spec.written) > Offset(0);
+            assert!(spec.clean_shutdown || checkpointed, "a reader is stalled at {before}");
             break;
         }
     }
@@ -137,8 +137,8 @@ fn use_log(dir: &Path, spec: RecoverySpec, dice: &mut Dice, tally: &mut Tally) -
     let _ = log.aborted_transactions(start, end);
     let _ = (log.last_stable_offset(end), log.end_offset_for_epoch(LeaderEpoch(1)), log.epoch_at(end));
     let appended = append(&mut log, &data(Codec::None, 9, 0), 9);
-    match dice.roll(4) {
-        0 => drop(log.truncate_to(Offset(dice.roll(20) as i64), NOW)),
+    match rng.next_below(4) {
+        0 => drop(log.truncate_to(Offset(rng.next_below(20) as i64), NOW)),
         1 => drop(log.delete_old_segments(log.end_offset(), NOW)),
         2 => drop(log.checkpoint(NOW)),
         _ => {}
@@ -146,7 +146,7 @@ fn use_log(dir: &Path, spec: RecoverySpec, dice: &mut Dice, tally: &mut Tally) -
     log.close_clean(NOW)?;
     // Reopen the log after the clean shutdown.
     let clean = RecoverySpec { clean_shutdown: true, ..RecoverySpec::default() };
-    if appended && dice.roll(8) == 0 {
+    if appended && rng.next_below(8) == 0 {
         let _ = Log::open(dir, config(), clean, NOW)?;
     }
     Ok(())
@@ -174,73 +174,77 @@ fn use_file(path: &Path, name: &str, bytes: &[u8]) {
     }
 }
 
-fn run(sound: &BTreeMap<String, Vec<u8>>, count: u64, mut dice: Dice) -> Tally {
+fn run(valid: &BTreeMap<String, Vec<u8>>, count: u64, mut rng: SeededRng) -> FuzzStats {
     // Prefer a tmpfs, which is faster and causes no disk wear.
     let memory = Path::new("/dev/shm");
     let dir = if memory.is_dir() { tempfile::tempdir_in(memory) } else { tempfile::tempdir() }.unwrap();
-    let mut tally = Tally::default();
-    while tally.files < count {
+    let mut stats = FuzzStats::default();
+    while stats.files < count {
         for entry in fs::read_dir(dir.path()).unwrap().map(Result::unwrap) {
             // Files with the original names are overwritten below.
-            if !sound.contains_key(&*entry.file_name().to_string_lossy()) {
+            if !valid.contains_key(&*entry.file_name().to_string_lossy()) {
                 fs::remove_file(entry.path()).unwrap();
             }
         }
-        let mends = dice.roll(2) == 0;
-        for (name, bytes) in sound {
+        let fixes_checksums = rng.next_below(2) == 0;
+        for (name, bytes) in valid {
             let path = dir.path().join(name);
-            if dice.roll(3) > 0 {
+            if rng.next_below(3) > 0 {
                 fs::write(&path, bytes).unwrap();
                 continue;
             }
             let mut bytes = bytes.clone();
-            mutate(&mut dice, &mut bytes);
-            if mends {
-                mend_checksums(name, &mut bytes);
+            mutate(&mut rng, &mut bytes);
+            if fixes_checksums {
+                fix_checksums(name, &mut bytes);
             }
             fs::write(&path, &bytes).unwrap();
             use_file(&path, name, &bytes);
-            tally.files += 1;
+            stats.files += 1;
         }
-        let any_offset = |dice: &mut Dice| {
+        let any_offset = |rng: &mut SeededRng| {
             let far = [0, 30, i64::MAX, 1 << 40];
-            if dice.roll(2) == 0 { Offset(dice.roll(30) as i64) } else { Offset(far[dice.roll(far.len())]) }
+            if rng.next_below(2) == 0 {
+                Offset(rng.next_below(30) as i64)
+            } else {
+                Offset(far[rng.next_below(far.len())])
+            }
         };
         let spec = RecoverySpec {
-            recovery_point: any_offset(&mut dice),
-            log_start_offset: if dice.roll(8) == 0 { any_offset(&mut dice) } else { Offset(0) },
-            written: if dice.roll(2) == 0 { any_offset(&mut dice) } else { Offset(0) },
-            high_watermark: any_offset(&mut dice),
-            clean_shutdown: dice.roll(3) == 0,
-            only_torn: dice.roll(2) == 0,
+            recovery_point: any_offset(&mut rng),
+            log_start_offset: if rng.next_below(8) == 0 { any_offset(&mut rng) } else { Offset(0) },
+            written: if rng.next_below(2) == 0 { any_offset(&mut rng) } else { Offset(0) },
+            high_watermark: any_offset(&mut rng),
+            clean_shutdown: rng.next_below(3) == 0,
+            only_torn: rng.next_below(2) == 0,
         };
-        tally.logs += 1;
-        let _ = use_log(dir.path(), spec, &mut dice, &mut tally);
+        stats.logs += 1;
+        let _ = use_log(dir.path(), spec, &mut rng, &mut stats);
     }
-    tally
+    stats
 }
 
 #[test]
 fn mutated_files_are_repaired_or_rejected_without_panic_or_endless_reads() {
     let count = fuzz_rounds(10_000);
-    let sound = sound_files();
+    let valid = valid_files();
     // A long run uses every core. A short run uses one thread, so that it is the same on every machine.
     let threads = if count > 100_000 { std::thread::available_parallelism().map_or(1, |n| n.get() as u64) } else { 1 };
-    let tallies: Vec<Tally> = std::thread::scope(|scope| {
-        let seeded = |n: u64| Dice(0x10c_f11e5 + n * 0x9e37_79b9);
+    let all_stats: Vec<FuzzStats> = std::thread::scope(|scope| {
+        let seeded = |n: u64| SeededRng(0x10c_f11e5 + n * 0x9e37_79b9);
         let runs: Vec<_> = (0..threads)
             .map(|n| {
                 scope.spawn({
-                    let sound = &sound;
-                    move || run(sound, count / threads, seeded(n))
+                    let valid = &valid;
+                    move || run(valid, count / threads, seeded(n))
                 })
             })
             .collect();
         runs.into_iter().map(|run| run.join().unwrap()).collect()
     });
-    println!("{tallies:?}");
-    let sum = |of: fn(&Tally) -> u64| tallies.iter().map(of).sum::<u64>();
+    println!("{all_stats:?}");
+    let sum = |field: fn(&FuzzStats) -> u64| all_stats.iter().map(field).sum::<u64>();
     // Enough logs must open and return records, or the test covers too little.
-    assert!(sum(|t| t.opened) > sum(|t| t.logs) / 2, "{tallies:?}");
-    assert!(sum(|t| t.records) > sum(|t| t.logs), "{tallies:?}");
+    assert!(sum(|t| t.opened) > sum(|t| t.logs) / 2, "{all_stats:?}");
+    assert!(sum(|t| t.records) > sum(|t| t.logs), "{all_stats:?}");
 }

@@ -10,7 +10,7 @@ use logbus::client::{
     ClientConfig, Cluster, Consumer, ConsumerConfig, Producer, ProducerConfig, ProducerRecord, StartAt,
 };
 
-use crate::support::harness::{Broker, Ran, logbus, ran, wait_until};
+use crate::support::harness::{Broker, CommandResult, command_result, logbus, wait_until};
 
 const VALUE: usize = 1000;
 
@@ -19,29 +19,29 @@ fn runtime() -> tokio::runtime::Runtime {
 }
 
 /// A broker with two log directories.
-struct Site {
+struct JbodBroker {
     broker: Broker,
     dirs: [String; 2],
     root: tempfile::TempDir,
 }
 
-impl Site {
-    fn start(settings: &[&str]) -> Site {
+impl JbodBroker {
+    fn start(settings: &[&str]) -> JbodBroker {
         let root = tempfile::tempdir().unwrap();
         let dirs = ["a", "b"].map(|name| root.path().join(name).to_string_lossy().into_owned());
         let log_dirs = format!("log.dirs={},{}", dirs[0], dirs[1]);
         let settings: Vec<&str> = settings.iter().copied().chain([log_dirs.as_str()]).collect();
-        Site { broker: Broker::with(&settings), dirs, root }
+        JbodBroker { broker: Broker::with(&settings), dirs, root }
     }
 
-    fn tool(&self, args: &[&str]) -> Ran {
+    fn tool(&self, args: &[&str]) -> CommandResult {
         let bootstrap = self.broker.bootstrap();
         let args = args.iter().copied().chain(["--bootstrap-server", &bootstrap]);
-        ran(logbus(args).output().unwrap())
+        command_result(logbus(args).output().unwrap())
     }
 
     /// Returns the current log directory of a partition, and the directory and offset lag of its future replica.
-    fn found(&self, topic: &str, partition: i32) -> (Option<String>, Option<(String, i64)>) {
+    fn locate(&self, topic: &str, partition: i32) -> (Option<String>, Option<(String, i64)>) {
         let described = self.tool(&["kafka-log-dirs", "--describe", "--topic-list", topic]);
         assert_eq!(described.code, 0, "{}", described.err);
         let json = described.out.lines().find(|line| line.starts_with('{')).unwrap();
@@ -64,7 +64,7 @@ impl Site {
 
     /// Returns the log directory that does not hold the partition.
     fn other_dir(&self, topic: &str, partition: i32) -> String {
-        let (current, _) = self.found(topic, partition);
+        let (current, _) = self.locate(topic, partition);
         self.dirs.iter().find(|dir| Some(*dir) != current.as_ref()).unwrap().clone()
     }
 
@@ -85,67 +85,67 @@ fn names(dir: &str, topic: &str) -> Vec<String> {
 
 #[test]
 fn replica_moves_to_another_directory_under_load_and_across_kill_9() {
-    let mut site = Site::start(&[]);
-    let made = site.tool(&["topics", "create", "load", "--partitions", "1", "--config", "file.delete.delay.ms=1000"]);
+    let mut jbod = JbodBroker::start(&[]);
+    let made = jbod.tool(&["topics", "create", "load", "--partitions", "1", "--config", "file.delete.delay.ms=1000"]);
     assert_eq!(made.code, 0, "{}", made.err);
 
     let (stop, sent) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
     let load = std::thread::spawn({
-        let (bootstrap, stop, sent) = (site.broker.bootstrap(), Arc::clone(&stop), Arc::clone(&sent));
+        let (bootstrap, stop, sent) = (jbod.broker.bootstrap(), Arc::clone(&stop), Arc::clone(&sent));
         move || runtime().block_on(produce(&bootstrap, &stop, &sent))
     });
     assert!(wait_until(|| sent.load(Ordering::Acquire) >= 10_000), "the load is running");
-    let to = site.other_dir("load", 0);
-    let plan = site.plan("load", 0, &to);
+    let to = jbod.other_dir("load", 0);
+    let plan = jbod.plan("load", 0, &to);
 
     // Throttle the move, so that the kill happens before it completes.
     let reassign = ["kafka-reassign-partitions", "--reassignment-json-file", &plan];
-    let begun = site.tool(&[&reassign[..], &["--execute", "--replica-alter-log-dirs-throttle", "3000000"]].concat());
+    let begun = jbod.tool(&[&reassign[..], &["--execute", "--replica-alter-log-dirs-throttle", "3000000"]].concat());
     assert_eq!(begun.code, 0, "{}{}", begun.out, begun.err);
     assert!(begun.out.contains("The replica-alter-dir throttle limit was set to 3000000 B/s"), "{}", begun.out);
     let started = format!("Successfully started moving log directory to {to} for replica load-0 with broker 1");
     assert!(begun.out.contains(&started), "{}", begun.out);
     assert!(
-        wait_until(|| site.found("load", 0).1.is_some_and(|(dir, lag)| dir == to && lag > 0)),
+        wait_until(|| jbod.locate("load", 0).1.is_some_and(|(dir, lag)| dir == to && lag > 0)),
         "the future replica is listed"
     );
-    let verified = site.tool(&[&reassign[..], &["--verify", "--preserve-throttles"]].concat());
+    let verified = jbod.tool(&[&reassign[..], &["--verify", "--preserve-throttles"]].concat());
     assert!(verified.out.contains("Reassignment of replica load-0-1 is still in progress"), "{}", verified.out);
 
-    site.broker.kill();
+    jbod.broker.kill();
     assert!(names(&to, "load").iter().all(|name| name.ends_with("-future")), "{:?}", names(&to, "load"));
-    site.broker.start_again();
-    assert!(wait_until(|| site.found("load", 0).1.is_some_and(|(dir, _)| dir == to)), "the move resumes");
+    jbod.broker.restart();
+    assert!(wait_until(|| jbod.locate("load", 0).1.is_some_and(|(dir, _)| dir == to)), "the move resumes");
 
-    let faster = site.tool(
+    let faster = jbod.tool(
         &[&reassign[..], &["--execute", "--additional", "--replica-alter-log-dirs-throttle", "500000000"]].concat(),
     );
     assert_eq!(faster.code, 0, "{}{}", faster.out, faster.err);
-    assert!(wait_until(|| site.found("load", 0) == (Some(to.clone()), None)), "{:?}", site.found("load", 0));
+    assert!(wait_until(|| jbod.locate("load", 0) == (Some(to.clone()), None)), "{:?}", jbod.locate("load", 0));
     // Appends continue in the new directory.
     let before = sent.load(Ordering::Acquire);
     assert!(wait_until(|| sent.load(Ordering::Acquire) > before + 1000));
-    let verified = site.tool(&[&reassign[..], &["--verify"]].concat());
+    let verified = jbod.tool(&[&reassign[..], &["--verify"]].concat());
     assert!(verified.out.contains("Reassignment of replica load-0-1 completed successfully."), "{}", verified.out);
     assert!(verified.out.contains("Clearing broker-level throttles on broker 1"), "{}", verified.out);
 
-    site.broker.kill();
-    site.broker.start_again();
+    jbod.broker.kill();
+    jbod.broker.restart();
     stop.store(true, Ordering::Release);
     let sent = load.join().unwrap();
-    assert_eq!(runtime().block_on(read_all(&site.broker.bootstrap())), sent);
+    assert_eq!(runtime().block_on(read_all(&jbod.broker.bootstrap())), sent);
     assert_eq!(names(&to, "load"), ["load-0"]);
-    let from = site.dirs.iter().find(|dir| **dir != to).unwrap();
+    let from = jbod.dirs.iter().find(|dir| **dir != to).unwrap();
     assert!(wait_until(|| names(from, "load").is_empty()), "{:?}", names(from, "load"));
 }
 
 #[test]
 fn move_can_be_cancelled_and_errors_match_kafkas() {
-    let site = Site::start(&["replica.alter.log.dirs.io.max.bytes.per.second=0"]);
-    let made = site.tool(&["topics", "create", "stay", "--partitions", "1"]);
+    let jbod = JbodBroker::start(&["replica.alter.log.dirs.io.max.bytes.per.second=0"]);
+    let made = jbod.tool(&["topics", "create", "stay", "--partitions", "1"]);
     assert_eq!(made.code, 0, "{}", made.err);
     runtime().block_on(async {
-        let cluster = Cluster::new(ClientConfig::new(vec![site.broker.bootstrap()]));
+        let cluster = Cluster::new(ClientConfig::new(vec![jbod.broker.bootstrap()]));
         let mut producer = Producer::new(cluster, ProducerConfig::default());
         let value = vec![b'x'; VALUE];
         for _ in 0..3000 {
@@ -154,19 +154,19 @@ fn move_can_be_cancelled_and_errors_match_kafkas() {
         }
         producer.flush().await.unwrap();
     });
-    let to = site.other_dir("stay", 0);
-    let plan = site.plan("stay", 0, &to);
+    let to = jbod.other_dir("stay", 0);
+    let plan = jbod.plan("stay", 0, &to);
     let reassign = ["kafka-reassign-partitions", "--reassignment-json-file", &plan];
-    let begun = site.tool(&[&reassign[..], &["--execute"]].concat());
+    let begun = jbod.tool(&[&reassign[..], &["--execute"]].concat());
     assert_eq!(begun.code, 0, "{}{}", begun.out, begun.err);
-    assert!(wait_until(|| site.found("stay", 0).1 == Some((to.clone(), 3000))), "{:?}", site.found("stay", 0));
-    let stopped = site.tool(&[&reassign[..], &["--cancel"]].concat());
+    assert!(wait_until(|| jbod.locate("stay", 0).1 == Some((to.clone(), 3000))), "{:?}", jbod.locate("stay", 0));
+    let stopped = jbod.tool(&[&reassign[..], &["--cancel"]].concat());
     assert_eq!(stopped.code, 0, "{}{}", stopped.out, stopped.err);
-    assert_eq!(site.found("stay", 0).1, None);
+    assert_eq!(jbod.locate("stay", 0).1, None);
     assert!(names(&to, "stay").iter().all(|name| name.ends_with("-delete")), "{:?}", names(&to, "stay"));
 
-    let nowhere = site.plan("stay", 0, "/nowhere");
-    let refused = site.tool(&["kafka-reassign-partitions", "--reassignment-json-file", &nowhere, "--execute"]);
+    let nowhere = jbod.plan("stay", 0, "/nowhere");
+    let refused = jbod.tool(&["kafka-reassign-partitions", "--reassignment-json-file", &nowhere, "--execute"]);
     assert_eq!(refused.code, 1);
     assert!(refused.out.contains("Failed to alter dir for"), "{}{}", refused.out, refused.err);
 }

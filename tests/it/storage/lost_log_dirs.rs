@@ -8,34 +8,34 @@ use std::path::PathBuf;
 use logbus::model::{ErrorCode, TimestampMs};
 use logbus::wire::messages::describe_log_dirs::DescribeLogDirsRequest;
 
-use crate::support::harness::{Broker, Ran, logbus, ran, wait_until};
-use crate::support::talk::{Talk, batch_of, code};
+use crate::support::harness::{Broker, CommandResult, command_result, logbus, wait_until};
+use crate::support::test_client::{TestClient, batch_of, code};
 
 const PARTITIONS: i32 = 4;
 
 /// A broker with log directories `a`, which also holds the metadata log, and `b`. Topic `orders` has one record in
 /// every partition.
-struct Site {
+struct JbodBroker {
     broker: Broker,
     root: tempfile::TempDir,
 }
 
-impl Site {
-    fn start() -> Site {
+impl JbodBroker {
+    fn start() -> JbodBroker {
         let root = tempfile::tempdir().unwrap();
         let log_dirs = format!("log.dirs={0}/a,{0}/b", root.path().display());
         let broker = Broker::with(&[&log_dirs, "leader.imbalance.check.interval.seconds=1"]);
-        let site = Site { broker, root };
-        let talk = site.talk();
-        talk.create("orders", PARTITIONS, &[]);
+        let jbod = JbodBroker { broker, root };
+        let client = jbod.client();
+        client.create("orders", PARTITIONS, &[]);
         for partition in 0..PARTITIONS {
-            assert_eq!(site.produce("orders", partition), ErrorCode::None);
+            assert_eq!(jbod.produce("orders", partition), ErrorCode::None);
         }
-        site
+        jbod
     }
 
-    fn talk(&self) -> Talk {
-        Talk::with(&self.broker.bootstrap())
+    fn client(&self) -> TestClient {
+        TestClient::connect(&self.broker.bootstrap())
     }
 
     fn dir(&self, name: &str) -> PathBuf {
@@ -49,78 +49,78 @@ impl Site {
     }
 
     fn produce(&self, topic: &str, partition: i32) -> ErrorCode {
-        code(&self.talk().produce(topic, partition, batch_of(b"one", TimestampMs::now())))
+        code(&self.client().produce(topic, partition, batch_of(b"one", TimestampMs::now())))
     }
 
-    fn elect(&self, words: &str) -> Ran {
+    fn elect(&self, words: &str) -> CommandResult {
         let command = format!("partitions elect {words} -b {}", self.broker.bootstrap());
-        ran(logbus(command.split_whitespace()).output().unwrap())
+        command_result(logbus(command.split_whitespace()).output().unwrap())
     }
 
     fn read(&self, partition: i32) -> usize {
-        self.talk().read("orders", partition, 1).len()
+        self.client().read("orders", partition, 1).len()
     }
 }
 
 #[test]
 fn replicas_in_a_directory_that_cannot_be_opened_return_with_the_directory() {
-    let mut site = Site::start();
-    let (here, lost) = (site.partition_in("a"), site.partition_in("b"));
-    site.broker.terminate();
+    let mut jbod = JbodBroker::start();
+    let (here, lost) = (jbod.partition_in("a"), jbod.partition_in("b"));
+    jbod.broker.terminate();
     // Replace the lock file with a directory, which cannot be opened even by root.
-    let lock = site.dir("b").join(".lock");
+    let lock = jbod.dir("b").join(".lock");
     fs::remove_file(&lock).unwrap();
     fs::create_dir(&lock).unwrap();
 
     for _ in 0..2 {
-        site.broker.start_again();
-        site.broker.log_with("the replica is offline because its log directory is not available");
-        assert_eq!(site.read(here), 1);
-        let refused = site.elect(&format!("orders:{lost} --unclean --dry-run"));
+        jbod.broker.restart();
+        jbod.broker.wait_for_log("the replica is offline because its log directory is not available");
+        assert_eq!(jbod.read(here), 1);
+        let refused = jbod.elect(&format!("orders:{lost} --unclean --dry-run"));
         assert!(refused.out.contains("refused: Eligible topic partition leaders are not available."), "{refused:?}");
-        assert_eq!(site.produce("orders", lost), ErrorCode::NotLeaderOrFollower);
-        assert!(!site.dir("a").join(format!("orders-{lost}")).exists());
-        let dirs = site.talk().ask(&DescribeLogDirsRequest::default()).results;
+        assert_eq!(jbod.produce("orders", lost), ErrorCode::NotLeaderOrFollower);
+        assert!(!jbod.dir("a").join(format!("orders-{lost}")).exists());
+        let dirs = jbod.client().send(&DescribeLogDirsRequest::default()).results;
         let offline = dirs.iter().find(|dir| dir.log_dir.ends_with("/b")).unwrap();
         assert_eq!(ErrorCode::from_code(offline.error_code), ErrorCode::KafkaStorageError);
-        site.broker.kill();
+        jbod.broker.kill();
     }
-    site.broker.start_again();
-    site.talk().create("new", 1, &[]);
-    assert_eq!(site.produce("new", 0), ErrorCode::None, "new replicas go to the online directory");
+    jbod.broker.restart();
+    jbod.client().create("new", 1, &[]);
+    assert_eq!(jbod.produce("new", 0), ErrorCode::None, "new replicas go to the online directory");
 
-    site.broker.terminate();
+    jbod.broker.terminate();
     fs::remove_dir(&lock).unwrap();
-    site.broker.start_again();
+    jbod.broker.restart();
     for partition in 0..PARTITIONS {
-        assert_eq!(site.read(partition), 1, "orders-{partition}");
+        assert_eq!(jbod.read(partition), 1, "orders-{partition}");
     }
 }
 
 #[test]
 fn last_replica_on_a_replaced_disk_leads_only_after_an_unclean_election() {
-    let mut site = Site::start();
-    let lost = site.partition_in("b");
-    site.broker.terminate();
-    fs::rename(site.dir("b"), site.dir("away")).unwrap();
+    let mut jbod = JbodBroker::start();
+    let lost = jbod.partition_in("b");
+    jbod.broker.terminate();
+    fs::rename(jbod.dir("b"), jbod.dir("away")).unwrap();
     // A broker without a config file formats new directories automatically.
-    site.broker.start_again();
-    site.broker.log_with("the last in-sync replica is offline because its log directory is missing");
-    assert_eq!(site.produce("orders", lost), ErrorCode::NotLeaderOrFollower);
+    jbod.broker.restart();
+    jbod.broker.wait_for_log("the last in-sync replica is offline because its log directory is missing");
+    assert_eq!(jbod.produce("orders", lost), ErrorCode::NotLeaderOrFollower);
 
-    site.broker.terminate();
-    fs::remove_dir_all(site.dir("b")).unwrap();
-    fs::rename(site.dir("away"), site.dir("b")).unwrap();
-    site.broker.start_again();
-    assert_eq!(site.read(lost), 1, "the record is available when the disk is back");
+    jbod.broker.terminate();
+    fs::remove_dir_all(jbod.dir("b")).unwrap();
+    fs::rename(jbod.dir("away"), jbod.dir("b")).unwrap();
+    jbod.broker.restart();
+    assert_eq!(jbod.read(lost), 1, "the record is available when the disk is back");
 
-    site.broker.terminate();
-    fs::remove_dir_all(site.dir("b")).unwrap();
-    site.broker.start_again();
-    let given_up = site.elect(&format!("orders:{lost} --unclean --yes"));
-    assert_eq!(given_up.code, 0, "{given_up:?}");
-    assert!(wait_until(|| site.produce("orders", lost) == ErrorCode::None));
-    site.broker.kill();
-    site.broker.start_again();
-    assert_eq!(site.read(lost), 1);
+    jbod.broker.terminate();
+    fs::remove_dir_all(jbod.dir("b")).unwrap();
+    jbod.broker.restart();
+    let elected = jbod.elect(&format!("orders:{lost} --unclean --yes"));
+    assert_eq!(elected.code, 0, "{elected:?}");
+    assert!(wait_until(|| jbod.produce("orders", lost) == ErrorCode::None));
+    jbod.broker.kill();
+    jbod.broker.restart();
+    assert_eq!(jbod.read(lost), 1);
 }

@@ -18,9 +18,9 @@
 use std::process::Command;
 
 use crate::support::apache_kafka::ApacheKafka;
-use crate::support::harness::{Broker, Ran, feed, logbus, ran, repository, wait_until};
+use crate::support::harness::{Broker, CommandResult, command_result, logbus, repository, run_with_stdin, wait_until};
 
-fn opened(archive: &str, settings: &[&str]) -> Broker {
+fn start_on_fixture(archive: &str, settings: &[&str]) -> Broker {
     let directory = tempfile::tempdir().unwrap();
     let archive = repository().join("tests/fixtures/data-directories").join(archive);
     let unpacked = Command::new("tar").arg("-C").arg(directory.path()).arg("-xzf").arg(archive).status().unwrap();
@@ -28,14 +28,14 @@ fn opened(archive: &str, settings: &[&str]) -> Broker {
     Broker::in_directory(directory, settings)
 }
 
-fn tool(bootstrap: &str, words: &str) -> Ran {
-    let ran = ran(logbus(words.split_whitespace()).args(["-b", bootstrap]).output().unwrap());
-    assert_eq!(ran.code, 0, "{words}\n{}{}", ran.out, ran.err);
-    ran
+fn tool(bootstrap: &str, command_line: &str) -> CommandResult {
+    let result = command_result(logbus(command_line.split_whitespace()).args(["-b", bootstrap]).output().unwrap());
+    assert_eq!(result.code, 0, "{command_line}\n{}{}", result.out, result.err);
+    result
 }
 
 /// Asserts that the broker serves the contents of the format 1 fixture.
-fn has_all_of_format_1(broker: &str, later_topics: &str) {
+fn assert_format_1_data(broker: &str, later_topics: &str) {
     assert_eq!(tool(broker, "topics list -o name").out, format!("emptied\norders\n{later_topics}"));
     let read = tool(broker, "consume orders --from-beginning --until end").out;
     let mut numbers: Vec<u32> = read.lines().map(|line| line.trim_start_matches("order ").parse().unwrap()).collect();
@@ -49,23 +49,23 @@ fn has_all_of_format_1(broker: &str, later_topics: &str) {
 
 #[test]
 fn format_1_directory_opens_with_all_data_and_accepts_writes() {
-    let mut broker = opened("format-1.tar.gz", &[]);
-    has_all_of_format_1(&broker.bootstrap(), "");
+    let mut broker = start_on_fixture("format-1.tar.gz", &[]);
+    assert_format_1_data(&broker.bootstrap(), "");
     let end =
         |broker: &Broker| tool(&broker.bootstrap(), "offsets get emptied -o csv --columns offset --no-headers").out;
     assert_eq!(end(&broker), "3\n", "the end offset survives the deletion of all records");
     let mut produce = logbus(["produce", "emptied", "-b", &broker.bootstrap()]);
-    let sent = feed(&mut produce, "d\n");
+    let sent = run_with_stdin(&mut produce, "d\n");
     assert_eq!(sent.code, 0, "{}", sent.err);
     broker.kill();
-    broker.start_again();
-    has_all_of_format_1(&broker.bootstrap(), "");
+    broker.restart();
+    assert_format_1_data(&broker.bootstrap(), "");
     assert_eq!(end(&broker), "4\n");
 }
 
-fn has_all_of_format_2(broker: &str) {
-    has_all_of_format_1(broker, "payments\nprices\n");
-    for (words, expected) in [
+fn assert_format_2_data(broker: &str) {
+    assert_format_1_data(broker, "payments\nprices\n");
+    for (command_line, expected) in [
         ("consume payments --from-beginning --until end", "first\naborted\nlast\n"),
         ("consume payments --from-beginning --until end --read-committed", "first\nlast\n"),
         ("consume prices --from-beginning --until end -f {offset}:{key}={value}", "1:b=2\n2:a=3\n3:c=4\n"),
@@ -73,23 +73,23 @@ fn has_all_of_format_2(broker: &str) {
         ("users list -o csv --no-headers", "alice,SCRAM-SHA-512,4096\n"),
         ("quotas list -o csv --no-headers", "alice,,,producer_byte_rate,1048576\n"),
     ] {
-        assert_eq!(tool(broker, words).out, expected, "{words}");
+        assert_eq!(tool(broker, command_line).out, expected, "{command_line}");
     }
 }
 
 #[test]
 fn format_2_and_3_directories_open_with_all_data_also_after_a_kill() {
     for archive in ["format-2.tar.gz", "format-3.tar.gz"] {
-        let mut broker = opened(archive, &[]);
-        has_all_of_format_2(&broker.bootstrap());
+        let mut broker = start_on_fixture(archive, &[]);
+        assert_format_2_data(&broker.bootstrap());
         broker.kill();
-        broker.start_again();
-        has_all_of_format_2(&broker.bootstrap());
+        broker.restart();
+        assert_format_2_data(&broker.bootstrap());
     }
 }
 
 /// Stops the broker and starts Apache Kafka on a copy of its directory.
-fn handed_back(mut broker: Broker, settings: &[&str]) -> Option<ApacheKafka> {
+fn switch_to_kafka(mut broker: Broker, settings: &[&str]) -> Option<ApacheKafka> {
     assert!(broker.terminate().success(), "{}", broker.log());
     let copy = tempfile::tempdir().unwrap();
     assert!(Command::new("cp").arg("-a").arg(broker.data()).arg(copy.path().join("data")).status().unwrap().success());
@@ -102,24 +102,25 @@ fn handed_back(mut broker: Broker, settings: &[&str]) -> Option<ApacheKafka> {
 
 #[test]
 fn apache_kafka_reads_a_directory_of_format_1_after_logbus_opened_it() {
-    let Some(kafka) = handed_back(opened("format-1.tar.gz", &[]), &[]) else { return };
-    has_all_of_format_1(&kafka.bootstrap(), "");
+    let Some(kafka) = switch_to_kafka(start_on_fixture("format-1.tar.gz", &[]), &[]) else { return };
+    assert_format_1_data(&kafka.bootstrap(), "");
 }
 
 #[test]
 fn apache_kafka_reads_a_directory_of_format_2_after_logbus_opened_it() {
-    let Some(kafka) = handed_back(opened("format-2.tar.gz", &[]), &[]) else { return };
-    has_all_of_format_2(&kafka.bootstrap());
+    let Some(kafka) = switch_to_kafka(start_on_fixture("format-2.tar.gz", &[]), &[]) else { return };
+    assert_format_2_data(&kafka.bootstrap());
 }
 
 #[test]
 fn apache_kafka_starts_after_logbus_replaced_a_snapshot_of_an_earlier_release() {
     // A single voter never connects to its own endpoint.
-    let broker = opened("format-2-snapshot.tar.gz", &["controller.quorum.voters=1@127.0.0.1:9"]);
-    let Some(kafka) = handed_back(broker, &["controller.quorum.voters=1@127.0.0.1:{controller}"]) else { return };
+    let broker = start_on_fixture("format-2-snapshot.tar.gz", &["controller.quorum.voters=1@127.0.0.1:9"]);
+    let Some(kafka) = switch_to_kafka(broker, &["controller.quorum.voters=1@127.0.0.1:{controller}"]) else { return };
     assert_eq!(tool(&kafka.bootstrap(), "consume orders --from-beginning --until end").out, "a\nb\nc\n");
-    let features =
-        ran(logbus(["kafka-features", "--bootstrap-server", &kafka.bootstrap(), "describe"]).output().unwrap());
+    let features = command_result(
+        logbus(["kafka-features", "--bootstrap-server", &kafka.bootstrap(), "describe"]).output().unwrap(),
+    );
     let kraft_version = features.out.lines().find(|line| line.contains("kraft.version"));
     assert!(kraft_version.is_some_and(|line| line.contains("FinalizedVersionLevel: 0")), "{features:?}");
 }

@@ -12,8 +12,8 @@ use logbus::state::metadata::ConfigKind;
 use logbus::wire::batch::BatchHeader;
 use logbus::wire::records::metadata::{ConfigRecord, MetadataRecord};
 
-use crate::support::harness::{Broker, free_port, logbus, ran, wait_for_exit};
-use crate::support::talk::{Talk, batch_of};
+use crate::support::harness::{Broker, command_result, free_port, logbus, wait_for_exit};
+use crate::support::test_client::{TestClient, batch_of};
 
 fn files(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     let contents = |path: PathBuf| {
@@ -46,9 +46,9 @@ fn enable_tiering_as_kafka(data: &Path, topic: &str) {
 #[test]
 fn topic_with_tiered_storage_fails_startup_before_any_file_changes() {
     let mut broker = Broker::start();
-    let talk = Talk::with(&broker.bootstrap());
-    talk.create("archive", 1, &[]);
-    assert_eq!(talk.produce("archive", 0, batch_of(b"old", TimestampMs::now())).error_code, 0);
+    let client = TestClient::connect(&broker.bootstrap());
+    client.create("archive", 1, &[]);
+    assert_eq!(client.produce("archive", 0, batch_of(b"old", TimestampMs::now())).error_code, 0);
     assert!(broker.terminate().success());
     enable_tiering_as_kafka(&broker.data(), "archive");
     let before = files(&broker.data());
@@ -59,7 +59,7 @@ fn topic_with_tiered_storage_fails_startup_before_any_file_changes() {
     if wait_for_exit(&mut child).is_none() {
         child.kill().unwrap();
     }
-    let refused = ran(child.wait_with_output().unwrap());
+    let refused = command_result(child.wait_with_output().unwrap());
     assert!(refused.code != 0 && refused.err.contains("remote.storage.enable=true: archive"), "{}", refused.err);
     assert!(files(&broker.data()) == before, "a file changed");
 }

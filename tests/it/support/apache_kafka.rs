@@ -8,7 +8,9 @@ use std::sync::{Arc, Mutex, OnceLock};
 
 use rustix::process::Pid;
 
-use crate::support::harness::{collect, free_port, has_live_broker, logbus, ran, repository, skip, wait_until};
+use crate::support::harness::{
+    collect, command_result, free_port, has_live_broker, logbus, repository, skip, wait_until,
+};
 
 /// Arguments of the storage tool. The path of the config file follows them.
 const FORMAT: [&str; 5] = ["format", "--standalone", "-t", "5L6g3nShT-eMCtK--X86sw", "-c"];
@@ -45,7 +47,7 @@ pub fn java(class_path: &str) -> Command {
 /// Compiles a Java source file of the repository and returns the class path with its classes appended.
 pub fn with_classes_of(class_path: &str, source: &str) -> String {
     let mut compile = Command::new(repository().join("scripts/java-classes"));
-    let compiled = ran(compile.arg(repository().join(source)).output().expect("scripts/java-classes runs"));
+    let compiled = command_result(compile.arg(repository().join(source)).output().expect("scripts/java-classes runs"));
     assert_eq!(compiled.code, 0, "{source}: {}", compiled.err);
     format!("{class_path}:{}", compiled.out.trim_end())
 }
@@ -62,15 +64,15 @@ pub fn program(class_path: &str, name: &str) -> Command {
 /// ID and waits for that change to appear.
 pub fn wait_until_caught_up(bootstrap: &str) {
     static CHANGES: AtomicU32 = AtomicU32::new(1);
-    let configs = |words: &str| {
+    let configs = |arguments: &str| {
         let mut command = logbus(["kafka-configs", "--bootstrap-server", bootstrap, "--client", "nobody"]);
-        let ran = ran(command.args(words.split(' ')).output().expect("the binary is built"));
-        assert_eq!(ran.code, 0, "{words}: {}", ran.err);
+        let ran = command_result(command.args(arguments.split(' ')).output().expect("the binary is built"));
+        assert_eq!(ran.code, 0, "{arguments}: {}", ran.err);
         ran.out
     };
-    let mark = format!("request_percentage={}", CHANGES.fetch_add(1, Ordering::Relaxed));
-    configs(&format!("--alter --add-config {mark}"));
-    assert!(wait_until(|| configs("--describe").contains(&format!("{mark}.0"))), "{bootstrap} did not catch up");
+    let marker = format!("request_percentage={}", CHANGES.fetch_add(1, Ordering::Relaxed));
+    configs(&format!("--alter --add-config {marker}"));
+    assert!(wait_until(|| configs("--describe").contains(&format!("{marker}.0"))), "{bootstrap} did not catch up");
 }
 
 fn java_with(option: &str, class_path: &str) -> Command {
@@ -94,18 +96,18 @@ fn java_with(option: &str, class_path: &str) -> Command {
 fn archive_classes(class_path: &str, archive: &Path) {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let (port, properties) = write_properties(directory.path(), &[]);
-    let made = archive.with_extension(std::process::id().to_string());
-    let mut life = java_with(&format!("-XX:ArchiveClassesAtExit={}", made.display()), class_path);
+    let temporary = archive.with_extension(std::process::id().to_string());
+    let mut command = java_with(&format!("-XX:ArchiveClassesAtExit={}", temporary.display()), class_path);
     // Run from source, because the JVM writes no archive if the class path contains a directory of classes.
-    life.arg(repository().join("tests/clients/java/ShortLife.java")).arg(format!("127.0.0.1:{port}"));
-    let lived = ran(life.arg(&properties).args(FORMAT).arg(&properties).output().expect("java runs"));
-    assert_eq!(lived.code, 0, "{}{}", lived.out, lived.err);
+    command.arg(repository().join("tests/clients/java/ShortLife.java")).arg(format!("127.0.0.1:{port}"));
+    let result = command_result(command.arg(&properties).args(FORMAT).arg(&properties).output().expect("java runs"));
+    assert_eq!(result.code, 0, "{}{}", result.out, result.err);
     // If the JVM could not write an archive, programs start without one.
-    let _ = std::fs::rename(made, archive);
+    let _ = std::fs::rename(temporary, archive);
 }
 
 /// Writes the config of a single node on free ports. Returns the broker port and the path of the file.
-fn write_properties(directory: &Path, more: &[&str]) -> (u16, PathBuf) {
+fn write_properties(directory: &Path, extra_config: &[&str]) -> (u16, PathBuf) {
     let (port, controller) = (free_port(), free_port());
     let text = format!(
         "process.roles=broker,controller\nnode.id=1\nlog.dirs={}\n\
@@ -116,7 +118,7 @@ fn write_properties(directory: &Path, more: &[&str]) -> (u16, PathBuf) {
          transaction.state.log.num.partitions=4\n\
          group.initial.rebalance.delay.ms=0\n{}\n",
         directory.join("data").display(),
-        more.join("\n").replace("{port}", &port.to_string()).replace("{controller}", &controller.to_string())
+        extra_config.join("\n").replace("{port}", &port.to_string()).replace("{controller}", &controller.to_string())
     );
     let properties = directory.join("server.properties");
     std::fs::write(&properties, text).expect("the directory is writable");
@@ -140,15 +142,20 @@ impl ApacheKafka {
     }
 
     /// Starts a node in a directory that may already contain `data/`, with extra lines for its `server.properties`.
-    pub fn start_in(test: &str, directory: tempfile::TempDir, more: &[&str]) -> Option<ApacheKafka> {
-        ApacheKafka::start_with(test, directory, more, &[])
+    pub fn start_in(test: &str, directory: tempfile::TempDir, extra_config: &[&str]) -> Option<ApacheKafka> {
+        ApacheKafka::start_with(test, directory, extra_config, &[])
     }
 
     /// Like [`ApacheKafka::start_in`], with extra arguments for the format command. `{port}` and `{controller}` in the
     /// config lines are replaced by the ports of the first listener and of the controller.
-    pub fn start_with(test: &str, directory: tempfile::TempDir, more: &[&str], format: &[&str]) -> Option<ApacheKafka> {
+    pub fn start_with(
+        test: &str,
+        directory: tempfile::TempDir,
+        extra_config: &[&str],
+        format: &[&str],
+    ) -> Option<ApacheKafka> {
         let class_path = class_path(test)?;
-        let (port, properties) = write_properties(directory.path(), more);
+        let (port, properties) = write_properties(directory.path(), extra_config);
         let mut server = program(&class_path, "FormatAndServe");
         server.arg(&properties);
         if !directory.path().join("data/meta.properties").exists() {
@@ -164,12 +171,12 @@ impl ApacheKafka {
         let (port, child) = (self.port, &mut self.child);
         let is_ready = wait_until(|| has_live_broker(port) || matches!(child.try_wait(), Ok(Some(_))));
         assert!(is_ready && has_live_broker(port), "Apache Kafka did not start:\n{}", self.output());
-        self.let_it_go_first();
+        self.raise_priority();
     }
 
     /// Raises the JVM's scheduling priority. Commands time out after a few seconds, and a JVM pause can last that long
     /// when it competes with dozens of busy threads. This needs root, as in `make soak`.
-    fn let_it_go_first(&self) {
+    fn raise_priority(&self) {
         if !rustix::process::geteuid().is_root() {
             return;
         }
@@ -234,8 +241,8 @@ impl Drop for ApacheKafka {
 fn spawn(server: &mut Command) -> (Child, Arc<Mutex<String>>) {
     // Capture stdout too, because Kafka prints startup errors there.
     let (reader, writer) = std::io::pipe().expect("a pipe");
-    let said = writer.try_clone().expect("a pipe");
-    let child = server.stdin(Stdio::null()).stdout(said).stderr(writer).spawn().expect("java runs");
+    let stdout_writer = writer.try_clone().expect("a pipe");
+    let child = server.stdin(Stdio::null()).stdout(stdout_writer).stderr(writer).spawn().expect("java runs");
     // The command holds the write end of the pipe until the caller drops it.
     (child, collect(reader))
 }

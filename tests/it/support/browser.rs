@@ -6,12 +6,12 @@ use std::process::{Child, Command, Stdio};
 
 use serde_json::{Value, json};
 
-use super::harness::{PATIENCE, free_port, skip, wait_until};
+use super::harness::{TEST_TIMEOUT, free_port, skip, wait_until};
 
 /// Lists the open tabs. Reads by `Content-Length`, because the browser keeps the connection open after the response.
-fn tabs(at: &str) -> std::io::Result<Value> {
-    let mut stream = BufReader::new(TcpStream::connect(at)?);
-    write!(stream.get_mut(), "GET /json/list HTTP/1.1\r\nHost: {at}\r\n\r\n")?;
+fn tabs(authority: &str) -> std::io::Result<Value> {
+    let mut stream = BufReader::new(TcpStream::connect(authority)?);
+    write!(stream.get_mut(), "GET /json/list HTTP/1.1\r\nHost: {authority}\r\n\r\n")?;
     let (mut line, mut length) = (String::new(), 0);
     while stream.read_line(&mut line)? > 2 {
         let header = line.to_ascii_lowercase();
@@ -27,7 +27,7 @@ fn tabs(at: &str) -> std::io::Result<Value> {
 pub struct Tab {
     browser: Child,
     socket: TcpStream,
-    asked: u64,
+    request_id: u64,
     _profile: tempfile::TempDir,
 }
 
@@ -43,20 +43,20 @@ impl Tab {
             skip(test, "no chromium");
             return None;
         };
-        let at = format!("127.0.0.1:{port}");
-        let mut place = None;
+        let authority = format!("127.0.0.1:{port}");
+        let mut url = None;
         wait_until(|| {
-            let tabs = tabs(&at).unwrap_or_default();
+            let tabs = tabs(&authority).unwrap_or_default();
             let page = tabs.as_array().into_iter().flatten().find(|tab| tab["type"] == "page").cloned();
-            place = page.and_then(|page| page["webSocketDebuggerUrl"].as_str().map(str::to_owned));
-            place.is_some()
+            url = page.and_then(|page| page["webSocketDebuggerUrl"].as_str().map(str::to_owned));
+            url.is_some()
         });
-        let place = place.expect("the browser lists its page");
-        let path = place.strip_prefix(&format!("ws://{at}")).unwrap();
-        let mut socket = TcpStream::connect(&at).unwrap();
-        socket.set_read_timeout(Some(PATIENCE)).unwrap();
+        let url = url.expect("the browser lists its page");
+        let path = url.strip_prefix(&format!("ws://{authority}")).unwrap();
+        let mut socket = TcpStream::connect(&authority).unwrap();
+        socket.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
         let key = "Upgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==";
-        write!(socket, "GET {path} HTTP/1.1\r\nHost: {at}\r\n{key}\r\n\r\n").unwrap();
+        write!(socket, "GET {path} HTTP/1.1\r\nHost: {authority}\r\n{key}\r\n\r\n").unwrap();
         let mut head = Vec::new();
         while !head.ends_with(b"\r\n\r\n") {
             let mut byte = [0];
@@ -64,14 +64,14 @@ impl Tab {
             head.push(byte[0]);
         }
         assert!(head.starts_with(b"HTTP/1.1 101"), "{}", String::from_utf8_lossy(&head));
-        Some(Tab { browser, socket, asked: 0, _profile: profile })
+        Some(Tab { browser, socket, request_id: 0, _profile: profile })
     }
 
     /// Evaluates a script in the page and returns its value.
     pub fn run(&mut self, script: &str) -> Value {
-        self.asked += 1;
+        self.request_id += 1;
         let parameters = json!({"expression": script, "returnByValue": true});
-        let message = json!({"id": self.asked, "method": "Runtime.evaluate", "params": parameters}).to_string();
+        let message = json!({"id": self.request_id, "method": "Runtime.evaluate", "params": parameters}).to_string();
         // A single WebSocket text frame with an all-zero mask.
         let mut frame = vec![0x81, 0x80 | 126];
         frame.extend(u16::try_from(message.len()).unwrap().to_be_bytes());
@@ -79,21 +79,21 @@ impl Tab {
         frame.extend(message.as_bytes());
         self.socket.write_all(&frame).unwrap();
         loop {
-            let answer = self.receive();
-            if answer["id"] == self.asked {
-                return answer["result"]["result"]["value"].clone();
+            let response = self.receive();
+            if response["id"] == self.request_id {
+                return response["result"]["result"]["value"].clone();
             }
         }
     }
 
     /// Waits until the page contains `text`.
-    pub fn shows(&mut self, text: &str) {
+    pub fn wait_for_text(&mut self, text: &str) {
         let mut seen = Value::Null;
-        let is_there = wait_until(|| {
+        let found = wait_until(|| {
             seen = self.run("document.body.innerText");
             seen.as_str().is_some_and(|seen| seen.contains(text))
         });
-        assert!(is_there, "{text}: {seen}");
+        assert!(found, "{text}: {seen}");
     }
 
     fn receive(&mut self) -> Value {

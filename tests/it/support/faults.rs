@@ -17,31 +17,31 @@ use crate::support::harness::{Broker, free_port};
 type Rule = Box<dyn Fn(&RequestHeader, &Bytes) -> Option<Bytes> + Send + Sync>;
 
 /// Returns a rule that applies `rule` only while `switch` is set.
-pub fn once(switch: &Arc<AtomicBool>, rule: Rule) -> Rule {
+pub fn when_enabled(switch: &Arc<AtomicBool>, rule: Rule) -> Rule {
     let switch = switch.clone();
-    Box::new(move |asked, frame| switch.load(Relaxed).then(|| rule(asked, frame)).flatten())
+    Box::new(move |header, frame| switch.load(Relaxed).then(|| rule(header, frame)).flatten())
 }
 
 /// Returns a rule that rewrites the responses of one API.
-pub fn changed<R: Request>(change: impl Fn(&mut R::Response) + Send + Sync + 'static) -> Rule {
-    Box::new(move |asked, frame| {
-        if asked.api_key != R::KEY.code() {
+pub fn rewrite_responses<R: Request>(change: impl Fn(&mut R::Response) + Send + Sync + 'static) -> Rule {
+    Box::new(move |header, frame| {
+        if header.api_key != R::KEY.code() {
             return None;
         }
         let mut input = Reader::new(frame.clone());
-        let correlation_id = read_response_header(&mut input, R::KEY, asked.api_version).unwrap();
-        let mut answer = R::Response::read(&mut input, asked.api_version).unwrap();
-        change(&mut answer);
+        let correlation_id = read_response_header(&mut input, R::KEY, header.api_version).unwrap();
+        let mut response = R::Response::read(&mut input, header.api_version).unwrap();
+        change(&mut response);
         let mut out = Writer::new();
-        write_response_header(&mut out, R::KEY, asked.api_version, correlation_id);
-        answer.write(&mut out, asked.api_version);
+        write_response_header(&mut out, R::KEY, header.api_version, correlation_id);
+        response.write(&mut out, header.api_version);
         Some(out.into())
     })
 }
 
 /// Starts a broker behind the proxy. Returns the broker and the proxy's address, which the broker advertises, so that
 /// all requests go through the proxy, including the first.
-pub fn faulty(settings: &[&str], rules: Vec<Rule>) -> (Broker, String) {
+pub fn proxied_broker(settings: &[&str], rules: Vec<Rule>) -> (Broker, String) {
     let port = free_port();
     let advertised = format!("advertised.listeners=PLAINTEXT://127.0.0.1:{port}");
     let broker = Broker::with(&[settings, &[advertised.as_str()]].concat());
@@ -62,12 +62,12 @@ pub fn faulty(settings: &[&str], rules: Vec<Rule>) -> (Broker, String) {
 /// Forwards requests and responses one at a time until the client disconnects.
 fn serve(mut client: TcpStream, mut broker: TcpStream, rules: &[Rule]) -> std::io::Result<()> {
     loop {
-        let question = frame(&mut client)?;
-        let asked = RequestHeader::read(&mut Reader::new(question.clone())).unwrap();
-        send(&mut broker, &question)?;
-        let answer = frame(&mut broker)?;
-        let other = rules.iter().find_map(|rule| rule(&asked, &answer));
-        send(&mut client, &other.unwrap_or(answer))?;
+        let request = frame(&mut client)?;
+        let header = RequestHeader::read(&mut Reader::new(request.clone())).unwrap();
+        send(&mut broker, &request)?;
+        let response = frame(&mut broker)?;
+        let rewritten = rules.iter().find_map(|rule| rule(&header, &response));
+        send(&mut client, &rewritten.unwrap_or(response))?;
     }
 }
 

@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, mpsc};
 use std::time::{Duration, Instant};
 
 /// Maximum time that a test waits for a hung process. A passing test never waits this long.
-pub const PATIENCE: Duration = Duration::from_secs(300);
+pub const TEST_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Returns the binary under test: `LOGBUS_BIN` if it is set, otherwise the one from this build.
 pub fn logbus_bin() -> PathBuf {
@@ -39,7 +39,7 @@ pub fn logbus(args: impl IntoIterator<Item = impl AsRef<OsStr>>) -> Command {
 
 /// Exit code and output of a command.
 #[derive(Debug)]
-pub struct Ran {
+pub struct CommandResult {
     /// Exit code, or -1 if a signal ended the process.
     pub code: i32,
     /// Standard output.
@@ -49,8 +49,8 @@ pub struct Ran {
 }
 
 /// Converts the output of a process to a [`CommandResult`].
-pub fn ran(output: Output) -> Ran {
-    Ran {
+pub fn command_result(output: Output) -> CommandResult {
+    CommandResult {
         code: output.status.code().unwrap_or(-1),
         out: String::from_utf8_lossy(&output.stdout).into_owned(),
         err: String::from_utf8_lossy(&output.stderr).into_owned(),
@@ -58,12 +58,12 @@ pub fn ran(output: Output) -> Ran {
 }
 
 /// Runs a command with `input` on its standard input.
-pub fn feed(command: &mut Command, input: &str) -> Ran {
+pub fn run_with_stdin(command: &mut Command, input: &str) -> CommandResult {
     let command = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn().expect("the command starts");
     // Ignore errors: a command that stops at an invalid line does not read the rest.
     let _ = child.stdin.take().expect("piped").write_all(input.as_bytes());
-    ran(child.wait_with_output().expect("the command is our child"))
+    command_result(child.wait_with_output().expect("the command is our child"))
 }
 
 /// Returns a free port that no test has received before. The port is below the ephemeral range, because an outgoing
@@ -143,7 +143,7 @@ impl Broker {
 
     /// Waits until the log contains `text`, and returns the log. Lines arrive through a pipe, some time after the
     /// event.
-    pub fn log_with(&self, text: &str) -> String {
+    pub fn wait_for_log(&self, text: &str) -> String {
         assert!(wait_until(|| self.log().contains(text)), "the log does not contain `{text}`:\n{}", self.log());
         self.log()
     }
@@ -167,7 +167,7 @@ impl Broker {
     }
 
     /// Starts the broker again, on the same directory and ports, after [`Broker::kill`] or [`Broker::terminate`].
-    pub fn start_again(&mut self) {
+    pub fn restart(&mut self) {
         let (child, stderr, ready) = spawn(&self.data(), self.kafka_port, self.admin_port, &self.overrides);
         (self.child, self.stderr, self.ready) = (child, stderr, ready);
     }
@@ -199,15 +199,15 @@ fn spawn(data: &Path, kafka: u16, admin: u16, overrides: &[String]) -> (Child, A
         .unwrap_or_else(|e| panic!("cannot start {}: {e}", logbus_bin().display()));
     let stderr = collect(child.stderr.take().expect("piped"));
     let mut lines = BufReader::new(child.stdout.take().expect("piped")).lines();
-    let (said, heard) = mpsc::channel();
+    let (sender, receiver) = mpsc::channel();
     // The thread reads on after the first line, so that the broker never blocks on a full pipe.
     std::thread::spawn(move || {
         while let Some(Ok(line)) = lines.next() {
-            let _ = said.send(line);
+            let _ = sender.send(line);
         }
     });
     let log = || stderr.lock().expect("the reader does not panic").clone();
-    let Ok(ready) = heard.recv_timeout(PATIENCE) else {
+    let Ok(ready) = receiver.recv_timeout(TEST_TIMEOUT) else {
         let _ = child.kill();
         let _ = child.wait();
         panic!("the broker never became ready; log:\n{}", log());
@@ -265,7 +265,7 @@ pub fn collect(mut stream: impl Read + Send + 'static) -> Arc<Mutex<String>> {
 
 /// Waits until the stream passed to [`collect`] ends, and returns all of its text. The last bytes may arrive after the
 /// process has exited.
-pub fn whole(text: &Arc<Mutex<String>>) -> String {
+pub fn wait_for_output(text: &Arc<Mutex<String>>) -> String {
     // The reader thread drops its reference at the end of the stream.
     assert!(wait_until(|| Arc::strong_count(text) == 1), "the write end of the pipe is still open");
     text.lock().expect("the reader does not panic").clone()
@@ -288,21 +288,21 @@ pub fn wait_for_exit(child: &mut Child) -> Option<ExitStatus> {
 }
 
 /// Polls a condition until it is true. Returns `false` if [`TEST_TIMEOUT`] expires first.
-pub fn wait_until(mut holds: impl FnMut() -> bool) -> bool {
+pub fn wait_until(mut condition: impl FnMut() -> bool) -> bool {
     let began = Instant::now();
-    while began.elapsed() < PATIENCE {
-        if holds() {
+    while began.elapsed() < TEST_TIMEOUT {
+        if condition() {
             return true;
         }
         // Back off: many conditions start a process, and frequent polls would take CPU time from the awaited work.
         std::thread::sleep((began.elapsed() / 10).clamp(Duration::from_millis(20), Duration::from_millis(500)));
     }
-    holds()
+    condition()
 }
 
 /// Returns whether a Kafka server on `port` reports a live broker, using a hand-encoded Metadata v1 request.
 pub fn has_live_broker(port: u16) -> bool {
-    let ask = || -> std::io::Result<i32> {
+    let broker_count = || -> std::io::Result<i32> {
         let mut stream = TcpStream::connect(("127.0.0.1", port))?;
         stream.set_read_timeout(Some(Duration::from_secs(5)))?;
         // length; api key 3, version 1; correlation id; no client id; no topics
@@ -312,5 +312,5 @@ pub fn has_live_broker(port: u16) -> bool {
         stream.read_exact(&mut head)?;
         Ok(i32::from_be_bytes([head[8], head[9], head[10], head[11]]))
     };
-    matches!(ask(), Ok(1..))
+    matches!(broker_count(), Ok(1..))
 }

@@ -13,7 +13,7 @@ use logbus::client::{
 };
 use serde_json::Value;
 
-use crate::support::harness::{Ran, logbus, ran, wait_until};
+use crate::support::harness::{CommandResult, command_result, logbus, wait_until};
 
 /// A cluster in its own directory. Dropping it kills its processes and removes the directory.
 pub struct LocalCluster {
@@ -24,15 +24,15 @@ pub struct LocalCluster {
 impl LocalCluster {
     /// Creates and starts a cluster with config overrides, each as `name=value`.
     pub fn start(nodes: usize, settings: &[&str]) -> LocalCluster {
-        LocalCluster::of(&format!("--nodes {nodes}"), settings)
+        LocalCluster::with_options(&format!("--nodes {nodes}"), settings)
     }
 
     /// Like [`LocalCluster::start`], with other options for `logbus cluster start`.
-    pub fn of(options: &str, settings: &[&str]) -> LocalCluster {
+    pub fn with_options(options: &str, settings: &[&str]) -> LocalCluster {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let mut cluster = LocalCluster { directory, bootstrap: String::new() };
         let overrides = settings.iter().map(|setting| format!(" --override {setting}")).collect::<String>();
-        cluster.done(&format!("start {options} -o json{overrides}"));
+        cluster.run_ok(&format!("start {options} -o json{overrides}"));
         let addresses: Vec<String> = cluster.status().iter().map(|node| text(&node["kafka"])).collect();
         cluster.bootstrap = addresses.join(",");
         cluster
@@ -54,35 +54,35 @@ impl LocalCluster {
     }
 
     /// Runs a `logbus cluster` subcommand on this cluster.
-    pub fn run(&self, words: &str) -> Ran {
+    pub fn run(&self, command_line: &str) -> CommandResult {
         let mut command = logbus(["cluster"]);
-        command.args(words.split_whitespace()).arg("--dir").arg(self.directory());
-        ran(command.output().expect("the binary is built"))
+        command.args(command_line.split_whitespace()).arg("--dir").arg(self.directory());
+        command_result(command.output().expect("the binary is built"))
     }
 
     /// Runs a `logbus cluster` subcommand and asserts that it succeeds.
-    pub fn done(&self, words: &str) -> Ran {
-        let ran = self.run(words);
-        assert_eq!(ran.code, 0, "cluster {words}\n{}{}", ran.out, ran.err);
-        ran
+    pub fn run_ok(&self, command_line: &str) -> CommandResult {
+        let result = self.run(command_line);
+        assert_eq!(result.code, 0, "cluster {command_line}\n{}{}", result.out, result.err);
+        result
     }
 
     /// Runs a native command against the cluster.
-    pub fn try_tool(&self, words: &str) -> Ran {
-        let mut command = logbus(words.split_whitespace());
-        ran(command.args(["-b", &self.bootstrap]).output().expect("the binary is built"))
+    pub fn try_tool(&self, command_line: &str) -> CommandResult {
+        let mut command = logbus(command_line.split_whitespace());
+        command_result(command.args(["-b", &self.bootstrap]).output().expect("the binary is built"))
     }
 
     /// Runs a native command against the cluster and asserts that it succeeds.
-    pub fn tool(&self, words: &str) -> Ran {
-        let ran = self.try_tool(words);
-        assert_eq!(ran.code, 0, "{words}\n{}{}", ran.out, ran.err);
-        ran
+    pub fn tool(&self, command_line: &str) -> CommandResult {
+        let result = self.try_tool(command_line);
+        assert_eq!(result.code, 0, "{command_line}\n{}{}", result.out, result.err);
+        result
     }
 
     /// Returns the status of each node, from `logbus cluster status -o json`.
     pub fn status(&self) -> Vec<Value> {
-        let document: Value = serde_json::from_str(&self.done("status -o json").out).expect("a JSON document");
+        let document: Value = serde_json::from_str(&self.run_ok("status -o json").out).expect("a JSON document");
         document["data"].as_array().expect("a list of nodes").clone()
     }
 
@@ -191,22 +191,22 @@ impl Drop for LocalCluster {
 pub struct Load {
     stop: Arc<AtomicBool>,
     sent: Arc<AtomicU64>,
-    thread: JoinHandle<Sent>,
+    thread: JoinHandle<LoadReport>,
 }
 
 /// The result of a [`Load`].
 #[derive(Debug)]
-pub struct Sent {
+pub struct LoadReport {
     /// Number of acknowledged records. Their values count up from 0.
     pub records: u64,
     /// Send time and acknowledgement latency of each record.
-    pub took: Vec<(Instant, Duration)>,
+    pub latencies: Vec<(Instant, Duration)>,
 }
 
-impl Sent {
+impl LoadReport {
     /// Returns the highest latency among the records that were in flight between `from` and `until`.
-    pub fn longest(&self, from: Instant, until: Instant) -> Duration {
-        let at = self.took.iter().filter(|(sent, took)| *sent + *took >= from && *sent <= until);
+    pub fn max_latency(&self, from: Instant, until: Instant) -> Duration {
+        let at = self.latencies.iter().filter(|(sent, took)| *sent + *took >= from && *sent <= until);
         at.map(|(_, took)| *took).max().unwrap_or_default()
     }
 }
@@ -226,18 +226,18 @@ impl Load {
     /// Waits until `records` more records are acknowledged.
     pub fn wait_for_more(&self, records: u64) {
         let target = self.sent.load(Ordering::Acquire) + records;
-        let has_come = wait_until(|| self.sent.load(Ordering::Acquire) >= target || self.thread.is_finished());
-        assert!(has_come && !self.thread.is_finished(), "the load is stalled");
+        let reached = wait_until(|| self.sent.load(Ordering::Acquire) >= target || self.thread.is_finished());
+        assert!(reached && !self.thread.is_finished(), "the load is stalled");
     }
 
     /// Stops the load. Fails the test if any record could not be delivered.
-    pub fn stop(self) -> Sent {
+    pub fn stop(self) -> LoadReport {
         self.stop.store(true, Ordering::Release);
         self.thread.join().expect("every record is eventually acknowledged")
     }
 }
 
-async fn produce(config: ClientConfig, topic: &str, partition: i32, stop: &AtomicBool, sent: &AtomicU64) -> Sent {
+async fn produce(config: ClientConfig, topic: &str, partition: i32, stop: &AtomicBool, sent: &AtomicU64) -> LoadReport {
     let settings = ProducerConfig { linger: Duration::ZERO, ..ProducerConfig::default() };
     let mut producer = Producer::new(Cluster::new(config), settings);
     let mut took = Vec::new();
@@ -252,7 +252,7 @@ async fn produce(config: ClientConfig, topic: &str, partition: i32, stop: &Atomi
         sent.fetch_add(1, Ordering::AcqRel);
         tokio::time::sleep(Duration::from_millis(2)).await;
     }
-    Sent { records: producer.delivered(), took }
+    LoadReport { records: producer.delivered(), latencies: took }
 }
 
 fn runtime() -> tokio::runtime::Runtime {

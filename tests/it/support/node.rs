@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::process::{Child, Stdio};
 use std::sync::{Arc, Mutex};
 
-use crate::support::harness::{collect, logbus, ran, signal_term, wait_for_exit, wait_until};
+use crate::support::harness::{collect, command_result, logbus, signal_term, wait_for_exit, wait_until};
 
 /// Cluster ID used to format every node.
 const CLUSTER: &str = "MkU3OEVBNTcwNTJENDM2Qg";
@@ -24,16 +24,16 @@ impl Node {
     }
 
     /// Like [`Node::start`], with extra arguments for the format command.
-    pub fn formatted(settings: &str, more: &[&str]) -> Node {
+    pub fn formatted(settings: &str, format_args: &[&str]) -> Node {
         let mut node = Node { home: tempfile::tempdir().unwrap(), child: None, log: Arc::default() };
-        node.set(settings);
+        node.set_config(settings);
         let is_controller = settings.contains("process.roles=broker,controller\n");
-        let is_alone = is_controller && more.is_empty() && !settings.contains("controller.quorum.voters");
+        let is_alone = is_controller && format_args.is_empty() && !settings.contains("controller.quorum.voters");
         let mut format = logbus(["kafka-storage", "format", "--cluster-id", CLUSTER, "--config"]);
-        format.arg(node.config()).args(is_alone.then_some("--standalone")).args(more);
-        let outcome = ran(format.output().unwrap());
+        format.arg(node.config()).args(is_alone.then_some("--standalone")).args(format_args);
+        let outcome = command_result(format.output().unwrap());
         assert_eq!(outcome.code, 0, "{outcome:?}");
-        node.start_again();
+        node.restart();
         node
     }
 
@@ -43,14 +43,14 @@ impl Node {
     }
 
     /// Replaces the config for the next start.
-    pub fn set(&self, settings: &str) {
+    pub fn set_config(&self, settings: &str) {
         let data = self.home.path().join("data");
         let text = format!("log.dirs={}\nlogbus.admin.listener=\n{settings}\n", data.display());
         fs::write(self.config(), text).unwrap();
     }
 
     /// Starts the node after a stop, without waiting for it to become ready.
-    pub fn start_again(&mut self) {
+    pub fn restart(&mut self) {
         let mut command = logbus(["broker", "--config"]);
         command.arg(self.config()).env("LOGBUS_LOG", "info,openraft=error");
         let mut child = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
@@ -66,7 +66,7 @@ impl Node {
     }
 
     /// Sends SIGKILL. Use this for a node that is not ready and would wait for the other nodes.
-    pub fn stop_hard(&mut self) {
+    pub fn kill(&mut self) {
         let mut child = self.child.take().unwrap();
         child.kill().unwrap();
         child.wait().unwrap();
@@ -78,7 +78,7 @@ impl Node {
     }
 
     /// Waits until the log contains `text`.
-    pub fn says(&self, text: &str) {
+    pub fn wait_for_log(&self, text: &str) {
         assert!(wait_until(|| self.log().contains(text)), "the log does not contain `{text}`:\n{}", self.log());
     }
 }
@@ -86,7 +86,7 @@ impl Node {
 impl Drop for Node {
     fn drop(&mut self) {
         if self.child.is_some() {
-            self.stop_hard();
+            self.kill();
         }
         if std::thread::panicking() {
             eprintln!("--- log of a node\n{}---", self.log());

@@ -46,7 +46,7 @@ impl Terminal {
     }
 
     /// Types literal text.
-    pub fn types(&self, text: &str) {
+    pub fn type_text(&self, text: &str) {
         self.send(&["-l", text]);
     }
 
@@ -67,18 +67,18 @@ impl Terminal {
     }
 
     /// Waits until the screen contains a string, and returns the whole screen.
-    pub fn shows(&self, words: &str) -> String {
-        self.shows_one_of(&[words])
+    pub fn wait_for_text(&self, words: &str) -> String {
+        self.wait_for_any_text(&[words])
     }
 
     /// Waits until the screen contains any of the strings, and returns the whole screen.
-    pub fn shows_one_of(&self, words: &[&str]) -> String {
+    pub fn wait_for_any_text(&self, words: &[&str]) -> String {
         let mut text = String::new();
-        let is_there = wait_until(|| {
+        let found = wait_until(|| {
             text = self.text();
             words.iter().any(|words| text.contains(words))
         });
-        assert!(is_there, "none of {words:?} on the screen:\n{text}");
+        assert!(found, "none of {words:?} on the screen:\n{text}");
         text
     }
 }

@@ -33,9 +33,9 @@ fn logs_config_values_but_hides_secrets() {
     ];
     let resource = AlterConfigsResource { resource_type: 4, resource_name: "1".to_owned(), configs };
     let done = AlterConfigsResourceResponse { resource_type: 4, resource_name: "1".to_owned(), ..Default::default() };
-    let answer = IncrementalAlterConfigsResponse { responses: vec![done], ..Default::default() };
+    let response = IncrementalAlterConfigsResponse { responses: vec![done], ..Default::default() };
     let request = IncrementalAlterConfigsRequest { resources: vec![resource], validate_only: false };
-    let changes = request.changes(&answer);
+    let changes = request.changes(&response);
     assert_eq!((changes[0].kind, changes[0].name.as_deref()), ("BROKER", Some("1")));
     assert_eq!(
         Value::Object(changes[0].changes.clone()),
@@ -47,23 +47,23 @@ fn logs_config_values_but_hides_secrets() {
             "log.retention.ms": null,
         })
     );
-    assert!(IncrementalAlterConfigsRequest { validate_only: true, ..request }.changes(&answer).is_empty());
+    assert!(IncrementalAlterConfigsRequest { validate_only: true, ..request }.changes(&response).is_empty());
 }
 
 #[test]
 fn logs_a_topic_as_it_was_created() {
     let configs = vec![CreatableTopicConfig { name: "retention.ms".to_owned(), value: Some("1000".to_owned()) }];
-    let asked = CreatableTopic {
+    let requested = CreatableTopic {
         name: "t".to_owned(),
         num_partitions: -1,
         replication_factor: 1,
         configs,
         ..CreatableTopic::default()
     };
-    let request = CreateTopicsRequest { topics: vec![asked], ..CreateTopicsRequest::default() };
-    let made = CreatableTopicResult { name: "t".to_owned(), num_partitions: 3, ..CreatableTopicResult::default() };
-    let answer = CreateTopicsResponse { topics: vec![made], ..CreateTopicsResponse::default() };
-    let changes = request.changes(&answer);
-    let told = json!({ "partitions": 3, "replication_factor": 1, "configs": { "retention.ms": "1000" } });
-    assert_eq!((changes.len(), Value::Object(changes[0].changes.clone())), (1, told));
+    let request = CreateTopicsRequest { topics: vec![requested], ..CreateTopicsRequest::default() };
+    let created = CreatableTopicResult { name: "t".to_owned(), num_partitions: 3, ..CreatableTopicResult::default() };
+    let response = CreateTopicsResponse { topics: vec![created], ..CreateTopicsResponse::default() };
+    let changes = request.changes(&response);
+    let expected = json!({ "partitions": 3, "replication_factor": 1, "configs": { "retention.ms": "1000" } });
+    assert_eq!((changes.len(), Value::Object(changes[0].changes.clone())), (1, expected));
 }

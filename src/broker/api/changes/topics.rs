@@ -2,7 +2,7 @@
 
 use serde_json::{Map, Value, json};
 
-use super::{Changes, change, first_error, told};
+use super::{Audited, change, first_error, redacted_value};
 use crate::runtime::audit::Change;
 use logbus_model::acl::{Operation, ResourceType};
 use logbus_state::controller::ConfigOp;
@@ -23,41 +23,43 @@ use logbus_wire::messages::{alter_configs, incremental_alter_configs};
 const TOPIC: &str = ResourceType::Topic.name();
 const GROUP: &str = ResourceType::Group.name();
 
-impl Changes for CreateTopicsRequest {
-    fn changes(&self, answer: &CreateTopicsResponse) -> Vec<Change> {
-        let made = answer.topics.iter().filter(|_| !self.validate_only).map(|made| {
-            let asked = self.topics.iter().find(|topic| topic.name == made.name);
-            let configs = asked.into_iter().flat_map(|topic| &topic.configs).map(|config| {
-                let value = told(Some(ConfigKind::Topic), &config.name, ConfigOp::Set, config.value.as_deref());
+impl Audited for CreateTopicsRequest {
+    fn changes(&self, response: &CreateTopicsResponse) -> Vec<Change> {
+        let created = response.topics.iter().filter(|_| !self.validate_only).map(|created| {
+            let requested = self.topics.iter().find(|topic| topic.name == created.name);
+            let configs = requested.into_iter().flat_map(|topic| &topic.configs).map(|config| {
+                let value =
+                    redacted_value(Some(ConfigKind::Topic), &config.name, ConfigOp::Set, config.value.as_deref());
                 (config.name.clone(), value)
             });
             // The response has the values that were left to defaults, if the client is authorized to see them.
-            let number = |answered: i64, asked: Option<i64>| if answered > 0 { Some(answered) } else { asked };
-            let partitions = number(made.num_partitions.into(), asked.map(|topic| topic.num_partitions.into()));
-            let replicas = number(made.replication_factor.into(), asked.map(|topic| topic.replication_factor.into()));
+            let number = |returned: i64, requested: Option<i64>| if returned > 0 { Some(returned) } else { requested };
+            let partitions = number(created.num_partitions.into(), requested.map(|topic| topic.num_partitions.into()));
+            let replicas =
+                number(created.replication_factor.into(), requested.map(|topic| topic.replication_factor.into()));
             let configs: Map<String, Value> = configs.collect();
-            let what = json!({ "partitions": partitions, "replication_factor": replicas, "configs": configs });
-            change(Operation::Create, TOPIC, &made.name, made.error_code, what)
+            let details = json!({ "partitions": partitions, "replication_factor": replicas, "configs": configs });
+            change(Operation::Create, TOPIC, &created.name, created.error_code, details)
         });
-        made.collect()
+        created.collect()
     }
 }
 
-impl Changes for DeleteTopicsRequest {
-    fn changes(&self, answer: &DeleteTopicsResponse) -> Vec<Change> {
-        let gone = answer.responses.iter().map(|topic| {
+impl Audited for DeleteTopicsRequest {
+    fn changes(&self, response: &DeleteTopicsResponse) -> Vec<Change> {
+        let deleted = response.responses.iter().map(|topic| {
             let id = topic.topic_id.to_string();
-            let what = if topic.topic_id.is_zero() { Value::Null } else { json!({ "topic_id": id }) };
+            let details = if topic.topic_id.is_zero() { Value::Null } else { json!({ "topic_id": id }) };
             let name = topic.name.as_deref().unwrap_or_default();
-            change(Operation::Delete, TOPIC, name, topic.error_code, what)
+            change(Operation::Delete, TOPIC, name, topic.error_code, details)
         });
-        gone.collect()
+        deleted.collect()
     }
 }
 
-impl Changes for CreatePartitionsRequest {
-    fn changes(&self, answer: &CreatePartitionsResponse) -> Vec<Change> {
-        let grown = answer.results.iter().filter(|_| !self.validate_only).map(|grown| {
+impl Audited for CreatePartitionsRequest {
+    fn changes(&self, response: &CreatePartitionsResponse) -> Vec<Change> {
+        let grown = response.results.iter().filter(|_| !self.validate_only).map(|grown| {
             let count = self.topics.iter().find(|topic| topic.name == grown.name).map(|topic| topic.count);
             change(Operation::Alter, TOPIC, &grown.name, grown.error_code, json!({ "partitions": count }))
         });
@@ -65,22 +67,22 @@ impl Changes for CreatePartitionsRequest {
     }
 }
 
-impl Changes for DeleteRecordsRequest {
-    fn changes(&self, answer: &DeleteRecordsResponse) -> Vec<Change> {
-        let cut = answer.topics.iter().map(|topic| {
+impl Audited for DeleteRecordsRequest {
+    fn changes(&self, response: &DeleteRecordsResponse) -> Vec<Change> {
+        let truncated = response.topics.iter().map(|topic| {
             let starts = topic.partitions.iter().filter(|partition| partition.error_code == 0);
             let starts =
                 starts.map(|partition| (partition.partition_index.to_string(), partition.low_watermark.into()));
-            let what = json!({ "log_start_offsets": starts.collect::<Map<String, Value>>() });
+            let details = json!({ "log_start_offsets": starts.collect::<Map<String, Value>>() });
             let error = first_error(topic.partitions.iter().map(|partition| partition.error_code));
-            change(Operation::Delete, TOPIC, &topic.name, error, what)
+            change(Operation::Delete, TOPIC, &topic.name, error, details)
         });
-        cut.collect()
+        truncated.collect()
     }
 }
 
 /// Builds the change for the configs of one resource.
-fn altered(
+fn config_change(
     kind: i8,
     name: &str,
     error: i16,
@@ -88,106 +90,114 @@ fn altered(
 ) -> Change {
     let kind = ConfigKind::from_code(kind);
     let told = configs.map(|(name, op, value)| {
-        let value = told(kind, &name, op, value.as_deref());
+        let value = redacted_value(kind, &name, op, value.as_deref());
         (name, value)
     });
-    let what = Value::Object(told.collect());
-    change(Operation::AlterConfigs, kind.map_or("UNKNOWN", ConfigKind::name), name, error, what)
+    let details = Value::Object(told.collect());
+    change(Operation::AlterConfigs, kind.map_or("UNKNOWN", ConfigKind::name), name, error, details)
 }
 
-impl Changes for alter_configs::AlterConfigsRequest {
-    fn changes(&self, answer: &alter_configs::AlterConfigsResponse) -> Vec<Change> {
-        let done = answer.responses.iter().filter(|_| !self.validate_only).map(|done| {
-            let is_it = |asked: &&alter_configs::AlterConfigsResource| {
-                (asked.resource_type, &asked.resource_name) == (done.resource_type, &done.resource_name)
+impl Audited for alter_configs::AlterConfigsRequest {
+    fn changes(&self, response: &alter_configs::AlterConfigsResponse) -> Vec<Change> {
+        let result = response.responses.iter().filter(|_| !self.validate_only).map(|result| {
+            let is_match = |requested: &&alter_configs::AlterConfigsResource| {
+                (requested.resource_type, &requested.resource_name) == (result.resource_type, &result.resource_name)
             };
-            let configs = self.resources.iter().find(is_it).into_iter().flat_map(|asked| &asked.configs);
+            let configs = self.resources.iter().find(is_match).into_iter().flat_map(|requested| &requested.configs);
             let configs = configs.map(|config| (config.name.clone(), ConfigOp::Set, config.value.clone()));
-            altered(done.resource_type, &done.resource_name, done.error_code, configs)
+            config_change(result.resource_type, &result.resource_name, result.error_code, configs)
         });
-        done.collect()
+        result.collect()
     }
 }
 
-impl Changes for incremental_alter_configs::IncrementalAlterConfigsRequest {
-    fn changes(&self, answer: &incremental_alter_configs::IncrementalAlterConfigsResponse) -> Vec<Change> {
-        let done = answer.responses.iter().filter(|_| !self.validate_only).map(|done| {
-            let is_it = |asked: &&incremental_alter_configs::AlterConfigsResource| {
-                (asked.resource_type, &asked.resource_name) == (done.resource_type, &done.resource_name)
+impl Audited for incremental_alter_configs::IncrementalAlterConfigsRequest {
+    fn changes(&self, response: &incremental_alter_configs::IncrementalAlterConfigsResponse) -> Vec<Change> {
+        let result = response.responses.iter().filter(|_| !self.validate_only).map(|result| {
+            let is_match = |requested: &&incremental_alter_configs::AlterConfigsResource| {
+                (requested.resource_type, &requested.resource_name) == (result.resource_type, &result.resource_name)
             };
-            let configs = self.resources.iter().find(is_it).into_iter().flat_map(|asked| &asked.configs);
+            let configs = self.resources.iter().find(is_match).into_iter().flat_map(|requested| &requested.configs);
             let configs = configs.map(|config| {
                 let op = ConfigOp::from_code(config.config_operation).unwrap_or(ConfigOp::Set);
                 (config.name.clone(), op, config.value.clone())
             });
-            altered(done.resource_type, &done.resource_name, done.error_code, configs)
+            config_change(result.resource_type, &result.resource_name, result.error_code, configs)
         });
-        done.collect()
+        result.collect()
     }
 }
 
-impl Changes for AlterPartitionReassignmentsRequest {
-    fn changes(&self, answer: &AlterPartitionReassignmentsResponse) -> Vec<Change> {
+impl Audited for AlterPartitionReassignmentsRequest {
+    fn changes(&self, response: &AlterPartitionReassignmentsResponse) -> Vec<Change> {
         let moved = self.topics.iter().map(|topic| {
             let replicas = topic.partitions.iter().map(|p| (p.partition_index.to_string(), json!(p.replicas)));
-            let of = answer.responses.iter().filter(|done| done.name == topic.name).flat_map(|done| &done.partitions);
-            let error = first_error([answer.error_code].into_iter().chain(of.map(|partition| partition.error_code)));
-            let what = json!({ "replicas": replicas.collect::<Map<String, Value>>() });
-            change(Operation::Alter, TOPIC, &topic.name, error, what)
+            let results = response
+                .responses
+                .iter()
+                .filter(|result| result.name == topic.name)
+                .flat_map(|result| &result.partitions);
+            let error =
+                first_error([response.error_code].into_iter().chain(results.map(|partition| partition.error_code)));
+            let details = json!({ "replicas": replicas.collect::<Map<String, Value>>() });
+            change(Operation::Alter, TOPIC, &topic.name, error, details)
         });
         moved.collect()
     }
 }
 
-impl Changes for AlterReplicaLogDirsRequest {
-    fn changes(&self, answer: &AlterReplicaLogDirsResponse) -> Vec<Change> {
+impl Audited for AlterReplicaLogDirsRequest {
+    fn changes(&self, response: &AlterReplicaLogDirsResponse) -> Vec<Change> {
         let topics = self.dirs.iter().flat_map(|dir| dir.topics.iter().map(|topic| (&dir.path, topic)));
         let moved = topics.map(|(path, topic)| {
-            let of =
-                answer.results.iter().filter(|done| done.topic_name == topic.name).flat_map(|done| &done.partitions);
-            let own = of.filter(|done| topic.partitions.contains(&done.partition_index));
+            let results = response
+                .results
+                .iter()
+                .filter(|result| result.topic_name == topic.name)
+                .flat_map(|result| &result.partitions);
+            let own = results.filter(|result| topic.partitions.contains(&result.partition_index));
             let error = first_error(own.map(|partition| partition.error_code));
-            let what = json!({ "log_dir": path, "partitions": topic.partitions });
-            change(Operation::Alter, TOPIC, &topic.name, error, what)
+            let details = json!({ "log_dir": path, "partitions": topic.partitions });
+            change(Operation::Alter, TOPIC, &topic.name, error, details)
         });
         moved.collect()
     }
 }
 
-impl Changes for ElectLeadersRequest {
-    fn changes(&self, answer: &ElectLeadersResponse) -> Vec<Change> {
+impl Audited for ElectLeadersRequest {
+    fn changes(&self, response: &ElectLeadersResponse) -> Vec<Change> {
         let election = if self.election_type == 1 { "unclean" } else { "preferred" };
-        let elected = answer.replica_election_results.iter().map(|topic| {
-            let done = topic.partition_result.iter().filter(|partition| partition.error_code == 0);
-            let partitions: Vec<i32> = done.map(|partition| partition.partition_id).collect();
+        let elected = response.replica_election_results.iter().map(|topic| {
+            let result = topic.partition_result.iter().filter(|partition| partition.error_code == 0);
+            let partitions: Vec<i32> = result.map(|partition| partition.partition_id).collect();
             let error = first_error(topic.partition_result.iter().map(|partition| partition.error_code));
-            let what = json!({ "election": election, "partitions": partitions });
+            let details = json!({ "election": election, "partitions": partitions });
             let error = if partitions.is_empty() { error } else { 0 };
-            change(Operation::Alter, TOPIC, &topic.topic, error, what)
+            change(Operation::Alter, TOPIC, &topic.topic, error, details)
         });
         elected.collect()
     }
 }
 
-impl Changes for DeleteGroupsRequest {
-    fn changes(&self, answer: &DeleteGroupsResponse) -> Vec<Change> {
-        let gone = |group: &_| {
+impl Audited for DeleteGroupsRequest {
+    fn changes(&self, response: &DeleteGroupsResponse) -> Vec<Change> {
+        let deleted = |group: &_| {
             let logbus_wire::messages::delete_groups::DeletableGroupResult { group_id, error_code, .. } = group;
             change(Operation::Delete, GROUP, group_id, *error_code, Value::Null)
         };
-        answer.results.iter().map(gone).collect()
+        response.results.iter().map(deleted).collect()
     }
 }
 
-impl Changes for OffsetDeleteRequest {
-    fn changes(&self, answer: &OffsetDeleteResponse) -> Vec<Change> {
-        let topics = answer.topics.iter().map(|topic| {
-            let done = topic.partitions.iter().filter(|partition| partition.error_code == 0);
-            (topic.name.clone(), done.map(|partition| partition.partition_index).collect())
+impl Audited for OffsetDeleteRequest {
+    fn changes(&self, response: &OffsetDeleteResponse) -> Vec<Change> {
+        let topics = response.topics.iter().map(|topic| {
+            let result = topic.partitions.iter().filter(|partition| partition.error_code == 0);
+            (topic.name.clone(), result.map(|partition| partition.partition_index).collect())
         });
-        let of_partitions = answer.topics.iter().flat_map(|topic| &topic.partitions).map(|part| part.error_code);
-        let error = first_error([answer.error_code].into_iter().chain(of_partitions));
-        let what = json!({ "offsets_of": topics.collect::<Map<String, Value>>() });
-        vec![change(Operation::Delete, GROUP, &self.group_id, error, what)]
+        let partition_errors = response.topics.iter().flat_map(|topic| &topic.partitions).map(|part| part.error_code);
+        let error = first_error([response.error_code].into_iter().chain(partition_errors));
+        let details = json!({ "offsets_of": topics.collect::<Map<String, Value>>() });
+        vec![change(Operation::Delete, GROUP, &self.group_id, error, details)]
     }
 }

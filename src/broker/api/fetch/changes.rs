@@ -6,9 +6,9 @@ use std::sync::Arc;
 use foldhash::fast::RandomState;
 use tokio::time::{Duration, Instant, timeout_at};
 
-use super::super::call::Answer;
-use super::super::fetch_replicas::NEWS_DELAY;
-use super::{Fetch, Read};
+use super::super::call::Reply;
+use super::super::fetch_replicas::HIGH_WATERMARK_DELAY;
+use super::{Fetch, PartitionRead};
 use crate::runtime::session_changes::SessionChanges;
 use logbus_model::{Offset, TimestampMs};
 
@@ -17,49 +17,49 @@ impl Fetch {
     pub(super) async fn wait_for_changes(
         mut self,
         session_changes: Arc<SessionChanges>,
-        mut reads: Vec<Read>,
+        mut reads: Vec<PartitionRead>,
         deadline: Instant,
-    ) -> Answer {
-        let places = self.targets.iter().enumerate().map(|(at, target)| (target.slot, at));
-        let mut places: HashMap<usize, usize, RandomState> = places.collect();
-        let (mut end, mut was_held_back) = (deadline, self.targets.iter().any(|target| target.throttled));
+    ) -> Reply {
+        let index_by_slot = self.targets.iter().enumerate().map(|(at, target)| (target.slot, at));
+        let mut index_by_slot: HashMap<usize, usize, RandomState> = index_by_slot.collect();
+        let (mut end, mut was_throttled) = (deadline, self.targets.iter().any(|target| target.throttled));
         loop {
-            if self.has_untold(&reads) {
-                end = end.min(Instant::now() + NEWS_DELAY);
+            if self.has_new_high_watermark(&reads) {
+                end = end.min(Instant::now() + HIGH_WATERMARK_DELAY);
             }
-            if self.is_enough(&reads) || Instant::now() >= end {
-                return self.answer(reads);
+            if self.is_satisfied(&reads) || Instant::now() >= end {
+                return self.respond(reads);
             }
             // Wake up as soon as the throttle allows more data.
-            let held_back = self.throttle().map_or(0, |mut throttle| throttle.wait_ms(TimestampMs::steady()));
-            if held_back == 0 && was_held_back {
-                was_held_back = false;
+            let throttle_wait_ms = self.throttle().map_or(0, |mut throttle| throttle.wait_ms(TimestampMs::steady()));
+            if throttle_wait_ms == 0 && was_throttled {
+                was_throttled = false;
                 let throttled = self.targets.iter().filter(|target| target.throttled);
                 let throttled: Vec<usize> = throttled.map(|target| target.slot).collect();
-                self.read_again(&throttled, &mut places, &mut reads);
+                self.reread(&throttled, &mut index_by_slot, &mut reads);
                 continue;
             }
-            was_held_back = held_back > 0;
-            let until = match u64::try_from(held_back) {
+            was_throttled = throttle_wait_ms > 0;
+            let until = match u64::try_from(throttle_wait_ms) {
                 Ok(ms @ 1..) => end.min(Instant::now() + Duration::from_millis(ms)),
                 _ => end,
             };
             // Reread the changed partitions after both a notification and a timeout.
             let _ = timeout_at(until, session_changes.wait()).await;
-            self.read_again(&session_changes.take(), &mut places, &mut reads);
+            self.reread(&session_changes.take(), &mut index_by_slot, &mut reads);
         }
     }
 
     /// Returns whether a high watermark has advanced past the one last sent to the follower.
-    fn has_untold(&self, reads: &[Read]) -> bool {
-        let is_untold = |(target, read): (&super::Target, &Read)| {
-            read.data.error_code == 0 && Offset(read.data.high_watermark) > target.told
+    fn has_new_high_watermark(&self, reads: &[PartitionRead]) -> bool {
+        let has_advanced = |(target, read): (&super::Target, &PartitionRead)| {
+            read.data.error_code == 0 && Offset(read.data.high_watermark) > target.sent_high_watermark
         };
-        self.targets.iter().zip(reads).any(is_untold)
+        self.targets.iter().zip(reads).any(has_advanced)
     }
 
     /// Returns the replication throttle's remaining bytes, less what has already been read.
-    fn bound_left(&self, reads: &[Read]) -> i64 {
+    fn throttle_budget(&self, reads: &[PartitionRead]) -> i64 {
         let throttled = self.targets.iter().zip(reads).filter(|(target, _)| target.throttled);
         let read: usize = throttled.map(|(_, read)| read.bytes()).sum();
         let left = self.broker.replication.throttles().leader.lock().left(TimestampMs::steady());
@@ -67,37 +67,38 @@ impl Fetch {
     }
 
     /// Rereads the changed partitions within the space that the others leave in the response.
-    fn read_again(
+    fn reread(
         &mut self,
         changed: &[usize],
-        places: &mut HashMap<usize, usize, RandomState>,
-        reads: &mut Vec<Read>,
+        index_by_slot: &mut HashMap<usize, usize, RandomState>,
+        reads: &mut Vec<PartitionRead>,
     ) {
         if changed.is_empty() {
             return;
         }
-        let planned = self.broker.fetch_sessions.lock().look(self.mode, changed);
-        let mut have: usize = reads.iter().map(Read::bytes).sum();
-        let mut bound = self.bound_left(reads);
+        let planned = self.broker.fetch_sessions.lock().plan_changed(self.mode, changed);
+        let mut buffered: usize = reads.iter().map(PartitionRead::bytes).sum();
+        let mut budget = self.throttle_budget(reads);
         for target in self.authorized_targets(planned) {
             let slot = target.slot;
-            let at = places.get(&slot).copied();
+            let at = index_by_slot.get(&slot).copied();
             // Subtract the previous read, so that the partition is counted once.
             let before = at.map_or(0, |at| reads[at].bytes());
-            have -= before;
+            buffered -= before;
             if at.is_some_and(|at| self.targets[at].throttled) {
-                bound = bound.saturating_add(signed(before));
+                budget = budget.saturating_add(signed(before));
             }
-            let held_back = target.throttled && bound <= 0;
-            let read = self.read_one(&target, self.max_bytes.saturating_sub(have), have == 0, held_back, None);
-            have += read.bytes();
+            let is_throttled = target.throttled && budget <= 0;
+            let read =
+                self.read_one(&target, self.max_bytes.saturating_sub(buffered), buffered == 0, is_throttled, None);
+            buffered += read.bytes();
             if target.throttled {
-                bound = bound.saturating_sub(signed(read.bytes()));
+                budget = budget.saturating_sub(signed(read.bytes()));
             }
             match at {
                 Some(at) => (self.targets[at], reads[at]) = (target, read),
                 None => {
-                    places.insert(slot, reads.len());
+                    index_by_slot.insert(slot, reads.len());
                     self.targets.push(target);
                     reads.push(read);
                 }

@@ -1,6 +1,6 @@
 //! Authorizes the partitions of a fetch and looks them up. This is the only place where a fetch gets a partition to read.
 
-use super::super::fetch_replicas::FollowerOf;
+use super::super::fetch_replicas::FetchingFollower;
 use super::{FETCH_BY_ID, Fetch, Target};
 use logbus_model::acl::{Operation, ResourceType};
 use logbus_model::{ErrorCode, Offset};
@@ -9,7 +9,7 @@ use logbus_state::fetch_session::{FetchKey, FetchMode, Planned};
 impl Fetch {
     /// Returns a target for each planned partition, with an error in place of those that the client may not read.
     pub(super) fn authorized_targets(&self, plan: Vec<Planned>) -> Vec<Target> {
-        let rights = self.broker.rights(&self.call.origin);
+        let rights = self.broker.permissions(&self.call.origin);
         if !rights.are_bounded() || (self.follower.is_some() && rights.grant_cluster(Operation::ClusterAction)) {
             return plan.into_iter().map(|planned| self.target(planned)).collect();
         }
@@ -53,14 +53,14 @@ impl Fetch {
             partition.watch(session_changes, slot);
         }
         let is_throttled =
-            |follower: FollowerOf| partition.as_ref().is_ok_and(|p| p.is_leader_throttled(follower.id()));
+            |follower: FetchingFollower| partition.as_ref().is_ok_and(|p| p.is_leader_throttled(follower.id()));
         let throttled = self.follower.is_some_and(is_throttled);
         let told = match (self.follower, self.mode) {
             // A follower without a session gets a new high watermark only together with records.
             (Some(_), FetchMode::Sessionless) => Offset(i64::MAX),
             _ => told.map_or(Offset::NONE, Offset),
         };
-        Target { key, want, slot, partition, told, preferred: None, throttled, denied: false }
+        Target { key, want, slot, partition, sent_high_watermark: told, preferred: None, throttled, denied: false }
     }
 }
 
@@ -70,7 +70,7 @@ fn denied(Planned { key, want, slot, .. }: Planned, code: ErrorCode) -> Target {
         want,
         slot,
         partition: Err(code),
-        told: Offset::NONE,
+        sent_high_watermark: Offset::NONE,
         preferred: None,
         throttled: false,
         denied: true,

@@ -1,5 +1,5 @@
 use super::*;
-use crate::runtime::access::testing::{image_with, rights_of};
+use crate::runtime::access::testing::{image_with, permissions_for};
 use logbus_wire::messages::create_delegation_token::CreateDelegationTokenRequest;
 use logbus_wire::messages::create_partitions::CreatePartitionsTopic;
 use logbus_wire::messages::create_topics::CreatableTopic;
@@ -21,7 +21,7 @@ fn screened<R: Screened>(mut request: R) -> (R, R::Response) {
     ];
     let image = image_with(&acls, &[("mine", MINE), ("visible", VISIBLE)]);
     let mut response = R::Response::default();
-    match screen(&mut request, &Principal::anonymous(), &rights_of(&image), &image) {
+    match screen(&mut request, &Principal::anonymous(), &permissions_for(&image), &image) {
         Screening::Allowed => {}
         Screening::Partial(complete) => complete(&mut response),
         Screening::Denied(denied) => response = denied,

@@ -5,8 +5,8 @@ use crate::api::changes::Capture;
 use crate::api::envelopes::Decide;
 use crate::api::refusals::Refuse;
 use crate::api::response::Response;
-use crate::runtime::access::Rights;
-use crate::runtime::origin::Face;
+use crate::runtime::access::Permissions;
+use crate::runtime::origin::ListenerRole;
 use logbus_model::acl::{Operation, ResourceType};
 use logbus_wire::api::ApiKey;
 use logbus_wire::codec::Reader;
@@ -16,7 +16,7 @@ pub struct Api {
     /// The API key, which also gives the supported versions.
     pub key: ApiKey,
     /// The listener roles that serve it.
-    pub faces: &'static [Face],
+    pub faces: &'static [ListenerRole],
     /// The ACLs that a request may need. Which of them apply depends on the request.
     pub rights: &'static [(Operation, ResourceType)],
     /// The quota that it counts against.
@@ -32,7 +32,7 @@ pub struct Api {
 
 impl Api {
     /// Returns the operation on the cluster that every request needs, if there is one. It is checked before the handler runs.
-    pub const fn gate_right(&self) -> Option<Operation> {
+    pub const fn required_cluster_operation(&self) -> Option<Operation> {
         match self.authorization {
             Authorization::Cluster(operation, _) => Some(operation),
             Authorization::Open | Authorization::InHandler | Authorization::Token(_) => None,
@@ -40,12 +40,12 @@ impl Api {
     }
 
     /// Returns whether a principal with these ACLs is authorized for the [`Api::required_cluster_operation`].
-    pub fn lets_in(&self, rights: &Rights) -> bool {
+    pub fn is_authorized(&self, rights: &Permissions) -> bool {
         self.cluster_denial(rights).is_none()
     }
 
     /// Returns the function that rejects a request if its principal is not authorized for the [`Api::required_cluster_operation`].
-    pub(in crate::api) fn cluster_denial(&self, rights: &Rights) -> Option<Refuse> {
+    pub(in crate::api) fn cluster_denial(&self, rights: &Permissions) -> Option<Refuse> {
         match self.authorization {
             Authorization::Cluster(operation, refuse) => (!rights.grant_cluster(operation)).then_some(refuse),
             Authorization::Open | Authorization::InHandler | Authorization::Token(_) => None,

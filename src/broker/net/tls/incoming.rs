@@ -9,9 +9,9 @@ use tokio::net::TcpStream;
 use super::super::transport::read_some;
 
 /// Maximum size of a record, including its header (RFC 5246, 6.2.3).
-pub(super) const RECORD: usize = 5 + 16 * 1024 + 2048;
+pub(super) const MAX_RECORD: usize = 5 + 16 * 1024 + 2048;
 /// Maximum number of encrypted bytes per read.
-const READ: usize = 256 * 1024;
+const READ_SIZE: usize = 256 * 1024;
 
 thread_local! {
     /// Per-worker read buffer. No connection keeps data in it across an await.
@@ -22,56 +22,56 @@ thread_local! {
 #[derive(Default)]
 pub(super) struct Step {
     /// Number of bytes consumed.
-    pub(super) used: usize,
+    pub(super) consumed: usize,
     /// Whether application data was found.
-    pub(super) came: bool,
+    pub(super) has_data: bool,
     /// Whether the client sent `close_notify`.
-    pub(super) ended: bool,
+    pub(super) is_closed: bool,
 }
 
 /// Decrypts TLS records.
-pub(super) trait Opens {
+pub(super) trait Decrypt {
     /// Processes records until they end or application data is found, which is passed to `take`.
-    fn open(&mut self, records: &mut [u8], take: impl FnMut(&[u8])) -> io::Result<Step>;
+    fn decrypt(&mut self, records: &mut [u8], take: impl FnMut(&[u8])) -> io::Result<Step>;
 }
 
 /// Buffered input. It holds no memory while it is empty.
 #[derive(Default)]
 pub(super) struct Incoming {
     /// Records that have not been decrypted yet.
-    pub(super) sealed: BytesMut,
+    pub(super) ciphertext: BytesMut,
     /// Whether `ciphertext` may contain a complete record.
     pub(super) has_more: bool,
     /// Decrypted data that did not fit into the caller's buffer.
-    pub(super) opened: BytesMut,
+    pub(super) plaintext: BytesMut,
     /// Whether the client has closed its side of the connection.
-    pub(super) ended: bool,
+    pub(super) is_closed: bool,
 }
 
 impl Incoming {
     /// Returns whether input is available that no socket event will announce.
-    pub(super) fn has_some(&self) -> bool {
-        self.has_more || self.ended || !self.opened.is_empty()
+    pub(super) fn has_buffered(&self) -> bool {
+        self.has_more || self.is_closed || !self.plaintext.is_empty()
     }
 
     /// Receives as much data as fits into `buf`. Returns 0 if the client has closed the connection.
     pub(super) fn receive(
         &mut self,
         socket: &TcpStream,
-        keys: &mut impl Opens,
-        mut room: impl BufMut,
+        keys: &mut impl Decrypt,
+        mut buf: impl BufMut,
     ) -> io::Result<usize> {
-        let before = room.remaining_mut();
-        let fits = self.opened.len().min(before);
-        room.put(self.opened.split_to(fits));
-        if self.opened.is_empty() {
-            self.opened = BytesMut::new();
-            if room.has_remaining_mut() && (!self.ended || self.has_more) {
-                BUFFER.with_borrow_mut(|buffer| self.read(socket, keys, buffer, &mut room))?;
+        let before = buf.remaining_mut();
+        let fits = self.plaintext.len().min(before);
+        buf.put(self.plaintext.split_to(fits));
+        if self.plaintext.is_empty() {
+            self.plaintext = BytesMut::new();
+            if buf.has_remaining_mut() && (!self.is_closed || self.has_more) {
+                BUFFER.with_borrow_mut(|buffer| self.read(socket, keys, buffer, &mut buf))?;
             }
         }
-        match before - room.remaining_mut() {
-            0 if self.ended && !self.has_more => Ok(0),
+        match before - buf.remaining_mut() {
+            0 if self.is_closed && !self.has_more => Ok(0),
             0 => Err(io::ErrorKind::WouldBlock.into()),
             n => Ok(n),
         }
@@ -81,40 +81,40 @@ impl Incoming {
     fn read(
         &mut self,
         socket: &TcpStream,
-        keys: &mut impl Opens,
+        keys: &mut impl Decrypt,
         buffer: &mut Vec<u8>,
-        room: &mut impl BufMut,
+        buf: &mut impl BufMut,
     ) -> io::Result<()> {
         // Plaintext is shorter than its records, so everything read fits unless the caller's buffer is nearly full.
-        let most = room.remaining_mut().clamp(RECORD, READ);
-        buffer.resize(READ, 0);
-        let mut end = self.sealed.len();
-        buffer[..end].copy_from_slice(&self.sealed);
-        self.sealed = BytesMut::new();
-        if end < most {
-            match read_some(socket, &mut buffer[end..most]) {
-                Ok(0) => self.ended = true,
+        let max_read = buf.remaining_mut().clamp(MAX_RECORD, READ_SIZE);
+        buffer.resize(READ_SIZE, 0);
+        let mut end = self.ciphertext.len();
+        buffer[..end].copy_from_slice(&self.ciphertext);
+        self.ciphertext = BytesMut::new();
+        if end < max_read {
+            match read_some(socket, &mut buffer[end..max_read]) {
+                Ok(0) => self.is_closed = true,
                 Ok(n) => end += n,
                 Err(e) if matches!(e.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::Interrupted) => {}
                 Err(e) => return Err(e),
             }
         }
-        let mut at = 0;
+        let mut position = 0;
         loop {
-            let step = keys.open(&mut buffer[at..end], |data| {
-                let fits = data.len().min(room.remaining_mut());
-                room.put_slice(&data[..fits]);
-                self.opened.put_slice(&data[fits..]);
+            let step = keys.decrypt(&mut buffer[position..end], |data| {
+                let fits = data.len().min(buf.remaining_mut());
+                buf.put_slice(&data[..fits]);
+                self.plaintext.put_slice(&data[fits..]);
             })?;
-            at += step.used;
-            self.ended |= step.ended;
-            let is_full = !self.opened.is_empty() || !room.has_remaining_mut();
-            if !step.came || is_full {
-                self.has_more = step.came && at < end;
+            position += step.consumed;
+            self.is_closed |= step.is_closed;
+            let is_full = !self.plaintext.is_empty() || !buf.has_remaining_mut();
+            if !step.has_data || is_full {
+                self.has_more = step.has_data && position < end;
                 break;
             }
         }
-        self.sealed.extend_from_slice(&buffer[at..end]);
+        self.ciphertext.extend_from_slice(&buffer[position..end]);
         Ok(())
     }
 }

@@ -19,16 +19,16 @@ use tokio::net::TcpStream;
 
 use super::super::outbox::{Outbox, Progress};
 use super::super::transport::Transport;
-use super::Secured;
-use super::incoming::{Incoming, Opens, Step};
+use super::TlsConnection;
+use super::incoming::{Decrypt, Incoming, Step};
 
 /// Maximum number of bytes encrypted with one key, as in Java (`jdk.tls.keyLimits`).
-const MOST_OF_A_KEY: u64 = 1 << 37;
+const MAX_BYTES_PER_KEY: u64 = 1 << 37;
 /// Maximum number of consecutive records without data. Each costs the broker more than it costs the client.
-const MOST_IDLE: u8 = 32;
+const MAX_EMPTY_RECORDS: u8 = 32;
 /// Alerts that the broker sends: the record type, then the level and description (RFC 8446, 6).
 const CLOSE_NOTIFY: (u8, &[u8]) = (21, &[1, 0]);
-const DAMAGED: (u8, &[u8]) = (21, &[2, 20]);
+const BAD_RECORD_MAC: (u8, &[u8]) = (21, &[2, 20]);
 /// A KeyUpdate message with `update_not_requested` (RFC 8446, 4.6.3).
 const KEY_UPDATE: (u8, &[u8]) = (22, &[24, 0, 0, 1, 0]);
 
@@ -44,20 +44,20 @@ impl KernelTls {
     /// Probes kTLS on a loopback connection. Returns `None` if the kernel was built without it or the `tls` module is
     /// not loaded.
     pub fn probe() -> Option<KernelTls> {
-        let takes = |secrets: &ConnectionTrafficSecrets| {
+        let try_cipher = |secrets: &ConnectionTrafficSecrets| {
             let listener = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).ok()?;
             let socket = std::net::TcpStream::connect(listener.local_addr().ok()?).ok()?;
             setsockopt(&socket, sockopt::TcpUlp::default(), b"tls").ok()?;
-            seal_with(&socket, 0, secrets).ok()?;
-            Some(seal_with(&socket, 0, secrets).is_ok())
+            set_tx_keys(&socket, 0, secrets).ok()?;
+            Some(set_tx_keys(&socket, 0, secrets).is_ok())
         };
         let (key, iv) = (|| AeadKey::from([0; 32]), || Iv::from([0; 12]));
-        let may_rekey = takes(&ConnectionTrafficSecrets::Aes256Gcm { key: key(), iv: iv() })?;
-        let has_chacha = takes(&ConnectionTrafficSecrets::Chacha20Poly1305 { key: key(), iv: iv() }).is_some();
+        let may_rekey = try_cipher(&ConnectionTrafficSecrets::Aes256Gcm { key: key(), iv: iv() })?;
+        let has_chacha = try_cipher(&ConnectionTrafficSecrets::Chacha20Poly1305 { key: key(), iv: iv() }).is_some();
         Some(KernelTls { may_rekey, has_chacha })
     }
 
-    const fn has(self, suite: CipherSuite) -> bool {
+    const fn supports(self, suite: CipherSuite) -> bool {
         match suite {
             CipherSuite::TLS13_AES_128_GCM_SHA256 | CipherSuite::TLS13_AES_256_GCM_SHA384 => true,
             CipherSuite::TLS13_CHACHA20_POLY1305_SHA256 => self.has_chacha,
@@ -67,27 +67,27 @@ impl KernelTls {
 }
 
 /// Installs the transmit keys on a socket, starting at record number `seq`.
-fn seal_with(socket: &impl AsFd, seq: u64, secrets: &ConnectionTrafficSecrets) -> io::Result<()> {
-    let unfit = || io::Error::other("kernel TLS does not support this cipher");
+fn set_tx_keys(socket: &impl AsFd, seq: u64, secrets: &ConnectionTrafficSecrets) -> io::Result<()> {
+    let unsupported = || io::Error::other("kernel TLS does not support this cipher");
     let info = |cipher_type| libc::tls_crypto_info { version: libc::TLS_1_3_VERSION, cipher_type };
     let rec_seq = seq.to_be_bytes();
     let info = match secrets {
         ConnectionTrafficSecrets::Aes128Gcm { key, iv } => {
-            let (salt, iv) = iv.as_ref().split_first_chunk().ok_or_else(unfit)?;
+            let (salt, iv) = iv.as_ref().split_first_chunk().ok_or_else(unsupported)?;
             sockopt::TlsCryptoInfo::Aes128Gcm(libc::tls12_crypto_info_aes_gcm_128 {
                 info: info(libc::TLS_CIPHER_AES_GCM_128),
-                iv: iv.try_into().map_err(|_| unfit())?,
-                key: key.as_ref().try_into().map_err(|_| unfit())?,
+                iv: iv.try_into().map_err(|_| unsupported())?,
+                key: key.as_ref().try_into().map_err(|_| unsupported())?,
                 salt: *salt,
                 rec_seq,
             })
         }
         ConnectionTrafficSecrets::Aes256Gcm { key, iv } => {
-            let (salt, iv) = iv.as_ref().split_first_chunk().ok_or_else(unfit)?;
+            let (salt, iv) = iv.as_ref().split_first_chunk().ok_or_else(unsupported)?;
             sockopt::TlsCryptoInfo::Aes256Gcm(libc::tls12_crypto_info_aes_gcm_256 {
                 info: info(libc::TLS_CIPHER_AES_GCM_256),
-                iv: iv.try_into().map_err(|_| unfit())?,
-                key: key.as_ref().try_into().map_err(|_| unfit())?,
+                iv: iv.try_into().map_err(|_| unsupported())?,
+                key: key.as_ref().try_into().map_err(|_| unsupported())?,
                 salt: *salt,
                 rec_seq,
             })
@@ -95,32 +95,32 @@ fn seal_with(socket: &impl AsFd, seq: u64, secrets: &ConnectionTrafficSecrets) -
         ConnectionTrafficSecrets::Chacha20Poly1305 { key, iv } => {
             sockopt::TlsCryptoInfo::Chacha20Poly1305(libc::tls12_crypto_info_chacha20_poly1305 {
                 info: info(libc::TLS_CIPHER_CHACHA20_POLY1305),
-                iv: iv.as_ref().try_into().map_err(|_| unfit())?,
-                key: key.as_ref().try_into().map_err(|_| unfit())?,
+                iv: iv.as_ref().try_into().map_err(|_| unsupported())?,
+                key: key.as_ref().try_into().map_err(|_| unsupported())?,
                 salt: [],
                 rec_seq,
             })
         }
-        _ => return Err(unfit()),
+        _ => return Err(unsupported()),
     };
     Ok(setsockopt(socket, sockopt::TcpTlsTx, &info)?)
 }
 
 /// Decrypts incoming records in user space.
-struct Opener {
+struct RecordDecrypter {
     keys: Box<KernelConnection<ServerConnectionData>>,
     suite: &'static Tls13CipherSuite,
     decrypter: Box<dyn MessageDecrypter>,
     /// Sequence number of the next record under the current keys.
     seq: u64,
     /// Number of consecutive records without data.
-    idle: u8,
+    empty_records: u8,
     /// Whether the client has requested a key update from the broker.
-    wants_new: bool,
+    update_requested: bool,
 }
 
-impl Opener {
-    fn take_keys(&mut self, (seq, secrets): (u64, ConnectionTrafficSecrets)) -> io::Result<()> {
+impl RecordDecrypter {
+    fn set_keys(&mut self, (seq, secrets): (u64, ConnectionTrafficSecrets)) -> io::Result<()> {
         (self.decrypter, self.seq) = (decrypter(self.suite, secrets)?, seq);
         Ok(())
     }
@@ -135,42 +135,43 @@ fn decrypter(suite: &Tls13CipherSuite, secrets: ConnectionTrafficSecrets) -> io:
     }
 }
 
-fn broken(what: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, what)
+fn invalid_data(error: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, error)
 }
 
-impl Opens for Opener {
-    fn open(&mut self, records: &mut [u8], mut take: impl FnMut(&[u8])) -> io::Result<Step> {
+impl Decrypt for RecordDecrypter {
+    fn decrypt(&mut self, records: &mut [u8], mut take: impl FnMut(&[u8])) -> io::Result<Step> {
         let mut step = Step::default();
-        while !step.came && !step.ended {
-            let Some((&mut [kind, _, _, high, low], rest)) = records[step.used..].split_first_chunk_mut() else {
+        while !step.has_data && !step.is_closed {
+            let Some((&mut [kind, _, _, high, low], rest)) = records[step.consumed..].split_first_chunk_mut() else {
                 break;
             };
             let len = usize::from(u16::from_be_bytes([high, low]));
-            if kind != u8::from(ContentType::ApplicationData) || len > super::RECORD {
-                return Err(broken("received data that is not a TLS 1.3 record"));
+            if kind != u8::from(ContentType::ApplicationData) || len > super::MAX_RECORD {
+                return Err(invalid_data("received data that is not a TLS 1.3 record"));
             }
             let Some(payload) = rest.get_mut(..len) else { break };
             let record = InboundOpaqueMessage::new(ContentType::ApplicationData, ProtocolVersion::TLSv1_2, payload);
-            let record = self.decrypter.decrypt(record, self.seq).map_err(broken)?;
-            (self.seq, self.idle, step.used) = (self.seq + 1, self.idle + 1, step.used + 5 + len);
+            let record = self.decrypter.decrypt(record, self.seq).map_err(invalid_data)?;
+            (self.seq, self.empty_records, step.consumed) =
+                (self.seq + 1, self.empty_records + 1, step.consumed + 5 + len);
             match (record.typ, record.payload) {
                 (ContentType::ApplicationData, []) => {}
                 (ContentType::ApplicationData, data) => {
                     take(data);
-                    (self.idle, step.came) = (0, true);
+                    (self.empty_records, step.has_data) = (0, true);
                 }
-                (ContentType::Alert, [_, 0]) => step.ended = true,
+                (ContentType::Alert, [_, 0]) => step.is_closed = true,
                 (ContentType::Alert, _) => return Err(io::ErrorKind::ConnectionAborted.into()),
-                (ContentType::Handshake, [24, 0, 0, 1, asks @ (0 | 1)]) => {
-                    self.wants_new |= *asks == 1;
-                    let new = self.keys.update_rx_secret().map_err(broken)?;
-                    self.take_keys(new)?;
+                (ContentType::Handshake, [24, 0, 0, 1, request_update @ (0 | 1)]) => {
+                    self.update_requested |= *request_update == 1;
+                    let new = self.keys.update_rx_secret().map_err(invalid_data)?;
+                    self.set_keys(new)?;
                 }
-                _ => return Err(broken("unexpected TLS message after the handshake")),
+                _ => return Err(invalid_data("unexpected TLS message after the handshake")),
             }
-            if self.idle > MOST_IDLE {
-                return Err(broken("too many consecutive TLS records without data"));
+            if self.empty_records > MAX_EMPTY_RECORDS {
+                return Err(invalid_data("too many consecutive TLS records without data"));
             }
         }
         Ok(step)
@@ -181,9 +182,9 @@ impl Opens for Opener {
 pub(in super::super) struct KernelStream {
     socket: TcpStream,
     incoming: Incoming,
-    opener: Opener,
+    rx: RecordDecrypter,
     /// Number of bytes sent with the current key.
-    sealed: u64,
+    bytes_sent: u64,
     may_rekey: bool,
     has_failed: bool,
 }
@@ -194,24 +195,35 @@ impl KernelStream {
     ///
     /// # Errors
     /// Fails if the kernel rejects the keys after they were extracted from the TLS session.
-    pub(in super::super) fn take(connection: Secured, kernel: KernelTls) -> io::Result<Result<KernelStream, Secured>> {
+    pub(in super::super) fn offload(
+        connection: TlsConnection,
+        kernel: KernelTls,
+    ) -> io::Result<Result<KernelStream, TlsConnection>> {
         let suite = connection.keys.session.negotiated_cipher_suite().and_then(|suite| suite.tls13());
-        let Some(suite) = suite.filter(|suite| kernel.has(suite.common.suite)) else { return Ok(Err(connection)) };
-        let has_rest = connection.incoming.has_some() || !connection.keys.outgoing.is_empty();
-        if has_rest || setsockopt(&connection.socket, sockopt::TcpUlp::default(), b"tls").is_err() {
+        let Some(suite) = suite.filter(|suite| kernel.supports(suite.common.suite)) else { return Ok(Err(connection)) };
+        let has_buffered = connection.incoming.has_buffered() || !connection.keys.outgoing.is_empty();
+        if has_buffered || setsockopt(&connection.socket, sockopt::TcpUlp::default(), b"tls").is_err() {
             return Ok(Err(connection));
         }
-        let Secured { socket, keys, incoming } = connection;
+        let TlsConnection { socket, keys, incoming } = connection;
         let (secrets, keys) = keys.session.dangerous_into_kernel_connection().map_err(io::Error::other)?;
         let ((tx_seq, tx), (seq, rx)) = (secrets.tx, secrets.rx);
-        seal_with(&socket, tx_seq, &tx)?;
+        set_tx_keys(&socket, tx_seq, &tx)?;
         let decrypter = decrypter(suite, rx)?;
-        let opener = Opener { keys: Box::new(keys), suite, decrypter, seq, idle: 0, wants_new: false };
-        Ok(Ok(KernelStream { socket, incoming, opener, sealed: 0, may_rekey: kernel.may_rekey, has_failed: false }))
+        let record_decrypter =
+            RecordDecrypter { keys: Box::new(keys), suite, decrypter, seq, empty_records: 0, update_requested: false };
+        Ok(Ok(KernelStream {
+            socket,
+            incoming,
+            rx: record_decrypter,
+            bytes_sent: 0,
+            may_rekey: kernel.may_rekey,
+            has_failed: false,
+        }))
     }
 
     /// Sends a control record.
-    fn tell(&self, (kind, message): (u8, &[u8])) -> io::Result<()> {
+    fn send_control(&self, (kind, message): (u8, &[u8])) -> io::Result<()> {
         // A `cmsghdr` with one byte: its length, SOL_TLS, TLS_SET_RECORD_TYPE, the type.
         let mut control = [0; 24];
         control[..8].copy_from_slice(&17_u64.to_ne_bytes());
@@ -226,8 +238,8 @@ impl KernelStream {
 
     /// Returns whether a key update is due. The client's request for one is ignored if the kernel does not support key
     /// updates, because the only alternative is to close the connection.
-    const fn is_due(&self) -> bool {
-        self.sealed >= MOST_OF_A_KEY || (self.opener.wants_new && self.may_rekey)
+    const fn needs_rekey(&self) -> bool {
+        self.bytes_sent >= MAX_BYTES_PER_KEY || (self.rx.update_requested && self.may_rekey)
     }
 
     /// Updates the transmit keys.
@@ -237,44 +249,44 @@ impl KernelStream {
                 "the TLS key usage limit was reached, and kernels before 6.14 do not support key updates",
             ));
         }
-        self.tell(KEY_UPDATE)?;
-        let (seq, secrets) = self.opener.keys.update_tx_secret().map_err(io::Error::other)?;
-        seal_with(&self.socket, seq, &secrets)?;
-        (self.sealed, self.opener.wants_new) = (0, false);
+        self.send_control(KEY_UPDATE)?;
+        let (seq, secrets) = self.rx.keys.update_tx_secret().map_err(io::Error::other)?;
+        set_tx_keys(&self.socket, seq, &secrets)?;
+        (self.bytes_sent, self.rx.update_requested) = (0, false);
         Ok(())
     }
 }
 
 impl Transport for KernelStream {
     fn readable(&self) -> impl Future<Output = io::Result<()>> + Send {
-        let has_some = self.incoming.has_some();
-        async move { if has_some { Ok(()) } else { self.socket.readable().await } }
+        let has_buffered = self.incoming.has_buffered();
+        async move { if has_buffered { Ok(()) } else { self.socket.readable().await } }
     }
 
     fn writable(&self) -> impl Future<Output = io::Result<()>> + Send {
         self.socket.writable()
     }
 
-    fn receive(&mut self, room: impl BufMut) -> io::Result<usize> {
-        let received = self.incoming.receive(&self.socket, &mut self.opener, room);
+    fn receive(&mut self, buf: impl BufMut) -> io::Result<usize> {
+        let received = self.incoming.receive(&self.socket, &mut self.rx, buf);
         if received.as_ref().is_err_and(|e| e.kind() == io::ErrorKind::InvalidData) {
             self.has_failed = true;
-            let _ = self.tell(DAMAGED);
+            let _ = self.send_control(BAD_RECORD_MAC);
         }
         received
     }
 
     fn send(&mut self, outbox: &mut Outbox) -> io::Result<Progress> {
-        if self.is_due() && !outbox.is_empty() {
+        if self.needs_rekey() && !outbox.is_empty() {
             match self.rekey() {
                 Err(e) if e.kind() == io::ErrorKind::WouldBlock => return Ok(Progress::Blocked),
                 outcome => outcome?,
             }
         }
-        outbox.write_counted(&self.socket, &mut self.sealed)
+        outbox.write_counted(&self.socket, &mut self.bytes_sent)
     }
 
-    fn holds_back(&self) -> bool {
+    fn has_unsent(&self) -> bool {
         false
     }
 }
@@ -283,7 +295,7 @@ impl Drop for KernelStream {
     /// Sends `close_notify` if the socket accepts it without blocking.
     fn drop(&mut self) {
         if !self.has_failed {
-            let _ = self.tell(CLOSE_NOTIFY);
+            let _ = self.send_control(CLOSE_NOTIFY);
         }
     }
 }

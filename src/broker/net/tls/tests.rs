@@ -18,24 +18,24 @@ use logbus_model::{self as model, Offset};
 type Client = tokio_rustls::client::TlsStream<TcpStream>;
 
 /// A TLS transport under test.
-trait Sealed: Transport + Sized {
+trait TestTransport: Transport + Sized {
     /// Returns `None` if this machine does not support the transport.
-    fn of(connection: Secured) -> Option<Self>;
+    fn from_connection(connection: TlsConnection) -> Option<Self>;
 }
 
-impl Sealed for TlsStream {
-    fn of(connection: Secured) -> Option<TlsStream> {
+impl TestTransport for TlsStream {
+    fn from_connection(connection: TlsConnection) -> Option<TlsStream> {
         Some(TlsStream::new(connection))
     }
 }
 
-impl Sealed for KernelStream {
-    fn of(connection: Secured) -> Option<KernelStream> {
-        KernelStream::take(connection, KernelTls::probe()?).unwrap().ok()
+impl TestTransport for KernelStream {
+    fn from_connection(connection: TlsConnection) -> Option<KernelStream> {
+        KernelStream::offload(connection, KernelTls::probe()?).unwrap().ok()
     }
 }
 
-async fn pair<T: Sealed>() -> Option<(T, Client)> {
+async fn pair<T: TestTransport>() -> Option<(T, Client)> {
     let file = |name| format!("{}/../../tests/fixtures/tls/{name}", env!("CARGO_MANIFEST_DIR"));
     let mut own = model::Properties::default();
     own.set("ssl.keystore.location", &file("broker.pem"));
@@ -47,10 +47,11 @@ async fn pair<T: Sealed>() -> Option<(T, Client)> {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let socket = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
     let (tls, accepted) = (Tls::from_properties(&trust).unwrap(), listener.accept().await.unwrap().0);
-    let (server, client) = tokio::join!(Secured::accept(accepted, config, true), tls.connect("localhost:1", socket));
+    let (server, client) =
+        tokio::join!(TlsConnection::accept(accepted, config, true), tls.connect("localhost:1", socket));
     let (server, mut client) = (server.unwrap(), client.unwrap());
     // Client data may arrive together with the end of the handshake.
-    let server = T::of(server);
+    let server = T::from_connection(server);
     if server.is_none() {
         eprintln!("this kernel does not support kTLS");
         client.shutdown().await.unwrap();
@@ -59,11 +60,11 @@ async fn pair<T: Sealed>() -> Option<(T, Client)> {
 }
 
 /// Receives `count` bytes, at most `max_read` at a time.
-async fn receive(server: &mut impl Transport, count: usize, most: usize) -> Vec<u8> {
+async fn receive(server: &mut impl Transport, count: usize, max_read: usize) -> Vec<u8> {
     let mut got = Vec::new();
     while got.len() < count {
         server.readable().await.unwrap();
-        match server.receive((&mut got).limit(most)) {
+        match server.receive((&mut got).limit(max_read)) {
             Ok(n) => assert!(n > 0, "the stream ended after {} bytes", got.len()),
             Err(e) => assert_eq!(e.kind(), io::ErrorKind::WouldBlock),
         }
@@ -77,7 +78,7 @@ async fn send(server: &mut impl Transport, response: Response) {
     while !matches!(server.send(&mut outbox).unwrap(), Progress::Done) {
         server.writable().await.unwrap();
     }
-    assert!(outbox.is_empty() && !server.holds_back());
+    assert!(outbox.is_empty() && !server.has_unsent());
 }
 
 fn pattern(len: usize) -> Vec<u8> {
@@ -90,13 +91,13 @@ async fn buffers_excess_data_without_needing_a_socket_event() {
     check_waiting::<KernelStream>().await;
 }
 
-async fn check_waiting<T: Sealed>() {
-    for most in [700, 20_000, 1 << 20] {
+async fn check_waiting<T: TestTransport>() {
+    for max_read in [700, 20_000, 1 << 20] {
         let Some((mut server, mut client)) = pair::<T>().await else { return };
         let sent = pattern(100_000);
         client.write_all(&sent).await.unwrap();
         client.shutdown().await.unwrap();
-        assert_eq!(receive(&mut server, sent.len(), most).await, sent);
+        assert_eq!(receive(&mut server, sent.len(), max_read).await, sent);
         server.readable().await.unwrap();
         assert_eq!(server.receive(&mut Vec::new()).unwrap(), 0, "the client sent close_notify");
     }
@@ -108,7 +109,7 @@ async fn updates_keys_between_requests() {
     check_new_keys::<KernelStream>().await;
 }
 
-async fn check_new_keys<T: Sealed>() {
+async fn check_new_keys<T: TestTransport>() {
     let Some((mut server, mut client)) = pair::<T>().await else { return };
     for round in 0..40 {
         client.get_mut().1.refresh_traffic_keys().unwrap();
@@ -129,7 +130,7 @@ async fn sends_bytes_and_file_ranges_to_a_slow_client() {
     check_ranges::<KernelStream>().await;
 }
 
-async fn check_ranges<T: Sealed>() {
+async fn check_ranges<T: TestTransport>() {
     let Some((mut server, mut client)) = pair::<T>().await else { return };
     let mut file = tempfile::tempfile().unwrap();
     let content = pattern(9 << 20);
@@ -167,7 +168,7 @@ async fn fails_on_a_corrupt_record() {
     check_damage::<KernelStream>().await;
 }
 
-async fn check_damage<T: Sealed>() {
+async fn check_damage<T: TestTransport>() {
     let Some((mut server, mut client)) = pair::<T>().await else { return };
     // Write directly to the socket, bypassing the client's TLS.
     client.get_mut().0.write_all(&[0x17, 3, 3, 0, 40]).await.unwrap();

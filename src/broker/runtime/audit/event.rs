@@ -55,12 +55,12 @@ pub struct Event {
     /// The principal, its address and the API that it called.
     pub origin: Arc<Origin>,
     /// The details of the event.
-    pub what: What,
+    pub what: EventDetails,
 }
 
 /// The details of an audit event.
 #[derive(Clone, Debug)]
-pub enum What {
+pub enum EventDetails {
     /// An authorization result.
     Access(Access),
     /// The changes that a request made or failed to make.
@@ -152,10 +152,10 @@ impl Event {
     /// Returns the category of the event.
     pub const fn kind(&self) -> Kind {
         match &self.what {
-            What::Access(access) if access.is_allowed => Kind::Allowed,
-            What::Access(_) => Kind::Denied,
-            What::Changes(..) => Kind::Changes,
-            What::Login(_) => Kind::Logins,
+            EventDetails::Access(access) if access.is_allowed => Kind::Allowed,
+            EventDetails::Access(_) => Kind::Denied,
+            EventDetails::Changes(..) => Kind::Changes,
+            EventDetails::Login(_) => Kind::Logins,
         }
     }
 
@@ -169,10 +169,10 @@ impl Event {
             listener: Some(origin.listener.to_string()),
             client_id: origin.client_id.clone(),
             api: origin.api.map(ApiKey::name),
-            ..Line::of(time, node)
+            ..Line::new(time, node)
         };
         match self.what {
-            What::Access(access) => put(
+            EventDetails::Access(access) => append_line(
                 out,
                 &Line {
                     outcome: if access.is_allowed { "allowed" } else { "denied" },
@@ -184,9 +184,9 @@ impl Event {
                     ..line()
                 },
             ),
-            What::Changes(api, changes) => {
+            EventDetails::Changes(api, changes) => {
                 for change in changes {
-                    put(
+                    append_line(
                         out,
                         &Line {
                             outcome: outcome_of(change.error),
@@ -201,7 +201,7 @@ impl Event {
                     );
                 }
             }
-            What::Login(login) => put(
+            EventDetails::Login(login) => append_line(
                 out,
                 &Line {
                     outcome: if login.refusal.is_none() { "allowed" } else { "denied" },
@@ -223,7 +223,7 @@ pub fn write_left_out(kind: Kind, count: u64, time: TimestampMs, node: i32, out:
     let (event, left_out) = (kind.event(), count);
     let reason =
         Some("events exceeded logbus.audit.lines.per.minute, or arrived faster than they could be written".to_owned());
-    put(out, &Line { event, outcome: "left-out", reason, left_out, ..Line::of(time, node) });
+    append_line(out, &Line { event, outcome: "left-out", reason, left_out, ..Line::new(time, node) });
 }
 
 /// Returns the `outcome` field for a request's error code.
@@ -248,13 +248,13 @@ pub const fn is_denial(error: ErrorCode) -> bool {
 }
 
 impl Line {
-    fn of(time: TimestampMs, node: i32) -> Line {
+    fn new(time: TimestampMs, node: i32) -> Line {
         let time = jiff::Timestamp::from_millisecond(time.0).unwrap_or_default();
         Line { time: format!("{time:.3}"), node, ..Line::default() }
     }
 }
 
-fn put(out: &mut Vec<u8>, line: &Line) {
+fn append_line(out: &mut Vec<u8>, line: &Line) {
     // Serialization cannot fail: a line contains only strings and numbers.
     if serde_json::to_writer(&mut *out, line).is_ok() {
         out.push(b'\n');
@@ -265,8 +265,8 @@ fn put(out: &mut Vec<u8>, line: &Line) {
 mod tests {
     use super::*;
 
-    fn lines(what: What) -> Vec<Value> {
-        let origin = Origin { client_id: Some("app".into()), api: Some(ApiKey::Produce), ..Origin::someone() };
+    fn lines(what: EventDetails) -> Vec<Value> {
+        let origin = Origin { client_id: Some("app".into()), api: Some(ApiKey::Produce), ..Origin::anonymous() };
         let mut out = Vec::new();
         Event { origin: Arc::new(origin), what }.write(TimestampMs(1_000), 7, &mut out);
         String::from_utf8(out).unwrap().lines().map(|line| serde_json::from_str(line).unwrap()).collect()
@@ -295,9 +295,9 @@ mod tests {
             changes: Map::new(),
         };
         let login = Login { mechanism: "PLAIN", refusal: Some("wrong".into()), user: None };
-        let denied = lines(What::Access(access));
-        let changed = lines(What::Changes(ApiKey::CreateTopics, vec![change.clone(), change]));
-        let refused = lines(What::Login(login));
+        let denied = lines(EventDetails::Access(access));
+        let changed = lines(EventDetails::Changes(ApiKey::CreateTopics, vec![change.clone(), change]));
+        let refused = lines(EventDetails::Login(login));
         assert_eq!((denied.len(), changed.len(), refused.len()), (1, 2, 1));
         assert_eq!(keys(&denied[0]), keys(&changed[0]));
         assert_eq!(keys(&denied[0]), keys(&refused[0]));

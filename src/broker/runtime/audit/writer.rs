@@ -9,13 +9,13 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::Duration;
 
 use super::event::write_left_out;
-use super::{Note, Shared};
+use super::{QueuedEvent, Shared};
 use logbus_model::{BrokerId, TimestampMs};
 
 /// Maximum delay before a count of dropped events is written.
 const TICK: Duration = Duration::from_secs(1);
 /// Size at which buffered lines are written.
-const BATCH: usize = 64 * 1024;
+const BATCH_BYTES: usize = 64 * 1024;
 
 /// The destination of the audit log.
 pub(super) enum Target {
@@ -32,11 +32,11 @@ impl Target {
     }
 
     /// Reopens the path if the file was renamed or deleted, as by log rotation.
-    fn follow(&mut self) -> io::Result<()> {
+    fn reopen_if_rotated(&mut self) -> io::Result<()> {
         let Target::File(path, file) = self else { return Ok(()) };
-        let here = file.metadata().map(|own| (own.dev(), own.ino()))?;
+        let open_inode = file.metadata().map(|own| (own.dev(), own.ino()))?;
         match std::fs::metadata(&*path) {
-            Ok(there) if (there.dev(), there.ino()) == here => {}
+            Ok(on_disk) if (on_disk.dev(), on_disk.ino()) == open_inode => {}
             _ => *file = open(path)?,
         }
         Ok(())
@@ -62,7 +62,7 @@ fn open(path: &Path) -> io::Result<File> {
 pub(super) struct Writer {
     pub(super) node: BrokerId,
     pub(super) target: Target,
-    pub(super) queue: Receiver<Note>,
+    pub(super) queue: Receiver<QueuedEvent>,
     pub(super) shared: Weak<Shared>,
     /// Number of lines lost since the last successful write.
     pub(super) lost: usize,
@@ -76,18 +76,18 @@ impl Writer {
             let next = self.queue.recv_timeout(TICK);
             let is_last = matches!(next, Err(RecvTimeoutError::Disconnected));
             let mut waiting = next.ok();
-            while let Some(Note { time, left_out, event }) = waiting {
+            while let Some(QueuedEvent { time, left_out, event }) = waiting {
                 if left_out > 0 {
                     write_left_out(event.kind(), left_out, time, node, &mut lines);
                 }
                 event.write(time, node, &mut lines);
-                waiting = if lines.len() < BATCH { self.queue.try_recv().ok() } else { None };
+                waiting = if lines.len() < BATCH_BYTES { self.queue.try_recv().ok() } else { None };
             }
-            let Some(shared) = self.shared.upgrade() else { return self.put(&lines) };
-            for (kind, count) in shared.left_out(is_last) {
+            let Some(shared) = self.shared.upgrade() else { return self.write_lines(&lines) };
+            for (kind, count) in shared.take_dropped_counts(is_last) {
                 write_left_out(kind, count, TimestampMs::now(), node, &mut lines);
             }
-            self.put(&lines);
+            self.write_lines(&lines);
             lines.clear();
             if is_last {
                 return;
@@ -95,13 +95,13 @@ impl Writer {
         }
     }
 
-    fn put(&mut self, lines: &[u8]) {
+    fn write_lines(&mut self, lines: &[u8]) {
         if lines.is_empty() {
             return;
         }
         // Terminate any partial line that a failed write left behind.
-        let after = if self.lost > 0 { &b"\n"[..] } else { &[] };
-        let written = self.target.follow().and_then(|()| self.target.write(&[after, lines].concat()));
+        let prefix = if self.lost > 0 { &b"\n"[..] } else { &[] };
+        let written = self.target.reopen_if_rotated().and_then(|()| self.target.write(&[prefix, lines].concat()));
         match written {
             Ok(()) if self.lost > 0 => {
                 tracing::warn!(lost = self.lost, "resumed writing the audit log; some lines were lost");
@@ -127,7 +127,7 @@ mod tests {
         let home = tempfile::tempdir().unwrap();
         let (path, moved) = (home.path().join("audit.json"), home.path().join("audit.json.1"));
         let mut target = Target::open(path.to_str().unwrap()).unwrap();
-        let mut put = |line: &str| target.follow().and_then(|()| target.write(line.as_bytes())).unwrap();
+        let mut put = |line: &str| target.reopen_if_rotated().and_then(|()| target.write(line.as_bytes())).unwrap();
         put("one\n");
         std::fs::rename(&path, &moved).unwrap();
         put("two\n");

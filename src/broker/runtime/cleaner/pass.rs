@@ -28,7 +28,7 @@ impl Pass<'_> {
     pub(super) fn run(
         &self,
         keys: &mut KeyOffsets,
-        pace: &mut dyn FnMut(usize) -> bool,
+        throttle: &mut dyn FnMut(usize) -> bool,
     ) -> Result<Option<Compacted>, LogError> {
         let Pass { partition, rules, now, .. } = *self;
         let Some(wanted) = self.range()? else { return Ok(None) };
@@ -51,10 +51,11 @@ impl Pass<'_> {
             let is_outdated = !keeps_tombstones && has_replica_outside_isr(&inner);
             if is_outdated || self.is_paused() { Ok(false) } else { inner.log.replace(&rewritten, now) }
         };
-        let compacted = compaction.run(keys, rules, now, &mut |bytes| pace(bytes) && !self.is_paused(), &mut replace);
+        let compacted =
+            compaction.run(keys, rules, now, &mut |bytes| throttle(bytes) && !self.is_paused(), &mut replace);
         let compacted = match compacted {
             // The files changed under the pass, so the error is no evidence of damage or of a failed disk.
-            Err(_) if partition.is_gone() || !compaction.is_of(&partition.lock().log) => None,
+            Err(_) if partition.is_gone() || !compaction.is_valid_for(&partition.lock().log) => None,
             result => result?,
         };
         let compacted = compacted.filter(|compacted| compacted.end > range.first_dirty);
@@ -75,7 +76,7 @@ impl Pass<'_> {
         let Some(log) = inner.log.made_mut().filter(|log| log.segment_count() > 1) else { return Ok(None) };
         let dir = self.replicas.dirs().at(&self.partition.log_dir());
         let Some(dir) = dir.filter(|_| !self.is_paused()) else { return Ok(None) };
-        let done = dir.checkpoints().lock().compacted_up_to(self.partition.name(), log.take_cut());
+        let done = dir.checkpoints().lock().compacted_up_to(self.partition.name(), log.take_truncation_offset());
         let range = log.compactable(done, limit, self.rules.min_lag_ms, self.now)?;
         Ok(Some(range).filter(|range| range.dirty_bytes > 0))
     }
@@ -85,7 +86,7 @@ impl Pass<'_> {
         // Log directory moves and deletions complete under this lock.
         let inner = self.partition.lock();
         let Some(dir) = self.replicas.dirs().at(&self.partition.log_dir()) else { return Ok(()) };
-        if self.partition.is_offline() || !compaction.is_of(&inner.log) {
+        if self.partition.is_offline() || !compaction.is_valid_for(&inner.log) {
             return Ok(());
         }
         let mut checkpoints = dir.checkpoints().lock();

@@ -1,6 +1,6 @@
 //! Controller commands for ACLs.
 
-use super::{Answered, Controller};
+use super::{Controller, ControllerReply};
 use logbus_model::Uuid;
 use logbus_state::controller::{Refusal, create_acls, delete_acls};
 use logbus_wire::messages::create_acls::{CreateAclsRequest, CreateAclsResponse};
@@ -11,15 +11,21 @@ impl Controller {
     ///
     /// # Errors
     /// NOT_CONTROLLER, POLICY_VIOLATION. Other errors are in the response.
-    pub async fn create_acls(&self, request: CreateAclsRequest) -> Result<Answered<CreateAclsResponse>, Refusal> {
-        self.decide(move |active, _| create_acls(&active.ctx(), &request, &mut Uuid::random)).await
+    pub async fn create_acls(
+        &self,
+        request: CreateAclsRequest,
+    ) -> Result<ControllerReply<CreateAclsResponse>, Refusal> {
+        self.execute(move |active, _| create_acls(&active.ctx(), &request, &mut Uuid::random)).await
     }
 
     /// Handles DeleteAcls.
     ///
     /// # Errors
     /// See [`Controller::create_acls`].
-    pub async fn delete_acls(&self, request: DeleteAclsRequest) -> Result<Answered<DeleteAclsResponse>, Refusal> {
-        self.decide(move |active, _| delete_acls(&active.ctx(), &request)).await
+    pub async fn delete_acls(
+        &self,
+        request: DeleteAclsRequest,
+    ) -> Result<ControllerReply<DeleteAclsResponse>, Refusal> {
+        self.execute(move |active, _| delete_acls(&active.ctx(), &request)).await
     }
 }

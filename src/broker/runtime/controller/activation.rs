@@ -49,7 +49,7 @@ pub(super) fn activation(active: &Active) -> Decision<()> {
 fn bootstrap(dir: &Path) -> Vec<MetadataRecord> {
     let paths = [dir.join(METADATA_DIR).join(FIRST_CHECKPOINT.file_name()), dir.join(BOOTSTRAP_CHECKPOINT)];
     for path in &paths {
-        match records_in(path) {
+        match read_records(path) {
             Ok(records) if records.is_empty() => {}
             Ok(records) => return records,
             Err(error) if error.is_not_found() => {}
@@ -59,7 +59,7 @@ fn bootstrap(dir: &Path) -> Vec<MetadataRecord> {
     bootstrap_records()
 }
 
-fn records_in(path: &Path) -> Result<Vec<MetadataRecord>, LogError> {
+fn read_records(path: &Path) -> Result<Vec<MetadataRecord>, LogError> {
     let mut records = Vec::new();
     read_checkpoint::<LogError>(path, |record| {
         if let CheckpointRecord::Data(value) = record {

@@ -14,27 +14,27 @@ use tokio::net::TcpStream;
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 
-use super::{Controller, Desk, Job};
+use super::{Controller, EventLoop, Job};
 use logbus_model::{BrokerId, TimestampMs};
 use logbus_state::controller::fence_broker;
 
 /// Delay before each probe of a broker's ports. An exiting process closes its ports one at a time.
-const LOOKS: [Duration; 3] = [Duration::ZERO, Duration::from_millis(50), Duration::from_millis(250)];
+const PROBE_DELAYS: [Duration; 3] = [Duration::ZERO, Duration::from_millis(50), Duration::from_millis(250)];
 /// Connect timeout of a probe.
-const PATIENCE: Duration = Duration::from_secs(1);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A guard for the connection that carries a broker's heartbeats. When it is dropped, the controller probes whether the
 /// broker is still running.
 #[derive(Debug)]
-pub struct Lifeline {
+pub struct HeartbeatGuard {
     controller: Controller,
     broker: BrokerId,
 }
 
-impl Lifeline {
+impl HeartbeatGuard {
     /// Creates a guard for the connection that a heartbeat arrived on.
-    pub const fn new(controller: Controller, broker: BrokerId) -> Lifeline {
-        Lifeline { controller, broker }
+    pub const fn new(controller: Controller, broker: BrokerId) -> HeartbeatGuard {
+        HeartbeatGuard { controller, broker }
     }
 
     /// Returns the broker whose heartbeats the connection carries.
@@ -43,18 +43,18 @@ impl Lifeline {
     }
 }
 
-impl Drop for Lifeline {
+impl Drop for HeartbeatGuard {
     fn drop(&mut self) {
         let broker = self.broker;
-        let look: Job = Box::new(move |desk| desk.look_for(broker));
+        let probe: Job = Box::new(move |event_loop| event_loop.probe_broker(broker));
         // If the queue is full, the broker is probed once its heartbeat is late.
-        drop(self.controller.jobs.try_send(look));
+        drop(self.controller.jobs.try_send(probe));
     }
 }
 
-impl Desk {
+impl EventLoop {
     /// Fences brokers whose sessions have expired, and probes those whose heartbeat is late.
-    pub(super) fn mind_the_silent(&mut self) {
+    pub(super) fn check_broker_sessions(&mut self) {
         let Some(active) = &mut self.active else { return };
         let now = TimestampMs::steady();
         let (expired, late) = (active.sessions.expired(now), active.sessions.take_late(now));
@@ -63,28 +63,30 @@ impl Desk {
             self.fence(id);
         }
         for id in late {
-            self.look_for(id);
+            self.probe_broker(id);
         }
     }
 
     /// Probes whether the process of an unfenced broker is still running, and fences the broker if not.
-    pub(super) fn look_for(&self, id: BrokerId) {
+    pub(super) fn probe_broker(&self, id: BrokerId) {
         let Some(active) = &self.active else { return };
-        let (Some(heard), Some(broker)) = (active.sessions.last_heard(id), active.tip.broker(id)) else { return };
+        let (Some(last_heartbeat), Some(broker)) = (active.sessions.last_heard(id), active.tip.broker(id)) else {
+            return;
+        };
         let endpoints = broker.endpoints.iter().map(|e| (e.host.to_string(), e.port)).collect::<Vec<_>>();
         let jobs = self.jobs.clone();
         tokio::spawn(async move {
-            if !is_gone(&endpoints, refuses).await {
+            if !is_process_dead(&endpoints, refuses_connection).await {
                 return;
             }
-            let fence: Job = Box::new(move |desk| {
-                let is_silent = |desk: &Desk| desk.active.as_ref()?.sessions.last_heard(id);
-                if is_silent(desk) == Some(heard) {
+            let fence: Job = Box::new(move |event_loop| {
+                let current_heartbeat = |event_loop: &EventLoop| event_loop.active.as_ref()?.sessions.last_heard(id);
+                if current_heartbeat(event_loop) == Some(last_heartbeat) {
                     tracing::warn!(
                         broker = id.get(),
                         "broker fenced: its ports refuse connections, so its process has exited"
                     );
-                    desk.fence(id);
+                    event_loop.fence(id);
                 }
             });
             if let Some(jobs) = jobs.upgrade() {
@@ -96,7 +98,7 @@ impl Desk {
     /// Fences a broker and removes its session, so that a new process can register immediately.
     fn fence(&mut self, id: BrokerId) {
         let (reply, _) = oneshot::channel();
-        self.work(
+        self.process(
             move |active, _| {
                 active.sessions.remove(id);
                 Ok(fence_broker(&active.ctx(), id))
@@ -107,9 +109,12 @@ impl Desk {
 }
 
 /// Returns whether every endpoint refuses connections, retrying briefly.
-async fn is_gone<F: Future<Output = bool>>(endpoints: &[(String, u16)], refuses: impl Fn(String, u16) -> F) -> bool {
-    for pause in LOOKS {
-        sleep(pause).await;
+async fn is_process_dead<F: Future<Output = bool>>(
+    endpoints: &[(String, u16)],
+    refuses: impl Fn(String, u16) -> F,
+) -> bool {
+    for delay in PROBE_DELAYS {
+        sleep(delay).await;
         let mut refused = 0;
         for (host, port) in endpoints {
             if !refuses(host.clone(), *port).await {
@@ -124,8 +129,8 @@ async fn is_gone<F: Future<Output = bool>>(endpoints: &[(String, u16)], refuses:
     false
 }
 
-async fn refuses(host: String, port: u16) -> bool {
-    let connecting = timeout(PATIENCE, TcpStream::connect((host, port)));
+async fn refuses_connection(host: String, port: u16) -> bool {
+    let connecting = timeout(PROBE_TIMEOUT, TcpStream::connect((host, port)));
     matches!(connecting.await, Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused)
 }
 
@@ -142,24 +147,24 @@ mod tests {
     #[tokio::test]
     async fn broker_is_dead_once_all_ports_refuse_connections() {
         let one = |port| move |_: String, p| std::future::ready(p == port);
-        assert!(is_gone(&endpoints(&[1]), one(1)).await);
-        assert!(!is_gone(&endpoints(&[1, 2]), one(1)).await);
-        assert!(!is_gone(&endpoints(&[]), one(1)).await);
-        let asked = Cell::new(0);
+        assert!(is_process_dead(&endpoints(&[1]), one(1)).await);
+        assert!(!is_process_dead(&endpoints(&[1, 2]), one(1)).await);
+        assert!(!is_process_dead(&endpoints(&[]), one(1)).await);
+        let probes = Cell::new(0);
         let soon = |_, _| {
-            asked.set(asked.get() + 1);
-            std::future::ready(asked.get() > 1)
+            probes.set(probes.get() + 1);
+            std::future::ready(probes.get() > 1)
         };
-        assert!(is_gone(&endpoints(&[1, 2]), soon).await);
+        assert!(is_process_dead(&endpoints(&[1, 2]), soon).await);
     }
 
     #[tokio::test]
     async fn closed_port_refuses_connections() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let port = listener.local_addr().unwrap().port();
-        assert!(!refuses("127.0.0.1".to_owned(), port).await);
+        assert!(!refuses_connection("127.0.0.1".to_owned(), port).await);
         drop(listener);
-        assert!(refuses("127.0.0.1".to_owned(), port).await);
-        assert!(!refuses("no.such.host.invalid".to_owned(), port).await);
+        assert!(refuses_connection("127.0.0.1".to_owned(), port).await);
+        assert!(!refuses_connection("no.such.host.invalid".to_owned(), port).await);
     }
 }

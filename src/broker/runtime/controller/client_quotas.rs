@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{Answered, Controller};
+use super::{Controller, ControllerReply};
 use crate::runtime::quotas::address_of;
 use logbus_state::controller::{Refusal, alter_client_quotas};
 use logbus_wire::messages::alter_client_quotas::{AlterClientQuotasRequest, AlterClientQuotasResponse};
@@ -15,7 +15,7 @@ impl Controller {
     pub async fn alter_client_quotas(
         &self,
         request: AlterClientQuotasRequest,
-    ) -> Result<Answered<AlterClientQuotasResponse>, Refusal> {
+    ) -> Result<ControllerReply<AlterClientQuotasResponse>, Refusal> {
         let parts = request.entries.iter().flat_map(|entry| &entry.entity);
         let hosts: BTreeSet<&String> =
             parts.filter(|part| part.entity_type == "ip").filter_map(|part| part.entity_name.as_ref()).collect();
@@ -25,6 +25,6 @@ impl Controller {
                 unresolved.insert(host.clone());
             }
         }
-        self.decide(move |active, _| alter_client_quotas(&active.ctx(), &request, &unresolved)).await
+        self.execute(move |active, _| alter_client_quotas(&active.ctx(), &request, &unresolved)).await
     }
 }

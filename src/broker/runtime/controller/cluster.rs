@@ -1,6 +1,6 @@
 //! Controller commands for reassignments, leader elections, features and node registrations.
 
-use super::{Answered, Controller};
+use super::{Controller, ControllerReply};
 use crate::runtime::quorum::VoterChange;
 use logbus_model::{BrokerId, ErrorCode, Offset, Uuid};
 use logbus_state::controller::{
@@ -28,8 +28,8 @@ impl Controller {
     pub async fn alter_partition_reassignments(
         &self,
         request: AlterPartitionReassignmentsRequest,
-    ) -> Result<Answered<AlterPartitionReassignmentsResponse>, Refusal> {
-        self.decide(move |active, _| Ok(alter_partition_reassignments(&active.ctx(), &request))).await
+    ) -> Result<ControllerReply<AlterPartitionReassignmentsResponse>, Refusal> {
+        self.execute(move |active, _| Ok(alter_partition_reassignments(&active.ctx(), &request))).await
     }
 
     /// Lists the reassignments in progress.
@@ -39,19 +39,22 @@ impl Controller {
     pub async fn list_partition_reassignments(
         &self,
         request: ListPartitionReassignmentsRequest,
-    ) -> Result<Answered<ListPartitionReassignmentsResponse>, Refusal> {
-        self.decide(move |active, _| Ok(Decision::only(list_partition_reassignments(&active.tip, &request)))).await
+    ) -> Result<ControllerReply<ListPartitionReassignmentsResponse>, Refusal> {
+        self.execute(move |active, _| Ok(Decision::only(list_partition_reassignments(&active.tip, &request)))).await
     }
 
     /// Handles ElectLeaders.
     ///
     /// # Errors
     /// `NOT_CONTROLLER`. Other errors are in the response, so that their messages reach the forwarding broker.
-    pub async fn elect_leaders(&self, request: ElectLeadersRequest) -> Result<Answered<ElectLeadersResponse>, Refusal> {
-        let named = request.topic_partitions.clone().unwrap_or_default();
-        match self.decide(move |active, _| elect_leaders(&active.ctx(), &request)).await {
+    pub async fn elect_leaders(
+        &self,
+        request: ElectLeadersRequest,
+    ) -> Result<ControllerReply<ElectLeadersResponse>, Refusal> {
+        let requested = request.topic_partitions.clone().unwrap_or_default();
+        match self.execute(move |active, _| elect_leaders(&active.ctx(), &request)).await {
             Err(refusal) if refusal.code != ErrorCode::NotController => {
-                Ok(Answered { answer: no_elections(named, &refusal), offset: Offset::NONE })
+                Ok(ControllerReply { answer: no_elections(requested, &refusal), offset: Offset::NONE })
             }
             outcome => outcome,
         }
@@ -64,31 +67,32 @@ impl Controller {
     pub async fn update_features(
         &self,
         request: UpdateFeaturesRequest,
-    ) -> Result<Answered<UpdateFeaturesResponse>, Refusal> {
+    ) -> Result<ControllerReply<UpdateFeaturesResponse>, Refusal> {
         let status = self.quorum.status();
         let voters: Vec<BrokerId> = status.voters.iter().map(|voter| voter.id).collect();
         // With kraft.version 0, the voters come from the properties file, which has no directory ids.
         let kraft_version = i16::from(status.voters.iter().all(|voter| voter.directory_id != Uuid::ZERO));
         let node = self.node_id;
-        let is_asked = |update: &FeatureUpdateKey| update.feature == KRAFT_FEATURE && update.max_version_level > 0;
-        let asks = kraft_version == 0 && request.feature_updates.iter().any(is_asked);
-        let unnamed = if asks {
+        let is_kraft_upgrade =
+            |update: &FeatureUpdateKey| update.feature == KRAFT_FEATURE && update.max_version_level > 0;
+        let wants_upgrade = kraft_version == 0 && request.feature_updates.iter().any(is_kraft_upgrade);
+        let upgrade_error = if wants_upgrade {
             self.quorum.change_voters(VoterChange::Name { dry_run: true }).await.err().map(|refusal| refusal.message)
         } else {
             None
         };
-        let names = asks && !request.validate_only;
-        let decided = self
-            .decide(move |active, _| {
-                let quorum = QuorumFacts { node, voters: &voters, kraft_version, unnamed: unnamed.as_deref() };
+        let should_upgrade = wants_upgrade && !request.validate_only;
+        let reply = self
+            .execute(move |active, _| {
+                let quorum = QuorumFacts { node, voters: &voters, kraft_version, unnamed: upgrade_error.as_deref() };
                 Ok(update_features(&active.ctx(), &quorum, &request))
             })
             .await?;
-        if names && decided.answer.error_code == ErrorCode::None.code() {
-            let named = self.quorum.change_voters(VoterChange::Name { dry_run: false }).await;
-            named.map_err(|refusal| Refusal::new(refusal.code, refusal.message))?;
+        if should_upgrade && reply.answer.error_code == ErrorCode::None.code() {
+            let upgraded = self.quorum.change_voters(VoterChange::Name { dry_run: false }).await;
+            upgraded.map_err(|refusal| Refusal::new(refusal.code, refusal.message))?;
         }
-        Ok(decided)
+        Ok(reply)
     }
 
     /// Handles UnregisterBroker.
@@ -98,15 +102,15 @@ impl Controller {
     pub async fn unregister_broker_request(
         &self,
         request: UnregisterBrokerRequest,
-    ) -> Result<Answered<UnregisterBrokerResponse>, Refusal> {
+    ) -> Result<ControllerReply<UnregisterBrokerResponse>, Refusal> {
         match self.unregister_broker(BrokerId(request.broker_id)).await {
-            Ok(done) => Ok(Answered { answer: UnregisterBrokerResponse::default(), offset: done.offset }),
+            Ok(done) => Ok(ControllerReply { answer: UnregisterBrokerResponse::default(), offset: done.offset }),
             Err(refusal) if refusal.code == ErrorCode::NotController => Err(refusal),
             Err(refusal) => {
                 let (error_code, error_message) = (refusal.code.code(), Some(refusal.text()));
                 let answer =
                     UnregisterBrokerResponse { error_code, error_message, ..UnregisterBrokerResponse::default() };
-                Ok(Answered { answer, offset: Offset::NONE })
+                Ok(ControllerReply { answer, offset: Offset::NONE })
             }
         }
     }
@@ -118,10 +122,10 @@ impl Controller {
     pub async fn unregister_controller_request(
         &self,
         request: UnregisterControllerRequest,
-    ) -> Result<Answered<UnregisterControllerResponse>, Refusal> {
+    ) -> Result<ControllerReply<UnregisterControllerResponse>, Refusal> {
         let (node, id) = (self.node_id, BrokerId(request.controller_id));
-        match self.decide(move |active, _| unregister_controller(&active.ctx(), node, id)).await {
-            Ok(done) => Ok(Answered { answer: UnregisterControllerResponse::default(), offset: done.offset }),
+        match self.execute(move |active, _| unregister_controller(&active.ctx(), node, id)).await {
+            Ok(done) => Ok(ControllerReply { answer: UnregisterControllerResponse::default(), offset: done.offset }),
             Err(refusal) if refusal.code == ErrorCode::NotController => Err(refusal),
             Err(refusal) => {
                 let (error_code, error_message) = (refusal.code.code(), Some(refusal.text()));
@@ -130,7 +134,7 @@ impl Controller {
                     error_message,
                     ..UnregisterControllerResponse::default()
                 };
-                Ok(Answered { answer, offset: Offset::NONE })
+                Ok(ControllerReply { answer, offset: Offset::NONE })
             }
         }
     }
@@ -143,7 +147,7 @@ impl Controller {
     pub async fn assign_replicas_to_dirs(
         &self,
         request: AssignReplicasToDirsRequest,
-    ) -> Result<Answered<AssignReplicasToDirsResponse>, Refusal> {
-        self.decide(move |active, _| assign_replicas_to_dirs(&active.ctx(), &request)).await
+    ) -> Result<ControllerReply<AssignReplicasToDirsResponse>, Refusal> {
+        self.execute(move |active, _| assign_replicas_to_dirs(&active.ctx(), &request)).await
     }
 }

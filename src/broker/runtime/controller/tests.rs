@@ -7,7 +7,7 @@ use super::super::config_rules::TableRules;
 use super::super::controller_link::ControllerLink;
 use super::super::lifecycle::{BrokerState, Lifecycle, LifecycleSettings};
 use super::super::origin::{Origin, Requester};
-use super::super::producer_ids::ProducerIdStock;
+use super::super::producer_ids::ProducerIdManager;
 use super::super::quorum::{self, QuorumSettings};
 use super::*;
 use crate::runtime::peers::security::Outbound;
@@ -131,7 +131,7 @@ impl Node {
         let topic =
             CreatableTopic { name: name.into(), num_partitions, replication_factor: 1, ..CreatableTopic::default() };
         let request = CreateTopicsRequest { topics: vec![topic], ..CreateTopicsRequest::default() };
-        let done = self.controller.create_topics(request, Requester::own()).await.unwrap();
+        let done = self.controller.create_topics(request, Requester::internal()).await.unwrap();
         done.answer.topics[0].error_code
     }
 }
@@ -207,9 +207,9 @@ async fn producer_ids_are_unique_across_restarts() {
     let mut given = Vec::new();
     for _ in 0..2 {
         let node = Node::start(dir.path(), -1).await;
-        let stock = ProducerIdStock::new(BrokerId(1));
+        let stock = ProducerIdManager::new(BrokerId(1));
         for _ in 0..1_500 {
-            given.push(stock.next_of(&node.link, node.lifecycle.epoch()).await.unwrap().get());
+            given.push(stock.next_with_epoch(&node.link, node.lifecycle.epoch()).await.unwrap().get());
         }
         node.controller.quorum().shutdown().await;
     }
@@ -249,18 +249,19 @@ async fn admin_requests_are_processed_and_committed() {
     let node = Node::start(dir.path(), -1).await;
     node.create("orders", 1).await;
     let all = ListPartitionReassignmentsRequest { topics: None, ..ListPartitionReassignmentsRequest::default() };
-    assert!(node.link.forward(&Origin::someone(), all).await.unwrap().answer.topics.is_empty());
+    assert!(node.link.forward(&Origin::anonymous(), all).await.unwrap().answer.topics.is_empty());
     let all = ElectLeadersRequest { topic_partitions: None, ..ElectLeadersRequest::default() };
-    let elected = node.link.forward(&Origin::someone(), all).await.unwrap().answer;
+    let elected = node.link.forward(&Origin::anonymous(), all).await.unwrap().answer;
     assert_eq!(elected.replica_election_results.len(), 1);
     assert!(elected.replica_election_results[0].partition_result.is_empty());
     // Top-level errors are also in the response, because an Envelope cannot carry an error message.
-    let asked = vec![TopicPartitions { topic: "orders".into(), partitions: vec![0] }];
-    let odd = ElectLeadersRequest { election_type: 7, topic_partitions: Some(asked), ..ElectLeadersRequest::default() };
+    let requested = vec![TopicPartitions { topic: "orders".into(), partitions: vec![0] }];
+    let odd =
+        ElectLeadersRequest { election_type: 7, topic_partitions: Some(requested), ..ElectLeadersRequest::default() };
     let refused = node.controller.elect_leaders(odd).await.unwrap().answer;
     assert_eq!(refused.error_code, ErrorCode::InvalidRequest.code());
-    let told = &refused.replica_election_results[0].partition_result[0].error_message;
-    assert_eq!(told.as_deref(), Some("Unknown election type 7"));
+    let message = &refused.replica_election_results[0].partition_result[0].error_message;
+    assert_eq!(message.as_deref(), Some("Unknown election type 7"));
     let down = FeatureUpdateKey {
         feature: "transaction.version".into(),
         max_version_level: 1,
@@ -268,13 +269,14 @@ async fn admin_requests_are_processed_and_committed() {
         ..FeatureUpdateKey::default()
     };
     let request = UpdateFeaturesRequest { feature_updates: vec![down], ..UpdateFeaturesRequest::default() };
-    assert_eq!(node.link.forward(&Origin::someone(), request).await.unwrap().answer.error_code, 0);
+    assert_eq!(node.link.forward(&Origin::anonymous(), request).await.unwrap().answer.error_code, 0);
     assert_eq!(node.metadata.image().features().level("transaction.version"), 1);
-    let unknown = node.link.forward(&Origin::someone(), UnregisterBrokerRequest { broker_id: 9 }).await.unwrap().answer;
+    let unknown =
+        node.link.forward(&Origin::anonymous(), UnregisterBrokerRequest { broker_id: 9 }).await.unwrap().answer;
     assert_eq!(unknown.error_code, ErrorCode::BrokerIdNotRegistered.code());
     assert_eq!(unknown.error_message.as_deref(), Some("Broker ID 9 is not currently registered"));
     let itself = UnregisterControllerRequest { controller_id: 1 };
-    let itself = node.link.forward(&Origin::someone(), itself).await.unwrap().answer;
+    let itself = node.link.forward(&Origin::anonymous(), itself).await.unwrap().answer;
     assert_eq!(itself.error_message.as_deref(), Some("Controller cannot unregister itself while it is active."));
     node.controller.quorum().shutdown().await;
 }
@@ -309,6 +311,6 @@ async fn a_no_op_record_precedes_every_transaction_after_the_bootstrap() {
     node.controller.quorum().shutdown().await;
 
     let topic = || MetadataRecord::TopicRecord(TopicRecord::default());
-    let written: Vec<MetadataRecord> = wrapped(vec![topic(), topic()], true).collect();
+    let written: Vec<MetadataRecord> = wrap_in_transaction(vec![topic(), topic()], true).collect();
     assert!(matches!(written[..2], [MetadataRecord::NoOpRecord(_), MetadataRecord::BeginTransactionRecord(_)]));
 }

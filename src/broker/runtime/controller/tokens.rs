@@ -1,6 +1,6 @@
 //! Controller commands for delegation tokens.
 
-use super::{Answered, Controller};
+use super::{Controller, ControllerReply};
 use logbus_model::{Principal, TimestampMs, Uuid};
 use logbus_state::controller::{Refusal, create_token, expire_token, renew_token};
 use logbus_wire::messages::create_delegation_token::{CreateDelegationTokenRequest, CreateDelegationTokenResponse};
@@ -15,11 +15,11 @@ impl Controller {
     pub async fn create_token(
         &self,
         request: CreateDelegationTokenRequest,
-        who: Principal,
-    ) -> Result<Answered<CreateDelegationTokenResponse>, Refusal> {
+        requester: Principal,
+    ) -> Result<ControllerReply<CreateDelegationTokenResponse>, Refusal> {
         // Tokens outlive the process, so they use wall-clock time.
-        self.decide(move |active, _| {
-            Ok(create_token(&active.ctx(), &request, &who, TimestampMs::now(), Uuid::random()))
+        self.execute(move |active, _| {
+            Ok(create_token(&active.ctx(), &request, &requester, TimestampMs::now(), Uuid::random()))
         })
         .await
     }
@@ -31,9 +31,9 @@ impl Controller {
     pub async fn renew_token(
         &self,
         request: RenewDelegationTokenRequest,
-        who: Principal,
-    ) -> Result<Answered<RenewDelegationTokenResponse>, Refusal> {
-        self.decide(move |active, _| Ok(renew_token(&active.ctx(), &request, &who, TimestampMs::now()))).await
+        requester: Principal,
+    ) -> Result<ControllerReply<RenewDelegationTokenResponse>, Refusal> {
+        self.execute(move |active, _| Ok(renew_token(&active.ctx(), &request, &requester, TimestampMs::now()))).await
     }
 
     /// Handles ExpireDelegationToken for the requesting principal.
@@ -43,8 +43,8 @@ impl Controller {
     pub async fn expire_token(
         &self,
         request: ExpireDelegationTokenRequest,
-        who: Principal,
-    ) -> Result<Answered<ExpireDelegationTokenResponse>, Refusal> {
-        self.decide(move |active, _| Ok(expire_token(&active.ctx(), &request, &who, TimestampMs::now()))).await
+        requester: Principal,
+    ) -> Result<ControllerReply<ExpireDelegationTokenResponse>, Refusal> {
+        self.execute(move |active, _| Ok(expire_token(&active.ctx(), &request, &requester, TimestampMs::now()))).await
     }
 }

@@ -1,6 +1,6 @@
 //! Controller commands for SCRAM credentials.
 
-use super::{Answered, Controller};
+use super::{Controller, ControllerReply};
 use logbus_state::controller::{Refusal, alter_scram_credentials};
 use logbus_wire::messages::alter_user_scram_credentials::{
     AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse,
@@ -14,7 +14,7 @@ impl Controller {
     pub async fn alter_scram_credentials(
         &self,
         request: AlterUserScramCredentialsRequest,
-    ) -> Result<Answered<AlterUserScramCredentialsResponse>, Refusal> {
-        self.decide(move |active, _| Ok(alter_scram_credentials(&active.ctx(), &request))).await
+    ) -> Result<ControllerReply<AlterUserScramCredentialsResponse>, Refusal> {
+        self.execute(move |active, _| Ok(alter_scram_credentials(&active.ctx(), &request))).await
     }
 }

@@ -1,6 +1,6 @@
 //! Conversion of requests from other nodes into controller commands, where the two differ.
 
-use super::{Answered, Controller};
+use super::{Controller, ControllerReply};
 use logbus_model::ErrorCode;
 use logbus_state::controller::{AlterConfigs, ConfigEdit, ConfigOp, Refusal, alter_partition, register_controller};
 use logbus_state::metadata::{ConfigKind, ConfigResource};
@@ -14,8 +14,8 @@ use logbus_wire::records::metadata::RegisterControllerRecord;
 /// A config edit from a request: name, operation, value.
 type Edit = (String, i8, Option<String>);
 
-fn alteration(kind: i8, name: &str, edits: Vec<Edit>, replace_all: bool) -> Result<AlterConfigs, Refusal> {
-    let unknown = |what: String| Refusal::new(ErrorCode::InvalidRequest, what);
+fn parse_alteration(kind: i8, name: &str, edits: Vec<Edit>, replace_all: bool) -> Result<AlterConfigs, Refusal> {
+    let unknown = |message: String| Refusal::new(ErrorCode::InvalidRequest, message);
     let kind = ConfigKind::from_code(kind).ok_or_else(|| unknown(format!("Unknown resource type {kind}")))?;
     let edits = edits.into_iter().map(|(name, op, value)| {
         let op = ConfigOp::from_code(op).ok_or_else(|| unknown(format!("Unknown operations type {op}")))?;
@@ -34,14 +34,14 @@ impl Controller {
         &self,
         alterations: Vec<Result<AlterConfigs, Refusal>>,
         validate_only: bool,
-    ) -> Result<Answered<Vec<Result<(), Refusal>>>, Refusal> {
-        let good = alterations.iter().filter_map(|a| a.as_ref().ok().cloned()).collect();
-        let done = self.alter_configs(good, validate_only).await?;
-        let mut decided = done.answer.into_iter();
+    ) -> Result<ControllerReply<Vec<Result<(), Refusal>>>, Refusal> {
+        let valid = alterations.iter().filter_map(|a| a.as_ref().ok().cloned()).collect();
+        let done = self.alter_configs(valid, validate_only).await?;
+        let mut results = done.answer.into_iter();
         let outcome = |alteration: Result<AlterConfigs, Refusal>| {
-            alteration.and_then(|_| decided.next().unwrap_or_else(|| Err(ErrorCode::UnknownServerError.into())))
+            alteration.and_then(|_| results.next().unwrap_or_else(|| Err(ErrorCode::UnknownServerError.into())))
         };
-        Ok(Answered { answer: alterations.into_iter().map(outcome).collect(), offset: done.offset })
+        Ok(ControllerReply { answer: alterations.into_iter().map(outcome).collect(), offset: done.offset })
     }
 
     /// Handles AlterPartition.
@@ -51,8 +51,8 @@ impl Controller {
     pub async fn alter_partition(
         &self,
         request: AlterPartitionRequest,
-    ) -> Result<Answered<AlterPartitionResponse>, Refusal> {
-        self.decide(move |active, _| alter_partition(&active.ctx(), &request)).await
+    ) -> Result<ControllerReply<AlterPartitionResponse>, Refusal> {
+        self.execute(move |active, _| alter_partition(&active.ctx(), &request)).await
     }
 
     /// Writes a controller's registration to the metadata log.
@@ -60,7 +60,7 @@ impl Controller {
     /// # Errors
     /// NOT_CONTROLLER.
     pub async fn register_controller(&self, record: RegisterControllerRecord) -> Result<(), Refusal> {
-        self.decide(move |_, _| Ok(register_controller(record))).await.map(|done| done.answer)
+        self.execute(move |_, _| Ok(register_controller(record))).await.map(|done| done.answer)
     }
 
     /// Handles IncrementalAlterConfigs.
@@ -70,12 +70,12 @@ impl Controller {
     pub async fn incremental_alter_configs_request(
         &self,
         request: IncrementalAlterConfigsRequest,
-    ) -> Result<Answered<IncrementalAlterConfigsResponse>, Refusal> {
+    ) -> Result<ControllerReply<IncrementalAlterConfigsResponse>, Refusal> {
         let resources: Vec<(i8, String)> =
             request.resources.iter().map(|r| (r.resource_type, r.resource_name.clone())).collect();
         let alterations = request.resources.into_iter().map(|r| {
             let edits = r.configs.into_iter().map(|c| (c.name, c.config_operation, c.value)).collect();
-            alteration(r.resource_type, &r.resource_name, edits, false)
+            parse_alteration(r.resource_type, &r.resource_name, edits, false)
         });
         let done = self.alter(alterations.collect(), request.validate_only).await?;
         let responses = resources.into_iter().zip(done.answer).map(|((resource_type, resource_name), outcome)| {
@@ -89,7 +89,7 @@ impl Controller {
         });
         let responses = responses.collect();
         let answer = IncrementalAlterConfigsResponse { responses, ..IncrementalAlterConfigsResponse::default() };
-        Ok(Answered { answer, offset: done.offset })
+        Ok(ControllerReply { answer, offset: done.offset })
     }
 
     /// Handles AlterConfigs, which replaces all configs of a resource.
@@ -99,12 +99,12 @@ impl Controller {
     pub async fn alter_configs_request(
         &self,
         request: AlterConfigsRequest,
-    ) -> Result<Answered<AlterConfigsResponse>, Refusal> {
+    ) -> Result<ControllerReply<AlterConfigsResponse>, Refusal> {
         let resources: Vec<(i8, String)> =
             request.resources.iter().map(|r| (r.resource_type, r.resource_name.clone())).collect();
         let alterations = request.resources.into_iter().map(|r| {
             let edits = r.configs.into_iter().map(|c| (c.name, 0, c.value)).collect();
-            alteration(r.resource_type, &r.resource_name, edits, true)
+            parse_alteration(r.resource_type, &r.resource_name, edits, true)
         });
         let done = self.alter(alterations.collect(), request.validate_only).await?;
         let responses = resources.into_iter().zip(done.answer).map(|((resource_type, resource_name), outcome)| {
@@ -118,6 +118,6 @@ impl Controller {
         });
         let responses = responses.collect();
         let answer = AlterConfigsResponse { responses, ..AlterConfigsResponse::default() };
-        Ok(Answered { answer, offset: done.offset })
+        Ok(ControllerReply { answer, offset: done.offset })
     }
 }

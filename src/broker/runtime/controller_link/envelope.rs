@@ -43,17 +43,17 @@ pub(super) fn wrap<R: Request>(origin: &Origin, request: &R, version: i16) -> En
 }
 
 /// Wraps an encoded request, including its header, in an envelope with the client's principal and address.
-pub fn enclose(who: &Principal, from: IpAddr, request_data: Bytes) -> EnvelopeRequest {
+pub fn enclose(client_principal: &Principal, client_address: IpAddr, request_data: Bytes) -> EnvelopeRequest {
     let mut principal = Writer::new();
     principal.put(&0i16.to_be_bytes());
-    principal.put_text(Some(&who.kind), true);
-    principal.put_text(Some(&who.name), true);
+    principal.put_text(Some(&client_principal.kind), true);
+    principal.put_text(Some(&client_principal.name), true);
     principal.put(&[0]);
     principal.put_uvarint(0);
     EnvelopeRequest {
         request_data,
         request_principal: Some(principal.into()),
-        client_host_address: match from {
+        client_host_address: match client_address {
             IpAddr::V4(ip) => Bytes::copy_from_slice(&ip.octets()),
             IpAddr::V6(ip) => Bytes::copy_from_slice(&ip.octets()),
         },
@@ -61,8 +61,8 @@ pub fn enclose(who: &Principal, from: IpAddr, request_data: Bytes) -> EnvelopeRe
 }
 
 /// Decodes the response to a request of `version` from its envelope.
-pub(super) fn unwrap<R: Request>(answer: EnvelopeResponse, version: i16) -> Result<R::Response, EnvelopeError> {
-    let mut input = Reader::new(answer.response_data.ok_or(EnvelopeError::Empty)?);
+pub(super) fn unwrap<R: Request>(response: EnvelopeResponse, version: i16) -> Result<R::Response, EnvelopeError> {
+    let mut input = Reader::new(response.response_data.ok_or(EnvelopeError::Empty)?);
     read_response_header(&mut input, R::KEY, version)?;
     Ok(R::Response::read(&mut input, version)?)
 }
@@ -92,8 +92,8 @@ fn principal(envelope: &EnvelopeRequest) -> Result<Principal, EnvelopeError> {
 
 /// Decodes the client's address.
 fn client(address: &[u8]) -> Result<IpAddr, EnvelopeError> {
-    let four = <[u8; 4]>::try_from(address).map(IpAddr::from);
-    four.or_else(|_| <[u8; 16]>::try_from(address).map(IpAddr::from)).map_err(|_| EnvelopeError::Address(address.len()))
+    let ipv4 = <[u8; 4]>::try_from(address).map(IpAddr::from);
+    ipv4.or_else(|_| <[u8; 16]>::try_from(address).map(IpAddr::from)).map_err(|_| EnvelopeError::Address(address.len()))
 }
 
 /// A request taken from an envelope, with its body not yet decoded.
@@ -162,7 +162,7 @@ mod tests {
     fn request_and_response_round_trip_through_an_envelope() {
         let request = DeleteTopicsRequest { timeout_ms: 77, ..DeleteTopicsRequest::default() };
         let alice = Principal { kind: "User".into(), name: "alice".into() };
-        let origin = Origin { principal: alice.clone(), client_id: Some("app".into()), ..Origin::someone() };
+        let origin = Origin { principal: alice.clone(), client_id: Some("app".into()), ..Origin::anonymous() };
         let mut opened = Enveloped::open(&wrap(&origin, &request, 6)).unwrap();
         assert_eq!((opened.key, opened.version), (ApiKey::DeleteTopics, 6));
         assert_eq!((&opened.principal, opened.client), (&alice, origin.peer.ip()));
@@ -175,7 +175,7 @@ mod tests {
 
     #[test]
     fn rejects_an_envelope_with_an_unknown_or_malformed_request() {
-        let mut envelope = wrap(&Origin::someone(), &DeleteTopicsRequest::default(), 6);
+        let mut envelope = wrap(&Origin::anonymous(), &DeleteTopicsRequest::default(), 6);
         envelope.request_data = Bytes::from_static(&[0x7f, 0, 0, 0, 0, 0, 0, 0, 0xff, 0xff]);
         assert!(matches!(Enveloped::open(&envelope), Err(EnvelopeError::Api(0x7f00, 0))));
         envelope.request_data = Bytes::from_static(&[0]);
@@ -184,7 +184,7 @@ mod tests {
 
     #[test]
     fn rejects_an_envelope_with_an_invalid_principal_or_address() {
-        let good = wrap(&Origin::someone(), &DeleteTopicsRequest::default(), 6);
+        let good = wrap(&Origin::anonymous(), &DeleteTopicsRequest::default(), 6);
         let of =
             |who: Option<&'static [u8]>| EnvelopeRequest { request_principal: who.map(Bytes::from), ..good.clone() };
         for who in [None, Some(&[0, 1, 2, b'U', 2, b'a', 0, 0][..]), Some(&[0, 0, 0, 2, b'a', 0, 0][..])] {

@@ -1,7 +1,7 @@
 //! Forwarding of client requests to the active controller.
 
-use super::{ControllerLink, Deciding, Manner};
-use crate::runtime::controller::{Answered, Controller};
+use super::{ControllerLink, Deciding, SendMode};
+use crate::runtime::controller::{Controller, ControllerReply};
 use crate::runtime::origin::{Origin, Requester};
 use logbus_state::controller::Refusal;
 use logbus_wire::messages::alter_client_quotas::AlterClientQuotasRequest;
@@ -78,7 +78,11 @@ impl ControllerLink {
     ///
     /// # Errors
     /// REQUEST_TIMED_OUT if no controller handled it in time.
-    pub async fn forward<R: Forwarded>(&self, origin: &Origin, request: R) -> Result<Answered<R::Response>, Refusal> {
+    pub async fn forward<R: Forwarded>(
+        &self,
+        origin: &Origin,
+        request: R,
+    ) -> Result<ControllerReply<R::Response>, Refusal> {
         self.forward_in(*R::KEY.versions().end(), origin, request).await
     }
 
@@ -91,13 +95,13 @@ impl ControllerLink {
         version: i16,
         origin: &Origin,
         request: R,
-    ) -> Result<Answered<R::Response>, Refusal> {
-        let patience = self.patience(request.timeout_ms());
+    ) -> Result<ControllerReply<R::Response>, Refusal> {
+        let timeout = self.retry_timeout(request.timeout_ms());
         // Internal requests, such as creating an internal topic, do not depend on a client's ACLs.
-        let manner = if origin.is_own { Manner::Own } else { Manner::Forwarded(origin, version) };
+        let mode = if origin.is_own { SendMode::Direct } else { SendMode::Forwarded(origin, version) };
         let client = origin.is_client().then(|| (origin.client_id.clone().unwrap_or_default(), version));
-        let who = Requester { principal: origin.principal.clone(), client };
-        let here = |controller: Controller, request: R| request.decide_for(controller, &who);
-        self.ask(manner, patience, request, here, |_| 0).await
+        let requester = Requester { principal: origin.principal.clone(), client };
+        let handle_local = |controller: Controller, request: R| request.decide_for(controller, &requester);
+        self.send_with_retries(mode, timeout, request, handle_local, |_| 0).await
     }
 }

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use super::{ControllerLink, lost};
+use super::{ControllerLink, connection_failed};
 use crate::runtime::quorum::{Voter, VoterChange};
 use logbus_client::Connection;
 use logbus_log::storage::VoterEndpoint;
@@ -19,7 +19,7 @@ use logbus_wire::messages::update_raft_voter::{self, KRaftVersionFeature, Update
 
 /// Backoff after a voter change that was rejected, got no response or is followed by another. A joining node must catch
 /// up first.
-const AGAIN_AFTER: Duration = Duration::from_secs(1);
+const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 /// Timeout for the leader to complete a voter change.
 const CHANGE_TIMEOUT_MS: i32 = 30_000;
 
@@ -41,7 +41,7 @@ pub struct OwnVote {
 impl OwnVote {
     /// Returns the change needed to bring this node's voter entry up to date. A static voter set (kraft.version 0)
     /// cannot be changed.
-    fn wish(&self, voters: &[Voter]) -> Option<VoterChange> {
+    fn required_change(&self, voters: &[Voter]) -> Option<VoterChange> {
         if voters.is_empty() || voters.iter().any(|voter| voter.directory_id.is_zero()) {
             return None;
         }
@@ -65,18 +65,18 @@ impl ControllerLink {
     pub async fn keep_vote(self, own: OwnVote) {
         let mut leadership = self.leadership();
         let mut voters = self.quorum().voters();
-        let mut alone = false;
+        let mut was_leaderless = false;
         loop {
             let leader = leadership.borrow_and_update().leader;
             voters.borrow_and_update();
             let outcome = match leader {
-                Some(_) => self.settle_vote(&own).await,
+                Some(_) => self.reconcile_voter(&own).await,
                 // The other voters may not know this node's current address, so it has to contact them.
-                None if alone => self.settle_from_afar(&own).await,
+                None if was_leaderless => self.update_voter_via_bootstrap(&own).await,
                 None => Ok(true),
             };
-            alone = leader.is_none() && !own.bootstrap.is_empty();
-            let mut pause = AGAIN_AFTER;
+            was_leaderless = leader.is_none() && !own.bootstrap.is_empty();
+            let mut pause = RETRY_BACKOFF;
             match outcome {
                 Ok(false) if leader.is_some() || own.bootstrap.is_empty() => pause = Duration::from_hours(1),
                 Ok(_) => {}
@@ -95,16 +95,16 @@ impl ControllerLink {
     }
 
     /// Requests the voter change that is needed, and returns whether there was one.
-    async fn settle_vote(&self, own: &OwnVote) -> Result<bool, Refusal> {
-        let Some(change) = own.wish(&self.known_voters().await?) else { return Ok(false) };
+    async fn reconcile_voter(&self, own: &OwnVote) -> Result<bool, Refusal> {
+        let Some(change) = own.required_change(&self.known_voters().await?) else { return Ok(false) };
         tracing::info!(?change, "requesting a change to this node's entry in the voter set");
         let code = match &change {
             // This change never applies to a single voter.
             VoterChange::Name { .. } => return Ok(false),
             VoterChange::Add(voter) => {
                 let request = add_request(own, voter);
-                let answer = self.change_voters(request, change, |answer| answer.error_code).await?;
-                answer.map_or(0, |answer| answer.error_code)
+                let response = self.change_voters(request, change, |response| response.error_code).await?;
+                response.map_or(0, |response| response.error_code)
             }
             VoterChange::Remove { id, directory_id } => {
                 let request = RemoveRaftVoterRequest {
@@ -112,13 +112,13 @@ impl ControllerLink {
                     voter_id: id.get(),
                     voter_directory_id: *directory_id,
                 };
-                let answer = self.change_voters(request, change, |answer| answer.error_code).await?;
-                answer.map_or(0, |answer| answer.error_code)
+                let response = self.change_voters(request, change, |response| response.error_code).await?;
+                response.map_or(0, |response| response.error_code)
             }
             VoterChange::Update(voter) => {
                 let request = update_request(own, voter, self.leadership().borrow().epoch.get());
-                let answer = self.change_voters(request, change, |answer| answer.error_code).await?;
-                answer.map_or(0, |answer| answer.error_code)
+                let response = self.change_voters(request, change, |response| response.error_code).await?;
+                response.map_or(0, |response| response.error_code)
             }
         };
         match ErrorCode::from_code(code) {
@@ -129,16 +129,18 @@ impl ControllerLink {
 
     /// Sends this node's endpoints to a bootstrap controller, which forwards them to the leader. Uses separate
     /// connections because a bootstrap server may hang, and the shared connection is for the leader.
-    async fn settle_from_afar(&self, own: &OwnVote) -> Result<bool, Refusal> {
+    async fn update_voter_via_bootstrap(&self, own: &OwnVote) -> Result<bool, Refusal> {
         for address in &own.bootstrap {
             let Ok(connection) = Connection::open(address, &self.inner.client).await else { continue };
-            let Ok(answer) = connection.send(&whole_quorum()).await else { continue };
-            let Some(VoterChange::Update(voter)) = own.wish(&voters_in(&answer)) else { continue };
+            let Ok(response) = connection.send(&describe_quorum_request()).await else { continue };
+            let Some(VoterChange::Update(voter)) = own.required_change(&response_voters(&response)) else { continue };
             tracing::info!(%address, "sending this node's new endpoints to the metadata quorum");
-            let leader_epoch = partitions_of(&answer).next().map_or(-1, |partition| partition.leader_epoch);
-            let answer =
-                connection.send(&update_request(own, &voter, leader_epoch)).await.map_err(|e| lost(address, &e))?;
-            return match ErrorCode::from_code(answer.error_code) {
+            let leader_epoch = response_partitions(&response).next().map_or(-1, |partition| partition.leader_epoch);
+            let response = connection
+                .send(&update_request(own, &voter, leader_epoch))
+                .await
+                .map_err(|e| connection_failed(address, &e))?;
+            return match ErrorCode::from_code(response.error_code) {
                 ErrorCode::None => Ok(true),
                 code => Err(Refusal::bare(code)),
             };
@@ -148,8 +150,8 @@ impl ControllerLink {
 
     /// Returns the leader's view of the voter set.
     async fn known_voters(&self) -> Result<Vec<Voter>, Refusal> {
-        match self.describe_quorum(whole_quorum()).await? {
-            Some(answer) => Ok(voters_in(&answer)),
+        match self.describe_quorum(describe_quorum_request()).await? {
+            Some(response) => Ok(response_voters(&response)),
             None => {
                 let status = self.quorum().status();
                 let endpoints = |id: BrokerId| {
@@ -164,7 +166,7 @@ impl ControllerLink {
     }
 }
 
-fn whole_quorum() -> DescribeQuorumRequest {
+fn describe_quorum_request() -> DescribeQuorumRequest {
     let partitions = vec![DescribeQuorumRequestPartitionData { partition_index: 0 }];
     let topics = vec![DescribeQuorumRequestTopicData { topic_name: "__cluster_metadata".into(), partitions }];
     DescribeQuorumRequest { topics }
@@ -172,17 +174,19 @@ fn whole_quorum() -> DescribeQuorumRequest {
 
 /// Returns the partitions of a successful response. Only the leader's response counts, because another node may know
 /// less than this one.
-fn partitions_of(answer: &DescribeQuorumResponse) -> impl Iterator<Item = &DescribeQuorumResponsePartitionData> {
-    answer.topics.iter().filter(|_| answer.error_code == 0).flat_map(|topic| &topic.partitions)
+fn response_partitions(
+    response: &DescribeQuorumResponse,
+) -> impl Iterator<Item = &DescribeQuorumResponsePartitionData> {
+    response.topics.iter().filter(|_| response.error_code == 0).flat_map(|topic| &topic.partitions)
 }
 
-fn voters_in(answer: &DescribeQuorumResponse) -> Vec<Voter> {
+fn response_voters(response: &DescribeQuorumResponse) -> Vec<Voter> {
     let endpoints = |id: i32| {
-        let node = answer.nodes.iter().find(|node| node.node_id == id);
+        let node = response.nodes.iter().find(|node| node.node_id == id);
         let listeners = node.map(|node| node.listeners.iter()).into_iter().flatten();
         listeners.map(|l| VoterEndpoint { listener: l.name.clone(), host: l.host.clone(), port: l.port }).collect()
     };
-    partitions_of(answer)
+    response_partitions(response)
         .flat_map(|partition| &partition.current_voters)
         .map(|voter| Voter {
             id: BrokerId(voter.replica_id),
@@ -239,29 +243,29 @@ mod tests {
     #[test]
     fn updates_a_voter_whose_endpoints_changed() {
         let known = [voter(1, 10, 1), voter(3, 30, 9093)];
-        assert_eq!(own(false).wish(&known), None);
+        assert_eq!(own(false).required_change(&known), None);
         let moved = [voter(1, 10, 1), voter(3, 30, 9999)];
-        assert_eq!(own(false).wish(&moved), Some(VoterChange::Update(voter(3, 30, 9093))));
-        assert_eq!(OwnVote { is_stated: false, ..own(false) }.wish(&moved), None);
+        assert_eq!(own(false).required_change(&moved), Some(VoterChange::Update(voter(3, 30, 9093))));
+        assert_eq!(OwnVote { is_stated: false, ..own(false) }.required_change(&moved), None);
     }
 
     #[test]
     fn non_voter_joins_only_with_auto_join() {
         let others = [voter(1, 10, 1), voter(2, 20, 2)];
-        assert_eq!(own(false).wish(&others), None);
-        assert_eq!(own(true).wish(&others), Some(VoterChange::Add(voter(3, 30, 9093))));
-        assert_eq!(own(true).wish(&[]), None, "the voter set is unknown");
+        assert_eq!(own(false).required_change(&others), None);
+        assert_eq!(own(true).required_change(&others), Some(VoterChange::Add(voter(3, 30, 9093))));
+        assert_eq!(own(true).required_change(&[]), None, "the voter set is unknown");
     }
 
     #[test]
     fn removes_the_voter_of_a_lost_directory_before_adding_the_new_one() {
         let known = [voter(1, 10, 1), voter(3, 7, 9093)];
         let lost = VoterChange::Remove { id: BrokerId(3), directory_id: Uuid(7) };
-        assert_eq!((own(true).wish(&known), own(false).wish(&known)), (Some(lost), None));
+        assert_eq!((own(true).required_change(&known), own(false).required_change(&known)), (Some(lost), None));
     }
 
     #[test]
     fn does_not_change_a_static_voter_set() {
-        assert_eq!(own(true).wish(&[voter(1, 0, 1), voter(3, 0, 5)]), None);
+        assert_eq!(own(true).required_change(&[voter(1, 0, 1), voter(3, 0, 5)]), None);
     }
 }

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use super::{ControllerLink, Manner, Seat};
-use crate::runtime::controller::{Answered, Controller};
+use super::{ControllerLink, ControllerLocation, SendMode};
+use crate::runtime::controller::{Controller, ControllerReply};
 use crate::runtime::origin::Origin;
 use crate::runtime::quorum::VoterChange;
 use crate::runtime::replication::{AlterPartitions, AlterReply};
@@ -20,9 +20,9 @@ use logbus_wire::messages::incremental_alter_configs::{self, IncrementalAlterCon
 use logbus_wire::schema::Request;
 
 /// A timeout that allows a single attempt. The caller retries.
-const ONCE: Duration = Duration::ZERO;
+const NO_RETRY: Duration = Duration::ZERO;
 
-fn refused(code: i16) -> Result<(), Refusal> {
+fn check_error_code(code: i16) -> Result<(), Refusal> {
     match ErrorCode::from_code(code) {
         ErrorCode::None => Ok(()),
         code => Err(Refusal::bare(code)),
@@ -39,11 +39,11 @@ impl ControllerLink {
         origin: &Origin,
         changes: Vec<AlterConfigs>,
         validate_only: bool,
-    ) -> Result<Answered<Vec<Result<(), Refusal>>>, Refusal> {
+    ) -> Result<ControllerReply<Vec<Result<(), Refusal>>>, Refusal> {
         // A request on the wire is either incremental or not. The local controller needs no request to be built.
-        if let Seat::Here(controller) = self.seat() {
-            let deciding = controller.alter_configs(changes.clone(), validate_only);
-            match self.while_leads(controller.node_id(), deciding).await {
+        if let ControllerLocation::Local(controller) = self.locate() {
+            let pending = controller.alter_configs(changes.clone(), validate_only);
+            match self.while_leader(controller.node_id(), pending).await {
                 Err(refusal) if refusal.code == ErrorCode::NotController => {}
                 outcome => return outcome,
             }
@@ -52,12 +52,12 @@ impl ControllerLink {
             changes.iter().map(|c| (c.resource.kind.code(), c.resource.name.to_string())).collect();
         let replaces = changes.iter().any(|change| change.replace_all);
         let (offset, results) = if replaces {
-            let done = self.forward(origin, replacing(changes, validate_only)).await?;
+            let done = self.forward(origin, legacy_request(changes, validate_only)).await?;
             let results = done.answer.responses.into_iter();
             let results = results.map(|r| ((r.resource_type, r.resource_name), r.error_code, r.error_message));
             (done.offset, results.collect::<Vec<_>>())
         } else {
-            let done = self.forward(origin, incremental(changes, validate_only)).await?;
+            let done = self.forward(origin, incremental_request(changes, validate_only)).await?;
             let results = done.answer.responses.into_iter();
             let results = results.map(|r| ((r.resource_type, r.resource_name), r.error_code, r.error_message));
             (done.offset, results.collect::<Vec<_>>())
@@ -72,7 +72,7 @@ impl ControllerLink {
                 None => Err(ErrorCode::UnknownServerError.into()),
             }
         };
-        Ok(Answered { answer: order.into_iter().map(result_of).collect(), offset })
+        Ok(ControllerReply { answer: order.into_iter().map(result_of).collect(), offset })
     }
 
     /// Allocates a block of producer ids for this broker.
@@ -81,7 +81,7 @@ impl ControllerLink {
     /// NOT_CONTROLLER, or the controller's error.
     pub async fn allocate_producer_ids(&self, broker: BrokerId, epoch: i64) -> Result<ProducerIdBlock, Refusal> {
         let request = AllocateProducerIdsRequest { broker_id: broker.get(), broker_epoch: epoch };
-        let here = |controller: Controller, request: AllocateProducerIdsRequest| -> super::Deciding<_> {
+        let handle_local = |controller: Controller, request: AllocateProducerIdsRequest| -> super::Deciding<_> {
             Box::pin(async move {
                 let id = BrokerId(request.broker_id);
                 let block = controller.allocate_producer_ids(id, request.broker_epoch).await?;
@@ -90,11 +90,14 @@ impl ControllerLink {
                     producer_id_len: block.count,
                     ..AllocateProducerIdsResponse::default()
                 };
-                Ok(Answered { answer, offset: Offset::NONE })
+                Ok(ControllerReply { answer, offset: Offset::NONE })
             })
         };
-        let answer = self.ask(Manner::Own, self.patience(None), request, here, |a| a.error_code).await?.answer;
-        refused(answer.error_code)?;
+        let answer = self
+            .send_with_retries(SendMode::Direct, self.retry_timeout(None), request, handle_local, |a| a.error_code)
+            .await?
+            .answer;
+        check_error_code(answer.error_code)?;
         Ok(ProducerIdBlock { first: answer.producer_id_start, count: answer.producer_id_len })
     }
 
@@ -106,20 +109,22 @@ impl ControllerLink {
         &self,
         request: AssignReplicasToDirsRequest,
     ) -> Result<AssignReplicasToDirsResponse, Refusal> {
-        let here = |controller: Controller, request: AssignReplicasToDirsRequest| -> super::Deciding<_> {
+        let handle_local = |controller: Controller, request: AssignReplicasToDirsRequest| -> super::Deciding<_> {
             Box::pin(async move { controller.assign_replicas_to_dirs(request).await })
         };
-        let answer = self.ask(Manner::Own, ONCE, request, here, |a| a.error_code).await?.answer;
-        refused(answer.error_code)?;
+        let answer =
+            self.send_with_retries(SendMode::Direct, NO_RETRY, request, handle_local, |a| a.error_code).await?.answer;
+        check_error_code(answer.error_code)?;
         Ok(answer)
     }
 
-    async fn alter_in_sync_sets(&self, request: AlterPartitionRequest) -> Result<AlterPartitionResponse, Refusal> {
-        let here = |controller: Controller, request: AlterPartitionRequest| -> super::Deciding<_> {
+    async fn send_alter_partition(&self, request: AlterPartitionRequest) -> Result<AlterPartitionResponse, Refusal> {
+        let handle_local = |controller: Controller, request: AlterPartitionRequest| -> super::Deciding<_> {
             Box::pin(async move { controller.alter_partition(request).await })
         };
-        let answer = self.ask(Manner::Own, ONCE, request, here, |a| a.error_code).await?.answer;
-        refused(answer.error_code)?;
+        let answer =
+            self.send_with_retries(SendMode::Direct, NO_RETRY, request, handle_local, |a| a.error_code).await?.answer;
+        check_error_code(answer.error_code)?;
         Ok(answer)
     }
 
@@ -128,15 +133,16 @@ impl ControllerLink {
     /// # Errors
     /// NOT_CONTROLLER, or the reason that the registration was rejected.
     pub async fn register_broker(&self, request: BrokerRegistrationRequest) -> Result<i64, Refusal> {
-        let here = |controller: Controller, request: BrokerRegistrationRequest| -> super::Deciding<_> {
+        let handle_local = |controller: Controller, request: BrokerRegistrationRequest| -> super::Deciding<_> {
             Box::pin(async move {
                 let broker_epoch = controller.register_broker(request).await?;
                 let answer = BrokerRegistrationResponse { broker_epoch, ..BrokerRegistrationResponse::default() };
-                Ok(Answered { answer, offset: Offset::NONE })
+                Ok(ControllerReply { answer, offset: Offset::NONE })
             })
         };
-        let answer = self.ask(Manner::Own, ONCE, request, here, |a| a.error_code).await?.answer;
-        refused(answer.error_code)?;
+        let answer =
+            self.send_with_retries(SendMode::Direct, NO_RETRY, request, handle_local, |a| a.error_code).await?.answer;
+        check_error_code(answer.error_code)?;
         Ok(answer.broker_epoch)
     }
 
@@ -145,20 +151,21 @@ impl ControllerLink {
     /// # Errors
     /// NOT_CONTROLLER, STALE_BROKER_EPOCH, BROKER_ID_NOT_REGISTERED.
     pub async fn heartbeat(&self, request: BrokerHeartbeatRequest) -> Result<HeartbeatAnswer, Refusal> {
-        let here = |controller: Controller, request: BrokerHeartbeatRequest| -> super::Deciding<_> {
+        let handle_local = |controller: Controller, request: BrokerHeartbeatRequest| -> super::Deciding<_> {
             Box::pin(async move {
-                let told = controller.heartbeat(request).await?;
+                let result = controller.heartbeat(request).await?;
                 let answer = BrokerHeartbeatResponse {
-                    is_caught_up: told.caught_up,
-                    is_fenced: told.fenced,
-                    should_shut_down: told.should_shut_down,
+                    is_caught_up: result.caught_up,
+                    is_fenced: result.fenced,
+                    should_shut_down: result.should_shut_down,
                     ..BrokerHeartbeatResponse::default()
                 };
-                Ok(Answered { answer, offset: Offset::NONE })
+                Ok(ControllerReply { answer, offset: Offset::NONE })
             })
         };
-        let answer = self.ask(Manner::Own, ONCE, request, here, |a| a.error_code).await?.answer;
-        refused(answer.error_code)?;
+        let answer =
+            self.send_with_retries(SendMode::Direct, NO_RETRY, request, handle_local, |a| a.error_code).await?.answer;
+        check_error_code(answer.error_code)?;
         Ok(HeartbeatAnswer {
             caught_up: answer.is_caught_up,
             fenced: answer.is_fenced,
@@ -174,10 +181,12 @@ impl ControllerLink {
         &self,
         request: DescribeQuorumRequest,
     ) -> Result<Option<DescribeQuorumResponse>, Refusal> {
-        match self.seat() {
-            Seat::At(id, address) => self.while_leads(id, self.send(Manner::Own, &address, &request)).await.map(Some),
-            Seat::Here(_) => Ok(None),
-            Seat::Nowhere => Err(self.nobody()),
+        match self.locate() {
+            ControllerLocation::Remote(id, address) => {
+                self.while_leader(id, self.send(SendMode::Direct, &address, &request)).await.map(Some)
+            }
+            ControllerLocation::Local(_) => Ok(None),
+            ControllerLocation::Unknown => Err(self.no_active_controller()),
         }
     }
 
@@ -192,25 +201,27 @@ impl ControllerLink {
         change: VoterChange,
         code: impl Fn(&R::Response) -> i16,
     ) -> Result<Option<R::Response>, Refusal> {
-        if let Seat::Here(_) = self.seat() {
+        if let ControllerLocation::Local(_) = self.locate() {
             let changed = self.quorum().change_voters(change).await;
             return changed.map(|()| None).map_err(|e| Refusal::new(e.code, e.message));
         }
-        let here = |_: Controller, _: R| -> super::Deciding<R::Response> {
+        let handle_local = |_: Controller, _: R| -> super::Deciding<R::Response> {
             // This node became the leader in the meantime. The next attempt handles the change locally.
             Box::pin(async { Err(Refusal::bare(ErrorCode::NotController)) })
         };
-        self.ask(Manner::Own, ONCE, request, here, code).await.map(|done| Some(done.answer))
+        self.send_with_retries(SendMode::Direct, NO_RETRY, request, handle_local, code)
+            .await
+            .map(|done| Some(done.answer))
     }
 }
 
 impl AlterPartitions for ControllerLink {
     fn alter_partition(&self, request: AlterPartitionRequest) -> AlterReply<'_> {
-        Box::pin(self.alter_in_sync_sets(request))
+        Box::pin(self.send_alter_partition(request))
     }
 }
 
-fn replacing(changes: Vec<AlterConfigs>, validate_only: bool) -> AlterConfigsRequest {
+fn legacy_request(changes: Vec<AlterConfigs>, validate_only: bool) -> AlterConfigsRequest {
     let resource = |change: AlterConfigs| alter_configs::AlterConfigsResource {
         resource_type: change.resource.kind.code(),
         resource_name: change.resource.name.to_string(),
@@ -223,7 +234,7 @@ fn replacing(changes: Vec<AlterConfigs>, validate_only: bool) -> AlterConfigsReq
     AlterConfigsRequest { resources: changes.into_iter().map(resource).collect(), validate_only }
 }
 
-fn incremental(changes: Vec<AlterConfigs>, validate_only: bool) -> IncrementalAlterConfigsRequest {
+fn incremental_request(changes: Vec<AlterConfigs>, validate_only: bool) -> IncrementalAlterConfigsRequest {
     let code = |op: ConfigOp| match op {
         ConfigOp::Set => 0,
         ConfigOp::Delete => 1,

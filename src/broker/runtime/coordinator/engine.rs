@@ -37,12 +37,12 @@ struct Inner<M: Persisted> {
     partitions: AtomicI32,
     config: RwLock<Arc<M::Config>>,
     write_timeout: Duration,
-    max_batch: usize,
-    served: OnceLock<Served<M>>,
+    max_batch_bytes: usize,
+    on_loaded: OnceLock<LoadCallback<M>>,
 }
 
 /// Callback for each shard that finishes loading.
-type Served<M> = Box<dyn Fn(Arc<LiveShard<M>>) + Send + Sync>;
+type LoadCallback<M> = Box<dyn Fn(Arc<LiveShard<M>>) + Send + Sync>;
 
 struct Slot<M: Persisted> {
     epoch: LeaderEpoch,
@@ -77,16 +77,16 @@ impl<M: Persisted> Engine<M> {
             partitions: AtomicI32::new(settings.partitions.max(1)),
             config: RwLock::new(Arc::new(config)),
             write_timeout: settings.write_timeout,
-            max_batch: settings.max_batch_bytes,
-            served: OnceLock::new(),
+            max_batch_bytes: settings.max_batch_bytes,
+            on_loaded: OnceLock::new(),
         }))
     }
 
     /// Registers a callback for each shard that finishes loading from now on. It runs under a lock and must not block.
     /// Only the first registration takes effect.
-    pub fn on_served(&self, hear: impl Fn(Arc<LiveShard<M>>) + Send + Sync + 'static) {
+    pub fn on_served(&self, callback: impl Fn(Arc<LiveShard<M>>) + Send + Sync + 'static) {
         // A second callback is ignored.
-        let _ = self.0.served.set(Box::new(hear));
+        let _ = self.0.on_loaded.set(Box::new(callback));
     }
 
     /// Sets the partition count once the topic exists. The count must not change afterwards.
@@ -190,7 +190,7 @@ impl<M: Persisted> Engine<M> {
     /// # Errors
     /// The errors of [`submit`](Engine::submit), and COORDINATOR_NOT_AVAILABLE on timeout.
     pub async fn write(&self, key: &str, command: M::Command) -> Result<M::Answer, ErrorCode> {
-        self.in_time(self.submit(key, command)).await
+        self.with_timeout(self.submit(key, command)).await
     }
 
     /// Like [`write`](Engine::write), as part of a producer's transaction.
@@ -204,12 +204,15 @@ impl<M: Persisted> Engine<M> {
         command: M::Command,
     ) -> Result<M::Answer, ErrorCode> {
         let shard = self.shard(key)?;
-        self.in_time(shard.submit_in(transaction, command)).await
+        self.with_timeout(shard.submit_in(transaction, command)).await
     }
 
     /// Waits for a response for at most the write timeout.
-    pub(crate) async fn in_time<A>(&self, answer: impl Future<Output = Result<A, ErrorCode>>) -> Result<A, ErrorCode> {
-        tokio::time::timeout(self.0.write_timeout, answer).await.unwrap_or(Err(ErrorCode::CoordinatorNotAvailable))
+    pub(crate) async fn with_timeout<A>(
+        &self,
+        response: impl Future<Output = Result<A, ErrorCode>>,
+    ) -> Result<A, ErrorCode> {
+        tokio::time::timeout(self.0.write_timeout, response).await.unwrap_or(Err(ErrorCode::CoordinatorNotAvailable))
     }
 
     /// Waits for a shard's in-flight writes to complete, for at most the write timeout. Returns false on timeout.
@@ -233,7 +236,8 @@ impl<M: Persisted> Inner<M> {
         let took_ms = self.clock.now().monotonic - started.monotonic;
         slot.phase = match loaded {
             Ok(loaded) => {
-                let (topic, records, foreign, broken) = (M::TOPIC, loaded.records, loaded.foreign, loaded.broken);
+                let (topic, records, foreign, broken) =
+                    (M::TOPIC, loaded.records, loaded.unknown_type, loaded.malformed);
                 // Log empty partitions at debug level, because a new cluster has fifty of them.
                 if records == 0 {
                     tracing::debug!(topic, partition, took_ms, "coordinator finished loading");
@@ -241,10 +245,17 @@ impl<M: Persisted> Inner<M> {
                     tracing::info!(topic, partition, records, foreign, broken, took_ms, "coordinator finished loading");
                 }
                 let log = Arc::clone(&self.log);
-                let shard =
-                    LiveShard::start(machine, partition, epoch, log, self.clock, self.max_batch, self.write_timeout);
-                if let Some(hear) = self.served.get() {
-                    hear(Arc::clone(&shard));
+                let shard = LiveShard::start(
+                    machine,
+                    partition,
+                    epoch,
+                    log,
+                    self.clock,
+                    self.max_batch_bytes,
+                    self.write_timeout,
+                );
+                if let Some(callback) = self.on_loaded.get() {
+                    callback(Arc::clone(&shard));
                 }
                 Phase::Live(shard)
             }

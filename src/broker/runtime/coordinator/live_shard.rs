@@ -52,11 +52,11 @@ struct State<M: Persisted> {
     queued: u64,
     writing: bool,
     /// The time at which the timer task will next wake up.
-    alarm: Option<Millis>,
+    next_wakeup: Option<Millis>,
 }
 
 impl<M: Persisted> State<M> {
-    fn release(&mut self, replies: impl IntoIterator<Item = Reply<M::Answer>>) {
+    fn send_replies(&mut self, replies: impl IntoIterator<Item = Reply<M::Answer>>) {
         for reply in replies {
             if let Some(waiter) = self.waiting.remove(&reply.to) {
                 // The receiver is gone if the connection was closed.
@@ -85,7 +85,7 @@ impl<M: Persisted> LiveShard<M> {
             queue: Vec::new(),
             queued: 0,
             writing: false,
-            alarm: None,
+            next_wakeup: None,
         };
         let shard = Arc::new(LiveShard {
             partition,
@@ -99,8 +99,8 @@ impl<M: Persisted> LiveShard<M> {
             finished: watch::Sender::new(0),
             tokens: AtomicU64::new(0),
         });
-        shard.take(&mut shard.state.lock(), outcome, None);
-        tokio::spawn(Arc::clone(&shard).keep_time());
+        shard.process_outcome(&mut shard.state.lock(), outcome, None);
+        tokio::spawn(Arc::clone(&shard).run_timers());
         shard
     }
 
@@ -158,7 +158,7 @@ impl<M: Persisted> LiveShard<M> {
             }
             let (sender, waiter) = oneshot::channel();
             state.waiting.insert(token, sender);
-            self.take(&mut state, outcome, transaction);
+            self.process_outcome(&mut state, outcome, transaction);
             waiter
         };
         waiter.await.map_err(|_| ErrorCode::NotCoordinator)
@@ -198,8 +198,8 @@ impl<M: Persisted> LiveShard<M> {
     ///
     /// # Errors
     /// NOT_COORDINATOR if leadership is lost.
-    pub fn read<T>(&self, look: impl FnOnce(&M) -> T) -> Result<T, ErrorCode> {
-        self.state.lock().machine.as_ref().map(look).ok_or(ErrorCode::NotCoordinator)
+    pub fn read<T>(&self, inspect: impl FnOnce(&M) -> T) -> Result<T, ErrorCode> {
+        self.state.lock().machine.as_ref().map(inspect).ok_or(ErrorCode::NotCoordinator)
     }
 
     /// Resolves when every write that is currently in flight has completed.
@@ -220,7 +220,7 @@ impl<M: Persisted> LiveShard<M> {
     pub(super) fn stop(&self) {
         let mut state = self.state.lock();
         if let Some(machine) = state.machine.take() {
-            state.release(machine.unload());
+            state.send_replies(machine.unload());
         }
         // Requests with a write in flight fail when their channel is dropped.
         state.waiting.clear();
@@ -231,9 +231,14 @@ impl<M: Persisted> LiveShard<M> {
         self.timer.notify_one();
     }
 
-    fn take(self: &Arc<Self>, state: &mut State<M>, outcome: OutcomeOf<M>, transaction: Option<Transaction>) {
+    fn process_outcome(
+        self: &Arc<Self>,
+        state: &mut State<M>,
+        outcome: OutcomeOf<M>,
+        transaction: Option<Transaction>,
+    ) {
         if outcome.records.is_empty() {
-            state.release(outcome.replies);
+            state.send_replies(outcome.replies);
         } else {
             self.enqueue(state, Write::Outcome(outcome, transaction));
         }
@@ -251,12 +256,12 @@ impl<M: Persisted> LiveShard<M> {
 
     fn wake_timer(&self, state: &State<M>) {
         let deadline = state.machine.as_ref().and_then(M::next_deadline);
-        if deadline.is_some_and(|at| state.alarm.is_none_or(|alarm| at < alarm)) {
+        if deadline.is_some_and(|at| state.next_wakeup.is_none_or(|alarm| at < alarm)) {
             self.timer.notify_one();
         }
     }
 
-    async fn keep_time(self: Arc<Self>) {
+    async fn run_timers(self: Arc<Self>) {
         loop {
             let deadline = {
                 let mut state = self.state.lock();
@@ -264,19 +269,19 @@ impl<M: Persisted> LiveShard<M> {
                 let outcomes = machine.tick(self.clock.now());
                 machine.log_events();
                 let deadline = machine.next_deadline();
-                state.alarm = deadline;
+                state.next_wakeup = deadline;
                 for outcome in outcomes {
-                    self.take(&mut state, outcome, None);
+                    self.process_outcome(&mut state, outcome, None);
                 }
                 deadline
             };
-            let bell = self.timer.notified();
+            let notified = self.timer.notified();
             match deadline {
                 Some(at) => tokio::select! {
                     () = tokio::time::sleep_until(self.clock.instant(at)) => {}
-                    () = bell => {}
+                    () = notified => {}
                 },
-                None => bell.await,
+                None => notified.await,
             }
         }
     }

@@ -13,12 +13,12 @@ const DECOMPRESSED_LIMIT: usize = 256 << 20;
 
 /// Statistics of a load, logged when it finishes.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Loaded {
+pub(super) struct LoadStats {
     pub(super) records: u64,
     /// Records of a type that this state machine does not handle.
-    pub(super) foreign: u64,
+    pub(super) unknown_type: u64,
     /// Records that could not be decoded.
-    pub(super) broken: u64,
+    pub(super) malformed: u64,
 }
 
 /// The reason that a load failed.
@@ -36,8 +36,8 @@ pub(super) async fn load<M: Persisted>(
     partition: PartitionId,
     machine: &mut M,
     now: Now,
-) -> Result<Loaded, LoadError> {
-    let mut replay = Replay { machine, now, loaded: Loaded::default(), scratch: Vec::new() };
+) -> Result<LoadStats, LoadError> {
+    let mut replay = Replay { machine, now, stats: LoadStats::default(), scratch: Vec::new() };
     let read_error = |at| move |code| LoadError::Read { at, code };
     let mut at = log.start(partition).await.map_err(read_error(Offset::ZERO))?;
     loop {
@@ -50,13 +50,13 @@ pub(super) async fn load<M: Persisted>(
         // Yield so that a long log does not monopolize a runtime worker.
         tokio::task::yield_now().await;
     }
-    Ok(replay.loaded)
+    Ok(replay.stats)
 }
 
 struct Replay<'a, M: Persisted> {
     machine: &'a mut M,
     now: Now,
-    loaded: Loaded,
+    stats: LoadStats,
     scratch: Vec<u8>,
 }
 
@@ -83,20 +83,20 @@ impl<M: Persisted> Replay<'_, M> {
                 }
                 continue;
             }
-            self.loaded.records += 1;
+            self.stats.records += 1;
             match record.key.map(|key| M::decode(key, record.value)) {
                 Some(Ok(Some(decoded))) if header.is_transactional() => {
                     let _ = self.machine.apply_in_transaction(header.producer_id, decoded, self.now);
                 }
                 Some(Ok(Some(decoded))) => drop(self.machine.apply(decoded, self.now)),
-                Some(Ok(None)) => self.loaded.foreign += 1,
+                Some(Ok(None)) => self.stats.unknown_type += 1,
                 // One bad record must not make the whole partition unavailable.
                 Some(Err(error)) => {
-                    self.loaded.broken += 1;
+                    self.stats.malformed += 1;
                     tracing::error!(offset = record.offset.get(), %error, topic = M::TOPIC, "skipping a record that cannot be decoded");
                 }
                 None => {
-                    self.loaded.broken += 1;
+                    self.stats.malformed += 1;
                     tracing::error!(offset = record.offset.get(), topic = M::TOPIC, "skipping a record without a key");
                 }
             }

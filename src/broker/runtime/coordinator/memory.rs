@@ -18,25 +18,29 @@ pub(crate) struct MemoryLog(Arc<Inner>);
 struct Inner {
     partitions: Mutex<HashMap<PartitionId, (BytesMut, Offset, usize)>>,
     /// A permit commits one append.
-    gate: Semaphore,
+    commit_permits: Semaphore,
     failure: Mutex<Option<ErrorCode>>,
 }
 
 impl MemoryLog {
     pub(crate) fn new() -> MemoryLog {
-        let log = MemoryLog::held();
+        let log = MemoryLog::with_manual_commit();
         log.commit(1 << 20);
         log
     }
 
     /// Creates a log whose appends wait for [`MemoryLog::commit`].
-    pub(crate) fn held() -> MemoryLog {
-        MemoryLog(Arc::new(Inner { partitions: Mutex::default(), gate: Semaphore::new(0), failure: Mutex::new(None) }))
+    pub(crate) fn with_manual_commit() -> MemoryLog {
+        MemoryLog(Arc::new(Inner {
+            partitions: Mutex::default(),
+            commit_permits: Semaphore::new(0),
+            failure: Mutex::new(None),
+        }))
     }
 
     /// Allows this many appends to commit.
     pub(crate) fn commit(&self, appends: usize) {
-        self.0.gate.add_permits(appends);
+        self.0.commit_permits.add_permits(appends);
     }
 
     /// Makes later appends fail with this error, or succeed again with `None`.
@@ -77,7 +81,7 @@ impl CoordinatorLog for MemoryLog {
                 return Err(error);
             }
             let base = self.put(partition, &batch);
-            self.0.gate.acquire().await.expect("the semaphore is never closed").forget();
+            self.0.commit_permits.acquire().await.expect("the semaphore is never closed").forget();
             Ok(base)
         })
     }

@@ -31,7 +31,7 @@ pub(super) enum Write<M: Persisted> {
 }
 
 /// The action to take when a batch is committed or fails.
-pub(super) enum Then<M: Persisted> {
+pub(super) enum Completion<M: Persisted> {
     /// Apply the records, optionally within a transaction, and send the replies.
     Apply(Vec<M::Record>, Replies<M::Answer>, Option<Transaction>),
     /// End a transaction.
@@ -41,17 +41,17 @@ pub(super) enum Then<M: Persisted> {
 /// Records to append as one batch.
 pub(super) struct Batch<M: Persisted> {
     pub(super) bytes: Bytes,
-    pub(super) then: Then<M>,
+    pub(super) completion: Completion<M>,
     /// Number of writes that this batch completes.
-    pub(super) ends: u64,
+    pub(super) write_count: u64,
 }
 
 impl<M: Persisted> Batch<M> {
     /// Returns the transaction that the batch belongs to.
     pub(super) const fn transaction(&self) -> Option<&Transaction> {
-        match &self.then {
-            Then::Apply(_, _, transaction) => transaction.as_ref(),
-            Then::End(transaction, ..) => Some(transaction),
+        match &self.completion {
+            Completion::Apply(_, _, transaction) => transaction.as_ref(),
+            Completion::End(transaction, ..) => Some(transaction),
         }
     }
 }
@@ -62,12 +62,12 @@ pub(super) fn pack<M: Persisted>(writes: Vec<Write<M>>, max: usize, now: Timesta
     let mut packer = Packer {
         max,
         now,
-        done: Vec::new(),
+        batches: Vec::new(),
         builder: None,
         transaction: None,
         records: Vec::new(),
         replies: Replies::new(),
-        ends: 0,
+        write_count: 0,
     };
     for write in writes {
         match write {
@@ -76,10 +76,10 @@ pub(super) fn pack<M: Persisted>(writes: Vec<Write<M>>, max: usize, now: Timesta
         }
     }
     packer.close();
-    packer.done
+    packer.batches
 }
 
-fn bound(key: &Bytes, value: Option<&Bytes>) -> usize {
+fn record_size_bound(key: &Bytes, value: Option<&Bytes>) -> usize {
     BatchBuilder::record_size_bound(&RecordToWrite {
         key: Some(key),
         value: value.map(|v| &v[..]),
@@ -90,18 +90,18 @@ fn bound(key: &Bytes, value: Option<&Bytes>) -> usize {
 struct Packer<M: Persisted> {
     max: usize,
     now: TimestampMs,
-    done: Vec<Batch<M>>,
+    batches: Vec<Batch<M>>,
     builder: Option<BatchBuilder>,
     transaction: Option<Transaction>,
     records: Vec<M::Record>,
     replies: Replies<M::Answer>,
-    ends: u64,
+    write_count: u64,
 }
 
 impl<M: Persisted> Packer<M> {
     fn outcome(&mut self, outcome: OutcomeOf<M>, transaction: Option<Transaction>) {
         let encoded: Vec<(Bytes, Option<Bytes>)> = outcome.records.iter().map(M::encode).collect();
-        let size: usize = encoded.iter().map(|(k, v)| bound(k, v.as_ref())).sum();
+        let size: usize = encoded.iter().map(|(k, v)| record_size_bound(k, v.as_ref())).sum();
         if self.size() + size > self.max || transaction.is_some() || self.transaction.is_some() {
             self.close();
         }
@@ -110,14 +110,18 @@ impl<M: Persisted> Packer<M> {
             self.push(record, &key, value.as_ref());
         }
         self.replies.extend(outcome.replies);
-        self.ends += 1;
+        self.write_count += 1;
     }
 
     fn end(&mut self, transaction: Transaction, marker: EndTxnMarker, done: oneshot::Sender<Result<(), ErrorCode>>) {
         self.close();
         let Transaction { producer, epoch, .. } = transaction;
         let bytes = end_txn_batch(producer, epoch, marker, self.now, Offset::ZERO, LeaderEpoch::NONE);
-        self.done.push(Batch { bytes: bytes.into(), then: Then::End(transaction, marker, done), ends: 1 });
+        self.batches.push(Batch {
+            bytes: bytes.into(),
+            completion: Completion::End(transaction, marker, done),
+            write_count: 1,
+        });
     }
 
     fn size(&self) -> usize {
@@ -139,7 +143,7 @@ impl<M: Persisted> Packer<M> {
     }
 
     fn push(&mut self, record: M::Record, key: &Bytes, value: Option<&Bytes>) {
-        if self.size() + bound(key, value) > self.max {
+        if self.size() + record_size_bound(key, value) > self.max {
             self.close();
         }
         let options = self.options();
@@ -158,10 +162,10 @@ impl<M: Persisted> Packer<M> {
         // This cannot fail: the batch is uncompressed and within `max`, which is far below the format's limit.
         let bytes = builder.build().expect("an uncompressed batch below 2 GiB builds");
         let (records, replies) = (mem::take(&mut self.records), mem::take(&mut self.replies));
-        self.done.push(Batch {
+        self.batches.push(Batch {
             bytes: bytes.into(),
-            then: Then::Apply(records, replies, self.transaction),
-            ends: mem::take(&mut self.ends),
+            completion: Completion::Apply(records, replies, self.transaction),
+            write_count: mem::take(&mut self.write_count),
         });
     }
 }

@@ -43,9 +43,9 @@ impl CoordinatorLog for PartitionLog {
             if partition.leader().1 != epoch {
                 return Err(ErrorCode::NotLeaderOrFollower);
             }
-            let appended = partition.append_under(batch, terms, TimestampMs::now()).map_err(led_elsewhere)?;
+            let appended = partition.append_under(batch, terms, TimestampMs::now()).map_err(unknown_as_not_leader)?;
             if let Some(commit) = appended.commit {
-                commit.await.map_err(|_| ErrorCode::NotLeaderOrFollower)?.map_err(led_elsewhere)?;
+                commit.await.map_err(|_| ErrorCode::NotLeaderOrFollower)?.map_err(unknown_as_not_leader)?;
             }
             Ok(appended.base_offset)
         })
@@ -66,6 +66,6 @@ impl CoordinatorLog for PartitionLog {
 }
 
 /// Maps a missing partition to NOT_LEADER_OR_FOLLOWER, so that group members look for the new coordinator.
-fn led_elsewhere(code: ErrorCode) -> ErrorCode {
+fn unknown_as_not_leader(code: ErrorCode) -> ErrorCode {
     if code == ErrorCode::UnknownTopicOrPartition { ErrorCode::NotLeaderOrFollower } else { code }
 }

@@ -61,7 +61,7 @@ impl Default for CoordinatorSettings {
 }
 
 /// Maximum length of a string in a stored key or member. These strings have int16 lengths.
-const LONGEST_TEXT: usize = 32_000;
+const MAX_STRING_BYTES: usize = 32_000;
 
 /// The group coordinator. Cheap to clone.
 #[derive(Clone)]
@@ -132,7 +132,7 @@ impl GroupCoordinator {
     /// # Errors
     /// NOT_COORDINATOR on timeout, as in Kafka (`handleOffsetFetchException`), because older consumers do not retry
     /// OffsetFetch after COORDINATOR_NOT_AVAILABLE.
-    async fn settled(&self, shard: &LiveShard<Shard>) -> Result<(), ErrorCode> {
+    async fn wait_for_writes(&self, shard: &LiveShard<Shard>) -> Result<(), ErrorCode> {
         if self.0.settled(shard).await { Ok(()) } else { Err(ErrorCode::NotCoordinator) }
     }
 
@@ -151,7 +151,7 @@ impl GroupCoordinator {
     }
 
     async fn try_join(&self, join: Join, reason: Option<&str>) -> Result<JoinAnswer, ErrorCode> {
-        check_group(&join.group)?;
+        validate_group_id(&join.group)?;
         let config = self.0.config();
         if join.session_timeout_ms < config.min_session_timeout_ms
             || join.session_timeout_ms > config.max_session_timeout_ms
@@ -160,7 +160,7 @@ impl GroupCoordinator {
         }
         let texts = [join.instance_id.as_deref().unwrap_or(""), &join.client_id, &join.protocol_type];
         let names = join.protocols.iter().map(|p| &*p.name);
-        if texts.into_iter().chain(names).any(|text| text.len() > LONGEST_TEXT) {
+        if texts.into_iter().chain(names).any(|text| text.len() > MAX_STRING_BYTES) {
             return Err(ErrorCode::InvalidRequest);
         }
         let shard = self.0.shard(&join.group)?;
@@ -173,7 +173,7 @@ impl GroupCoordinator {
     /// Handles SyncGroup.
     pub async fn sync(&self, sync: Sync) -> SyncAnswer {
         let group = sync.group.clone();
-        let answer = match check_group(&group) {
+        let answer = match validate_group_id(&group) {
             Ok(()) => self.0.submit(&group, Command::Sync(sync)).await,
             Err(error) => Err(error),
         };
@@ -185,12 +185,12 @@ impl GroupCoordinator {
     }
 
     /// Handles Heartbeat. It succeeds while the group is loading, because the member could do nothing about an error.
-    pub async fn heartbeat(&self, beat: Heartbeat) -> ErrorCode {
-        if let Err(error) = check_group(&beat.group) {
+    pub async fn heartbeat(&self, request: Heartbeat) -> ErrorCode {
+        if let Err(error) = validate_group_id(&request.group) {
             return error;
         }
-        let group = beat.group.clone();
-        match self.0.submit(&group, Command::Heartbeat(beat)).await {
+        let group = request.group.clone();
+        match self.0.submit(&group, Command::Heartbeat(request)).await {
             Ok(Answer::Heartbeat(code)) => code,
             Ok(_) => ErrorCode::UnknownServerError,
             Err(ErrorCode::CoordinatorLoadInProgress) => ErrorCode::None,
@@ -205,9 +205,9 @@ impl GroupCoordinator {
 
     /// Handles LeaveGroup, with the reasons that the client sent, in member order (KIP-800).
     pub(crate) async fn leave_with_reasons(&self, leave: Leave, reasons: &[Option<String>]) -> LeaveAnswer {
-        let answer = match check_group(&leave.group).and_then(|()| self.0.shard(&leave.group)) {
+        let answer = match validate_group_id(&leave.group).and_then(|()| self.0.shard(&leave.group)) {
             Ok(shard) => {
-                self.0.in_time(shard.submit_with(|machine, to, now| machine.leave(to, &leave, reasons, now))).await
+                self.0.with_timeout(shard.submit_with(|machine, to, now| machine.leave(to, &leave, reasons, now))).await
             }
             Err(error) => Err(error),
         };
@@ -223,7 +223,7 @@ impl GroupCoordinator {
     /// compatibility.
     pub async fn commit(&self, commit: Commit) -> Vec<ErrorCode> {
         let (group, count) = (commit.group.clone(), commit.offsets.len());
-        if group.len() > LONGEST_TEXT {
+        if group.len() > MAX_STRING_BYTES {
             return vec![ErrorCode::InvalidGroupId; count];
         }
         match self.0.write(&group, Command::Commit(commit)).await {
@@ -237,7 +237,7 @@ impl GroupCoordinator {
     /// producer's transaction commits.
     pub async fn commit_in(&self, transaction: Transaction, commit: Commit) -> Vec<ErrorCode> {
         let (group, count) = (commit.group.clone(), commit.offsets.len());
-        if let Err(error) = check_group(&group) {
+        if let Err(error) = validate_group_id(&group) {
             return vec![error; count];
         }
         match self.0.write_in(transaction, &group, Command::CommitInTransaction(commit)).await {
@@ -258,7 +258,7 @@ impl GroupCoordinator {
         marker: EndTxnMarker,
     ) -> Result<(), ErrorCode> {
         let shard = self.0.shard_at(partition)?;
-        self.0.in_time(shard.end_transaction(transaction, marker)).await
+        self.0.with_timeout(shard.end_transaction(transaction, marker)).await
     }
 
     /// Handles OffsetFetch for the given partitions, in order. A partition without a committed offset gets `None`. With
@@ -276,7 +276,7 @@ impl GroupCoordinator {
     ) -> Result<Vec<Result<Option<CommittedOffset>, ErrorCode>>, ErrorCode> {
         let shard = self.0.shard(group)?;
         if stable {
-            self.settled(&shard).await?;
+            self.wait_for_writes(&shard).await?;
         }
         shard.read(|machine| {
             let position = |(topic, partition): &(Arc<str>, PartitionId)| {
@@ -299,7 +299,7 @@ impl GroupCoordinator {
     pub async fn all_offsets(&self, group: &str, stable: bool) -> Result<Vec<FetchedOffset>, ErrorCode> {
         let shard = self.0.shard(group)?;
         if stable {
-            self.settled(&shard).await?;
+            self.wait_for_writes(&shard).await?;
         }
         shard.read(|machine| {
             let fetched = |(topic, partition, committed): (&Arc<str>, PartitionId, &CommittedOffset)| FetchedOffset {
@@ -317,7 +317,7 @@ impl GroupCoordinator {
     /// # Errors
     /// The top-level error of the request.
     pub async fn delete_offsets(&self, delete: DeleteOffsets) -> Result<Vec<ErrorCode>, ErrorCode> {
-        check_group(&delete.group)?;
+        validate_group_id(&delete.group)?;
         let group = delete.group.clone();
         match self.0.write(&group, Command::DeleteOffsets(delete)).await? {
             Answer::DeleteOffsets(answer) => answer,
@@ -361,6 +361,6 @@ impl GroupCoordinator {
     }
 }
 
-fn check_group(group: &str) -> Result<(), ErrorCode> {
-    if group.is_empty() || group.len() > LONGEST_TEXT { Err(ErrorCode::InvalidGroupId) } else { Ok(()) }
+fn validate_group_id(group: &str) -> Result<(), ErrorCode> {
+    if group.is_empty() || group.len() > MAX_STRING_BYTES { Err(ErrorCode::InvalidGroupId) } else { Ok(()) }
 }

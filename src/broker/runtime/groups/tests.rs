@@ -22,7 +22,7 @@ fn settings() -> CoordinatorSettings {
     }
 }
 
-async fn leading(log: &MemoryLog, settings: CoordinatorSettings) -> GroupCoordinator {
+async fn start_coordinator(log: &MemoryLog, settings: CoordinatorSettings) -> GroupCoordinator {
     let coordinator = GroupCoordinator::new(Arc::new(log.clone()), settings);
     for partition in 0..PARTITIONS {
         coordinator.engine().on_leadership(partition, LeaderEpoch(0));
@@ -98,14 +98,14 @@ async fn committed(coordinator: &GroupCoordinator, group: &str, topic: &str) -> 
 #[tokio::test]
 async fn group_state_survives_a_coordinator_failover() {
     let log = MemoryLog::new();
-    let coordinator = leading(&log, settings()).await;
+    let coordinator = start_coordinator(&log, settings()).await;
     let member = joined(&coordinator, "g").await.member_id.to_string();
     assert_eq!(coordinator.sync(sync("g", &member, "all")).await.assignment, "all");
     let mine = Commit { generation: 1, member_id: member.clone(), ..commit("g", "t", 42) };
     assert_eq!(coordinator.commit(mine).await, [ErrorCode::None]);
     coordinator.engine().shutdown();
 
-    let next = leading(&log, settings()).await;
+    let next = start_coordinator(&log, settings()).await;
     assert_eq!(committed(&next, "g", "t").await, Some(42));
     let beat = Heartbeat { group: "g".into(), generation: 1, member_id: member.clone(), instance_id: None };
     assert_eq!(next.heartbeat(beat).await, ErrorCode::None);
@@ -119,8 +119,8 @@ async fn group_state_survives_a_coordinator_failover() {
 
 #[tokio::test]
 async fn commits_that_arrive_together_share_an_append() {
-    let log = MemoryLog::held();
-    let coordinator = leading(&log, settings()).await;
+    let log = MemoryLog::with_manual_commit();
+    let coordinator = start_coordinator(&log, settings()).await;
     let mut commits = Vec::new();
     for n in 0..100 {
         let coordinator = coordinator.clone();
@@ -140,8 +140,8 @@ async fn commits_that_arrive_together_share_an_append() {
 
 #[tokio::test]
 async fn only_a_stable_fetch_waits_for_in_flight_commits() {
-    let log = MemoryLog::held();
-    let coordinator = leading(&log, settings()).await;
+    let log = MemoryLog::with_manual_commit();
+    let coordinator = start_coordinator(&log, settings()).await;
     let committing = tokio::spawn({
         let coordinator = coordinator.clone();
         async move { coordinator.commit(commit("g", "t", 7)).await }
@@ -164,7 +164,7 @@ async fn only_a_stable_fetch_waits_for_in_flight_commits() {
 #[tokio::test]
 async fn failed_write_returns_an_error_and_the_next_write_succeeds() {
     let log = MemoryLog::new();
-    let coordinator = leading(&log, settings()).await;
+    let coordinator = start_coordinator(&log, settings()).await;
     log.fail(Some(ErrorCode::NotEnoughReplicas));
     assert_eq!(coordinator.commit(commit("g", "t", 1)).await, [ErrorCode::CoordinatorNotAvailable]);
     log.fail(None);
@@ -173,8 +173,9 @@ async fn failed_write_returns_an_error_and_the_next_write_succeeds() {
 
 #[tokio::test]
 async fn requests_fail_after_the_commit_timeout() {
-    let log = MemoryLog::held();
-    let coordinator = leading(&log, CoordinatorSettings { commit_timeout: Duration::ZERO, ..settings() }).await;
+    let log = MemoryLog::with_manual_commit();
+    let coordinator =
+        start_coordinator(&log, CoordinatorSettings { commit_timeout: Duration::ZERO, ..settings() }).await;
     assert_eq!(coordinator.commit(commit("g", "t", 1)).await, [ErrorCode::CoordinatorNotAvailable]);
     assert_eq!(coordinator.offsets("g", &[(Arc::from("t"), 0)], true).await, Err(ErrorCode::NotCoordinator));
     assert_eq!(coordinator.all_offsets("g", true).await, Err(ErrorCode::NotCoordinator));
@@ -183,8 +184,9 @@ async fn requests_fail_after_the_commit_timeout() {
 
 #[tokio::test]
 async fn writes_behind_an_uncommitted_batch_time_out_and_are_never_written() {
-    let log = MemoryLog::held();
-    let coordinator = leading(&log, CoordinatorSettings { commit_timeout: Duration::ZERO, ..settings() }).await;
+    let log = MemoryLog::with_manual_commit();
+    let coordinator =
+        start_coordinator(&log, CoordinatorSettings { commit_timeout: Duration::ZERO, ..settings() }).await;
     let shard = coordinator.engine().shard("g").unwrap();
     let timed_out = Ok(Answer::Commit(vec![ErrorCode::CoordinatorNotAvailable]));
     for offset in [1, 2] {
@@ -198,9 +200,10 @@ async fn writes_behind_an_uncommitted_batch_time_out_and_are_never_written() {
 
 #[tokio::test]
 async fn a_sync_group_request_times_out_when_its_assignment_is_not_committed() {
-    let log = MemoryLog::held();
+    let log = MemoryLog::with_manual_commit();
     log.commit(1);
-    let coordinator = leading(&log, CoordinatorSettings { commit_timeout: Duration::ZERO, ..settings() }).await;
+    let coordinator =
+        start_coordinator(&log, CoordinatorSettings { commit_timeout: Duration::ZERO, ..settings() }).await;
     let member = joined(&coordinator, "g").await.member_id.to_string();
     assert_eq!(coordinator.sync(sync("g", &member, "all")).await.error, ErrorCode::CoordinatorNotAvailable);
     log.commit(1);
@@ -211,8 +214,8 @@ async fn a_sync_group_request_times_out_when_its_assignment_is_not_committed() {
 
 #[tokio::test]
 async fn deleting_a_topic_removes_an_in_flight_commit() {
-    let log = MemoryLog::held();
-    let coordinator = leading(&log, settings()).await;
+    let log = MemoryLog::with_manual_commit();
+    let coordinator = start_coordinator(&log, settings()).await;
     let committing = tokio::spawn({
         let coordinator = coordinator.clone();
         async move { coordinator.commit(commit("g", "t", 7)).await }
@@ -234,8 +237,8 @@ async fn deleting_a_topic_removes_an_in_flight_commit() {
 
 #[tokio::test]
 async fn rejects_commits_when_the_write_queue_is_full() {
-    let log = MemoryLog::held();
-    let coordinator = leading(&log, settings()).await;
+    let log = MemoryLog::with_manual_commit();
+    let coordinator = start_coordinator(&log, settings()).await;
     let commits: Vec<_> = (0..20_000)
         .map(|offset| {
             let coordinator = coordinator.clone();
@@ -254,14 +257,14 @@ async fn rejects_commits_when_the_write_queue_is_full() {
 #[tokio::test]
 async fn an_outcome_larger_than_a_batch_is_split() {
     let log = MemoryLog::new();
-    let coordinator = leading(&log, CoordinatorSettings { max_batch_bytes: 1_000, ..settings() }).await;
+    let coordinator = start_coordinator(&log, CoordinatorSettings { max_batch_bytes: 1_000, ..settings() }).await;
     let mut large = commit("g", "t", 0);
     for partition in 1..100 {
         large.offsets.push(PartitionCommit { partition, ..large.offsets[0].clone() });
     }
     assert_eq!(coordinator.commit(large).await, [ErrorCode::None; 100]);
     assert!(log.appends() > 3);
-    let next = leading(&log, settings()).await;
+    let next = start_coordinator(&log, settings()).await;
     assert_eq!(next.all_offsets("g", true).await.unwrap().len(), 100);
 }
 
@@ -273,7 +276,7 @@ async fn returns_not_coordinator_without_leadership() {
     assert_eq!(coordinator.commit(commit("g", "t", 1)).await, [ErrorCode::NotCoordinator]);
     assert_eq!(coordinator.describe("g"), Err(ErrorCode::NotCoordinator));
 
-    let coordinator = leading(&log, settings()).await;
+    let coordinator = start_coordinator(&log, settings()).await;
     let member = joined(&coordinator, "g").await.member_id.to_string();
     let follower = tokio::spawn({
         let coordinator = coordinator.clone();
@@ -292,7 +295,7 @@ async fn returns_not_coordinator_without_leadership() {
 
 #[tokio::test]
 async fn validates_requests_before_they_reach_a_group() {
-    let coordinator = leading(&MemoryLog::new(), settings()).await;
+    let coordinator = start_coordinator(&MemoryLog::new(), settings()).await;
     assert_eq!(coordinator.join(join("", "")).await.error, ErrorCode::InvalidGroupId);
     for session_timeout_ms in [5_999, 1_800_001] {
         let answer = coordinator.join(Join { session_timeout_ms, ..join("g", "") }).await;
@@ -306,7 +309,7 @@ async fn validates_requests_before_they_reach_a_group() {
 #[tokio::test]
 async fn transactional_offsets_apply_only_after_a_commit_marker() {
     let log = MemoryLog::new();
-    let partition = leading(&MemoryLog::new(), settings()).await.engine().partition_of("g");
+    let partition = start_coordinator(&MemoryLog::new(), settings()).await.engine().partition_of("g");
     for (producer, offset, committed) in [(1, 10, Some(true)), (2, 20, Some(false)), (3, 30, None)] {
         let mut batch = BatchBuilder::new(BuilderOptions {
             producer_id: ProducerId(producer),
@@ -336,7 +339,7 @@ async fn transactional_offsets_apply_only_after_a_commit_marker() {
             log.put(partition, &end_txn_batch(id, epoch, marker, TimestampMs(0), Offset::ZERO, LeaderEpoch(0)));
         }
     }
-    let coordinator = leading(&log, settings()).await;
+    let coordinator = start_coordinator(&log, settings()).await;
     for (topic, expected) in [("t1", Some(10)), ("t2", None), ("t3", None)] {
         assert_eq!(committed(&coordinator, "g", topic).await, expected, "{topic}");
     }

@@ -5,17 +5,17 @@ use tracing::info;
 use super::mover::Mover;
 use logbus_log::files::future_dir_name;
 use logbus_model::{ErrorCode, TopicPartition};
-use logbus_state::moves::{Destination, Hosted, judge};
+use logbus_state::moves::{Destination, Hosted, validate_move};
 
 impl Mover {
     /// Handles the request for one replica and returns its error code. May block on disk I/O.
     pub fn alter(&self, name: &TopicPartition, destination: Destination) -> ErrorCode {
         let futures = self.replicas.futures();
-        let _one_at_a_time = futures.change();
+        let _guard = futures.change();
         let name_fits = future_dir_name(name).is_some();
         loop {
             let hosted = self.hosted(name);
-            let verdict = judge(name_fits, destination, hosted);
+            let verdict = validate_move(name_fits, destination, hosted);
             if let Some(partition) = self.replicas.by_name(name.topic.as_str(), name.partition).ok()
                 && verdict.cancel
                 && let Some(future) = futures.of(partition.replica_key())

@@ -5,20 +5,20 @@ use std::time::Duration;
 
 use tracing::{error, info, warn};
 
-use super::{FutureReplica, Work};
+use super::{FutureReplica, MoveState};
 use crate::runtime::directory_reports::DirectoryReports;
 use crate::runtime::log_dirs::LogDir;
 use crate::runtime::metadata::MetadataCache;
-use crate::runtime::page_cache::TELL_EVERY;
+use crate::runtime::page_cache::REPORT_BYTES;
 use crate::runtime::partition::{CopyError, MARK_EVERY, Swapped};
 use crate::runtime::replicas::Replicas;
 use logbus_log::files::{read_partition_metadata, sync_dir, write_partition_metadata};
 use logbus_log::{Log, LogError};
 use logbus_model::{BrokerId, Offset, TimestampMs};
-use logbus_state::moves::{Seen, Span, Step, Told};
+use logbus_state::moves::{DirAssignmentState, MoveStatus, Span, Step};
 
 /// `IBP_3_7_IV2`, the first metadata version with directory assignments.
-const DIRECTORIES_ASSIGNED: i16 = 17;
+const DIRECTORY_ASSIGNMENT_VERSION: i16 = 17;
 /// Backoff after records could not be copied.
 const BACKOFF: Duration = Duration::from_secs(30);
 
@@ -36,11 +36,11 @@ pub struct Mover {
 }
 
 /// The outcome of a step.
-pub(in crate::runtime) enum After {
+pub(in crate::runtime) enum StepOutcome {
     /// Run the next step after this delay.
-    Again(Duration),
+    Continue(Duration),
     /// The move has ended.
-    Over,
+    Finished,
 }
 
 impl Mover {
@@ -48,30 +48,30 @@ impl Mover {
     pub fn run(&self) {
         let futures = self.replicas.futures();
         while let Some(future) = futures.next() {
-            let after = self.step(&future);
-            if let (After::Again(pause), false) = (after, future.is_over()) {
-                futures.again(future, pause);
+            let outcome = self.step(&future);
+            if let (StepOutcome::Continue(pause), false) = (outcome, future.is_over()) {
+                futures.schedule(future, pause);
             }
         }
     }
 
     /// Runs the next step of a move.
-    pub(in crate::runtime) fn step(&self, future: &FutureReplica) -> After {
+    pub(in crate::runtime) fn step(&self, future: &FutureReplica) -> StepOutcome {
         let mut work = future.work.lock();
         if future.is_over() || work.done {
-            return After::Over;
+            return StepOutcome::Finished;
         }
         if self.replicas.dirs().at(future.log_dir()).is_none_or(LogDir::is_offline) {
             warn!(partition = %future.partition().name(), to = %future.log_dir().display(), "aborting the move to another log directory: the destination is offline");
-            self.give_up(future, &work);
-            return After::Over;
+            self.abort(future, &work);
+            return StepOutcome::Finished;
         }
         let outcome = self.advance(future, &mut work, TimestampMs::now());
         let partition = future.partition();
         match outcome {
             Ok(after) => after,
             // The log will be reopened.
-            Err(CopyError::Gone) if partition.is_broken() => After::Again(BACKOFF),
+            Err(CopyError::Gone) if partition.is_broken() => StepOutcome::Continue(BACKOFF),
             Err(CopyError::Gone) => {
                 // If the source disk failed, keep the future log so that the move can resume after a restart
                 // (`ReplicaManager.handleLogDirFailure`).
@@ -79,50 +79,55 @@ impl Mover {
                     self.replicas.partition_failed(partition);
                     self.replicas.leave_copy(future);
                 }
-                After::Over
+                StepOutcome::Finished
             }
             Err(CopyError::Copy(fault)) => {
                 error!(partition = %partition.name(), to = %future.log_dir().display(), error = %fault, "aborting the move to another log directory: I/O error in the future log");
-                self.give_up(future, &work);
+                self.abort(future, &work);
                 if let Some(dir) = self.replicas.dirs().at(future.log_dir()) {
-                    self.replicas.judge_fault(dir, &fault);
+                    self.replicas.handle_dir_error(dir, &fault);
                 }
-                After::Over
+                StepOutcome::Finished
             }
             Err(error @ CopyError::Records { .. }) => {
                 warn!(partition = %partition.name(), to = %future.log_dir().display(), "{error}; will retry");
-                After::Again(BACKOFF)
+                StepOutcome::Continue(BACKOFF)
             }
         }
     }
 
-    fn advance(&self, future: &FutureReplica, work: &mut Work, now: TimestampMs) -> Result<After, CopyError> {
+    fn advance(
+        &self,
+        future: &FutureReplica,
+        work: &mut MoveState,
+        now: TimestampMs,
+    ) -> Result<StepOutcome, CopyError> {
         let partition = future.partition();
-        let Work { moving, log: slot, truncations, done } = work;
+        let MoveState { moving, log: slot, truncations, done } = work;
         let log = match slot {
             Some(log) => log,
             None => slot.insert(Box::new(self.open(future, now).map_err(CopyError::Copy)?)),
         };
         log.set_config(Arc::clone(&partition.config().log));
         self.restart_if_stale(future, log, truncations, now).map_err(CopyError::Copy)?;
-        let look = partition.look(log)?;
-        let seen = Seen {
-            current: look.current,
+        let progress = partition.move_progress(log)?;
+        let seen = MoveStatus {
+            current: progress.current,
             copy: Span { start: log.start_offset(), end: log.end_offset() },
-            parted: look.parted,
-            near: look.near,
-            told: self.told(future),
+            parted: progress.parted,
+            near: progress.near,
+            told: self.controller_view(future),
             throttled_ms: self.replicas.futures().throttle().lock().wait_ms(now),
         };
         let step = moving.next(&seen, now);
         match step {
             Step::Cut(at) => log.truncate_to(at, now).map(drop).map_err(CopyError::Copy)?,
             Step::StartOver(at) => log.truncate_fully_and_start_at(at, now).map_err(CopyError::Copy)?,
-            Step::RaiseStart(at) => raise_start(log, at, now).map_err(CopyError::Copy)?,
+            Step::RaiseStart(at) => advance_start_offset(log, at, now).map_err(CopyError::Copy)?,
             Step::Copy => {
                 let bytes = partition.copy_to(log, now)?;
                 self.replicas.futures().throttle().lock().record(bytes, now);
-                self.keep_books(future, log, now).map_err(CopyError::Copy)?;
+                self.after_copy(future, log, now).map_err(CopyError::Copy)?;
             }
             Step::Tell => {
                 log.checkpoint(now).map_err(CopyError::Copy)?;
@@ -134,18 +139,18 @@ impl Mover {
                 // Also if the renames could not be synced, which takes the directory offline.
                 *done = slot.is_none();
                 if swapped? {
-                    return Ok(After::Over);
+                    return Ok(StepOutcome::Finished);
                 }
             }
-            Step::Wait(ms) => return Ok(After::Again(Duration::from_millis(u64::try_from(ms).unwrap_or(0)))),
+            Step::Wait(ms) => return Ok(StepOutcome::Continue(Duration::from_millis(u64::try_from(ms).unwrap_or(0)))),
         }
         if let Some(log) = slot {
             if matches!(step, Step::Cut(_) | Step::StartOver(_)) {
                 self.replicas.lower_checkpoints(future.log_dir(), partition.name(), log);
             }
-            future.show(log);
+            future.publish_progress(log);
         }
-        Ok(After::Again(Duration::ZERO))
+        Ok(StepOutcome::Continue(Duration::ZERO))
     }
 
     /// Clears a copy that may have records whose tombstones or markers the current log no longer has. The cleaner only
@@ -192,7 +197,7 @@ impl Mover {
         }
         let verb = if is_new { "starting" } else { "resuming" };
         info!(partition = %partition.name(), from = %partition.log_dir().display(), to = %future.log_dir().display(), copied = %log.end_offset(), "{verb} the move to another log directory");
-        future.show(&log);
+        future.publish_progress(&log);
         Ok(log)
     }
 
@@ -215,24 +220,24 @@ impl Mover {
         Ok(())
     }
 
-    fn told(&self, future: &FutureReplica) -> Told {
+    fn controller_view(&self, future: &FutureReplica) -> DirAssignmentState {
         let image = self.metadata.peek();
-        if image.features().metadata_version() < DIRECTORIES_ASSIGNED {
-            return Told::NeedNot;
+        if image.features().metadata_version() < DIRECTORY_ASSIGNMENT_VERSION {
+            return DirAssignmentState::NeedNot;
         }
         let (topic_id, index) = future.partition().replica_key();
         let topic = image.topic_by_id(topic_id);
         let known = topic.and_then(|topic| topic.partition(index)?.directory_of(self.me));
-        if known == Some(future.to()) { Told::Yes } else { Told::No }
+        if known == Some(future.to()) { DirAssignmentState::Yes } else { DirAssignmentState::No }
     }
 
     /// Reports the appended ranges to the page cache limit. Periodically syncs the future log, so that a restart does
     /// not have to scan or copy all of it again.
-    fn keep_books(&self, future: &FutureReplica, log: &mut Log, now: TimestampMs) -> Result<(), LogError> {
+    fn after_copy(&self, future: &FutureReplica, log: &mut Log, now: TimestampMs) -> Result<(), LogError> {
         if let Some(page_cache) = self.replicas.page_cache() {
-            page_cache.written(log.take_appended(TELL_EVERY)?);
+            page_cache.written(log.take_appended(REPORT_BYTES)?);
         }
-        if log.unmarked_bytes() >= MARK_EVERY {
+        if log.uncheckpointed_bytes() >= MARK_EVERY {
             log.checkpoint(now)?;
             self.replicas.note_copy(future, log);
         }
@@ -242,8 +247,8 @@ impl Mover {
     fn swap(&self, future: &FutureReplica, slot: &mut Option<Box<Log>>, now: TimestampMs) -> Result<bool, CopyError> {
         let partition = future.partition();
         let from = partition.log_dir();
-        let note = |log: &Log, high_watermark| self.replicas.note_before_swap(future, log, high_watermark);
-        match partition.swap(slot, &future.home, now, note)? {
+        let checkpoint = |log: &Log, high_watermark| self.replicas.note_before_swap(future, log, high_watermark);
+        match partition.swap(slot, &future.home, now, checkpoint)? {
             Swapped::NotYet => Ok(false),
             Swapped::Done(deleted_dir) => {
                 self.replicas.moved(partition, &from, deleted_dir);
@@ -254,14 +259,14 @@ impl Mover {
     }
 
     /// Aborts a move and keeps the future log's files.
-    fn give_up(&self, future: &FutureReplica, work: &Work) {
+    fn abort(&self, future: &FutureReplica, work: &MoveState) {
         self.replicas.leave_copy(future);
-        if work.moving.was_told(self.told(future)) {
-            self.tell_of_current(future);
+        if work.moving.was_told(self.controller_view(future)) {
+            self.report_current_dir(future);
         }
     }
 
-    fn tell_of_current(&self, future: &FutureReplica) {
+    fn report_current_dir(&self, future: &FutureReplica) {
         let partition = future.partition();
         if let Some(dir) = self.replicas.dirs().at(&partition.log_dir()) {
             self.news.submit(partition.replica_key(), dir.id());
@@ -271,17 +276,17 @@ impl Mover {
     /// Cancels a move and deletes its future log, after waiting for the running step. If the controller may have been
     /// sent the destination, reports the current directory to it.
     pub fn cancel(&self, future: &FutureReplica) {
-        let told = self.told(future);
-        let was_told = self.replicas.drop_copy(future).is_some_and(|moving| moving.was_told(told));
-        if was_told {
-            self.tell_of_current(future);
+        let view = self.controller_view(future);
+        let was_reported = self.replicas.drop_copy(future).is_some_and(|moving| moving.was_told(view));
+        if was_reported {
+            self.report_current_dir(future);
         }
     }
 }
 
 /// Advances the future log's start offset to that of the current log, and deletes the segments below it.
-fn raise_start(log: &mut Log, at: Offset, now: TimestampMs) -> Result<(), LogError> {
-    log.delete_records(at)?;
-    log.delete_old_segments(at, now)?;
+fn advance_start_offset(log: &mut Log, offset: Offset, now: TimestampMs) -> Result<(), LogError> {
+    log.delete_records(offset)?;
+    log.delete_old_segments(offset, now)?;
     log.purge_retired(now).map(drop)
 }

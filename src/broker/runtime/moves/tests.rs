@@ -29,24 +29,24 @@ const NOW: TimestampMs = TimestampMs(1_700_000_000_000);
 
 /// A broker with two log directories. Its metadata version has no directory assignments, so moves are not reported to
 /// the controller.
-struct Rig {
+struct Fixture {
     root: tempfile::TempDir,
     mover: Mover,
 }
 
-impl Rig {
-    fn new() -> Rig {
+impl Fixture {
+    fn new() -> Fixture {
         let root = tempfile::tempdir().unwrap();
         let mover = start(root.path());
-        Rig { root, mover }
+        Fixture { root, mover }
     }
 
     /// Simulates a kill and a restart of the broker.
-    fn restart(self) -> Rig {
-        let Rig { root, mover } = self;
+    fn restart(self) -> Fixture {
+        let Fixture { root, mover } = self;
         drop(mover);
         let mover = start(root.path());
-        Rig { root, mover }
+        Fixture { root, mover }
     }
 
     fn place(&self, directory: Option<Uuid>) -> Arc<Partition> {
@@ -63,7 +63,7 @@ impl Rig {
         self.mover.replicas.by_id(TOPIC, 0).unwrap()
     }
 
-    fn ask(&self, to: Uuid) -> ErrorCode {
+    fn request_move(&self, to: Uuid) -> ErrorCode {
         self.mover.alter(&name(), Destination::Online(to))
     }
 
@@ -160,164 +160,182 @@ fn offsets(partition: &Partition) -> Vec<i64> {
 
 #[test]
 fn moves_all_records_while_accepting_appends() {
-    let rig = Rig::new();
-    let partition = rig.place(Some(FIRST));
+    let fixture = Fixture::new();
+    let partition = fixture.place(Some(FIRST));
     append(&partition, 0..100);
-    assert_eq!(rig.ask(SECOND), ErrorCode::None);
-    rig.step(1);
-    assert_eq!((rig.names("a"), rig.names("b")), (vec!["t-0 Current".to_owned()], vec!["t-0 Future".to_owned()]));
+    assert_eq!(fixture.request_move(SECOND), ErrorCode::None);
+    fixture.step(1);
+    assert_eq!(
+        (fixture.names("a"), fixture.names("b")),
+        (vec!["t-0 Current".to_owned()], vec!["t-0 Future".to_owned()])
+    );
     append(&partition, 100..150);
-    rig.step(200);
-    assert_eq!((rig.names("a"), rig.names("b")), (vec!["t-0 Delete".to_owned()], vec!["t-0 Current".to_owned()]));
-    assert_eq!(*partition.log_dir(), *rig.root.path().join("b"));
+    fixture.step(200);
+    assert_eq!(
+        (fixture.names("a"), fixture.names("b")),
+        (vec!["t-0 Delete".to_owned()], vec!["t-0 Current".to_owned()])
+    );
+    assert_eq!(*partition.log_dir(), *fixture.root.path().join("b"));
     append(&partition, 150..160);
     assert_eq!(offsets(&partition), (0..160).collect::<Vec<_>>());
     assert_eq!(partition.lock().log.latest_epoch(), Some(LeaderEpoch(3)));
-    rig.mover.replicas.remove_deleted_dirs(TimestampMs(i64::MAX));
-    assert_eq!(rig.names("a"), [""; 0]);
+    fixture.mover.replicas.remove_deleted_dirs(TimestampMs(i64::MAX));
+    assert_eq!(fixture.names("a"), [""; 0]);
 
-    let rig = rig.restart();
-    assert_eq!(offsets(&rig.place(None)), (0..160).collect::<Vec<_>>(), "the log is found in its new directory");
+    let fixture = fixture.restart();
+    assert_eq!(offsets(&fixture.place(None)), (0..160).collect::<Vec<_>>(), "the log is found in its new directory");
 }
 
 #[test]
 fn moves_an_empty_partition() {
-    let rig = Rig::new();
-    let partition = rig.place(Some(FIRST));
-    assert_eq!(rig.ask(SECOND), ErrorCode::None);
-    rig.step(5);
+    let fixture = Fixture::new();
+    let partition = fixture.place(Some(FIRST));
+    assert_eq!(fixture.request_move(SECOND), ErrorCode::None);
+    fixture.step(5);
     append(&partition, 0..3);
-    assert_eq!((rig.names("a"), rig.names("b")), (vec![], vec!["t-0 Current".to_owned()]));
+    assert_eq!((fixture.names("a"), fixture.names("b")), (vec![], vec!["t-0 Current".to_owned()]));
 }
 
 #[test]
 fn future_log_follows_the_log_start_offset() {
-    let rig = Rig::new();
-    let partition = rig.place(Some(FIRST));
+    let fixture = Fixture::new();
+    let partition = fixture.place(Some(FIRST));
     append(&partition, 0..100);
     partition.delete_records(40).unwrap();
-    assert_eq!(rig.ask(SECOND), ErrorCode::None);
-    rig.step(3);
+    assert_eq!(fixture.request_move(SECOND), ErrorCode::None);
+    fixture.step(3);
     partition.delete_records(70).unwrap();
-    rig.step(50);
-    assert_eq!(*partition.log_dir(), *rig.root.path().join("b"));
+    fixture.step(50);
+    assert_eq!(*partition.log_dir(), *fixture.root.path().join("b"));
     assert_eq!(offsets(&partition), (70..100).collect::<Vec<_>>());
-    let rig = rig.restart();
-    assert_eq!(rig.place(None).log_start(), Offset(70), "the checkpoints were written before the rename");
+    let fixture = fixture.restart();
+    assert_eq!(fixture.place(None).log_start(), Offset(70), "the checkpoints were written before the rename");
 }
 
 #[test]
 fn resumes_a_move_after_a_restart() {
-    let rig = Rig::new();
-    append(&rig.place(Some(FIRST)), 0..100);
-    assert_eq!(rig.ask(SECOND), ErrorCode::None);
-    rig.step(2);
-    let rig = rig.restart();
-    let partition = rig.place(Some(FIRST));
-    assert!(rig.mover.replicas.futures().of((TOPIC, 0)).is_some());
+    let fixture = Fixture::new();
+    append(&fixture.place(Some(FIRST)), 0..100);
+    assert_eq!(fixture.request_move(SECOND), ErrorCode::None);
+    fixture.step(2);
+    let fixture = fixture.restart();
+    let partition = fixture.place(Some(FIRST));
+    assert!(fixture.mover.replicas.futures().of((TOPIC, 0)).is_some());
     append(&partition, 100..110);
-    rig.step(50);
-    assert_eq!((rig.names("a"), rig.names("b")), (vec!["t-0 Delete".to_owned()], vec!["t-0 Current".to_owned()]));
+    fixture.step(50);
+    assert_eq!(
+        (fixture.names("a"), fixture.names("b")),
+        (vec!["t-0 Delete".to_owned()], vec!["t-0 Current".to_owned()])
+    );
     assert_eq!(offsets(&partition), (0..110).collect::<Vec<_>>());
 }
 
 #[test]
 fn recovers_from_a_kill_between_the_two_renames() {
-    let rig = Rig::new();
-    append(&rig.place(Some(FIRST)), 0..100);
-    assert_eq!(rig.ask(SECOND), ErrorCode::None);
-    rig.step(50);
+    let fixture = Fixture::new();
+    append(&fixture.place(Some(FIRST)), 0..100);
+    assert_eq!(fixture.request_move(SECOND), ErrorCode::None);
+    fixture.step(50);
     // Recreate the state in which the old log has been renamed but the future log has not.
-    let b = rig.root.path().join("b");
+    let b = fixture.root.path().join("b");
     std::fs::rename(b.join("t-0"), b.join(future_dir_name(&name()).unwrap())).unwrap();
-    assert_eq!((rig.names("a"), rig.names("b")), (vec!["t-0 Delete".to_owned()], vec!["t-0 Future".to_owned()]));
-    let rig = rig.restart();
-    let partition = rig.place(Some(SECOND));
-    assert_eq!(rig.names("b"), ["t-0 Current"]);
+    assert_eq!(
+        (fixture.names("a"), fixture.names("b")),
+        (vec!["t-0 Delete".to_owned()], vec!["t-0 Future".to_owned()])
+    );
+    let fixture = fixture.restart();
+    let partition = fixture.place(Some(SECOND));
+    assert_eq!(fixture.names("b"), ["t-0 Current"]);
     assert_eq!(offsets(&partition), (0..100).collect::<Vec<_>>());
 }
 
 #[test]
 fn moving_back_deletes_the_future_log() {
-    let rig = Rig::new();
-    let partition = rig.place(Some(FIRST));
+    let fixture = Fixture::new();
+    let partition = fixture.place(Some(FIRST));
     append(&partition, 0..100);
-    assert_eq!(rig.ask(SECOND), ErrorCode::None);
-    rig.step(2);
-    assert_eq!(rig.ask(FIRST), ErrorCode::None);
-    assert_eq!((rig.names("a"), rig.names("b")), (vec!["t-0 Current".to_owned()], vec!["t-0 Delete".to_owned()]));
-    rig.step(10);
-    assert_eq!(*partition.log_dir(), *rig.root.path().join("a"));
+    assert_eq!(fixture.request_move(SECOND), ErrorCode::None);
+    fixture.step(2);
+    assert_eq!(fixture.request_move(FIRST), ErrorCode::None);
+    assert_eq!(
+        (fixture.names("a"), fixture.names("b")),
+        (vec!["t-0 Current".to_owned()], vec!["t-0 Delete".to_owned()])
+    );
+    fixture.step(10);
+    assert_eq!(*partition.log_dir(), *fixture.root.path().join("a"));
 }
 
 #[test]
 fn deleting_the_topic_deletes_the_future_log() {
-    let rig = Rig::new();
-    append(&rig.place(Some(FIRST)), 0..100);
-    assert_eq!(rig.ask(SECOND), ErrorCode::None);
-    rig.step(2);
-    rig.mover.replicas.remove(TOPIC, 0, true);
-    assert_eq!((rig.names("a"), rig.names("b")), (vec!["t-0 Delete".to_owned()], vec!["t-0 Delete".to_owned()]));
-    assert!(rig.mover.replicas.futures().all().is_empty());
+    let fixture = Fixture::new();
+    append(&fixture.place(Some(FIRST)), 0..100);
+    assert_eq!(fixture.request_move(SECOND), ErrorCode::None);
+    fixture.step(2);
+    fixture.mover.replicas.remove(TOPIC, 0, true);
+    assert_eq!(
+        (fixture.names("a"), fixture.names("b")),
+        (vec!["t-0 Delete".to_owned()], vec!["t-0 Delete".to_owned()])
+    );
+    assert!(fixture.mover.replicas.futures().all().is_empty());
 }
 
 #[test]
 fn failed_destination_aborts_the_move() {
-    let rig = Rig::new();
-    let partition = rig.place(Some(FIRST));
+    let fixture = Fixture::new();
+    let partition = fixture.place(Some(FIRST));
     append(&partition, 0..10);
-    assert_eq!(rig.ask(SECOND), ErrorCode::None);
-    std::fs::remove_dir_all(rig.root.path().join("b")).unwrap();
-    std::fs::write(rig.root.path().join("b"), b"no directory").unwrap();
-    rig.step(3);
-    assert!(rig.mover.replicas.futures().all().is_empty());
-    assert_eq!(rig.mover.replicas.failed_dirs(), [SECOND]);
+    assert_eq!(fixture.request_move(SECOND), ErrorCode::None);
+    std::fs::remove_dir_all(fixture.root.path().join("b")).unwrap();
+    std::fs::write(fixture.root.path().join("b"), b"no directory").unwrap();
+    fixture.step(3);
+    assert!(fixture.mover.replicas.futures().all().is_empty());
+    assert_eq!(fixture.mover.replicas.failed_dirs(), [SECOND]);
     append(&partition, 10..12);
     assert_eq!(offsets(&partition).len(), 12);
 }
 
 #[test]
 fn failed_source_keeps_the_future_log() {
-    let rig = Rig::new();
-    let partition = rig.place(Some(FIRST));
+    let fixture = Fixture::new();
+    let partition = fixture.place(Some(FIRST));
     append(&partition, 0..100);
-    assert_eq!(rig.ask(SECOND), ErrorCode::None);
-    rig.step(1);
+    assert_eq!(fixture.request_move(SECOND), ErrorCode::None);
+    fixture.step(1);
     partition.go_offline();
-    rig.step(3);
-    assert!(rig.mover.replicas.futures().all().is_empty());
-    assert_eq!(rig.mover.replicas.failed_dirs(), [FIRST]);
-    assert_eq!(rig.names("b"), ["t-0 Future"]);
+    fixture.step(3);
+    assert!(fixture.mover.replicas.futures().all().is_empty());
+    assert_eq!(fixture.mover.replicas.failed_dirs(), [FIRST]);
+    assert_eq!(fixture.names("b"), ["t-0 Future"]);
 }
 
 #[test]
 fn corrupt_source_log_does_not_fail_its_directory() {
     use std::os::unix::fs::FileExt;
-    let rig = Rig::new();
-    let partition = rig.place(Some(FIRST));
+    let fixture = Fixture::new();
+    let partition = fixture.place(Some(FIRST));
     append(&partition, 0..60);
     // Corrupt the length of the third batch, which is in a closed segment.
     let segment = partition.log_dir().join("t-0/00000000000000000000.log");
     let third = 2 * batch(&format!("{:0>100}", 0)).len() as u64;
     std::fs::OpenOptions::new().write(true).open(segment).unwrap().write_all_at(&[0x7f], third + 8).unwrap();
-    assert_eq!(rig.ask(SECOND), ErrorCode::None);
-    rig.step(5);
-    assert!(rig.mover.replicas.failed_dirs().is_empty() && !partition.is_offline());
+    assert_eq!(fixture.request_move(SECOND), ErrorCode::None);
+    fixture.step(5);
+    assert!(fixture.mover.replicas.failed_dirs().is_empty() && !partition.is_offline());
     append(&partition, 60..61);
 }
 
 #[test]
 fn creates_a_new_replica_in_its_preferred_directory() {
-    let rig = Rig::new();
-    assert_eq!(rig.ask(SECOND), ErrorCode::UnknownTopicOrPartition);
-    assert_eq!(*rig.place(None).log_dir(), *rig.root.path().join("b"));
+    let fixture = Fixture::new();
+    assert_eq!(fixture.request_move(SECOND), ErrorCode::UnknownTopicOrPartition);
+    assert_eq!(*fixture.place(None).log_dir(), *fixture.root.path().join("b"));
 }
 
 #[test]
 fn new_replicas_avoid_cordoned_directories() {
-    let rig = Rig::new();
-    let cordoned = rig.root.path().join("a").to_string_lossy().into_owned();
-    rig.mover.replicas.dirs().cordon(&[cordoned]);
-    assert_eq!(*rig.place(None).log_dir(), *rig.root.path().join("b"));
-    assert_eq!(rig.mover.replicas.cordoned_dirs(), [FIRST]);
+    let fixture = Fixture::new();
+    let cordoned = fixture.root.path().join("a").to_string_lossy().into_owned();
+    fixture.mover.replicas.dirs().cordon(&[cordoned]);
+    assert_eq!(*fixture.place(None).log_dir(), *fixture.root.path().join("b"));
+    assert_eq!(fixture.mover.replicas.cordoned_dirs(), [FIRST]);
 }

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use super::super::page_cache::TELL_EVERY;
-use super::batched_append::{LeftBatch, to_append};
-use super::combine::{Combiner, Turn};
+use super::super::page_cache::REPORT_BYTES;
+use super::batched_append::{QueuedBatch, to_append};
+use super::combine::{Combiner, CombinerGuard};
 use super::{Appended, Inner, Partition, Produced};
 use bytes::Bytes;
 use logbus_log::AppendError;
@@ -12,7 +12,7 @@ use logbus_log::producers::{AppendOrigin, ProducerRefusal};
 use logbus_model::{ErrorCode, LeaderEpoch, TimestampMs};
 use logbus_state::group_commit::Announcement;
 use logbus_state::partition::Acks;
-use logbus_state::produce::{AcceptedBatch, ProduceRefusal, TransactionTerms, judge_record_set};
+use logbus_state::produce::{AcceptedBatch, ProduceRefusal, TransactionTerms, validate_record_set};
 use logbus_wire::batch::BatchHeader;
 use parking_lot::MutexGuard;
 
@@ -47,56 +47,56 @@ impl Partition {
         self.check_online().map_err(|code| ProduceRefusal::new(code, ""))?;
         let batch = {
             let config = self.config.load();
-            let mut batch = judge_record_set(records, &config.produce, api_version, now)?;
+            let mut batch = validate_record_set(records, &config.produce, api_version, now)?;
             batch.terms = terms;
-            self.belief.correct(&mut batch, config.produce.decompressed_limit);
+            self.timestamp_trust.correct(&mut batch, config.produce.decompressed_limit);
             batch
         };
-        match self.combiner.try_take() {
-            Some(turn) => self.append_in_turn(turn, &batch, acks, now).map(Produced::Now),
-            None => self.leave(batch, acks, now),
+        match self.combiner.try_acquire() {
+            Some(turn) => self.append_as_combiner(turn, &batch, acks, now).map(Produced::Now),
+            None => self.enqueue(batch, acks, now),
         }
     }
 
     /// Appends a batch, and then the batches that other tasks queued in the meantime.
-    pub(super) fn append_in_turn(
+    pub(super) fn append_as_combiner(
         self: &Arc<Self>,
-        turn: Turn<LeftBatch, &Combiner<LeftBatch>>,
+        turn: CombinerGuard<QueuedBatch, &Combiner<QueuedBatch>>,
         batch: &AcceptedBatch,
         acks: Acks,
         now: TimestampMs,
     ) -> Result<Appended, ProduceRefusal> {
         let mut inner = self.inner.lock();
-        let outcome = self.judge_and_append(&mut inner, batch, acks, now);
-        self.announce(inner);
-        if let Some(turn) = turn.end() {
-            self.append_for_others(turn);
+        let outcome = self.validate_and_append(&mut inner, batch, acks, now);
+        self.notify_flusher(inner);
+        if let Some(turn) = turn.release() {
+            self.append_queued(turn);
         }
         outcome
     }
 
-    pub(super) fn judge_and_append(
+    pub(super) fn validate_and_append(
         &self,
         inner: &mut Inner,
         batch: &AcceptedBatch,
         acks: Acks,
         now: TimestampMs,
     ) -> Result<Appended, ProduceRefusal> {
-        let refuse = |code: ErrorCode| ProduceRefusal::new(code, "");
-        self.check_online().map_err(refuse)?;
-        let judged = inner.state.judge_append(acks, inner.config.min_insync).map_err(refuse);
-        match judged.and_then(|epoch| self.check_room().map(|()| epoch)) {
+        let reject = |code: ErrorCode| ProduceRefusal::new(code, "");
+        self.check_online().map_err(reject)?;
+        let validated = inner.state.validate_append(acks, inner.config.min_insync).map_err(reject);
+        match validated.and_then(|epoch| self.check_free_space().map(|()| epoch)) {
             Ok(epoch) => {
-                inner.check_vouched(batch).map_err(refuse)?;
+                inner.check_txn_verified(batch).map_err(reject)?;
                 self.append(inner, batch, epoch, acks, AppendOrigin::Client, now).inspect_err(|refusal| {
                     // This append found the disk full.
                     if refusal.code == ErrorCode::KafkaStorageError && self.home.load().room.is_full() {
-                        inner.turn_away(&batch.header, refusal.code);
+                        inner.record_rejected(&batch.header, refusal.code);
                     }
                 })
             }
             Err(refusal) => {
-                inner.turn_away(&batch.header, refusal.code);
+                inner.record_rejected(&batch.header, refusal.code);
                 Err(refusal)
             }
         }
@@ -104,14 +104,14 @@ impl Partition {
 
     /// Rejects records while the disk is full. The remaining space is kept for metadata and for operations that free
     /// space.
-    pub(super) fn check_room(&self) -> Result<(), ProduceRefusal> {
-        if self.home.load().room.is_full() { Err(self.no_room()) } else { Ok(()) }
+    pub(super) fn check_free_space(&self) -> Result<(), ProduceRefusal> {
+        if self.home.load().room.is_full() { Err(self.disk_full_error()) } else { Ok(()) }
     }
 
     #[cold]
-    pub(super) fn no_room(&self) -> ProduceRefusal {
+    pub(super) fn disk_full_error(&self) -> ProduceRefusal {
         let home = self.home.load();
-        home.room.ran_out(&home.log_dir);
+        home.room.mark_full(&home.log_dir);
         home.room.turned_away(self.key());
         let message = format!(
             "The disk of {} is full. To resume producing, delete topics or old records, or grow the disk.",
@@ -122,7 +122,7 @@ impl Partition {
 
     /// Submits the partition to the flusher if its appends need a sync and it is not queued yet, or wakes the flusher
     /// that is waiting for these appends.
-    pub(super) fn announce(self: &Arc<Self>, mut inner: MutexGuard<'_, Inner>) {
+    pub(super) fn notify_flusher(self: &Arc<Self>, mut inner: MutexGuard<'_, Inner>) {
         let announcement = inner.commits.announce();
         drop(inner);
         match announcement {
@@ -141,14 +141,15 @@ impl Partition {
         origin: AppendOrigin,
         now: TimestampMs,
     ) -> Result<Appended, ProduceRefusal> {
-        self.ensure_identity(inner).map_err(|fault| self.refusal(inner, AppendError::Log(fault)))?;
+        self.ensure_topic_id(inner).map_err(|fault| self.to_produce_error(inner, AppendError::Log(fault)))?;
         let (one, options) = to_append(batch, origin);
-        let info = inner.log.append(&[one], epoch, now, &options).map_err(|error| self.refusal(inner, error))?;
-        inner.took(&batch.header);
+        let info =
+            inner.log.append(&[one], epoch, now, &options).map_err(|error| self.to_produce_error(inner, error))?;
+        inner.record_accepted(&batch.header);
         if origin == AppendOrigin::Client && !info.duplicate {
-            inner.clients.get_or_insert_default().traffic.wrote(batch.bytes.len(), batch.header.record_count);
+            inner.clients.get_or_insert_default().traffic.record_write(batch.bytes.len(), batch.header.record_count);
         }
-        let must_wait = inner.note(&info, batch.bytes.len());
+        let must_wait = inner.register_append(&info, batch.bytes.len());
         self.after_append(inner, batch.bytes.len())?;
         // Internal appends wait for the whole ISR, which already includes the local sync if one is required.
         let must_wait = must_wait && origin == AppendOrigin::Client;
@@ -157,12 +158,13 @@ impl Partition {
 
     /// Notifies everything that depends on an append. `bytes` is the number of bytes that became visible to readers.
     pub(super) fn after_append(&self, inner: &mut Inner, bytes: usize) -> Result<(), ProduceRefusal> {
-        self.stir(inner);
-        self.tell_appended_under(inner, TELL_EVERY).map_err(|fault| self.refusal(inner, AppendError::Log(fault)))?;
+        self.mark_active(inner);
+        self.report_appended_locked(inner, REPORT_BYTES)
+            .map_err(|fault| self.to_produce_error(inner, AppendError::Log(fault)))?;
         inner.waiters.log_grew();
         // The time is only needed for follower lag, so skip reading the clock if there are no followers.
         let now = if inner.state.followers().is_empty() { TimestampMs::NONE } else { TimestampMs::steady() };
-        inner.after_move(bytes, now);
+        inner.maybe_advance_high_watermark(bytes, now);
         Ok(())
     }
 
@@ -190,24 +192,24 @@ impl Partition {
         let mut inner = self.inner.lock();
         self.check_online()?;
         let min_insync = inner.config.min_insync;
-        let epoch = inner.state.judge_append(Acks::All, min_insync)?;
+        let epoch = inner.state.validate_append(Acks::All, min_insync)?;
         let batch = AcceptedBatch { header, bytes: batch, log_append_time: None, terms };
-        inner.check_vouched(&batch)?;
+        inner.check_txn_verified(&batch)?;
         let appended = self
             .append(&mut inner, &batch, epoch, Acks::All, AppendOrigin::Coordinator, now)
             .map_err(|refusal| refusal.code)?;
-        self.announce(inner);
+        self.notify_flusher(inner);
         Ok(appended)
     }
 
-    pub(super) fn refusal(&self, inner: &mut Inner, error: AppendError) -> ProduceRefusal {
+    pub(super) fn to_produce_error(&self, inner: &mut Inner, error: AppendError) -> ProduceRefusal {
         let code = match &error {
             AppendError::Producer(refusal) => match refusal {
                 ProducerRefusal::OutOfOrderSequence { producer_id, expected, got } => {
-                    let gone = inner.clients.as_deref_mut().map(|clients| &mut clients.turned_away);
-                    let gone =
-                        gone.and_then(|gone| gone.explains(*producer_id, *expected, *got, TimestampMs::steady()));
-                    gone.unwrap_or(ErrorCode::OutOfOrderSequenceNumber)
+                    let rejected = inner.clients.as_deref_mut().map(|clients| &mut clients.rejected);
+                    let rejected = rejected
+                        .and_then(|rejected| rejected.explains(*producer_id, *expected, *got, TimestampMs::steady()));
+                    rejected.unwrap_or(ErrorCode::OutOfOrderSequenceNumber)
                 }
                 ProducerRefusal::InvalidProducerEpoch { .. } => ErrorCode::InvalidProducerEpoch,
                 ProducerRefusal::CoordinatorFenced { .. } => ErrorCode::TransactionCoordinatorFenced,
@@ -216,8 +218,8 @@ impl Partition {
             AppendError::TooLarge { .. } => ErrorCode::RecordListTooLarge,
             AppendError::Invalid(_) | AppendError::OutOfOrderOffset { .. } => ErrorCode::InvalidRecord,
             AppendError::Batch(_) => ErrorCode::CorruptMessage,
-            AppendError::Log(fault) if fault.is_full() => return self.no_room(),
-            AppendError::Log(fault) => self.fault_under(inner, fault),
+            AppendError::Log(fault) if fault.is_full() => return self.disk_full_error(),
+            AppendError::Log(fault) => self.fault_locked(inner, fault),
         };
         ProduceRefusal::new(code, error.to_string())
     }
@@ -226,12 +228,12 @@ impl Partition {
 impl Inner {
     /// Records a rejected batch that an idempotent producer will retry.
     #[cold]
-    pub(super) fn turn_away(&mut self, header: &BatchHeader, why: ErrorCode) {
+    pub(super) fn record_rejected(&mut self, header: &BatchHeader, code: ErrorCode) {
         if header.has_producer_id() {
-            self.clients.get_or_insert_default().turned_away.note(
+            self.clients.get_or_insert_default().rejected.note(
                 header.producer_id,
                 header.base_sequence,
-                why,
+                code,
                 TimestampMs::steady(),
             );
         }
@@ -239,9 +241,9 @@ impl Inner {
 
     /// Records an appended batch. It may be the retry of a rejected batch, and it may open or end a transaction.
     #[inline]
-    pub(super) fn took(&mut self, header: &BatchHeader) {
+    pub(super) fn record_accepted(&mut self, header: &BatchHeader) {
         if let Some(clients) = self.clients.as_deref_mut() {
-            clients.turned_away.back(header.producer_id, header.base_sequence);
+            clients.rejected.back(header.producer_id, header.base_sequence);
             clients.verifications.end(header.producer_id);
         }
     }

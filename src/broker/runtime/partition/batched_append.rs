@@ -7,7 +7,7 @@ use bytes::Bytes;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
-use super::combine::{Combiner, Offered, Turn};
+use super::combine::{Combiner, CombinerGuard, Offered};
 use super::{Appended, Inner, Partition, Produced};
 use logbus_log::producers::{AppendOrigin, ProducerRules};
 use logbus_log::{AppendError, AppendInfo, AppendOptions, BatchToAppend};
@@ -16,17 +16,17 @@ use logbus_state::partition::Acks;
 use logbus_state::produce::{AcceptedBatch, ProduceRefusal};
 
 /// Maximum number of queued batches taken at once, which is also the limit for one write.
-pub(super) const MOST_TOGETHER: usize = 64;
+pub(super) const MAX_COMBINED_BATCHES: usize = 64;
 /// Number of times a produce request drains the queue for others. The rest then moves to a separate task, so that a
 /// steady stream of batches cannot delay this request's response indefinitely.
-pub(super) const TIMES_FOR_OTHERS: usize = 16;
+pub(super) const MAX_COMBINE_ROUNDS: usize = 16;
 /// Queued batches up to this size are copied, which frees the larger receive buffer for the next read. Larger frames
 /// count against the request memory until their response is ready.
-const COPIED_UP_TO: usize = 16 * 1024;
+const MAX_COPIED_BATCH: usize = 16 * 1024;
 
 /// A batch queued for the current combiner.
 #[derive(Debug)]
-pub(super) struct LeftBatch {
+pub(super) struct QueuedBatch {
     batch: AcceptedBatch,
     acks: Acks,
     now: TimestampMs,
@@ -34,12 +34,12 @@ pub(super) struct LeftBatch {
 }
 
 /// Owns the partition, so that a spawned task can hold the combiner guard.
-struct Holder(Arc<Partition>);
+struct OwnedCombiner(Arc<Partition>);
 
-impl Deref for Holder {
-    type Target = Combiner<LeftBatch>;
+impl Deref for OwnedCombiner {
+    type Target = Combiner<QueuedBatch>;
 
-    fn deref(&self) -> &Combiner<LeftBatch> {
+    fn deref(&self) -> &Combiner<QueuedBatch> {
         &self.0.combiner
     }
 }
@@ -47,54 +47,54 @@ impl Deref for Holder {
 impl Partition {
     /// Queues a batch for the current combiner, or appends it directly if the combiner has just finished.
     #[cold]
-    pub(super) fn leave(
+    pub(super) fn enqueue(
         self: &Arc<Self>,
         mut batch: AcceptedBatch,
         acks: Acks,
         now: TimestampMs,
     ) -> Result<Produced, ProduceRefusal> {
-        if batch.bytes.len() <= COPIED_UP_TO {
+        if batch.bytes.len() <= MAX_COPIED_BATCH {
             batch.bytes = Bytes::copy_from_slice(&batch.bytes);
         }
         let (done, appending) = oneshot::channel();
-        match self.combiner.offer(LeftBatch { batch, acks, now, done }) {
-            Offered::Left => Ok(Produced::Soon(appending)),
-            Offered::Returned(LeftBatch { batch, .. }, turn) => {
-                self.append_in_turn(turn, &batch, acks, now).map(Produced::Now)
+        match self.combiner.offer(QueuedBatch { batch, acks, now, done }) {
+            Offered::Queued => Ok(Produced::Soon(appending)),
+            Offered::Returned(QueuedBatch { batch, .. }, guard) => {
+                self.append_as_combiner(guard, &batch, acks, now).map(Produced::Now)
             }
         }
     }
 
     /// Appends the queued batches until the queue is empty. After [`MAX_COMBINE_ROUNDS`], continues in a new task.
     #[cold]
-    pub(super) fn append_for_others<C: Deref<Target = Combiner<LeftBatch>>>(
+    pub(super) fn append_queued<C: Deref<Target = Combiner<QueuedBatch>>>(
         self: &Arc<Self>,
-        mut turn: Turn<LeftBatch, C>,
+        mut guard: CombinerGuard<QueuedBatch, C>,
     ) {
-        let mut left = Vec::new();
+        let mut queued = Vec::new();
         loop {
-            for _ in 0..TIMES_FOR_OTHERS {
-                turn.take(MOST_TOGETHER, &mut left);
-                while !left.is_empty() {
+            for _ in 0..MAX_COMBINE_ROUNDS {
+                guard.drain_into(MAX_COMBINED_BATCHES, &mut queued);
+                while !queued.is_empty() {
                     // The lock is released between writes, so that readers can proceed and no task is woken under it.
                     let mut inner = self.inner.lock();
-                    let outcomes = self.append_together(&mut inner, &left);
-                    self.announce(inner);
-                    for (LeftBatch { done, .. }, outcome) in left.drain(..outcomes.len()).zip(outcomes) {
+                    let outcomes = self.append_combined(&mut inner, &queued);
+                    self.notify_flusher(inner);
+                    for (QueuedBatch { done, .. }, outcome) in queued.drain(..outcomes.len()).zip(outcomes) {
                         // The receiver is dropped if the client has disconnected.
                         let _ = done.send(outcome);
                     }
                 }
-                match turn.end() {
+                match guard.release() {
                     None => return,
-                    Some(still) => turn = still,
+                    Some(still) => guard = still,
                 }
             }
             // Without a runtime, no task can be spawned, so continue here.
             if let Ok(runtime) = Handle::try_current() {
                 let partition = Arc::clone(self);
-                let turn = turn.through(Holder(Arc::clone(self)));
-                runtime.spawn(async move { partition.append_for_others(turn) });
+                let guard = guard.transfer(OwnedCombiner(Arc::clone(self)));
+                runtime.spawn(async move { partition.append_queued(guard) });
                 return;
             }
         }
@@ -102,40 +102,43 @@ impl Partition {
 
     /// Appends a prefix of the queued batches in one write, and returns one outcome for each batch in that prefix (at
     /// least one). Each batch is validated separately, as in [`Partition::produce`].
-    fn append_together(&self, inner: &mut Inner, left: &[LeftBatch]) -> Vec<Result<Appended, ProduceRefusal>> {
-        let refuse = |code: ErrorCode| ProduceRefusal::new(code, "");
+    fn append_combined(&self, inner: &mut Inner, queued: &[QueuedBatch]) -> Vec<Result<Appended, ProduceRefusal>> {
+        let reject = |code: ErrorCode| ProduceRefusal::new(code, "");
         if let Err(code) = self.check_online() {
-            return left.iter().map(|_| Err(refuse(code))).collect();
+            return queued.iter().map(|_| Err(reject(code))).collect();
         }
         let min_insync = inner.config.min_insync;
-        let judge = |one: &LeftBatch| {
-            let epoch = inner.state.judge_append(one.acks, min_insync)?;
-            inner.check_vouched(&one.batch).map(|()| epoch)
+        let validate = |entry: &QueuedBatch| {
+            let epoch = inner.state.validate_append(entry.acks, min_insync)?;
+            inner.check_txn_verified(&entry.batch).map(|()| epoch)
         };
-        let judged: Vec<_> = left.iter().map(judge).collect();
-        let written = match self.write_together(inner, left, &judged) {
+        let validated: Vec<_> = queued.iter().map(validate).collect();
+        let written = match self.write_combined(inner, queued, &validated) {
             Ok(written) => written,
             Err(fault) => {
-                let failed = |judged: Result<_, ErrorCode>| judged.map_or_else(refuse, |_| fault.clone());
-                let refused: Vec<ProduceRefusal> = judged.into_iter().map(failed).collect();
-                left.iter().zip(&refused).for_each(|(one, refusal)| inner.turn_away(&one.batch.header, refusal.code));
-                return refused.into_iter().map(Err).collect();
+                let failed = |validated: Result<_, ErrorCode>| validated.map_or_else(reject, |_| fault.clone());
+                let errors: Vec<ProduceRefusal> = validated.into_iter().map(failed).collect();
+                queued
+                    .iter()
+                    .zip(&errors)
+                    .for_each(|(entry, refusal)| inner.record_rejected(&entry.batch.header, refusal.code));
+                return errors.into_iter().map(Err).collect();
             }
         };
         let mut written = written.into_iter();
-        let mut outcomes = Vec::with_capacity(left.len());
-        for (one, judged) in left.iter().zip(judged) {
-            outcomes.push(match judged {
+        let mut outcomes = Vec::with_capacity(queued.len());
+        for (entry, validated) in queued.iter().zip(validated) {
+            outcomes.push(match validated {
                 Err(code) => {
-                    inner.turn_away(&one.batch.header, code);
-                    Err(refuse(code))
+                    inner.record_rejected(&entry.batch.header, code);
+                    Err(reject(code))
                 }
                 Ok(_) => match written.next() {
                     Some(Ok((info, must_wait))) => {
-                        inner.took(&one.batch.header);
-                        Ok(inner.appended(&info, one.batch.header.record_count, one.acks, must_wait))
+                        inner.record_accepted(&entry.batch.header);
+                        Ok(inner.appended(&info, entry.batch.header.record_count, entry.acks, must_wait))
                     }
-                    Some(Err(error)) => Err(self.refusal(inner, error)),
+                    Some(Err(error)) => Err(self.to_produce_error(inner, error)),
                     None => break,
                 },
             });
@@ -144,37 +147,41 @@ impl Partition {
     }
 
     /// Writes a prefix of the valid batches, and returns for each whether its response must wait for a sync.
-    fn write_together(
+    fn write_combined(
         &self,
         inner: &mut Inner,
-        left: &[LeftBatch],
-        judged: &[Result<LeaderEpoch, ErrorCode>],
+        queued: &[QueuedBatch],
+        validated: &[Result<LeaderEpoch, ErrorCode>],
     ) -> Result<Vec<Result<(AppendInfo, bool), AppendError>>, ProduceRefusal> {
         // All valid batches have the current leader epoch.
-        let Some(epoch) = judged.iter().find_map(|judged| judged.ok()) else { return Ok(Vec::new()) };
-        let good = left.iter().zip(judged).filter(|(_, judged)| judged.is_ok());
-        let batches: Vec<_> = good.map(|(one, _)| to_append(&one.batch, AppendOrigin::Client)).collect();
-        let now = left.iter().map(|one| one.now).max().unwrap_or(TimestampMs::NONE);
-        self.check_room()?;
-        self.ensure_identity(inner).map_err(|fault| self.refusal(inner, AppendError::Log(fault)))?;
-        let infos = inner.log.append_each(&batches, epoch, now).map_err(|error| self.refusal(inner, error))?;
-        let mut shown = 0;
+        let Some(epoch) = validated.iter().find_map(|validated| validated.ok()) else { return Ok(Vec::new()) };
+        let valid = queued.iter().zip(validated).filter(|(_, validated)| validated.is_ok());
+        let batches: Vec<_> = valid.map(|(entry, _)| to_append(&entry.batch, AppendOrigin::Client)).collect();
+        let now = queued.iter().map(|entry| entry.now).max().unwrap_or(TimestampMs::NONE);
+        self.check_free_space()?;
+        self.ensure_topic_id(inner).map_err(|fault| self.to_produce_error(inner, AppendError::Log(fault)))?;
+        let infos = inner.log.append_each(&batches, epoch, now).map_err(|error| self.to_produce_error(inner, error))?;
+        let mut visible_bytes = 0;
         let mut written = Vec::with_capacity(infos.len());
         for (info, (batch, _)) in infos.into_iter().zip(&batches) {
             written.push(info.map(|info| {
-                let must_wait = inner.note(&info, batch.bytes.len());
+                let must_wait = inner.register_append(&info, batch.bytes.len());
                 if !info.duplicate {
-                    inner.clients.get_or_insert_default().traffic.wrote(batch.bytes.len(), batch.header.record_count);
+                    inner
+                        .clients
+                        .get_or_insert_default()
+                        .traffic
+                        .record_write(batch.bytes.len(), batch.header.record_count);
                 }
                 let end = info.last_offset.next();
                 // Records that are held back become visible when their sync completes.
                 if !info.duplicate && inner.commits.counted_end(end) == end {
-                    shown += batch.bytes.len();
+                    visible_bytes += batch.bytes.len();
                 }
                 (info, must_wait)
             }));
         }
-        self.after_append(inner, shown)?;
+        self.after_append(inner, visible_bytes)?;
         Ok(written)
     }
 }

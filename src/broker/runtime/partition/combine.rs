@@ -30,21 +30,21 @@ const FREE: u8 = 0;
 /// A task is appending, and the queue is empty.
 const TAKEN: u8 = 1;
 /// A task is appending, and items are queued for it.
-const LEFT: u8 = 2;
+const QUEUED: u8 = 2;
 
 /// Queue capacity that is kept for reuse.
-const KEPT: usize = 64;
+const RETAINED_CAPACITY: usize = 64;
 
 /// The combiner of one partition: its state and the queued items.
 #[derive(Debug)]
 pub(super) struct Combiner<T> {
-    word: AtomicU8,
-    list: Mutex<VecDeque<T>>,
+    state: AtomicU8,
+    queue: Mutex<VecDeque<T>>,
 }
 
 /// The exclusive right to append. Release it with [`CombinerGuard::release`]. Dropping it also drops the queued items.
 #[derive(Debug)]
-pub(super) struct Turn<T, C: Deref<Target = Combiner<T>>> {
+pub(super) struct CombinerGuard<T, C: Deref<Target = Combiner<T>>> {
     /// `None` after the guard was released or transferred.
     combiner: Option<C>,
 }
@@ -53,36 +53,36 @@ pub(super) struct Turn<T, C: Deref<Target = Combiner<T>>> {
 #[derive(Debug)]
 pub(super) enum Offered<'a, T> {
     /// The item was queued, and the guard's holder will append it.
-    Left,
+    Queued,
     /// The combiner was free, so the caller gets the item back along with the guard.
-    Returned(T, Turn<T, &'a Combiner<T>>),
+    Returned(T, CombinerGuard<T, &'a Combiner<T>>),
 }
 
 impl<T> Default for Combiner<T> {
     fn default() -> Self {
-        Combiner { word: AtomicU8::new(FREE), list: Mutex::default() }
+        Combiner { state: AtomicU8::new(FREE), queue: Mutex::default() }
     }
 }
 
 impl<T> Combiner<T> {
     /// Acquires the guard if it is free.
-    pub(super) fn try_take(&self) -> Option<Turn<T, &Combiner<T>>> {
+    pub(super) fn try_acquire(&self) -> Option<CombinerGuard<T, &Combiner<T>>> {
         self.exchange(FREE, TAKEN).ok()?;
-        Some(Turn { combiner: Some(self) })
+        Some(CombinerGuard { combiner: Some(self) })
     }
 
     /// Queues `item` for the guard's holder.
-    pub(super) fn offer(&self, what: T) -> Offered<'_, T> {
-        let mut list = self.list.lock();
+    pub(super) fn offer(&self, item: T) -> Offered<'_, T> {
+        let mut queue = self.queue.lock();
         loop {
-            match self.exchange(TAKEN, LEFT) {
-                Ok(_) | Err(LEFT) => {
-                    list.push_back(what);
-                    return Offered::Left;
+            match self.exchange(TAKEN, QUEUED) {
+                Ok(_) | Err(QUEUED) => {
+                    queue.push_back(item);
+                    return Offered::Queued;
                 }
                 Err(_) => {
-                    if let Some(turn) = self.try_take() {
-                        return Offered::Returned(what, turn);
+                    if let Some(guard) = self.try_acquire() {
+                        return Offered::Returned(item, guard);
                     }
                     // Another task acquired the guard between the two attempts.
                 }
@@ -92,22 +92,22 @@ impl<T> Combiner<T> {
 
     /// Frees the queue's memory if the queue is empty.
     pub(super) fn release_idle(&self) {
-        if let Some(mut list) = self.list.try_lock()
-            && list.is_empty()
+        if let Some(mut queue) = self.queue.try_lock()
+            && queue.is_empty()
         {
-            *list = VecDeque::new();
+            *queue = VecDeque::new();
         }
     }
 
     fn exchange(&self, from: u8, to: u8) -> Result<u8, u8> {
-        self.word.compare_exchange(from, to, Ordering::AcqRel, Ordering::Acquire)
+        self.state.compare_exchange(from, to, Ordering::AcqRel, Ordering::Acquire)
     }
 }
 
-impl<T, C: Deref<Target = Combiner<T>>> Turn<T, C> {
+impl<T, C: Deref<Target = Combiner<T>>> CombinerGuard<T, C> {
     /// Releases the guard. If items were queued in the meantime, returns the guard instead: the caller must drain them
     /// and try again.
-    pub(super) fn end(mut self) -> Option<Self> {
+    pub(super) fn release(mut self) -> Option<Self> {
         let combiner = self.combiner.as_deref()?;
         if combiner.exchange(TAKEN, FREE).is_err() {
             return Some(self);
@@ -117,32 +117,32 @@ impl<T, C: Deref<Target = Combiner<T>>> Turn<T, C> {
     }
 
     /// Takes up to `max` queued items, in FIFO order.
-    pub(super) fn take(&self, most: usize, into: &mut Vec<T>) {
+    pub(super) fn drain_into(&self, max: usize, into: &mut Vec<T>) {
         let Some(combiner) = self.combiner.as_deref() else { return };
-        let mut list = combiner.list.lock();
-        let n = list.len().min(most);
-        into.extend(list.drain(..n));
+        let mut queue = combiner.queue.lock();
+        let n = queue.len().min(max);
+        into.extend(queue.drain(..n));
         // In `TAKEN`, the queue was already empty and the exchange fails, as intended.
-        if list.is_empty() && combiner.exchange(LEFT, TAKEN).is_ok() {
-            list.shrink_to(KEPT);
+        if queue.is_empty() && combiner.exchange(QUEUED, TAKEN).is_ok() {
+            queue.shrink_to(RETAINED_CAPACITY);
         }
     }
 
     /// Transfers the guard to another pointer to the same combiner.
-    pub(super) fn through<D: Deref<Target = Combiner<T>>>(mut self, pointer: D) -> Turn<T, D> {
+    pub(super) fn transfer<D: Deref<Target = Combiner<T>>>(mut self, pointer: D) -> CombinerGuard<T, D> {
         debug_assert!(self.combiner.as_deref().is_some_and(|own| std::ptr::eq(own, &raw const *pointer)));
         self.combiner = None;
-        Turn { combiner: Some(pointer) }
+        CombinerGuard { combiner: Some(pointer) }
     }
 }
 
-impl<T, C: Deref<Target = Combiner<T>>> Drop for Turn<T, C> {
+impl<T, C: Deref<Target = Combiner<T>>> Drop for CombinerGuard<T, C> {
     fn drop(&mut self) {
         let Some(combiner) = self.combiner.as_deref() else { return };
         let abandoned = {
-            let mut list = combiner.list.lock();
-            combiner.word.store(FREE, Ordering::Release);
-            std::mem::take(&mut *list)
+            let mut queue = combiner.queue.lock();
+            combiner.state.store(FREE, Ordering::Release);
+            std::mem::take(&mut *queue)
         };
         // This wakes the waiters, so do it outside the lock.
         drop(abandoned);
@@ -157,56 +157,56 @@ mod tests {
 
     use super::*;
 
-    fn taken<T, C: Deref<Target = Combiner<T>>>(turn: &Turn<T, C>, most: usize) -> Vec<T> {
+    fn drained<T, C: Deref<Target = Combiner<T>>>(guard: &CombinerGuard<T, C>, max: usize) -> Vec<T> {
         let mut all = Vec::new();
-        turn.take(most, &mut all);
+        guard.drain_into(max, &mut all);
         all
     }
 
     #[test]
     fn guard_is_exclusive_until_released() {
         let combiner = Combiner::<u8>::default();
-        let turn = combiner.try_take().unwrap();
-        assert!(combiner.try_take().is_none());
-        assert!(turn.end().is_none(), "nothing was queued");
-        assert!(combiner.try_take().is_some());
+        let guard = combiner.try_acquire().unwrap();
+        assert!(combiner.try_acquire().is_none());
+        assert!(guard.release().is_none(), "nothing was queued");
+        assert!(combiner.try_acquire().is_some());
     }
 
     #[test]
     fn queued_items_drain_in_order_and_prevent_release() {
         let combiner = Combiner::default();
-        let turn = combiner.try_take().unwrap();
+        let guard = combiner.try_acquire().unwrap();
         for n in 0..3 {
-            assert!(matches!(combiner.offer(n), Offered::Left));
+            assert!(matches!(combiner.offer(n), Offered::Queued));
         }
-        let turn = turn.end().expect("items are queued");
-        assert_eq!(taken(&turn, 2), [0, 1]);
-        let turn = turn.end().expect("an item is still queued");
-        assert!(matches!(combiner.offer(3), Offered::Left));
-        assert_eq!(taken(&turn, 5), [2, 3]);
-        assert!(combiner.try_take().is_none(), "the drained items are not appended yet");
-        assert_eq!(taken(&turn, 5), [0; 0]);
-        assert!(turn.end().is_none());
+        let guard = guard.release().expect("items are queued");
+        assert_eq!(drained(&guard, 2), [0, 1]);
+        let guard = guard.release().expect("an item is still queued");
+        assert!(matches!(combiner.offer(3), Offered::Queued));
+        assert_eq!(drained(&guard, 5), [2, 3]);
+        assert!(combiner.try_acquire().is_none(), "the drained items are not appended yet");
+        assert_eq!(drained(&guard, 5), [0; 0]);
+        assert!(guard.release().is_none());
     }
 
     #[test]
     fn offer_returns_the_guard_if_it_is_free() {
         let combiner = Combiner::default();
-        let Offered::Returned(what, turn) = combiner.offer(7) else { panic!("the item was queued without a holder") };
-        assert_eq!(what, 7);
-        assert!(combiner.try_take().is_none());
-        assert!(turn.end().is_none());
+        let Offered::Returned(item, guard) = combiner.offer(7) else { panic!("the item was queued without a holder") };
+        assert_eq!(item, 7);
+        assert!(combiner.try_acquire().is_none());
+        assert!(guard.release().is_none());
     }
 
     #[test]
     fn transferred_guard_stays_exclusive() {
         let combiner = Arc::new(Combiner::default());
-        let turn = combiner.try_take().unwrap();
-        let turn = turn.through(Arc::clone(&combiner));
-        assert!(matches!(combiner.offer(1), Offered::Left));
-        assert_eq!(taken(&turn, 1), [1]);
-        assert!(turn.end().is_none());
-        assert!(combiner.try_take().is_some());
+        let guard = combiner.try_acquire().unwrap();
+        let guard = guard.transfer(Arc::clone(&combiner));
+        assert!(matches!(combiner.offer(1), Offered::Queued));
+        assert_eq!(drained(&guard, 1), [1]);
+        assert!(guard.release().is_none());
+        assert!(combiner.try_acquire().is_some());
     }
 
     #[test]
@@ -214,24 +214,24 @@ mod tests {
         let combiner = Combiner::default();
         let (done, mut wait) = tokio::sync::oneshot::channel::<()>();
         let panicked = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
-            let _turn = combiner.try_take().unwrap();
-            assert!(matches!(combiner.offer(done), Offered::Left));
+            let _turn = combiner.try_acquire().unwrap();
+            assert!(matches!(combiner.offer(done), Offered::Queued));
             panic!("intentional panic");
         }));
         assert!(panicked.is_err());
         assert_eq!(wait.try_recv(), Err(tokio::sync::oneshot::error::TryRecvError::Closed));
-        assert!(combiner.try_take().unwrap().end().is_none());
+        assert!(combiner.try_acquire().unwrap().release().is_none());
     }
 
     #[test]
     fn frees_memory_only_when_the_queue_is_empty() {
         let combiner = Combiner::default();
-        let turn = combiner.try_take().unwrap();
-        assert!(matches!(combiner.offer(1), Offered::Left));
+        let guard = combiner.try_acquire().unwrap();
+        assert!(matches!(combiner.offer(1), Offered::Queued));
         combiner.release_idle();
-        assert_eq!(taken(&turn, 9), [1]);
+        assert_eq!(drained(&guard, 9), [1]);
         combiner.release_idle();
-        assert_eq!(combiner.list.lock().capacity(), 0);
+        assert_eq!(combiner.queue.lock().capacity(), 0);
     }
 
     /// Each thread submits increasing numbers, directly or through the queue, and one thread at a time records them.
@@ -242,30 +242,30 @@ mod tests {
         let combiner = Combiner::default();
         let checkpoint = Mutex::new(vec![Vec::new(); THREADS]);
         let inside = AtomicUsize::new(0);
-        let write = |(who, what): (usize, usize)| {
+        let write = |(thread_id, item): (usize, usize)| {
             assert_eq!(inside.fetch_add(1, Ordering::AcqRel), 0, "one at a time");
-            checkpoint.lock()[who].push(what);
+            checkpoint.lock()[thread_id].push(item);
             inside.fetch_sub(1, Ordering::AcqRel);
         };
-        let serve = |one: (usize, usize), mut turn: Turn<(usize, usize), &Combiner<(usize, usize)>>| {
+        let serve = |one: (usize, usize), mut guard: CombinerGuard<(usize, usize), &Combiner<(usize, usize)>>| {
             write(one);
             let mut left = Vec::new();
-            while let Some(still) = turn.end() {
-                turn = still;
-                turn.take(3, &mut left);
+            while let Some(still) = guard.release() {
+                guard = still;
+                guard.drain_into(3, &mut left);
                 left.drain(..).for_each(write);
             }
         };
         thread::scope(|scope| {
-            for who in 0..THREADS {
+            for thread_id in 0..THREADS {
                 let (combiner, serve) = (&combiner, &serve);
                 scope.spawn(move || {
-                    for what in 0..EACH {
-                        match combiner.try_take() {
-                            Some(turn) => serve((who, what), turn),
+                    for item in 0..EACH {
+                        match combiner.try_acquire() {
+                            Some(guard) => serve((thread_id, item), guard),
                             None => {
-                                if let Offered::Returned(one, turn) = combiner.offer((who, what)) {
-                                    serve(one, turn);
+                                if let Offered::Returned(one, guard) = combiner.offer((thread_id, item)) {
+                                    serve(one, guard);
                                 }
                             }
                         }
@@ -276,6 +276,6 @@ mod tests {
         // All threads have ended, so an item that was stranded in the queue would be missing.
         let expected: Vec<usize> = (0..EACH).collect();
         assert!(checkpoint.lock().iter().all(|numbers| *numbers == expected));
-        assert!(combiner.try_take().is_some());
+        assert!(combiner.try_acquire().is_some());
     }
 }

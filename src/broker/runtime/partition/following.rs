@@ -7,21 +7,21 @@ use std::sync::Arc;
 use bytes::Bytes;
 use tracing::{error, info, warn};
 
-use super::{Inner, Partition, off_the_worker};
-use crate::runtime::page_cache::TELL_EVERY;
+use super::{Inner, Partition, run_blocking};
+use crate::runtime::page_cache::REPORT_BYTES;
 use logbus_log::{AppendError, BatchToAppend, CatchUp, Log, LogError};
 use logbus_model::{ErrorCode, LeaderEpoch, Offset, TimestampMs};
 use logbus_state::replication::{Action, AppendFailure, FetchAnswer, FollowerState, Position};
 use logbus_wire::batch::{BatchError, BatchHeader, batches, validate_crc};
 
 /// Maximum number of batches per write, which is bounded by the kernel's limit for vectored writes.
-const MOST_BATCHES: usize = 256;
+const MAX_WRITE_BATCHES: usize = 256;
 /// Maximum number of bytes per write, if the segment size allows it.
-pub(super) const MOST_BYTES: usize = 1 << 20;
+pub(super) const MAX_WRITE_BYTES: usize = 1 << 20;
 
 /// The leader's fetch response for one partition.
 #[derive(Debug)]
-pub struct LeaderAnswer {
+pub struct LeaderResponse {
     /// The error code, or the diverging epoch.
     pub outcome: FetchAnswer,
     /// The leader's high watermark.
@@ -34,7 +34,7 @@ pub struct LeaderAnswer {
 
 /// The effect of a response on the local log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Followed {
+pub enum FollowerOutcome {
     /// This many bytes were appended, possibly zero.
     Appended(u64),
     /// The log was truncated, so its checkpoints must be lowered.
@@ -60,7 +60,7 @@ impl Partition {
         if !inner.follows_in(epoch) {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
-        self.doubt_terms(&mut inner, epoch);
+        self.check_leader_epochs(&mut inner, epoch);
         info!(partition = %self.name(), leader = %inner.state.assignment().leader, leader_epoch = %epoch, from = %inner.log.end_offset(), high_watermark = %inner.state.high_watermark(), "became follower");
         Ok(FollowerState::new(epoch, &inner.log))
     }
@@ -71,74 +71,75 @@ impl Partition {
     }
 
     /// Applies the leader's fetch response. `now` is the monotonic time used for backoff; the log uses wall-clock time.
-    pub fn take_answer(
+    pub fn apply_fetch_response(
         self: &Arc<Self>,
         state: &mut FollowerState,
         sent: &Position,
-        answer: &LeaderAnswer,
+        response: &LeaderResponse,
         now: TimestampMs,
         backoff_ms: i64,
-    ) -> Followed {
+    ) -> FollowerOutcome {
         // A follower may become the leader, so it validates what it replicates. As for a producer's batch, this happens
         // outside the lock.
-        let checked = if answer.outcome.error.is_ok() { check(&answer.records) } else { Ok(Vec::new()) };
+        let checked =
+            if response.outcome.error.is_ok() { validated_batches(&response.records) } else { Ok(Vec::new()) };
         let (followed, flush_due) = {
             let mut inner = self.inner.lock();
             if !inner.follows_in(sent.leader_epoch) || self.is_offline() {
-                return Followed::Gone;
+                return FollowerOutcome::Gone;
             }
-            if let Some(cut) = self.cut_damage(&mut inner, state, now) {
+            if let Some(cut) = self.truncate_corruption(&mut inner, state, now) {
                 return cut;
             }
-            let action = state.answered(sent, &answer.outcome, &inner.log, now, backoff_ms);
+            let action = state.answered(sent, &response.outcome, &inner.log, now, backoff_ms);
             match action {
                 Action::Append => {
-                    let checked = checked.map(|batches| self.of_this_term(state, batches, now, backoff_ms));
-                    self.append_fetched(&mut inner, state, answer, checked, now, backoff_ms)
+                    let checked = checked.map(|batches| self.retain_current_epoch(state, batches, now, backoff_ms));
+                    self.append_fetched(&mut inner, state, response, checked, now, backoff_ms)
                 }
-                action => (self.cut(&mut inner, state, action, now, backoff_ms), false),
+                action => (self.truncate(&mut inner, state, action, now, backoff_ms), false),
             }
         };
-        if flush_due && let Err(fault) = off_the_worker(|| self.sync(TimestampMs::now(), |_| Ok(()))) {
+        if flush_due && let Err(fault) = run_blocking(|| self.sync(TimestampMs::now(), |_| Ok(()))) {
             // The next fetch must not report these records to the leader as safely stored.
             self.fault(&fault);
             state.append_failed(AppendFailure::Storage, now, backoff_ms);
-            return Followed::Failed;
+            return FollowerOutcome::Failed;
         }
         followed
     }
 
     /// Applies the leader's response to a ListOffsets request for its log start or end offset.
-    pub fn take_location(
+    pub fn apply_offset_response(
         &self,
         state: &mut FollowerState,
-        asked_in: LeaderEpoch,
+        request_epoch: LeaderEpoch,
         found: Result<Offset, ErrorCode>,
         now: TimestampMs,
         backoff_ms: i64,
-    ) -> Followed {
+    ) -> FollowerOutcome {
         let mut inner = self.inner.lock();
-        if !inner.follows_in(asked_in) || self.is_offline() {
-            return Followed::Gone;
+        if !inner.follows_in(request_epoch) || self.is_offline() {
+            return FollowerOutcome::Gone;
         }
-        let action = state.located(asked_in, found, &inner.log, now, backoff_ms);
-        self.cut(&mut inner, state, action, now, backoff_ms)
+        let action = state.located(request_epoch, found, &inner.log, now, backoff_ms);
+        self.truncate(&mut inner, state, action, now, backoff_ms)
     }
 
     /// Drops the batches that the leader did not write or inherit in the leader epoch of the request.
-    fn of_this_term<'a>(
+    fn retain_current_epoch<'a>(
         &self,
         state: &mut FollowerState,
         mut batches: Vec<BatchToAppend<'a>>,
         now: TimestampMs,
         backoff_ms: i64,
     ) -> Vec<BatchToAppend<'a>> {
-        let good = state.of_this_term(batches.iter().map(|batch| batch.header.leader_epoch));
-        if let Some(BatchToAppend { header, .. }) = batches.get(good) {
+        let valid = state.appendable_batches(batches.iter().map(|batch| batch.header.leader_epoch));
+        if let Some(BatchToAppend { header, .. }) = batches.get(valid) {
             info!(partition = %self.name(), from = %header.base_offset, leader_epoch = %header.leader_epoch, "skipping records with an unexpected leader epoch: the leader changed during the fetch");
             // The new leader epoch will arrive with the metadata.
             state.delay(now, backoff_ms);
-            batches.truncate(good);
+            batches.truncate(valid);
         }
         batches
     }
@@ -147,21 +148,21 @@ impl Partition {
         &self,
         inner: &mut Inner,
         state: &mut FollowerState,
-        answer: &LeaderAnswer,
+        response: &LeaderResponse,
         checked: Result<Vec<BatchToAppend<'_>>, BatchError>,
         now: TimestampMs,
         backoff_ms: i64,
-    ) -> (Followed, bool) {
+    ) -> (FollowerOutcome, bool) {
         if state.position().offset != inner.log.end_offset() {
             // The log end offset changed since the request, so the fetched records no longer fit.
             state.appended(&inner.log);
-            return (Followed::Nothing, false);
+            return (FollowerOutcome::Nothing, false);
         }
         let appended = match checked {
-            Ok(batches) if !batches.is_empty() && self.check_room().is_err() => {
-                return (self.wait_for_room(state, now, backoff_ms), false);
+            Ok(batches) if !batches.is_empty() && self.check_free_space().is_err() => {
+                return (self.back_off_for_space(state, now, backoff_ms), false);
             }
-            Ok(batches) if inner.config.compaction.is_some() => match self.clear_if_stale(inner, answer, &batches) {
+            Ok(batches) if inner.config.compaction.is_some() => match self.clear_if_stale(inner, response, &batches) {
                 Ok(true) => return (self.after_truncation(inner, state), false),
                 Ok(false) => self.append_batches(inner, &batches, TimestampMs::now()),
                 Err(fault) => Err(AppendError::Log(fault)),
@@ -172,31 +173,31 @@ impl Partition {
         match appended {
             Ok((bytes, flush_due)) => {
                 state.appended(&inner.log);
-                match self.take_watermarks(inner, answer) {
-                    Ok(()) => (Followed::Appended(bytes), flush_due),
-                    Err(fault) => (self.failed(inner, state, &fault, now), false),
+                match self.update_watermarks(inner, response) {
+                    Ok(()) => (FollowerOutcome::Appended(bytes), flush_due),
+                    Err(fault) => (self.handle_follower_error(inner, state, &fault, now), false),
                 }
             }
             Err(AppendError::Log(fault)) if fault.is_full() => {
                 // Some of the batches may have been appended.
                 state.appended(&inner.log);
-                self.no_room();
-                (self.wait_for_room(state, now, backoff_ms), false)
+                self.disk_full_error();
+                (self.back_off_for_space(state, now, backoff_ms), false)
             }
-            Err(AppendError::Log(fault)) => (self.failed(inner, state, &fault, now), false),
+            Err(AppendError::Log(fault)) => (self.handle_follower_error(inner, state, &fault, now), false),
             Err(error) => {
                 warn!(partition = %self.name(), offset = %state.position().offset, error = %error, "cannot append the records fetched from the leader; fetching them again");
                 // Some of the batches may have been appended.
                 state.appended(&inner.log);
                 state.append_failed(AppendFailure::Records, now, backoff_ms);
-                (Followed::Nothing, false)
+                (FollowerOutcome::Nothing, false)
             }
         }
     }
 
-    fn wait_for_room(&self, state: &mut FollowerState, now: TimestampMs, backoff_ms: i64) -> Followed {
+    fn back_off_for_space(&self, state: &mut FollowerState, now: TimestampMs, backoff_ms: i64) -> FollowerOutcome {
         state.append_failed(AppendFailure::Records, now, backoff_ms);
-        Followed::Nothing
+        FollowerOutcome::Nothing
     }
 
     fn append_batches(
@@ -206,7 +207,7 @@ impl Partition {
         now: TimestampMs,
     ) -> Result<(u64, bool), AppendError> {
         let Some(first) = batches.first() else { return Ok((0, false)) };
-        self.ensure_identity(inner)?;
+        self.ensure_topic_id(inner)?;
         let end = inner.log.end_offset();
         let is_empty = inner.log.start_offset() == end;
         if is_empty && first.header.base_offset < end && end < first.header.next_offset() {
@@ -215,52 +216,52 @@ impl Partition {
         }
         let segment_bytes = usize::try_from(inner.log.config().segment_bytes).unwrap_or(usize::MAX);
         let (mut bytes, mut flush_due) = (0, false);
-        for part in parts(batches, segment_bytes.min(MOST_BYTES)) {
+        for part in write_groups(batches, segment_bytes.min(MAX_WRITE_BYTES)) {
             let info = inner.log.append_as_follower(part, now)?;
             bytes += info.bytes;
             flush_due = info.flush_due;
         }
-        self.stir(inner);
-        self.tell_appended_under(inner, TELL_EVERY)?;
+        self.mark_active(inner);
+        self.report_appended_locked(inner, REPORT_BYTES)?;
         Ok((bytes, flush_due))
     }
 
-    fn take_watermarks(&self, inner: &mut Inner, answer: &LeaderAnswer) -> Result<(), LogError> {
+    fn update_watermarks(&self, inner: &mut Inner, response: &LeaderResponse) -> Result<(), LogError> {
         let end = inner.log.end_offset();
-        if inner.state.follow(answer.high_watermark, end) {
-            inner.high_watermark_moved(0);
-            self.stir(inner);
+        if inner.state.follow(response.high_watermark, end) {
+            inner.on_high_watermark_advanced(0);
+            self.mark_active(inner);
         }
-        if end >= answer.high_watermark
+        if end >= response.high_watermark
             && let Some(log) = inner.log.made_mut()
         {
             log.set_catch_up(None)?;
         }
-        let start = answer.log_start.min(inner.state.high_watermark());
+        let start = response.log_start.min(inner.state.high_watermark());
         if start > inner.log.start_offset() {
             inner.log.delete_records(start)?;
-            inner.start_raised = true;
-            self.stir(inner);
+            inner.log_start_advanced = true;
+            self.mark_active(inner);
         }
         Ok(())
     }
 
-    fn cut(
+    fn truncate(
         &self,
         inner: &mut Inner,
         state: &mut FollowerState,
         action: Action,
         now: TimestampMs,
         backoff_ms: i64,
-    ) -> Followed {
+    ) -> FollowerOutcome {
         let (before, high_watermark) = (inner.log.end_offset(), inner.state.high_watermark());
-        let (cut, at) = match action {
-            Action::Nothing | Action::Append => return Followed::Nothing,
+        let (result, at) = match action {
+            Action::Nothing | Action::Append => return FollowerOutcome::Nothing,
             Action::Truncate(to) => (inner.log.truncate_to(to, TimestampMs::now()), to),
             Action::StartOver(at) => (self.start_over(inner, at), at),
         };
-        if let Err(fault) = cut {
-            return self.failed(inner, state, &fault, now);
+        if let Err(fault) = result {
+            return self.handle_follower_error(inner, state, &fault, now);
         }
         if at < high_watermark && at < before {
             warn!(partition = %self.name(), from = %before, to = %at, %high_watermark, "truncating to offset {at}, below the high watermark {high_watermark}, because the leader's log is \
@@ -278,26 +279,26 @@ impl Partition {
     }
 
     /// Updates the partition and its fetch position after the log was truncated.
-    fn after_truncation(&self, inner: &mut Inner, state: &mut FollowerState) -> Followed {
+    fn after_truncation(&self, inner: &mut Inner, state: &mut FollowerState) -> FollowerOutcome {
         let (start, end) = (inner.log.start_offset(), inner.log.end_offset());
         inner.commits.truncated(end);
         inner.state.clamp(start, end);
         inner.waiters.wake_fetches();
-        self.stir(inner);
+        self.mark_active(inner);
         state.truncated(&inner.log);
-        Followed::Cut
+        FollowerOutcome::Cut
     }
 
     fn start_over(&self, inner: &mut Inner, at: Offset) -> Result<(), LogError> {
         if at > Offset::ZERO {
-            self.ensure_identity(inner)?;
+            self.ensure_topic_id(inner)?;
         }
         inner.log.start_over(at, TimestampMs::now())
     }
 
     /// Marks the log as corrupt if it has a leader epoch newer than the partition's. The leader could never find the
     /// diverging offset of such a log.
-    fn doubt_terms(&self, inner: &mut Inner, epoch: LeaderEpoch) {
+    fn check_leader_epochs(&self, inner: &mut Inner, epoch: LeaderEpoch) {
         let Some(log) = inner.log.made_mut() else { return };
         let Some(&(latest, start)) = log.leader_epochs().last().filter(|(latest, _)| *latest > epoch) else { return };
         let reason =
@@ -311,7 +312,12 @@ impl Partition {
 
     /// Truncates the corrupt part of the log so that it is fetched again. This waits until the replica has left the
     /// ISR, because until then the leader relies on its records.
-    fn cut_damage(&self, inner: &mut Inner, state: &mut FollowerState, now: TimestampMs) -> Option<Followed> {
+    fn truncate_corruption(
+        &self,
+        inner: &mut Inner,
+        state: &mut FollowerState,
+        now: TimestampMs,
+    ) -> Option<FollowerOutcome> {
         let from = inner.log.made().and_then(Log::damaged).filter(|_| !inner.state.is_in_sync())?;
         let before = inner.log.end_offset();
         // The other replicas did not keep the tombstones for a range that this replica already had.
@@ -319,26 +325,32 @@ impl Partition {
         if let Err(fault) =
             inner.log.set_catch_up(catch_up).and_then(|()| inner.log.truncate_to(from, TimestampMs::now()))
         {
-            return Some(self.failed(inner, state, &fault, now));
+            return Some(self.handle_follower_error(inner, state, &fault, now));
         }
         warn!(partition = %self.name(), %from, to = %before, "truncating to offset {from} to remove corrupt records; they will be fetched from the leader again");
         Some(self.after_truncation(inner, state))
     }
 
-    fn failed(&self, inner: &mut Inner, state: &mut FollowerState, fault: &LogError, now: TimestampMs) -> Followed {
+    fn handle_follower_error(
+        &self,
+        inner: &mut Inner,
+        state: &mut FollowerState,
+        fault: &LogError,
+        now: TimestampMs,
+    ) -> FollowerOutcome {
         if fault.is_full() && inner.log.made().is_none_or(|log| log.fence_cause().is_none()) {
             const PAUSE_MS: i64 = 1_000;
-            self.no_room();
-            return self.wait_for_room(state, now, PAUSE_MS);
+            self.disk_full_error();
+            return self.back_off_for_space(state, now, PAUSE_MS);
         }
         state.append_failed(AppendFailure::Storage, now, 0);
         if !matches!(fault, LogError::Corrupt { .. }) {
-            self.fault_under(inner, fault);
-            return Followed::Failed;
+            self.fault_locked(inner, fault);
+            return FollowerOutcome::Failed;
         }
         error!(partition = %self.name(), error = %fault, "the log is corrupt; the partition is offline until the log is reopened and truncated at the corruption");
-        self.break_down(inner);
-        Followed::Broken
+        self.mark_broken(inner);
+        FollowerOutcome::Broken
     }
 }
 
@@ -349,7 +361,7 @@ impl Inner {
 }
 
 /// Returns the complete batches of a fetch response, after validating their CRCs.
-pub(super) fn check(records: &[u8]) -> Result<Vec<BatchToAppend<'_>>, BatchError> {
+pub(super) fn validated_batches(records: &[u8]) -> Result<Vec<BatchToAppend<'_>>, BatchError> {
     let mut checked = Vec::new();
     for batch in batches(records) {
         match batch {
@@ -366,18 +378,18 @@ pub(super) fn check(records: &[u8]) -> Result<Vec<BatchToAppend<'_>>, BatchError
 }
 
 /// Splits batches into groups for one write each: at most `max_bytes`, but at least one batch.
-pub(super) fn parts<'a, 'b>(
+pub(super) fn write_groups<'a, 'b>(
     batches: &'a [BatchToAppend<'b>],
-    most: usize,
+    max_bytes: usize,
 ) -> impl Iterator<Item = &'a [BatchToAppend<'b>]> {
     let mut rest = batches;
     std::iter::from_fn(move || {
         let mut bytes = 0;
         let fits = |batch: &&BatchToAppend<'_>| {
             bytes += batch.bytes.len();
-            bytes <= most
+            bytes <= max_bytes
         };
-        let n = rest.iter().take(MOST_BATCHES).take_while(fits).count().max(1).min(rest.len());
+        let n = rest.iter().take(MAX_WRITE_BATCHES).take_while(fits).count().max(1).min(rest.len());
         let (part, later) = rest.split_at(n);
         rest = later;
         (!part.is_empty()).then_some(part)

@@ -18,7 +18,7 @@ impl Inner {
     }
 
     /// Initializes the partition state from a log that was just opened or created.
-    pub(super) fn settle(&mut self, now: TimestampMs) {
+    pub(super) fn init_state(&mut self, now: TimestampMs) {
         let (start, end) = (self.log.start_offset(), self.log.end_offset());
         self.state.begin(end, now);
         self.state.advance(end, self.config.isr_rules(), now);
@@ -40,7 +40,7 @@ impl Inner {
     }
 
     /// Registers an append with the group commit. Returns whether its response must wait for a sync.
-    pub(super) fn note(&mut self, info: &AppendInfo, bytes: usize) -> bool {
+    pub(super) fn register_append(&mut self, info: &AppendInfo, bytes: usize) -> bool {
         let (first, end) = (info.first_offset, info.last_offset.next());
         if info.duplicate {
             return self.commits.is_waiting(first, end);
@@ -64,18 +64,18 @@ impl Inner {
 
     /// Advances the high watermark after the log end offset or the ISR changed, and notifies waiters. `appended` is the
     /// number of bytes that become visible to readers.
-    pub(super) fn after_move(&mut self, appended: usize, now: TimestampMs) {
+    pub(super) fn maybe_advance_high_watermark(&mut self, appended: usize, now: TimestampMs) {
         let end = self.commits.counted_end(self.log.end_offset());
         if self.state.advance(end, self.config.isr_rules(), now) {
-            self.high_watermark_moved(appended);
+            self.on_high_watermark_advanced(appended);
         }
     }
 
     /// Notifies the log and the waiters that the high watermark advanced.
-    pub(super) fn high_watermark_moved(&mut self, appended: usize) {
+    pub(super) fn on_high_watermark_advanced(&mut self, appended: usize) {
         let high_watermark = self.state.high_watermark();
         self.log.on_high_watermark(high_watermark);
-        let outcome = self.state.judge_committed(self.config.min_insync);
+        let outcome = self.state.check_enough_replicas(self.config.min_insync);
         self.waiters.committed(high_watermark, outcome);
         // With followers, the high watermark covers earlier appends of unknown size, so each fetch must check for
         // itself.
@@ -88,7 +88,7 @@ impl Inner {
     pub(super) fn sync_succeeded(&mut self) -> (Durable, bool) {
         let covered = self.commits.sync_succeeded(Instant::now());
         let Some(up_to) = covered.up_to else { return (Durable::default(), covered.again) };
-        self.after_move(covered.bytes, TimestampMs::steady());
+        self.maybe_advance_high_watermark(covered.bytes, TimestampMs::steady());
         (self.waiters.durable(up_to), covered.again)
     }
 }

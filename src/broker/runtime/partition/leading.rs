@@ -14,11 +14,11 @@ impl Partition {
     }
 
     /// Handles a broker being fenced or unfenced.
-    pub fn broker_changed(&self, broker: BrokerId, standing: ReplicaEligibility, now: TimestampMs) {
+    pub fn broker_changed(&self, broker: BrokerId, eligibility: ReplicaEligibility, now: TimestampMs) {
         let mut inner = self.inner.lock();
-        if inner.state.broker_changed(broker, standing) && inner.unopened.is_none() {
-            inner.after_move(0, now);
-            self.stir(&mut inner);
+        if inner.state.broker_changed(broker, eligibility) && inner.unopened.is_none() {
+            inner.maybe_advance_high_watermark(0, now);
+            self.mark_active(&mut inner);
         }
     }
 
@@ -33,7 +33,7 @@ impl Partition {
         if let Some(proposal) = inner.state.shrink(end, rules, now) {
             let old_isr = join_ids(inner.state.assignment().isr.iter().copied());
             let new_isr = join_ids(proposal.isr.iter().map(|(id, _)| *id));
-            info!(partition = %self.name(), high_watermark = %inner.state.high_watermark(), end = %end, followers = %shown(&inner, now), "shrinking ISR from {old_isr} to {new_isr}");
+            info!(partition = %self.name(), high_watermark = %inner.state.high_watermark(), end = %end, followers = %describe_followers(&inner, now), "shrinking ISR from {old_isr} to {new_isr}");
             self.propose(&inner, proposal);
         }
     }
@@ -52,9 +52,9 @@ impl Partition {
                 let isr_ids = join_ids(assignment.isr.iter().copied());
                 info!(partition = %self.name(), isr = ?assignment.isr.iter().map(|id| id.get()).collect::<Vec<_>>(), partition_epoch = assignment.partition_epoch, withdrawn = altered == Altered::Withdrawn, "ISR {change} {isr_ids}");
                 if inner.unopened.is_none() {
-                    inner.after_move(0, now);
+                    inner.maybe_advance_high_watermark(0, now);
                     // The high watermark may have advanced and must be checkpointed.
-                    self.stir(&mut inner);
+                    self.mark_active(&mut inner);
                 }
             }
             Altered::Retry => {
@@ -81,8 +81,8 @@ impl Partition {
     }
 
     /// Returns whether this replica's own fetches are throttled while it is outside the ISR.
-    pub fn is_follower_throttled(&self, me: BrokerId) -> bool {
-        self.config.load().follower_throttled.has(self.name.partition, me)
+    pub fn is_follower_throttled(&self, broker_id: BrokerId) -> bool {
+        self.config.load().follower_throttled.has(self.name.partition, broker_id)
     }
 
     pub(super) fn propose(&self, inner: &Inner, proposal: IsrProposal) {
@@ -101,7 +101,7 @@ impl Partition {
     }
 }
 
-fn shown(inner: &Inner, now: TimestampMs) -> String {
+fn describe_followers(inner: &Inner, now: TimestampMs) -> String {
     let follower = |f: &logbus_state::partition::Follower| {
         let since = if f.caught_up.get() == 0 { "never".to_owned() } else { format!("{} ms ago", now - f.caught_up) };
         format!("broker {} at offset {}, last caught up {since}", f.id, f.log_end)

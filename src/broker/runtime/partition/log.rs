@@ -38,7 +38,7 @@ impl PartitionLog {
     }
 
     /// Installs an opened log.
-    pub(super) fn put(&mut self, log: Log) {
+    pub(super) fn install(&mut self, log: Log) {
         self.log = OnceCell::from(Box::new(log));
     }
 
@@ -62,8 +62,8 @@ impl PartitionLog {
         self.log.get_mut().map(|log| &mut **log)
     }
 
-    fn make(&self) -> Box<Log> {
-        let mut log = Log::unborn(&self.path(), Arc::clone(&self.config), self.start, TimestampMs::now());
+    fn allocate(&self) -> Box<Log> {
+        let mut log = Log::new_lazy(&self.path(), Arc::clone(&self.config), self.start, TimestampMs::now());
         // Cannot fail, because a new log is not fenced.
         let _ = log.assign_epoch_start(self.epoch, self.start);
         Box::new(log)
@@ -86,12 +86,12 @@ impl PartitionLog {
 
     /// Returns the offset of the last written-offset checkpoint.
     pub fn marked(&self) -> Offset {
-        self.made().map_or(self.start, Log::marked)
+        self.made().map_or(self.start, Log::written_offset)
     }
 
     /// Returns the number of times the log was truncated.
     pub fn cuts(&self) -> u64 {
-        self.made().map_or(0, Log::cuts)
+        self.made().map_or(0, Log::truncation_count)
     }
 
     /// Returns the size of all segments in bytes.
@@ -123,7 +123,7 @@ impl PartitionLog {
         match self.made_mut() {
             Some(log) => log.truncate_to(offset, now).map(drop),
             None => {
-                self.begin_at(self.start.min(offset));
+                self.reset_to(self.start.min(offset));
                 Ok(())
             }
         }
@@ -139,13 +139,13 @@ impl PartitionLog {
             // A segment file is needed so that a restart knows that the log does not start at 0.
             None if offset > Offset::ZERO => self.truncate_fully_and_start_at(offset, now),
             None => {
-                self.begin_at(offset);
+                self.reset_to(offset);
                 Ok(())
             }
         }
     }
 
-    fn begin_at(&mut self, start: Offset) {
+    fn reset_to(&mut self, start: Offset) {
         (self.start, self.epoch) = (start, LeaderEpoch::NONE);
     }
 
@@ -243,14 +243,14 @@ impl Deref for PartitionLog {
     type Target = Log;
 
     fn deref(&self) -> &Log {
-        self.log.get_or_init(|| self.make())
+        self.log.get_or_init(|| self.allocate())
     }
 }
 
 impl DerefMut for PartitionLog {
     fn deref_mut(&mut self) -> &mut Log {
         if self.log.get().is_none() {
-            self.log = OnceCell::from(self.make());
+            self.log = OnceCell::from(self.allocate());
         }
         self.log.get_mut().expect("the log was allocated above")
     }

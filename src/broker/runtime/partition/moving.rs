@@ -7,13 +7,13 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use super::following::{MOST_BYTES, check, parts};
+use super::following::{MAX_WRITE_BYTES, validated_batches, write_groups};
 use super::log::FutureLog;
-use super::{Home, Inner, Partition};
+use super::{Inner, LogDirContext, Partition};
 use logbus_log::files::{delete_dir_name, sync_dir};
 use logbus_log::{AppendError, FileSlice, Log, LogError, ReadError};
 use logbus_model::{Offset, TimestampMs};
-use logbus_state::moves::{Span, parting};
+use logbus_state::moves::{Span, divergence_offset};
 
 /// Maximum number of bytes copied per step, unless a single batch is larger. This also bounds what a swap copies under
 /// the partition lock, while appends are blocked.
@@ -21,7 +21,7 @@ pub const COPIED_AT_ONCE: usize = 1 << 20;
 
 /// A comparison of the current log with its future log.
 #[derive(Clone, Copy, Debug)]
-pub struct Look {
+pub struct MoveProgress {
     /// The start and end offsets of the current log.
     pub current: Span,
     /// The offset at which the two logs diverge, if they do.
@@ -60,17 +60,17 @@ pub enum Swapped {
 
 impl Partition {
     /// Compares the current log with its future log.
-    pub fn look(&self, copy: &Log) -> Result<Look, CopyError> {
+    pub fn move_progress(&self, copy: &Log) -> Result<MoveProgress, CopyError> {
         let inner = self.lock();
-        self.check_moves()?;
+        self.check_movable()?;
         let current = Span { start: inner.log.start_offset(), end: inner.log.end_offset() };
-        let parted = parting(&FutureLog(copy), &inner.log);
-        let near = match self.lacking(&inner, copy) {
+        let parted = divergence_offset(&FutureLog(copy), &inner.log);
+        let near = match self.next_missing_range(&inner, copy) {
             Ok(lacking) => lacking.is_none_or(|slice| slice.upper_bound >= current.end),
             // The future log must start over, or a disk failed. The copy step finds out which.
             Err(_) => false,
         };
-        Ok(Look { current, parted, near })
+        Ok(MoveProgress { current, parted, near })
     }
 
     /// Copies the next [`COPIED_AT_ONCE`] bytes to the future log. Returns the number of bytes copied, which is zero if
@@ -79,10 +79,10 @@ impl Partition {
     /// # Errors
     /// Returns a [`CopyError`]. A failure of the partition's own disk takes it offline.
     pub fn copy_to(&self, copy: &mut Log, now: TimestampMs) -> Result<u64, CopyError> {
-        let (slice, cuts) = {
+        let (slice, truncations) = {
             let mut inner = self.lock();
-            self.check_moves()?;
-            match self.lacking(&inner, copy) {
+            self.check_movable()?;
+            match self.next_missing_range(&inner, copy) {
                 Ok(Some(slice)) => (slice, inner.log.cuts()),
                 Ok(None) | Err(ReadError::OutOfRange { .. }) => return Ok(0),
                 Err(ReadError::Log(fault)) => return Err(self.unreadable_source(&mut inner, copy, fault)),
@@ -93,15 +93,15 @@ impl Partition {
         }
         let read = read(&slice);
         let mut inner = self.lock();
-        self.check_moves()?;
-        if inner.log.cuts() != cuts {
+        self.check_movable()?;
+        if inner.log.cuts() != truncations {
             // The range may now hold different records.
             return Ok(0);
         }
         let bytes = match read {
             Ok(bytes) => bytes,
             Err(e) => {
-                let fault = read_fault(inner.log.path(), e);
+                let fault = read_error(inner.log.path(), e);
                 return Err(self.source_fault(&mut inner, &fault));
             }
         };
@@ -121,36 +121,36 @@ impl Partition {
     pub fn swap(
         &self,
         copy: &mut Option<Box<Log>>,
-        home: &Arc<Home>,
+        home: &Arc<LogDirContext>,
         now: TimestampMs,
-        note: impl FnOnce(&Log, Offset) -> Result<(), LogError>,
+        before_rename: impl FnOnce(&Log, Offset) -> Result<(), LogError>,
     ) -> Result<Swapped, CopyError> {
         // No sync of the old log may complete after this point, and no sync of the new log before the renames are
         // durable.
         let _no_syncs = self.syncing.lock();
         let mut inner = self.lock();
-        self.check_moves()?;
+        self.check_movable()?;
         let Some(log) = copy.as_deref_mut() else { return Ok(Swapped::NotYet) };
         if !self.catch_up(&mut inner, log, now)? {
             return Ok(Swapped::NotYet);
         }
         let high_watermark = inner.state.high_watermark();
-        ready(&inner, log, now).and_then(|()| note(log, high_watermark)).map_err(CopyError::Copy)?;
+        prepare_swap(&inner, log, now).and_then(|()| before_rename(log, high_watermark)).map_err(CopyError::Copy)?;
 
-        let (from, former) = (self.log_dir(), inner.log.path());
-        let deleted_dir = former.with_file_name(delete_dir_name(&self.name));
-        let is_renamed = match fs::rename(&former, &deleted_dir) {
+        let (from, old_dir) = (self.log_dir(), inner.log.path());
+        let deleted_dir = old_dir.with_file_name(delete_dir_name(&self.name));
+        let is_renamed = match fs::rename(&old_dir, &deleted_dir) {
             Ok(()) => true,
             // The log never held a record, so it has no directory.
             Err(e) if e.kind() == io::ErrorKind::NotFound => false,
             Err(source) => {
-                let fault = LogError::Io { action: "rename", path: former, source };
+                let fault = LogError::Io { action: "rename", path: old_dir, source };
                 return Err(self.source_fault(&mut inner, &fault));
             }
         };
         if let Err(fault) = log.rename_to(&home.log_dir.join(self.name.to_string())) {
-            if is_renamed && let Err(source) = fs::rename(&deleted_dir, &former) {
-                let fault = LogError::Io { action: "rename back", path: former, source };
+            if is_renamed && let Err(source) = fs::rename(&deleted_dir, &old_dir) {
+                let fault = LogError::Io { action: "rename back", path: old_dir, source };
                 return Err(self.source_fault(&mut inner, &fault));
             }
             return Err(CopyError::Copy(fault));
@@ -159,14 +159,14 @@ impl Partition {
             inner.log.replace(Arc::clone(&home.log_dir), log);
         }
         self.home.store(Arc::clone(home));
-        self.settle_in(&mut inner);
+        self.after_swap(&mut inner);
         drop(inner);
         sync_dir(&home.log_dir).and_then(|()| sync_dir(&from)).map_err(CopyError::Copy)?;
         Ok(Swapped::Done(is_renamed.then_some(deleted_dir)))
     }
 
     /// Returns the next range that the future log is missing, up to [`COPIED_AT_ONCE`] bytes.
-    fn lacking(&self, inner: &Inner, copy: &Log) -> Result<Option<FileSlice>, ReadError> {
+    fn next_missing_range(&self, inner: &Inner, copy: &Log) -> Result<Option<FileSlice>, ReadError> {
         match inner.log.made() {
             Some(log) => log.read(copy.end_offset(), COPIED_AT_ONCE, log.end_offset(), true),
             None => Ok(None),
@@ -175,35 +175,35 @@ impl Partition {
 
     /// Copies the remaining records under the lock. Returns whether the future log has caught up.
     fn catch_up(&self, inner: &mut Inner, copy: &mut Log, now: TimestampMs) -> Result<bool, CopyError> {
-        let rest = match self.lacking(inner, copy) {
+        let rest = match self.next_missing_range(inner, copy) {
             Ok(rest) => rest,
             Err(ReadError::OutOfRange { .. }) => return Ok(false),
             Err(ReadError::Log(fault)) => return Err(self.unreadable_source(inner, copy, fault)),
         };
         if let Some(slice) = rest.filter(|slice| slice.upper_bound >= inner.log.end_offset()) {
-            let read = read(&slice).map_err(|e| read_fault(inner.log.path(), e));
+            let read = read(&slice).map_err(|e| read_error(inner.log.path(), e));
             let bytes = read.map_err(|fault| self.source_fault(inner, &fault))?;
             append(copy, &bytes, now)?;
         }
         let same_end = copy.end_offset() == inner.log.end_offset();
         Ok(same_end
             && copy.start_offset() <= inner.log.start_offset()
-            && parting(&FutureLog(copy), &inner.log).is_none())
+            && divergence_offset(&FutureLog(copy), &inner.log).is_none())
     }
 
     /// Updates the partition state after the future log replaced the current log.
-    fn settle_in(&self, inner: &mut Inner) {
-        self.identified.store(true, Ordering::Release);
-        inner.asked_for_mark = false;
+    fn after_swap(&self, inner: &mut Inner) {
+        self.has_topic_id.store(true, Ordering::Release);
+        inner.mark_requested = false;
         let epoch = inner.state.assignment().leader_epoch;
         if inner.state.is_leader() && inner.log.latest_epoch() != Some(epoch) {
             // Cannot fail, because a log that was just written to is not fenced.
             let _ = inner.log.begin_epoch(epoch);
         }
-        self.stir(inner);
+        self.mark_active(inner);
     }
 
-    fn check_moves(&self) -> Result<(), CopyError> {
+    fn check_movable(&self) -> Result<(), CopyError> {
         if self.is_offline() { Err(CopyError::Gone) } else { Ok(()) }
     }
 
@@ -218,14 +218,14 @@ impl Partition {
 
     fn source_fault(&self, inner: &mut Inner, fault: &LogError) -> CopyError {
         if !self.is_offline() {
-            self.fault_under(inner, fault);
+            self.fault_locked(inner, fault);
         }
         CopyError::Gone
     }
 }
 
 /// Prepares the future log for the swap: makes it as durable as the current log and copies the producer state.
-fn ready(inner: &Inner, copy: &mut Log, now: TimestampMs) -> Result<(), LogError> {
+fn prepare_swap(inner: &Inner, copy: &mut Log, now: TimestampMs) -> Result<(), LogError> {
     copy.delete_records(inner.log.start_offset())?;
     if copy.recovery_point() < inner.log.recovery_point() {
         copy.flush(copy.end_offset(), now)?;
@@ -235,7 +235,7 @@ fn ready(inner: &Inner, copy: &mut Log, now: TimestampMs) -> Result<(), LogError
         let is_catching_up = inner.config.compaction.is_some() && !inner.state.is_in_sync();
         copy.set_catch_up(if is_catching_up { current.catch_up()? } else { None })?;
     }
-    copy.mark()
+    copy.checkpoint_unsynced()
 }
 
 fn read(slice: &FileSlice) -> io::Result<Vec<u8>> {
@@ -244,7 +244,7 @@ fn read(slice: &FileSlice) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-const fn read_fault(path: PathBuf, source: io::Error) -> LogError {
+const fn read_error(path: PathBuf, source: io::Error) -> LogError {
     LogError::Io { action: "read", path, source }
 }
 
@@ -255,7 +255,7 @@ fn append(copy: &mut Log, bytes: &[u8], now: TimestampMs) -> Result<u64, CopyErr
         AppendError::Log(fault) => CopyError::Copy(fault),
         cause => CopyError::Records { from, cause },
     };
-    let batches = check(bytes).map_err(|error| failed(AppendError::Batch(error)))?;
+    let batches = validated_batches(bytes).map_err(|error| failed(AppendError::Batch(error)))?;
     let Some(first) = batches.first() else { return Ok(0) };
     let is_empty = copy.start_offset() == from;
     if is_empty && first.header.base_offset < from && from < first.header.next_offset() {
@@ -264,7 +264,7 @@ fn append(copy: &mut Log, bytes: &[u8], now: TimestampMs) -> Result<u64, CopyErr
     }
     let segment_bytes = usize::try_from(copy.config().segment_bytes).unwrap_or(usize::MAX);
     let mut copied = 0;
-    for part in parts(&batches, segment_bytes.min(MOST_BYTES)) {
+    for part in write_groups(&batches, segment_bytes.min(MAX_WRITE_BYTES)) {
         copied += copy.append_as_follower(part, now).map_err(failed)?.bytes;
     }
     Ok(copied)

@@ -17,7 +17,7 @@ impl Partition {
     /// Opens the log, and recovers it after an unclean shutdown. If that fails, the partition goes offline. Recovery
     /// can take long, so the partition lock is not held, and metadata updates can proceed.
     pub(super) fn open(&self) {
-        let _one_at_a_time = self.opening.lock();
+        let _guard = self.opening.lock();
         let (unopened, path, config) = {
             let mut inner = self.inner.lock();
             let Some(unopened) = inner.unopened.as_deref().copied() else { return };
@@ -37,14 +37,14 @@ impl Partition {
         match opened {
             Ok(log) => {
                 inner.state.recall(unopened.high_watermark);
-                self.take_opened(inner, log);
-                self.condition.take(Event::Opened);
+                self.install_log(inner, log);
+                self.condition.apply(Event::Opened);
             }
             Err(fault) => {
                 error!(partition = %self.name, error = %fault, "cannot open the log");
-                inner.log.put(Log::broken(&path, Arc::clone(&inner.config.log), &fault, now));
-                let is_damaged = matches!(fault, LogError::Corrupt { .. });
-                self.condition.take(if is_damaged { Event::Broke } else { Event::DiskFailed });
+                inner.log.install(Log::broken(&path, Arc::clone(&inner.config.log), &fault, now));
+                let is_corrupt = matches!(fault, LogError::Corrupt { .. });
+                self.condition.apply(if is_corrupt { Event::Corrupted } else { Event::DiskFailed });
                 inner.waiters.fail(ErrorCode::KafkaStorageError);
             }
         }
@@ -52,41 +52,41 @@ impl Partition {
     }
 
     /// Installs an opened log and applies the metadata updates that arrived while it was being opened.
-    pub(super) fn take_opened(&self, inner: &mut Inner, mut log: Log) {
+    pub(super) fn install_log(&self, inner: &mut Inner, mut log: Log) {
         log.set_config(Arc::clone(&inner.config.log));
         let lost_end = log.lost_end();
-        inner.log.put(log);
+        inner.log.install(log);
         if inner.state.is_leader()
-            && let Err(fault) = self.go_on_behind(inner, lost_end)
+            && let Err(fault) = self.resume_after_lost_end(inner, lost_end)
         {
-            self.fault_under(inner, &fault);
+            self.fault_locked(inner, &fault);
         }
-        inner.settle(TimestampMs::steady());
+        inner.init_state(TimestampMs::steady());
         let epoch = inner.state.assignment().leader_epoch;
         if inner.state.is_leader() && inner.log.latest_epoch() != Some(epoch) {
             // Cannot fail, because a log that was just opened is not fenced.
             let _ = inner.log.begin_epoch(epoch);
         }
-        self.stir(inner);
+        self.mark_active(inner);
     }
 
     /// Starts a new log at the end offset of the partition's lost log, if this broker is the leader.
     pub fn begin_behind(&self, lost_end: Offset) -> Result<(), LogError> {
         let mut inner = self.inner.lock();
         if inner.state.is_leader() {
-            self.go_on_behind(&mut inner, lost_end)?;
-            inner.settle(TimestampMs::steady());
+            self.resume_after_lost_end(&mut inner, lost_end)?;
+            inner.init_state(TimestampMs::steady());
         }
         Ok(())
     }
 
     /// Restarts an empty log at `lost_end`. Offsets must not go backwards even if all records are lost, because groups
     /// have committed them. A follower starts at its leader's offset instead.
-    pub(super) fn go_on_behind(&self, inner: &mut Inner, lost_end: Offset) -> Result<(), LogError> {
+    pub(super) fn resume_after_lost_end(&self, inner: &mut Inner, lost_end: Offset) -> Result<(), LogError> {
         let end = inner.log.end_offset();
         if inner.log.start_offset() == end && end < lost_end {
             warn!(partition = %self.name, from = %end, to = %lost_end, "all records of the log were lost; restarting it at its last known log end offset {lost_end}");
-            self.ensure_identity(inner)?;
+            self.ensure_topic_id(inner)?;
             inner.log.start_over(lost_end, TimestampMs::now())?;
         }
         Ok(())
@@ -96,7 +96,7 @@ impl Partition {
     /// This is safe only if other replicas have the records, so this broker must be a follower outside the ISR. Returns
     /// whether the log is now open.
     pub fn reopen(&self) -> bool {
-        let _one_at_a_time = self.opening.lock();
+        let _guard = self.opening.lock();
         let (path, config, log_start_offset) = {
             let inner = self.inner.lock();
             if self.is_gone() || !self.is_broken() || inner.state.is_leader() || inner.state.is_in_sync() {
@@ -115,7 +115,7 @@ impl Partition {
             }
             Ok::<_, LogError>(log)
         };
-        match off_the_worker(open) {
+        match run_blocking(open) {
             Ok(log) => {
                 warn!(partition = %self.name, end = %log.end_offset(), "reopened the log and truncated it to its last valid batch; the rest will be fetched from the \
                      leader");
@@ -123,8 +123,8 @@ impl Partition {
                 let _no_syncs = self.syncing.lock();
                 let inner = &mut *self.inner.lock();
                 inner.commits = GroupCommit::default();
-                self.take_opened(inner, log);
-                self.condition.take(Event::Opened);
+                self.install_log(inner, log);
+                self.condition.apply(Event::Opened);
                 !self.is_offline()
             }
             Err(fault) => {
@@ -142,7 +142,7 @@ impl Partition {
         now: TimestampMs,
     ) -> Result<Log, LogError> {
         let found = read_partition_metadata(path)?;
-        self.identified.store(found == Some(self.topic_id), Ordering::Release);
+        self.has_topic_id.store(found == Some(self.topic_id), Ordering::Release);
         if found.is_some_and(|found| found != self.topic_id) {
             // The directory belongs to an earlier topic with the same name. Keep its data as a stray log and never
             // serve it.
@@ -153,7 +153,7 @@ impl Partition {
                 path: path.to_owned(),
                 source,
             })?;
-            return Ok(Log::unborn(path, config, Offset::ZERO, now));
+            return Ok(Log::new_lazy(path, config, Offset::ZERO, now));
         }
         let (log, report) = Log::open(path, config, unopened.spec, now)?;
         for note in &report.notes {
@@ -163,20 +163,20 @@ impl Partition {
     }
 
     /// Writes `partition.metadata` before the first append. Empty partitions do not need it.
-    pub(super) fn ensure_identity(&self, inner: &mut Inner) -> Result<(), LogError> {
-        if !self.identified.load(Ordering::Acquire) {
+    pub(super) fn ensure_topic_id(&self, inner: &mut Inner) -> Result<(), LogError> {
+        if !self.has_topic_id.load(Ordering::Acquire) {
             inner.log.ensure_dir()?;
             if read_partition_metadata(inner.log.dir())?.is_none() {
-                self.home.load().topic_ids.give(inner.log.dir(), self.topic_id)?;
+                self.home.load().topic_ids.assign(inner.log.dir(), self.topic_id)?;
             }
-            self.identified.store(true, Ordering::Release);
+            self.has_topic_id.store(true, Ordering::Release);
         }
         Ok(())
     }
 }
 
 /// Runs blocking disk work. On a multi-threaded runtime, the worker's other tasks are first handed to another thread.
-pub(crate) fn off_the_worker<R>(work: impl FnOnce() -> R) -> R {
+pub(crate) fn run_blocking<R>(work: impl FnOnce() -> R) -> R {
     use tokio::runtime::{Handle, RuntimeFlavor};
     match Handle::try_current().map(|handle| handle.runtime_flavor()) {
         Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(work),

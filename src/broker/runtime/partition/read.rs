@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use tracing::error;
 
-use super::{Inner, Partition, off_the_worker};
+use super::{Inner, Partition, run_blocking};
 use crate::runtime::session_changes::SessionChanges;
 use crate::runtime::waiters::FetchWaiter;
 use logbus_log::{AbortedTxn, FileSlice, LogError, ReadError, Source, warm};
@@ -17,7 +17,7 @@ use logbus_wire::batch::batches;
 /// Maximum number of positions that one read loads into the page cache outside the lock. This is enough to search a
 /// completely cold index. If pages are evicted as fast as they are loaded, the read then blocks on the disk under the
 /// lock.
-const WARMED_AT_MOST: usize = 32;
+const MAX_WARMED_POSITIONS: usize = 32;
 
 /// The parameters of a fetch from one partition.
 #[derive(Clone, Copy, Debug)]
@@ -71,7 +71,7 @@ pub struct FetchWait {
 
 /// The result of a fetch from one partition.
 #[derive(Debug)]
-pub struct ReadAnswer {
+pub struct ReadResult {
     /// Records, as a range of a segment file.
     pub records: Option<FileSlice>,
     /// The high watermark.
@@ -89,15 +89,15 @@ pub struct ReadAnswer {
 }
 
 /// The reason why a lookup returned no result.
-enum Unanswered {
-    Refused(ErrorCode),
+enum LookupError {
+    Failed(ErrorCode),
     /// This file position must be read from disk first.
     NotCached(PathBuf, u64),
 }
 
-impl From<ErrorCode> for Unanswered {
-    fn from(code: ErrorCode) -> Unanswered {
-        Unanswered::Refused(code)
+impl From<ErrorCode> for LookupError {
+    fn from(code: ErrorCode) -> LookupError {
+        LookupError::Failed(code)
     }
 }
 
@@ -106,32 +106,32 @@ impl Partition {
     ///
     /// # Errors
     /// Returns the error code for this partition in the fetch response.
-    pub fn read(&self, request: &ReadRequest) -> Result<ReadAnswer, ErrorCode> {
+    pub fn read(&self, request: &ReadRequest) -> Result<ReadResult, ErrorCode> {
         loop {
-            let (mut answer, cuts) = self.read_unchecked(request)?;
-            let Some(slice) = answer.records.as_ref().filter(|slice| slice.is_unchecked()) else { return Ok(answer) };
-            if let Some(sound) = self.checked(slice, cuts)? {
-                answer.records = Some(sound);
-                return Ok(answer);
+            let (mut result, truncations) = self.read_unchecked(request)?;
+            let Some(slice) = result.records.as_ref().filter(|slice| slice.is_unchecked()) else { return Ok(result) };
+            if let Some(valid) = self.validate_range(slice, truncations)? {
+                result.records = Some(valid);
+                return Ok(result);
             }
         }
     }
 
     /// Returns the result without validating its records, and the log's truncation count at that time.
-    pub(super) fn read_unchecked(&self, request: &ReadRequest) -> Result<(ReadAnswer, u64), ErrorCode> {
+    pub(super) fn read_unchecked(&self, request: &ReadRequest) -> Result<(ReadResult, u64), ErrorCode> {
         let (mut request, mut warmed) = (*request, 0);
         loop {
-            match self.look_up(&request, if warmed < WARMED_AT_MOST { Source::PageCache } else { Source::Disk }) {
+            match self.look_up(&request, if warmed < MAX_WARMED_POSITIONS { Source::PageCache } else { Source::Disk }) {
                 Ok(found) => return Ok(found),
-                Err(Unanswered::Refused(code)) => return Err(code),
-                Err(Unanswered::NotCached(path, position)) => off_the_worker(|| warm(&path, position)),
+                Err(LookupError::Failed(code)) => return Err(code),
+                Err(LookupError::NotCached(path, position)) => run_blocking(|| warm(&path, position)),
             }
             // The follower's state was already updated by the first attempt.
             (request.follower, warmed) = (None, warmed + 1);
         }
     }
 
-    fn look_up(&self, request: &ReadRequest, source: Source) -> Result<(ReadAnswer, u64), Unanswered> {
+    fn look_up(&self, request: &ReadRequest, source: Source) -> Result<(ReadResult, u64), LookupError> {
         self.check_online()?;
         let mut inner = self.inner.lock();
         if request.leader_only {
@@ -139,17 +139,17 @@ impl Partition {
         } else {
             inner.state.check_epoch(request.current_epoch)?;
         }
-        let (start, end, cuts) = (inner.log.start_offset(), inner.log.end_offset(), inner.log.cuts());
+        let (start, end, truncations) = (inner.log.start_offset(), inner.log.end_offset(), inner.log.cuts());
         let diverging = inner.diverging(request)?;
         if diverging.is_none() && (request.offset < start || request.offset > end) {
             return Err(ErrorCode::OffsetOutOfRange.into());
         }
         if let (Some(follower), None) = (&request.follower, diverging) {
-            self.note_follower(&mut inner, request, follower)?;
+            self.update_follower_state(&mut inner, request, follower)?;
         }
         let high_watermark = inner.state.high_watermark();
         let last_stable = inner.log.last_stable_offset(high_watermark);
-        let mut answer = ReadAnswer {
+        let mut result = ReadResult {
             records: None,
             high_watermark,
             last_stable,
@@ -162,32 +162,32 @@ impl Partition {
             aborted: (request.isolation == Isolation::ReadCommitted).then(Vec::new),
             diverging,
         };
-        if diverging.is_some() || request.offset >= answer.readable_end {
-            return Ok((answer, cuts));
+        if diverging.is_some() || request.offset >= result.readable_end {
+            return Ok((result, truncations));
         }
         let read =
-            inner.log.read_from(source, request.offset, request.max_bytes, answer.readable_end, request.at_least_one);
+            inner.log.read_from(source, request.offset, request.max_bytes, result.readable_end, request.at_least_one);
         match read {
             Ok(slice) => {
-                if let (Some(aborted), Some(slice)) = (&mut answer.aborted, &slice) {
+                if let (Some(aborted), Some(slice)) = (&mut result.aborted, &slice) {
                     let found = inner.log.aborted_transactions(request.offset, slice.upper_bound);
-                    *aborted = found.map_err(|fault| self.unreadable(&mut inner, slice.segment_base, &fault))?;
+                    *aborted = found.map_err(|fault| self.handle_read_error(&mut inner, slice.segment_base, &fault))?;
                 }
                 if let (Some(slice), true) = (&slice, request.isolation != Isolation::Replica) {
-                    inner.clients.get_or_insert_default().traffic.read(slice.len);
+                    inner.clients.get_or_insert_default().traffic.record_read(slice.len);
                 }
                 // With a page cache limit, pages are evicted on purpose, so residency is checked on every read.
                 let trusted = self.background.page_cache.is_none();
-                answer.records = slice.map(|slice| FileSlice { hot: slice.hot && trusted, ..slice });
+                result.records = slice.map(|slice| FileSlice { hot: slice.hot && trusted, ..slice });
                 // The read may have opened a file, which maintenance must release later.
-                self.stir(&mut inner);
-                Ok((answer, cuts))
+                self.mark_active(&mut inner);
+                Ok((result, truncations))
             }
             Err(ReadError::OutOfRange { .. }) => Err(ErrorCode::OffsetOutOfRange.into()),
-            Err(ReadError::Log(LogError::NotCached { path, position })) => Err(Unanswered::NotCached(path, position)),
+            Err(ReadError::Log(LogError::NotCached { path, position })) => Err(LookupError::NotCached(path, position)),
             Err(ReadError::Log(fault)) => {
                 let segment = inner.log.segment_of(request.offset);
-                Err(self.unreadable(&mut inner, segment, &fault).into())
+                Err(self.handle_read_error(&mut inner, segment, &fault).into())
             }
         }
     }
@@ -196,27 +196,27 @@ impl Partition {
     /// disk, so it does not hold the lock. Returns `None` if the log was truncated in the meantime, because the range
     /// may now hold other records.
     #[cold]
-    pub(super) fn checked(&self, slice: &FileSlice, cuts: u64) -> Result<Option<FileSlice>, ErrorCode> {
+    pub(super) fn validate_range(&self, slice: &FileSlice, truncations: u64) -> Result<Option<FileSlice>, ErrorCode> {
         let dir = self.log_dir().join(self.name().to_string());
-        let sound = off_the_worker(|| slice.check(&dir));
+        let valid = run_blocking(|| slice.check(&dir));
         let mut inner = self.inner.lock();
-        if inner.log.cuts() != cuts {
+        if inner.log.cuts() != truncations {
             return Ok(None);
         }
-        match sound {
+        match valid {
             Ok(bytes) => {
-                let sound = slice.first(bytes);
-                inner.log.checked(&sound);
-                Ok(Some(sound))
+                let valid = slice.first(bytes);
+                inner.log.mark_verified(&valid);
+                Ok(Some(valid))
             }
-            Err(fault) => Err(self.unreadable(&mut inner, slice.segment_base, &fault)),
+            Err(fault) => Err(self.handle_read_error(&mut inner, slice.segment_base, &fault)),
         }
     }
 
     /// Handles a read error. Corruption is not a disk failure, so the rest of the log is still served.
-    fn unreadable(&self, inner: &mut Inner, segment: Offset, fault: &LogError) -> ErrorCode {
+    fn handle_read_error(&self, inner: &mut Inner, segment: Offset, fault: &LogError) -> ErrorCode {
         if !matches!(fault, LogError::Corrupt { .. }) {
-            return self.fault_under(inner, fault);
+            return self.fault_locked(inner, fault);
         }
         if inner.log.found_damaged(segment, fault) {
             error!(partition = %self.name, error = %fault, "the log is corrupt; fetches of this range will fail with CORRUPT_MESSAGE");
@@ -225,7 +225,7 @@ impl Partition {
     }
 
     /// Updates a follower's state from a fetch whose epoch and offset are valid.
-    fn note_follower(
+    fn update_follower_state(
         &self,
         inner: &mut Inner,
         request: &ReadRequest,
@@ -243,8 +243,8 @@ impl Partition {
         let rules = inner.config.isr_rules();
         let fetched = inner.state.follower_fetched(&fetch, follower.standing, log, rules, follower.now)?;
         if fetched.advanced {
-            inner.high_watermark_moved(0);
-            self.stir(inner);
+            inner.on_high_watermark_advanced(0);
+            self.mark_active(inner);
         }
         if let Some(proposal) = fetched.proposal {
             self.propose(inner, proposal);
@@ -290,8 +290,8 @@ impl Partition {
             leader_only: true,
             follower: None,
         };
-        let answer = self.read(&request)?;
-        let Some(slice) = answer.records else { return Ok((Bytes::new(), offset)) };
+        let result = self.read(&request)?;
+        let Some(slice) = result.records else { return Ok((Bytes::new(), offset)) };
         let mut copy = vec![0; slice.len];
         slice.read_exact_at(&mut copy, 0).map_err(|e| {
             error!(partition = %self.name, error = %e, "cannot read the log");

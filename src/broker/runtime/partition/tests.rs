@@ -28,17 +28,17 @@ const FROM_THE_START: ReadRequest = ReadRequest {
     follower: None,
 };
 
-struct Bench {
+struct Fixture {
     _root: tempfile::TempDir,
     partition: Arc<Partition>,
 }
 
 /// Creates a partition whose flusher has no threads, so that only the test syncs it.
-fn bench(flush_messages: u64, isr: &[i32]) -> Bench {
-    bench_in(tempfile::tempdir().unwrap(), LogPresence::New, flush_messages, isr)
+fn fixture(flush_messages: u64, isr: &[i32]) -> Fixture {
+    fixture_in(tempfile::tempdir().unwrap(), LogPresence::New, flush_messages, isr)
 }
 
-fn bench_in(root: tempfile::TempDir, presence: LogPresence, flush_messages: u64, isr: &[i32]) -> Bench {
+fn fixture_in(root: tempfile::TempDir, presence: LogPresence, flush_messages: u64, isr: &[i32]) -> Fixture {
     let name = TopicPartition::new(TopicName::new("t").unwrap(), 0);
     let log_config = Arc::new(LogConfig { flush_messages: Some(flush_messages), ..LogConfig::default() });
     let isr: logbus_state::metadata::Replicas = isr.iter().map(|&id| BrokerId(id)).collect();
@@ -65,7 +65,7 @@ fn bench_in(root: tempfile::TempDir, presence: LogPresence, flush_messages: u64,
     });
     let state = PartitionState::new(ME, assignment, Offset::ZERO);
     let flusher = Arc::new(Flusher::new(0, |_| {}));
-    let home = Arc::new(Home {
+    let home = Arc::new(LogDirContext {
         log_dir: root.path().into(),
         flusher,
         room: Arc::default(),
@@ -74,7 +74,7 @@ fn bench_in(root: tempfile::TempDir, presence: LogPresence, flush_messages: u64,
     });
     let background = Background { maintenance: Arc::default(), page_cache: None, proposals: Arc::default() };
     let partition = Partition::new(name, Uuid(1), presence, state, config, home, Arc::new(background));
-    Bench { _root: root, partition: Arc::new(partition) }
+    Fixture { _root: root, partition: Arc::new(partition) }
 }
 
 fn batch(sequence: Option<i32>) -> Bytes {
@@ -89,13 +89,13 @@ fn batch(sequence: Option<i32>) -> Bytes {
     builder.build().unwrap().into()
 }
 
-impl Bench {
+impl Fixture {
     /// Reopens the partition, as after a clean shutdown and a restart.
-    fn started_again(self) -> Bench {
+    fn restart(self) -> Fixture {
         let high_watermark = self.partition.lock().log.end_offset();
         self.partition.close_clean(NOW).unwrap();
         let spec = RecoverySpec { clean_shutdown: true, ..RecoverySpec::default() };
-        bench_in(self._root, LogPresence::OnDisk(Unopened { spec, high_watermark }), 1000, &[1])
+        fixture_in(self._root, LogPresence::OnDisk(Unopened { spec, high_watermark }), 1000, &[1])
     }
 
     fn produce(&self, acks: Acks) -> Result<Appended, ErrorCode> {
@@ -132,7 +132,7 @@ fn state(wait: &mut Option<Settled>) -> Result<Result<(), ErrorCode>, TryRecvErr
 
 #[test]
 fn append_is_acknowledged_and_visible_once_durable() {
-    let t = bench(1, &[1]);
+    let t = fixture(1, &[1]);
     let (mut one, mut all) = (t.produce(Acks::Leader).unwrap(), t.produce(Acks::All).unwrap());
     assert_eq!((one.base_offset, all.base_offset), (Offset(0), Offset(1)), "offsets are assigned immediately");
     assert!(one.commit.is_none(), "acks=1 does not wait for other replicas");
@@ -148,7 +148,7 @@ fn append_is_acknowledged_and_visible_once_durable() {
 
 #[test]
 fn appends_that_arrive_during_a_sync_wait_for_the_next() {
-    let t = bench(1, &[1]);
+    let t = fixture(1, &[1]);
     let mut before = t.produce(Acks::Leader).unwrap();
     let mut during = None;
     let synced = t.partition.sync_with(
@@ -172,7 +172,7 @@ fn appends_that_arrive_during_a_sync_wait_for_the_next() {
 
 #[test]
 fn failed_sync_fails_all_waiters_and_later_retries() {
-    let t = bench(1, &[1]);
+    let t = fixture(1, &[1]);
     let record = batch(Some(0));
     let (mut one, mut all) = (t.send(record.clone(), Acks::Leader).unwrap(), t.produce(Acks::All).unwrap());
     t.fail_to_sync();
@@ -190,7 +190,7 @@ fn failed_sync_fails_all_waiters_and_later_retries() {
 
 #[test]
 fn idempotent_retry_waits_for_the_same_sync() {
-    let t = bench(1, &[1]);
+    let t = fixture(1, &[1]);
     let record = batch(Some(0));
     t.send(record.clone(), Acks::Leader).unwrap();
     let mut again = t.send(record.clone(), Acks::Leader).unwrap();
@@ -203,7 +203,7 @@ fn idempotent_retry_waits_for_the_same_sync() {
 
 #[test]
 fn acks_all_waits_for_the_followers_as_well() {
-    let t = bench(1, &[1, 2]);
+    let t = fixture(1, &[1, 2]);
     let mut all = t.produce(Acks::All).unwrap();
     t.sync();
     assert_eq!(state(&mut all.durable), Ok(Ok(())));
@@ -213,7 +213,7 @@ fn acks_all_waits_for_the_followers_as_well() {
 
 #[test]
 fn acks_0_does_not_wait_but_readers_do() {
-    let t = bench(1, &[1]);
+    let t = fixture(1, &[1]);
     let none = t.produce(Acks::None).unwrap();
     assert!(none.durable.is_none() && none.commit.is_none());
     assert_eq!(t.visible(), 0);
@@ -223,7 +223,7 @@ fn acks_0_does_not_wait_but_readers_do() {
 
 #[test]
 fn internal_append_is_committed_once_durable() {
-    let t = bench(1, &[1]);
+    let t = fixture(1, &[1]);
     let mut written = t.partition.append_internal(batch(None), NOW).unwrap();
     assert_eq!(state(&mut written.commit), Err(TryRecvError::Empty));
     t.sync();
@@ -232,7 +232,7 @@ fn internal_append_is_committed_once_durable() {
 
 #[test]
 fn lowering_min_insync_replicas_commits_the_records_that_waited_for_replicas() {
-    let t = bench(1000, &[1, 2]);
+    let t = fixture(1000, &[1, 2]);
     let set_min_isr = |min_insync| {
         t.partition
             .configure(Arc::new(PartitionConfig { min_insync, ..PartitionConfig::clone(&t.partition.config()) }));
@@ -248,7 +248,7 @@ fn lowering_min_insync_replicas_commits_the_records_that_waited_for_replicas() {
 
 #[test]
 fn with_flush_messages_of_three_the_third_message_waits() {
-    let t = bench(3, &[1]);
+    let t = fixture(3, &[1]);
     assert!(t.produce(Acks::Leader).unwrap().durable.is_none());
     assert!(t.produce(Acks::Leader).unwrap().durable.is_none());
     assert_eq!(t.visible(), 2);
@@ -262,7 +262,7 @@ fn with_flush_messages_of_three_the_third_message_waits() {
 
 #[test]
 fn clean_close_completes_waiters() {
-    let t = bench(1, &[1]);
+    let t = fixture(1, &[1]);
     let mut waiting = t.produce(Acks::Leader).unwrap();
     t.partition.close_clean(NOW).unwrap();
     assert_eq!(state(&mut waiting.durable), Ok(Ok(())));
@@ -270,7 +270,7 @@ fn clean_close_completes_waiters() {
 
 #[test]
 fn deleting_the_partition_fails_waiters() {
-    let t = bench(1, &[1]);
+    let t = fixture(1, &[1]);
     let mut waiting = t.produce(Acks::Leader).unwrap();
     t.partition.go_offline_with(ErrorCode::UnknownTopicOrPartition);
     assert_eq!(state(&mut waiting.durable), Ok(Err(ErrorCode::UnknownTopicOrPartition)));
@@ -280,14 +280,14 @@ fn deleting_the_partition_fails_waiters() {
 
 #[test]
 fn rereads_a_range_that_is_truncated_during_validation() {
-    let t = bench(1000, &[1]);
+    let t = fixture(1000, &[1]);
     (0..2).for_each(|_| drop(t.produce(Acks::Leader).unwrap()));
-    let t = t.started_again();
+    let t = t.restart();
     let (answer, cuts) = t.partition.read_unchecked(&FROM_THE_START).unwrap();
     let slice = answer.records.unwrap();
     assert!(slice.is_unchecked());
     t.partition.lock().log.truncate_to(Offset(1), NOW).unwrap();
-    assert!(t.partition.checked(&slice, cuts).unwrap().is_none());
+    assert!(t.partition.validate_range(&slice, cuts).unwrap().is_none());
     assert!(!t.partition.is_offline(), "the disk did not fail");
     let left = t.partition.read(&FROM_THE_START).unwrap().records.unwrap();
     assert_eq!(left.len, slice.len / 2);
@@ -295,10 +295,10 @@ fn rereads_a_range_that_is_truncated_during_validation() {
 
 #[test]
 fn corrupt_transaction_index_is_not_a_disk_failure() {
-    let t = bench(1000, &[1]);
+    let t = fixture(1000, &[1]);
     t.produce(Acks::Leader).unwrap();
     std::fs::write(t.partition.log_dir().join("t-0/00000000000000000000.txnindex"), "torn").unwrap();
-    let t = t.started_again();
+    let t = t.restart();
     let committed = ReadRequest { isolation: Isolation::ReadCommitted, ..FROM_THE_START };
     assert_eq!(t.partition.read(&committed).unwrap_err(), ErrorCode::CorruptMessage);
     assert!(t.partition.read(&FROM_THE_START).unwrap().records.is_some());
@@ -314,13 +314,13 @@ fn an_idle_partition_takes_few_bytes() {
 
 #[test]
 fn batch_after_a_rejected_batch_gets_the_same_error() {
-    let t = bench(1000, &[1]);
+    let t = fixture(1000, &[1]);
     let send = |sequence| t.send(batch(Some(sequence)), Acks::Leader).map(|appended| appended.base_offset);
     let home = t.partition.home.load_full();
     assert_eq!(send(0), Ok(Offset(0)));
-    home.room.ran_out(&home.log_dir);
+    home.room.mark_full(&home.log_dir);
     assert_eq!(send(1), Err(ErrorCode::KafkaStorageError));
-    home.room.came_back(&home.log_dir);
+    home.room.mark_available(&home.log_dir);
     assert_eq!(send(2), Err(ErrorCode::KafkaStorageError), "not a sequence gap: the previous batch will be retried");
     assert_eq!((send(1), send(2)), (Ok(Offset(1)), Ok(Offset(2))));
     assert_eq!(send(4), Err(ErrorCode::OutOfOrderSequenceNumber));
@@ -329,7 +329,7 @@ fn batch_after_a_rejected_batch_gets_the_same_error() {
 /// On OUT_OF_ORDER_SEQUENCE_NUMBER, librdkafka bumps its epoch and writes the first batch a second time.
 #[test]
 fn new_leader_reports_no_sequence_gap_while_rejected_batches_are_retried() {
-    let t = bench(1000, &[1]);
+    let t = fixture(1000, &[1]);
     let send = |sequence| t.send(batch(Some(sequence)), Acks::All).map(|appended| appended.base_offset.get());
     let elect = |leader, epoch| {
         let before = t.partition.lock().state.assignment().clone();

@@ -26,13 +26,13 @@ impl std::ops::AddAssign for Traffic {
 }
 
 impl Traffic {
-    pub(super) const fn wrote(&mut self, bytes: usize, records: i32) {
+    pub(super) const fn record_write(&mut self, bytes: usize, records: i32) {
         self.bytes_in += bytes as u64;
         self.records_in += records.unsigned_abs() as u64;
         self.writes += 1;
     }
 
-    pub(super) const fn read(&mut self, bytes: usize) {
+    pub(super) const fn record_read(&mut self, bytes: usize) {
         self.bytes_out += bytes as u64;
         self.reads += 1;
     }

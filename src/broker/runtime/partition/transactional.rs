@@ -3,7 +3,7 @@
 
 use super::{Inner, Partition};
 use logbus_model::{ErrorCode, ProducerEpoch, ProducerId, TimestampMs};
-use logbus_state::partition::Ticket;
+use logbus_state::partition::VerificationGuard;
 use logbus_state::produce::AcceptedBatch;
 
 impl Partition {
@@ -12,7 +12,11 @@ impl Partition {
     ///
     /// # Errors
     /// INVALID_PRODUCER_EPOCH if the producer was fenced, and the errors of [`Partition::check_online`].
-    pub fn needs_word_for(&self, producer: ProducerId, epoch: ProducerEpoch) -> Result<Option<Ticket>, ErrorCode> {
+    pub fn start_txn_verification(
+        &self,
+        producer: ProducerId,
+        epoch: ProducerEpoch,
+    ) -> Result<Option<VerificationGuard>, ErrorCode> {
         self.check_online()?;
         let mut inner = self.lock();
         if inner.known_epoch(producer).is_some_and(|known| epoch < known) {
@@ -25,7 +29,7 @@ impl Partition {
     }
 
     /// Returns whether the first batch of a transaction would be accepted with `ticket`.
-    pub fn admits(&self, producer: ProducerId, epoch: ProducerEpoch, ticket: Ticket) -> bool {
+    pub fn admits(&self, producer: ProducerId, epoch: ProducerEpoch, ticket: VerificationGuard) -> bool {
         let inner = self.lock();
         inner.is_open(producer, epoch) || inner.is_admitted(producer, Some(ticket))
     }
@@ -43,7 +47,7 @@ impl Inner {
 
     /// Rejects the first batch of a transaction that its coordinator has not verified.
     #[inline]
-    pub(super) fn check_vouched(&self, batch: &AcceptedBatch) -> Result<(), ErrorCode> {
+    pub(super) fn check_txn_verified(&self, batch: &AcceptedBatch) -> Result<(), ErrorCode> {
         let header = &batch.header;
         if !header.is_transactional() || header.is_control() || self.is_open(header.producer_id, header.producer_epoch)
         {
@@ -53,7 +57,7 @@ impl Inner {
         if is_admitted { Ok(()) } else { Err(ErrorCode::InvalidTxnState) }
     }
 
-    fn is_admitted(&self, producer: ProducerId, ticket: Option<Ticket>) -> bool {
+    fn is_admitted(&self, producer: ProducerId, ticket: Option<VerificationGuard>) -> bool {
         self.clients.as_deref().is_some_and(|clients| clients.verifications.admits(producer, ticket))
     }
 }

@@ -10,7 +10,7 @@ pub fn settings_of(listener: &Listener, config: &BrokerConfig) -> Properties {
     let mut settings = Properties::new();
     settings.set("security.protocol", listener.protocol.name());
     for name in LISTENER_SETTINGS {
-        if let Some(value) = config.of_listener(&listener.name, name) {
+        if let Some(value) = config.listener_value(&listener.name, name) {
             settings.set(name, value);
         }
     }
@@ -32,13 +32,13 @@ pub fn renewed(
     listener: &str,
     settings: &Properties,
     config: &BrokerConfig,
-    before: &ListenerTls,
+    current: &ListenerTls,
     is_open: bool,
 ) -> Result<ListenerTls, String> {
     let is_allowed =
-        |setting| config.of_listener(listener, setting).is_some_and(|text| !is_open || text.trim() == "true");
+        |setting| config.listener_value(listener, setting).is_some_and(|text| !is_open || text.trim() == "true");
     let (dn, san) = (is_allowed("ssl.allow.dn.changes"), is_allowed("ssl.allow.san.changes"));
-    let new = ListenerTls::new(settings).and_then(|new| new.may_follow(before, dn, san).map(|()| new));
+    let new = ListenerTls::new(settings).and_then(|new| new.ensure_compatible(current, dn, san).map(|()| new));
     new.map_err(|error| config.redact("ssl.", error.to_string()))
 }
 
@@ -47,12 +47,13 @@ impl Peers {
     ///
     /// # Errors
     /// Returns a message that names the listener and the problem.
-    pub fn check_listeners(&self, now: &BrokerConfig, then: &BrokerConfig) -> Result<(), String> {
-        for (name, tls) in self.shown.get().into_iter().flatten() {
-            let Some(listener) = then.listeners().iter().find(|listener| listener.name == *name) else { continue };
-            let settings = settings_of(listener, then);
-            if settings != settings_of(listener, now) {
-                renewed(name, &settings, then, &tls.load(), true).map_err(|why| format!("listener {name}: {why}"))?;
+    pub fn check_listeners(&self, current: &BrokerConfig, proposed: &BrokerConfig) -> Result<(), String> {
+        for (name, tls) in self.listener_tls.get().into_iter().flatten() {
+            let Some(listener) = proposed.listeners().iter().find(|listener| listener.name == *name) else { continue };
+            let settings = settings_of(listener, proposed);
+            if settings != settings_of(listener, current) {
+                renewed(name, &settings, proposed, &tls.load(), true)
+                    .map_err(|why| format!("listener {name}: {why}"))?;
             }
         }
         Ok(())

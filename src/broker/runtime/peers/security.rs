@@ -12,7 +12,7 @@ use logbus_credentials::ListenerTls;
 
 /// The kind of node that a connection goes to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Toward {
+pub enum PeerKind {
     /// Other brokers, at the listener that `inter.broker.listener.name` or `security.inter.broker.protocol` names.
     Brokers,
     /// Controllers, at the first of `controller.listener.names`.
@@ -28,17 +28,17 @@ pub struct Outbound {
     pub security: Security,
 }
 
-impl Toward {
+impl PeerKind {
     /// Returns the kinds of node that a node with these roles connects to.
-    pub fn all(config: &BrokerConfig) -> impl Iterator<Item = Toward> {
-        config.has_role(Role::Broker).then_some(Toward::Brokers).into_iter().chain([Toward::Controllers])
+    pub fn all(config: &BrokerConfig) -> impl Iterator<Item = PeerKind> {
+        config.has_role(Role::Broker).then_some(PeerKind::Brokers).into_iter().chain([PeerKind::Controllers])
     }
 
     /// Returns the name of the remote listener according to `config`.
     pub fn listener(self, config: &BrokerConfig) -> String {
         match self {
-            Toward::Brokers => config.inter_broker_listener_name(),
-            Toward::Controllers => {
+            PeerKind::Brokers => config.inter_broker_listener_name(),
+            PeerKind::Controllers => {
                 config.controller_listener_names().first().map(|name| name.to_ascii_uppercase()).unwrap_or_default()
             }
         }
@@ -49,20 +49,20 @@ impl Toward {
         let listener = self.listener(config);
         let protocol = protocol_of(config, &listener);
         let mechanism = match self {
-            Toward::Brokers => config.of_listener(&listener, "sasl.mechanism.inter.broker.protocol"),
-            Toward::Controllers => config.of_listener(&listener, "sasl.mechanism.controller.protocol"),
+            PeerKind::Brokers => config.listener_value(&listener, "sasl.mechanism.inter.broker.protocol"),
+            PeerKind::Controllers => config.listener_value(&listener, "sasl.mechanism.controller.protocol"),
         };
         let mechanism = mechanism.unwrap_or("GSSAPI").trim();
         let mut properties = Properties::default();
         properties.set("security.protocol", protocol.name());
         for name in table::all(Scope::Broker).map(|setting| setting.name) {
             let value = match name {
-                _ if name.starts_with("ssl.") => config.of_listener(&listener, name),
+                _ if name.starts_with("ssl.") => config.listener_value(&listener, name),
                 // JAAS config is per mechanism, as in `listener.name.internal.plain.sasl.jaas.config`.
                 _ if name.starts_with("sasl.") => {
                     let own = format!("{}.{name}", mechanism.to_ascii_lowercase());
-                    let shared = || config.of_listener(&listener, name).filter(|_| name != "sasl.jaas.config");
-                    config.of_listener(&listener, &own).or_else(shared)
+                    let shared = || config.listener_value(&listener, name).filter(|_| name != "sasl.jaas.config");
+                    config.listener_value(&listener, &own).or_else(shared)
                 }
                 _ => None,
             };
@@ -81,12 +81,12 @@ impl Outbound {
     ///
     /// # Errors
     /// Returns a message that names the listener and the problem.
-    pub fn new(kind: Toward, config: &BrokerConfig, own: Option<&ListenerTls>) -> Result<Outbound, String> {
+    pub fn new(kind: PeerKind, config: &BrokerConfig, own: Option<&ListenerTls>) -> Result<Outbound, String> {
         let listener = kind.listener(config);
         let properties = kind.properties(config);
         let wrong = |why: &dyn fmt::Display| format!("listener {listener}, used for connections to {kind}: {why}");
         let security = Security::from_properties(&properties).or_else(|error| {
-            let Some(protocol) = without_login(&properties) else { return Err(wrong(&error)) };
+            let Some(protocol) = without_sasl(&properties) else { return Err(wrong(&error)) };
             // This is not fatal. A standalone node needs no credentials, and a node that others reject logs that
             // repeatedly.
             let mut properties = properties.clone();
@@ -98,7 +98,7 @@ impl Outbound {
             Ok(security)
         })?;
         if let (Some(_), Some(own)) = (&security.tls, own) {
-            rehearse(&properties, own).map_err(|error| wrong(&error))?;
+            test_handshake(&properties, own).map_err(|error| wrong(&error))?;
         }
         Ok(Outbound { listener, security })
     }
@@ -115,17 +115,17 @@ impl Outbound {
     }
 }
 
-impl fmt::Display for Toward {
+impl fmt::Display for PeerKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Toward::Brokers => "brokers",
-            Toward::Controllers => "controllers",
+            PeerKind::Brokers => "brokers",
+            PeerKind::Controllers => "controllers",
         })
     }
 }
 
 /// Returns the equivalent of a SASL security protocol without SASL.
-fn without_login(properties: &Properties) -> Option<&'static str> {
+fn without_sasl(properties: &Properties) -> Option<&'static str> {
     match properties.get("security.protocol") {
         Some("SASL_SSL") => Some("SSL"),
         Some("SASL_PLAINTEXT") => Some("PLAINTEXT"),
@@ -134,11 +134,11 @@ fn without_login(properties: &Properties) -> Option<&'static str> {
 }
 
 /// Performs an in-memory TLS handshake with this node's own listener (`SslFactory.SslEngineValidator`).
-fn rehearse(properties: &Properties, own: &ListenerTls) -> Result<(), String> {
-    let mut anywhere = properties.clone();
-    anywhere.set("ssl.endpoint.identification.algorithm", "");
-    let tls = Tls::from_properties(&anywhere).map_err(|error| error.to_string())?;
-    tls.rehearse(&own.config).map_err(|failure| {
+fn test_handshake(properties: &Properties, own: &ListenerTls) -> Result<(), String> {
+    let mut without_hostname_check = properties.clone();
+    without_hostname_check.set("ssl.endpoint.identification.algorithm", "");
+    let tls = Tls::from_properties(&without_hostname_check).map_err(|error| error.to_string())?;
+    tls.test_handshake(&own.config).map_err(|failure| {
         format!(
             "a client with the listener's own ssl.truststore and ssl.keystore settings cannot connect to it: \
              {failure}"
@@ -149,13 +149,13 @@ fn rehearse(properties: &Properties, own: &ListenerTls) -> Result<(), String> {
 /// Returns the security protocol of a listener, which need not belong to this node.
 fn protocol_of(config: &BrokerConfig, listener: &str) -> SecurityProtocol {
     let map = config.raw("listener.security.protocol.map").unwrap_or_default();
-    let of = |entry: &str| {
+    let parse_entry = |entry: &str| {
         let (name, protocol) = entry.trim().rsplit_once(':')?;
         name.trim().eq_ignore_ascii_case(listener).then(|| SecurityProtocol::from_name(protocol.trim()))?
     };
     // Without the map, a listener's name is its protocol, and controller listeners use PLAINTEXT.
     let named = || SecurityProtocol::from_name(listener).filter(|_| map.is_empty());
-    map.split(',').find_map(of).or_else(named).unwrap_or(SecurityProtocol::Plaintext)
+    map.split(',').find_map(parse_entry).or_else(named).unwrap_or(SecurityProtocol::Plaintext)
 }
 
 #[cfg(test)]
@@ -163,9 +163,9 @@ mod tests {
     use super::*;
     use logbus_model as model;
 
-    fn client(toward: Toward, lines: &str) -> Properties {
+    fn client(kind: PeerKind, lines: &str) -> Properties {
         let text = format!("process.roles=broker\nnode.id=1\ncontroller.listener.names=CTL\n{lines}");
-        toward.properties(&BrokerConfig::from_properties(&model::Properties::parse_str(&text)).unwrap().0)
+        kind.properties(&BrokerConfig::from_properties(&model::Properties::parse_str(&text)).unwrap().0)
     }
 
     #[test]
@@ -175,12 +175,12 @@ mod tests {
                      listener.name.in.ssl.truststore.location=/in\nsasl.mechanism.inter.broker.protocol=PLAIN\n\
                      listener.name.in.plain.sasl.jaas.config=P required username=a password=b;\n\
                      sasl.jaas.config=of nobody\nlistener.name.in.ssl.endpoint.identification.algorithm=\n";
-        let brokers = client(Toward::Brokers, lines);
+        let brokers = client(PeerKind::Brokers, lines);
         let get = |name| brokers.get(name).unwrap_or("none");
         assert_eq!([get("security.protocol"), get("sasl.mechanism")], ["SASL_SSL", "PLAIN"]);
         assert_eq!([get("ssl.truststore.location"), get("ssl.endpoint.identification.algorithm")], ["/in", ""]);
         assert_eq!(get("sasl.jaas.config"), "P required username=a password=b;");
-        let controllers = client(Toward::Controllers, lines);
+        let controllers = client(PeerKind::Controllers, lines);
         let get = |name| controllers.get(name).unwrap_or("none");
         assert_eq!([get("security.protocol"), get("ssl.truststore.location")], ["SSL", "/all"]);
         assert_eq!([get("sasl.jaas.config"), get("ssl.endpoint.identification.algorithm")], ["none", "https"]);
@@ -189,7 +189,7 @@ mod tests {
     #[test]
     fn without_a_protocol_map_the_listener_name_is_the_protocol_and_controllers_use_plaintext() {
         let lines = "listeners=SSL://127.0.0.1:1\nsecurity.inter.broker.protocol=SSL\n";
-        assert_eq!(client(Toward::Brokers, lines).get("security.protocol"), Some("SSL"));
-        assert_eq!(client(Toward::Controllers, lines).get("security.protocol"), Some("PLAINTEXT"));
+        assert_eq!(client(PeerKind::Brokers, lines).get("security.protocol"), Some("SSL"));
+        assert_eq!(client(PeerKind::Controllers, lines).get("security.protocol"), Some("PLAINTEXT"));
     }
 }

@@ -12,11 +12,11 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-use super::raft::{Entry, enter};
-use super::types::has_vote;
+use super::raft::{StartMode, start_in_mode};
+use super::types::is_in_voter_set;
 use super::{
-    Committed, FollowerFetch, Leadership, ProposeError, Quorum, QuorumError, QuorumSettings, QuorumStatus, Stretch,
-    Voter, VoterChange, VoterRefusal, start_observer,
+    Committed, FollowerFetch, Leadership, MetadataFetchResult, ProposeError, Quorum, QuorumError, QuorumSettings,
+    QuorumStatus, Voter, VoterChange, VoterRefusal, start_observer,
 };
 use crate::runtime::peers::security::Outbound;
 use logbus_log::LogError;
@@ -24,14 +24,14 @@ use logbus_model::{BrokerId, LeaderEpoch, Offset};
 use logbus_state::metadata::{MetadataImage, MetadataUpdate};
 
 /// How long a node that became a voter at the leader's request waits for its log to list it in the voter set.
-const SUMMONS: Duration = Duration::from_secs(10);
+const PROMOTION_TIMEOUT: Duration = Duration::from_secs(10);
 
-type Part = Arc<dyn Quorum>;
+type QuorumRole = Arc<dyn Quorum>;
 type Publisher = Arc<dyn Fn(MetadataUpdate) + Send + Sync>;
 
 /// A quorum member that switches between the voter and observer roles.
 pub struct AdaptiveQuorum {
-    part: Arc<ArcSwap<Part>>,
+    role: Arc<ArcSwap<QuorumRole>>,
     leadership: watch::Receiver<Leadership>,
     voters: watch::Receiver<Option<Vec<Voter>>>,
     failure: watch::Receiver<Option<String>>,
@@ -45,18 +45,18 @@ impl std::fmt::Debug for AdaptiveQuorum {
 }
 
 /// The inputs needed to start either role.
-struct Parts {
+struct RoleFactory {
     settings: QuorumSettings,
     outbound: Outbound,
     bootstrap: Vec<String>,
     publish: Publisher,
 }
 
-impl Parts {
+impl RoleFactory {
     /// Starts as a voter if the log lists this node or a leader treats it as a voter, and as an observer otherwise.
-    async fn begin(&self, entry: Entry) -> Result<(Part, MetadataImage), QuorumError> {
+    async fn start(&self, entry: StartMode) -> Result<(QuorumRole, MetadataImage), QuorumError> {
         let publish = Arc::clone(&self.publish);
-        match enter(&self.settings, &self.outbound, move |update| publish(update), entry).await {
+        match start_in_mode(&self.settings, &self.outbound, move |update| publish(update), entry).await {
             Ok((raft, image)) => Ok((raft, image)),
             Err(QuorumError::NotAVoter { .. } | QuorumError::NoVoters(_)) => {
                 let publish = Arc::clone(&self.publish);
@@ -83,57 +83,58 @@ pub async fn start_controller(
     bootstrap: Vec<String>,
     publish: impl Fn(MetadataUpdate) + Send + Sync + 'static,
 ) -> Result<(Arc<AdaptiveQuorum>, MetadataImage), QuorumError> {
-    let parts = Parts { settings: settings.clone(), outbound: outbound.clone(), bootstrap, publish: Arc::new(publish) };
-    let (first, image) = parts.begin(Entry::ByTheLog).await?;
-    let part = Arc::new(ArcSwap::from_pointee(first));
-    let (tell, leadership) = watch::channel(Leadership::default());
-    let (tell_voters, voters) = watch::channel(None);
-    let (fail, failure) = watch::channel(None);
-    let task = tokio::spawn(keep(parts, Arc::clone(&part), tell, tell_voters, fail));
-    Ok((Arc::new(AdaptiveQuorum { part, leadership, voters, failure, task: Mutex::new(Some(task)) }), image))
+    let factory =
+        RoleFactory { settings: settings.clone(), outbound: outbound.clone(), bootstrap, publish: Arc::new(publish) };
+    let (first, image) = factory.start(StartMode::ListedInLog).await?;
+    let role = Arc::new(ArcSwap::from_pointee(first));
+    let (leadership_tx, leadership) = watch::channel(Leadership::default());
+    let (voters_tx, voters) = watch::channel(None);
+    let (failure_tx, failure) = watch::channel(None);
+    let task = tokio::spawn(supervise(factory, Arc::clone(&role), leadership_tx, voters_tx, failure_tx));
+    Ok((Arc::new(AdaptiveQuorum { role, leadership, voters, failure, task: Mutex::new(Some(task)) }), image))
 }
 
 /// Forwards the state of the current role, and switches roles when the voter set changes.
-async fn keep(
-    parts: Parts,
-    part: Arc<ArcSwap<Part>>,
-    tell: watch::Sender<Leadership>,
-    tell_voters: watch::Sender<Option<Vec<Voter>>>,
-    fail: watch::Sender<Option<String>>,
+async fn supervise(
+    factory: RoleFactory,
+    role: Arc<ArcSwap<QuorumRole>>,
+    leadership_tx: watch::Sender<Leadership>,
+    voters_tx: watch::Sender<Option<Vec<Voter>>>,
+    failure_tx: watch::Sender<Option<String>>,
 ) {
     loop {
-        let current = Part::clone(&part.load());
+        let current = QuorumRole::clone(&role.load());
         let votes = current.votes();
         let (mut leadership, mut voters, mut summoned) = (current.leadership(), current.voters(), current.summoned());
         let mut failed = current.failed();
-        let patience = Instant::now() + SUMMONS;
+        let deadline = Instant::now() + PROMOTION_TIMEOUT;
         // A voter started at the leader's request counts as listed until the timeout.
-        let mut was_named = false;
-        let entry = loop {
+        let mut was_listed = false;
+        let start_mode = loop {
             let now = *leadership.borrow_and_update();
-            tell.send_if_modified(|before| std::mem::replace(before, now) != now);
+            leadership_tx.send_if_modified(|before| std::mem::replace(before, now) != now);
             let known = voters.borrow_and_update().clone();
-            let named = known.as_deref().map(|voters| has_vote(voters, &parts.settings));
+            let is_listed = known.as_deref().map(|voters| is_in_voter_set(voters, &factory.settings));
             // A role that has just started does not know the voter set yet.
             if known.is_some() {
-                tell_voters.send_if_modified(|before| std::mem::replace(before, known.clone()) != known);
+                voters_tx.send_if_modified(|before| std::mem::replace(before, known.clone()) != known);
             }
-            was_named |= named == Some(true);
-            let is_over =
-                if votes { named == Some(false) && (was_named || Instant::now() >= patience) } else { was_named };
-            if is_over {
-                break Entry::ByTheLog;
+            was_listed |= is_listed == Some(true);
+            let must_switch =
+                if votes { is_listed == Some(false) && (was_listed || Instant::now() >= deadline) } else { was_listed };
+            if must_switch {
+                break StartMode::ListedInLog;
             }
             if *summoned.borrow_and_update() {
-                break Entry::Summoned;
+                break StartMode::RequestedByLeader;
             }
             tokio::select! {
-                () = tokio::time::sleep_until(patience), if votes && !was_named && Instant::now() < patience => {}
+                () = tokio::time::sleep_until(deadline), if votes && !was_listed && Instant::now() < deadline => {}
                 changed = summoned.changed(), if !votes => if changed.is_err() { return },
                 changed = leadership.changed() => if changed.is_err() { return },
                 changed = voters.changed() => if changed.is_err() { return },
                 reason = &mut failed => {
-                    fail.send_replace(Some(reason));
+                    failure_tx.send_replace(Some(reason));
                     return;
                 }
             }
@@ -144,15 +145,15 @@ async fn keep(
         );
         if votes {
             // The remaining voters must receive the change from this node before it stops.
-            tokio::time::sleep(Duration::from_millis(parts.settings.election_timeout_ms)).await;
+            tokio::time::sleep(Duration::from_millis(factory.settings.election_timeout_ms)).await;
         }
         current.hand_over().await;
-        tell.send_modify(|now| (now.leader, now.active) = (None, false));
+        leadership_tx.send_modify(|now| (now.leader, now.active) = (None, false));
         current.shutdown().await;
-        match parts.begin(entry).await {
-            Ok((next, _)) => part.store(Arc::new(next)),
+        match factory.start(start_mode).await {
+            Ok((next, _)) => role.store(Arc::new(next)),
             Err(e) => {
-                fail.send_replace(Some(format!(
+                failure_tx.send_replace(Some(format!(
                     "cannot switch between voter and observer in the metadata quorum: {e}"
                 )));
                 return;
@@ -162,8 +163,8 @@ async fn keep(
 }
 
 impl AdaptiveQuorum {
-    fn part(&self) -> Part {
-        Part::clone(&self.part.load())
+    fn role(&self) -> QuorumRole {
+        QuorumRole::clone(&self.role.load())
     }
 }
 
@@ -173,8 +174,8 @@ impl Quorum for AdaptiveQuorum {
         epoch: LeaderEpoch,
         values: Vec<Bytes>,
     ) -> Pin<Box<dyn Future<Output = Result<Committed, ProposeError>> + Send + 'a>> {
-        let part = self.part();
-        Box::pin(async move { part.propose(epoch, values).await })
+        let role = self.role();
+        Box::pin(async move { role.propose(epoch, values).await })
     }
 
     fn leadership(&self) -> watch::Receiver<Leadership> {
@@ -186,40 +187,40 @@ impl Quorum for AdaptiveQuorum {
     }
 
     fn votes(&self) -> bool {
-        self.part().votes()
+        self.role().votes()
     }
 
     fn summoned(&self) -> watch::Receiver<bool> {
-        self.part().summoned()
+        self.role().summoned()
     }
 
     fn open_transaction(&self) -> Option<Offset> {
-        self.part().open_transaction()
+        self.role().open_transaction()
     }
 
     fn status(&self) -> QuorumStatus {
-        self.part().status()
+        self.role().status()
     }
 
     fn leader_endpoint(&self, listener: &str) -> Option<(BrokerId, String)> {
-        self.part().leader_endpoint(listener)
+        self.role().leader_endpoint(listener)
     }
 
     fn answer_peer(&self, request: Bytes) -> Pin<Box<dyn Future<Output = Bytes> + Send + '_>> {
-        let part = self.part();
-        Box::pin(async move { part.answer_peer(request).await })
+        let role = self.role();
+        Box::pin(async move { role.answer_peer(request).await })
     }
 
-    fn read_committed(&self, fetch: &FollowerFetch) -> Result<Stretch, LogError> {
-        self.part().read_committed(fetch)
+    fn read_committed(&self, fetch: &FollowerFetch) -> Result<MetadataFetchResult, LogError> {
+        self.role().read_committed(fetch)
     }
 
     fn change_voters(
         &self,
         change: VoterChange,
     ) -> Pin<Box<dyn Future<Output = Result<(), VoterRefusal>> + Send + '_>> {
-        let part = self.part();
-        Box::pin(async move { part.change_voters(change).await })
+        let role = self.role();
+        Box::pin(async move { role.change_voters(change).await })
     }
 
     fn failed(&self) -> Pin<Box<dyn Future<Output = String> + Send>> {
@@ -233,13 +234,13 @@ impl Quorum for AdaptiveQuorum {
     }
 
     fn snapshot(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
-        let part = self.part();
-        Box::pin(async move { part.snapshot().await })
+        let role = self.role();
+        Box::pin(async move { role.snapshot().await })
     }
 
     fn hand_over(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
-        let part = self.part();
-        Box::pin(async move { part.hand_over().await })
+        let role = self.role();
+        Box::pin(async move { role.hand_over().await })
     }
 
     fn shutdown(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
@@ -249,7 +250,7 @@ impl Quorum for AdaptiveQuorum {
                 task.abort();
                 let _ = task.await;
             }
-            self.part().shutdown().await;
+            self.role().shutdown().await;
         })
     }
 }

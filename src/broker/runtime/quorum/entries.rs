@@ -75,14 +75,14 @@ fn is_control(entry: &Entry) -> bool {
     !matches!(&entry.payload, EntryPayload::Normal(value) if !value.is_kraft_version)
 }
 
-fn failed(e: BatchError) -> io::Error {
+fn to_io_error(e: BatchError) -> io::Error {
     io::Error::other(e.to_string())
 }
 
 /// The attributes that all entries of a batch share. Apache Kafka rejects a batch whose records have different
 /// timestamps (`RecordsIterator`), and does not start on a log that contains one.
 #[derive(Clone, Copy, PartialEq, Eq)]
-struct Kind {
+struct BatchKey {
     epoch: LeaderEpoch,
     control: bool,
     timestamp: TimestampMs,
@@ -97,7 +97,7 @@ pub(super) fn to_batches(
     now: TimestampMs,
 ) -> io::Result<Vec<Vec<u8>>> {
     let mut batches = Vec::new();
-    let mut open: Option<(Kind, BatchBuilder)> = None;
+    let mut open: Option<(BatchKey, BatchBuilder)> = None;
     for entry in entries {
         let (timestamp, key, value) = match &entry.payload {
             EntryPayload::Normal(value) => {
@@ -107,10 +107,10 @@ pub(super) fn to_batches(
             EntryPayload::Blank => (now, Some(ControlRecordType::LeaderChange), leader_change(leader, voters)),
             EntryPayload::Membership(next) => (now, Some(ControlRecordType::KRaftVoters), voters_record(next)?),
         };
-        let kind = Kind { epoch: epoch_of(&entry.log_id), control: is_control(entry), timestamp };
+        let kind = BatchKey { epoch: epoch_of(&entry.log_id), control: is_control(entry), timestamp };
         if !open.as_ref().is_some_and(|(of, batch)| *of == kind && batch.uncompressed_size() < BATCH_BYTES) {
             if let Some((_, batch)) = open.take() {
-                batches.push(batch.build().map_err(failed)?);
+                batches.push(batch.build().map_err(to_io_error)?);
             }
             let options = BuilderOptions {
                 base_offset: offset_of(&entry.log_id),
@@ -130,7 +130,7 @@ pub(super) fn to_batches(
         });
     }
     if let Some((_, batch)) = open {
-        batches.push(batch.build().map_err(failed)?);
+        batches.push(batch.build().map_err(to_io_error)?);
     }
     Ok(batches)
 }

@@ -71,27 +71,27 @@ async fn a_flipped_bit_loses_no_entries_before_the_last_batch() {
     }
     let vote = store.get_log_reader().await.read_vote().await.unwrap();
     closer.close().await;
-    let sound: BTreeMap<String, Vec<u8>> = fs::read_dir(&dir)
+    let original: BTreeMap<String, Vec<u8>> = fs::read_dir(&dir)
         .unwrap()
         .map(|entry| entry.unwrap())
         .map(|entry| (entry.file_name().into_string().unwrap(), fs::read(entry.path()).unwrap()))
         .filter(|(_, bytes)| !bytes.is_empty())
         .collect();
-    assert!(sound.contains_key("quorum-state") && sound.len() >= 3, "{:?}", sound.keys());
+    assert!(original.contains_key("quorum-state") && original.len() >= 3, "{:?}", original.keys());
 
     let (mut refused, mut whole, mut shorter) = (0, 0, 0);
-    let mut dice = 0x9e37_79b9_7f4a_7c15u64;
-    let mut roll = |below: usize| {
-        dice = dice.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        (dice >> 33) as usize % below
+    let mut rng_state = 0x9e37_79b9_7f4a_7c15u64;
+    let mut random_below = |below: usize| {
+        rng_state = rng_state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+        (rng_state >> 33) as usize % below
     };
     for _ in 0..FLIPS {
-        let (name, bytes) = sound.iter().nth(roll(sound.len())).unwrap();
-        let (byte, bit) = (roll(bytes.len()), roll(8));
-        let what = format!("bit {bit} of byte {byte} of {} in {name}", bytes.len());
+        let (name, bytes) = original.iter().nth(random_below(original.len())).unwrap();
+        let (byte, bit) = (random_below(bytes.len()), random_below(8));
+        let case = format!("bit {bit} of byte {byte} of {} in {name}", bytes.len());
         fs::remove_dir_all(&dir).unwrap();
         fs::create_dir(&dir).unwrap();
-        for (name, bytes) in &sound {
+        for (name, bytes) in &original {
             fs::write(dir.join(name), bytes).unwrap();
         }
         let mut damaged = bytes.clone();
@@ -99,7 +99,7 @@ async fn a_flipped_bit_loses_no_entries_before_the_last_batch() {
         fs::write(dir.join(name), damaged).unwrap();
         match open_and_read(home.path()).await {
             Err(reason) => {
-                assert!(reason.contains(name.as_str()), "{what}: {reason}");
+                assert!(reason.contains(name.as_str()), "{case}: {reason}");
                 refused += 1;
             }
             Ok((entries, found)) => {
@@ -107,16 +107,16 @@ async fn a_flipped_bit_loses_no_entries_before_the_last_batch() {
                     (read.log_id.index, &read.payload) == (wrote.log_id.index, &wrote.payload)
                 };
                 let other = entries.iter().zip(&written).find(|pair| !same(*pair));
-                assert!(other.is_none(), "{what}: entries differ from those written: {other:?}");
+                assert!(other.is_none(), "{case}: entries differ from those written: {other:?}");
                 // The term is not covered by a checksum, so at most one batch may have a changed term.
                 let other = |(read, wrote): &(&Entry, &Entry)| read.log_id != wrote.log_id;
                 let others = entries.iter().zip(&written).filter(other).count();
-                assert!(others <= LAST_COMMAND, "{what}: {others} entries have a different term");
-                assert!(entries.len() + LAST_COMMAND >= written.len(), "{what}: only {} entries", entries.len());
+                assert!(others <= LAST_COMMAND, "{case}: {others} entries have a different term");
+                assert!(entries.len() + LAST_COMMAND >= written.len(), "{case}: only {} entries", entries.len());
                 // The vote has no checksum. A later term is harmless, and an earlier term is detected.
-                assert!(name == "quorum-state" || found == vote, "{what}: {found:?}");
+                assert!(name == "quorum-state" || found == vote, "{case}: {found:?}");
                 let term = |vote: Option<Vote>| vote.map(|vote| vote.leader_id.term);
-                assert!(term(found) >= term(vote), "{what}: {found:?}");
+                assert!(term(found) >= term(vote), "{case}: {found:?}");
                 if entries.len() == written.len() { whole += 1 } else { shorter += 1 }
             }
         }

@@ -16,36 +16,36 @@ use super::types::Types;
 use logbus_model::{BrokerId, LeaderEpoch};
 
 /// How long a leader that is shutting down waits for another voter to take over.
-const HAND_OVER: Duration = Duration::from_secs(2);
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 /// Margin added to the leader timeout, so that the check runs after it has expired.
-const LATER: Duration = Duration::from_millis(5);
+const CHECK_MARGIN: Duration = Duration::from_millis(5);
 
 /// The time of a follower's last contact with the leader. The Raft engine tracks only votes, so it keeps reporting a
 /// dead leader for as long as no majority can elect a new one.
 #[derive(Debug)]
-pub(super) struct Heard {
-    patience: Duration,
+pub(super) struct LeaderContact {
+    timeout: Duration,
     last: Mutex<Option<Instant>>,
-    back: Notify,
+    regained: Notify,
 }
 
-impl Heard {
+impl LeaderContact {
     /// Creates a tracker that considers the leader lost after `timeout` without contact.
-    pub(super) fn new(patience: Duration) -> Arc<Heard> {
-        Arc::new(Heard { patience, last: Mutex::default(), back: Notify::new() })
+    pub(super) fn new(timeout: Duration) -> Arc<LeaderContact> {
+        Arc::new(LeaderContact { timeout, last: Mutex::default(), regained: Notify::new() })
     }
 
     /// Records contact with the leader.
-    pub(super) fn note(&self) {
+    pub(super) fn record(&self) {
         let before = self.last.lock().replace(Instant::now());
-        if before.is_none_or(|at| at.elapsed() > self.patience) {
-            self.back.notify_one();
+        if before.is_none_or(|at| at.elapsed() > self.timeout) {
+            self.regained.notify_one();
         }
     }
 
     /// Returns the time left until the leader is considered lost.
-    fn left(&self) -> Option<Duration> {
-        self.patience.checked_sub((*self.last.lock())?.elapsed())
+    fn time_left(&self) -> Option<Duration> {
+        self.timeout.checked_sub((*self.last.lock())?.elapsed())
     }
 }
 
@@ -54,83 +54,83 @@ impl Heard {
 /// Likewise, a follower reports no leader once it has lost contact.
 pub(super) async fn watch_leadership(
     raft: Raft<Types, StateMachine>,
-    tell: watch::Sender<Leadership>,
-    patience: Duration,
-    heard: Arc<Heard>,
+    leadership_tx: watch::Sender<Leadership>,
+    timeout: Duration,
+    contact: Arc<LeaderContact>,
 ) {
     let mut metrics = raft.metrics();
-    let mut judge = Judge::default();
+    let mut tracker = LeadershipTracker::default();
     loop {
-        let (now, alone) = {
+        let (now, is_sole_voter) = {
             let m = metrics.borrow_and_update();
-            let alone = m.membership_config.membership().voter_ids().count() == 1;
-            let silent = !alone && m.last_quorum_acked.as_ref().is_none_or(|at| at.elapsed() > patience);
-            let mut now = judge.judge(&m, silent);
-            if m.state != ServerState::Leader && heard.left().is_none() {
+            let is_sole_voter = m.membership_config.membership().voter_ids().count() == 1;
+            let lost_majority = !is_sole_voter && m.last_quorum_acked.as_ref().is_none_or(|at| at.elapsed() > timeout);
+            let mut now = tracker.update(&m, lost_majority);
+            if m.state != ServerState::Leader && contact.time_left().is_none() {
                 now.leader = None;
             }
-            (now, alone)
+            (now, is_sole_voter)
         };
         // A sole voter that leads has no followers to send heartbeats to, and no voter that could take over. Ten ticks
         // a second would only keep an idle machine awake.
-        raft.runtime_config().tick(!(now.active && alone));
-        let leads = now.active || judge.is_suspended();
-        tell.send_if_modified(|before| std::mem::replace(before, now) != now);
+        raft.runtime_config().tick(!(now.active && is_sole_voter));
+        let is_leader = now.active || tracker.is_suspended();
+        leadership_tx.send_if_modified(|before| std::mem::replace(before, now) != now);
         // Loss of contact does not change any metric, so it needs a timer.
-        let look_again = match heard.left() {
-            _ if leads && !alone => patience / 4,
-            Some(left) if !leads => left + LATER,
+        let next_check = match contact.time_left() {
+            _ if is_leader && !is_sole_voter => timeout / 4,
+            Some(left) if !is_leader => left + CHECK_MARGIN,
             _ => Duration::from_hours(1),
         };
         tokio::select! {
             changed = metrics.changed() => if changed.is_err() { return },
-            () = heard.back.notified() => {}
-            () = tokio::time::sleep(look_again) => {}
+            () = contact.regained.notified() => {}
+            () = tokio::time::sleep(next_check) => {}
         }
     }
 }
 
 /// Derives leadership from the Raft metrics and from earlier observations.
 #[derive(Debug, Default)]
-struct Judge {
+struct LeadershipTracker {
     /// The vote under which this node was leader when it lost contact with the majority.
     suspended: Option<VoteOf<Types>>,
 }
 
-impl Judge {
+impl LeadershipTracker {
     fn is_suspended(&self) -> bool {
         self.suspended.is_some()
     }
 
-    fn judge(&mut self, m: &RaftMetrics<Types>, silent: bool) -> Leadership {
-        let leads = m.running_state.is_ok() && m.state == ServerState::Leader;
+    fn update(&mut self, m: &RaftMetrics<Types>, lost_majority: bool) -> Leadership {
+        let is_leader = m.running_state.is_ok() && m.state == ServerState::Leader;
         // Applying an entry of the current term implies that all earlier entries are applied, because the blank entry
         // follows them.
-        let settled = m.last_applied.as_ref().is_some_and(|id| id.leader_id.term == m.current_term);
-        if !leads || self.suspended.as_ref().is_some_and(|vote| *vote != m.vote) {
+        let applied_current_term = m.last_applied.as_ref().is_some_and(|id| id.leader_id.term == m.current_term);
+        if !is_leader || self.suspended.as_ref().is_some_and(|vote| *vote != m.vote) {
             self.suspended = None;
         }
-        if leads && settled && silent {
+        if is_leader && applied_current_term && lost_majority {
             self.suspended = Some(m.vote);
         }
         // After regaining contact in the same term, wait until earlier proposals are applied, so that the image
         // contains them.
         let all_applied = m.last_applied.as_ref().map(|id| id.index) == m.last_log_index;
-        if !silent && all_applied {
+        if !lost_majority && all_applied {
             self.suspended = None;
         }
         let suspended = self.is_suspended();
         Leadership {
             leader: m.current_leader.map(BrokerId).filter(|_| !suspended),
             epoch: LeaderEpoch(m.current_term),
-            active: leads && settled && !suspended,
+            active: is_leader && applied_current_term && !suspended,
         }
     }
 }
 
 /// If this node is the leader, transfers leadership to the most up-to-date voter and waits for the transfer to
 /// complete.
-pub(super) async fn hand_over(raft: &Raft<Types, StateMachine>) {
+pub(super) async fn transfer_leadership(raft: &Raft<Types, StateMachine>) {
     let mut metrics = raft.metrics();
     let target = {
         let m = metrics.borrow_and_update();
@@ -138,10 +138,10 @@ pub(super) async fn hand_over(raft: &Raft<Types, StateMachine>) {
             return;
         }
         // An unresponsive voter cannot take over.
-        let heard_of = |id: &i32| m.heartbeat.as_ref()?.get(id).cloned().flatten();
-        let is_there = |id: &i32| heard_of(id).is_some_and(|at| at.elapsed() < HAND_OVER);
+        let last_heartbeat = |id: &i32| m.heartbeat.as_ref()?.get(id).cloned().flatten();
+        let is_responsive = |id: &i32| last_heartbeat(id).is_some_and(|at| at.elapsed() < TRANSFER_TIMEOUT);
         let others = m.membership_config.membership().voter_ids().filter(|id| *id != m.id);
-        let voters: Vec<i32> = others.filter(is_there).collect();
+        let voters: Vec<i32> = others.filter(is_responsive).collect();
         let matched = |id: &i32| m.replication.as_ref().and_then(|r| r.get(id).copied().flatten());
         voters.into_iter().max_by_key(|id| matched(id).map(|id| id.index))
     };
@@ -149,7 +149,7 @@ pub(super) async fn hand_over(raft: &Raft<Types, StateMachine>) {
     if raft.trigger().transfer_leader(target).await.is_err() {
         return;
     }
-    let deadline = Instant::now() + HAND_OVER;
+    let deadline = Instant::now() + TRANSFER_TIMEOUT;
     loop {
         {
             let m = metrics.borrow_and_update();

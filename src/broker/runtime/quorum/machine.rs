@@ -13,11 +13,11 @@ use openraft::{EntryPayload, OptionalSend};
 use tokio::sync::watch;
 
 use super::entries::{read_voters, voters_record};
-use super::segments::remove_parts;
+use super::segments::remove_partial_snapshots;
 use super::snapshot_check::SnapshotCheck;
 use super::types::{
-    LogId, Membership, SnapshotMeta, StoredMembership, Types, epoch_of, kraft_version_of, log_id, membership_of,
-    offset_of, voters_by,
+    LogId, Membership, SnapshotMeta, StoredMembership, Types, effective_voters, epoch_of, kraft_version_of, log_id,
+    membership_of, offset_of,
 };
 use super::{QuorumError, QuorumSettings};
 use logbus_log::LogError;
@@ -46,32 +46,32 @@ pub(super) type Publish = Box<dyn Fn(MetadataUpdate) + Send + Sync>;
 /// State that the state machine shares with other tasks: the record bytes applied since the last snapshot, which
 /// trigger the next one, and any open transaction that a new leader must abort.
 #[derive(Debug)]
-pub(super) struct Backlog {
+pub(super) struct ApplyProgress {
     bytes: AtomicU64,
     /// The last applied offset while a transaction is open, otherwise -1.
-    open_at: AtomicI64,
+    open_transaction_end: AtomicI64,
     /// While the latest snapshot must be replaced: the offset that the new one must include.
     replace_snapshot: watch::Sender<Option<Offset>>,
 }
 
-impl Default for Backlog {
-    fn default() -> Backlog {
-        Backlog {
+impl Default for ApplyProgress {
+    fn default() -> ApplyProgress {
+        ApplyProgress {
             bytes: AtomicU64::new(0),
-            open_at: AtomicI64::new(Offset::NONE.get()),
+            open_transaction_end: AtomicI64::new(Offset::NONE.get()),
             replace_snapshot: watch::Sender::new(None),
         }
     }
 }
 
-impl Backlog {
+impl ApplyProgress {
     /// Is `Some` while Apache Kafka could not start from the latest snapshot.
     pub(super) fn replace_snapshot(&self) -> watch::Receiver<Option<Offset>> {
         self.replace_snapshot.subscribe()
     }
 
     pub(super) fn open_transaction(&self) -> Option<Offset> {
-        Some(Offset(self.open_at.load(Ordering::Acquire))).filter(|offset| *offset != Offset::NONE)
+        Some(Offset(self.open_transaction_end.load(Ordering::Acquire))).filter(|offset| *offset != Offset::NONE)
     }
 
     pub(super) fn bytes(&self) -> u64 {
@@ -86,7 +86,7 @@ pub(super) struct StateMachine {
     last_timestamp: TimestampMs,
     dir: PathBuf,
     publish: Publish,
-    backlog: Arc<Backlog>,
+    progress: Arc<ApplyProgress>,
     /// The static voter set from the config.
     static_voters: Membership,
     /// The cached voter set of a checkpoint.
@@ -94,7 +94,7 @@ pub(super) struct StateMachine {
     pub(super) snapshot_check: SnapshotCheck,
 }
 
-pub(super) struct Loaded {
+pub(super) struct LoadedSnapshot {
     pub(super) image: MetadataImage,
     pub(super) membership: Membership,
     pub(super) timestamp: TimestampMs,
@@ -102,7 +102,7 @@ pub(super) struct Loaded {
 }
 
 /// Reads a checkpoint into an image.
-pub(super) fn load(path: &std::path::Path, name: Option<CheckpointName>) -> Result<Loaded, QuorumError> {
+pub(super) fn load(path: &std::path::Path, name: Option<CheckpointName>) -> Result<LoadedSnapshot, QuorumError> {
     let mut image = MetadataImage::default();
     let mut membership = Membership::default();
     let mut kraft_version = 0;
@@ -130,11 +130,11 @@ pub(super) fn load(path: &std::path::Path, name: Option<CheckpointName>) -> Resu
     }
     let image = image.with_kraft_version(kraft_version_of(&membership));
     let check = SnapshotCheck::new(image.offset().next(), kraft_version, &membership);
-    Ok(Loaded { image, membership, timestamp, check })
+    Ok(LoadedSnapshot { image, membership, timestamp, check })
 }
 
 /// Returns the voter set stored in a checkpoint.
-pub(super) fn voters_in(path: &std::path::Path) -> Result<Membership, QuorumError> {
+pub(super) fn read_checkpoint_voters(path: &std::path::Path) -> Result<Membership, QuorumError> {
     let mut members = Membership::default();
     read_checkpoint::<QuorumError>(path, |record| {
         if let CheckpointRecord::Control(ControlRecordType::KRaftVoters, value) = record {
@@ -156,7 +156,7 @@ impl StateMachine {
         let newest = checkpoints_in(&dir)?.pop();
         let loaded = match &newest {
             Some((name, path)) => load(path, Some(*name))?,
-            None => Loaded {
+            None => LoadedSnapshot {
                 image: MetadataImage::default(),
                 membership: Membership::default(),
                 timestamp: TimestampMs::NONE,
@@ -164,7 +164,7 @@ impl StateMachine {
             },
         };
         let static_voters = membership_of(&settings.static_voters);
-        let membership = voters_by(loaded.membership, &static_voters);
+        let membership = effective_voters(loaded.membership, &static_voters);
         let applied = position_id(loaded.image.position());
         let snapshot_voters = newest.map(|(_, path)| (path, StoredMembership::new(applied, membership.clone())));
         let mut loader = MetadataLoader::default();
@@ -180,7 +180,7 @@ impl StateMachine {
             last_timestamp: loaded.timestamp,
             dir,
             publish,
-            backlog: Arc::new(Backlog::default()),
+            progress: Arc::new(ApplyProgress::default()),
             static_voters,
             snapshot_voters,
             snapshot_check: loaded.check,
@@ -191,17 +191,17 @@ impl StateMachine {
         self.membership.membership()
     }
 
-    pub(super) fn backlog(&self) -> Arc<Backlog> {
-        Arc::clone(&self.backlog)
+    pub(super) fn progress(&self) -> Arc<ApplyProgress> {
+        Arc::clone(&self.progress)
     }
 
     pub(super) fn image(&self) -> MetadataImage {
         self.loader.stable().clone()
     }
 
-    fn note_open(&self) {
+    fn record_open_transaction(&self) {
         let open_at = if self.loader.in_transaction() { self.loader.last().offset } else { Offset::NONE };
-        self.backlog.open_at.store(open_at.get(), Ordering::Release);
+        self.progress.open_transaction_end.store(open_at.get(), Ordering::Release);
     }
 }
 
@@ -233,7 +233,7 @@ impl RaftStateMachine<Types> for StateMachine {
                     self.loader.load(offset, epoch, &record).map_err(io::Error::other)?;
                     self.snapshot_check.on_record(offset, &record);
                     self.last_timestamp = TimestampMs(value.timestamp);
-                    self.backlog.bytes.fetch_add(value.bytes.len() as u64, Ordering::Relaxed);
+                    self.progress.bytes.fetch_add(value.bytes.len() as u64, Ordering::Relaxed);
                 }
                 EntryPayload::Blank => self.loader.skip(offset, epoch),
                 EntryPayload::Membership(members) => {
@@ -251,9 +251,9 @@ impl RaftStateMachine<Types> for StateMachine {
                 responder => waiting.extend(responder),
             }
         }
-        self.note_open();
+        self.record_open_transaction();
         if !self.loader.in_transaction() && self.snapshot_check.needs_replacing(self.loader.stable()) {
-            self.backlog.replace_snapshot.send_replace(Some(self.loader.stable().offset()));
+            self.progress.replace_snapshot.send_replace(Some(self.loader.stable().offset()));
         }
         // Publish first, so that a proposer finds its committed records in the image.
         if let Some(update) = self.loader.publish() {
@@ -273,14 +273,14 @@ impl RaftStateMachine<Types> for StateMachine {
     }
 
     async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
-        self.backlog.bytes.store(0, Ordering::Relaxed);
+        self.progress.bytes.store(0, Ordering::Relaxed);
         let image = self.loader.stable().clone();
         let name = CheckpointName { end: image.offset().next(), epoch: image.position().epoch };
         self.snapshot_check = SnapshotCheck::written(name.end, self.membership.membership());
         self.snapshot_voters = Some((self.dir.join(name.file_name()), self.membership.clone()));
         SnapshotBuilder {
             image,
-            backlog: Arc::clone(&self.backlog),
+            progress: Arc::clone(&self.progress),
             membership: self.membership.clone(),
             timestamp: self.last_timestamp,
             dir: self.dir.clone(),
@@ -302,9 +302,9 @@ impl RaftStateMachine<Types> for StateMachine {
         let loaded = tokio::task::spawn_blocking(install).await.map_err(io::Error::other)??;
         self.snapshot_check = loaded.check;
         self.snapshot_voters = Some((path, meta.last_membership.clone()));
-        self.backlog.replace_snapshot.send_replace(None);
+        self.progress.replace_snapshot.send_replace(None);
         let update = self.loader.replace(loaded.image);
-        self.note_open();
+        self.record_open_transaction();
         self.applied = Some(id);
         self.membership = meta.last_membership.clone();
         self.last_timestamp = loaded.timestamp;
@@ -319,9 +319,9 @@ impl RaftStateMachine<Types> for StateMachine {
         };
         let id = log_id(name.epoch, name.end + -1);
         if self.snapshot_voters.as_ref().is_none_or(|(known, _)| *known != path) {
-            let named = voters_in(&path).map_err(io::Error::other)?;
+            let named = read_checkpoint_voters(&path).map_err(io::Error::other)?;
             self.snapshot_voters =
-                Some((path.clone(), StoredMembership::new(Some(id), voters_by(named, &self.static_voters))));
+                Some((path.clone(), StoredMembership::new(Some(id), effective_voters(named, &self.static_voters))));
         }
         let members = self.snapshot_voters.as_ref().map(|(_, members)| members.clone()).unwrap_or_default();
         let meta = SnapshotMeta { last_log_id: Some(id), last_membership: members };
@@ -330,14 +330,14 @@ impl RaftStateMachine<Types> for StateMachine {
 }
 
 /// Interval between attempts to write a snapshot while the disk is full.
-const ROOM_PAUSE: std::time::Duration = std::time::Duration::from_secs(5);
+const DISK_FULL_BACKOFF: std::time::Duration = std::time::Duration::from_secs(5);
 
 type SnapshotHandle = openraft::type_config::alias::SnapshotOf<Types, CheckpointFile>;
 
 /// Writes one image as a snapshot.
 pub(super) struct SnapshotBuilder {
     image: MetadataImage,
-    backlog: Arc<Backlog>,
+    progress: Arc<ApplyProgress>,
     membership: StoredMembership,
     timestamp: TimestampMs,
     dir: PathBuf,
@@ -359,13 +359,13 @@ impl RaftSnapshotBuilder<Types> for SnapshotBuilder {
             match written.map_err(io::Error::other)? {
                 // A failed snapshot stops the Raft engine and with it the node. A full disk is temporary, so retry.
                 Err(fault) if fault.is_full() => {
-                    remove_parts(&self.dir).map_err(io::Error::other)?;
-                    tokio::time::sleep(ROOM_PAUSE).await;
+                    remove_partial_snapshots(&self.dir).map_err(io::Error::other)?;
+                    tokio::time::sleep(DISK_FULL_BACKOFF).await;
                 }
                 written => break written.map_err(io::Error::other)?,
             }
         };
-        self.backlog.replace_snapshot.send_if_modified(|needed| needed.take_if(|at| *at <= position.offset).is_some());
+        self.progress.replace_snapshot.send_if_modified(|needed| needed.take_if(|at| *at <= position.offset).is_some());
         tracing::info!(offset = position.offset.get(), "wrote metadata snapshot {}", path.display());
         let meta = SnapshotMeta { last_log_id: Some(id), last_membership: self.membership.clone() };
         Ok(Snapshot { meta, snapshot: CheckpointFile { path } })

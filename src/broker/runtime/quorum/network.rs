@@ -20,18 +20,18 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::machine::CheckpointFile;
-use super::rpc::{NOT_A_VOTER, PEER_API_KEY, PEER_API_VERSION, PeerAnswer, PeerRequest, SnapshotPiece};
+use super::rpc::{NOT_A_VOTER, PEER_API_KEY, PEER_API_VERSION, PeerRequest, PeerResponse, SnapshotChunk};
 use super::types::{Member, Membership, Types, Vote, Voter, voters_of};
 
 use logbus_client::{ClientConfig, Connection};
 
 /// Backoff before retrying an unreachable voter. When it comes back, it must hear from the leader before its election
 /// timer expires.
-const RETRY_AFTER: Duration = Duration::from_millis(100);
+const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 /// Size of a snapshot chunk.
-const PIECE_BYTES: usize = 1 << 20;
+const CHUNK_BYTES: usize = 1 << 20;
 /// Timeout for one snapshot chunk. The receiver syncs the last one to disk.
-const PIECE_TIMEOUT: Duration = Duration::from_secs(30);
+const CHUNK_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Maximum wait for an append to be synced by a follower that still responds to heartbeats.
 const APPEND_TIMEOUT: Duration = Duration::from_secs(60);
@@ -58,9 +58,10 @@ impl Peers {
         let body = probe.write(&self.cluster_id, voter.id.get(), voter.directory_id).map_err(|e| e.to_string())?;
         let address = logbus_model::address(&at.host, at.port);
         let connection = Connection::open(&address, &self.config).await.map_err(|e| e.to_string())?;
-        let answer = connection.exchange_raw(PEER_API_KEY, PEER_API_VERSION, &body, self.config.connect_timeout).await;
-        match PeerAnswer::read(answer.map_err(|e| e.to_string())?).map_err(|e| e.to_string())? {
-            PeerAnswer::Refused(reason) if reason != NOT_A_VOTER => {
+        let response =
+            connection.exchange_raw(PEER_API_KEY, PEER_API_VERSION, &body, self.config.connect_timeout).await;
+        match PeerResponse::read(response.map_err(|e| e.to_string())?).map_err(|e| e.to_string())? {
+            PeerResponse::Rejected(reason) if reason != NOT_A_VOTER => {
                 Err(format!("{address} is a different node ({reason})"))
             }
             _ => Ok(()),
@@ -87,7 +88,7 @@ pub(super) struct Addresses(Mutex<BTreeMap<i32, Voter>>);
 
 impl Addresses {
     /// Replaces the endpoints with those of a membership.
-    pub(super) fn learn(&self, membership: &Membership) {
+    pub(super) fn update(&self, membership: &Membership) {
         let found = voters_of(membership).into_iter().map(|voter| (voter.id.get(), voter)).collect();
         *self.0.lock() = found;
     }
@@ -116,121 +117,127 @@ pub(super) struct Peer {
 }
 
 /// The reason that a request to a voter failed.
-enum Silence {
+enum SendFailure {
     /// No connection could be established.
     Unreachable(String),
     /// The connection failed or timed out.
     Network(String),
 }
 
-impl From<Silence> for RPCError<Types> {
-    fn from(silence: Silence) -> RPCError<Types> {
-        match silence {
-            Silence::Unreachable(why) => RPCError::Unreachable(Unreachable::from_string(why)),
-            Silence::Network(why) => RPCError::Network(NetworkError::from_string(why)),
+impl From<SendFailure> for RPCError<Types> {
+    fn from(error: SendFailure) -> RPCError<Types> {
+        match error {
+            SendFailure::Unreachable(why) => RPCError::Unreachable(Unreachable::from_string(why)),
+            SendFailure::Network(why) => RPCError::Network(NetworkError::from_string(why)),
         }
     }
 }
 
-impl From<Silence> for StreamingError<Types> {
-    fn from(silence: Silence) -> StreamingError<Types> {
-        match silence {
-            Silence::Unreachable(why) => StreamingError::Unreachable(Unreachable::from_string(why)),
-            Silence::Network(why) => StreamingError::Network(NetworkError::from_string(why)),
+impl From<SendFailure> for StreamingError<Types> {
+    fn from(error: SendFailure) -> StreamingError<Types> {
+        match error {
+            SendFailure::Unreachable(why) => StreamingError::Unreachable(Unreachable::from_string(why)),
+            SendFailure::Network(why) => StreamingError::Network(NetworkError::from_string(why)),
         }
     }
 }
 
 impl Peer {
     /// Calls `inspect` with the voter's current endpoints and directory id.
-    fn known<T>(&self, tell: impl FnOnce(&Voter) -> T) -> T {
+    fn with_voter<T>(&self, inspect: impl FnOnce(&Voter) -> T) -> T {
         let voters = self.peers.addresses.0.lock();
-        tell(voters.get(&self.target).unwrap_or(&self.voter))
+        inspect(voters.get(&self.target).unwrap_or(&self.voter))
     }
 
-    async fn connection(&mut self, within: Duration) -> Result<Connection, Silence> {
+    async fn connection(&mut self, timeout: Duration) -> Result<Connection, SendFailure> {
         if let Some(connection) = self.connection.as_ref().filter(|c| !c.is_closed()) {
             return Ok(connection.clone());
         }
         let address = self
-            .known(|voter| voter.endpoint(&self.peers.listener).map(|at| logbus_model::address(&at.host, at.port)))
-            .ok_or_else(|| Silence::Unreachable(format!("voter {} has no controller endpoint", self.target)))?;
+            .with_voter(|voter| voter.endpoint(&self.peers.listener).map(|at| logbus_model::address(&at.host, at.port)))
+            .ok_or_else(|| SendFailure::Unreachable(format!("voter {} has no controller endpoint", self.target)))?;
         let opening = Connection::open(&address, &self.peers.config);
-        let connection = tokio::time::timeout(within, opening)
+        let connection = tokio::time::timeout(timeout, opening)
             .await
-            .map_err(|_| Silence::Unreachable(format!("timed out connecting to voter {} at {address}", self.target)))?
-            .map_err(|e| Silence::Unreachable(format!("voter {}: {e}", self.target)))?;
+            .map_err(|_| {
+                SendFailure::Unreachable(format!("timed out connecting to voter {} at {address}", self.target))
+            })?
+            .map_err(|e| SendFailure::Unreachable(format!("voter {}: {e}", self.target)))?;
         self.connection = Some(connection.clone());
         Ok(connection)
     }
 
-    async fn ask(&mut self, request: &PeerRequest, within: Duration) -> Result<PeerAnswer, Silence> {
+    async fn send(&mut self, request: &PeerRequest, timeout: Duration) -> Result<PeerResponse, SendFailure> {
         let target = self.target;
-        let network = |e: &dyn std::fmt::Display| Silence::Network(format!("voter {target}: {e}"));
-        let directory_id = self.known(|voter| voter.directory_id);
+        let network = |e: &dyn std::fmt::Display| SendFailure::Network(format!("voter {target}: {e}"));
+        let directory_id = self.with_voter(|voter| voter.directory_id);
         let body = request.write(&self.peers.cluster_id, target, directory_id).map_err(|e| network(&e))?;
-        let connection = self.connection(within).await?;
-        let answer = connection.exchange_raw(PEER_API_KEY, PEER_API_VERSION, &body, within).await;
-        let answer = match answer {
-            Ok(answer) => PeerAnswer::read(answer).map_err(|e| network(&e)),
+        let connection = self.connection(timeout).await?;
+        let response = connection.exchange_raw(PEER_API_KEY, PEER_API_VERSION, &body, timeout).await;
+        let response = match response {
+            Ok(response) => PeerResponse::read(response).map_err(|e| network(&e)),
             Err(e) => Err(network(&e)),
         };
-        if answer.is_err() {
+        if response.is_err() {
             self.connection = None;
         }
-        match answer? {
+        match response? {
             // An immediate retry would be rejected too.
-            PeerAnswer::Refused(why) => {
-                Err(Silence::Unreachable(format!("voter {target} rejected the request: {why}")))
+            PeerResponse::Rejected(why) => {
+                Err(SendFailure::Unreachable(format!("voter {target} rejected the request: {why}")))
             }
-            answer => Ok(answer),
+            response => Ok(response),
         }
     }
 
     /// Sends an append. Its response waits for the follower's disk, so it times out only when heartbeats fail too.
-    async fn replicate(&mut self, request: &PeerRequest, connect_timeout: Duration) -> Result<PeerAnswer, Silence> {
+    async fn replicate(
+        &mut self,
+        request: &PeerRequest,
+        connect_timeout: Duration,
+    ) -> Result<PeerResponse, SendFailure> {
         self.connection(connect_timeout).await?;
         let (peers, target) = (self.peers.clone(), self.target);
         tokio::select! {
-            answer = self.ask(request, APPEND_TIMEOUT) => return answer,
+            answer = self.send(request, APPEND_TIMEOUT) => return answer,
             () = peers.unresponsive(target) => {}
         }
         self.connection = None;
-        Err(Silence::Network(format!("voter {target} is not responding")))
+        Err(SendFailure::Network(format!("voter {target} is not responding")))
     }
 
-    fn strange(&self, answer: &PeerAnswer) -> Silence {
-        Silence::Network(format!("voter {} sent an unexpected response: {answer:?}", self.target))
+    fn unexpected_response(&self, answer: &PeerResponse) -> SendFailure {
+        SendFailure::Network(format!("voter {} sent an unexpected response: {answer:?}", self.target))
     }
 
-    async fn send_snapshot(&mut self, vote: Vote, snapshot: Outgoing) -> Result<Vote, StreamingError<Types>> {
+    async fn send_snapshot(&mut self, vote: Vote, snapshot: OutgoingSnapshot) -> Result<Vote, StreamingError<Types>> {
         let mut position = 0;
         loop {
-            let bytes = snapshot.read(position).map_err(|e| Silence::Network(e.to_string()))?;
+            let bytes = snapshot.read(position).map_err(|e| SendFailure::Network(e.to_string()))?;
             let end = position + bytes.len() as u64;
-            let piece = SnapshotPiece { vote, last: snapshot.last, size: snapshot.size, position, bytes };
-            match self.ask(&PeerRequest::Snapshot(piece), PIECE_TIMEOUT).await? {
-                PeerAnswer::Snapshot(theirs) if theirs > vote || end >= snapshot.size => return Ok(theirs),
-                PeerAnswer::Snapshot(_) => position = end,
-                other => return Err(self.strange(&other).into()),
+            let chunk = SnapshotChunk { vote, last: snapshot.last, size: snapshot.size, position, bytes };
+            match self.send(&PeerRequest::Snapshot(chunk), CHUNK_TIMEOUT).await? {
+                PeerResponse::Snapshot(peer_vote) if peer_vote > vote || end >= snapshot.size => return Ok(peer_vote),
+                PeerResponse::Snapshot(_) => position = end,
+                other => return Err(self.unexpected_response(&other).into()),
             }
         }
     }
 }
 
 /// A snapshot file that is being sent.
-struct Outgoing {
+struct OutgoingSnapshot {
     file: File,
     size: u64,
     last: super::types::LogId,
 }
 
-impl Outgoing {
+impl OutgoingSnapshot {
     fn read(&self, position: u64) -> std::io::Result<Bytes> {
-        let len = usize::try_from(self.size - position).unwrap_or(usize::MAX).min(PIECE_BYTES);
-        let mut piece = vec![0; len];
-        self.file.read_exact_at(&mut piece, position)?;
-        Ok(piece.into())
+        let len = usize::try_from(self.size - position).unwrap_or(usize::MAX).min(CHUNK_BYTES);
+        let mut chunk = vec![0; len];
+        self.file.read_exact_at(&mut chunk, position)?;
+        Ok(chunk.into())
     }
 }
 
@@ -243,15 +250,15 @@ impl RaftNetworkV2<Types> for Peer {
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
         let answer = if self.is_for_heartbeats {
-            let answer = self.ask(&PeerRequest::Heartbeat(request), option.soft_ttl()).await?;
+            let answer = self.send(&PeerRequest::Heartbeat(request), option.soft_ttl()).await?;
             self.peers.last_heartbeats.lock().insert(self.target, Instant::now());
             answer
         } else {
             self.replicate(&PeerRequest::Append(request), option.soft_ttl()).await?
         };
         match answer {
-            PeerAnswer::Append(response) => Ok(response),
-            other => Err(self.strange(&other).into()),
+            PeerResponse::Append(response) => Ok(response),
+            other => Err(self.unexpected_response(&other).into()),
         }
     }
 
@@ -260,9 +267,9 @@ impl RaftNetworkV2<Types> for Peer {
         request: VoteRequest<Types>,
         option: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        match self.ask(&PeerRequest::Vote(request), option.soft_ttl()).await? {
-            PeerAnswer::Vote(response) => Ok(response),
-            other => Err(self.strange(&other).into()),
+        match self.send(&PeerRequest::Vote(request), option.soft_ttl()).await? {
+            PeerResponse::Vote(response) => Ok(response),
+            other => Err(self.unexpected_response(&other).into()),
         }
     }
 
@@ -271,9 +278,9 @@ impl RaftNetworkV2<Types> for Peer {
         request: VoteRequest<Types>,
         option: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        match self.ask(&PeerRequest::PreVote(request), option.soft_ttl()).await? {
-            PeerAnswer::Vote(response) => Ok(response),
-            other => Err(self.strange(&other).into()),
+        match self.send(&PeerRequest::PreVote(request), option.soft_ttl()).await? {
+            PeerResponse::Vote(response) => Ok(response),
+            other => Err(self.unexpected_response(&other).into()),
         }
     }
 
@@ -284,11 +291,11 @@ impl RaftNetworkV2<Types> for Peer {
         cancel: impl Future<Output = ReplicationClosed> + openraft::OptionalSend + 'static,
         _: RPCOption,
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
-        let failed = |e: &dyn std::fmt::Display| StreamingError::from(Silence::Network(e.to_string()));
+        let failed = |e: &dyn std::fmt::Display| StreamingError::from(SendFailure::Network(e.to_string()));
         let last = snapshot.meta.last_log_id.ok_or_else(|| failed(&"the snapshot has no last log id"))?;
         let file = File::open(&snapshot.snapshot.path).map_err(|e| failed(&e))?;
         let size = file.metadata().map_err(|e| failed(&e))?.len();
-        let sending = std::pin::pin!(self.send_snapshot(vote, Outgoing { file, size, last }));
+        let sending = std::pin::pin!(self.send_snapshot(vote, OutgoingSnapshot { file, size, last }));
         match futures_util::future::select(sending, std::pin::pin!(cancel)).await {
             Either::Left((vote, _)) => Ok(SnapshotResponse::new(vote?)),
             Either::Right((closed, _)) => Err(StreamingError::Closed(closed)),
@@ -300,16 +307,16 @@ impl RaftNetworkV2<Types> for Peer {
         request: TransferLeaderRequest<Types>,
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<Types>, RPCError<Types>> {
-        match self.ask(&PeerRequest::TransferLeader(request), option.soft_ttl()).await? {
-            PeerAnswer::TransferLeader(true) => Ok(Ok(())),
-            PeerAnswer::TransferLeader(false) => {
-                Err(Silence::Network(format!("voter {} is not ready to become leader", self.target)).into())
+        match self.send(&PeerRequest::TransferLeader(request), option.soft_ttl()).await? {
+            PeerResponse::TransferLeader(true) => Ok(Ok(())),
+            PeerResponse::TransferLeader(false) => {
+                Err(SendFailure::Network(format!("voter {} is not ready to become leader", self.target)).into())
             }
-            other => Err(self.strange(&other).into()),
+            other => Err(self.unexpected_response(&other).into()),
         }
     }
 
     fn backoff(&self) -> Option<Backoff> {
-        Some(Backoff::new(std::iter::repeat(RETRY_AFTER)))
+        Some(Backoff::new(std::iter::repeat(RETRY_BACKOFF)))
     }
 }

@@ -3,8 +3,8 @@
 //!
 //! `local_log` has the log, snapshots and image on this node's disk. `follow` sends the requests to the leader.
 
-mod copy;
 mod follow;
+mod local_log;
 
 use std::future::Future;
 use std::pin::Pin;
@@ -15,14 +15,14 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-use self::copy::Copy;
-use self::follow::{Follower, Known};
+use self::follow::{Follower, KnownControllers};
+use self::local_log::LocalLog;
 use super::machine::Publish;
-use super::rpc::{NOT_A_VOTER, PeerAnswer, PeerRequest};
-use super::types::is_vote_of;
+use super::rpc::{NOT_A_VOTER, PeerRequest, PeerResponse};
+use super::types::directory_id_matches;
 use super::{
-    Committed, FollowerFetch, Leadership, ProposeError, Quorum, QuorumError, QuorumSettings, QuorumStatus, Stretch,
-    Voter, VoterChange, VoterRefusal,
+    Committed, FollowerFetch, Leadership, MetadataFetchResult, ProposeError, Quorum, QuorumError, QuorumSettings,
+    QuorumStatus, Voter, VoterChange, VoterRefusal,
 };
 use crate::runtime::peers::security::Outbound;
 use logbus_log::LogError;
@@ -32,12 +32,12 @@ use logbus_state::metadata::{MetadataImage, MetadataUpdate};
 /// A quorum that this node follows as an observer.
 #[derive(Debug)]
 pub struct ObserverQuorum {
-    known: watch::Receiver<Known>,
+    controllers: watch::Receiver<KnownControllers>,
     leadership: watch::Receiver<Leadership>,
     failure: watch::Receiver<Option<String>>,
     high_watermark: watch::Receiver<Offset>,
     voters: watch::Receiver<Option<Vec<Voter>>>,
-    copy: Arc<Mutex<Copy>>,
+    local_log: Arc<Mutex<LocalLog>>,
     summoned: watch::Sender<bool>,
     cluster_id: String,
     node_id: BrokerId,
@@ -58,18 +58,18 @@ pub fn start_observer(
     publish: impl Fn(MetadataUpdate) + Send + Sync + 'static,
 ) -> Result<(Arc<ObserverQuorum>, MetadataImage), QuorumError> {
     let publish: Publish = Box::new(publish);
-    let (copy, image) = Copy::open(settings, publish)?;
-    let voters = copy.voters();
-    let copy = Arc::new(Mutex::new(copy));
-    let (follower, channels) = Follower::new(settings, outbound, bootstrap, Arc::clone(&copy))?;
+    let (local_log, image) = LocalLog::open(settings, publish)?;
+    let voters = local_log.voters();
+    let local_log = Arc::new(Mutex::new(local_log));
+    let (follower, channels) = Follower::new(settings, outbound, bootstrap, Arc::clone(&local_log))?;
     let task = tokio::spawn(follower.run());
     let quorum = ObserverQuorum {
-        known: channels.known,
+        controllers: channels.controllers,
         leadership: channels.leadership,
         failure: channels.failure,
         high_watermark: channels.high_watermark,
         voters,
-        copy,
+        local_log,
         summoned: watch::channel(false).0,
         cluster_id: settings.cluster_id.clone(),
         node_id: settings.node_id,
@@ -118,13 +118,13 @@ impl Quorum for ObserverQuorum {
 
     fn leader_endpoint(&self, _: &str) -> Option<(BrokerId, String)> {
         // An observer knows only the endpoint that it uses itself, and does not pass it on.
-        self.known.borrow().leader_endpoint()
+        self.controllers.borrow().leader_endpoint()
     }
 
     fn answer_peer(&self, request: Bytes) -> Pin<Box<dyn Future<Output = Bytes> + Send + '_>> {
         let reason = match PeerRequest::read(request, &self.cluster_id, self.node_id.get()) {
             // A request for this node's previous directory id does not apply to its current directory.
-            Ok((voter, _)) if !is_vote_of(voter, self.directory_id) => {
+            Ok((voter, _)) if !directory_id_matches(voter, self.directory_id) => {
                 format!("the request is for directory id {voter}, but this node has {}", self.directory_id)
             }
             Ok((_, request)) => {
@@ -135,12 +135,12 @@ impl Quorum for ObserverQuorum {
             }
             Err(error) => error.to_string(),
         };
-        let answer = PeerAnswer::Refused(reason);
-        Box::pin(std::future::ready(answer.write().into()))
+        let response = PeerResponse::Rejected(reason);
+        Box::pin(std::future::ready(response.write().into()))
     }
 
-    fn read_committed(&self, _: &FollowerFetch) -> Result<Stretch, LogError> {
-        Ok(Stretch::NotHere)
+    fn read_committed(&self, _: &FollowerFetch) -> Result<MetadataFetchResult, LogError> {
+        Ok(MetadataFetchResult::NotHere)
     }
 
     fn failed(&self) -> Pin<Box<dyn Future<Output = String> + Send>> {
@@ -155,8 +155,8 @@ impl Quorum for ObserverQuorum {
 
     fn snapshot(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
         Box::pin(async move {
-            let copy = Arc::clone(&self.copy);
-            let written = tokio::task::spawn_blocking(move || copy.lock().write_snapshot()).await;
+            let local_log = Arc::clone(&self.local_log);
+            let written = tokio::task::spawn_blocking(move || local_log.lock().write_snapshot()).await;
             if let Ok(Err(fault)) = written {
                 tracing::warn!("failed to write a metadata snapshot: {fault}");
             }
@@ -170,7 +170,7 @@ impl Quorum for ObserverQuorum {
                 task.abort();
                 let _ = task.await;
             }
-            if let Err(fault) = self.copy.lock().close() {
+            if let Err(fault) = self.local_log.lock().close() {
                 tracing::warn!("failed to close the metadata log cleanly: {fault}");
             }
         })

@@ -14,11 +14,12 @@ use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 use openraft::storage::Snapshot;
 use tokio::sync::Mutex;
 
-use super::leadership::Heard;
-use super::machine::{CheckpointFile, StateMachine, voters_in};
-use super::rpc::{PeerAnswer, PeerRequest, SnapshotPiece};
+use super::leadership::LeaderContact;
+use super::machine::{CheckpointFile, StateMachine, read_checkpoint_voters};
+use super::rpc::{PeerRequest, PeerResponse, SnapshotChunk};
 use super::types::{
-    LogId, Membership, SnapshotMeta, StoredMembership, Types, Vote, epoch_of, is_vote_of, offset_of, voters_by,
+    LogId, Membership, SnapshotMeta, StoredMembership, Types, Vote, directory_id_matches, effective_voters, epoch_of,
+    offset_of,
 };
 use logbus_log::storage::CheckpointName;
 use logbus_model::Uuid;
@@ -27,7 +28,7 @@ use logbus_model::Uuid;
 const HEARTBEAT_WAIT: Duration = Duration::from_millis(10);
 
 /// Serves the requests of other voters.
-pub(super) struct PeerDesk {
+pub(super) struct PeerHandler {
     pub(super) raft: Raft<Types, StateMachine>,
     pub(super) cluster_id: String,
     pub(super) node_id: i32,
@@ -38,13 +39,13 @@ pub(super) struct PeerDesk {
     /// The directory that snapshots are written to.
     pub(super) dir: PathBuf,
     /// The time of the last contact with the leader.
-    pub(super) heard: Arc<Heard>,
+    pub(super) leader_contact: Arc<LeaderContact>,
     /// The snapshot that is being received, if any.
-    pub(super) incoming: Mutex<Option<Incoming>>,
+    pub(super) incoming: Mutex<Option<IncomingSnapshot>>,
 }
 
 /// A snapshot that is being received into its own `.part` file.
-pub(super) struct Incoming {
+pub(super) struct IncomingSnapshot {
     vote: Vote,
     last: LogId,
     file: File,
@@ -52,68 +53,72 @@ pub(super) struct Incoming {
     received: u64,
 }
 
-impl PeerDesk {
+impl PeerHandler {
     /// Handles one request.
-    pub(super) async fn answer(&self, raw: Bytes) -> Bytes {
-        let answer = match PeerRequest::read(raw, &self.cluster_id, self.node_id) {
+    pub(super) async fn handle(&self, raw: Bytes) -> Bytes {
+        let response = match PeerRequest::read(raw, &self.cluster_id, self.node_id) {
             // The voter's earlier votes were lost with its previous directory, so this node must not vote in its place.
             // It still accepts appends, which carry the current voter set.
-            Ok((voter, PeerRequest::Vote(_) | PeerRequest::PreVote(_))) if !is_vote_of(voter, self.directory_id) => {
-                PeerAnswer::Refused(format!(
+            Ok((voter, PeerRequest::Vote(_) | PeerRequest::PreVote(_)))
+                if !directory_id_matches(voter, self.directory_id) =>
+            {
+                PeerResponse::Rejected(format!(
                     "the vote request is for directory id {voter}, but this node has {}",
                     self.directory_id
                 ))
             }
             Ok((_, request)) => self.serve(request).await,
-            Err(e) => PeerAnswer::Refused(e.to_string()),
+            Err(e) => PeerResponse::Rejected(e.to_string()),
         };
-        if let PeerAnswer::Refused(reason) = &answer {
+        if let PeerResponse::Rejected(reason) = &response {
             tracing::warn!("rejected a request from another voter: {reason}");
         }
-        answer.write().into()
+        response.write().into()
     }
 
-    async fn serve(&self, request: PeerRequest) -> PeerAnswer {
-        let refused = |e: &dyn std::fmt::Display| PeerAnswer::Refused(e.to_string());
+    async fn serve(&self, request: PeerRequest) -> PeerResponse {
+        let refused = |e: &dyn std::fmt::Display| PeerResponse::Rejected(e.to_string());
         match request {
             PeerRequest::Append(request) => self.append(request).await,
             PeerRequest::Heartbeat(request) => self.heartbeat(request).await,
-            PeerRequest::Vote(request) => self.raft.vote(request).await.map_or_else(|e| refused(&e), PeerAnswer::Vote),
+            PeerRequest::Vote(request) => {
+                self.raft.vote(request).await.map_or_else(|e| refused(&e), PeerResponse::Vote)
+            }
             PeerRequest::PreVote(request) => {
-                self.raft.pre_vote(request).await.map_or_else(|e| refused(&e), PeerAnswer::Vote)
+                self.raft.pre_vote(request).await.map_or_else(|e| refused(&e), PeerResponse::Vote)
             }
             PeerRequest::TransferLeader(request) => match self.raft.handle_transfer_leader(request).await {
-                Ok(outcome) => PeerAnswer::TransferLeader(outcome.is_ok()),
+                Ok(outcome) => PeerResponse::TransferLeader(outcome.is_ok()),
                 Err(e) => refused(&e),
             },
-            PeerRequest::Snapshot(piece) => {
-                self.heard.note();
-                self.take_piece(piece).await.unwrap_or_else(|e| refused(&e))
+            PeerRequest::Snapshot(chunk) => {
+                self.leader_contact.record();
+                self.receive_chunk(chunk).await.unwrap_or_else(|e| refused(&e))
             }
         }
     }
 
-    async fn append(&self, request: AppendEntriesRequest<Types>) -> PeerAnswer {
+    async fn append(&self, request: AppendEntriesRequest<Types>) -> PeerResponse {
         match self.raft.append_entries(request).await {
-            Ok(answer) => {
+            Ok(response) => {
                 // A former leader gets the higher vote in the response, and does not count as contact.
-                if !matches!(answer, AppendEntriesResponse::HigherVote(_)) {
-                    self.heard.note();
+                if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
+                    self.leader_contact.record();
                 }
-                PeerAnswer::Append(answer)
+                PeerResponse::Append(response)
             }
-            Err(e) => PeerAnswer::Refused(e.to_string()),
+            Err(e) => PeerResponse::Rejected(e.to_string()),
         }
     }
 
     /// openraft resets the election timer at once, but responds only when all earlier appends are synced. A slow disk
     /// would cost the leader its lease, so the heartbeat is acknowledged without that response. Commits are not affected:
     /// they count only the responses to appends.
-    async fn heartbeat(&self, request: AppendEntriesRequest<Types>) -> PeerAnswer {
+    async fn heartbeat(&self, request: AppendEntriesRequest<Types>) -> PeerResponse {
         let leader = request.vote;
-        let mut answer = std::pin::pin!(self.append(request));
-        if let Ok(answer) = tokio::time::timeout(HEARTBEAT_WAIT, &mut answer).await {
-            return answer;
+        let mut response = std::pin::pin!(self.append(request));
+        if let Ok(response) = tokio::time::timeout(HEARTBEAT_WAIT, &mut response).await {
+            return response;
         }
         let is_current = {
             let metrics = self.raft.metrics();
@@ -121,56 +126,56 @@ impl PeerDesk {
             metrics.running_state.is_ok() && leader >= metrics.vote
         };
         if !is_current {
-            return answer.await;
+            return response.await;
         }
-        self.heard.note();
-        PeerAnswer::Append(AppendEntriesResponse::Success)
+        self.leader_contact.record();
+        PeerResponse::Append(AppendEntriesResponse::Success)
     }
 
-    async fn take_piece(&self, piece: SnapshotPiece) -> io::Result<PeerAnswer> {
+    async fn receive_chunk(&self, chunk: SnapshotChunk) -> io::Result<PeerResponse> {
         let mut incoming = self.incoming.lock().await;
-        if piece.position == 0 {
+        if chunk.position == 0 {
             if let Some(interrupted) = incoming.take() {
                 std::fs::remove_file(&interrupted.path)?;
             }
-            *incoming = Some(Incoming::begin(&self.dir, &piece)?);
+            *incoming = Some(IncomingSnapshot::begin(&self.dir, &chunk)?);
         }
-        let Some(current) = incoming.as_mut().filter(|current| current.continues_with(&piece)) else {
+        let Some(current) = incoming.as_mut().filter(|current| current.continues_with(&chunk)) else {
             return Err(io::Error::other(format!(
                 "the snapshot chunk at position {} does not continue the data received so far",
-                piece.position
+                chunk.position
             )));
         };
-        current.file.write_all_at(&piece.bytes, piece.position)?;
-        current.received += piece.bytes.len() as u64;
-        if current.received < piece.size {
-            return Ok(PeerAnswer::Snapshot(piece.vote));
+        current.file.write_all_at(&chunk.bytes, chunk.position)?;
+        current.received += chunk.bytes.len() as u64;
+        if current.received < chunk.size {
+            return Ok(PeerResponse::Snapshot(chunk.vote));
         }
-        let Some(whole) = incoming.take() else { return Err(io::Error::other("no snapshot is being received")) };
-        let (vote, last, path) = (whole.vote, whole.last, whole.path.clone());
+        let Some(complete) = incoming.take() else { return Err(io::Error::other("no snapshot is being received")) };
+        let (vote, last, path) = (complete.vote, complete.last, complete.path.clone());
         let members = tokio::task::spawn_blocking(move || {
-            whole.file.sync_all()?;
-            voters_in(&whole.path).map_err(io::Error::other)
+            complete.file.sync_all()?;
+            read_checkpoint_voters(&complete.path).map_err(io::Error::other)
         })
         .await
         .map_err(io::Error::other)??;
-        let last_membership = StoredMembership::new(Some(last), voters_by(members, &self.static_voters));
+        let last_membership = StoredMembership::new(Some(last), effective_voters(members, &self.static_voters));
         let meta = SnapshotMeta { last_log_id: Some(last), last_membership };
         let snapshot = Snapshot { meta, snapshot: CheckpointFile { path } };
-        let answer = self.raft.install_full_snapshot(vote, snapshot).await.map_err(io::Error::other)?;
-        Ok(PeerAnswer::Snapshot(answer.vote))
+        let response = self.raft.install_full_snapshot(vote, snapshot).await.map_err(io::Error::other)?;
+        Ok(PeerResponse::Snapshot(response.vote))
     }
 }
 
-impl Incoming {
-    fn begin(dir: &Path, piece: &SnapshotPiece) -> io::Result<Incoming> {
-        let name = CheckpointName { end: offset_of(&piece.last).next(), epoch: epoch_of(&piece.last) };
+impl IncomingSnapshot {
+    fn begin(dir: &Path, chunk: &SnapshotChunk) -> io::Result<IncomingSnapshot> {
+        let name = CheckpointName { end: offset_of(&chunk.last).next(), epoch: epoch_of(&chunk.last) };
         let path = dir.join(format!("{}.incoming.part", name.file_name()));
         let file = File::options().read(true).write(true).create(true).truncate(true).open(&path)?;
-        Ok(Incoming { vote: piece.vote, last: piece.last, file, path, received: 0 })
+        Ok(IncomingSnapshot { vote: chunk.vote, last: chunk.last, file, path, received: 0 })
     }
 
-    fn continues_with(&self, piece: &SnapshotPiece) -> bool {
-        self.vote == piece.vote && self.last == piece.last && self.received == piece.position
+    fn continues_with(&self, chunk: &SnapshotChunk) -> bool {
+        self.vote == chunk.vote && self.last == chunk.last && self.received == chunk.position
     }
 }

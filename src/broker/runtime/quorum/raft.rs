@@ -16,15 +16,15 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-use super::leadership::{self, Heard, watch_leadership};
-use super::machine::{Backlog, Publish, StateMachine};
+use super::leadership::{self, LeaderContact, watch_leadership};
+use super::machine::{ApplyProgress, Publish, StateMachine};
 use super::network::{Addresses, Peers};
-use super::peers::PeerDesk;
+use super::peers::PeerHandler;
 use super::store::{Closer, LogStore};
-use super::types::{Types, Value, Voter, has_vote, kraft_version_of, membership_of, offset_of, voters_of};
+use super::types::{Types, Value, Voter, is_in_voter_set, kraft_version_of, membership_of, offset_of, voters_of};
 use super::{
-    Committed, FollowerFetch, Leadership, ProposeError, Quorum, QuorumError, QuorumSettings, QuorumStatus,
-    ReplicaProgress, Stretch, VoterChange, VoterRefusal, voters,
+    Committed, FollowerFetch, Leadership, MetadataFetchResult, ProposeError, Quorum, QuorumError, QuorumSettings,
+    QuorumStatus, ReplicaProgress, VoterChange, VoterRefusal, voters,
 };
 use crate::runtime::peers::security::Outbound;
 use logbus_client::ClientConfig;
@@ -40,11 +40,11 @@ const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(10);
 /// A quorum that runs on openraft.
 pub struct RaftQuorum {
     raft: Raft<Types, StateMachine>,
-    desk: PeerDesk,
+    peer_handler: PeerHandler,
     log: Arc<super::store::Shared>,
     observers: Mutex<Observers>,
     /// The directory ids and endpoints that static voters have reported.
-    told: Mutex<BTreeMap<BrokerId, Voter>>,
+    reported_voters: Mutex<BTreeMap<BrokerId, Voter>>,
     leadership: watch::Receiver<Leadership>,
     voters: watch::Receiver<Option<Vec<Voter>>>,
     peers: Peers,
@@ -53,7 +53,7 @@ pub struct RaftQuorum {
     closer: Mutex<Option<Closer>>,
     tasks: Mutex<Vec<JoinHandle<()>>>,
     node_id: BrokerId,
-    backlog: Arc<Backlog>,
+    progress: Arc<ApplyProgress>,
 }
 
 impl fmt::Debug for RaftQuorum {
@@ -72,23 +72,23 @@ pub async fn start_voter(
     outbound: &Outbound,
     publish: impl Fn(MetadataUpdate) + Send + Sync + 'static,
 ) -> Result<(Arc<RaftQuorum>, MetadataImage), QuorumError> {
-    enter(settings, outbound, publish, Entry::ByTheLog).await
+    start_in_mode(settings, outbound, publish, StartMode::ListedInLog).await
 }
 
 /// The reason that a node starts as a voter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Entry {
+pub(super) enum StartMode {
     /// Its own log lists it in the voter set.
-    ByTheLog,
+    ListedInLog,
     /// A leader sends it entries, which it does only for voters. The entry that adds this node is still to come.
-    Summoned,
+    RequestedByLeader,
 }
 
-pub(super) async fn enter(
+pub(super) async fn start_in_mode(
     settings: &QuorumSettings,
     outbound: &Outbound,
     publish: impl Fn(MetadataUpdate) + Send + Sync + 'static,
-    entry: Entry,
+    mode: StartMode,
 ) -> Result<(Arc<RaftQuorum>, MetadataImage), QuorumError> {
     let publish: Publish = Box::new(publish);
     let mut machine = StateMachine::open(settings, publish)?;
@@ -99,14 +99,14 @@ pub(super) async fn enter(
     let members = store.members();
     let voters: Vec<i32> = members.voter_ids().collect();
     let node = settings.node_id.get();
-    if voters.is_empty() && entry == Entry::ByTheLog {
+    if voters.is_empty() && mode == StartMode::ListedInLog {
         return Err(QuorumError::NoVoters(settings.metadata_dir.join(METADATA_DIR)));
     }
-    if !has_vote(&voters_of(&members), settings) && entry == Entry::ByTheLog {
+    if !is_in_voter_set(&voters_of(&members), settings) && mode == StartMode::ListedInLog {
         return Err(QuorumError::NotAVoter { node, voters });
     }
-    let (image, backlog) = (machine.image(), machine.backlog());
-    let engine = |e: &dyn fmt::Display| QuorumError::Engine(e.to_string());
+    let (image, apply_progress) = (machine.image(), machine.progress());
+    let engine_error = |e: &dyn fmt::Display| QuorumError::Engine(e.to_string());
     let timeout = settings.election_timeout_ms.max(200);
     let config = Config {
         cluster_name: METADATA_DIR.to_owned(),
@@ -132,7 +132,7 @@ pub(super) async fn enter(
         enable_leader_restore: Some(false),
         ..Config::default()
     };
-    let config = config.validate().map_err(|e| engine(&e))?;
+    let config = config.validate().map_err(|e| engine_error(&e))?;
     let client = ClientConfig {
         client_id: format!("voter-{node}"),
         connect_timeout: Duration::from_millis(timeout),
@@ -148,37 +148,37 @@ pub(super) async fn enter(
         addresses: Arc::clone(&addresses),
     };
     let log = store.shared();
-    let raft = Raft::new(node, Arc::new(config), peers.clone(), store, machine).await.map_err(|e| engine(&e))?;
+    let raft = Raft::new(node, Arc::new(config), peers.clone(), store, machine).await.map_err(|e| engine_error(&e))?;
     if voters == [node] {
         // A sole voter does not need to wait for the election timeout.
-        raft.trigger().elect(false).await.map_err(|e| engine(&e))?;
+        raft.trigger().elect(false).await.map_err(|e| engine_error(&e))?;
     }
 
-    let (tell, leadership) = watch::channel(Leadership::default());
-    let (tell_voters, voters) = watch::channel(None);
-    let patience = Duration::from_millis(timeout * 3 / 2);
-    let heard = Heard::new(Duration::from_millis(timeout * 2));
+    let (leadership_tx, leadership) = watch::channel(Leadership::default());
+    let (voters_tx, voters) = watch::channel(None);
+    let majority_timeout = Duration::from_millis(timeout * 3 / 2);
+    let leader_contact = LeaderContact::new(Duration::from_millis(timeout * 2));
     let tasks = vec![
-        tokio::spawn(watch_leadership(raft.clone(), tell, patience, Arc::clone(&heard))),
-        tokio::spawn(watch_voters(raft.clone(), tell_voters, addresses)),
-        tokio::spawn(watch_backlog(raft.clone(), Arc::clone(&backlog), settings.clone())),
+        tokio::spawn(watch_leadership(raft.clone(), leadership_tx, majority_timeout, Arc::clone(&leader_contact))),
+        tokio::spawn(watch_voters(raft.clone(), voters_tx, addresses)),
+        tokio::spawn(trigger_snapshots(raft.clone(), Arc::clone(&apply_progress), settings.clone())),
     ];
-    let desk = PeerDesk {
+    let peer_handler = PeerHandler {
         raft: raft.clone(),
         cluster_id: settings.cluster_id.clone(),
         node_id: node,
         directory_id: settings.directory_id,
         static_voters: membership_of(&settings.static_voters),
         dir: settings.metadata_dir.join(METADATA_DIR),
-        heard,
+        leader_contact,
         incoming: tokio::sync::Mutex::default(),
     };
     let quorum = RaftQuorum {
         raft,
-        desk,
+        peer_handler,
         log,
         observers: Mutex::default(),
-        told: Mutex::default(),
+        reported_voters: Mutex::default(),
         leadership,
         voters,
         peers,
@@ -186,7 +186,7 @@ pub(super) async fn enter(
         closer: Mutex::new(Some(closer)),
         tasks: Mutex::new(tasks),
         node_id: settings.node_id,
-        backlog,
+        progress: apply_progress,
     };
     Ok((Arc::new(quorum), image))
 }
@@ -201,7 +201,7 @@ impl Observers {
     /// How recently an observer must have been caught up. Observers fetch twice a second.
     const FRESH_MS: i64 = 5_000;
 
-    fn heard(&mut self, fetch: &FollowerFetch, end: Offset, now: TimestampMs) {
+    fn record_fetch(&mut self, fetch: &FollowerFetch, end: Offset, now: TimestampMs) {
         let same_disk = self.0.get(&fetch.id).filter(|progress| progress.directory_id == fetch.directory_id);
         let before = same_disk.map_or(TimestampMs::NONE, |progress| progress.last_caught_up);
         let last_caught_up = if fetch.from >= end { now } else { before };
@@ -210,16 +210,16 @@ impl Observers {
     }
 
     /// Returns the observers that were caught up recently.
-    fn following(&mut self, now: TimestampMs) -> Vec<ReplicaKey> {
+    fn caught_up(&mut self, now: TimestampMs) -> Vec<ReplicaKey> {
         let fresh = |progress: &ReplicaProgress| now - progress.last_caught_up < Self::FRESH_MS;
-        self.known(now)
+        self.current(now)
             .into_iter()
             .filter(fresh)
             .map(|o| ReplicaKey { id: o.id, directory_id: o.directory_id })
             .collect()
     }
 
-    fn known(&mut self, now: TimestampMs) -> Vec<ReplicaProgress> {
+    fn current(&mut self, now: TimestampMs) -> Vec<ReplicaProgress> {
         self.0.retain(|_, progress| now - progress.last_heard < Self::SESSION_MS);
         self.0.values().cloned().collect()
     }
@@ -227,25 +227,25 @@ impl Observers {
 
 async fn watch_voters(
     raft: Raft<Types, StateMachine>,
-    tell: watch::Sender<Option<Vec<Voter>>>,
+    voters_tx: watch::Sender<Option<Vec<Voter>>>,
     addresses: Arc<Addresses>,
 ) {
     let mut metrics = raft.metrics();
     let mut learned = None;
     loop {
-        let (effective, now) = {
+        let (effective, committed) = {
             let metrics = metrics.borrow_and_update();
             (metrics.membership_config.clone(), metrics.committed_membership_config.clone())
         };
         // A voter's endpoints take effect as soon as they are written, like its membership.
         if learned.as_ref() != Some(&effective) {
-            addresses.learn(effective.membership());
+            addresses.update(effective.membership());
             learned = Some(effective);
         }
-        let voters = voters_of(now.membership());
+        let voters = voters_of(committed.membership());
         // There is no committed membership until the first log entry is committed.
         if !voters.is_empty() {
-            tell.send_if_modified(|before| before.replace(voters.clone()).as_ref() != Some(&voters));
+            voters_tx.send_if_modified(|before| before.replace(voters.clone()).as_ref() != Some(&voters));
         }
         if metrics.changed().await.is_err() {
             return;
@@ -253,16 +253,20 @@ async fn watch_voters(
     }
 }
 
-async fn watch_backlog(raft: Raft<Types, StateMachine>, backlog: Arc<Backlog>, settings: QuorumSettings) {
+async fn trigger_snapshots(
+    raft: Raft<Types, StateMachine>,
+    apply_progress: Arc<ApplyProgress>,
+    settings: QuorumSettings,
+) {
     let mut last = tokio::time::Instant::now();
-    let every = Duration::from_millis(settings.snapshot_after_ms);
-    let mut replace = backlog.replace_snapshot();
+    let interval = Duration::from_millis(settings.snapshot_after_ms);
+    let mut replace = apply_progress.replace_snapshot();
     replace.mark_changed();
     loop {
         let _ = tokio::time::timeout(Duration::from_secs(1), replace.changed()).await;
         let must_replace = replace.borrow_and_update().is_some();
-        let bytes = backlog.bytes();
-        let by_time = !every.is_zero() && last.elapsed() >= every && bytes > 0;
+        let bytes = apply_progress.bytes();
+        let by_time = !interval.is_zero() && last.elapsed() >= interval && bytes > 0;
         if bytes >= settings.snapshot_after_bytes || by_time || must_replace {
             last = tokio::time::Instant::now();
             if raft.trigger().snapshot().await.is_err() {
@@ -345,18 +349,18 @@ impl Quorum for RaftQuorum {
                 ));
             }
             if let VoterChange::Name { dry_run } = change {
-                let told = self.told.lock().clone();
-                return voters::name(&self.raft, &told, dry_run).await;
+                let reported = self.reported_voters.lock().clone();
+                return voters::upgrade_to_dynamic(&self.raft, &reported, dry_run).await;
             }
-            let following = self.observers.lock().following(TimestampMs::now());
-            let (stored, voters) = voters::validate(&self.raft, &change, &following)?;
+            let caught_up = self.observers.lock().caught_up(TimestampMs::now());
+            let (stored, voters) = voters::validate(&self.raft, &change, &caught_up)?;
             if let VoterChange::Add(voter) | VoterChange::Update(voter) = change {
                 self.peers.verify_endpoint(&voter).await.map_err(|why| {
                     let text = format!("Voter {} cannot be reached: {why}. Check its controller listener.", voter.id);
                     VoterRefusal::new(ErrorCode::RequestTimedOut, text)
                 })?;
                 if kraft_version_of(stored.membership()) == 0 {
-                    self.told.lock().insert(voter.id, voter);
+                    self.reported_voters.lock().insert(voter.id, voter);
                     return Ok(());
                 }
             }
@@ -365,7 +369,7 @@ impl Quorum for RaftQuorum {
     }
 
     fn open_transaction(&self) -> Option<Offset> {
-        self.backlog.open_transaction()
+        self.progress.open_transaction()
     }
 
     fn status(&self) -> QuorumStatus {
@@ -378,9 +382,9 @@ impl Quorum for RaftQuorum {
                 (end_of(metrics.last_log_index), now)
             } else {
                 let matched = metrics.replication.as_ref().and_then(|r| r.get(&id).cloned().flatten());
-                let heard = metrics.heartbeat.as_ref().and_then(|h| h.get(&id).cloned().flatten());
+                let last_heartbeat = metrics.heartbeat.as_ref().and_then(|h| h.get(&id).cloned().flatten());
                 let ago = |ms: u128| now + -i64::try_from(ms).unwrap_or(i64::MAX >> 1);
-                let last_heard = heard.map_or(TimestampMs::NONE, |at| ago(at.elapsed().as_millis()));
+                let last_heard = last_heartbeat.map_or(TimestampMs::NONE, |at| ago(at.elapsed().as_millis()));
                 (matched.map_or(Offset::NONE, |id| offset_of(&id).next()), last_heard)
             };
             let directory_id = membership.get_node(&id).map(|m| m.voter(id).directory_id).unwrap_or_default();
@@ -393,7 +397,7 @@ impl Quorum for RaftQuorum {
             // Leave out observers that have just become voters.
             observers: {
                 let votes = |id: BrokerId| membership.voter_ids().any(|voter| voter == id.get());
-                self.observers.lock().known(now).into_iter().filter(|o| !votes(o.id)).collect()
+                self.observers.lock().current(now).into_iter().filter(|o| !votes(o.id)).collect()
             },
             endpoints: membership.nodes().map(|(id, member)| (BrokerId(*id), member.voter(*id).endpoints)).collect(),
         }
@@ -429,30 +433,30 @@ impl Quorum for RaftQuorum {
     }
 
     fn answer_peer(&self, request: Bytes) -> Pin<Box<dyn Future<Output = Bytes> + Send + '_>> {
-        Box::pin(self.desk.answer(request))
+        Box::pin(self.peer_handler.handle(request))
     }
 
-    fn read_committed(&self, fetch: &FollowerFetch) -> Result<Stretch, LogError> {
+    fn read_committed(&self, fetch: &FollowerFetch) -> Result<MetadataFetchResult, LogError> {
         if !self.leadership.borrow().active {
-            return Ok(Stretch::NotHere);
+            return Ok(MetadataFetchResult::NotHere);
         }
         let metrics = self.raft.metrics();
         let applied = metrics.borrow_watched().last_applied.as_ref().map_or(Offset::ZERO, |id| offset_of(id).next());
-        let stretch = self.log.read_committed(fetch, applied)?;
+        let result = self.log.read_committed(fetch, applied)?;
         let is_voter = metrics.borrow_watched().membership_config.membership().get_node(&fetch.id.get()).is_some();
-        if fetch.id != BrokerId::NONE && !is_voter && matches!(stretch, Stretch::Batches { .. }) {
-            self.observers.lock().heard(fetch, applied, TimestampMs::now());
+        if fetch.id != BrokerId::NONE && !is_voter && matches!(result, MetadataFetchResult::Batches { .. }) {
+            self.observers.lock().record_fetch(fetch, applied, TimestampMs::now());
         }
-        Ok(stretch)
+        Ok(result)
     }
 
     fn hand_over(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
-        Box::pin(leadership::hand_over(&self.raft))
+        Box::pin(leadership::transfer_leadership(&self.raft))
     }
 
     fn shutdown(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
         Box::pin(async move {
-            let mut replace = self.backlog.replace_snapshot();
+            let mut replace = self.progress.replace_snapshot();
             let _ =
                 tokio::time::timeout(SNAPSHOT_TIMEOUT, async { replace.wait_for(Option::is_none).await.is_ok() }).await;
             for task in self.tasks.lock().drain(..) {

@@ -33,11 +33,11 @@ pub(super) enum PeerRequest {
     PreVote(VoteRequest<Types>),
     TransferLeader(TransferLeaderRequest<Types>),
     /// A snapshot chunk: the leader's vote, the snapshot's last log id and size, and the chunk's position and data.
-    Snapshot(SnapshotPiece),
+    Snapshot(SnapshotChunk),
 }
 
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct SnapshotPiece {
+pub(super) struct SnapshotChunk {
     pub(super) vote: Vote,
     pub(super) last: LogId,
     pub(super) size: u64,
@@ -47,7 +47,7 @@ pub(super) struct SnapshotPiece {
 
 /// One response between voters.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) enum PeerAnswer {
+pub(super) enum PeerResponse {
     Append(AppendEntriesResponse<Types>),
     Vote(VoteResponse<Types>),
     /// The receiver's vote, after it stored the chunk or rejected it because of a newer term.
@@ -55,7 +55,7 @@ pub(super) enum PeerAnswer {
     /// Whether the receiver will start an election.
     TransferLeader(bool),
     /// The request was rejected, for this reason, before it reached the Raft engine.
-    Refused(String),
+    Rejected(String),
 }
 
 /// The reason that a message could not be decoded.
@@ -64,11 +64,11 @@ pub(super) enum PeerError {
     #[error("malformed message from a voter: {0}")]
     Malformed(#[from] DecodeError),
     #[error("invalid message from a voter: {0}")]
-    Content(String),
+    Invalid(String),
 }
 
-fn content(reason: impl std::fmt::Display) -> PeerError {
-    PeerError::Content(reason.to_string())
+fn invalid_message(reason: impl std::fmt::Display) -> PeerError {
+    PeerError::Invalid(reason.to_string())
 }
 
 const APPEND: i8 = 1;
@@ -124,7 +124,7 @@ fn read_bytes(input: &mut Reader) -> Result<Bytes, DecodeError> {
 
 fn read_text(input: &mut Reader) -> Result<String, PeerError> {
     let bytes = read_bytes(input)?;
-    String::from_utf8(bytes.to_vec()).map_err(content)
+    String::from_utf8(bytes.to_vec()).map_err(invalid_message)
 }
 
 fn read_vote(input: &mut Reader) -> Result<Vote, PeerError> {
@@ -134,7 +134,7 @@ fn read_vote(input: &mut Reader) -> Result<Vote, PeerError> {
 
 fn read_log_id(input: &mut Reader) -> Result<Option<LogId>, PeerError> {
     let (term, index) = (input.i32()?, read_u64(input)?);
-    let offset = i64::try_from(index).map_err(content)?;
+    let offset = i64::try_from(index).map_err(invalid_message)?;
     Ok((term >= 0).then(|| log_id(LeaderEpoch(term), Offset(offset))))
 }
 
@@ -147,9 +147,9 @@ fn read_vote_request(input: &mut Reader) -> Result<VoteRequest<Types>, PeerError
 fn read_entries(raw: &Bytes) -> Result<Vec<Entry>, PeerError> {
     let mut entries = Vec::new();
     for batch in batches(raw) {
-        let (_, bytes) = batch.map_err(content)?;
-        let header = validate_crc(bytes).map_err(content)?;
-        from_batch(&header, bytes, header.base_offset, &mut entries).map_err(PeerError::Content)?;
+        let (_, bytes) = batch.map_err(invalid_message)?;
+        let header = validate_crc(bytes).map_err(invalid_message)?;
+        from_batch(&header, bytes, header.base_offset, &mut entries).map_err(PeerError::Invalid)?;
     }
     Ok(entries)
 }
@@ -190,29 +190,31 @@ impl PeerRequest {
                 put_i32(&mut out, *request.to_node_id());
                 put_log_id(&mut out, request.last_log_id());
             }
-            PeerRequest::Snapshot(piece) => {
+            PeerRequest::Snapshot(chunk) => {
                 put_i8(&mut out, SNAPSHOT);
-                put_vote(&mut out, &piece.vote);
-                put_log_id(&mut out, Some(&piece.last));
-                put_u64(&mut out, piece.size);
-                put_u64(&mut out, piece.position);
-                put_bytes(&mut out, &piece.bytes);
+                put_vote(&mut out, &chunk.vote);
+                put_log_id(&mut out, Some(&chunk.last));
+                put_u64(&mut out, chunk.size);
+                put_u64(&mut out, chunk.position);
+                put_bytes(&mut out, &chunk.bytes);
             }
         }
         Ok(out)
     }
 
     /// Decodes a request for voter `node_id` of this cluster. Returns it with the directory id that it is addressed to.
-    pub(super) fn read(raw: Bytes, cluster_id: &str, me: i32) -> Result<(Uuid, PeerRequest), PeerError> {
+    pub(super) fn read(raw: Bytes, cluster_id: &str, node_id: i32) -> Result<(Uuid, PeerRequest), PeerError> {
         let mut input = Reader::new(raw);
         let cluster = read_text(&mut input)?;
         if cluster != cluster_id {
-            return Err(content(format!("it is from cluster {cluster}, but this node is in cluster {cluster_id}")));
+            return Err(invalid_message(format!(
+                "it is from cluster {cluster}, but this node is in cluster {cluster_id}"
+            )));
         }
         let target = input.i32()?;
-        if target != me {
-            return Err(content(format!(
-                "it is for voter {target}, but this is node {me}: check controller.quorum.voters"
+        if target != node_id {
+            return Err(invalid_message(format!(
+                "it is for voter {target}, but this is node {node_id}: check controller.quorum.voters"
             )));
         }
         let directory_id = input.uuid()?;
@@ -233,25 +235,25 @@ impl PeerRequest {
                 let (from, to) = (read_vote(&mut input)?, input.i32()?);
                 PeerRequest::TransferLeader(TransferLeaderRequest::new(from, to, read_log_id(&mut input)?))
             }
-            SNAPSHOT => PeerRequest::Snapshot(SnapshotPiece {
+            SNAPSHOT => PeerRequest::Snapshot(SnapshotChunk {
                 vote: read_vote(&mut input)?,
-                last: read_log_id(&mut input)?.ok_or_else(|| content("the snapshot has no last log id"))?,
+                last: read_log_id(&mut input)?.ok_or_else(|| invalid_message("the snapshot has no last log id"))?,
                 size: read_u64(&mut input)?,
                 position: read_u64(&mut input)?,
                 bytes: read_bytes(&mut input)?,
             }),
-            kind => return Err(content(format!("unknown request type {kind}"))),
+            kind => return Err(invalid_message(format!("unknown request type {kind}"))),
         };
         Ok((directory_id, request))
     }
 }
 
-impl PeerAnswer {
+impl PeerResponse {
     /// Encodes this response.
     pub(super) fn write(&self) -> Vec<u8> {
         let mut out = Writer::new();
         match self {
-            PeerAnswer::Append(response) => {
+            PeerResponse::Append(response) => {
                 put_i8(&mut out, APPEND);
                 match response {
                     AppendEntriesResponse::Success => put_i8(&mut out, 0),
@@ -266,21 +268,21 @@ impl PeerAnswer {
                     }
                 }
             }
-            PeerAnswer::Vote(response) => {
+            PeerResponse::Vote(response) => {
                 put_i8(&mut out, VOTE);
                 put_vote(&mut out, &response.vote);
                 put_i8(&mut out, i8::from(response.vote_granted));
                 put_log_id(&mut out, response.last_log_id.as_ref());
             }
-            PeerAnswer::Snapshot(vote) => {
+            PeerResponse::Snapshot(vote) => {
                 put_i8(&mut out, SNAPSHOT);
                 put_vote(&mut out, vote);
             }
-            PeerAnswer::TransferLeader(accepted) => {
+            PeerResponse::TransferLeader(accepted) => {
                 put_i8(&mut out, TRANSFER);
                 put_i8(&mut out, i8::from(*accepted));
             }
-            PeerAnswer::Refused(reason) => {
+            PeerResponse::Rejected(reason) => {
                 put_i8(&mut out, REFUSED);
                 put_bytes(&mut out, reason.as_bytes());
             }
@@ -289,24 +291,24 @@ impl PeerAnswer {
     }
 
     /// Decodes a response.
-    pub(super) fn read(raw: Bytes) -> Result<PeerAnswer, PeerError> {
+    pub(super) fn read(raw: Bytes) -> Result<PeerResponse, PeerError> {
         let mut input = Reader::new(raw);
         Ok(match input.i8()? {
-            APPEND => PeerAnswer::Append(match input.i8()? {
+            APPEND => PeerResponse::Append(match input.i8()? {
                 0 => AppendEntriesResponse::Success,
                 1 => AppendEntriesResponse::PartialSuccess(read_log_id(&mut input)?),
                 2 => AppendEntriesResponse::Conflict,
                 3 => AppendEntriesResponse::HigherVote(read_vote(&mut input)?),
-                kind => return Err(content(format!("unknown append result {kind}"))),
+                kind => return Err(invalid_message(format!("unknown append result {kind}"))),
             }),
             VOTE => {
                 let (vote, granted) = (read_vote(&mut input)?, input.i8()? == 1);
-                PeerAnswer::Vote(VoteResponse::new(vote, read_log_id(&mut input)?, granted))
+                PeerResponse::Vote(VoteResponse::new(vote, read_log_id(&mut input)?, granted))
             }
-            SNAPSHOT => PeerAnswer::Snapshot(read_vote(&mut input)?),
-            TRANSFER => PeerAnswer::TransferLeader(input.i8()? == 1),
-            REFUSED => PeerAnswer::Refused(read_text(&mut input)?),
-            kind => return Err(content(format!("unknown response type {kind}"))),
+            SNAPSHOT => PeerResponse::Snapshot(read_vote(&mut input)?),
+            TRANSFER => PeerResponse::TransferLeader(input.i8()? == 1),
+            REFUSED => PeerResponse::Rejected(read_text(&mut input)?),
+            kind => return Err(invalid_message(format!("unknown response type {kind}"))),
         })
     }
 }
@@ -318,7 +320,7 @@ mod tests {
     use super::super::types::Value;
     use super::*;
 
-    fn round(request: &PeerRequest) -> PeerRequest {
+    fn round_trip(request: &PeerRequest) -> PeerRequest {
         let raw = request.write("cluster", 3, Uuid(30)).unwrap();
         let (directory_id, request) = PeerRequest::read(raw.into(), "cluster", 3).unwrap();
         assert_eq!(directory_id, Uuid(30));
@@ -335,7 +337,9 @@ mod tests {
             entries: vec![entry(4, 9, EntryPayload::Blank), entry(4, 10, payload(1)), entry(4, 11, payload(2))],
             leader_commit: None,
         };
-        let PeerRequest::Append(got) = round(&PeerRequest::Append(sent.clone())) else { panic!("wrong request type") };
+        let PeerRequest::Append(got) = round_trip(&PeerRequest::Append(sent.clone())) else {
+            panic!("wrong request type")
+        };
         assert_eq!((got.vote, got.prev_log_id, got.leader_commit), (sent.vote, sent.prev_log_id, None));
         assert_eq!(got.entries, sent.entries);
     }
@@ -344,35 +348,35 @@ mod tests {
     fn vote_requests_and_snapshot_chunks_round_trip() {
         let mut vote = VoteRequest::new(Vote::new(9, 2), Some(log_id(LeaderEpoch(8), Offset(100))));
         vote.leadership_transfer = true;
-        let PeerRequest::Vote(got) = round(&PeerRequest::Vote(vote.clone())) else { panic!("wrong request type") };
+        let PeerRequest::Vote(got) = round_trip(&PeerRequest::Vote(vote.clone())) else { panic!("wrong request type") };
         assert_eq!(got, vote);
-        let piece = SnapshotPiece {
+        let chunk = SnapshotChunk {
             vote: Vote::new_committed(9, 2),
             last: log_id(LeaderEpoch(8), Offset(100)),
             size: 5,
             position: 2,
             bytes: Bytes::from_static(b"abc"),
         };
-        let PeerRequest::Snapshot(got) = round(&PeerRequest::Snapshot(piece.clone())) else {
+        let PeerRequest::Snapshot(got) = round_trip(&PeerRequest::Snapshot(chunk.clone())) else {
             panic!("wrong request type")
         };
-        assert_eq!(got, piece);
+        assert_eq!(got, chunk);
     }
 
     #[test]
     fn responses_round_trip() {
         let id = Some(log_id(LeaderEpoch(2), Offset(5)));
         for answer in [
-            PeerAnswer::Append(AppendEntriesResponse::Success),
-            PeerAnswer::Append(AppendEntriesResponse::PartialSuccess(id)),
-            PeerAnswer::Append(AppendEntriesResponse::Conflict),
-            PeerAnswer::Append(AppendEntriesResponse::HigherVote(Vote::new(3, 1))),
-            PeerAnswer::Vote(VoteResponse::new(Vote::new(3, 1), id, true)),
-            PeerAnswer::Snapshot(Vote::new_committed(3, 1)),
-            PeerAnswer::TransferLeader(true),
-            PeerAnswer::Refused("why".to_owned()),
+            PeerResponse::Append(AppendEntriesResponse::Success),
+            PeerResponse::Append(AppendEntriesResponse::PartialSuccess(id)),
+            PeerResponse::Append(AppendEntriesResponse::Conflict),
+            PeerResponse::Append(AppendEntriesResponse::HigherVote(Vote::new(3, 1))),
+            PeerResponse::Vote(VoteResponse::new(Vote::new(3, 1), id, true)),
+            PeerResponse::Snapshot(Vote::new_committed(3, 1)),
+            PeerResponse::TransferLeader(true),
+            PeerResponse::Rejected("why".to_owned()),
         ] {
-            assert_eq!(PeerAnswer::read(answer.write().into()).unwrap(), answer);
+            assert_eq!(PeerResponse::read(answer.write().into()).unwrap(), answer);
         }
     }
 

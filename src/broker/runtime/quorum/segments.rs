@@ -32,12 +32,12 @@ pub(super) fn open(settings: &QuorumSettings, dir: &Path, start: Offset) -> Resu
         log.truncate_fully_and_start_at(start, now)?;
     }
     truncation::redo(&mut log)?;
-    remove_parts(dir)?;
+    remove_partial_snapshots(dir)?;
     Ok(log)
 }
 
 /// Deletes partial snapshots left by an interrupted write or transfer.
-pub(super) fn remove_parts(dir: &Path) -> Result<(), LogError> {
+pub(super) fn remove_partial_snapshots(dir: &Path) -> Result<(), LogError> {
     let failed = |action, path: &Path, source| LogError::Io { action, path: path.to_owned(), source };
     for entry in fs::read_dir(dir).map_err(|e| failed("list", dir, e))? {
         let path = entry.map_err(|e| failed("list", dir, e))?.path();

@@ -24,7 +24,7 @@ use self::writer::{Job, Writer};
 use super::entries::{from_batch, starting_at, to_batches};
 use super::types::{Entry, LogId, Membership, epoch_of, log_id, offset_of};
 use super::vote_file::VoteFile;
-use super::{FollowerFetch, QuorumError, QuorumSettings, Stretch, segments, truncation};
+use super::{FollowerFetch, MetadataFetchResult, QuorumError, QuorumSettings, segments, truncation};
 use logbus_log::files::{FileKind, Space, segment_file_name, sync_dir};
 use logbus_log::storage::{METADATA_DIR, checkpoints_in};
 use logbus_log::{Log, LogError, ReadError};
@@ -32,7 +32,7 @@ use logbus_model::{LeaderEpoch, Offset, TimestampMs};
 use logbus_wire::batch::batches;
 
 /// Number of recent entries kept in memory. The Raft engine reads back what it has just written in order to apply it.
-const TAIL: usize = 8_192;
+const MAX_TAIL_ENTRIES: usize = 8_192;
 const READ_BYTES: usize = 4 << 20;
 /// Bytes returned to the Raft engine at a time while it applies entries.
 const STREAM_BYTES: usize = 256 << 10;
@@ -48,10 +48,10 @@ fn io_error(e: impl std::fmt::Display) -> io::Error {
 struct Inner {
     log: Log,
     /// Disk space kept for the log, regardless of what else is written to the disk.
-    room: u64,
+    reserved_bytes: u64,
     /// The batch in which the last disk read ended, cached until the next append. At startup the Raft engine reads 64
     /// entries at a time, and a batch may have thousands.
-    batch: Vec<Entry>,
+    cached_batch: Vec<Entry>,
     /// The last entry that the latest snapshot replaced.
     purged: Option<LogId>,
 }
@@ -99,9 +99,9 @@ impl LogStore {
         sync_dir(&dir)?;
         let purged = snapshot.map(|name| log_id(name.epoch, name.end + -1));
         let vote = VoteFile::open(&dir, node_id, settings.directory_id)?;
-        let room = Space::of(&dir)?.reserve / 4;
-        let mut inner = Inner { log, room, batch: Vec::new(), purged };
-        inner.doubt_vote(&vote)?;
+        let reserved_bytes = Space::of(&dir)?.reserve / 4;
+        let mut inner = Inner { log, reserved_bytes, cached_batch: Vec::new(), purged };
+        inner.validate_vote(&vote)?;
         let mut tail = Tail { entries: VecDeque::new(), end: inner.end(), purged, vote: vote.vote() };
         let loaded = inner.load(start, &mut tail, &mut members);
         loaded.map_err(|e| QuorumError::Record { path: dir.clone(), reason: e.to_string() })?;
@@ -120,7 +120,7 @@ impl LogStore {
     /// Returns whether the latest snapshot ends inside a batch of the log.
     pub(super) fn snapshot_splits_batch(&self) -> Result<bool, LogError> {
         let inner = self.shared.inner.lock();
-        Ok(truncation::batch_across(&inner.log, inner.first())?.is_some())
+        Ok(truncation::batch_across(&inner.log, inner.log_start())?.is_some())
     }
 
     /// Returns the latest membership in the log, committed or not.
@@ -151,7 +151,8 @@ impl Shared {
                     return Ok(entries);
                 }
                 if from >= tail.first_cached() {
-                    entries.extend(tail.range(from, to).take(max_bytes.map_or(usize::MAX, |_| TAIL)).cloned());
+                    entries
+                        .extend(tail.range(from, to).take(max_bytes.map_or(usize::MAX, |_| MAX_TAIL_ENTRIES)).cloned());
                     return Ok(entries);
                 }
                 (from, to.min(tail.first_cached()))
@@ -169,33 +170,41 @@ impl Shared {
 
     /// Serves a follower while the disk is busy or behind the high watermark. Returns no records if only the disk has them
     /// or can tell where the follower diverges; the follower then fetches again.
-    fn read_committed_from_tail(&self, fetch: &FollowerFetch, high_watermark: Offset) -> Result<Stretch, LogError> {
+    fn read_committed_from_tail(
+        &self,
+        fetch: &FollowerFetch,
+        high_watermark: Offset,
+    ) -> Result<MetadataFetchResult, LogError> {
         let tail = self.tail.lock();
         let log_start = tail.log_start();
         let continues = tail.id_before(fetch.from).is_some_and(|id| epoch_of(&id) == fetch.last_epoch);
         if !continues || fetch.from < tail.first_cached() {
             // The follower must not treat records as committed until they have been compared with this log.
-            return Ok(Stretch::Batches { bytes: Bytes::new(), high_watermark: Offset::ZERO, log_start });
+            return Ok(MetadataFetchResult::Batches { bytes: Bytes::new(), high_watermark: Offset::ZERO, log_start });
         }
-        let entries: Vec<Entry> = tail.range(fetch.from, high_watermark).take(TAIL).cloned().collect();
+        let entries: Vec<Entry> = tail.range(fetch.from, high_watermark).take(MAX_TAIL_ENTRIES).cloned().collect();
         drop(tail);
         let batches = to_batches(&entries, self.node_id, &Membership::default(), TimestampMs::now())
             .map_err(|e| LogError::Corrupt { path: self.dir.clone(), reason: e.to_string() })?;
-        Ok(Stretch::Batches { bytes: batches.concat().into(), high_watermark, log_start })
+        Ok(MetadataFetchResult::Batches { bytes: batches.concat().into(), high_watermark, log_start })
     }
 
     /// Reads complete batches that end at or below `high_watermark`, for a follower's fetch.
-    pub(super) fn read_committed(&self, fetch: &FollowerFetch, high_watermark: Offset) -> Result<Stretch, LogError> {
+    pub(super) fn read_committed(
+        &self,
+        fetch: &FollowerFetch,
+        high_watermark: Offset,
+    ) -> Result<MetadataFetchResult, LogError> {
         let FollowerFetch { from, last_epoch, most, .. } = *fetch;
         // A majority may commit records before this node has written them.
         let inner = self.inner.try_lock_for(FETCH_LOCK_TIMEOUT);
         let Some(inner) = inner.filter(|inner| from < inner.end() || high_watermark <= inner.end()) else {
             return self.read_committed_from_tail(fetch, high_watermark);
         };
-        let log_start = inner.first();
+        let log_start = inner.log_start();
         if from < log_start {
             let newest = checkpoints_in(&self.dir)?.pop().map(|(name, _)| name);
-            return newest.map(Stretch::Snapshot).ok_or_else(|| LogError::Corrupt {
+            return newest.map(MetadataFetchResult::Snapshot).ok_or_else(|| LogError::Corrupt {
                 path: self.dir.clone(),
                 reason: format!("the log starts at offset {log_start}, but there is no snapshot before it"),
             });
@@ -205,7 +214,7 @@ impl Shared {
             if epoch != last_epoch || end < from {
                 let snapshot_end = inner.purged.as_ref().map_or(LeaderEpoch::NONE, epoch_of);
                 let epoch = if epoch == LeaderEpoch::NONE { snapshot_end } else { epoch };
-                return Ok(Stretch::Diverging { epoch, end: end.max(log_start) });
+                return Ok(MetadataFetchResult::Diverging { epoch, end: end.max(log_start) });
             }
         }
         let mut bytes = Vec::new();
@@ -237,7 +246,7 @@ impl Shared {
             path: self.dir.clone(),
             reason: format!("the batch at offset {from}: {e}"),
         })?;
-        Ok(Stretch::Batches { bytes, high_watermark, log_start })
+        Ok(MetadataFetchResult::Batches { bytes, high_watermark, log_start })
     }
 }
 
@@ -255,7 +264,7 @@ impl Closer {
     }
 }
 
-fn note_members(members: &mut Membership, entry: &Entry) {
+fn track_membership(members: &mut Membership, entry: &Entry) {
     if let EntryPayload::Membership(next) = &entry.payload {
         *members = next.clone();
     }
@@ -268,7 +277,7 @@ impl Inner {
 
     /// Checks the stored vote against the log. Its epoch can be older than the log's only if the file is wrong, and
     /// then the node might vote twice in one term.
-    fn doubt_vote(&self, file: &VoteFile) -> Result<(), LogError> {
+    fn validate_vote(&self, file: &VoteFile) -> Result<(), LogError> {
         let term = file.vote().map_or(-1, |vote| vote.leader_id.term);
         match self.log.latest_epoch() {
             Some(epoch) if epoch.get() > term && file.vote().is_some() => Err(LogError::Corrupt {
@@ -296,36 +305,36 @@ impl Inner {
                     return Err(io::Error::other(format!("{file}: expected offset {next}, found {offset}")));
                 }
                 next = offset.next();
-                note_members(members, &entry);
+                track_membership(members, &entry);
                 tail.entries.push_back(entry);
             }
             tail.on_written(next);
         }
     }
 
-    fn first(&self) -> Offset {
+    fn log_start(&self) -> Offset {
         self.purged.as_ref().map_or(Offset::ZERO, |id| offset_of(id).next())
     }
 
     /// Reads the entries in `from..to`, up to about `max_bytes` bytes of batches.
-    fn read_log(&mut self, from: Offset, to: Offset, most: usize) -> io::Result<Vec<Entry>> {
+    fn read_log(&mut self, from: Offset, to: Offset, max_bytes: usize) -> io::Result<Vec<Entry>> {
         let mut entries = Vec::new();
         let mut next = from;
-        let mut taken = 0;
-        while next < to && taken < most {
-            let at_hand = self.batch.partition_point(|entry| offset_of(&entry.log_id) < next);
-            if let Some(entry) = self.batch.get(at_hand)
+        let mut bytes_read = 0;
+        while next < to && bytes_read < max_bytes {
+            let cached_index = self.cached_batch.partition_point(|entry| offset_of(&entry.log_id) < next);
+            if let Some(entry) = self.cached_batch.get(cached_index)
                 && offset_of(&entry.log_id) == next
             {
-                let within = self.batch[at_hand..].iter().take_while(|entry| offset_of(&entry.log_id) < to);
+                let within = self.cached_batch[cached_index..].iter().take_while(|entry| offset_of(&entry.log_id) < to);
                 entries.extend(within.cloned());
                 next = entries.last().map_or(to, |entry| offset_of(&entry.log_id).next());
                 continue;
             }
             // A record is about 60 bytes, so avoid reading much more than is needed.
-            let likely = usize::try_from(to - next).unwrap_or(usize::MAX).saturating_mul(128);
+            let estimated_bytes = usize::try_from(to - next).unwrap_or(usize::MAX).saturating_mul(128);
             // Read up to the log end rather than `to`, which may be inside a batch.
-            let slice = match self.log.read(next, likely.min(most).min(READ_BYTES), self.end(), true) {
+            let slice = match self.log.read(next, estimated_bytes.min(max_bytes).min(READ_BYTES), self.end(), true) {
                 Ok(Some(slice)) => slice,
                 Ok(None) => break,
                 Err(ReadError::OutOfRange { .. }) => break,
@@ -333,17 +342,17 @@ impl Inner {
             };
             let mut raw = vec![0; slice.len];
             slice.file.read_exact_at(&mut raw, slice.position)?;
-            taken += raw.len();
+            bytes_read += raw.len();
             for batch in batches(&raw) {
                 let (header, bytes) = batch.map_err(io_error)?;
                 if header.base_offset >= to {
                     return Ok(entries);
                 }
                 if header.next_offset() > to {
-                    self.batch.clear();
-                    from_batch(&header, bytes, header.base_offset, &mut self.batch).map_err(io_error)?;
+                    self.cached_batch.clear();
+                    from_batch(&header, bytes, header.base_offset, &mut self.cached_batch).map_err(io_error)?;
                     let wanted = |entry: &&Entry| (next..to).contains(&offset_of(&entry.log_id));
-                    entries.extend(self.batch.iter().filter(wanted).cloned());
+                    entries.extend(self.cached_batch.iter().filter(wanted).cloned());
                     return Ok(entries);
                 }
                 from_batch(&header, bytes, next, &mut entries).map_err(io_error)?;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use openraft::raft::{AppendEntriesRequest, VoteRequest};
 
-use super::rpc::{PeerAnswer, PeerRequest};
+use super::rpc::{PeerRequest, PeerResponse};
 use super::types::Vote;
 use super::*;
 use crate::runtime::metadata::MetadataCache;
@@ -217,7 +217,7 @@ async fn torn_tail_is_truncated_and_earlier_records_are_kept() {
 }
 
 /// Triggers a snapshot and waits until it is written.
-async fn snapshot_of(node: &Node, settings: &QuorumSettings) {
+async fn take_snapshot(node: &Node, settings: &QuorumSettings) {
     node.quorum.snapshot().await;
     let quorum_dir = settings.metadata_dir.join(METADATA_DIR);
     for _ in 0..POLLS {
@@ -239,7 +239,7 @@ async fn static_voter_endpoints_come_from_the_config_not_the_snapshot() {
     };
     let node = Node::start(&at(9093)).await;
     node.write(&[topic(1)]).await;
-    snapshot_of(&node, &at(9093)).await;
+    take_snapshot(&node, &at(9093)).await;
     node.quorum.shutdown().await;
 
     let node = Node::start(&at(9094)).await;
@@ -256,9 +256,9 @@ async fn node_with_a_new_directory_id_is_not_a_voter() {
     assert!(matches!(refused, Some(QuorumError::NotAVoter { .. })), "{refused:?}");
 
     let node = Node::start(&formatted(dir.path())).await;
-    let ask = PeerRequest::Vote(VoteRequest::new(Vote::new(9, 2), None)).write("cluster", 1, Uuid(0x5252)).unwrap();
-    let answer = PeerAnswer::read(node.quorum.answer_peer(ask.into()).await).unwrap();
-    assert!(matches!(answer, PeerAnswer::Refused(_)), "{answer:?}");
+    let request = PeerRequest::Vote(VoteRequest::new(Vote::new(9, 2), None)).write("cluster", 1, Uuid(0x5252)).unwrap();
+    let response = PeerResponse::read(node.quorum.answer_peer(request.into()).await).unwrap();
+    assert!(matches!(response, PeerResponse::Rejected(_)), "{response:?}");
     node.quorum.shutdown().await;
 }
 
@@ -320,7 +320,7 @@ async fn only_the_snapshot_of_a_dynamic_quorum_has_kraft_version_and_voters() {
     for (settings, expected) in [(dynamic, both), (fixed, Vec::new())] {
         let node = Node::start(&settings).await;
         node.write(&[topic(1)]).await;
-        snapshot_of(&node, &settings).await;
+        take_snapshot(&node, &settings).await;
         node.quorum.shutdown().await;
         assert_eq!(latest_snapshot(&settings).1, expected);
     }
@@ -332,7 +332,7 @@ async fn a_snapshot_that_a_transaction_follows_directly_is_replaced() {
     let settings = formatted(dir.path());
     let node = Node::start(&settings).await;
     node.write(&bootstrap_records()).await;
-    snapshot_of(&node, &settings).await;
+    take_snapshot(&node, &settings).await;
     let begin = MetadataRecord::BeginTransactionRecord(BeginTransactionRecord::default());
     let end = MetadataRecord::EndTransactionRecord(EndTransactionRecord::default());
     let last = node.write(&[begin, topic(1), topic(2), end]).await;

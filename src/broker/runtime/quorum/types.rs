@@ -38,7 +38,7 @@ pub struct Member {
 }
 
 impl Member {
-    pub(super) fn of(voter: &Voter) -> Member {
+    pub(super) fn new(voter: &Voter) -> Member {
         let endpoints = voter.endpoints.iter().map(|e| (e.listener.clone(), e.host.clone(), e.port)).collect();
         Member { directory_id: voter.directory_id.0, endpoints }
     }
@@ -108,7 +108,7 @@ pub(super) fn epoch_of(id: &LogId) -> LeaderEpoch {
 
 pub(super) fn membership_of(voters: &[Voter]) -> Membership {
     let nodes: std::collections::BTreeMap<i32, Member> =
-        voters.iter().map(|voter| (voter.id.get(), Member::of(voter))).collect();
+        voters.iter().map(|voter| (voter.id.get(), Member::new(voter))).collect();
     Membership::from(nodes)
 }
 
@@ -120,20 +120,22 @@ pub(super) fn kraft_version_of(membership: &Membership) -> i16 {
 
 /// Returns the effective voter set: that of the log if it is dynamic, otherwise the static one from the config. A
 /// snapshot may also list static voters, but their endpoints may have changed since it was written.
-pub(super) fn voters_by(log: Membership, files: &Membership) -> Membership {
-    let stand_in_files = kraft_version_of(&log) == 0 && files.voter_ids().next().is_some();
-    if stand_in_files { files.clone() } else { log }
+pub(super) fn effective_voters(log: Membership, static_voters: &Membership) -> Membership {
+    let is_static = kraft_version_of(&log) == 0 && static_voters.voter_ids().next().is_some();
+    if is_static { static_voters.clone() } else { log }
 }
 
 /// Returns whether a voter's directory id `given` matches this node's `own`. A voter's identity is lost with its
 /// directory (KIP-853). Static voters have no directory id and match any.
-pub(super) fn is_vote_of(given: Uuid, own: Uuid) -> bool {
+pub(super) fn directory_id_matches(given: Uuid, own: Uuid) -> bool {
     given.is_zero() || given == own
 }
 
 /// Returns whether this node, with its current directory id, is in the voter set.
-pub(super) fn has_vote(voters: &[Voter], settings: &QuorumSettings) -> bool {
-    voters.iter().any(|voter| voter.id == settings.node_id && is_vote_of(voter.directory_id, settings.directory_id))
+pub(super) fn is_in_voter_set(voters: &[Voter], settings: &QuorumSettings) -> bool {
+    voters
+        .iter()
+        .any(|voter| voter.id == settings.node_id && directory_id_matches(voter.directory_id, settings.directory_id))
 }
 
 pub(super) fn voters_of(membership: &Membership) -> Vec<Voter> {

@@ -63,7 +63,7 @@ pub(super) fn validate(
     change: &VoterChange,
     caught_up_observers: &[ReplicaKey],
 ) -> Result<(StoredMembership, Vec<Voter>), VoterRefusal> {
-    let stored = settled(raft)?;
+    let stored = committed_membership(raft)?;
     let mut voters = voters_of(stored.membership());
     let (requested, new) = match change {
         VoterChange::Add(new) => (VoterSetChange::Add(key_of(new)), Some(new)),
@@ -87,9 +87,12 @@ pub(super) fn validate(
 ///
 /// # Errors
 /// [`VoterRefusal`] if a voter has not reported yet.
-pub(super) fn named(voters: &[Voter], told: &BTreeMap<BrokerId, Voter>) -> Result<Vec<Voter>, VoterRefusal> {
+pub(super) fn with_directory_ids(
+    voters: &[Voter],
+    reported: &BTreeMap<BrokerId, Voter>,
+) -> Result<Vec<Voter>, VoterRefusal> {
     let find = |voter: &Voter| {
-        told.get(&voter.id).cloned().ok_or_else(|| {
+        reported.get(&voter.id).cloned().ok_or_else(|| {
             let text = format!("Voter {} has not reported its directory id to the leader yet.", voter.id);
             VoterRefusal::new(ErrorCode::InvalidUpdateVersion, text)
         })
@@ -98,29 +101,29 @@ pub(super) fn named(voters: &[Voter], told: &BTreeMap<BrokerId, Voter>) -> Resul
 }
 
 /// Upgrades a static voter set to a dynamic one by writing a KRaftVersion and a KRaftVoters record.
-pub(super) async fn name(
+pub(super) async fn upgrade_to_dynamic(
     raft: &Raft<Types, StateMachine>,
-    told: &BTreeMap<BrokerId, Voter>,
+    reported: &BTreeMap<BrokerId, Voter>,
     dry_run: bool,
 ) -> Result<(), VoterRefusal> {
-    let stored = settled(raft)?;
+    let stored = committed_membership(raft)?;
     if kraft_version_of(stored.membership()) > 0 {
         return Ok(());
     }
-    let voters = named(&voters_of(stored.membership()), told)?;
+    let voters = with_directory_ids(&voters_of(stored.membership()), reported)?;
     if dry_run {
         return Ok(());
     }
-    let lost = |e: &dyn std::fmt::Display| VoterRefusal::new(ErrorCode::NotLeaderOrFollower, e.to_string());
+    let not_leader = |e: &dyn std::fmt::Display| VoterRefusal::new(ErrorCode::NotLeaderOrFollower, e.to_string());
     let version = KRaftVersionRecord { version: 0, k_raft_version: 1 };
     let timestamp = TimestampMs::now().get();
     let value = Value { timestamp, bytes: version.to_bytes(0).to_vec(), is_kraft_version: true };
-    raft.client_write(value).await.map_err(|e| lost(&e))?;
+    raft.client_write(value).await.map_err(|e| not_leader(&e))?;
     append(raft, &stored, &voters).await
 }
 
 /// Returns the current membership, or an error while a change to it is uncommitted.
-fn settled(raft: &Raft<Types, StateMachine>) -> Result<StoredMembership, VoterRefusal> {
+fn committed_membership(raft: &Raft<Types, StateMachine>) -> Result<StoredMembership, VoterRefusal> {
     let stored = raft.metrics().borrow_watched().membership_config.clone();
     let committed = raft.metrics().borrow_watched().committed_membership_config.clone();
     if stored.log_id() != committed.log_id() {
@@ -159,12 +162,12 @@ mod tests {
 
     #[test]
     fn static_voters_are_upgraded_once_all_have_reported_their_directory_ids() {
-        let standing = [1, 2].map(|id| Voter { directory_id: Uuid::ZERO, ..voter(id) });
-        let mut told = BTreeMap::from([(BrokerId(1), voter(1)), (BrokerId(9), voter(9))]);
-        let refusal = named(&standing, &told).unwrap_err();
+        let static_voters = [1, 2].map(|id| Voter { directory_id: Uuid::ZERO, ..voter(id) });
+        let mut reported = BTreeMap::from([(BrokerId(1), voter(1)), (BrokerId(9), voter(9))]);
+        let refusal = with_directory_ids(&static_voters, &reported).unwrap_err();
         assert_eq!(refusal.code, ErrorCode::InvalidUpdateVersion);
         assert!(refusal.message.starts_with("Voter 2 has not reported"), "{}", refusal.message);
-        told.insert(BrokerId(2), voter(2));
-        assert_eq!(named(&standing, &told), Ok(vec![voter(1), voter(2)]));
+        reported.insert(BrokerId(2), voter(2));
+        assert_eq!(with_directory_ids(&static_voters, &reported), Ok(vec![voter(1), voter(2)]));
     }
 }

@@ -15,7 +15,7 @@ use logbus_state::quotas::{Span, Window};
 
 const KEY: &str = "connection_creation_rate";
 /// Minimum number of tracked addresses at which idle ones are evicted.
-const MANY: usize = 1_024;
+const EVICTION_THRESHOLD: usize = 1_024;
 
 /// Resolves the entity name of a quota, which is an IP address or a host name.
 pub async fn address_of(host: &str) -> Option<IpAddr> {
@@ -28,8 +28,8 @@ pub async fn address_of(host: &str) -> Option<IpAddr> {
 /// The quotas in connections per second.
 #[derive(Clone, Debug, Default)]
 struct Rates {
-    named: HashMap<IpAddr, f64>,
-    others: Option<f64>,
+    by_address: HashMap<IpAddr, f64>,
+    default_rate: Option<f64>,
 }
 
 /// The connection rate quotas and recent usage of IP addresses.
@@ -37,20 +37,20 @@ struct Rates {
 pub struct Addresses {
     span: Span,
     rates: ArcSwap<Rates>,
-    seen: Mutex<Seen>,
+    usage: Mutex<Usage>,
 }
 
 #[derive(Debug, Default)]
-struct Seen {
+struct Usage {
     windows: HashMap<IpAddr, Window>,
     /// The number of tracked addresses that triggers the next eviction.
-    full: usize,
+    evict_at: usize,
 }
 
 impl Addresses {
     /// Creates an instance without quotas.
     pub fn new(span: Span) -> Addresses {
-        Addresses { span, rates: ArcSwap::default(), seen: Mutex::default() }
+        Addresses { span, rates: ArcSwap::default(), usage: Mutex::default() }
     }
 
     /// Applies the quotas of an image. Quotas for host names apply once the names are resolved.
@@ -59,9 +59,9 @@ impl Addresses {
         for (entity, values) in image.quotas() {
             let ([(kind, name)], Some(&rate)) = (entity.as_slice(), values.get(KEY)) else { continue };
             match (kind.as_str(), name) {
-                ("ip", None) => rates.others = Some(rate),
+                ("ip", None) => rates.default_rate = Some(rate),
                 ("ip", Some(name)) => match name.parse::<IpAddr>() {
-                    Ok(address) => drop(rates.named.insert(address.to_canonical(), rate)),
+                    Ok(address) => drop(rates.by_address.insert(address.to_canonical(), rate)),
                     Err(_) => hosts.push((name.clone(), rate)),
                 },
                 _ => {}
@@ -76,35 +76,35 @@ impl Addresses {
 
     /// Resolves host names and adds their quotas, unless the quotas were replaced in the meantime.
     async fn add_hosts(self: Arc<Self>, rates: Arc<Rates>, hosts: Vec<(String, f64)>) {
-        let mut more = Rates::clone(&rates);
+        let mut resolved = Rates::clone(&rates);
         for (host, rate) in hosts {
             match address_of(&host).await {
-                Some(address) => drop(more.named.insert(address, rate)),
+                Some(address) => drop(resolved.by_address.insert(address, rate)),
                 None => tracing::warn!(host, "ignoring a connection rate quota because its host name does not resolve"),
             }
         }
-        self.rates.compare_and_swap(&rates, Arc::new(more));
+        self.rates.compare_and_swap(&rates, Arc::new(resolved));
     }
 
     /// Records a new connection. If it exceeds the quota, returns how long to hold the connection before closing it.
     pub fn turn_away(&self, address: IpAddr) -> Option<Duration> {
         let rates = self.rates.load();
-        if rates.others.is_none() && rates.named.is_empty() {
+        if rates.default_rate.is_none() && rates.by_address.is_empty() {
             return None;
         }
         let address = address.to_canonical();
-        let rate = rates.named.get(&address).copied().or(rates.others)?;
+        let rate = rates.by_address.get(&address).copied().or(rates.default_rate)?;
         self.count(address, rate, TimestampMs::steady())
     }
 
     fn count(&self, address: IpAddr, rate: f64, now: TimestampMs) -> Option<Duration> {
         let span = self.span;
-        let mut seen = self.seen.lock();
-        if seen.windows.len() >= seen.full.max(MANY) {
-            seen.windows.retain(|_, window| !window.is_idle(span, now));
-            seen.full = seen.windows.len() * 2;
+        let mut usage = self.usage.lock();
+        if usage.windows.len() >= usage.evict_at.max(EVICTION_THRESHOLD) {
+            usage.windows.retain(|_, window| !window.is_idle(span, now));
+            usage.evict_at = usage.windows.len() * 2;
         }
-        let window = seen.windows.entry(address).or_default();
+        let window = usage.windows.entry(address).or_default();
         window.add(span, 1.0, now);
         let wait = window.delay_ms(span, rate, now).min(span.sample_ms());
         if wait <= 0 {
@@ -141,7 +141,7 @@ mod tests {
         for i in 0..10_000u32 {
             addresses.count(IpAddr::from(i.to_be_bytes()), 1.0, TimestampMs(i64::from(i)));
         }
-        assert!(addresses.seen.lock().windows.len() < 6_000);
+        assert!(addresses.usage.lock().windows.len() < 6_000);
     }
 
     #[tokio::test]

@@ -53,8 +53,8 @@ impl Replicas {
             // The lock prevents a move or a deletion from completing meanwhile.
             let inner = partition.lock();
             let Some(dir) = self.dirs.at(&partition.log_dir()).filter(|_| !partition.is_gone()) else { continue };
-            let line = inner.log.made().map_or(Offset::ZERO, log_start_line);
-            dir.checkpoints().lock().log_starts.set(partition.name(), line);
+            let entry = inner.log.made().map_or(Offset::ZERO, log_start_line);
+            dir.checkpoints().lock().log_starts.set(partition.name(), entry);
             if !changed.contains(&dir.id()) {
                 changed.push(dir.id());
             }
@@ -70,7 +70,7 @@ impl Replicas {
             if !fault.is_full() {
                 error!(error = %fault, "cannot write a checkpoint file");
             }
-            self.judge_fault(dir, &fault);
+            self.handle_dir_error(dir, &fault);
         }
     }
 }

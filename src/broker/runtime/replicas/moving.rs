@@ -22,9 +22,9 @@ impl Replicas {
     /// Returns `None` if the log may be in an offline directory. A new log elsewhere would be empty, and the controller
     /// could elect it as the leader (KIP-858, `Partition.createLogInAssignedDirectoryId`).
     pub(super) fn dir_for(&self, name: &TopicPartition, topic_id: Uuid, known: Option<Uuid>) -> Option<&LogDir> {
-        let is_out_of_reach =
-            !self.dirs.is_whole() && known.is_some_and(|id| id != DirectoryId::UNASSIGNED && !self.dirs.is_online(id));
-        if is_out_of_reach && known.is_some_and(|id| !DirectoryId::is_reserved(id)) {
+        let is_dir_offline = !self.dirs.all_online()
+            && known.is_some_and(|id| id != DirectoryId::UNASSIGNED && !self.dirs.is_online(id));
+        if is_dir_offline && known.is_some_and(|id| !DirectoryId::is_reserved(id)) {
             // A log with this name in another directory is a stale leftover of a move.
             return None;
         }
@@ -34,14 +34,14 @@ impl Replicas {
         if let Some(dir) = self.dirs.holding_future(name, known) {
             // The current log may be in an offline directory. But if the controller knows the future log's directory,
             // the future log is complete.
-            let alone = known == Some(dir.id()) || self.dirs.is_whole();
-            match alone.then(|| promote(dir, name, topic_id)) {
+            let can_promote = known == Some(dir.id()) || self.dirs.all_online();
+            match can_promote.then(|| promote(dir, name, topic_id)) {
                 Some(Ok(true)) => return Some(dir),
                 Some(Err(fault)) => error!(partition = %name, error = %fault, "cannot use the future log"),
                 _ => {}
             }
         }
-        if is_out_of_reach {
+        if is_dir_offline {
             return None;
         }
         let known = known.filter(|id| self.dirs.by_id(*id).is_some());
@@ -65,7 +65,7 @@ impl Replicas {
             }
             other.claim_future(name);
             if other.id() == dir.id() || self.futures.of(partition.replica_key()).is_some() {
-                self.bury_dir(partition, &copy);
+                self.schedule_deletion(partition, &copy);
             } else if partition.is_unopened() {
                 self.begin_move(partition, other, copy);
             } else {
@@ -78,7 +78,7 @@ impl Replicas {
     /// Starts or resumes a move to a directory, with the future log in `path`.
     pub fn begin_move(&self, partition: &Arc<Partition>, to: &LogDir, path: PathBuf) {
         to.count(1);
-        self.futures.begin(Arc::clone(partition), Arc::clone(&self.homes[to.path()]), to.id(), path);
+        self.futures.begin(Arc::clone(partition), Arc::clone(&self.dir_contexts[to.path()]), to.id(), path);
         if partition.is_offline()
             && let Some(future) = self.futures.of(partition.replica_key())
         {
@@ -108,7 +108,7 @@ impl Replicas {
             dir.checkpoints().lock().forget(partition.name());
         }
         info!(partition = %partition.name(), to = %future.log_dir().display(), %copied, "cancelled the move to another log directory");
-        self.bury_dir(partition, future.path());
+        self.schedule_deletion(partition, future.path());
         Some(moving)
     }
 
@@ -120,7 +120,7 @@ impl Replicas {
         let name = future.partition().name();
         checkpoints.recovery_points.set(name, log.recovery_point());
         checkpoints.log_starts.set(name, log_start_line(log));
-        checkpoints.written.set(name, log.marked());
+        checkpoints.written.set(name, log.written_offset());
     }
 
     /// Writes the checkpoints that a restart needs for a future log that is about to become the current log.
@@ -156,16 +156,16 @@ impl Replicas {
     }
 
     /// Deletes the future logs that the previous run left for partitions that are no longer on this broker.
-    pub(super) fn bury_orphaned_copies(&self) {
+    pub(super) fn delete_orphaned_future_logs(&self) {
         for dir in self.dirs.iter().filter(|dir| !dir.is_offline()) {
             for name in dir.unclaimed_futures() {
-                let held = self.by_name(name.topic.as_str(), name.partition);
+                let hosted = self.by_name(name.topic.as_str(), name.partition);
                 let Some(copy) = dir.claim_future(&name) else { continue };
-                let of = files::read_partition_metadata(&copy);
+                let topic_id = files::read_partition_metadata(&copy);
                 if !dir.partition_path(&name).is_dir() {
                     self.forget_checkpoints(dir, &name);
                 }
-                if matches!((&held, &of), (Ok(held), Ok(Some(id))) if held.topic_id() == *id) {
+                if matches!((&hosted, &topic_id), (Ok(held), Ok(Some(id))) if held.topic_id() == *id) {
                     warn!(partition = %name, dir = %copy.display(), "ignoring a future log whose current log is missing");
                     continue;
                 }

@@ -28,9 +28,11 @@ fn open(root: &Path) -> Arc<Replicas> {
 }
 
 /// Opens two log directories, of which only those in `available` exist.
-fn open_two(root: &Path, there: &[&str]) -> Arc<Replicas> {
+fn open_two(root: &Path, available: &[&str]) -> Arc<Replicas> {
     let paths = ["a", "b"].map(|name| root.join(name));
-    for (path, id) in paths.iter().zip([1001, 1002]).filter(|(path, _)| there.iter().any(|name| path.ends_with(name))) {
+    for (path, id) in
+        paths.iter().zip([1001, 1002]).filter(|(path, _)| available.iter().any(|name| path.ends_with(name)))
+    {
         std::fs::create_dir_all(path).unwrap();
         let meta =
             MetaProperties { cluster_id: "c".to_owned(), node_id: ME, directory_id: Some(Uuid(id)), other: Vec::new() };
@@ -111,7 +113,7 @@ fn read(partition: &Partition, offset: i64) -> Result<(bool, Offset), ErrorCode>
         leader_only: true,
         follower: None,
     };
-    partition.read(&request).map(|answer| (answer.records.is_some(), answer.high_watermark))
+    partition.read(&request).map(|result| (result.records.is_some(), result.high_watermark))
 }
 
 #[test]
@@ -147,15 +149,15 @@ fn queries_do_not_allocate_the_log_of_an_empty_partition() {
     assert!(inner.log.made().is_none());
 
     // The allocated log gives the same results.
-    let ask = |log: &PartitionLog| {
+    let query = |log: &PartitionLog| {
         let ends = [-1, 0, 3, 4, 5].map(|epoch| log.end_offset_for_epoch(LeaderEpoch(epoch)));
         (log.epoch_at(Offset(0)), log.end_offset(), log.marked(), ends)
     };
-    let before = ask(&inner.log);
+    let before = query(&inner.log);
     assert_eq!(before.0, Some(LeaderEpoch(4)));
     assert_eq!(inner.log.leader_epochs(), [(LeaderEpoch(4), Offset(0))]);
     assert!(inner.log.made().is_some());
-    assert_eq!(ask(&inner.log), before);
+    assert_eq!(query(&inner.log), before);
 }
 
 #[test]
@@ -187,7 +189,7 @@ fn applies_metadata_while_a_log_is_being_opened() {
     place(&first, 1, 0).append_internal(batch(10), NOW).unwrap();
     drop(first);
 
-    let (path, identity) = opening_stands_still(root.path());
+    let (path, identity) = block_opening(root.path());
     let replicas = open(root.path());
     let partition = place(&replicas, 1, 3);
     let opener = {
@@ -197,8 +199,8 @@ fn applies_metadata_while_a_log_is_being_opened() {
     // Opening the FIFO for writing blocks until the log has started to open.
     let mut writer = std::fs::OpenOptions::new().write(true).open(&path).unwrap();
     let (done, wait) = channel();
-    let told = Arc::clone(&replicas);
-    std::thread::spawn(move || done.send(place(&told, 1, 4).leader()));
+    let shared = Arc::clone(&replicas);
+    std::thread::spawn(move || done.send(place(&shared, 1, 4).leader()));
     assert_eq!(wait.recv_timeout(Duration::from_secs(60)), Ok((ME, LeaderEpoch(4))));
     assert!(partition.is_unopened());
 
@@ -218,7 +220,7 @@ fn removal_during_an_open_blocks_only_the_successor() {
     place(&first, 1, 0).append_internal(batch(10), NOW).unwrap();
     drop(first);
 
-    let (path, identity) = opening_stands_still(root.path());
+    let (path, identity) = block_opening(root.path());
     let replicas = open(root.path());
     let partition = place(&replicas, 1, 3);
     let opener = std::thread::spawn(move || partition.check_online());
@@ -226,9 +228,9 @@ fn removal_during_an_open_blocks_only_the_successor() {
     std::fs::remove_file(&path).unwrap();
     std::fs::write(&path, &identity).unwrap();
     let (done, wait) = channel();
-    let told = Arc::clone(&replicas);
+    let shared = Arc::clone(&replicas);
     std::thread::spawn(move || {
-        told.remove(Uuid(1), 0, true);
+        shared.remove(Uuid(1), 0, true);
         done.send(())
     });
     assert_eq!(wait.recv_timeout(Duration::from_secs(60)), Ok(()));
@@ -244,7 +246,7 @@ fn removal_during_an_open_blocks_only_the_successor() {
 
 /// Replaces `partition.metadata` with a FIFO, so that opening the log blocks. Returns its path and the contents to
 /// write to it.
-fn opening_stands_still(root: &Path) -> (PathBuf, Vec<u8>) {
+fn block_opening(root: &Path) -> (PathBuf, Vec<u8>) {
     let path = root.join("t-0/partition.metadata");
     let identity = std::fs::read(&path).unwrap();
     std::fs::remove_file(&path).unwrap();
@@ -417,13 +419,13 @@ fn replica_in_a_missing_directory_is_not_recreated_elsewhere() {
     let root = tempfile::tempdir().unwrap();
     let (a, b) = (Uuid(1001), Uuid(1002));
     let both = open_two(root.path(), &["a", "b"]);
-    assert!(both.dirs().is_whole());
+    assert!(both.dirs().all_online());
     place_in(&both, 1, 0, Some(b)).unwrap().append_internal(batch(10), NOW).unwrap();
     drop(both);
 
     std::fs::rename(root.path().join("b"), root.path().join("away")).unwrap();
     let one = open_two(root.path(), &["a"]);
-    assert_eq!((one.dirs().left_out(), one.dirs().is_whole()), (&[root.path().join("b")][..], false));
+    assert_eq!((one.dirs().left_out(), one.dirs().all_online()), (&[root.path().join("b")][..], false));
     for directory in [b, DirectoryId::LOST, DirectoryId::MIGRATING] {
         assert!(place_in(&one, 1, 1, Some(directory)).is_err(), "{directory}");
     }
@@ -449,12 +451,12 @@ fn recreates_a_replica_from_a_failed_directory_once_declared_lost() {
         both.partition_failed(&lost);
         let moved_by_the_controller = place_in(&both, 1, 1, Some(named)).unwrap();
         assert_eq!(moved_by_the_controller.check_online(), Err(ErrorCode::KafkaStorageError));
-        let anew = place_as(&both, 1, 2, Some(named), true).unwrap();
-        anew.append_internal(batch(10), NOW).unwrap();
-        let seen = (read(&anew, 1), lost.is_gone());
+        let recreated = place_as(&both, 1, 2, Some(named), true).unwrap();
+        recreated.append_internal(batch(10), NOW).unwrap();
+        let seen = (read(&recreated, 1), lost.is_gone());
         assert_eq!(seen, (Ok((true, Offset(2))), true), "offsets do not go backwards when records are lost");
         let again = place_as(&both, 1, 3, Some(named), true).unwrap();
-        assert!(Arc::ptr_eq(&anew, &again), "the replica is recreated only once");
+        assert!(Arc::ptr_eq(&recreated, &again), "the replica is recreated only once");
     }
 }
 

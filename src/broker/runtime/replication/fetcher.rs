@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep_until};
 use tracing::{debug, info, warn};
 
 use super::super::metadata::MetadataCache;
-use super::super::partition::{Followed, LeaderAnswer, Partition};
+use super::super::partition::{FollowerOutcome, LeaderResponse, Partition};
 
 use super::super::replicas::Replicas;
 use super::{Replication, ReplicationSettings, Throttles, request};
@@ -20,21 +20,21 @@ use logbus_wire::messages::fetch::{EpochEndOffset, FetchRequest, FetchResponse, 
 use logbus_wire::messages::list_offsets::ListOffsetsRequest;
 
 /// The first Fetch version with topic ids.
-const FETCH_BY_ID: i16 = 13;
+const MIN_FETCH_VERSION: i16 = 13;
 /// How long a newly added partition waits for the in-flight fetch before the fetcher disconnects and starts a new
 /// session. A fetch to an idle leader would otherwise delay the partition for `replica.fetch.wait.max.ms`, along with
 /// every acks=all produce to its new leader.
-const HURRY: Duration = Duration::from_millis(5);
+const INTERRUPT_AFTER: Duration = Duration::from_millis(5);
 /// Minimum interval between two such interruptions. A response must also arrive between them: the request after an
 /// interruption does not wait for records, so if it takes long, its response is in transit, possibly over a slow link.
-const HURRY_EVERY: Duration = Duration::from_millis(100);
+const MIN_INTERRUPT_INTERVAL: Duration = Duration::from_millis(100);
 /// Initial reconnect backoff. It doubles up to `replica.fetch.backoff.ms`.
-const FIRST_RECONNECT_MS: i64 = 50;
+const INITIAL_RECONNECT_BACKOFF_MS: i64 = 50;
 /// Interval for scanning all partitions, to pick up changes that the fetcher is not notified of, such as the log start
 /// offset.
-const LOOK_AT_ALL_MS: i64 = 1000;
+const FULL_SCAN_INTERVAL_MS: i64 = 1000;
 /// Allowance for response bytes other than records: the headers of tens of thousands of partitions.
-const ANSWER_OVERHEAD: usize = 16 << 20;
+const RESPONSE_OVERHEAD: usize = 16 << 20;
 /// The ListOffsets timestamp for the log end offset.
 const LATEST: i64 = -1;
 /// The ListOffsets timestamp for the log start offset.
@@ -49,7 +49,7 @@ pub(super) enum Command {
     Leave(ReplicaKey),
 }
 
-struct Line {
+struct FetchedPartition {
     partition: Arc<Partition>,
     state: FollowerState,
     /// Whether the log had reached the high watermark of the leader's last response.
@@ -69,67 +69,67 @@ enum FetchFailure {
 
 pub(super) struct Fetcher {
     leader: BrokerId,
-    number: usize,
+    id: usize,
     settings: Arc<ReplicationSettings>,
     security: Security,
     replicas: Arc<Replicas>,
     metadata: Arc<MetadataCache>,
     throttles: Arc<Throttles>,
     commands: mpsc::UnboundedReceiver<Command>,
-    lines: BTreeMap<ReplicaKey, Line>,
+    partitions: BTreeMap<ReplicaKey, FetchedPartition>,
     /// Partitions whose fetch parameters may differ from the session's. Only a few of thousands change between two
     /// requests.
-    moved: Vec<ReplicaKey>,
+    changed: Vec<ReplicaKey>,
     /// Partitions in backoff, with the time at which each may be fetched again.
-    pauses: BTreeSet<(TimestampMs, ReplicaKey)>,
+    backoffs: BTreeSet<(TimestampMs, ReplicaKey)>,
     /// Partitions that need the leader's log start or end offset before they can continue.
-    lost: BTreeSet<ReplicaKey>,
+    out_of_range: BTreeSet<ReplicaKey>,
     /// Time of the last scan of all partitions.
-    looked_at_all: Option<TimestampMs>,
+    last_full_scan: Option<TimestampMs>,
     was_throttled: bool,
     session: FetcherSession,
     connection: Option<Connection>,
     /// Number of consecutive failed requests.
     failures: u32,
     /// Time at which a fetch was last interrupted for a new partition.
-    hurried: Instant,
+    interrupted_at: Instant,
     /// Whether a response has arrived since then.
-    may_hurry: bool,
+    may_interrupt: bool,
     /// The last partition that returned records. If the leader keeps no session, the next request starts after it.
-    served: Option<ReplicaKey>,
+    last_served: Option<ReplicaKey>,
     /// Partitions whose log start offset advanced with the latest response.
-    raised: Vec<Arc<Partition>>,
+    log_start_advanced: Vec<Arc<Partition>>,
 }
 
 impl Fetcher {
     pub(super) fn new(
         manager: &Replication,
         leader: BrokerId,
-        number: usize,
+        id: usize,
         commands: mpsc::UnboundedReceiver<Command>,
     ) -> Fetcher {
         Fetcher {
             leader,
-            number,
+            id,
             settings: Arc::clone(&manager.settings),
             security: manager.security.clone(),
             replicas: Arc::clone(&manager.replicas),
             metadata: Arc::clone(&manager.metadata),
             throttles: Arc::clone(&manager.throttles),
             commands,
-            lines: BTreeMap::new(),
-            moved: Vec::new(),
-            pauses: BTreeSet::new(),
-            lost: BTreeSet::new(),
-            looked_at_all: None,
+            partitions: BTreeMap::new(),
+            changed: Vec::new(),
+            backoffs: BTreeSet::new(),
+            out_of_range: BTreeSet::new(),
+            last_full_scan: None,
             was_throttled: false,
             session: FetcherSession::default(),
             connection: None,
             failures: 0,
-            hurried: Instant::now(),
-            may_hurry: true,
-            served: None,
-            raised: Vec::new(),
+            interrupted_at: Instant::now(),
+            may_interrupt: true,
+            last_served: None,
+            log_start_advanced: Vec::new(),
         }
     }
 
@@ -139,7 +139,7 @@ impl Fetcher {
             loop {
                 match self.commands.try_recv() {
                     Ok(command) => {
-                        self.obey(command);
+                        self.handle_command(command);
                         // Following a partition may recover its log. Yield, so that shutdown does not wait for
                         // thousands of them.
                         tokio::task::yield_now().await;
@@ -150,13 +150,13 @@ impl Fetcher {
             }
             let now = TimestampMs::steady();
             let throttled_ms = self.throttles.follower.lock().wait_ms(now);
-            self.look(now, throttled_ms > 0);
-            if !self.lost.is_empty() {
-                self.locate(now).await;
-                self.look(TimestampMs::steady(), throttled_ms > 0);
+            self.update_session(now, throttled_ms > 0);
+            if !self.out_of_range.is_empty() {
+                self.resolve_out_of_range(now).await;
+                self.update_session(TimestampMs::steady(), throttled_ms > 0);
             }
             if self.session.wants_nothing() {
-                if self.lost.is_empty() && !self.idle(now, throttled_ms).await {
+                if self.out_of_range.is_empty() && !self.idle(now, throttled_ms).await {
                     return;
                 }
                 continue;
@@ -164,17 +164,17 @@ impl Fetcher {
             let connection = match self.connect().await {
                 Ok(connection) => connection,
                 Err(failure) => {
-                    self.failed(&failure);
+                    self.handle_failure(&failure);
                     continue;
                 }
             };
-            let session_fetch = self.session.next(self.served);
+            let session_fetch = self.session.next(self.last_served);
             let epoch = self.metadata.peek().broker(self.settings.me).map_or(-1, |registration| registration.epoch);
             let mut request = request::fetch(&session_fetch, epoch, &self.settings);
-            if !self.may_hurry {
+            if !self.may_interrupt {
                 request.max_wait_ms = 0;
             }
-            let (mut waiting, mut hurry) = (Vec::new(), None);
+            let (mut deferred, mut interrupt_at) = (Vec::new(), None);
             let outcome = {
                 let mut answer = std::pin::pin!(send_fetch(&connection, &request, self.settings.socket_timeout));
                 loop {
@@ -182,44 +182,44 @@ impl Fetcher {
                         outcome = &mut answer => break Some(outcome),
                         command = self.commands.recv() => match command {
                             Some(command) => {
-                                if self.may_hurry && matches!(command, Command::Follow(..)) {
-                                    hurry.get_or_insert_with(|| (Instant::now() + HURRY).max(self.hurried + HURRY_EVERY));
+                                if self.may_interrupt && matches!(command, Command::Follow(..)) {
+                                    interrupt_at.get_or_insert_with(|| (Instant::now() + INTERRUPT_AFTER).max(self.interrupted_at + MIN_INTERRUPT_INTERVAL));
                                 }
-                                waiting.push(command);
+                                deferred.push(command);
                             }
                             None => return,
                         },
-                        () = sleep_until(hurry.unwrap_or(self.hurried)), if hurry.is_some() => break None,
+                        () = sleep_until(interrupt_at.unwrap_or(self.interrupted_at)), if interrupt_at.is_some() => break None,
                     }
                 }
             };
             // Apply the commands first, so that the response is ignored for partitions that were removed meanwhile.
-            for command in waiting {
-                self.obey(command);
+            for command in deferred {
+                self.handle_command(command);
                 tokio::task::yield_now().await;
             }
             match outcome {
                 Some(Ok(response)) => {
-                    self.may_hurry = true;
-                    self.take(response);
+                    self.may_interrupt = true;
+                    self.handle_response(response);
                 }
-                Some(Err(failure)) => self.failed(&failure),
+                Some(Err(failure)) => self.handle_failure(&failure),
                 None => {
-                    self.hang_up();
-                    (self.hurried, self.may_hurry) = (Instant::now(), false);
+                    self.disconnect();
+                    (self.interrupted_at, self.may_interrupt) = (Instant::now(), false);
                 }
             }
         }
     }
 
-    fn obey(&mut self, command: Command) {
+    fn handle_command(&mut self, command: Command) {
         match command {
             Command::Follow(partition, epoch) => {
                 let key = partition.replica_key();
                 match partition.follow(epoch) {
                     Ok(state) => {
-                        self.lines.insert(key, Line { partition, state, in_sync: false });
-                        self.moved.push(key);
+                        self.partitions.insert(key, FetchedPartition { partition, state, in_sync: false });
+                        self.changed.push(key);
                     }
                     Err(ErrorCode::KafkaStorageError) => {
                         self.replicas.partition_failed(&partition);
@@ -230,14 +230,14 @@ impl Fetcher {
                 }
             }
             Command::Leave(key) => {
-                if self.leave(&key) && self.lines.is_empty() {
-                    self.hang_up();
+                if self.leave(&key) && self.partitions.is_empty() {
+                    self.disconnect();
                 }
             }
         }
     }
 
-    fn hang_up(&mut self) {
+    fn disconnect(&mut self) {
         self.connection = None;
         self.session.failed(None);
     }
@@ -245,13 +245,13 @@ impl Fetcher {
     /// Waits for a command, for a partition's backoff to end, or until it is time to recheck the throttle, whose rate
     /// may have changed. Returns `false` if the command channel is closed.
     async fn idle(&mut self, now: TimestampMs, throttled_ms: i64) -> bool {
-        let paused = self.pauses.first().map(|(until, _)| *until - now);
-        let throttled = (throttled_ms > 0).then_some(throttled_ms.min(LOOK_AT_ALL_MS));
+        let paused = self.backoffs.first().map(|(until, _)| *until - now);
+        let throttled = (throttled_ms > 0).then_some(throttled_ms.min(FULL_SCAN_INTERVAL_MS));
         let wait = paused.into_iter().chain(throttled).min();
         let pause = wait.map(|ms| Duration::from_millis(u64::try_from(ms).unwrap_or(0).max(1)));
         tokio::select! {
             command = self.commands.recv() => match command {
-                Some(command) => self.obey(command),
+                Some(command) => self.handle_command(command),
                 None => return false,
             },
             () = tokio::time::sleep(pause.unwrap_or(Duration::MAX)), if pause.is_some() => {}
@@ -261,37 +261,37 @@ impl Fetcher {
 
     /// Updates the fetch session for the partitions that changed or whose backoff ended, and periodically for all
     /// partitions.
-    fn look(&mut self, now: TimestampMs, is_throttled: bool) {
-        while let Some((_, key)) = self.pauses.first().copied().filter(|(until, _)| *until <= now) {
-            self.pauses.pop_first();
-            self.moved.push(key);
+    fn update_session(&mut self, now: TimestampMs, is_throttled: bool) {
+        while let Some((_, key)) = self.backoffs.first().copied().filter(|(until, _)| *until <= now) {
+            self.backoffs.pop_first();
+            self.changed.push(key);
         }
-        let is_due = |at: TimestampMs| now - at >= LOOK_AT_ALL_MS || now < at;
+        let is_due = |at: TimestampMs| now - at >= FULL_SCAN_INTERVAL_MS || now < at;
         let was_throttled = std::mem::replace(&mut self.was_throttled, is_throttled);
-        if is_throttled || was_throttled || self.looked_at_all.is_none_or(is_due) {
-            self.looked_at_all = Some(now);
-            self.moved = self.lines.keys().copied().collect();
+        if is_throttled || was_throttled || self.last_full_scan.is_none_or(is_due) {
+            self.last_full_scan = Some(now);
+            self.changed = self.partitions.keys().copied().collect();
         }
-        for key in std::mem::take(&mut self.moved) {
-            self.look_at(key, now, is_throttled);
+        for key in std::mem::take(&mut self.changed) {
+            self.update_partition(key, now, is_throttled);
         }
     }
 
-    fn look_at(&mut self, key: ReplicaKey, now: TimestampMs, is_throttled: bool) {
-        let Some(line) = self.lines.get(&key) else { return };
-        let want = line.state.wants(now);
-        if let (None, Some(until)) = (want, line.state.next_deadline()) {
-            self.pauses.insert((until, key));
+    fn update_partition(&mut self, key: ReplicaKey, now: TimestampMs, is_throttled: bool) {
+        let Some(entry) = self.partitions.get(&key) else { return };
+        let want = entry.state.wants(now);
+        if let (None, Some(until)) = (want, entry.state.next_deadline()) {
+            self.backoffs.insert((until, key));
         }
         if matches!(want, Some(Want::LeaderEnd(_) | Want::LeaderStart(_))) {
-            self.lost.insert(key);
+            self.out_of_range.insert(key);
         } else {
-            self.lost.remove(&key);
+            self.out_of_range.remove(&key);
         }
-        let is_held = || is_throttled && !line.in_sync && line.partition.is_follower_throttled(self.settings.me);
+        let is_paused = || is_throttled && !entry.in_sync && entry.partition.is_follower_throttled(self.settings.me);
         let want = match want {
-            Some(Want::Records(position)) if !is_held() => {
-                Some(request::want(&position, line.partition.log_start(), &self.settings))
+            Some(Want::Records(position)) if !is_paused() => {
+                Some(request::want(&position, entry.partition.log_start(), &self.settings))
             }
             _ => None,
         };
@@ -301,34 +301,39 @@ impl Fetcher {
     /// Stops following a partition. Returns whether it was being followed.
     fn leave(&mut self, key: &ReplicaKey) -> bool {
         self.session.want(*key, None);
-        self.lost.remove(key);
-        self.lines.remove(key).is_some()
+        self.out_of_range.remove(key);
+        self.partitions.remove(key).is_some()
     }
 
     /// Requests the leader's log start or end offset for the partitions whose fetch offset is out of range.
-    async fn locate(&mut self, now: TimestampMs) {
-        let asks = |key: &ReplicaKey| match self.lines.get(key)?.state.wants(now)? {
+    async fn resolve_out_of_range(&mut self, now: TimestampMs) {
+        let offset_query = |key: &ReplicaKey| match self.partitions.get(key)?.state.wants(now)? {
             Want::LeaderEnd(epoch) => Some((*key, epoch, LATEST)),
             Want::LeaderStart(epoch) => Some((*key, epoch, EARLIEST)),
             Want::Records(_) => None,
         };
-        let lost: Vec<(ReplicaKey, LeaderEpoch, i64)> = self.lost.iter().filter_map(asks).collect();
-        for (key, epoch, timestamp) in lost {
-            let Some(name) = self.lines.get(&key).map(|line| line.partition.name().clone()) else { continue };
+        let queries: Vec<(ReplicaKey, LeaderEpoch, i64)> = self.out_of_range.iter().filter_map(offset_query).collect();
+        for (key, epoch, timestamp) in queries {
+            let Some(name) = self.partitions.get(&key).map(|entry| entry.partition.name().clone()) else { continue };
             let request = request::list_offset(&name, epoch, timestamp, &self.settings);
             let found = match self.connect().await {
-                Ok(connection) => ask_offset(&connection, &request, self.settings.socket_timeout).await,
+                Ok(connection) => list_offset(&connection, &request, self.settings.socket_timeout).await,
                 Err(failure) => Err(failure),
             };
             match found {
                 Ok(found) => {
-                    let Some(line) = self.lines.get_mut(&key) else { continue };
+                    let Some(entry) = self.partitions.get_mut(&key) else { continue };
                     let backoff = self.settings.backoff_ms;
-                    let done =
-                        line.partition.take_location(&mut line.state, epoch, found, TimestampMs::steady(), backoff);
-                    self.followed(key, done);
+                    let outcome = entry.partition.apply_offset_response(
+                        &mut entry.state,
+                        epoch,
+                        found,
+                        TimestampMs::steady(),
+                        backoff,
+                    );
+                    self.handle_outcome(key, outcome);
                 }
-                Err(failure) => return self.failed(&failure),
+                Err(failure) => return self.handle_failure(&failure),
             }
         }
     }
@@ -345,12 +350,12 @@ impl Fetcher {
         };
         let address = address.ok_or_else(|| FetchFailure::NoEndpoint(self.settings.listener.clone()))?;
         let mut config = ClientConfig::new(vec![address.clone()]);
-        config.client_id = format!("broker-{}-fetcher-{}", self.settings.me, self.number);
+        config.client_id = format!("broker-{}-fetcher-{}", self.settings.me, self.id);
         config.request_timeout = self.settings.socket_timeout;
         config.security = self.security.clone();
         config.max_frame = config
             .max_frame
-            .max(usize::try_from(self.settings.response_max_bytes).unwrap_or(0).saturating_add(ANSWER_OVERHEAD));
+            .max(usize::try_from(self.settings.response_max_bytes).unwrap_or(0).saturating_add(RESPONSE_OVERHEAD));
         // A session outlives its connection, but a response may have been lost with the old connection.
         self.session.failed(None);
         let connection = Connection::open(&address, &config).await?;
@@ -360,24 +365,24 @@ impl Fetcher {
     }
 
     /// Handles a failed request: resets the session and backs off all partitions.
-    fn failed(&mut self, failure: &FetchFailure) {
+    fn handle_failure(&mut self, failure: &FetchFailure) {
         self.connection = None;
         self.session.failed(None);
         if self.failures == 0 {
-            warn!(leader = %self.leader, partitions = self.lines.len(), error = %failure, "fetch from the leader failed; retrying");
+            warn!(leader = %self.leader, partitions = self.partitions.len(), error = %failure, "fetch from the leader failed; retrying");
         }
-        let pause = (FIRST_RECONNECT_MS << self.failures.min(10)).min(self.settings.backoff_ms);
+        let pause = (INITIAL_RECONNECT_BACKOFF_MS << self.failures.min(10)).min(self.settings.backoff_ms);
         self.failures = self.failures.saturating_add(1);
         let now = TimestampMs::steady();
-        for line in self.lines.values_mut() {
-            line.state.delay(now, pause);
+        for entry in self.partitions.values_mut() {
+            entry.state.delay(now, pause);
             // The replica falls behind in the meantime, so the follower throttle applies when it catches up.
-            line.in_sync = false;
+            entry.in_sync = false;
         }
-        self.looked_at_all = None;
+        self.last_full_scan = None;
     }
 
-    fn take(&mut self, response: FetchResponse) {
+    fn handle_response(&mut self, response: FetchResponse) {
         let code = ErrorCode::from_code(response.error_code);
         if !code.is_ok() {
             debug!(leader = %self.leader, error = code.name(), "the leader returned a fetch session error");
@@ -386,71 +391,72 @@ impl Fetcher {
             self.failures = self.failures.saturating_add(1);
             if self.failures > 1 {
                 let (now, pause) = (TimestampMs::steady(), self.settings.backoff_ms);
-                self.lines.values_mut().for_each(|line| line.state.delay(now, pause));
-                self.looked_at_all = None;
+                self.partitions.values_mut().for_each(|entry| entry.state.delay(now, pause));
+                self.last_full_scan = None;
             }
             return;
         }
         if std::mem::take(&mut self.failures) > 0 {
-            info!(leader = %self.leader, partitions = self.lines.len(), "resumed fetching from the leader");
+            info!(leader = %self.leader, partitions = self.partitions.len(), "resumed fetching from the leader");
         }
         for topic in response.responses {
             for data in topic.partitions {
-                self.take_partition((topic.topic_id, data.partition_index), data);
+                self.handle_partition_data((topic.topic_id, data.partition_index), data);
             }
         }
-        if !self.raised.is_empty() {
+        if !self.log_start_advanced.is_empty() {
             // Checkpoint before the next request reports the new log start offsets to the leader.
-            let raised = std::mem::take(&mut self.raised);
+            let raised = std::mem::take(&mut self.log_start_advanced);
             self.replicas.note_log_starts(raised.iter().map(|partition| &**partition));
         }
         // This must follow the partitions, which need the session's record of what was requested.
         self.session.answered(response.session_id);
     }
 
-    fn take_partition(&mut self, key: ReplicaKey, data: PartitionData) {
+    fn handle_partition_data(&mut self, key: ReplicaKey, data: PartitionData) {
         // The response is for the parameters that were last sent to the leader.
-        let (Some(line), Some(want)) = (self.lines.get_mut(&key), self.session.sent(&key)) else { return };
+        let (Some(entry), Some(want)) = (self.partitions.get_mut(&key), self.session.sent(&key)) else { return };
         // A response for an earlier leader epoch says nothing about the current one, and must not end it.
-        if want.current_leader_epoch < line.state.position().leader_epoch.get() {
+        if want.current_leader_epoch < entry.state.position().leader_epoch.get() {
             return;
         }
-        let answer = leader_answer(data);
-        if !answer.outcome.error.is_ok() {
-            debug!(partition = %line.partition.name(), leader = %self.leader, error = answer.outcome.error.name(), "the leader returned an error for the partition");
+        let response = leader_response(data);
+        if !response.outcome.error.is_ok() {
+            debug!(partition = %entry.partition.name(), leader = %self.leader, error = response.outcome.error.name(), "the leader returned an error for the partition");
         }
         let (sent, now) = (request::position(want), TimestampMs::steady());
-        let done = line.partition.take_answer(&mut line.state, &sent, &answer, now, self.settings.backoff_ms);
-        if let Followed::Appended(bytes) = done {
-            if line.partition.take_raised_start() {
-                self.raised.push(Arc::clone(&line.partition));
+        let outcome =
+            entry.partition.apply_fetch_response(&mut entry.state, &sent, &response, now, self.settings.backoff_ms);
+        if let FollowerOutcome::Appended(bytes) = outcome {
+            if entry.partition.take_raised_start() {
+                self.log_start_advanced.push(Arc::clone(&entry.partition));
             }
-            line.in_sync = line.state.position().offset >= answer.high_watermark;
+            entry.in_sync = entry.state.position().offset >= response.high_watermark;
             if bytes > 0 {
-                self.served = Some(key);
-                if line.partition.is_follower_throttled(self.settings.me) {
+                self.last_served = Some(key);
+                if entry.partition.is_follower_throttled(self.settings.me) {
                     self.throttles.follower.lock().record(bytes, now);
                 }
             }
         }
-        self.followed(key, done);
+        self.handle_outcome(key, outcome);
     }
 
-    fn followed(&mut self, key: ReplicaKey, done: Followed) {
-        self.moved.push(key);
-        let Some(line) = self.lines.get(&key) else { return };
-        match done {
-            Followed::Appended(_) | Followed::Nothing => {}
-            Followed::Cut => self.replicas.note_cut(&line.partition),
-            Followed::Failed => {
-                self.replicas.partition_failed(&line.partition);
+    fn handle_outcome(&mut self, key: ReplicaKey, outcome: FollowerOutcome) {
+        self.changed.push(key);
+        let Some(entry) = self.partitions.get(&key) else { return };
+        match outcome {
+            FollowerOutcome::Appended(_) | FollowerOutcome::Nothing => {}
+            FollowerOutcome::Cut => self.replicas.note_cut(&entry.partition),
+            FollowerOutcome::Failed => {
+                self.replicas.partition_failed(&entry.partition);
                 self.leave(&key);
             }
-            Followed::Broken => {
-                self.replicas.open_later(Arc::clone(&line.partition));
+            FollowerOutcome::Broken => {
+                self.replicas.open_later(Arc::clone(&entry.partition));
                 self.leave(&key);
             }
-            Followed::Gone => drop(self.leave(&key)),
+            FollowerOutcome::Gone => drop(self.leave(&key)),
         }
     }
 }
@@ -460,13 +466,13 @@ async fn send_fetch(
     request: &FetchRequest,
     timeout: Duration,
 ) -> Result<FetchResponse, FetchFailure> {
-    let version = connection.versions().pick::<FetchRequest>(i16::MAX).filter(|version| *version >= FETCH_BY_ID);
+    let version = connection.versions().pick::<FetchRequest>(i16::MAX).filter(|version| *version >= MIN_FETCH_VERSION);
     let version = version.ok_or(FetchFailure::TooOld)?;
     Ok(connection.send_in(request, version, timeout).await?)
 }
 
 /// Sends a ListOffsets request and returns the offset or the partition's error code.
-async fn ask_offset(
+async fn list_offset(
     connection: &Connection,
     request: &ListOffsetsRequest,
     timeout: Duration,
@@ -480,10 +486,10 @@ async fn ask_offset(
     })
 }
 
-fn leader_answer(data: PartitionData) -> LeaderAnswer {
+fn leader_response(data: PartitionData) -> LeaderResponse {
     let EpochEndOffset { epoch, end_offset } = data.diverging_epoch;
     let diverging = (end_offset >= 0).then_some((LeaderEpoch(epoch), Offset(end_offset)));
-    LeaderAnswer {
+    LeaderResponse {
         outcome: FetchAnswer { error: ErrorCode::from_code(data.error_code), diverging },
         high_watermark: Offset(data.high_watermark),
         log_start: Offset(data.log_start_offset),

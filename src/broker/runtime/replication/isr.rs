@@ -23,7 +23,7 @@ use logbus_wire::messages::alter_partition::{
 };
 
 /// Timeout for the controller's response. A change that it commits later arrives with the metadata.
-const ANSWER_WITHIN: Duration = Duration::from_secs(10);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The controller's pending response.
 pub type AlterReply<'a> = Pin<Box<dyn Future<Output = Result<AlterPartitionResponse, Refusal>> + Send + 'a>>;
@@ -49,22 +49,22 @@ pub struct IsrContext {
 
 /// Sends proposals to the controller and periodically checks for lagging followers, until the task is cancelled.
 pub async fn run(context: IsrContext, controller: Arc<dyn AlterPartitions>) {
-    let every = Duration::from_millis(u64::try_from(context.max_lag_ms / 2).unwrap_or(0).max(1));
-    let mut look = interval_at(Instant::now() + every, every);
-    look.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let period = Duration::from_millis(u64::try_from(context.max_lag_ms / 2).unwrap_or(0).max(1));
+    let mut lag_check = interval_at(Instant::now() + period, period);
+    lag_check.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let proposals = Arc::clone(context.replicas.proposals());
     loop {
         let request = context.next_request(&proposals);
         if let Some(request) = request {
             // Keep checking for lag meanwhile. The partitions in this request already have a change in flight.
-            let mut answer = std::pin::pin!(timeout(ANSWER_WITHIN, controller.alter_partition(request)));
+            let mut answer = std::pin::pin!(timeout(REQUEST_TIMEOUT, controller.alter_partition(request)));
             let answer = loop {
                 tokio::select! {
                     answer = &mut answer => break answer,
-                    _ = look.tick() => context.shrink(),
+                    _ = lag_check.tick() => context.shrink(),
                 }
             };
-            context.answered(&proposals, answer.unwrap_or_else(|_| Err(ErrorCode::RequestTimedOut.into())));
+            context.handle_response(&proposals, answer.unwrap_or_else(|_| Err(ErrorCode::RequestTimedOut.into())));
             continue;
         }
         let deadline = proposals.queue.lock().next_deadline();
@@ -72,7 +72,7 @@ pub async fn run(context: IsrContext, controller: Arc<dyn AlterPartitions>) {
             deadline.map(|at| Duration::from_millis(u64::try_from(at - TimestampMs::steady()).unwrap_or(0).max(1)));
         tokio::select! {
             () = proposals.wake.notified() => {}
-            _ = look.tick() => context.shrink(),
+            _ = lag_check.tick() => context.shrink(),
             () = tokio::time::sleep(pause.unwrap_or(Duration::MAX)), if pause.is_some() => {}
         }
     }
@@ -94,12 +94,12 @@ impl IsrContext {
         Some(request(self.me, broker_epoch, waiting))
     }
 
-    fn answered(&self, proposals: &IsrProposals, answer: Result<AlterPartitionResponse, Refusal>) {
+    fn handle_response(&self, proposals: &IsrProposals, result: Result<AlterPartitionResponse, Refusal>) {
         let now = TimestampMs::steady();
-        let refusal = match answer {
+        let refusal = match result {
             Ok(response) if response.error_code == 0 => {
-                let settled = proposals.queue.lock().answered(outcomes(response), now);
-                for (key, sent, outcome) in settled {
+                let completed = proposals.queue.lock().answered(outcomes(response), now);
+                for (key, sent, outcome) in completed {
                     debug!(topic_id = %key.0, partition = key.1, ?sent, ?outcome, "received AlterPartition response");
                     let Ok(partition) = self.replicas.by_id(key.0, key.1) else { continue };
                     if partition.altered(&sent, &outcome, now) == Altered::Retry {
@@ -119,10 +119,14 @@ impl IsrContext {
     }
 }
 
-fn request(me: BrokerId, broker_epoch: i64, proposals: &BTreeMap<ReplicaKey, IsrProposal>) -> AlterPartitionRequest {
+fn request(
+    broker_id: BrokerId,
+    broker_epoch: i64,
+    proposals: &BTreeMap<ReplicaKey, IsrProposal>,
+) -> AlterPartitionRequest {
     let mut topics: Vec<AlterPartitionRequestTopicData> = Vec::new();
     for ((topic_id, partition_index), proposal) in proposals {
-        let epoch_of = |id: BrokerId, epoch: i64| if id == me { broker_epoch } else { epoch };
+        let epoch_of = |id: BrokerId, epoch: i64| if id == broker_id { broker_epoch } else { epoch };
         let with_epochs = proposal
             .isr
             .iter()
@@ -140,7 +144,7 @@ fn request(me: BrokerId, broker_epoch: i64, proposals: &BTreeMap<ReplicaKey, Isr
             None => topics.push(AlterPartitionRequestTopicData { topic_id: *topic_id, partitions: vec![partition] }),
         }
     }
-    AlterPartitionRequest { broker_id: me.get(), broker_epoch, topics }
+    AlterPartitionRequest { broker_id: broker_id.get(), broker_epoch, topics }
 }
 
 fn outcomes(response: AlterPartitionResponse) -> BTreeMap<ReplicaKey, AlterOutcome> {

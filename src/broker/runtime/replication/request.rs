@@ -2,14 +2,14 @@
 
 use super::ReplicationSettings;
 use logbus_model::{LeaderEpoch, Offset, PartitionId, TopicPartition, Uuid};
-use logbus_state::fetch_session::FetchWant;
+use logbus_state::fetch_session::PartitionFetchParams;
 use logbus_state::replication::{Position, ReplicaKey, SessionFetch};
 use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic, ForgottenTopic, ReplicaState};
 use logbus_wire::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 
 /// Returns the fetch parameters for one partition.
-pub(super) fn want(position: &Position, log_start: Offset, settings: &ReplicationSettings) -> FetchWant {
-    FetchWant {
+pub(super) fn want(position: &Position, log_start: Offset, settings: &ReplicationSettings) -> PartitionFetchParams {
+    PartitionFetchParams {
         current_leader_epoch: position.leader_epoch.get(),
         fetch_offset: position.offset.get(),
         last_fetched_epoch: position.last_epoch.get(),
@@ -19,7 +19,7 @@ pub(super) fn want(position: &Position, log_start: Offset, settings: &Replicatio
 }
 
 /// Returns the position that was sent in a request.
-pub(super) const fn position(want: &FetchWant) -> Position {
+pub(super) const fn position(want: &PartitionFetchParams) -> Position {
     Position {
         leader_epoch: LeaderEpoch(want.current_leader_epoch),
         offset: Offset(want.fetch_offset),
@@ -73,7 +73,7 @@ pub(super) fn fetch(session: &SessionFetch, broker_epoch: i64, settings: &Replic
     }
 }
 
-fn fetch_partition(partition: PartitionId, want: &FetchWant) -> FetchPartition {
+fn fetch_partition(partition: PartitionId, want: &PartitionFetchParams) -> FetchPartition {
     FetchPartition {
         partition,
         current_leader_epoch: want.current_leader_epoch,

@@ -8,8 +8,8 @@ use bytes::Bytes;
 
 use super::super::flusher::Flusher;
 use super::super::partition::{
-    Background, Followed, FollowerRead, Home, LeaderAnswer, LogPresence, Partition, PartitionConfig, Produced,
-    ReadRequest,
+    Background, FollowerOutcome, FollowerRead, LeaderResponse, LogDirContext, LogPresence, Partition, PartitionConfig,
+    Produced, ReadRequest,
 };
 use super::*;
 use logbus_log::LogConfig;
@@ -76,7 +76,7 @@ impl Node {
         let root = tempfile::tempdir().unwrap();
         let proposals = Arc::<IsrProposals>::default();
         let flusher = Arc::new(Flusher::new(0, |_| {}));
-        let home = Arc::new(Home {
+        let home = Arc::new(LogDirContext {
             log_dir: root.path().into(),
             flusher,
             room: Arc::default(),
@@ -107,7 +107,7 @@ impl Node {
     }
 
     /// Fetches once from `leader`, as the fetcher and the leader's API do.
-    fn fetch(&mut self, leader: &Node) -> Followed {
+    fn fetch(&mut self, leader: &Node) -> FollowerOutcome {
         let state = self.state.as_mut().expect("the node is a follower");
         match state.wants(NOW) {
             Some(Want::Records(position)) => {
@@ -128,33 +128,33 @@ impl Node {
                     leader_only: true,
                     follower: Some(follower),
                 });
-                let answer = match read {
+                let response = match read {
                     Ok(read) => {
                         let mut records = vec![0; read.records.as_ref().map_or(0, |slice| slice.len)];
                         read.records.inspect(|slice| slice.read_exact_at(&mut records, 0).unwrap());
-                        LeaderAnswer {
+                        LeaderResponse {
                             outcome: FetchAnswer { error: ErrorCode::None, diverging: read.diverging },
                             high_watermark: read.high_watermark,
                             log_start: read.log_start,
                             records: records.into(),
                         }
                     }
-                    Err(error) => LeaderAnswer {
+                    Err(error) => LeaderResponse {
                         outcome: FetchAnswer { error, diverging: None },
                         high_watermark: Offset::NONE,
                         log_start: Offset::NONE,
                         records: Bytes::new(),
                     },
                 };
-                self.partition.take_answer(state, &position, &answer, NOW, BACKOFF)
+                self.partition.apply_fetch_response(state, &position, &response, NOW, BACKOFF)
             }
             Some(Want::LeaderEnd(epoch)) => {
                 let end = leader.ends().0;
-                self.partition.take_location(state, epoch, Ok(Offset(end)), NOW, BACKOFF)
+                self.partition.apply_offset_response(state, epoch, Ok(Offset(end)), NOW, BACKOFF)
             }
             Some(Want::LeaderStart(epoch)) => {
                 let start = leader.partition.log_start();
-                self.partition.take_location(state, epoch, Ok(start), NOW, BACKOFF)
+                self.partition.apply_offset_response(state, epoch, Ok(start), NOW, BACKOFF)
             }
             None => panic!("the follower has nothing to fetch"),
         }
@@ -202,10 +202,10 @@ fn settled(wait: &mut Option<super::super::waiters::Settled>) -> Option<Result<(
 fn a_follower_gets_the_leaders_bytes_and_acks_all_waits_for_it() {
     let (leader, mut follower) = pair(&[1, 2], 2);
     let mut one = leader.produce(b"a", Acks::All).unwrap();
-    assert_eq!(follower.fetch(&leader), Followed::Appended(leader.bytes().len() as u64));
+    assert_eq!(follower.fetch(&leader), FollowerOutcome::Appended(leader.bytes().len() as u64));
     assert_eq!(settled(&mut one), None, "the leader has not seen the follower's new offset yet");
     assert_eq!((leader.ends(), follower.ends()), ((1, 0), (1, 0)));
-    assert_eq!(follower.fetch(&leader), Followed::Appended(0));
+    assert_eq!(follower.fetch(&leader), FollowerOutcome::Appended(0));
     assert_eq!(settled(&mut one), Some(Ok(())));
     assert_eq!((leader.ends(), follower.ends()), ((1, 1), (1, 1)), "the same response carries the high watermark");
     assert_eq!(leader.bytes(), follower.bytes());
@@ -240,7 +240,7 @@ fn former_leader_truncates_uncommitted_records() {
     old.assign(assignment(2, 1, 1, &[2]));
     assert_eq!(settled(&mut lost), Some(Err(ErrorCode::NotLeaderOrFollower)));
     assert_eq!(old.ends(), (2, 1), "nothing is truncated before the new leader reports the divergence");
-    assert_eq!(old.fetch(&new), Followed::Cut);
+    assert_eq!(old.fetch(&new), FollowerOutcome::Cut);
     assert_eq!(old.ends(), (1, 1));
     old.fetch(&new);
     assert_eq!((old.ends(), old.bytes()), (new.ends(), new.bytes()));
@@ -263,7 +263,7 @@ fn corruption_during_truncation_breaks_only_that_log_until_reopened() {
     new.assign(assignment(2, 1, 1, &[2]));
     new.produce(b"there", Acks::Leader).unwrap();
     old.assign(assignment(2, 1, 1, &[2]));
-    assert_eq!(old.fetch(&new), Followed::Broken);
+    assert_eq!(old.fetch(&new), FollowerOutcome::Broken);
     assert_eq!(old.partition.check_online(), Err(ErrorCode::NotLeaderOrFollower), "not a disk failure");
     assert!(old.partition.reopen());
     assert_eq!(old.ends(), (1, 1));
@@ -286,11 +286,11 @@ fn empty_leader_epoch_does_not_stall_the_follower() {
         node.assign(assignment(1, 2, 2, &[1, 2]));
     }
     one.produce(b"b", Acks::Leader).unwrap();
-    assert_eq!(two.fetch(&one), Followed::Cut, "the follower's latest epoch is not in the leader's log");
+    assert_eq!(two.fetch(&one), FollowerOutcome::Cut, "the follower's latest epoch is not in the leader's log");
     let bytes = two.ends();
     assert_eq!(bytes.0, 1, "no record was removed");
     two.state.as_mut().unwrap().delay(NOW, 0);
-    assert!(matches!(two.fetch(&one), Followed::Appended(n) if n > 0));
+    assert!(matches!(two.fetch(&one), FollowerOutcome::Appended(n) if n > 0));
     assert_eq!(one.bytes(), two.bytes());
 }
 
@@ -301,10 +301,10 @@ fn follower_restarts_at_the_leaders_log_start_offset() {
         leader.produce(b"x", Acks::Leader).unwrap();
     }
     assert_eq!(leader.partition.delete_records(3), Ok(Offset(3)));
-    assert_eq!(follower.fetch(&leader), Followed::Nothing, "its offset is out of range");
-    assert_eq!(follower.fetch(&leader), Followed::Nothing, "the leader is ahead");
-    assert_eq!(follower.fetch(&leader), Followed::Cut);
-    assert!(matches!(follower.fetch(&leader), Followed::Appended(n) if n > 0));
+    assert_eq!(follower.fetch(&leader), FollowerOutcome::Nothing, "its offset is out of range");
+    assert_eq!(follower.fetch(&leader), FollowerOutcome::Nothing, "the leader is ahead");
+    assert_eq!(follower.fetch(&leader), FollowerOutcome::Cut);
+    assert!(matches!(follower.fetch(&leader), FollowerOutcome::Appended(n) if n > 0));
     assert_eq!((follower.ends().0, follower.partition.log_start()), (5, Offset(3)));
     leader.partition.delete_records(4).unwrap();
     follower.fetch(&leader);
@@ -324,17 +324,20 @@ fn corrupt_records_are_not_appended() {
     let mut records = leader.bytes();
     *records.last_mut().unwrap() ^= 1;
     let state = follower.state.as_mut().unwrap();
-    let answer = LeaderAnswer {
+    let response = LeaderResponse {
         outcome: FetchAnswer { error: ErrorCode::None, diverging: None },
         high_watermark: Offset(1),
         log_start: Offset(0),
         records: records.into(),
     };
     let sent = state.position();
-    assert_eq!(follower.partition.take_answer(state, &sent, &answer, NOW, BACKOFF), Followed::Nothing);
+    assert_eq!(
+        follower.partition.apply_fetch_response(state, &sent, &response, NOW, BACKOFF),
+        FollowerOutcome::Nothing
+    );
     assert_eq!((state.wants(NOW), follower.ends()), (None, (0, 0)));
     follower.state.as_mut().unwrap().delay(NOW, 0);
-    assert!(matches!(follower.fetch(&leader), Followed::Appended(n) if n > 0));
+    assert!(matches!(follower.fetch(&leader), FollowerOutcome::Appended(n) if n > 0));
 }
 
 #[test]
@@ -344,14 +347,17 @@ fn skips_records_from_a_newer_leader_epoch() {
     leader.partition.assign(assignment(1, 1, 1, &[1, 2])).unwrap();
     leader.produce(b"b", Acks::Leader).unwrap();
     let state = follower.state.as_mut().unwrap();
-    let answer = LeaderAnswer {
+    let response = LeaderResponse {
         outcome: FetchAnswer { error: ErrorCode::None, diverging: None },
         high_watermark: Offset(0),
         log_start: Offset(0),
         records: leader.bytes().into(),
     };
     let sent = state.position();
-    assert!(matches!(follower.partition.take_answer(state, &sent, &answer, NOW, BACKOFF), Followed::Appended(_)));
+    assert!(matches!(
+        follower.partition.apply_fetch_response(state, &sent, &response, NOW, BACKOFF),
+        FollowerOutcome::Appended(_)
+    ));
     assert_eq!(
         (state.wants(NOW), follower.ends().0),
         (None, 1),
@@ -367,7 +373,7 @@ fn ignores_a_response_for_an_old_leader_epoch() {
     let (leader, mut follower) = pair(&[1, 2], 1);
     leader.produce(b"a", Acks::Leader).unwrap();
     follower.partition.assign(assignment(2, 1, 1, &[1, 2])).unwrap();
-    assert_eq!(follower.fetch(&leader), Followed::Gone);
+    assert_eq!(follower.fetch(&leader), FollowerOutcome::Gone);
     assert_eq!(follower.ends().0, 0);
 }
 
@@ -385,7 +391,7 @@ fn consumers_read_from_a_follower_up_to_its_high_watermark() {
             leader_only,
             follower: None,
         };
-        node.partition.read(&request).map(|answer| answer.records.is_some())
+        node.partition.read(&request).map(|response| response.records.is_some())
     };
     leader.produce(b"a", Acks::Leader).unwrap();
     follower.fetch(&leader);

@@ -13,9 +13,9 @@ use logbus_wire::records::transaction::{PartitionsSchema, TransactionLogKey, Tra
 use logbus_wire::schema::Message;
 
 /// The key type of a transaction record.
-const KEY: i16 = 0;
+const KEY_TYPE: i16 = 0;
 /// The version that values are written at: the first with the previous and next producer ids.
-const VALUE: i16 = 1;
+const VALUE_VERSION: i16 = 1;
 
 fn tagged(tag: i16, message: &impl Message, version: i16) -> Bytes {
     let mut out = Vec::with_capacity(64);
@@ -29,12 +29,12 @@ impl Persisted for Shard {
 
     fn encode(record: &Record) -> (Bytes, Option<Bytes>) {
         let key = TransactionLogKey { transactional_id: record.id.to_string() };
-        (tagged(KEY, &key, 0), record.value.as_ref().map(encode))
+        (tagged(KEY_TYPE, &key, 0), record.value.as_ref().map(encode))
     }
 
     fn decode(key: &[u8], value: Option<&[u8]>) -> Result<Option<Record>, DecodeError> {
         let mut key = Reader::new(Bytes::copy_from_slice(key));
-        if key.i16()? != KEY {
+        if key.i16()? != KEY_TYPE {
             return Ok(None);
         }
         let id = TransactionLogKey::read(&mut key, 0)?.transactional_id.into();
@@ -62,7 +62,7 @@ fn encode(transaction: &Transaction) -> Bytes {
         client_transaction_version: transaction.level.0,
         ..TransactionLogValue::default()
     };
-    tagged(VALUE, &value, VALUE)
+    tagged(VALUE_VERSION, &value, VALUE_VERSION)
 }
 
 fn decode(value: &[u8]) -> Result<Transaction, DecodeError> {

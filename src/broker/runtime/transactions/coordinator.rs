@@ -20,7 +20,7 @@ impl std::fmt::Debug for TransactionCoordinator {
     }
 }
 
-fn rules(config: &BrokerConfig, level: Level) -> TransactionConfig {
+fn transaction_config(config: &BrokerConfig, level: Level) -> TransactionConfig {
     TransactionConfig {
         level,
         max_timeout_ms: config.transaction_max_timeout_ms(),
@@ -38,7 +38,7 @@ impl TransactionCoordinator {
             max_batch_bytes: usize::try_from(config.message_max_bytes()).unwrap_or(0),
             partitions: config.transaction_topic_num_partitions(),
         };
-        TransactionCoordinator(Engine::new(log, rules(config, Level(0)), settings))
+        TransactionCoordinator(Engine::new(log, transaction_config(config, Level(0)), settings))
     }
 
     /// Returns the engine that runs the transaction state machines.
@@ -49,7 +49,7 @@ impl TransactionCoordinator {
     /// Applies the cluster's `transaction.version`.
     pub fn set_level(&self, config: &BrokerConfig, level: i16) {
         if self.0.config().level != Level(level) {
-            self.0.configure(rules(config, Level(level)));
+            self.0.configure(transaction_config(config, Level(level)));
         }
     }
 

@@ -34,7 +34,7 @@ async fn write(broker: &Arc<Broker>, marker: WritableTxnMarker) -> WritableTxnMa
         let partitions = topic.partition_indexes.into_iter().map(|partition_index| {
             let name = &topic.name;
             async move {
-                let written = end_in(broker, name, partition_index, transaction, end).await;
+                let written = write_to_partition(broker, name, partition_index, transaction, end).await;
                 let error_code = written.err().unwrap_or(ErrorCode::None).code();
                 WritableTxnMarkerPartitionResult { partition_index, error_code }
             }
@@ -45,7 +45,7 @@ async fn write(broker: &Arc<Broker>, marker: WritableTxnMarker) -> WritableTxnMa
     WritableTxnMarkerResult { producer_id: marker.producer_id, topics: join_all(topics).await }
 }
 
-async fn end_in(
+async fn write_to_partition(
     broker: &Arc<Broker>,
     topic: &str,
     index: PartitionId,

@@ -31,7 +31,7 @@ impl Hosts {
         if text == WILDCARD {
             return Hosts::All;
         }
-        if let Some((base, bits)) = network(text) {
+        if let Some((base, bits)) = parse_cidr(text) {
             return Hosts::Network(base, bits);
         }
         match text.parse::<IpAddr>() {
@@ -60,7 +60,7 @@ impl Hosts {
 }
 
 /// Parses CIDR notation such as `10.0.0.0/8` or `fd00::/8`.
-fn network(text: &str) -> Option<(IpAddr, u32)> {
+fn parse_cidr(text: &str) -> Option<(IpAddr, u32)> {
     let (base, bits) = text.split_once('/')?;
     let is_number = !bits.is_empty() && bits.len() <= 3 && bits.bytes().all(|b| b.is_ascii_digit());
     let bits: u32 = bits.parse().ok().filter(|_| is_number)?;
@@ -84,7 +84,7 @@ pub fn check_host(text: &str) -> Result<(), String> {
     if text.is_empty() {
         return Err("Host pattern cannot be null or empty".to_owned());
     }
-    if text.contains('/') && network(text).is_none() {
+    if text.contains('/') && parse_cidr(text).is_none() {
         return Err(format!("Invalid CIDR notation '{text}': expected a form such as 10.0.0.0/8 or fd00::/8"));
     }
     Ok(())
@@ -94,7 +94,7 @@ pub fn check_host(text: &str) -> Result<(), String> {
 mod tests {
     use super::*;
 
-    fn holds(host: &str, address: &str) -> bool {
+    fn host_matches(host: &str, address: &str) -> bool {
         Hosts::parse(host).contain(address.parse().unwrap())
     }
 
@@ -112,7 +112,7 @@ mod tests {
             ("::/0", "fd12::1"),
             ("0:0:0:0:0:0:0:1", "::1"),
         ] {
-            assert!(holds(host, address), "{host} should match {address}");
+            assert!(host_matches(host, address), "{host} should match {address}");
         }
         for (host, address) in [
             ("10.0.0.7", "10.0.0.8"),
@@ -124,7 +124,7 @@ mod tests {
             ("localhost", "127.0.0.1"),
             ("10.0.0.0/33", "10.0.0.0"),
         ] {
-            assert!(!holds(host, address), "{host} should not match {address}");
+            assert!(!host_matches(host, address), "{host} should not match {address}");
         }
     }
 

@@ -43,8 +43,8 @@ impl AccessPolicy {
 
     /// Returns whether a principal is a super user.
     pub fn is_super_user(&self, principal: &Principal) -> bool {
-        let is_he = |user: &String| user.split_once(':') == Some((&principal.kind, &principal.name));
-        self.super_users.iter().any(is_he)
+        let is_match = |user: &String| user.split_once(':') == Some((&principal.kind, &principal.name));
+        self.super_users.iter().any(is_match)
     }
 }
 

@@ -12,11 +12,11 @@ use logbus_model::acl::{Operation, PatternType, Permission, ResourceType};
 use logbus_wire::records::metadata::AccessControlEntryRecord;
 
 use super::WILDCARD;
-use super::by_name::ByName;
 use super::hosts::Hosts;
+use super::pattern_index::PatternIndex;
 
 /// Resource name that no ACL is likely to name. Kafka uses it to check for access to a whole resource type.
-const ANY_NAME: &str = "hardcode";
+const PROBE_RESOURCE_NAME: &str = "hardcode";
 
 /// All ACLs, indexed for authorization.
 #[derive(Debug, Default)]
@@ -25,14 +25,14 @@ pub struct AccessRules {
     /// Indexes into `grants`.
     principals: HashMap<Principal, usize, RandomState>,
     /// Index of `User:*`.
-    everybody: Option<usize>,
-    grants: Vec<ByKind<Vec<Rule>>>,
+    wildcard: Option<usize>,
+    grants: Vec<ByResourceType<Vec<Rule>>>,
     /// Resource patterns that have an ACL for any principal.
-    protected: ByKind<()>,
+    protected: ByResourceType<()>,
 }
 
 /// Few resource types have ACLs, so a list is smaller than a map.
-type ByKind<T> = Vec<(ResourceType, ByName<T>)>;
+type ByResourceType<T> = Vec<(ResourceType, PatternIndex<T>)>;
 
 /// One ACL of a principal on a resource pattern.
 #[derive(Clone, Copy, Debug)]
@@ -46,10 +46,10 @@ struct Rule {
 
 /// A principal and client address, resolved once against [`AccessRules`].
 #[derive(Clone, Copy, Debug)]
-pub struct Whose {
+pub struct ResolvedPrincipal {
     host: IpAddr,
     own: Option<usize>,
-    everybody: Option<usize>,
+    wildcard: Option<usize>,
 }
 
 /// The result of evaluating ACLs, with the ACL that decided it.
@@ -76,24 +76,24 @@ impl Verdict<'_> {
     }
 }
 
-fn of_kind<T>(kinds: &mut ByKind<T>, kind: ResourceType) -> &mut ByName<T> {
+fn find_or_insert<T>(kinds: &mut ByResourceType<T>, kind: ResourceType) -> &mut PatternIndex<T> {
     let at = kinds.iter().position(|(of, _)| *of == kind).unwrap_or_else(|| {
-        kinds.push((kind, ByName::default()));
+        kinds.push((kind, PatternIndex::default()));
         kinds.len() - 1
     });
     &mut kinds[at].1
 }
 
-fn find<T>(kinds: &ByKind<T>, kind: ResourceType) -> Option<&ByName<T>> {
+fn find<T>(kinds: &ByResourceType<T>, kind: ResourceType) -> Option<&PatternIndex<T>> {
     kinds.iter().find(|(of, _)| *of == kind).map(|(_, names)| names)
 }
 
 impl Rule {
     /// Returns whether the rule allows or denies an operation, or `None` if it does not apply. Allowing Read, Write,
     /// Delete or Alter implies Describe. Denying them does not deny Describe.
-    fn says(&self, operation: Operation) -> Option<bool> {
+    fn evaluate(&self, operation: Operation) -> Option<bool> {
         use Operation as O;
-        let is_meant = self.operation == O::All
+        let applies = self.operation == O::All
             || self.operation == operation
             || self.allows
                 && match operation {
@@ -101,7 +101,7 @@ impl Rule {
                     O::DescribeConfigs => self.operation == O::AlterConfigs,
                     _ => false,
                 };
-        is_meant.then_some(self.allows)
+        applies.then_some(self.allows)
     }
 }
 
@@ -121,37 +121,47 @@ impl AccessRules {
                 allows: Permission::from_code(entry.permission_type) == Permission::Allow,
                 entry: rules.entries.len(),
             };
-            let whose = *rules.principals.entry(principal).or_insert_with(|| {
-                rules.grants.push(ByKind::new());
+            let index = *rules.principals.entry(principal).or_insert_with(|| {
+                rules.grants.push(ByResourceType::new());
                 rules.grants.len() - 1
             });
-            of_kind(&mut rules.grants[whose], resource).entry(&entry.resource_name, pattern).push(rule);
-            of_kind(&mut rules.protected, resource).entry(&entry.resource_name, pattern);
+            find_or_insert(&mut rules.grants[index], resource).entry(&entry.resource_name, pattern).push(rule);
+            find_or_insert(&mut rules.protected, resource).entry(&entry.resource_name, pattern);
             rules.entries.push(entry.clone());
         }
-        let everybody = Principal { kind: "User".to_owned(), name: WILDCARD.to_owned() };
-        rules.everybody = rules.principals.get(&everybody).copied();
+        let wildcard = Principal { kind: "User".to_owned(), name: WILDCARD.to_owned() };
+        rules.wildcard = rules.principals.get(&wildcard).copied();
         rules
     }
 
     /// Resolves the ACLs that apply to a principal connecting from `host`.
-    pub fn whose(&self, principal: &Principal, host: IpAddr) -> Whose {
+    pub fn resolve(&self, principal: &Principal, host: IpAddr) -> ResolvedPrincipal {
         let own = self.principals.get(principal).copied();
-        Whose { host: host.to_canonical(), own, everybody: self.everybody }
+        ResolvedPrincipal { host: host.to_canonical(), own, wildcard: self.wildcard }
     }
 
     /// Returns the rules that apply to a principal for one resource type.
-    fn of(&self, whose: Whose, kind: ResourceType) -> impl Iterator<Item = &ByName<Vec<Rule>>> {
-        let own = whose.own.filter(|own| Some(*own) != whose.everybody);
-        own.into_iter().chain(whose.everybody).filter_map(move |at| find(self.grants.get(at)?, kind))
+    fn rules_for(
+        &self,
+        principal: ResolvedPrincipal,
+        kind: ResourceType,
+    ) -> impl Iterator<Item = &PatternIndex<Vec<Rule>>> {
+        let own = principal.own.filter(|own| Some(*own) != principal.wildcard);
+        own.into_iter().chain(principal.wildcard).filter_map(move |at| find(self.grants.get(at)?, kind))
     }
 
     /// Authorizes an operation on a resource.
-    pub fn judge(&self, whose: Whose, operation: Operation, kind: ResourceType, name: &str) -> Verdict<'_> {
+    pub fn authorize(
+        &self,
+        principal: ResolvedPrincipal,
+        operation: Operation,
+        kind: ResourceType,
+        name: &str,
+    ) -> Verdict<'_> {
         let mut allowed = None;
-        for names in self.of(whose, kind) {
-            for rule in names.about(name).flatten().filter(|rule| rule.hosts.contain(whose.host)) {
-                match rule.says(operation) {
+        for names in self.rules_for(principal, kind) {
+            for rule in names.matching(name).flatten().filter(|rule| rule.hosts.contain(principal.host)) {
+                match rule.evaluate(operation) {
                     Some(false) => return Verdict::Denied(&self.entries[rule.entry]),
                     Some(true) => allowed = Some(rule.entry),
                     None => {}
@@ -161,34 +171,40 @@ impl AccessRules {
         if let Some(entry) = allowed {
             return Verdict::Allowed(&self.entries[entry]);
         }
-        let is_protected = find(&self.protected, kind).is_some_and(|names| names.about(name).next().is_some());
+        let is_protected = find(&self.protected, kind).is_some_and(|names| names.matching(name).next().is_some());
         if is_protected { Verdict::NotAllowed } else { Verdict::NoEntry }
     }
 
     /// Returns whether the operation may be allowed on at least one resource of a type
     /// (`Authorizer.authorizeByResourceType`).
-    pub fn allows_somewhere(&self, whose: Whose, operation: Operation, kind: ResourceType, is_open: bool) -> bool {
-        if self.judge(whose, operation, kind, ANY_NAME).allows(is_open) {
+    pub fn allows_somewhere(
+        &self,
+        principal: ResolvedPrincipal,
+        operation: Operation,
+        kind: ResourceType,
+        is_open: bool,
+    ) -> bool {
+        if self.authorize(principal, operation, kind, PROBE_RESOURCE_NAME).allows(is_open) {
             return true;
         }
-        let (mut allowed, mut denied): (ByName<bool>, ByName<bool>) = Default::default();
-        for (name, pattern, rules) in self.of(whose, kind).flat_map(ByName::all) {
-            let is_meant = |rule: &&Rule| matches!(rule.operation, Operation::All) || rule.operation == operation;
-            for rule in rules.iter().filter(is_meant).filter(|rule| rule.hosts.contain(whose.host)) {
+        let (mut allowed, mut denied): (PatternIndex<bool>, PatternIndex<bool>) = Default::default();
+        for (name, pattern, rules) in self.rules_for(principal, kind).flat_map(PatternIndex::iter) {
+            let applies = |rule: &&Rule| matches!(rule.operation, Operation::All) || rule.operation == operation;
+            for rule in rules.iter().filter(applies).filter(|rule| rule.hosts.contain(principal.host)) {
                 if !rule.allows && pattern == PatternType::Literal && name == WILDCARD {
                     return false;
                 }
                 *if rule.allows { &mut allowed } else { &mut denied }.entry(name, pattern) = true;
             }
         }
-        let has_way = |(name, pattern, _): (&str, PatternType, &bool)| {
-            let is_denied = |(of, how, _): (&str, PatternType, &bool)| match how {
-                PatternType::Prefixed => name.starts_with(of),
-                _ => pattern == PatternType::Literal && name == of,
+        let is_usable = |(name, pattern, _): (&str, PatternType, &bool)| {
+            let is_denied = |(denied_name, denied_pattern, _): (&str, PatternType, &bool)| match denied_pattern {
+                PatternType::Prefixed => name.starts_with(denied_name),
+                _ => pattern == PatternType::Literal && name == denied_name,
             };
-            (pattern == PatternType::Literal && name == WILDCARD) || !denied.all().any(is_denied)
+            (pattern == PatternType::Literal && name == WILDCARD) || !denied.iter().any(is_denied)
         };
-        allowed.all().any(has_way)
+        allowed.iter().any(is_usable)
     }
 }
 

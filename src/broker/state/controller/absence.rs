@@ -7,7 +7,7 @@ use logbus_model::TimestampMs;
 /// Time that a normal election may take. Shorter outages are not logged.
 const FAILOVER_MS: i64 = 3_000;
 /// Interval between log lines while the outage continues.
-const AGAIN_MS: i64 = 60_000;
+const REPEAT_INTERVAL_MS: i64 = 60_000;
 
 /// A point in time on both the wall clock and the monotonic clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,28 +44,28 @@ pub enum Notice {
 #[derive(Debug, Default)]
 pub struct Absence {
     since: Option<Moment>,
-    told: Option<TimestampMs>,
+    last_reported: Option<TimestampMs>,
     turned_away: u64,
 }
 
 impl Absence {
     /// Records whether a controller is active, and returns an event if one is due.
-    pub fn look(&mut self, has_controller: bool, now: Moment) -> Option<Notice> {
+    pub fn poll(&mut self, has_controller: bool, now: Moment) -> Option<Notice> {
         if has_controller {
             let span = self.span(now);
-            let was_told = self.told.is_some();
+            let was_reported = self.last_reported.is_some();
             *self = Absence::default();
-            return span.filter(|_| was_told).map(Notice::Over);
+            return span.filter(|_| was_reported).map(Notice::Over);
         }
         self.since.get_or_insert(now);
         let span = self.span(now)?;
-        match self.told {
+        match self.last_reported {
             None if span.lasted_ms >= FAILOVER_MS => {
-                self.told = Some(now.steady);
+                self.last_reported = Some(now.steady);
                 Some(Notice::Begun(span))
             }
-            Some(told) if now.steady - told >= AGAIN_MS => {
-                self.told = Some(now.steady);
+            Some(last_reported) if now.steady - last_reported >= REPEAT_INTERVAL_MS => {
+                self.last_reported = Some(now.steady);
                 Some(Notice::GoesOn(span))
             }
             _ => None,
@@ -86,9 +86,9 @@ impl Absence {
 
     /// Returns the milliseconds until the next event is due, if nothing changes.
     pub fn next_notice_ms(&self, now: Moment) -> Option<i64> {
-        let due = match (self.since?, self.told) {
+        let due = match (self.since?, self.last_reported) {
             (since, None) => since.steady + FAILOVER_MS,
-            (_, Some(told)) => told + AGAIN_MS,
+            (_, Some(last_reported)) => last_reported + REPEAT_INTERVAL_MS,
         };
         Some((due - now.steady).max(0))
     }
@@ -109,22 +109,22 @@ mod tests {
     #[test]
     fn does_not_report_a_normal_failover() {
         let mut absence = Absence::default();
-        assert_eq!(absence.look(false, at(0)), None);
+        assert_eq!(absence.poll(false, at(0)), None);
         assert_eq!(absence.next_notice_ms(at(1_000)), Some(2_000));
-        assert_eq!(absence.look(true, at(2_900)), None);
+        assert_eq!(absence.poll(true, at(2_900)), None);
         assert_eq!((absence.span(at(3_000)), absence.next_notice_ms(at(3_000))), (None, None));
     }
 
     #[test]
     fn reports_long_outage_at_start_periodically_and_at_end() {
         let mut absence = Absence::default();
-        absence.look(false, at(0));
-        assert_eq!(absence.look(false, at(3_000)), Some(Notice::Begun(span(3_000, 0))));
+        absence.poll(false, at(0));
+        assert_eq!(absence.poll(false, at(3_000)), Some(Notice::Begun(span(3_000, 0))));
         (0..1_000).for_each(|_| absence.turn_away());
-        assert_eq!(absence.look(false, at(4_000)), None);
+        assert_eq!(absence.poll(false, at(4_000)), None);
         assert_eq!(absence.next_notice_ms(at(4_000)), Some(59_000));
-        assert_eq!(absence.look(false, at(63_000)), Some(Notice::GoesOn(span(63_000, 1_000))));
-        assert_eq!(absence.look(true, at(70_000)), Some(Notice::Over(span(70_000, 1_000))));
-        assert_eq!(absence.look(true, at(71_000)), None);
+        assert_eq!(absence.poll(false, at(63_000)), Some(Notice::GoesOn(span(63_000, 1_000))));
+        assert_eq!(absence.poll(true, at(70_000)), Some(Notice::Over(span(70_000, 1_000))));
+        assert_eq!(absence.poll(true, at(71_000)), None);
     }
 }

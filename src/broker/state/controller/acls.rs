@@ -11,7 +11,7 @@ use logbus_wire::messages::delete_acls::{
 use logbus_wire::records::metadata::{AccessControlEntryRecord, MetadataRecord, RemoveAccessControlEntryRecord};
 
 /// First `metadata.version` that supports CIDR host patterns (4.4-IV1).
-const KNOWS_NETWORKS: i16 = 32;
+const CIDR_METADATA_VERSION: i16 = 32;
 
 /// Creates ACLs, taking their IDs from `ids`. An ACL that already exists is left unchanged and is not an error.
 ///
@@ -25,13 +25,13 @@ pub fn create_acls(
     let mut records: Vec<AccessControlEntryRecord> = Vec::new();
     let mut results = Vec::with_capacity(request.creations.len());
     for creation in &request.creations {
-        let refusal = check(creation, ctx.image.features().metadata_version()).err();
+        let refusal = validate_creation(creation, ctx.image.features().metadata_version()).err();
         if refusal.is_none() {
             let entry = entry(creation, Uuid::ZERO);
-            let is_there = |known: &AccessControlEntryRecord| {
+            let is_duplicate = |known: &AccessControlEntryRecord| {
                 entry == AccessControlEntryRecord { id: Uuid::ZERO, ..known.clone() }
             };
-            if !ctx.image.acls().any(is_there) && !records.iter().any(is_there) {
+            if !ctx.image.acls().any(is_duplicate) && !records.iter().any(is_duplicate) {
                 records.push(AccessControlEntryRecord { id: ids(), ..entry });
             }
         }
@@ -60,7 +60,7 @@ fn entry(creation: &AclCreation, id: Uuid) -> AccessControlEntryRecord {
     }
 }
 
-fn check(creation: &AclCreation, metadata_version: i16) -> Result<(), Refusal> {
+fn validate_creation(creation: &AclCreation, metadata_version: i16) -> Result<(), Refusal> {
     let invalid = |text: String| Err(Refusal::new(ErrorCode::InvalidRequest, text));
     let resource = ResourceType::from_code(creation.resource_type);
     let pattern = PatternType::from_code(creation.resource_pattern_type);
@@ -90,7 +90,7 @@ fn check(creation: &AclCreation, metadata_version: i16) -> Result<(), Refusal> {
             "Could not parse principal from `{principal}` (no colon is present separating the principal type from the principal name)"
         ));
     }
-    if creation.host.contains('/') && metadata_version < KNOWS_NETWORKS {
+    if creation.host.contains('/') && metadata_version < CIDR_METADATA_VERSION {
         let text = "CIDR-based ACL host patterns require metadata version 4.4-IV1 or higher.";
         return Err(Refusal::new(ErrorCode::UnsupportedVersion, text));
     }
@@ -102,10 +102,10 @@ fn check(creation: &AclCreation, metadata_version: i16) -> Result<(), Refusal> {
 /// # Errors
 /// POLICY_VIOLATION if the request needs too many records.
 pub fn delete_acls(ctx: &Context<'_>, request: &DeleteAclsRequest) -> Result<Decision<DeleteAclsResponse>, Refusal> {
-    let mut gone: Vec<Uuid> = Vec::new();
+    let mut deleted: Vec<Uuid> = Vec::new();
     let mut filter_results = Vec::with_capacity(request.filters.len());
-    for asked in &request.filters {
-        let filter = AclFilter::from(asked);
+    for requested in &request.filters {
+        let filter = AclFilter::from(requested);
         if filter.is_unknown() {
             filter_results.push(DeleteAclsFilterResult {
                 error_code: ErrorCode::InvalidRequest.code(),
@@ -115,9 +115,9 @@ pub fn delete_acls(ctx: &Context<'_>, request: &DeleteAclsRequest) -> Result<Dec
             continue;
         }
         let found: Vec<&AccessControlEntryRecord> =
-            ctx.image.acls().filter(|entry| filter.matches(entry) && !gone.contains(&entry.id)).collect();
-        gone.extend(found.iter().map(|entry| entry.id));
-        if gone.len() > MAX_RECORDS {
+            ctx.image.acls().filter(|entry| filter.matches(entry) && !deleted.contains(&entry.id)).collect();
+        deleted.extend(found.iter().map(|entry| entry.id));
+        if deleted.len() > MAX_RECORDS {
             return Err(Refusal::too_large());
         }
         filter_results.push(DeleteAclsFilterResult {
@@ -128,7 +128,7 @@ pub fn delete_acls(ctx: &Context<'_>, request: &DeleteAclsRequest) -> Result<Dec
     }
     let removal = |id| MetadataRecord::RemoveAccessControlEntryRecord(RemoveAccessControlEntryRecord { id });
     let answer = DeleteAclsResponse { filter_results, ..DeleteAclsResponse::default() };
-    Ok(Decision { records: gone.into_iter().map(removal).collect(), answer })
+    Ok(Decision { records: deleted.into_iter().map(removal).collect(), answer })
 }
 
 fn matching(entry: &AccessControlEntryRecord) -> DeleteAclsMatchingAcl {
@@ -169,14 +169,14 @@ mod tests {
             next += 1;
             Uuid(next)
         };
-        let done = create_acls(&cluster.ctx(), &CreateAclsRequest { creations }, &mut ids).unwrap();
-        cluster.apply(&done.records);
-        done.answer.results.iter().map(|result| result.error_code).collect()
+        let decision = create_acls(&cluster.ctx(), &CreateAclsRequest { creations }, &mut ids).unwrap();
+        cluster.apply(&decision.records);
+        decision.answer.results.iter().map(|result| result.error_code).collect()
     }
 
     #[test]
     fn skips_duplicates_and_fails_invalid_acls_individually() {
-        let mut cluster = Cluster::of(1);
+        let mut cluster = Cluster::with_brokers(1);
         let alice = creation("t", "User:alice", "*");
         let all = vec![alice.clone(), alice.clone(), creation("", "User:alice", "*"), creation("t", "alice", "*")];
         assert_eq!(create(&mut cluster, all), [0, 0, 42, 42]);
@@ -188,7 +188,7 @@ mod tests {
 
     #[test]
     fn deletes_acls_that_match_filters() {
-        let mut cluster = Cluster::of(1);
+        let mut cluster = Cluster::with_brokers(1);
         create(&mut cluster, ["a", "b"].map(|name| creation(name, "User:alice", "*")).into());
         let filter = |name: Option<&str>, pattern: PatternType| DeleteAclsFilter {
             resource_type_filter: ResourceType::Topic.code(),
@@ -200,11 +200,15 @@ mod tests {
             permission_type: Permission::Any.code(),
         };
         let filters = vec![filter(Some("a"), PatternType::Match), filter(None, PatternType::Unknown)];
-        let done = delete_acls(&cluster.ctx(), &DeleteAclsRequest { filters }).unwrap();
-        let told: Vec<_> =
-            done.answer.filter_results.iter().map(|result| (result.error_code, result.matching_acls.len())).collect();
-        assert_eq!(told, [(0, 1), (42, 0)]);
-        cluster.apply(&done.records);
+        let decision = delete_acls(&cluster.ctx(), &DeleteAclsRequest { filters }).unwrap();
+        let results: Vec<_> = decision
+            .answer
+            .filter_results
+            .iter()
+            .map(|result| (result.error_code, result.matching_acls.len()))
+            .collect();
+        assert_eq!(results, [(0, 1), (42, 0)]);
+        cluster.apply(&decision.records);
         assert_eq!(cluster.image.acls().map(|entry| &*entry.resource_name).collect::<Vec<_>>(), ["b"]);
     }
 }

@@ -2,7 +2,7 @@
 
 use super::broker_epoch::check_epoch;
 use super::decision::{Context, Decision, Refusal};
-use super::edits::{TopicEdits, may_lead};
+use super::edits::{TopicEdits, is_acceptable_leader};
 use super::elections::Target;
 use crate::metadata::{MetadataImage, PartitionImage, RecoveryState, Replicas};
 use logbus_model::{BrokerId, ErrorCode};
@@ -13,7 +13,7 @@ use logbus_wire::messages::alter_partition::{
 use logbus_wire::records::metadata::MetadataRecord;
 
 /// Proposed ISR members with their broker epochs, or `None` if the leader sent no epoch.
-type Members = Vec<(BrokerId, Option<i64>)>;
+type IsrMembers = Vec<(BrokerId, Option<i64>)>;
 
 /// Handles an AlterPartition request (`ReplicationControlManager.alterPartition`). A change that completes a
 /// reassignment and moves leadership is applied, but returns `NEW_LEADER_ELECTED`.
@@ -29,19 +29,19 @@ pub fn alter_partition(
     }
     let sender = BrokerId(request.broker_id);
     check_epoch(ctx.image, sender, request.broker_epoch)?;
-    let acceptable = |partition: &PartitionImage, id: BrokerId| may_lead(ctx.image, partition, id);
+    let acceptable = |partition: &PartitionImage, id: BrokerId| is_acceptable_leader(ctx.image, partition, id);
     let mut records = Vec::new();
     let mut topics = Vec::new();
-    for asked in &request.topics {
-        let topic = ctx.image.topic_by_id(asked.topic_id);
-        let edits = topic.map(|topic| TopicEdits::of(ctx, topic));
+    for requested in &request.topics {
+        let topic = ctx.image.topic_by_id(requested.topic_id);
+        let edits = topic.map(|topic| TopicEdits::new(ctx, topic));
         let mut partitions = Vec::new();
-        for change in &asked.partitions {
+        for change in &requested.partitions {
             let mut decide = || {
                 let (Some(topic), Some(edits)) = (topic, &edits) else { return Err(ErrorCode::UnknownTopicId) };
                 let index = change.partition_index;
                 let partition = topic.partition(index).ok_or(ErrorCode::UnknownTopicOrPartition)?;
-                let target = checked(ctx.image, sender, partition, change)?;
+                let target = validate_change(ctx.image, sender, partition, change)?;
                 let Some(record) = edits.edit(index, partition, &acceptable).change(target) else {
                     return Ok((**partition).clone());
                 };
@@ -67,7 +67,7 @@ pub fn alter_partition(
                 },
             });
         }
-        topics.push(AlterPartitionResponseTopicData { topic_id: asked.topic_id, partitions });
+        topics.push(AlterPartitionResponseTopicData { topic_id: requested.topic_id, partitions });
     }
     let answer = AlterPartitionResponse { topics, ..AlterPartitionResponse::default() };
     Ok(Decision { records, answer })
@@ -75,7 +75,7 @@ pub fn alter_partition(
 
 /// Validates a proposed change and returns the target state. The checks follow the order of
 /// `validateAlterPartitionData`.
-fn checked(
+fn validate_change(
     image: &MetadataImage,
     sender: BrokerId,
     partition: &PartitionImage,
@@ -95,11 +95,11 @@ fn checked(
     if change.partition_epoch < partition_epoch {
         return Err(ErrorCode::InvalidUpdateVersion);
     }
-    let members = members(change);
+    let members = proposed_isr(change);
     let mut sorted: Vec<BrokerId> = members.iter().map(|(id, _)| *id).collect();
     sorted.sort();
-    let twice = sorted.windows(2).any(|pair| pair[0] == pair[1]);
-    if twice || !sorted.iter().all(|id| partition.has_replica(*id)) || !sorted.contains(&partition.leader) {
+    let has_duplicates = sorted.windows(2).any(|pair| pair[0] == pair[1]);
+    if has_duplicates || !sorted.iter().all(|id| partition.has_replica(*id)) || !sorted.contains(&partition.leader) {
         return Err(ErrorCode::InvalidRequest);
     }
     let recovery = match change.leader_recovery_state {
@@ -116,7 +116,7 @@ fn checked(
 }
 
 /// Returns the proposed ISR. Version 3 includes broker epochs, version 2 does not.
-fn members(change: &AlterPartitionRequestPartitionData) -> Members {
+fn proposed_isr(change: &AlterPartitionRequestPartitionData) -> IsrMembers {
     if change.new_isr_with_epochs.is_empty() {
         return change.new_isr.iter().map(|id| (BrokerId(*id), None)).collect();
     }

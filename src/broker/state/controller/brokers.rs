@@ -15,7 +15,7 @@ use logbus_wire::records::metadata::{
 };
 
 /// `IBP_4_4_IV2`, the first `metadata.version` that supports unregistering a controller (KIP-1312).
-const CONTROLLERS_UNREGISTER: i16 = 33;
+const UNREGISTER_CONTROLLER_VERSION: i16 = 33;
 
 /// Result of a broker heartbeat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,8 +51,8 @@ pub fn register_broker(
     let existing = ctx.image.broker(id);
     let same_incarnation = existing.is_some_and(|broker| broker.incarnation == request.incarnation_id);
     // After a controlled shutdown, a broker may register again before its old session expires.
-    let left = existing.is_some_and(|broker| broker.in_controlled_shutdown);
-    if existing.is_some() && !same_incarnation && !left && sessions.is_live(id, now) {
+    let was_shutting_down = existing.is_some_and(|broker| broker.in_controlled_shutdown);
+    if existing.is_some() && !same_incarnation && !was_shutting_down && sessions.is_live(id, now) {
         let text = "Another broker is registered with that broker id.";
         return Err(Refusal::new(ErrorCode::DuplicateBrokerRegistration, text));
     }
@@ -170,7 +170,7 @@ pub fn broker_heartbeat(
     let mut image = ctx.image.clone();
     for record in &records {
         let applied = image.apply(record, &mut MetadataChanges::default());
-        applied.map_err(|fault| Refusal::new(ErrorCode::UnknownServerError, fault.to_string()))?;
+        applied.map_err(|error| Refusal::new(ErrorCode::UnknownServerError, error.to_string()))?;
     }
     let ctx = Context { image: &image, ..*ctx };
     let decision = next_state(&ctx, sessions, request, log_end, records.len(), now)?;
@@ -184,14 +184,14 @@ fn next_state(
     sessions: &mut BrokerSessions,
     request: &BrokerHeartbeatRequest,
     log_end: Offset,
-    before: usize,
+    preceding: usize,
     now: TimestampMs,
 ) -> Result<Decision<HeartbeatAnswer>, Refusal> {
     let id = BrokerId(request.broker_id);
     let broker = check_epoch(ctx.image, id, request.broker_epoch)?;
-    let seen = Offset(request.current_metadata_offset);
+    let metadata_offset = Offset(request.current_metadata_offset);
     // The broker's epoch is the offset of its registration.
-    let caught_up = seen.get() >= broker.epoch;
+    let caught_up = metadata_offset.get() >= broker.epoch;
     let leads = || ctx.image.topics().any(|t| t.partitions.iter().any(|p| p.leader == id));
     let in_shutdown = broker.in_controlled_shutdown;
     let mut answer = HeartbeatAnswer { caught_up, fenced: broker.fenced, should_shut_down: false };
@@ -213,7 +213,7 @@ fn next_state(
         (false, false, true) if !in_shutdown && leads() => {
             records.push(registration_change(broker, None, true));
             records.extend(handover(ctx, id, Departure::ControlledShutdown));
-            sessions.begin_shutdown(id, log_end + (offsets_taken(before + records.len()) - 1));
+            sessions.begin_shutdown(id, log_end + (offsets_taken(preceding + records.len()) - 1));
         }
         (false, false, true) => {
             // A partition whose only replica is on this broker keeps its leader until the end. No other broker can take
@@ -224,7 +224,7 @@ fn next_state(
         }
         (false, false, false) => {}
     }
-    sessions.touch(id, answer.fenced, seen, now);
+    sessions.touch(id, answer.fenced, metadata_offset, now);
     Ok(Decision { records, answer })
 }
 
@@ -264,7 +264,7 @@ pub fn unregister_controller(ctx: &Context<'_>, node: BrokerId, id: BrokerId) ->
         let text = "Controller cannot unregister itself while it is active.";
         return Err(Refusal::new(ErrorCode::InvalidRequest, text));
     }
-    if ctx.image.features().metadata_version() < CONTROLLERS_UNREGISTER {
+    if ctx.image.features().metadata_version() < UNREGISTER_CONTROLLER_VERSION {
         let text = "The current MetadataVersion is too old to support controller unregistration.";
         return Err(Refusal::new(ErrorCode::UnsupportedVersion, text));
     }
@@ -296,7 +296,7 @@ mod tests {
     use super::*;
     use crate::metadata::RecoveryState;
 
-    fn beat(cluster: &mut Cluster, id: i32, want_shut_down: bool, at: i64) -> Result<HeartbeatAnswer, Refusal> {
+    fn heartbeat(cluster: &mut Cluster, id: i32, want_shut_down: bool, at: i64) -> Result<HeartbeatAnswer, Refusal> {
         let epoch = cluster.image.broker(BrokerId(id)).unwrap().epoch;
         let request = BrokerHeartbeatRequest {
             broker_id: id,
@@ -331,28 +331,28 @@ mod tests {
 
     #[test]
     fn unregistering_a_controller_requires_4_4() {
-        let mut cluster = Cluster::of(0);
-        let ask = |cluster: &Cluster, id| unregister_controller(&cluster.ctx(), BrokerId(1), BrokerId(id));
-        assert_eq!(ask(&cluster, 2).unwrap_err().code, ErrorCode::ControllerIdNotRegistered);
-        assert_eq!(ask(&cluster, 1).unwrap_err().code, ErrorCode::InvalidRequest);
+        let mut cluster = Cluster::with_brokers(0);
+        let unregister = |cluster: &Cluster, id| unregister_controller(&cluster.ctx(), BrokerId(1), BrokerId(id));
+        assert_eq!(unregister(&cluster, 2).unwrap_err().code, ErrorCode::ControllerIdNotRegistered);
+        assert_eq!(unregister(&cluster, 1).unwrap_err().code, ErrorCode::InvalidRequest);
         let record = RegisterControllerRecord { controller_id: 2, ..RegisterControllerRecord::default() };
         cluster.commit(&register_controller(record).records);
-        let decision = ask(&cluster, 2).unwrap();
+        let decision = unregister(&cluster, 2).unwrap();
         cluster.commit(&decision.records);
         assert!(cluster.image.controller(BrokerId(2)).is_none());
         let (name, feature_level) = (METADATA_VERSION_FEATURE.to_owned(), 32);
         cluster.commit(&[logbus_wire::records::metadata::FeatureLevelRecord { name, feature_level }.into()]);
-        assert_eq!(ask(&cluster, 2).unwrap_err().code, ErrorCode::UnsupportedVersion);
+        assert_eq!(unregister(&cluster, 2).unwrap_err().code, ErrorCode::UnsupportedVersion);
     }
 
     #[test]
     fn broker_starts_fenced_with_registration_offset_as_epoch() {
-        let mut cluster = Cluster::of(0);
+        let mut cluster = Cluster::with_brokers(0);
         let next = cluster.next_offset().get();
         assert_eq!(register(&mut cluster, &registration(1, 70), 0).unwrap(), next);
         assert!(cluster.image.broker(BrokerId(1)).unwrap().fenced);
         assert_eq!(
-            beat(&mut cluster, 1, false, 1).unwrap(),
+            heartbeat(&mut cluster, 1, false, 1).unwrap(),
             HeartbeatAnswer { caught_up: true, fenced: false, should_shut_down: false }
         );
         assert!(cluster.image.is_active(BrokerId(1)));
@@ -360,7 +360,7 @@ mod tests {
 
     #[test]
     fn rejects_invalid_registrations() {
-        let mut cluster = Cluster::of(1);
+        let mut cluster = Cluster::with_brokers(1);
         cluster.sessions.touch(BrokerId(1), false, Offset(0), TimestampMs(0));
         let code = |result: Result<i64, Refusal>| result.unwrap_err().code;
         let other_cluster = BrokerRegistrationRequest { cluster_id: "other".into(), ..registration(2, 71) };
@@ -374,10 +374,10 @@ mod tests {
 
     #[test]
     fn single_broker_leads_with_new_epoch_after_clean_shutdown() {
-        let mut cluster = Cluster::of(1);
+        let mut cluster = Cluster::with_brokers(1);
         cluster.create("orders", 2, 1);
-        let answer = beat(&mut cluster, 1, true, 1).unwrap();
-        let answer = if answer.should_shut_down { answer } else { beat(&mut cluster, 1, true, 2).unwrap() };
+        let answer = heartbeat(&mut cluster, 1, true, 1).unwrap();
+        let answer = if answer.should_shut_down { answer } else { heartbeat(&mut cluster, 1, true, 2).unwrap() };
         assert!(answer.should_shut_down && answer.fenced);
         let down = cluster.image.partition("orders", 0).unwrap().clone();
         assert_eq!(down.leader, BrokerId::NONE);
@@ -387,7 +387,7 @@ mod tests {
             ..registration(1, 555)
         };
         register(&mut cluster, &clean, 20_000).unwrap();
-        beat(&mut cluster, 1, false, 20_001).unwrap();
+        heartbeat(&mut cluster, 1, false, 20_001).unwrap();
         let up = cluster.image.partition("orders", 0).unwrap();
         assert_eq!(
             (up.leader, up.isr.as_slice(), up.recovery),
@@ -398,11 +398,11 @@ mod tests {
 
     #[test]
     fn single_broker_leads_in_recovery_after_unclean_shutdown() {
-        let mut cluster = Cluster::of(1);
+        let mut cluster = Cluster::with_brokers(1);
         cluster.create("orders", 1, 1);
         register(&mut cluster, &registration(1, 556), 20_000).unwrap();
         assert_eq!(cluster.image.partition("orders", 0).unwrap().leader, BrokerId::NONE);
-        beat(&mut cluster, 1, false, 20_001).unwrap();
+        heartbeat(&mut cluster, 1, false, 20_001).unwrap();
         let up = cluster.image.partition("orders", 0).unwrap();
         assert_eq!((up.leader, up.recovery), (BrokerId(1), RecoveryState::Recovering));
         assert!(up.elr().is_empty() && up.last_known_elr().is_empty());
@@ -410,7 +410,7 @@ mod tests {
 
     #[test]
     fn fencing_moves_partitions_to_other_brokers() {
-        let mut cluster = Cluster::of(3);
+        let mut cluster = Cluster::with_brokers(3);
         cluster.create("orders", 6, 3);
         let decision = fence_broker(&cluster.ctx(), BrokerId(2));
         cluster.apply(&decision.records);
@@ -423,25 +423,25 @@ mod tests {
 
     #[test]
     fn controlled_shutdown_moves_leadership_first() {
-        let mut cluster = Cluster::of(2);
+        let mut cluster = Cluster::with_brokers(2);
         cluster.create("orders", 4, 2);
         for id in [1, 2] {
-            beat(&mut cluster, id, false, 1).unwrap();
+            heartbeat(&mut cluster, id, false, 1).unwrap();
         }
-        let first = beat(&mut cluster, 1, true, 2).unwrap();
+        let first = heartbeat(&mut cluster, 1, true, 2).unwrap();
         assert!(!first.should_shut_down);
         assert!(cluster.image.topic("orders").unwrap().iter().all(|(_, p)| p.leader == BrokerId(2)));
         assert!(
-            !beat(&mut cluster, 1, true, 3).unwrap().should_shut_down,
+            !heartbeat(&mut cluster, 1, true, 3).unwrap().should_shut_down,
             "broker 2 has not replayed the leader changes yet"
         );
-        beat(&mut cluster, 2, false, 4).unwrap();
-        assert!(beat(&mut cluster, 1, true, 5).unwrap().should_shut_down);
+        heartbeat(&mut cluster, 2, false, 4).unwrap();
+        assert!(heartbeat(&mut cluster, 1, true, 5).unwrap().should_shut_down);
     }
 
     #[test]
     fn rejects_heartbeat_with_stale_epoch() {
-        let cluster = Cluster::of(1);
+        let cluster = Cluster::with_brokers(1);
         let request = BrokerHeartbeatRequest { broker_id: 1, broker_epoch: -7, ..Default::default() };
         let mut sessions = BrokerSessions::new(9_000);
         let refused = broker_heartbeat(&cluster.ctx(), &mut sessions, &request, Offset(0), TimestampMs(0));

@@ -12,27 +12,27 @@ use logbus_wire::messages::alter_client_quotas::{
 use logbus_wire::records::metadata::{ClientQuotaRecord, EntityData, MetadataRecord};
 
 /// Entity types, in the order that Java prints them.
-const KINDS: [&str; 3] = ["client-id", "user", "ip"];
+const ENTITY_TYPES: [&str; 3] = ["client-id", "user", "ip"];
 
 /// Range of values that a quota accepts.
 #[derive(Clone, Copy)]
-enum Number {
+enum ValueType {
     Whole { max: f64, java: &'static str },
     Any,
 }
 
-const LONG: Number = Number::Whole { max: i64::MAX as f64, java: "a LONG" };
-const INT: Number = Number::Whole { max: i32::MAX as f64, java: "an INT" };
+const LONG: ValueType = ValueType::Whole { max: i64::MAX as f64, java: "a LONG" };
+const INT: ValueType = ValueType::Whole { max: i32::MAX as f64, java: "an INT" };
 
 /// User and client ID quotas (`QuotaConfig.userAndClientQuotaConfigs`).
-const OF_CLIENTS: [(&str, Number); 4] = [
+const CLIENT_QUOTAS: [(&str, ValueType); 4] = [
     ("producer_byte_rate", LONG),
     ("consumer_byte_rate", LONG),
-    ("request_percentage", Number::Any),
-    ("controller_mutation_rate", Number::Any),
+    ("request_percentage", ValueType::Any),
+    ("controller_mutation_rate", ValueType::Any),
 ];
 /// IP quotas.
-const OF_ADDRESSES: [(&str, Number); 1] = [("connection_creation_rate", INT)];
+const IP_QUOTAS: [(&str, ValueType); 1] = [("connection_creation_rate", INT)];
 
 fn invalid(text: String) -> Refusal {
     Refusal::new(ErrorCode::InvalidRequest, text)
@@ -51,17 +51,17 @@ pub fn alter_client_quotas(
     let mut records = Vec::new();
     let mut outcomes: BTreeMap<QuotaEntity, Result<(), Refusal>> = BTreeMap::new();
     for entry in &request.entries {
-        let entity = entity_of(entry);
-        let mut is_known = outcomes.contains_key(&entity);
+        let entity = parse_entity(entry);
+        let mut is_duplicate = outcomes.contains_key(&entity);
         let mut ops: BTreeMap<&str, Option<f64>> = BTreeMap::new();
         for op in &entry.ops {
-            is_known |= ops.insert(&op.key, (!op.remove).then_some(op.value)).is_some();
+            is_duplicate |= ops.insert(&op.key, (!op.remove).then_some(op.value)).is_some();
         }
-        let outcome = if is_known {
+        let outcome = if is_duplicate {
             // The same message is used for an entity that lists a quota key twice.
             Err(invalid(format!("Ignoring duplicate entity {}", format_entity(&entity))))
         } else {
-            changes(ctx, &entity, &ops, unresolved).map(|mut new| records.append(&mut new))
+            quota_records(ctx, &entity, &ops, unresolved).map(|mut new| records.append(&mut new))
         };
         outcomes.insert(entity, outcome);
     }
@@ -84,7 +84,7 @@ pub fn alter_client_quotas(
 }
 
 /// Returns the entry's quota entity. If an entity type is repeated, the last name wins.
-fn entity_of(entry: &AlterClientQuotasRequestEntryData) -> QuotaEntity {
+fn parse_entity(entry: &AlterClientQuotasRequestEntryData) -> QuotaEntity {
     let parts = entry.entity.iter().map(|part| (part.entity_type.clone(), part.entity_name.clone()));
     parts.collect::<BTreeMap<String, Option<String>>>().into_iter().collect()
 }
@@ -92,25 +92,25 @@ fn entity_of(entry: &AlterClientQuotasRequestEntryData) -> QuotaEntity {
 /// Formats an entity as `ClientQuotaEntity.toString` does.
 fn format_entity(entity: &QuotaEntity) -> String {
     let mut parts: Vec<&(String, Option<String>)> = entity.iter().collect();
-    parts.sort_by_key(|(kind, _)| KINDS.iter().position(|known| known == kind));
+    parts.sort_by_key(|(kind, _)| ENTITY_TYPES.iter().position(|known| known == kind));
     let part = |(kind, name): &&(String, Option<String>)| format!("{kind}={}", name.as_deref().unwrap_or("null"));
     format!("ClientQuotaEntity(entries={{{}}})", parts.iter().map(part).collect::<Vec<_>>().join(", "))
 }
 
 /// Returns the records that alter one entity's quotas, skipping unchanged values.
-fn changes(
+fn quota_records(
     ctx: &Context<'_>,
     entity: &QuotaEntity,
     ops: &BTreeMap<&str, Option<f64>>,
     unresolved: &BTreeSet<String>,
 ) -> Result<Vec<MetadataRecord>, Refusal> {
-    let known = quotas_of(entity, unresolved)?;
+    let known = valid_quotas(entity, unresolved)?;
     let current = ctx.image.quotas_of(entity);
     let mut records = Vec::new();
     for (key, value) in ops {
         let current = current.and_then(|values| values.get(*key)).copied();
         if let Some(value) = value {
-            check(known, key, *value)?;
+            validate_value(known, key, *value)?;
         }
         if current == *value {
             continue;
@@ -130,15 +130,15 @@ fn changes(
 }
 
 /// Validates an entity and returns the quota keys that it accepts.
-fn quotas_of(
+fn valid_quotas(
     entity: &QuotaEntity,
     unresolved: &BTreeSet<String>,
-) -> Result<&'static [(&'static str, Number)], Refusal> {
+) -> Result<&'static [(&'static str, ValueType)], Refusal> {
     if entity.is_empty() {
         return Err(invalid("Invalid empty client quota entity".to_owned()));
     }
     for (kind, name) in entity {
-        if !KINDS.contains(&kind.as_str()) {
+        if !ENTITY_TYPES.contains(&kind.as_str()) {
             return Err(invalid(format!("Unhandled client quota entity type: {kind}")));
         }
         if name.as_deref() == Some("") {
@@ -146,7 +146,7 @@ fn quotas_of(
         }
     }
     match entity.iter().find(|(kind, _)| kind == "ip") {
-        None => Ok(&OF_CLIENTS),
+        None => Ok(&CLIENT_QUOTAS),
         Some(_) if entity.len() > 1 => {
             // The missing space is in Kafka's message too.
             let text = "Invalid quota entity combination, IP entity shouldnot be combined with User or ClientId";
@@ -155,11 +155,11 @@ fn quotas_of(
         Some((_, Some(address))) if unresolved.contains(address) => {
             Err(invalid(format!("{address} is not a valid IP or resolvable host.")))
         }
-        Some(_) => Ok(&OF_ADDRESSES),
+        Some(_) => Ok(&IP_QUOTAS),
     }
 }
 
-fn check(known: &[(&str, Number)], key: &str, value: f64) -> Result<(), Refusal> {
+fn validate_value(known: &[(&str, ValueType)], key: &str, value: f64) -> Result<(), Refusal> {
     let Some((_, number)) = known.iter().find(|(name, _)| *name == key) else {
         return Err(invalid(format!("Invalid configuration key {key}")));
     };
@@ -170,10 +170,10 @@ fn check(known: &[(&str, Number)], key: &str, value: f64) -> Result<(), Refusal>
         return Err(invalid(format!("Quota {key} must be greater than 0")));
     }
     match number {
-        Number::Whole { max, java } if value > *max => {
+        ValueType::Whole { max, java } if value > *max => {
             Err(invalid(format!("Proposed value for {key} is too large for {java}.")))
         }
-        Number::Whole { .. } if value % 1.0 > 1e-6 => Err(invalid(format!("{key} cannot be a fractional value."))),
+        ValueType::Whole { .. } if value % 1.0 > 1e-6 => Err(invalid(format!("{key} cannot be a fractional value."))),
         _ => Ok(()),
     }
 }
@@ -212,7 +212,7 @@ mod tests {
 
     #[test]
     fn sets_alters_and_removes_quotas_and_skips_unchanged_values() {
-        let mut cluster = Cluster::of(1);
+        let mut cluster = Cluster::with_brokers(1);
         let alice = [("user", Some("alice"))];
         let both = [("producer_byte_rate", Some(5.0)), ("request_percentage", Some(0.5))];
         assert_eq!(alter(&mut cluster, vec![entry(&alice, &both)]), (vec![None], 2));
@@ -225,7 +225,7 @@ mod tests {
 
     #[test]
     fn rejects_invalid_quotas_with_kafkas_messages() {
-        let (rate, mut cluster) = ([("producer_byte_rate", Some(5.0))], Cluster::of(1));
+        let (rate, mut cluster) = ([("producer_byte_rate", Some(5.0))], Cluster::with_brokers(1));
         let connections = |value| [("connection_creation_rate", Some(value))];
         let alice = [("user", Some("alice"))];
         let home = [("ip", Some("127.0.0.1"))];
@@ -257,7 +257,7 @@ mod tests {
 
     #[test]
     fn duplicate_entity_fails_without_affecting_others() {
-        let (rate, mut cluster) = ([("producer_byte_rate", Some(5.0))], Cluster::of(1));
+        let (rate, mut cluster) = ([("producer_byte_rate", Some(5.0))], Cluster::with_brokers(1));
         let both = [("user", None), ("client-id", Some("c"))];
         let entries = vec![entry(&both, &rate), entry(&both, &rate), entry(&[("user", None)], &[])];
         let text = "Ignoring duplicate entity ClientQuotaEntity(entries={client-id=c, user=null})";

@@ -9,7 +9,7 @@ use logbus_model::{BrokerId, ErrorCode, TopicName};
 use logbus_wire::records::metadata::{ClearElrRecord, ConfigRecord, MetadataRecord};
 
 const MIN_ISR: &str = "min.insync.replicas";
-const MAX_VALUE: usize = 32_767;
+const MAX_VALUE_BYTES: usize = 32_767;
 
 /// Operation on one config key (`AlterConfigOp.OpType`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -78,7 +78,7 @@ pub fn alter_configs(
     let answer = changes
         .iter()
         .map(|change| {
-            let edits = if change.replace_all { replacing(ctx, change) } else { change.edits.clone() };
+            let edits = if change.replace_all { legacy_edits(ctx, change) } else { change.edits.clone() };
             records.append(&mut resource_records(ctx, &change.resource, &edits, false)?);
             Ok(())
         })
@@ -87,15 +87,15 @@ pub fn alter_configs(
     Decision { records, answer }.dry(validate_only)
 }
 
-fn replacing(ctx: &Context<'_>, change: &AlterConfigs) -> Vec<ConfigEdit> {
+fn legacy_edits(ctx: &Context<'_>, change: &AlterConfigs) -> Vec<ConfigEdit> {
     let named: BTreeSet<&str> = change.edits.iter().map(|edit| edit.name.as_str()).collect();
     let current = ctx.image.config(&change.resource).into_iter().flat_map(|values| values.keys());
-    let gone = current.filter(|name| !named.contains(name.as_str())).map(|name| ConfigEdit {
+    let deletions = current.filter(|name| !named.contains(name.as_str())).map(|name| ConfigEdit {
         name: name.clone(),
         op: ConfigOp::Delete,
         value: None,
     });
-    change.edits.iter().cloned().chain(gone).collect()
+    change.edits.iter().cloned().chain(deletions).collect()
 }
 
 /// Returns the records that apply `edits` to one resource, after validating the resulting config.
@@ -111,7 +111,7 @@ pub(super) fn resource_records(
     let mut records = Vec::new();
     for edit in edits {
         let before = current.get(&edit.name);
-        let after = edited(ctx, resource, edit, before)?;
+        let after = apply_edit(ctx, resource, edit, before)?;
         match &after {
             Some(value) => next.insert(edit.name.clone(), value.clone()),
             None => next.remove(&edit.name),
@@ -137,7 +137,7 @@ pub(super) fn resource_records(
     Ok(records)
 }
 
-fn edited(
+fn apply_edit(
     ctx: &Context<'_>,
     resource: &ConfigResource,
     edit: &ConfigEdit,
@@ -165,7 +165,7 @@ fn edited(
             parts.join(",")
         }
     };
-    if after.len() > MAX_VALUE {
+    if after.len() > MAX_VALUE_BYTES {
         let text = "The configuration value cannot be added because it exceeds the maximum value size of 32767 bytes.";
         return Err(Refusal::new(ErrorCode::InvalidConfig, text));
     }
@@ -266,7 +266,7 @@ mod tests {
 
     #[test]
     fn applies_set_append_subtract_and_delete() {
-        let mut cluster = Cluster::of(1);
+        let mut cluster = Cluster::with_brokers(1);
         cluster.create("t", 1, 1);
         let topic = || ConfigResource::topic("t");
         alter(&mut cluster, topic(), vec![edit("retention.ms", ConfigOp::Set, "5")], false).unwrap();
@@ -286,7 +286,7 @@ mod tests {
 
     #[test]
     fn legacy_api_deletes_unlisted_keys() {
-        let mut cluster = Cluster::of(1);
+        let mut cluster = Cluster::with_brokers(1);
         cluster.create("t", 1, 1);
         let both = vec![edit("retention.ms", ConfigOp::Set, "5"), edit("cleanup.policy", ConfigOp::Set, "compact")];
         alter(&mut cluster, ConfigResource::topic("t"), both, true).unwrap();
@@ -297,7 +297,7 @@ mod tests {
 
     #[test]
     fn rejects_configs_for_unknown_resources() {
-        let mut cluster = Cluster::of(1);
+        let mut cluster = Cluster::with_brokers(1);
         let set = || vec![edit("retention.ms", ConfigOp::Set, "5")];
         let code = |result: Result<(), Refusal>| result.unwrap_err().code;
         assert_eq!(
@@ -314,7 +314,7 @@ mod tests {
 
     #[test]
     fn changing_min_isr_clears_the_elr() {
-        let mut cluster = Cluster::of(1);
+        let mut cluster = Cluster::with_brokers(1);
         cluster.create("t", 1, 1);
         let change = |resource, edits| AlterConfigs { resource, edits, replace_all: false };
         let topic = change(ConfigResource::topic("t"), vec![edit(MIN_ISR, ConfigOp::Set, "2")]);

@@ -2,7 +2,7 @@
 
 use super::broker_epoch::check_epoch;
 use super::decision::{Context, Decision, Refusal};
-use super::edits::{TopicEdits, may_lead};
+use super::edits::{TopicEdits, is_acceptable_leader};
 use super::elections::{PartitionEdit, Target};
 use crate::metadata::{BrokerRegistration, DirectoryId, PartitionImage};
 use logbus_model::{BrokerId, ErrorCode, Uuid};
@@ -13,9 +13,9 @@ use logbus_wire::messages::assign_replicas_to_dirs::{
 use logbus_wire::records::metadata::{BrokerRegistrationChangeRecord, MetadataRecord};
 
 /// `IBP_3_7_IV2`, the first `metadata.version` with directory assignments.
-const DIRECTORIES_ASSIGNED: i16 = 17;
+const DIRECTORY_ASSIGNMENT_VERSION: i16 = 17;
 /// `IBP_4_3_IV0`, the first `metadata.version` with cordoned log directories (KIP-1066).
-const DIRECTORIES_CORDONED: i16 = 30;
+const CORDONED_DIRS_VERSION: i16 = 30;
 
 /// Handles AssignReplicasToDirs, in which a broker reports the log directories of its replicas. A replica assigned to
 /// an offline directory leaves the ISR and loses leadership.
@@ -27,24 +27,24 @@ pub fn assign_replicas_to_dirs(
     ctx: &Context<'_>,
     request: &AssignReplicasToDirsRequest,
 ) -> Result<Decision<AssignReplicasToDirsResponse>, Refusal> {
-    if ctx.image.features().metadata_version() < DIRECTORIES_ASSIGNED {
+    if ctx.image.features().metadata_version() < DIRECTORY_ASSIGNMENT_VERSION {
         return Err(Refusal::new(ErrorCode::UnsupportedVersion, "Directory assignment is not supported yet."));
     }
     let id = BrokerId(request.broker_id);
     let broker = check_epoch(ctx.image, id, request.broker_epoch)?;
     let mut records = Vec::new();
     let mut directories = Vec::new();
-    for asked in &request.directories {
-        let online = broker.has_online_dir(asked.id);
+    for requested in &request.directories {
+        let online = broker.has_online_dir(requested.id);
         let acceptable = |partition: &PartitionImage, other: BrokerId| {
-            (online || other != id) && may_lead(ctx.image, partition, other)
+            (online || other != id) && is_acceptable_leader(ctx.image, partition, other)
         };
         let mut topics = Vec::new();
-        for asked_topic in &asked.topics {
-            let topic = ctx.image.topic_by_id(asked_topic.topic_id);
-            let edits = topic.map(|topic| TopicEdits::of(ctx, topic));
-            let partitions = asked_topic.partitions.iter().map(|asked_partition| {
-                let index = asked_partition.partition_index;
+        for requested_topic in &requested.topics {
+            let topic = ctx.image.topic_by_id(requested_topic.topic_id);
+            let edits = topic.map(|topic| TopicEdits::new(ctx, topic));
+            let partitions = requested_topic.partitions.iter().map(|requested_partition| {
+                let index = requested_partition.partition_index;
                 let mut decide = || {
                     let (Some(topic), Some(edits)) = (topic, &edits) else { return Err(ErrorCode::UnknownTopicId) };
                     let partition = topic.partition(index).ok_or(ErrorCode::UnknownTopicOrPartition)?;
@@ -52,15 +52,15 @@ pub fn assign_replicas_to_dirs(
                         return Err(ErrorCode::NotLeaderOrFollower);
                     }
                     let mut target = Target::of(partition);
-                    target.directories.push((id, asked.id));
+                    target.directories.push((id, requested.id));
                     if !online {
                         target.isr.retain(|member| *member != id);
                     }
                     // A log reported as lost will be truncated, so its replica must not enter the ELR. The last ISR
                     // member is exempt.
-                    let gives_up = asked.id == DirectoryId::LOST && !target.isr.is_empty();
+                    let is_lost = requested.id == DirectoryId::LOST && !target.isr.is_empty();
                     let edit = edits.edit(index, partition, &acceptable);
-                    let record = PartitionEdit { unclean_shutdown: gives_up.then_some(id), ..edit }.change(target);
+                    let record = PartitionEdit { unclean_shutdown: is_lost.then_some(id), ..edit }.change(target);
                     records.extend(record.map(MetadataRecord::PartitionChangeRecord));
                     Ok(())
                 };
@@ -68,11 +68,11 @@ pub fn assign_replicas_to_dirs(
                 AssignReplicasToDirsResponsePartitionData { partition_index: index, error_code: code.code() }
             });
             topics.push(AssignReplicasToDirsResponseTopicData {
-                topic_id: asked_topic.topic_id,
+                topic_id: requested_topic.topic_id,
                 partitions: partitions.collect(),
             });
         }
-        directories.push(AssignReplicasToDirsResponseDirectoryData { id: asked.id, topics });
+        directories.push(AssignReplicasToDirsResponseDirectoryData { id: requested.id, topics });
     }
     let answer = AssignReplicasToDirsResponse { directories, ..AssignReplicasToDirsResponse::default() };
     Ok(Decision { records, answer })
@@ -94,15 +94,15 @@ pub(super) fn heartbeat_directories(
         ..BrokerRegistrationChangeRecord::default()
     };
     let failed: Vec<Uuid> = broker.log_dirs.iter().copied().filter(|dir| offline.contains(dir)).collect();
-    if level >= DIRECTORIES_ASSIGNED && !failed.is_empty() {
-        records = without_replicas_in(ctx, broker.id, &failed);
+    if level >= DIRECTORY_ASSIGNMENT_VERSION && !failed.is_empty() {
+        records = remove_failed_replicas(ctx, broker.id, &failed);
         let log_dirs = broker.log_dirs.iter().copied().filter(|dir| !failed.contains(dir)).collect();
         records.push(MetadataRecord::BrokerRegistrationChangeRecord(BrokerRegistrationChangeRecord {
             log_dirs,
             ..change.clone()
         }));
     }
-    if let Some(cordoned) = cordoned.filter(|_| level >= DIRECTORIES_CORDONED) {
+    if let Some(cordoned) = cordoned.filter(|_| level >= CORDONED_DIRS_VERSION) {
         let sorted = |dirs: &[Uuid]| {
             let mut dirs = dirs.to_vec();
             dirs.sort();
@@ -118,16 +118,18 @@ pub(super) fn heartbeat_directories(
     records
 }
 
-fn without_replicas_in(ctx: &Context<'_>, id: BrokerId, failed: &[Uuid]) -> Vec<MetadataRecord> {
-    let acceptable = |partition: &PartitionImage, other: BrokerId| other != id && may_lead(ctx.image, partition, other);
-    let lies_there = |partition: &PartitionImage| partition.directory_of(id).is_some_and(|dir| failed.contains(&dir));
+fn remove_failed_replicas(ctx: &Context<'_>, id: BrokerId, failed: &[Uuid]) -> Vec<MetadataRecord> {
+    let acceptable =
+        |partition: &PartitionImage, other: BrokerId| other != id && is_acceptable_leader(ctx.image, partition, other);
+    let in_failed_dir =
+        |partition: &PartitionImage| partition.directory_of(id).is_some_and(|dir| failed.contains(&dir));
     let mut records = Vec::new();
     for topic in ctx.image.topics() {
-        if !topic.partitions.iter().any(|partition| lies_there(partition)) {
+        if !topic.partitions.iter().any(|partition| in_failed_dir(partition)) {
             continue;
         }
-        let edits = TopicEdits::of(ctx, topic);
-        for (index, partition) in topic.iter().filter(|(_, partition)| lies_there(partition)) {
+        let edits = TopicEdits::new(ctx, topic);
+        for (index, partition) in topic.iter().filter(|(_, partition)| in_failed_dir(partition)) {
             let isr = partition.isr.iter().copied().filter(|other| *other != id).collect();
             let record = edits.edit(index, partition, &acceptable).record(isr);
             records.extend(record.map(MetadataRecord::PartitionChangeRecord));
@@ -159,7 +161,7 @@ mod tests {
     /// Creates brokers 1 and 2, with a second directory on broker 1. `orders` has two partitions on both brokers, led
     /// by broker 1, with partition 0 in its first directory and partition 1 in its second.
     fn cluster() -> Cluster {
-        let mut cluster = Cluster::of(2);
+        let mut cluster = Cluster::with_brokers(2);
         let broker_epoch = epoch(&cluster, 1);
         cluster.apply(&[MetadataRecord::BrokerRegistrationChangeRecord(BrokerRegistrationChangeRecord {
             broker_id: 1,
@@ -201,7 +203,7 @@ mod tests {
         ErrorCode::from_code(decision.answer.directories[0].topics[0].partitions[0].error_code)
     }
 
-    fn beat(cluster: &mut Cluster, id: i32, offline: Vec<Uuid>, cordoned: Option<Vec<Uuid>>) {
+    fn heartbeat(cluster: &mut Cluster, id: i32, offline: Vec<Uuid>, cordoned: Option<Vec<Uuid>>) {
         let request = BrokerHeartbeatRequest {
             broker_id: id,
             broker_epoch: epoch(cluster, id),
@@ -284,13 +286,13 @@ mod tests {
     #[test]
     fn failed_directory_affects_only_its_own_replicas() {
         let mut cluster = cluster();
-        beat(&mut cluster, 1, vec![SECOND], None);
+        heartbeat(&mut cluster, 1, vec![SECOND], None);
         let (kept, moved) = (partition(&cluster, 0), partition(&cluster, 1));
         assert_eq!((kept.leader, kept.isr.len()), (BrokerId(1), 2));
         assert_eq!((moved.leader, moved.isr.as_slice()), (BrokerId(2), &[BrokerId(2)][..]));
         assert_eq!(cluster.image.broker(BrokerId(1)).unwrap().log_dirs, [Uuid(801)]);
         let before = cluster.image.clone();
-        beat(&mut cluster, 1, vec![SECOND], None);
+        heartbeat(&mut cluster, 1, vec![SECOND], None);
         assert_eq!(cluster.image, before, "a repeated report changes nothing");
         let decision = super::super::fence_broker(&cluster.ctx(), BrokerId(2));
         cluster.apply(&decision.records);
@@ -304,7 +306,7 @@ mod tests {
 
     /// Creates topic `single` with its only replica in broker 1's second directory, then restarts the broker with
     /// `dirs`.
-    fn only_replica_after_a_start_with(dirs: &[Uuid], elr: bool) -> Cluster {
+    fn single_replica_restarted_with(dirs: &[Uuid], elr: bool) -> Cluster {
         let mut cluster = cluster();
         if !elr {
             let record = FeatureLevelRecord { name: ELR_FEATURE.to_owned(), feature_level: 0 };
@@ -320,11 +322,11 @@ mod tests {
             leader: 1,
             ..PartitionChangeRecord::default()
         })]);
-        start_again(&mut cluster, 555, dirs);
+        restart(&mut cluster, 555, dirs);
         cluster
     }
 
-    fn start_again(cluster: &mut Cluster, incarnation: u128, dirs: &[Uuid]) {
+    fn restart(cluster: &mut Cluster, incarnation: u128, dirs: &[Uuid]) {
         let request = BrokerRegistrationRequest { log_dirs: dirs.to_vec(), ..registration(1, incarnation) };
         let sessions = BrokerSessions::new(9_000);
         let (end, now) = (cluster.next_offset(), TimestampMs(20_000));
@@ -333,9 +335,9 @@ mod tests {
         cluster.unfence(1);
     }
 
-    fn elect(cluster: &mut Cluster, asked: Option<&str>) {
-        let asked = asked.map(|topic| vec![TopicPartitions { topic: topic.to_owned(), partitions: vec![0] }]);
-        let request = ElectLeadersRequest { election_type: 1, topic_partitions: asked, ..Default::default() };
+    fn elect(cluster: &mut Cluster, requested: Option<&str>) {
+        let requested = requested.map(|topic| vec![TopicPartitions { topic: topic.to_owned(), partitions: vec![0] }]);
+        let request = ElectLeadersRequest { election_type: 1, topic_partitions: requested, ..Default::default() };
         let decision = elect_leaders(&cluster.ctx(), &request).unwrap();
         cluster.apply(&decision.records);
     }
@@ -343,7 +345,7 @@ mod tests {
     #[test]
     fn replica_in_missing_directory_is_not_elected_until_it_returns() {
         for elr in [true, false] {
-            let mut cluster = only_replica_after_a_start_with(&[Uuid(801)], elr);
+            let mut cluster = single_replica_restarted_with(&[Uuid(801)], elr);
             cluster.set_topic_config("single", "unclean.leader.election.enable", "true");
             for sweep in [balance_leaders, elect_unclean_leaders] {
                 let records = sweep(&cluster.ctx()).records;
@@ -352,7 +354,7 @@ mod tests {
             elect(&mut cluster, None);
             assert_eq!(cluster.image.partition("single", 0).unwrap().leader, BrokerId::NONE, "elr: {elr}");
 
-            start_again(&mut cluster, 556, &[Uuid(801), SECOND]);
+            restart(&mut cluster, 556, &[Uuid(801), SECOND]);
             let back = cluster.image.partition("single", 0).unwrap();
             assert_eq!((back.leader, back.directories.as_slice()), (BrokerId(1), &[SECOND][..]), "elr: {elr}");
         }
@@ -361,18 +363,21 @@ mod tests {
     #[test]
     fn explicit_unclean_election_recreates_the_only_replica() {
         for elr in [true, false] {
-            let mut cluster = only_replica_after_a_start_with(&[Uuid(801)], elr);
+            let mut cluster = single_replica_restarted_with(&[Uuid(801)], elr);
             elect(&mut cluster, Some("single"));
-            let anew = cluster.image.partition("single", 0).unwrap();
-            assert_eq!((anew.leader, anew.isr.as_slice()), (BrokerId(1), &[BrokerId(1)][..]), "elr: {elr}");
-            assert_eq!((anew.directories.as_slice(), anew.recovery), (&[Uuid(801)][..], RecoveryState::Recovering));
+            let recreated = cluster.image.partition("single", 0).unwrap();
+            assert_eq!((recreated.leader, recreated.isr.as_slice()), (BrokerId(1), &[BrokerId(1)][..]), "elr: {elr}");
+            assert_eq!(
+                (recreated.directories.as_slice(), recreated.recovery),
+                (&[Uuid(801)][..], RecoveryState::Recovering)
+            );
         }
     }
 
     #[test]
     fn only_replica_is_not_recreated_while_its_broker_is_down() {
         for elr in [true, false] {
-            let mut cluster = only_replica_after_a_start_with(&[Uuid(801), SECOND], elr);
+            let mut cluster = single_replica_restarted_with(&[Uuid(801), SECOND], elr);
             let decision = super::super::fence_broker(&cluster.ctx(), BrokerId(1));
             cluster.apply(&decision.records);
             let before = cluster.image.partition("single", 0).unwrap().clone();
@@ -387,7 +392,7 @@ mod tests {
         let mut cluster = cluster();
         let decision = super::super::fence_broker(&cluster.ctx(), BrokerId(2));
         cluster.apply(&decision.records);
-        beat(&mut cluster, 1, vec![Uuid(801)], None);
+        heartbeat(&mut cluster, 1, vec![Uuid(801)], None);
         assert_eq!(partition(&cluster, 0).leader, BrokerId::NONE);
         elect(&mut cluster, Some("orders"));
         assert_eq!(partition(&cluster, 0).leader, BrokerId::NONE, "broker 2 may come back with its records");
@@ -397,12 +402,12 @@ mod tests {
     fn records_cordoned_directories_only_on_change() {
         let mut cluster = cluster();
         let cordoned = |cluster: &Cluster| cluster.image.broker(BrokerId(1)).unwrap().cordoned_log_dirs.clone();
-        beat(&mut cluster, 1, vec![], Some(vec![SECOND]));
+        heartbeat(&mut cluster, 1, vec![], Some(vec![SECOND]));
         assert_eq!(cordoned(&cluster), Some(vec![SECOND]));
         let before = cluster.image.clone();
-        beat(&mut cluster, 1, vec![], Some(vec![SECOND]));
+        heartbeat(&mut cluster, 1, vec![], Some(vec![SECOND]));
         assert_eq!(cluster.image, before);
-        beat(&mut cluster, 1, vec![], Some(vec![]));
+        heartbeat(&mut cluster, 1, vec![], Some(vec![]));
         assert_eq!(cordoned(&cluster), Some(vec![]));
     }
 }

@@ -17,7 +17,7 @@ pub(super) fn is_online(image: &MetadataImage, partition: &PartitionImage, id: B
 }
 
 /// Returns whether a broker may lead a partition: it is active, and its replica's log directory is online.
-pub(super) fn may_lead(image: &MetadataImage, partition: &PartitionImage, id: BrokerId) -> bool {
+pub(super) fn is_acceptable_leader(image: &MetadataImage, partition: &PartitionImage, id: BrokerId) -> bool {
     image.is_active(id) && is_online(image, partition, id)
 }
 
@@ -30,30 +30,32 @@ pub(super) fn configured_min_isr(ctx: &Context<'_>, topic: &str) -> usize {
 pub(super) struct TopicEdits {
     topic: Uuid,
     min_isr: usize,
-    unclean: bool,
+    allows_unclean: bool,
     elr_enabled: bool,
     epoch_on_shrink: bool,
 }
 
 impl TopicEdits {
     /// Reads the topic's config.
-    pub(super) fn of(ctx: &Context<'_>, topic: &TopicImage) -> TopicEdits {
+    pub(super) fn new(ctx: &Context<'_>, topic: &TopicImage) -> TopicEdits {
         let name = topic.name.as_str();
-        let wanted = configured_min_isr(ctx, name);
+        let configured = configured_min_isr(ctx, name);
         // A minimum above the replication factor would leave every partition under min ISR permanently.
         let replicas = topic.partitions.first().map_or(usize::MAX, |partition| partition.replicas.len());
         TopicEdits {
             topic: topic.id,
-            min_isr: replicas.min(wanted),
-            unclean: ctx.topic_setting(name, "unclean.leader.election.enable").is_some_and(|v| v.trim() == "true"),
+            min_isr: replicas.min(configured),
+            allows_unclean: ctx
+                .topic_setting(name, "unclean.leader.election.enable")
+                .is_some_and(|v| v.trim() == "true"),
             elr_enabled: ctx.image.features().level(ELR_FEATURE) > 0,
             epoch_on_shrink: ctx.image.features().metadata_version() < NO_EPOCH_ON_SHRINK,
         }
     }
 
     /// Returns whether the topic allows unclean leader election.
-    pub(super) const fn unclean(&self) -> bool {
-        self.unclean
+    pub(super) const fn allows_unclean(&self) -> bool {
+        self.allows_unclean
     }
 
     /// Starts a change to one partition, with unclean election if the topic allows it.
@@ -71,7 +73,7 @@ impl TopicEdits {
             min_isr: self.min_isr,
             elr_enabled: self.elr_enabled,
             epoch_on_shrink: self.epoch_on_shrink,
-            election: if self.unclean { Election::Unclean } else { Election::Online },
+            election: if self.allows_unclean { Election::Unclean } else { Election::Online },
             unclean_shutdown: None,
         }
     }

@@ -58,11 +58,11 @@ impl Target {
         if self.adding.is_empty() && self.removing.is_empty() {
             return;
         }
-        let stays =
+        let remaining =
             |ids: &Replicas| -> Replicas { ids.iter().copied().filter(|id| !self.removing.contains(id)).collect() };
-        let (replicas, isr) = (stays(&self.replicas), stays(&self.isr));
+        let (replicas, isr) = (remaining(&self.replicas), remaining(&self.isr));
         // A replica that an earlier plan added and this one removes is in both lists.
-        let adding = stays(&self.adding);
+        let adding = remaining(&self.adding);
         let required = if adding.len() < self.removing.len() { &replicas } else { &adding };
         if isr.is_empty() || !required.iter().all(|id| isr.contains(id)) {
             return;
@@ -96,7 +96,7 @@ pub struct PartitionEdit<'a> {
     pub unclean_shutdown: Option<BrokerId>,
 }
 
-fn numbers(ids: &[BrokerId]) -> Vec<i32> {
+fn raw_ids(ids: &[BrokerId]) -> Vec<i32> {
     ids.iter().map(|id| id.get()).collect()
 }
 
@@ -142,18 +142,18 @@ impl PartitionEdit<'_> {
             elr.clear();
         }
         if *elr != *before.elr() {
-            record.eligible_leader_replicas = Some(numbers(&elr));
+            record.eligible_leader_replicas = Some(raw_ids(&elr));
         }
         // Without ELR the last replica stays in the ISR even if it is not the leader, because it is the only candidate.
         if forced_isr || ((!target.isr.is_empty() || self.elr_enabled) && target.isr != before.isr) {
-            record.isr = Some(numbers(&target.isr));
+            record.isr = Some(raw_ids(&target.isr));
         }
         let shrinks = record.isr.is_some() && !before.isr.iter().all(|id| target.isr.contains(id));
         if self.epoch_on_shrink && shrinks && record.leader == PartitionImage::NO_LEADER_CHANGE {
             record.leader = before.leader.get();
         }
-        self.last_known_leader(&mut record);
-        self.assignment(&target, &mut record);
+        self.update_last_known_leader(&mut record);
+        self.update_assignment(&target, &mut record);
         if target.recovery != before.recovery {
             record.leader_recovery_state = target.recovery.code();
         }
@@ -211,7 +211,7 @@ impl PartitionEdit<'_> {
         (BrokerId::NONE, false)
     }
 
-    fn last_known_leader(&self, record: &mut PartitionChangeRecord) {
+    fn update_last_known_leader(&self, record: &mut PartitionChangeRecord) {
         if !self.elr_enabled {
             return;
         }
@@ -228,7 +228,7 @@ impl PartitionEdit<'_> {
         }
     }
 
-    fn assignment(&self, target: &Target, record: &mut PartitionChangeRecord) {
+    fn update_assignment(&self, target: &Target, record: &mut PartitionChangeRecord) {
         let before = self.partition;
         let directory = |id: BrokerId| {
             let given = target.directories.iter().find(|(broker, _)| *broker == id).map(|(_, directory)| *directory);
@@ -239,13 +239,13 @@ impl PartitionEdit<'_> {
             record.directories = Some(directories.to_vec());
         }
         if target.replicas != before.replicas {
-            record.replicas = Some(numbers(&target.replicas));
+            record.replicas = Some(raw_ids(&target.replicas));
         }
         if *target.removing != *before.removing() {
-            record.removing_replicas = Some(numbers(&target.removing));
+            record.removing_replicas = Some(raw_ids(&target.removing));
         }
         if *target.adding != *before.adding() {
-            record.adding_replicas = Some(numbers(&target.adding));
+            record.adding_replicas = Some(raw_ids(&target.adding));
         }
     }
 }
@@ -253,7 +253,7 @@ impl PartitionEdit<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::metadata::Exceptions;
+    use crate::metadata::ExtraReplicaLists;
 
     fn ids(raw: &[i32]) -> Replicas {
         raw.iter().copied().map(BrokerId).collect()
@@ -299,7 +299,8 @@ mod tests {
         assert_eq!(down.eligible_leader_replicas, Some(vec![1]));
         assert_eq!(down.last_known_elr, Some(vec![1]));
 
-        let exceptions = Exceptions { elr: ids(&[1]), last_known_elr: ids(&[1]), ..Exceptions::default() }.boxed();
+        let exceptions =
+            ExtraReplicaLists { elr: ids(&[1]), last_known_elr: ids(&[1]), ..ExtraReplicaLists::default() }.boxed();
         let waiting = PartitionImage { exceptions, ..partition(&[1], &[], -1) };
         let up = edit(&waiting, &|_, _| true).record(ids(&[])).unwrap();
         assert_eq!((up.leader, up.isr), (1, Some(vec![1])));
@@ -315,7 +316,7 @@ mod tests {
         assert_eq!((record.leader, record.eligible_leader_replicas), (-1, None));
         assert_eq!(record.last_known_elr, Some(vec![1]));
 
-        let exceptions = Exceptions { last_known_elr: ids(&[1]), ..Exceptions::default() }.boxed();
+        let exceptions = ExtraReplicaLists { last_known_elr: ids(&[1]), ..ExtraReplicaLists::default() }.boxed();
         let waiting = PartitionImage { exceptions, ..partition(&[1], &[], -1) };
         let up = edit(&waiting, &|_, _| true).record(ids(&[])).unwrap();
         assert_eq!((up.leader, up.isr, up.leader_recovery_state), (1, Some(vec![1]), 1));
@@ -330,7 +331,7 @@ mod tests {
 
     #[test]
     fn unclean_election_runs_only_if_enabled() {
-        let exceptions = Exceptions { elr: ids(&[1]), ..Exceptions::default() }.boxed();
+        let exceptions = ExtraReplicaLists { elr: ids(&[1]), ..ExtraReplicaLists::default() }.boxed();
         let before = PartitionImage { exceptions, ..partition(&[1, 2], &[], -1) };
         let only_two = |_: &PartitionImage, id: BrokerId| id == BrokerId(2);
         assert_eq!(edit(&before, &only_two).record(ids(&[])), None);

@@ -15,11 +15,11 @@ use logbus_wire::records::metadata::{ConfigRecord, FeatureLevelRecord, MetadataR
 const MIN_ISR: &str = "min.insync.replicas";
 
 /// `IBP_3_7_IV0`, the first `metadata.version` in which controllers register their supported features (KIP-919).
-const CONTROLLERS_REGISTER: i16 = 15;
+const CONTROLLER_REGISTRATION_VERSION: i16 = 15;
 
 /// Levels of `metadata.version` that added records or fields (`MetadataVersion.didMetadataChange`). A downgrade across
 /// one of them could lose metadata.
-const CHANGED_METADATA: [i16; 10] = [8, 11, 13, 14, 15, 17, 23, 30, 32, 33];
+const METADATA_CHANGING_VERSIONS: [i16; 10] = [8, 11, 13, 14, 15, 17, 23, 30, 32, 33];
 
 /// Feature dependencies as (feature, level, required feature, required level) (`FeatureVersion.dependencies`).
 const DEPENDENCIES: [(&str, i16, &str, i16); 2] =
@@ -40,19 +40,19 @@ pub struct QuorumFacts<'a> {
 
 /// Direction of a feature update (`FeatureUpdate.UpgradeType`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Way {
-    Up,
-    SafelyDown,
-    UnsafelyDown,
+enum UpgradeType {
+    Upgrade,
+    SafeDowngrade,
+    UnsafeDowngrade,
 }
 
-impl Way {
-    fn of(update: &FeatureUpdateKey) -> Option<Way> {
+impl UpgradeType {
+    fn from_update(update: &FeatureUpdateKey) -> Option<UpgradeType> {
         // Version 0 has a flag instead of the type.
         match (update.allow_downgrade, update.upgrade_type) {
-            (true, _) | (_, 2) => Some(Way::SafelyDown),
-            (_, 1) => Some(Way::Up),
-            (_, 3) => Some(Way::UnsafelyDown),
+            (true, _) | (_, 2) => Some(UpgradeType::SafeDowngrade),
+            (_, 1) => Some(UpgradeType::Upgrade),
+            (_, 3) => Some(UpgradeType::UnsafeDowngrade),
             _ => None,
         }
     }
@@ -68,7 +68,7 @@ pub fn update_features(
     for update in &request.feature_updates {
         updates.insert(&update.feature, update);
     }
-    match records(ctx, quorum, &updates) {
+    match feature_records(ctx, quorum, &updates) {
         Ok(records) => {
             let results = request.feature_updates.iter().map(|update| UpdatableFeatureResult {
                 feature: update.feature.clone(),
@@ -93,19 +93,19 @@ pub fn update_features(
     }
 }
 
-fn records(
+fn feature_records(
     ctx: &Context<'_>,
     quorum: &QuorumFacts<'_>,
     updates: &BTreeMap<&str, &FeatureUpdateKey>,
 ) -> Result<Vec<MetadataRecord>, Refusal> {
     let level_after = |name: &str| match updates.get(name) {
         Some(update) => update.max_version_level,
-        None => level_of(ctx.image, quorum, name),
+        None => current_level(ctx.image, quorum, name),
     };
     let mut records = Vec::new();
     for (name, update) in updates {
         let level = update.max_version_level;
-        check(ctx.image, quorum, update, &level_after)?;
+        validate_update(ctx.image, quorum, update, &level_after)?;
         // The level of kraft.version is stored in control records, which the Raft layer writes.
         if *name != KRAFT_FEATURE {
             let record = FeatureLevelRecord { name: (*name).to_owned(), feature_level: level };
@@ -113,52 +113,52 @@ fn records(
         }
     }
     if updates.get(ELR_FEATURE).is_some_and(|update| update.max_version_level > 0) {
-        one_minimum(ctx, &mut records);
+        add_elr_safety_records(ctx, &mut records);
     }
     Ok(records)
 }
 
-fn level_of(image: &MetadataImage, quorum: &QuorumFacts<'_>, name: &str) -> i16 {
+fn current_level(image: &MetadataImage, quorum: &QuorumFacts<'_>, name: &str) -> i16 {
     if name == KRAFT_FEATURE { quorum.kraft_version } else { image.features().level(name) }
 }
 
-fn check(
+fn validate_update(
     image: &MetadataImage,
     quorum: &QuorumFacts<'_>,
     update: &FeatureUpdateKey,
     level_after: &dyn Fn(&str) -> i16,
 ) -> Result<(), Refusal> {
     let (name, level) = (update.feature.as_str(), update.max_version_level);
-    let refuse = |why: String| {
-        let text = format!("Invalid update version {level} for feature {name}. {why}");
+    let refuse = |reason: String| {
+        let text = format!("Invalid update version {level} for feature {name}. {reason}");
         Err(Refusal::new(ErrorCode::InvalidUpdateVersion, text))
     };
-    let Some(way) = Way::of(update) else {
+    let Some(upgrade_type) = UpgradeType::from_update(update) else {
         return refuse("The controller does not support the given upgrade type.".to_owned());
     };
     if level < 0 {
         return refuse("A feature version cannot be less than 0.".to_owned());
     }
-    if let Some(why) = not_supported(image, quorum, name, level) {
-        return refuse(why);
+    if let Some(reason) = reason_not_supported(image, quorum, name, level) {
+        return refuse(reason);
     }
-    let now = level_of(image, quorum, name);
-    if level < now && way == Way::Up {
-        let why = "Can't downgrade the version of this feature without setting the upgrade type to either safe or unsafe downgrade.";
-        return refuse(why.to_owned());
+    let current = current_level(image, quorum, name);
+    if level < current && upgrade_type == UpgradeType::Upgrade {
+        let reason = "Can't downgrade the version of this feature without setting the upgrade type to either safe or unsafe downgrade.";
+        return refuse(reason.to_owned());
     }
-    if level > now && way != Way::Up {
+    if level > current && upgrade_type != UpgradeType::Upgrade {
         return refuse("Can't downgrade to a newer version.".to_owned());
     }
     if name == METADATA_VERSION_FEATURE {
-        return check_metadata_version(now, level, way);
+        return check_metadata_version(current, level, upgrade_type);
     }
     if name == KRAFT_FEATURE {
-        if level < now {
+        if level < current {
             return refuse("Can't downgrade the version of this feature.".to_owned());
         }
-        if let (true, Some(why)) = (level > now, quorum.unnamed) {
-            return refuse(why.to_owned());
+        if let (true, Some(reason)) = (level > current, quorum.unnamed) {
+            return refuse(reason.to_owned());
         }
     }
     let unmet = DEPENDENCIES
@@ -172,51 +172,51 @@ fn check(
     }
 }
 
-fn check_metadata_version(now: i16, level: i16, way: Way) -> Result<(), Refusal> {
-    if level >= now || !CHANGED_METADATA.iter().any(|changed| level < *changed && *changed <= now) {
+fn check_metadata_version(current: i16, level: i16, upgrade_type: UpgradeType) -> Result<(), Refusal> {
+    if level >= current || !METADATA_CHANGING_VERSIONS.iter().any(|changed| level < *changed && *changed <= current) {
         return Ok(());
     }
-    let why = if way == Way::UnsafelyDown {
+    let reason = if upgrade_type == UpgradeType::UnsafeDowngrade {
         "Unsafe metadata downgrade is not supported in this version."
     } else {
         "Refusing to perform the requested downgrade because it might delete metadata information."
     };
-    let text = format!("Unsupported metadata.version downgrade from {now} to {level}. {why}");
+    let text = format!("Unsupported metadata.version downgrade from {current} to {level}. {reason}");
     Err(Refusal::new(ErrorCode::InvalidUpdateVersion, text))
 }
 
 /// Returns the reason why some node does not support the level. Checks this controller, then the brokers, then the
 /// other controllers.
-fn not_supported(image: &MetadataImage, quorum: &QuorumFacts<'_>, name: &str, level: i16) -> Option<String> {
-    let judge = |who: String, min: i16, max: i16| {
+fn reason_not_supported(image: &MetadataImage, quorum: &QuorumFacts<'_>, name: &str, level: i16) -> Option<String> {
+    let check_range = |node: String, min: i16, max: i16| {
         if (min..=max).contains(&level) {
             None
         } else if max == 0 {
-            Some(format!("{who} does not support this feature."))
+            Some(format!("{node} does not support this feature."))
         } else {
             let range = if min == max { min.to_string() } else { format!("{min}-{max}") };
-            Some(format!("{who} only supports versions {range}"))
+            Some(format!("{node} only supports versions {range}"))
         }
     };
     let (min, max) = supported_feature(name).map_or((0, 0), |range| (range.min, range.max));
-    if let Some(why) = judge(format!("Local controller {}", quorum.node), min, max) {
-        return Some(why);
+    if let Some(reason) = check_range(format!("Local controller {}", quorum.node), min, max) {
+        return Some(reason);
     }
     for broker in image.brokers() {
         let range = broker.features.iter().find(|(feature, ..)| feature == name);
         let (min, max) = range.map_or((0, 0), |(_, min, max)| (*min, *max));
-        if let Some(why) = judge(format!("Broker {}", broker.id), min, max) {
-            return Some(why);
+        if let Some(reason) = check_range(format!("Broker {}", broker.id), min, max) {
+            return Some(reason);
         }
     }
-    if image.features().metadata_version() < CONTROLLERS_REGISTER {
+    if image.features().metadata_version() < CONTROLLER_REGISTRATION_VERSION {
         return None;
     }
     for controller in image.controllers().filter(|controller| controller.controller_id != quorum.node.get()) {
         let range = controller.features.iter().find(|feature| feature.name == name);
         let (min, max) = range.map_or((0, 0), |f| (f.min_supported_version, f.max_supported_version));
-        if let Some(why) = judge(format!("Controller {}", controller.controller_id), min, max) {
-            return Some(why);
+        if let Some(reason) = check_range(format!("Controller {}", controller.controller_id), min, max) {
+            return Some(reason);
         }
     }
     let unknown = quorum.voters.iter().find(|id| **id != quorum.node && image.controller(**id).is_none());
@@ -225,7 +225,7 @@ fn not_supported(image: &MetadataImage, quorum: &QuorumFacts<'_>, name: &str, le
 
 /// Sets `min.insync.replicas` at cluster level and removes per-broker overrides, because KIP-966 requires the same
 /// value on all brokers (`ConfigurationControlManager.maybeGenerateElrSafetyRecords`).
-fn one_minimum(ctx: &Context<'_>, records: &mut Vec<MetadataRecord>) {
+fn add_elr_safety_records(ctx: &Context<'_>, records: &mut Vec<MetadataRecord>) {
     let set = |resource_name: String, value: Option<String>| {
         let resource_type = ConfigKind::Broker.code();
         MetadataRecord::ConfigRecord(ConfigRecord { resource_type, resource_name, name: MIN_ISR.to_owned(), value })
@@ -235,7 +235,7 @@ fn one_minimum(ctx: &Context<'_>, records: &mut Vec<MetadataRecord>) {
         let value = ctx.rules.default_value(ConfigKind::Topic, MIN_ISR).unwrap_or_else(|| "1".to_owned());
         records.push(set(String::new(), Some(value)));
     }
-    let mut single: Vec<String> = ctx
+    let mut overrides: Vec<String> = ctx
         .image
         .configs()
         .filter(|(resource, values)| {
@@ -243,8 +243,8 @@ fn one_minimum(ctx: &Context<'_>, records: &mut Vec<MetadataRecord>) {
         })
         .map(|(resource, _)| resource.name.to_string())
         .collect();
-    single.sort();
-    records.extend(single.into_iter().map(|name| set(name, None)));
+    overrides.sort();
+    records.extend(overrides.into_iter().map(|name| set(name, None)));
 }
 
 #[cfg(test)]

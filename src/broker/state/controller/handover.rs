@@ -1,7 +1,7 @@
 //! Partition changes when a broker is fenced, shuts down or is unfenced.
 
 use super::decision::Context;
-use super::edits::{TopicEdits, is_online, may_lead};
+use super::edits::{TopicEdits, is_acceptable_leader, is_online};
 use super::elections::PartitionEdit;
 use crate::metadata::{ELR_FEATURE, PartitionImage};
 use logbus_model::BrokerId;
@@ -22,19 +22,22 @@ pub(super) enum Departure {
 }
 
 /// Removes a broker from all ISRs and elects new leaders for the partitions that it led.
-pub(super) fn handover(ctx: &Context<'_>, id: BrokerId, how: Departure) -> Vec<MetadataRecord> {
-    let lost = how == Departure::Replaced { clean: false } && ctx.image.features().level(ELR_FEATURE) > 0;
-    let acceptable = |partition: &PartitionImage, other: BrokerId| other != id && may_lead(ctx.image, partition, other);
+pub(super) fn handover(ctx: &Context<'_>, id: BrokerId, departure: Departure) -> Vec<MetadataRecord> {
+    let is_unclean = departure == Departure::Replaced { clean: false } && ctx.image.features().level(ELR_FEATURE) > 0;
+    let acceptable =
+        |partition: &PartitionImage, other: BrokerId| other != id && is_acceptable_leader(ctx.image, partition, other);
     let mut records = Vec::new();
     for topic in ctx.image.topics() {
-        let touched = |p: &PartitionImage| p.isr.contains(&id) || (lost && p.elr().contains(&id));
-        if !topic.partitions.iter().any(|p| touched(p)) {
+        let is_affected = |p: &PartitionImage| p.isr.contains(&id) || (is_unclean && p.elr().contains(&id));
+        if !topic.partitions.iter().any(|p| is_affected(p)) {
             continue;
         }
-        let edits = TopicEdits::of(ctx, topic);
-        for (index, partition) in topic.iter().filter(|(_, p)| touched(p)) {
-            let edit =
-                PartitionEdit { unclean_shutdown: lost.then_some(id), ..edits.edit(index, partition, &acceptable) };
+        let edits = TopicEdits::new(ctx, topic);
+        for (index, partition) in topic.iter().filter(|(_, p)| is_affected(p)) {
+            let edit = PartitionEdit {
+                unclean_shutdown: is_unclean.then_some(id),
+                ..edits.edit(index, partition, &acceptable)
+            };
             let isr = partition.isr.iter().copied().filter(|other| *other != id).collect();
             records.extend(edit.record(isr).map(MetadataRecord::PartitionChangeRecord));
         }
@@ -45,14 +48,14 @@ pub(super) fn handover(ctx: &Context<'_>, id: BrokerId, how: Departure) -> Vec<M
 /// Elects leaders for leaderless partitions after broker `id` is unfenced.
 pub(super) fn elect_leaderless(ctx: &Context<'_>, id: BrokerId) -> Vec<MetadataRecord> {
     let acceptable = |partition: &PartitionImage, other: BrokerId| {
-        (other == id && is_online(ctx.image, partition, other)) || may_lead(ctx.image, partition, other)
+        (other == id && is_online(ctx.image, partition, other)) || is_acceptable_leader(ctx.image, partition, other)
     };
     let mut records = Vec::new();
     for topic in ctx.image.topics() {
         if !topic.partitions.iter().any(|p| p.leader == BrokerId::NONE) {
             continue;
         }
-        let edits = TopicEdits::of(ctx, topic);
+        let edits = TopicEdits::new(ctx, topic);
         for (index, partition) in topic.iter().filter(|(_, p)| p.leader == BrokerId::NONE) {
             let edit = edits.edit(index, partition, &acceptable);
             records.extend(edit.record(partition.isr.clone()).map(MetadataRecord::PartitionChangeRecord));
@@ -73,7 +76,7 @@ mod tests {
     #[test]
     #[ignore = "benchmark: cargo test --release --lib fail_over -- --ignored --nocapture"]
     fn fail_over_of_ten_thousand_partitions_is_decided_within_a_second() {
-        let mut cluster = Cluster::of(3);
+        let mut cluster = Cluster::with_brokers(3);
         for topic in 0..10 {
             cluster.create_as(&format!("t{topic}"), 1_000, 3, 9_000 + topic);
         }
@@ -83,21 +86,21 @@ mod tests {
         };
         let before = led(&cluster, 2);
         assert!(before > 3_000);
-        let began = Instant::now();
+        let start = Instant::now();
         let decision = fence_broker(&cluster.ctx(), BrokerId(2));
-        let decided = began.elapsed();
+        let decided = start.elapsed();
         let mut next = cluster.image.clone();
         for record in &decision.records {
             next.apply(record, &mut MetadataChanges::default()).unwrap();
         }
-        let applied = began.elapsed() - decided;
+        let applied = start.elapsed() - decided;
         println!("{} records decided in {decided:?}, applied in {applied:?}", decision.records.len());
         assert!(decided + applied < Duration::from_secs(1));
         cluster.image = next;
         assert_eq!(led(&cluster, 2), 0);
         cluster.unfence(2);
-        let began = Instant::now();
+        let start = Instant::now();
         assert!(balance_leaders(&cluster.ctx()).records.is_empty(), "broker 2 is not in any ISR yet");
-        println!("balance check without elections took {:?}", began.elapsed());
+        println!("balance check without elections took {:?}", start.elapsed());
     }
 }

@@ -3,7 +3,7 @@
 use smallvec::smallvec;
 
 use super::decision::{Context, Decision, MAX_RECORDS, Refusal};
-use super::edits::{TopicEdits, may_lead};
+use super::edits::{TopicEdits, is_acceptable_leader};
 use super::elections::{Election, PartitionEdit, Target};
 use super::partitions::default_directory;
 use crate::metadata::{MetadataImage, PartitionImage, Replicas, TopicImage};
@@ -38,25 +38,26 @@ pub fn elect_leaders(
     };
     let mut records = Vec::new();
     let results = match &request.topic_partitions {
-        Some(asked) => asked
+        Some(requested) => requested
             .iter()
-            .map(|asked| {
-                let topic = ctx.image.topic(&asked.topic).map(|topic| &**topic);
-                let mut voters = Voters { by_name: true, ..Voters::of(ctx, &asked.topic, topic) };
-                let results = asked.partitions.iter().map(|index| voters.elect(*index, election, &mut records));
-                ReplicaElectionResult { topic: asked.topic.clone(), partition_result: results.collect() }
+            .map(|requested| {
+                let topic = ctx.image.topic(&requested.topic).map(|topic| &**topic);
+                let mut elections =
+                    TopicElections { is_explicit: true, ..TopicElections::new(ctx, &requested.topic, topic) };
+                let results = requested.partitions.iter().map(|index| elections.elect(*index, election, &mut records));
+                ReplicaElectionResult { topic: requested.topic.clone(), partition_result: results.collect() }
             })
             .collect(),
         None => {
             let mut topics: Vec<&TopicImage> = ctx.image.topics().map(|topic| &**topic).collect();
             topics.sort_by(|a, b| a.name.cmp(&b.name));
-            let everyone = topics.into_iter().map(|topic| {
-                let mut voters = Voters::of(ctx, topic.name.as_str(), Some(topic));
-                let results = topic.iter().map(|(index, _)| voters.elect(index, election, &mut records));
+            let all = topics.into_iter().map(|topic| {
+                let mut elections = TopicElections::new(ctx, topic.name.as_str(), Some(topic));
+                let results = topic.iter().map(|(index, _)| elections.elect(index, election, &mut records));
                 let needed = results.filter(|result| result.error_code != ErrorCode::ElectionNotNeeded.code());
                 ReplicaElectionResult { topic: topic.name.to_string(), partition_result: needed.collect() }
             });
-            everyone.collect()
+            all.collect()
         }
     };
     if records.len() > MAX_RECORDS {
@@ -68,10 +69,10 @@ pub fn elect_leaders(
 
 /// Builds the response for a request that fails as a whole. Version 0 has no top-level error code and no version has a
 /// top-level message, so every requested partition carries both (`ElectLeadersRequest.getErrorResponse`).
-pub fn no_elections(asked: Vec<TopicPartitions>, refusal: &Refusal) -> ElectLeadersResponse {
+pub fn no_elections(requested: Vec<TopicPartitions>, refusal: &Refusal) -> ElectLeadersResponse {
     let error_code = refusal.code.code();
     let result = |partition_id| PartitionResult { partition_id, error_code, error_message: Some(refusal.text()) };
-    let results = asked.into_iter().map(|topic| ReplicaElectionResult {
+    let results = requested.into_iter().map(|topic| ReplicaElectionResult {
         topic: topic.topic,
         partition_result: topic.partitions.into_iter().map(result).collect(),
     });
@@ -79,18 +80,18 @@ pub fn no_elections(asked: Vec<TopicPartitions>, refusal: &Refusal) -> ElectLead
 }
 
 /// Runs elections for the partitions of one topic.
-struct Voters<'a> {
+struct TopicElections<'a> {
     ctx: &'a Context<'a>,
     name: &'a str,
     topic: Option<&'a TopicImage>,
     /// Whether the request listed the partitions explicitly.
-    by_name: bool,
+    is_explicit: bool,
     edits: Option<TopicEdits>,
 }
 
-impl<'a> Voters<'a> {
-    fn of(ctx: &'a Context<'a>, name: &'a str, topic: Option<&'a TopicImage>) -> Voters<'a> {
-        Voters { ctx, name, topic, by_name: false, edits: None }
+impl<'a> TopicElections<'a> {
+    fn new(ctx: &'a Context<'a>, name: &'a str, topic: Option<&'a TopicImage>) -> TopicElections<'a> {
+        TopicElections { ctx, name, topic, is_explicit: false, edits: None }
     }
 
     fn elect(&mut self, index: PartitionId, election: Election, records: &mut Vec<MetadataRecord>) -> PartitionResult {
@@ -113,7 +114,7 @@ impl<'a> Voters<'a> {
         let topic = self.topic.ok_or_else(|| unknown(format!("No such topic as {}", self.name)))?;
         let partition =
             topic.partition(index).ok_or_else(|| unknown(format!("No such partition as {}-{index}", self.name)))?;
-        let (needed, otherwise) = match election {
+        let (needed, error) = match election {
             Election::Preferred => (!has_preferred_leader(partition), ErrorCode::PreferredLeaderNotAvailable),
             _ => (partition.leader == BrokerId::NONE, ErrorCode::EligibleLeadersNotAvailable),
         };
@@ -121,20 +122,20 @@ impl<'a> Voters<'a> {
             return Err(ErrorCode::ElectionNotNeeded.into());
         }
         let image = self.ctx.image;
-        let acceptable = |partition: &PartitionImage, id: BrokerId| may_lead(image, partition, id);
+        let acceptable = |partition: &PartitionImage, id: BrokerId| is_acceptable_leader(image, partition, id);
         // Most partitions in a large request need no election, so read the topic config lazily.
-        let edits = self.edits.get_or_insert_with(|| TopicEdits::of(self.ctx, topic));
+        let edits = self.edits.get_or_insert_with(|| TopicEdits::new(self.ctx, topic));
         let edit = PartitionEdit { election, ..edits.edit(index, partition, &acceptable) };
         let record = edit.record(partition.isr.clone());
-        let gives_up = self.by_name && election == Election::Unclean;
-        let anew = || if gives_up { begin_anew(image, edits, index, partition) } else { None };
-        record.or_else(anew).ok_or_else(|| otherwise.into())
+        let accepts_data_loss = self.is_explicit && election == Election::Unclean;
+        let recreate = || if accepts_data_loss { recreate_only_replica(image, edits, index, partition) } else { None };
+        record.or_else(recreate).ok_or_else(|| error.into())
     }
 }
 
 /// Recreates a partition's only replica with an empty log when its log directory is lost. An explicit unclean election
 /// of the partition accepts that data loss. With more than one replica, another one may still return with the records.
-fn begin_anew(
+fn recreate_only_replica(
     image: &MetadataImage,
     edits: &TopicEdits,
     index: PartitionId,
@@ -157,23 +158,23 @@ fn begin_anew(
 
 /// Runs up to [`MAX_ELECTIONS`] elections on the partitions that match `needs_election`, in the topics that match
 /// `topic_filter`. The result is `true` if more may be needed.
-fn sweep(
+fn run_elections(
     ctx: &Context<'_>,
     election: Election,
-    wants: impl Fn(&PartitionImage) -> bool,
-    takes_part: impl Fn(&TopicEdits) -> bool,
+    needs_election: impl Fn(&PartitionImage) -> bool,
+    topic_filter: impl Fn(&TopicEdits) -> bool,
 ) -> Decision<bool> {
-    let acceptable = |partition: &PartitionImage, id: BrokerId| may_lead(ctx.image, partition, id);
+    let acceptable = |partition: &PartitionImage, id: BrokerId| is_acceptable_leader(ctx.image, partition, id);
     let mut records = Vec::new();
     for topic in ctx.image.topics() {
-        if !topic.partitions.iter().any(|partition| wants(partition)) {
+        if !topic.partitions.iter().any(|partition| needs_election(partition)) {
             continue;
         }
-        let edits = TopicEdits::of(ctx, topic);
-        if !takes_part(&edits) {
+        let edits = TopicEdits::new(ctx, topic);
+        if !topic_filter(&edits) {
             continue;
         }
-        for (index, partition) in topic.iter().filter(|(_, partition)| wants(partition)) {
+        for (index, partition) in topic.iter().filter(|(_, partition)| needs_election(partition)) {
             let edit = PartitionEdit { election, ..edits.edit(index, partition, &acceptable) };
             records.extend(edit.record(partition.isr.clone()).map(MetadataRecord::PartitionChangeRecord));
             if records.len() >= MAX_ELECTIONS {
@@ -187,13 +188,13 @@ fn sweep(
 /// Moves leadership back to preferred replicas where possible (`auto.leader.rebalance.enable`). The result is `true` if
 /// more elections may be needed.
 pub fn balance_leaders(ctx: &Context<'_>) -> Decision<bool> {
-    sweep(ctx, Election::Preferred, |partition| !has_preferred_leader(partition), |_| true)
+    run_elections(ctx, Election::Preferred, |partition| !has_preferred_leader(partition), |_| true)
 }
 
 /// Runs unclean elections for leaderless partitions whose topic has `unclean.leader.election.enable`, which may have
 /// been set after the leader was lost. The result is `true` if more elections may be needed.
 pub fn elect_unclean_leaders(ctx: &Context<'_>) -> Decision<bool> {
-    sweep(ctx, Election::Unclean, |partition| partition.leader == BrokerId::NONE, TopicEdits::unclean)
+    run_elections(ctx, Election::Unclean, |partition| partition.leader == BrokerId::NONE, TopicEdits::allows_unclean)
 }
 
 #[cfg(test)]
@@ -205,8 +206,8 @@ mod tests {
     use logbus_model::Uuid;
 
     /// Creates `orders` with `partitions` partitions: replicas and ISR 1,2, leader 2.
-    fn led_by_the_second(partitions: i32) -> Cluster {
-        let mut cluster = Cluster::of(2);
+    fn led_by_broker_2(partitions: i32) -> Cluster {
+        let mut cluster = Cluster::with_brokers(2);
         cluster.create("orders", partitions, 1);
         let topic_id = cluster.image.topic_id("orders").unwrap();
         for partition_id in 0..partitions {
@@ -228,11 +229,11 @@ mod tests {
         cluster.apply(&decision.records);
     }
 
-    fn ask(cluster: &mut Cluster, election_type: i8, asked: Option<&[(&str, i32)]>) -> Vec<(i32, ErrorCode)> {
+    fn elect(cluster: &mut Cluster, election_type: i8, requested: Option<&[(&str, i32)]>) -> Vec<(i32, ErrorCode)> {
         let one = |(topic, index): &(&str, i32)| TopicPartitions { topic: (*topic).into(), partitions: vec![*index] };
         let request = ElectLeadersRequest {
             election_type,
-            topic_partitions: asked.map(|asked| asked.iter().map(one).collect()),
+            topic_partitions: requested.map(|requested| requested.iter().map(one).collect()),
             ..ElectLeadersRequest::default()
         };
         let decision = elect_leaders(&cluster.ctx(), &request).unwrap();
@@ -247,33 +248,33 @@ mod tests {
 
     #[test]
     fn elects_preferred_leaders_on_request() {
-        let mut cluster = led_by_the_second(2);
-        assert_eq!(ask(&mut cluster, 0, Some(&[("orders", 1)])), [(1, ErrorCode::None)]);
+        let mut cluster = led_by_broker_2(2);
+        assert_eq!(elect(&mut cluster, 0, Some(&[("orders", 1)])), [(1, ErrorCode::None)]);
         assert_eq!((leader(&cluster, 0), leader(&cluster, 1)), (2, 1));
-        assert_eq!(ask(&mut cluster, 0, Some(&[("orders", 1)])), [(1, ErrorCode::ElectionNotNeeded)]);
+        assert_eq!(elect(&mut cluster, 0, Some(&[("orders", 1)])), [(1, ErrorCode::ElectionNotNeeded)]);
         fence(&mut cluster, 1);
-        assert_eq!(ask(&mut cluster, 0, Some(&[("orders", 0)])), [(0, ErrorCode::PreferredLeaderNotAvailable)]);
+        assert_eq!(elect(&mut cluster, 0, Some(&[("orders", 0)])), [(0, ErrorCode::PreferredLeaderNotAvailable)]);
     }
 
     #[test]
     fn null_partitions_elects_all_and_omits_unneeded() {
-        let mut cluster = led_by_the_second(3);
-        assert_eq!(ask(&mut cluster, 0, Some(&[("orders", 1)])), [(1, ErrorCode::None)]);
-        assert_eq!(ask(&mut cluster, 0, None), [(0, ErrorCode::None), (2, ErrorCode::None)]);
-        assert!(ask(&mut cluster, 0, None).is_empty());
+        let mut cluster = led_by_broker_2(3);
+        assert_eq!(elect(&mut cluster, 0, Some(&[("orders", 1)])), [(1, ErrorCode::None)]);
+        assert_eq!(elect(&mut cluster, 0, None), [(0, ErrorCode::None), (2, ErrorCode::None)]);
+        assert!(elect(&mut cluster, 0, None).is_empty());
     }
 
     #[test]
     fn unclean_election_applies_only_to_leaderless_partitions() {
-        let mut cluster = led_by_the_second(1);
-        assert_eq!(ask(&mut cluster, 1, Some(&[("orders", 0)])), [(0, ErrorCode::ElectionNotNeeded)]);
+        let mut cluster = led_by_broker_2(1);
+        assert_eq!(elect(&mut cluster, 1, Some(&[("orders", 0)])), [(0, ErrorCode::ElectionNotNeeded)]);
         fence(&mut cluster, 1);
         fence(&mut cluster, 2);
         assert_eq!(leader(&cluster, 0), -1);
-        assert_eq!(ask(&mut cluster, 1, Some(&[("orders", 0)])), [(0, ErrorCode::EligibleLeadersNotAvailable)]);
+        assert_eq!(elect(&mut cluster, 1, Some(&[("orders", 0)])), [(0, ErrorCode::EligibleLeadersNotAvailable)]);
         cluster.unfence(1);
         assert_eq!(leader(&cluster, 0), -1, "broker 1 was not the last ISR member");
-        assert_eq!(ask(&mut cluster, 1, None), [(0, ErrorCode::None)]);
+        assert_eq!(elect(&mut cluster, 1, None), [(0, ErrorCode::None)]);
         let partition = cluster.image.partition("orders", 0).unwrap();
         assert_eq!((partition.leader, partition.recovery), (BrokerId(1), RecoveryState::Recovering));
         assert_eq!(partition.isr.as_slice(), [BrokerId(1)]);
@@ -281,9 +282,9 @@ mod tests {
 
     #[test]
     fn reports_unknown_partitions_and_election_types() {
-        let mut cluster = led_by_the_second(1);
+        let mut cluster = led_by_broker_2(1);
         let unknown = ErrorCode::UnknownTopicOrPartition;
-        assert_eq!(ask(&mut cluster, 0, Some(&[("orders", 9), ("nowhere", 0)])), [(9, unknown), (0, unknown)]);
+        assert_eq!(elect(&mut cluster, 0, Some(&[("orders", 9), ("nowhere", 0)])), [(9, unknown), (0, unknown)]);
         let request = ElectLeadersRequest { election_type: 7, ..ElectLeadersRequest::default() };
         let refused = elect_leaders(&cluster.ctx(), &request).unwrap_err();
         assert_eq!(refused, Refusal::new(ErrorCode::InvalidRequest, "Unknown election type 7"));
@@ -291,7 +292,7 @@ mod tests {
 
     #[test]
     fn balances_leaders_in_batches_where_possible() {
-        let mut cluster = led_by_the_second(MAX_ELECTIONS as i32 + 3);
+        let mut cluster = led_by_broker_2(MAX_ELECTIONS as i32 + 3);
         let decision = balance_leaders(&cluster.ctx());
         assert_eq!((decision.records.len(), decision.answer), (MAX_ELECTIONS, true));
         cluster.apply(&decision.records);
@@ -308,7 +309,7 @@ mod tests {
 
     #[test]
     fn periodic_unclean_election_follows_topic_config() {
-        let mut cluster = led_by_the_second(1);
+        let mut cluster = led_by_broker_2(1);
         fence(&mut cluster, 1);
         fence(&mut cluster, 2);
         cluster.unfence(1);

@@ -21,7 +21,7 @@ pub(super) fn placer(image: &MetadataImage, seed: u64) -> Placer {
     Placer::new(usable, seed)
 }
 
-pub(super) fn active_of(image: &MetadataImage, replicas: &Replicas) -> Replicas {
+pub(super) fn active_replicas(image: &MetadataImage, replicas: &Replicas) -> Replicas {
     replicas.iter().copied().filter(|id| image.is_active(*id)).collect()
 }
 
@@ -53,7 +53,7 @@ pub(super) fn new_partition(
 }
 
 /// Validates one partition's manual replica assignment.
-pub(super) fn check_manual(
+pub(super) fn validate_manual_assignment(
     image: &MetadataImage,
     replicas: &Replicas,
     replication_factor: Option<usize>,
@@ -90,14 +90,14 @@ pub fn create_partitions(
     request: &CreatePartitionsRequest,
     seed: u64,
 ) -> Decision<CreatePartitionsResponse> {
-    let mut times: BTreeMap<&str, usize> = BTreeMap::new();
+    let mut occurrences: BTreeMap<&str, usize> = BTreeMap::new();
     let mut additional = 0;
     for topic in &request.topics {
-        *times.entry(&topic.name).or_default() += 1;
-        let have = ctx.image.topic(&topic.name).map(|known| known.partitions.len() as i64);
-        additional += have.map_or(0, |have| (i64::from(topic.count) - have).max(0));
+        *occurrences.entry(&topic.name).or_default() += 1;
+        let current = ctx.image.topic(&topic.name).map(|known| known.partitions.len() as i64);
+        additional += current.map_or(0, |current| (i64::from(topic.count) - current).max(0));
     }
-    let is_too_much = additional > MAX_RECORDS as i64;
+    let exceeds_limit = additional > MAX_RECORDS as i64;
     let mut records = Vec::new();
     let mut results = Vec::new();
     let mut result = |name: &str, refusal: Option<Refusal>| {
@@ -107,17 +107,17 @@ pub fn create_partitions(
             error_message: refusal.map(|r| r.text()),
         });
     };
-    if is_too_much {
+    if exceeds_limit {
         let text = "Excessively large number of additional partitions per request.";
         let refusal = Refusal::new(ErrorCode::PolicyViolation, text);
-        times.keys().for_each(|name| result(name, Some(refusal.clone())));
+        occurrences.keys().for_each(|name| result(name, Some(refusal.clone())));
         return Decision::only(CreatePartitionsResponse { results, ..CreatePartitionsResponse::default() });
     }
-    for (name, _) in times.iter().filter(|(_, times)| **times > 1) {
+    for (name, _) in occurrences.iter().filter(|(_, occurrences)| **occurrences > 1) {
         result(name, Some(Refusal::new(ErrorCode::InvalidRequest, "Duplicate topic name.")));
     }
-    for topic in request.topics.iter().filter(|topic| times[topic.name.as_str()] == 1) {
-        match grow(ctx, topic, seed) {
+    for topic in request.topics.iter().filter(|topic| occurrences[topic.name.as_str()] == 1) {
+        match add_partitions(ctx, topic, seed) {
             Ok(mut new) => {
                 records.append(&mut new);
                 result(&topic.name, None);
@@ -129,19 +129,23 @@ pub fn create_partitions(
     Decision { records, answer }.dry(request.validate_only)
 }
 
-fn grow(ctx: &Context<'_>, request: &CreatePartitionsTopic, seed: u64) -> Result<Vec<MetadataRecord>, Refusal> {
+fn add_partitions(
+    ctx: &Context<'_>,
+    request: &CreatePartitionsTopic,
+    seed: u64,
+) -> Result<Vec<MetadataRecord>, Refusal> {
     let topic = ctx.image.topic(&request.name).ok_or(ErrorCode::UnknownTopicOrPartition)?;
-    let have = topic.partitions.len() as i32;
-    if request.count == have {
-        let text = format!("Topic already has {have} partition(s).");
+    let current = topic.partitions.len() as i32;
+    if request.count == current {
+        let text = format!("Topic already has {current} partition(s).");
         return Err(Refusal::new(ErrorCode::InvalidPartitions, text));
     }
-    if request.count < have {
+    if request.count < current {
         let (name, count) = (&request.name, request.count);
-        let text = format!("The topic {name} currently has {have} partition(s); {count} would not be an increase.");
+        let text = format!("The topic {name} currently has {current} partition(s); {count} would not be an increase.");
         return Err(Refusal::new(ErrorCode::InvalidPartitions, text));
     }
-    let additional = request.count - have;
+    let additional = request.count - current;
     let factor = topic.partitions.first().map_or(0, |p| p.replicas.len());
     let none_active = |index: i32| {
         let text = format!(
@@ -160,10 +164,10 @@ fn grow(ctx: &Context<'_>, request: &CreatePartitionsTopic, seed: u64) -> Result
         }
         for (at, list) in lists.iter().enumerate() {
             let replicas: Replicas = list.broker_ids.iter().copied().map(BrokerId).collect();
-            check_manual(ctx.image, &replicas, Some(factor))?;
-            let isr = active_of(ctx.image, &replicas);
+            validate_manual_assignment(ctx.image, &replicas, Some(factor))?;
+            let isr = active_replicas(ctx.image, &replicas);
             if isr.is_empty() {
-                return Err(none_active(have + at as i32));
+                return Err(none_active(current + at as i32));
             }
             assignment.push((replicas, isr));
         }
@@ -171,7 +175,7 @@ fn grow(ctx: &Context<'_>, request: &CreatePartitionsTopic, seed: u64) -> Result
         let mut placer = placer(ctx.image, seed);
         for _ in 0..additional {
             let replicas = placer.place(factor as i16)?;
-            let isr = active_of(ctx.image, &replicas);
+            let isr = active_replicas(ctx.image, &replicas);
             if isr.is_empty() {
                 let text = format!(
                     "Unable to replicate the partition {factor} time(s): All brokers are currently fenced or in controlled shutdown."
@@ -183,7 +187,7 @@ fn grow(ctx: &Context<'_>, request: &CreatePartitionsTopic, seed: u64) -> Result
     }
     let records = assignment.iter().enumerate();
     Ok(records
-        .map(|(at, (replicas, isr))| new_partition(ctx.image, topic.id, have + at as i32, replicas, isr))
+        .map(|(at, (replicas, isr))| new_partition(ctx.image, topic.id, current + at as i32, replicas, isr))
         .collect())
 }
 
@@ -193,7 +197,7 @@ mod tests {
     use super::*;
     use logbus_wire::messages::create_partitions::CreatePartitionsAssignment;
 
-    fn ask(cluster: &Cluster, count: i32, assignments: Option<Vec<Vec<i32>>>) -> Decision<CreatePartitionsResponse> {
+    fn send(cluster: &Cluster, count: i32, assignments: Option<Vec<Vec<i32>>>) -> Decision<CreatePartitionsResponse> {
         let assignments = assignments.map(|lists| {
             lists.into_iter().map(|broker_ids| CreatePartitionsAssignment { broker_ids }).collect::<Vec<_>>()
         });
@@ -204,23 +208,23 @@ mod tests {
 
     #[test]
     fn partition_count_can_only_increase() {
-        let mut cluster = Cluster::of(2);
+        let mut cluster = Cluster::with_brokers(2);
         cluster.create("orders", 2, 2);
         let text = |d: Decision<CreatePartitionsResponse>| {
             (d.answer.results[0].error_code, d.answer.results[0].error_message.clone().unwrap_or_default())
         };
-        assert_eq!(text(ask(&cluster, 2, None)), (37, "Topic already has 2 partition(s).".into()));
+        assert_eq!(text(send(&cluster, 2, None)), (37, "Topic already has 2 partition(s).".into()));
         assert_eq!(
-            text(ask(&cluster, 1, None)),
+            text(send(&cluster, 1, None)),
             (37, "The topic orders currently has 2 partition(s); 1 would not be an increase.".into())
         );
-        assert_eq!(text(ask(&cluster, 4, Some(vec![vec![1, 2]]))).0, 39);
+        assert_eq!(text(send(&cluster, 4, Some(vec![vec![1, 2]]))).0, 39);
         let excessive = "Excessively large number of additional partitions per request.";
-        assert_eq!(text(ask(&cluster, 10_003, None)), (44, excessive.into()));
-        let decision = ask(&cluster, 4, Some(vec![vec![2, 1], vec![1, 2]]));
+        assert_eq!(text(send(&cluster, 10_003, None)), (44, excessive.into()));
+        let decision = send(&cluster, 4, Some(vec![vec![2, 1], vec![1, 2]]));
         cluster.apply(&decision.records);
         assert_eq!(cluster.image.partition("orders", 2).unwrap().leader, BrokerId(2));
-        let decision = ask(&cluster, 6, None);
+        let decision = send(&cluster, 6, None);
         cluster.apply(&decision.records);
         assert_eq!(cluster.image.topic("orders").unwrap().partitions.len(), 6);
         assert_eq!(cluster.image.partition_count(), 6);
@@ -228,7 +232,7 @@ mod tests {
 
     #[test]
     fn rejects_unknown_topic() {
-        let decision = ask(&Cluster::of(1), 4, None);
+        let decision = send(&Cluster::with_brokers(1), 4, None);
         assert_eq!(decision.answer.results[0].error_code, 3);
     }
 }

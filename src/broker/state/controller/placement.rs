@@ -20,9 +20,9 @@ pub struct UsableBroker {
 
 /// A small PRNG (xorshift64*). Placement needs an even, reproducible distribution, not cryptographic strength.
 #[derive(Clone, Debug)]
-struct Spread(u64);
+struct Rng(u64);
 
-impl Spread {
+impl Rng {
     fn below(&mut self, n: usize) -> usize {
         self.0 ^= self.0 >> 12;
         self.0 ^= self.0 << 25;
@@ -40,14 +40,14 @@ impl Spread {
 
 /// Round-robin list of brokers. Each round starts one position later.
 #[derive(Clone, Debug, Default)]
-struct Ring {
+struct BrokerList {
     brokers: Vec<BrokerId>,
     taken: usize,
     start: usize,
     round: usize,
 }
 
-impl Ring {
+impl BrokerList {
     fn next(&mut self, round: usize) -> Option<BrokerId> {
         if self.brokers.is_empty() {
             return None;
@@ -69,14 +69,14 @@ impl Ring {
 #[derive(Clone, Debug, Default)]
 struct Rack {
     name: Option<String>,
-    unfenced: Ring,
-    fenced: Ring,
+    unfenced: BrokerList,
+    fenced: BrokerList,
 }
 
 /// Places the partitions of one request.
 #[derive(Clone, Debug)]
 pub struct Placer {
-    spread: Spread,
+    rng: Rng,
     racks: Vec<Rack>,
     total: usize,
     unfenced: usize,
@@ -87,7 +87,7 @@ pub struct Placer {
 impl Placer {
     /// Creates a placer for these brokers. Any seed gives an equally good placement.
     pub fn new(brokers: impl IntoIterator<Item = UsableBroker>, seed: u64) -> Placer {
-        let mut spread = Spread(seed | 1);
+        let mut rng = Rng(seed | 1);
         let mut racks: Vec<Rack> = Vec::new();
         let (mut total, mut unfenced) = (0, 0);
         for broker in brokers {
@@ -103,10 +103,10 @@ impl Placer {
         racks.sort_by(|a, b| a.name.cmp(&b.name));
         for ring in racks.iter_mut().flat_map(|rack| [&mut rack.fenced, &mut rack.unfenced]) {
             ring.brokers.sort();
-            ring.start = spread.below(ring.brokers.len());
+            ring.start = rng.below(ring.brokers.len());
         }
-        let start = spread.below(racks.len());
-        Placer { spread, racks, total, unfenced, round: 0, start }
+        let start = rng.below(racks.len());
+        Placer { rng, racks, total, unfenced, round: 0, start }
     }
 
     /// Returns the replicas of the next partition.
@@ -139,10 +139,10 @@ impl Placer {
     fn stripe(&mut self, wanted: usize) -> Replicas {
         // Reshuffle once every unfenced broker has been a leader, so that assignments do not repeat.
         if self.round == self.unfenced && self.unfenced > 1 {
-            self.spread.shuffle(&mut self.racks);
+            self.rng.shuffle(&mut self.racks);
             for rack in &mut self.racks {
-                self.spread.shuffle(&mut rack.unfenced.brokers);
-                self.spread.shuffle(&mut rack.fenced.brokers);
+                self.rng.shuffle(&mut rack.unfenced.brokers);
+                self.rng.shuffle(&mut rack.fenced.brokers);
             }
             self.round = 0;
         }
@@ -160,11 +160,11 @@ impl Placer {
             }
         }
         // Skip the leader's rack on the first pass, because it already has a replica.
-        let mut sits_out = leader_rack;
+        let mut skip_rack = leader_rack;
         let mut at = self.start;
         while replicas.len() < wanted {
-            if sits_out == Some(at) {
-                sits_out = None;
+            if skip_rack == Some(at) {
+                skip_rack = None;
             } else {
                 let rack = &mut self.racks[at];
                 if let Some(broker) = rack.unfenced.next(round).or_else(|| rack.fenced.next(round)) {

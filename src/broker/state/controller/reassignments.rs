@@ -7,9 +7,9 @@
 use std::collections::BTreeSet;
 
 use super::decision::{Context, Decision, MAX_RECORDS, Refusal};
-use super::edits::{TopicEdits, may_lead};
+use super::edits::{TopicEdits, is_acceptable_leader};
 use super::elections::Target;
-use super::partitions::{check_manual, default_directory};
+use super::partitions::{default_directory, validate_manual_assignment};
 use crate::metadata::{MetadataImage, PartitionImage, Replicas, TopicImage};
 use logbus_model::{BrokerId, ErrorCode, PartitionId};
 use logbus_wire::messages::alter_partition_reassignments::{
@@ -27,19 +27,19 @@ pub fn alter_partition_reassignments(
     ctx: &Context<'_>,
     request: &AlterPartitionReassignmentsRequest,
 ) -> Decision<AlterPartitionReassignmentsResponse> {
-    let allow_factor = request.allow_replication_factor_change;
+    let allow_factor_change = request.allow_replication_factor_change;
     let mut records = Vec::new();
     let mut responses = Vec::new();
-    for asked in &request.topics {
-        let topic = ctx.image.topic(&asked.name);
-        let edits = topic.map(|topic| TopicEdits::of(ctx, topic));
-        let partitions = asked.partitions.iter().map(|wish| {
+    for requested_topic in &request.topics {
+        let topic = ctx.image.topic(&requested_topic.name);
+        let edits = topic.map(|topic| TopicEdits::new(ctx, topic));
+        let partitions = requested_topic.partitions.iter().map(|requested| {
             let mut decide = || {
                 let (Some(topic), Some(edits)) = (topic, &edits) else {
-                    let text = format!("Unable to find a topic named {}.", asked.name);
+                    let text = format!("Unable to find a topic named {}.", requested_topic.name);
                     return Err(Refusal::new(ErrorCode::UnknownTopicOrPartition, text));
                 };
-                let record = one(ctx, topic, edits, wish, allow_factor)?;
+                let record = alter_reassignment(ctx, topic, edits, requested, allow_factor_change)?;
                 if record.is_some() && records.len() >= MAX_RECORDS {
                     return Err(Refusal::too_large());
                 }
@@ -48,15 +48,16 @@ pub fn alter_partition_reassignments(
             };
             let refusal = decide().err();
             ReassignablePartitionResponse {
-                partition_index: wish.partition_index,
+                partition_index: requested.partition_index,
                 error_code: refusal.as_ref().map_or(ErrorCode::None, |refusal| refusal.code).code(),
                 error_message: refusal.and_then(|refusal| refusal.message),
             }
         });
-        responses.push(ReassignableTopicResponse { name: asked.name.clone(), partitions: partitions.collect() });
+        responses
+            .push(ReassignableTopicResponse { name: requested_topic.name.clone(), partitions: partitions.collect() });
     }
     let answer = AlterPartitionReassignmentsResponse {
-        allow_replication_factor_change: allow_factor,
+        allow_replication_factor_change: allow_factor_change,
         error_message: None,
         responses,
         ..AlterPartitionReassignmentsResponse::default()
@@ -64,49 +65,49 @@ pub fn alter_partition_reassignments(
     Decision { records, answer }
 }
 
-fn one(
+fn alter_reassignment(
     ctx: &Context<'_>,
     topic: &TopicImage,
     edits: &TopicEdits,
-    wish: &ReassignablePartition,
-    allow_factor: bool,
+    requested: &ReassignablePartition,
+    allow_factor_change: bool,
 ) -> Result<Option<PartitionChangeRecord>, Refusal> {
-    let index = wish.partition_index;
+    let index = requested.partition_index;
     let partition = topic.partition(index).ok_or_else(|| {
         let text = format!("Unable to find partition {}:{index}.", topic.name);
         Refusal::new(ErrorCode::UnknownTopicOrPartition, text)
     })?;
-    match &wish.replicas {
+    match &requested.replicas {
         Some(replicas) => {
             let replicas = replicas.iter().copied().map(BrokerId).collect();
-            change(ctx.image, edits, index, partition, replicas, allow_factor)
+            reassign_partition(ctx.image, edits, index, partition, replicas, allow_factor_change)
         }
         None => cancel(ctx.image, topic, edits, index, partition),
     }
 }
 
 /// Returns the brokers in `ids` but not in `others`, in ascending order as Kafka writes them.
-fn without(ids: &[BrokerId], others: &[BrokerId]) -> Replicas {
+fn difference(ids: &[BrokerId], others: &[BrokerId]) -> Replicas {
     let rest: BTreeSet<BrokerId> = ids.iter().copied().filter(|id| !others.contains(id)).collect();
     rest.into_iter().collect()
 }
 
-fn change(
+fn reassign_partition(
     image: &MetadataImage,
     edits: &TopicEdits,
     index: PartitionId,
     partition: &PartitionImage,
     replicas: Replicas,
-    allow_factor: bool,
+    allow_factor_change: bool,
 ) -> Result<Option<PartitionChangeRecord>, Refusal> {
-    check_manual(image, &replicas, None)?;
-    let staying = without(&partition.replicas, partition.removing()).len();
-    if !allow_factor && staying != replicas.len() {
-        let text = format!("The replication factor is changed from {staying} to {}", replicas.len());
+    validate_manual_assignment(image, &replicas, None)?;
+    let current_factor = difference(&partition.replicas, partition.removing()).len();
+    if !allow_factor_change && current_factor != replicas.len() {
+        let text = format!("The replication factor is changed from {current_factor} to {}", replicas.len());
         return Err(Refusal::new(ErrorCode::InvalidReplicationFactor, text));
     }
-    let removing = without(&partition.replicas, &replicas);
-    let adding = without(&replicas, &partition.replicas);
+    let removing = difference(&partition.replicas, &replicas);
+    let adding = difference(&replicas, &partition.replicas);
     let mut target = Target::of(partition);
     target.directories = adding.iter().map(|id| (*id, default_directory(image, *id))).collect();
     target.replicas = replicas;
@@ -117,7 +118,7 @@ fn change(
     if !adding.is_empty() {
         target.adding = adding;
     }
-    let acceptable = |partition: &PartitionImage, id: BrokerId| may_lead(image, partition, id);
+    let acceptable = |partition: &PartitionImage, id: BrokerId| is_acceptable_leader(image, partition, id);
     let mut edit = edits.edit(index, partition, &acceptable);
     edit.election = super::Election::Online;
     Ok(edit.change(target))
@@ -142,7 +143,7 @@ fn cancel(
         return Err(Refusal::new(ErrorCode::InvalidReplicaAssignment, text));
     };
     if isr.is_empty() {
-        if !edits.unclean() {
+        if !edits.allows_unclean() {
             let text = format!(
                 "Unable to revert partition assignment for {}:{index} because it would require an unclean leader election.",
                 topic.name
@@ -152,7 +153,7 @@ fn cancel(
         isr.push(*first);
     }
     let target = Target { isr, replicas, removing: Replicas::new(), adding: Replicas::new(), ..Target::of(partition) };
-    let acceptable = |partition: &PartitionImage, id: BrokerId| may_lead(image, partition, id);
+    let acceptable = |partition: &PartitionImage, id: BrokerId| is_acceptable_leader(image, partition, id);
     Ok(edits.edit(index, partition, &acceptable).change(target))
 }
 
@@ -172,12 +173,13 @@ pub fn list_partition_reassignments(
         })
     };
     let mut topics: Vec<OngoingTopicReassignment> = match &request.topics {
-        Some(asked) => asked
+        Some(requested_topic) => requested_topic
             .iter()
-            .filter_map(|asked| {
-                let topic = image.topic(&asked.name)?;
-                let partitions = asked.partition_indexes.iter().filter_map(|index| ongoing(topic, *index)).collect();
-                Some(OngoingTopicReassignment { name: asked.name.clone(), partitions })
+            .filter_map(|requested_topic| {
+                let topic = image.topic(&requested_topic.name)?;
+                let partitions =
+                    requested_topic.partition_indexes.iter().filter_map(|index| ongoing(topic, *index)).collect();
+                Some(OngoingTopicReassignment { name: requested_topic.name.clone(), partitions })
             })
             .collect(),
         None => {

@@ -6,13 +6,13 @@ use logbus_model::{BrokerId, Offset, TimestampMs};
 
 #[derive(Clone, Copy, Debug)]
 struct Session {
-    heard: TimestampMs,
+    last_contact: TimestampMs,
     /// Whether the broker has contacted this controller, or is only known from the log.
     contacted: bool,
     metadata_offset: Offset,
     fenced: bool,
     /// Whether the broker has been reported as late since its last heartbeat.
-    missed: bool,
+    reported_late: bool,
     /// Log end offset at the start of a controlled shutdown. The broker may stop once all others have reached it.
     shutdown_offset: Option<Offset>,
 }
@@ -36,7 +36,14 @@ impl BrokerSessions {
         let shutdown_offset = self.sessions.get(&id).and_then(|session| session.shutdown_offset);
         self.sessions.insert(
             id,
-            Session { heard: now, contacted: true, metadata_offset, fenced, missed: false, shutdown_offset },
+            Session {
+                last_contact: now,
+                contacted: true,
+                metadata_offset,
+                fenced,
+                reported_late: false,
+                shutdown_offset,
+            },
         );
     }
 
@@ -45,11 +52,11 @@ impl BrokerSessions {
     /// immediately (`BrokerHeartbeatTracker.hasValidSession`).
     pub fn expect(&mut self, id: BrokerId, fenced: bool, now: TimestampMs) {
         let session = Session {
-            heard: now,
+            last_contact: now,
             contacted: false,
             metadata_offset: Offset::NONE,
             fenced,
-            missed: false,
+            reported_late: false,
             shutdown_offset: None,
         };
         self.sessions.insert(id, session);
@@ -62,7 +69,7 @@ impl BrokerSessions {
 
     /// Returns whether a broker has made contact within the session timeout.
     pub fn is_live(&self, id: BrokerId, now: TimestampMs) -> bool {
-        self.sessions.get(&id).is_some_and(|s| s.contacted && now - s.heard < self.timeout_ms)
+        self.sessions.get(&id).is_some_and(|s| s.contacted && now - s.last_contact < self.timeout_ms)
     }
 
     /// Records the log end offset at the start of a controlled shutdown. Later calls are ignored.
@@ -81,7 +88,7 @@ impl BrokerSessions {
 
     /// Returns the unfenced brokers whose sessions have expired.
     pub fn expired(&self, now: TimestampMs) -> Vec<BrokerId> {
-        let late = self.sessions.iter().filter(|(_, s)| !s.fenced && now - s.heard >= self.timeout_ms);
+        let late = self.sessions.iter().filter(|(_, s)| !s.fenced && now - s.last_contact >= self.timeout_ms);
         late.map(|(id, _)| *id).collect()
     }
 
@@ -89,9 +96,12 @@ impl BrokerSessions {
     /// intervals with Kafka's defaults. Each broker is returned once until its next heartbeat.
     pub fn take_late(&mut self, now: TimestampMs) -> Vec<BrokerId> {
         let late_after = self.timeout_ms / 3;
-        let late = self.sessions.iter_mut().filter(|(_, s)| !s.fenced && !s.missed && now - s.heard >= late_after);
+        let late = self
+            .sessions
+            .iter_mut()
+            .filter(|(_, s)| !s.fenced && !s.reported_late && now - s.last_contact >= late_after);
         late.map(|(id, session)| {
-            session.missed = true;
+            session.reported_late = true;
             *id
         })
         .collect()
@@ -99,13 +109,13 @@ impl BrokerSessions {
 
     /// Returns the time of an unfenced broker's last contact, or when tracking started.
     pub fn last_heard(&self, id: BrokerId) -> Option<TimestampMs> {
-        self.sessions.get(&id).filter(|session| !session.fenced).map(|session| session.heard)
+        self.sessions.get(&id).filter(|session| !session.fenced).map(|session| session.last_contact)
     }
 
     /// Returns the earliest time at which a session expires or a broker becomes late.
     pub fn next_deadline(&self) -> Option<TimestampMs> {
         let unfenced = self.sessions.values().filter(|s| !s.fenced);
-        unfenced.map(|s| s.heard + if s.missed { self.timeout_ms } else { self.timeout_ms / 3 }).min()
+        unfenced.map(|s| s.last_contact + if s.reported_late { self.timeout_ms } else { self.timeout_ms / 3 }).min()
     }
 }
 

@@ -47,7 +47,7 @@ pub(super) struct Cluster {
 
 impl Cluster {
     /// Creates a bootstrapped cluster with unfenced brokers 1 to `brokers`.
-    pub(super) fn of(brokers: i32) -> Cluster {
+    pub(super) fn with_brokers(brokers: i32) -> Cluster {
         let mut cluster = Cluster { image: MetadataImage::default(), sessions: BrokerSessions::new(9_000) };
         cluster.apply(&bootstrap_records());
         for id in 1..=brokers {

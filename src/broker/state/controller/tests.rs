@@ -11,7 +11,7 @@ use logbus_wire::messages::broker_registration::BrokerRegistrationRequest;
 
 /// Returns a cluster with one partition on three brokers.
 fn cluster(min_isr: &str) -> Cluster {
-    let mut cluster = Cluster::of(3);
+    let mut cluster = Cluster::with_brokers(3);
     cluster.create("orders", 1, 3);
     set_min_isr(&mut cluster, ConfigResource::all_brokers(), min_isr);
     cluster

@@ -12,75 +12,76 @@ use logbus_wire::messages::renew_delegation_token::{RenewDelegationTokenRequest,
 use logbus_wire::records::metadata::{DelegationTokenRecord, MetadataRecord, RemoveDelegationTokenRecord};
 
 /// `IBP_3_6_IV2`, the first `metadata.version` with delegation tokens.
-const TOKENS: i16 = 14;
+const DELEGATION_TOKEN_VERSION: i16 = 14;
 
 /// Checks that the principal is authenticated and that delegation tokens are enabled.
-fn check(ctx: &Context<'_>, who: &Principal) -> Result<(), ErrorCode> {
-    if *who == Principal::anonymous() {
+fn check_allowed(ctx: &Context<'_>, requester: &Principal) -> Result<(), ErrorCode> {
+    if *requester == Principal::anonymous() {
         return Err(ErrorCode::DelegationTokenRequestNotAllowed);
     }
     if ctx.rules.default_value(ConfigKind::Broker, "delegation.token.secret.key").is_none() {
         return Err(ErrorCode::DelegationTokenAuthDisabled);
     }
-    if ctx.image.features().metadata_version() < TOKENS {
+    if ctx.image.features().metadata_version() < DELEGATION_TOKEN_VERSION {
         return Err(ErrorCode::UnsupportedVersion);
     }
     Ok(())
 }
 
-fn setting(ctx: &Context<'_>, name: &str, otherwise: i64) -> i64 {
+fn config_value(ctx: &Context<'_>, name: &str, default: i64) -> i64 {
     let text = ctx.rules.default_value(ConfigKind::Broker, name);
-    text.and_then(|text| text.trim().parse().ok()).unwrap_or(otherwise)
+    text.and_then(|text| text.trim().parse().ok()).unwrap_or(default)
 }
 
 /// Returns the renewal period: the configured expiry time, or the requested period if that is shorter.
-fn renewal(ctx: &Context<'_>, asked: i64) -> i64 {
-    let most = setting(ctx, "delegation.token.expiry.time.ms", 86_400_000);
-    if asked > 0 { most.min(asked) } else { most }
+fn renewal_period_ms(ctx: &Context<'_>, requested_ms: i64) -> i64 {
+    let max = config_value(ctx, "delegation.token.expiry.time.ms", 86_400_000);
+    if requested_ms > 0 { max.min(requested_ms) } else { max }
 }
 
 /// Creates a token with ID `id`, owned by the requester or by the owner named in the request.
 pub fn create_token(
     ctx: &Context<'_>,
     request: &CreateDelegationTokenRequest,
-    who: &Principal,
+    requester: &Principal,
     now: TimestampMs,
     id: Uuid,
 ) -> Decision<CreateDelegationTokenResponse> {
     let owner = match (&request.owner_principal_type, &request.owner_principal_name) {
         (Some(kind), Some(name)) if !name.is_empty() => Principal { kind: kind.clone(), name: name.clone() },
-        _ => who.clone(),
+        _ => requester.clone(),
     };
     let answer = CreateDelegationTokenResponse {
         principal_type: owner.kind.clone(),
         principal_name: owner.name.clone(),
-        token_requester_principal_type: who.kind.clone(),
-        token_requester_principal_name: who.name.clone(),
+        token_requester_principal_type: requester.kind.clone(),
+        token_requester_principal_name: requester.name.clone(),
         ..CreateDelegationTokenResponse::default()
     };
     let is_user = request.renewers.iter().all(|renewer| renewer.principal_type == "User");
-    let checked = check(ctx, who).and(if is_user { Ok(()) } else { Err(ErrorCode::InvalidPrincipalType) });
+    let checked =
+        check_allowed(ctx, requester).and(if is_user { Ok(()) } else { Err(ErrorCode::InvalidPrincipalType) });
     if let Err(code) = checked {
         return Decision::only(CreateDelegationTokenResponse { error_code: code.code(), ..answer });
     }
-    let most = setting(ctx, "delegation.token.max.lifetime.ms", 604_800_000);
-    let lifetime = if request.max_lifetime_ms > 0 { most.min(request.max_lifetime_ms) } else { most };
-    let ends = now + lifetime;
-    let expires = ends.min(now + renewal(ctx, 0));
+    let max = config_value(ctx, "delegation.token.max.lifetime.ms", 604_800_000);
+    let lifetime = if request.max_lifetime_ms > 0 { max.min(request.max_lifetime_ms) } else { max };
+    let max_time = now + lifetime;
+    let expires = max_time.min(now + renewal_period_ms(ctx, 0));
     let renewer = |name: &str| Principal { kind: "User".to_owned(), name: name.to_owned() }.to_string();
     let record = DelegationTokenRecord {
         owner: owner.to_string(),
-        requester: who.to_string(),
+        requester: requester.to_string(),
         renewers: request.renewers.iter().map(|r| renewer(&r.principal_name)).collect(),
         issue_timestamp: now.0,
-        max_timestamp: ends.0,
+        max_timestamp: max_time.0,
         expiration_timestamp: expires.0,
         token_id: id.to_string(),
     };
     let answer = CreateDelegationTokenResponse {
         issue_timestamp_ms: now.0,
         expiry_timestamp_ms: expires.0,
-        max_timestamp_ms: ends.0,
+        max_timestamp_ms: max_time.0,
         token_id: record.token_id.clone(),
         ..answer
     };
@@ -96,14 +97,14 @@ fn has_expired(token: &DelegationTokenRecord, now: TimestampMs) -> bool {
     token.max_timestamp < now.0 || token.expiration_timestamp < now.0
 }
 
-fn may_renew(token: &DelegationTokenRecord, who: &Principal) -> Result<(), ErrorCode> {
-    let who = who.to_string();
-    let may = token.owner == who || token.renewers.contains(&who);
-    if may { Ok(()) } else { Err(ErrorCode::DelegationTokenOwnerMismatch) }
+fn check_renewer(token: &DelegationTokenRecord, requester: &Principal) -> Result<(), ErrorCode> {
+    let requester = requester.to_string();
+    let is_allowed = token.owner == requester || token.renewers.contains(&requester);
+    if is_allowed { Ok(()) } else { Err(ErrorCode::DelegationTokenOwnerMismatch) }
 }
 
 /// Returns the record that sets a token's expiry time, capped at its maximum lifetime, and the resulting time.
-fn moved(token: &DelegationTokenRecord, expires: TimestampMs) -> (Vec<MetadataRecord>, i64) {
+fn set_expiry(token: &DelegationTokenRecord, expires: TimestampMs) -> (Vec<MetadataRecord>, i64) {
     let expiration_timestamp = expires.0.min(token.max_timestamp);
     let record = DelegationTokenRecord { expiration_timestamp, ..token.clone() };
     (vec![MetadataRecord::DelegationTokenRecord(record)], expiration_timestamp)
@@ -113,17 +114,17 @@ fn moved(token: &DelegationTokenRecord, expires: TimestampMs) -> (Vec<MetadataRe
 pub fn renew_token(
     ctx: &Context<'_>,
     request: &RenewDelegationTokenRequest,
-    who: &Principal,
+    requester: &Principal,
     now: TimestampMs,
 ) -> Decision<RenewDelegationTokenResponse> {
     let decided = || {
-        check(ctx, who)?;
+        check_allowed(ctx, requester)?;
         let token = find(ctx, &request.hmac)?;
         if has_expired(token, now) {
             return Err(ErrorCode::DelegationTokenExpired);
         }
-        may_renew(token, who)?;
-        Ok(moved(token, now + renewal(ctx, request.renew_period_ms)))
+        check_renewer(token, requester)?;
+        Ok(set_expiry(token, now + renewal_period_ms(ctx, request.renew_period_ms)))
     };
     match decided() {
         Ok((records, expiry_timestamp_ms)) => {
@@ -137,20 +138,20 @@ pub fn renew_token(
 pub fn expire_token(
     ctx: &Context<'_>,
     request: &ExpireDelegationTokenRequest,
-    who: &Principal,
+    requester: &Principal,
     now: TimestampMs,
 ) -> Decision<ExpireDelegationTokenResponse> {
     let decided = || {
-        check(ctx, who)?;
+        check_allowed(ctx, requester)?;
         let token = find(ctx, &request.hmac)?;
-        may_renew(token, who)?;
+        check_renewer(token, requester)?;
         if request.expiry_time_period_ms < 0 {
             return Ok((vec![removal(token)], now.0));
         }
         if has_expired(token, now) {
             return Err(ErrorCode::DelegationTokenExpired);
         }
-        Ok(moved(token, now + request.expiry_time_period_ms))
+        Ok(set_expiry(token, now + request.expiry_time_period_ms))
     };
     match decided() {
         Ok((records, expiry_timestamp_ms)) => {
@@ -183,9 +184,9 @@ mod tests {
     use logbus_wire::messages::create_topics::CreatableTopicConfigs;
 
     /// Config with a maximum token lifetime of 100 ms and a renewal period of 40 ms.
-    struct On;
+    struct TokensEnabled;
 
-    impl ConfigRules for On {
+    impl ConfigRules for TokensEnabled {
         fn validate(&self, _: &MetadataImage, _: &ConfigResource, _: &BTreeMap<String, String>) -> Result<(), Refusal> {
             Ok(())
         }
@@ -214,19 +215,19 @@ mod tests {
 
     impl Tokens {
         fn ctx(&self) -> Context<'_> {
-            Context { rules: &On, ..self.0.ctx() }
+            Context { rules: &TokensEnabled, ..self.0.ctx() }
         }
 
-        fn create(&mut self, request: &CreateDelegationTokenRequest, who: &str) -> CreateDelegationTokenResponse {
+        fn create(&mut self, request: &CreateDelegationTokenRequest, requester: &str) -> CreateDelegationTokenResponse {
             let id = Uuid(1_000 + self.0.next_offset().get() as u128);
-            let decision = create_token(&self.ctx(), request, &user(who), TimestampMs(1_000), id);
+            let decision = create_token(&self.ctx(), request, &user(requester), TimestampMs(1_000), id);
             self.0.apply(&decision.records);
             decision.answer
         }
 
-        fn renew(&mut self, id: &str, who: &str, now: i64, renew_period_ms: i64) -> Result<i64, ErrorCode> {
+        fn renew(&mut self, id: &str, requester: &str, now: i64, renew_period_ms: i64) -> Result<i64, ErrorCode> {
             let request = RenewDelegationTokenRequest { hmac: id.to_owned().into(), renew_period_ms };
-            let decision = renew_token(&self.ctx(), &request, &user(who), TimestampMs(now));
+            let decision = renew_token(&self.ctx(), &request, &user(requester), TimestampMs(now));
             self.0.apply(&decision.records);
             let answer = decision.answer;
             if answer.error_code == 0 {
@@ -236,9 +237,9 @@ mod tests {
             }
         }
 
-        fn expire(&mut self, id: &str, who: &str, now: i64, period: i64) -> Result<i64, ErrorCode> {
+        fn expire(&mut self, id: &str, requester: &str, now: i64, period: i64) -> Result<i64, ErrorCode> {
             let request = ExpireDelegationTokenRequest { hmac: id.to_owned().into(), expiry_time_period_ms: period };
-            let decision = expire_token(&self.ctx(), &request, &user(who), TimestampMs(now));
+            let decision = expire_token(&self.ctx(), &request, &user(requester), TimestampMs(now));
             self.0.apply(&decision.records);
             let answer = decision.answer;
             if answer.error_code == 0 {
@@ -256,7 +257,7 @@ mod tests {
 
     #[test]
     fn owner_is_the_requester_or_the_named_owner() {
-        let mut tokens = Tokens(Cluster::of(1));
+        let mut tokens = Tokens(Cluster::with_brokers(1));
         let own = tokens.create(&renewed_by(&["bob"]), "alice");
         assert_eq!((own.error_code, own.principal_name.as_str()), (0, "alice"));
         assert_eq!([own.issue_timestamp_ms, own.expiry_timestamp_ms, own.max_timestamp_ms], [1_000, 1_040, 1_100]);
@@ -277,7 +278,7 @@ mod tests {
 
     #[test]
     fn owner_and_renewers_can_renew_until_max_lifetime() {
-        let mut tokens = Tokens(Cluster::of(1));
+        let mut tokens = Tokens(Cluster::with_brokers(1));
         let id = tokens.create(&renewed_by(&["bob"]), "alice").token_id;
         assert_eq!(tokens.renew(&id, "bob", 1_030, -1), Ok(1_070));
         assert_eq!(tokens.renew(&id, "alice", 1_050, 5), Ok(1_055));
@@ -291,7 +292,7 @@ mod tests {
 
     #[test]
     fn expires_tokens_on_request_and_periodically() {
-        let mut tokens = Tokens(Cluster::of(1));
+        let mut tokens = Tokens(Cluster::with_brokers(1));
         let [first, second, third] = [(); 3].map(|()| tokens.create(&renewed_by(&[]), "alice").token_id);
         assert_eq!(tokens.expire(&first, "eve", 1_000, -1), Err(ErrorCode::DelegationTokenOwnerMismatch));
         assert_eq!(tokens.expire(&first, "alice", 1_000, -1), Ok(1_000));
@@ -306,9 +307,9 @@ mod tests {
 
     #[test]
     fn requires_secret_key_and_authenticated_user() {
-        let mut tokens = Tokens(Cluster::of(1));
-        let nobody = tokens.create(&renewed_by(&[]), "ANONYMOUS").error_code;
-        assert_eq!(ErrorCode::from_code(nobody), ErrorCode::DelegationTokenRequestNotAllowed);
+        let mut tokens = Tokens(Cluster::with_brokers(1));
+        let anonymous = tokens.create(&renewed_by(&[]), "ANONYMOUS").error_code;
+        assert_eq!(ErrorCode::from_code(anonymous), ErrorCode::DelegationTokenRequestNotAllowed);
         let request = renewed_by(&[]);
         let off = create_token(&tokens.0.ctx(), &request, &user("alice"), TimestampMs(0), Uuid(1_000));
         assert_eq!(ErrorCode::from_code(off.answer.error_code), ErrorCode::DelegationTokenAuthDisabled);

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::configs::{ConfigEdit, ConfigOp, resource_records};
 use super::decision::{Context, Decision, MAX_RECORDS, Refusal};
-use super::partitions::{active_of, check_manual, new_partition, placer};
+use super::partitions::{active_replicas, new_partition, placer, validate_manual_assignment};
 use crate::metadata::{ConfigResource, MetadataImage, Replicas};
 use logbus_model::{BrokerId, ErrorCode, TopicName, Uuid};
 use logbus_wire::messages::create_topics::{
@@ -18,42 +18,42 @@ const METADATA_TOPIC: &str = "__cluster_metadata";
 
 /// A topic name that compares `.` and `_` as equal, as metric names do (`Topic.hasCollision`).
 #[derive(Clone, Copy, Debug)]
-struct Shown<'a>(&'a str);
+struct CollisionKey<'a>(&'a str);
 
-impl Ord for Shown<'_> {
+impl Ord for CollisionKey<'_> {
     fn cmp(&self, other: &Self) -> Ordering {
-        let shown = |b| if b == b'.' { b'_' } else { b };
-        self.0.bytes().map(shown).cmp(other.0.bytes().map(shown))
+        let normalize = |b| if b == b'.' { b'_' } else { b };
+        self.0.bytes().map(normalize).cmp(other.0.bytes().map(normalize))
     }
 }
 
-impl PartialOrd for Shown<'_> {
+impl PartialOrd for CollisionKey<'_> {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
 }
 
-impl PartialEq for Shown<'_> {
+impl PartialEq for CollisionKey<'_> {
     fn eq(&self, other: &Self) -> bool {
         self.cmp(other).is_eq()
     }
 }
 
-impl Eq for Shown<'_> {}
+impl Eq for CollisionKey<'_> {}
 
 /// Existing topic names that the request could collide with.
-type Taken<'a> = BTreeMap<Shown<'a>, &'a str>;
+type Collisions<'a> = BTreeMap<CollisionKey<'a>, &'a str>;
 
 /// Finds the topics that collide with the requested names. Scans all topics once, or not at all if no name has `.` or
 /// `_`.
-fn taken<'a>(image: &'a MetadataImage, request: &'a CreateTopicsRequest) -> Taken<'a> {
+fn find_collisions<'a>(image: &'a MetadataImage, request: &'a CreateTopicsRequest) -> Collisions<'a> {
     let names = request.topics.iter().map(|topic| topic.name.as_str());
-    let wanted: BTreeSet<Shown<'_>> = names.filter(|name| name.contains(['.', '_'])).map(Shown).collect();
+    let wanted: BTreeSet<CollisionKey<'_>> = names.filter(|name| name.contains(['.', '_'])).map(CollisionKey).collect();
     if wanted.is_empty() {
-        return Taken::new();
+        return Collisions::new();
     }
     let existing = image.topics().map(|topic| topic.name.as_str());
-    existing.filter(|name| wanted.contains(&Shown(name))).map(|name| (Shown(name), name)).collect()
+    existing.filter(|name| wanted.contains(&CollisionKey(name))).map(|name| (CollisionKey(name), name)).collect()
 }
 
 /// Handles a CreateTopics request. `new_id` generates topic IDs, and `seed` randomizes replica placement.
@@ -63,53 +63,53 @@ pub fn create_topics(
     new_id: &mut dyn FnMut() -> Uuid,
     seed: u64,
 ) -> Decision<CreateTopicsResponse> {
-    if new_partitions(ctx, request) > MAX_RECORDS as i64 {
+    if total_partitions(ctx, request) > MAX_RECORDS as i64 {
         let text = "Excessively large number of partitions per request.";
-        return refuse_all(request, &Refusal::new(ErrorCode::PolicyViolation, text));
+        return reject_all(request, &Refusal::new(ErrorCode::PolicyViolation, text));
     }
     let mut names = BTreeSet::new();
     let duplicates: BTreeSet<&str> =
         request.topics.iter().map(|t| t.name.as_str()).filter(|name| !names.insert(*name)).collect();
     let mut records = Vec::new();
     let mut results = Vec::new();
-    let mut taken = taken(ctx.image, request);
+    let mut taken = find_collisions(ctx.image, request);
     for topic in request.topics.iter().filter(|t| !duplicates.contains(t.name.as_str())) {
         let id = new_id();
-        match one_topic(ctx, topic, id, seed, &mut taken) {
+        match create_topic(ctx, topic, id, seed, &mut taken) {
             Ok((mut new, result)) => {
                 records.append(&mut new);
                 results.push(result);
             }
-            Err(refusal) => results.push(refused(&topic.name, &refusal)),
+            Err(refusal) => results.push(error_result(&topic.name, &refusal)),
         }
     }
     if records.len() > MAX_RECORDS {
-        return refuse_all(request, &Refusal::too_large());
+        return reject_all(request, &Refusal::too_large());
     }
-    let twice = Refusal::new(ErrorCode::InvalidRequest, "Duplicate topic name.");
-    results.extend(duplicates.into_iter().map(|name| refused(name, &twice)));
+    let duplicate_error = Refusal::new(ErrorCode::InvalidRequest, "Duplicate topic name.");
+    results.extend(duplicates.into_iter().map(|name| error_result(name, &duplicate_error)));
     let answer = CreateTopicsResponse { topics: results, ..CreateTopicsResponse::default() };
     Decision { records, answer }.dry(request.validate_only)
 }
 
 /// Returns the total number of partitions in a request (`ReplicationControlManager.validateTotalNumberOfPartitions`).
-fn new_partitions(ctx: &Context<'_>, request: &CreateTopicsRequest) -> i64 {
-    let of = |topic: &CreatableTopic| match topic.num_partitions {
+fn total_partitions(ctx: &Context<'_>, request: &CreateTopicsRequest) -> i64 {
+    let count_of = |topic: &CreatableTopic| match topic.num_partitions {
         _ if !topic.assignments.is_empty() => topic.assignments.len() as i64,
         -1 => i64::from(ctx.defaults.num_partitions),
         count => i64::from(count.max(0)),
     };
-    request.topics.iter().map(of).sum()
+    request.topics.iter().map(count_of).sum()
 }
 
 /// Fails every topic of a request that is too large as a whole.
-fn refuse_all(request: &CreateTopicsRequest, refusal: &Refusal) -> Decision<CreateTopicsResponse> {
+fn reject_all(request: &CreateTopicsRequest, refusal: &Refusal) -> Decision<CreateTopicsResponse> {
     let names: BTreeSet<&str> = request.topics.iter().map(|topic| topic.name.as_str()).collect();
-    let topics = names.into_iter().map(|name| refused(name, refusal)).collect();
+    let topics = names.into_iter().map(|name| error_result(name, refusal)).collect();
     Decision::only(CreateTopicsResponse { topics, ..CreateTopicsResponse::default() })
 }
 
-fn refused(name: &str, refusal: &Refusal) -> CreatableTopicResult {
+fn error_result(name: &str, refusal: &Refusal) -> CreatableTopicResult {
     CreatableTopicResult {
         name: name.to_owned(),
         error_code: refusal.code as i16,
@@ -118,12 +118,12 @@ fn refused(name: &str, refusal: &Refusal) -> CreatableTopicResult {
     }
 }
 
-fn one_topic<'a>(
+fn create_topic<'a>(
     ctx: &Context<'_>,
     topic: &'a CreatableTopic,
     id: Uuid,
     seed: u64,
-    taken: &mut Taken<'a>,
+    taken: &mut Collisions<'a>,
 ) -> Result<(Vec<MetadataRecord>, CreatableTopicResult), Refusal> {
     if topic.name == METADATA_TOPIC {
         let text = format!("Creation of internal topic {METADATA_TOPIC} is prohibited.");
@@ -137,7 +137,8 @@ fn one_topic<'a>(
         .map(|(name, value)| ConfigEdit { name: name.clone(), op: ConfigOp::Set, value: Some(value.clone()) })
         .collect();
     let config_records = resource_records(ctx, &resource, &edits, true)?;
-    let assignment = if topic.assignments.is_empty() { place(ctx, topic, seed)? } else { manual(ctx, topic)? };
+    let assignment =
+        if topic.assignments.is_empty() { place(ctx, topic, seed)? } else { manual_assignment(ctx, topic)? };
 
     let mut records = vec![MetadataRecord::TopicRecord(TopicRecord { name: topic.name.clone(), topic_id: id })];
     // Kafka writes the configs between the topic and its partitions, so that the broker has them when it creates the
@@ -158,17 +159,17 @@ fn one_topic<'a>(
         configs: Some(ctx.rules.topic_configs(ctx.image, &overrides)),
         ..CreatableTopicResult::default()
     };
-    taken.insert(Shown(&topic.name), &topic.name);
+    taken.insert(CollisionKey(&topic.name), &topic.name);
     Ok((records, result))
 }
 
-fn check_name(image: &MetadataImage, name: &str, taken: &Taken<'_>) -> Result<(), Refusal> {
+fn check_name(image: &MetadataImage, name: &str, taken: &Collisions<'_>) -> Result<(), Refusal> {
     TopicName::new(name)
         .map_err(|reason| Refusal::new(ErrorCode::InvalidTopicException, format!("Topic name is invalid: {reason}")))?;
     if image.topic(name).is_some() {
         return Err(Refusal::new(ErrorCode::TopicAlreadyExists, format!("Topic '{name}' already exists.")));
     }
-    if let Some(other) = taken.get(&Shown(name)) {
+    if let Some(other) = taken.get(&CollisionKey(name)) {
         let text = format!("Topic '{name}' collides with existing topic: {other}");
         return Err(Refusal::new(ErrorCode::InvalidTopicException, text));
     }
@@ -198,15 +199,15 @@ fn place(ctx: &Context<'_>, topic: &CreatableTopic, seed: u64) -> Result<Assignm
     let count = if topic.num_partitions == -1 { ctx.defaults.num_partitions } else { topic.num_partitions };
     let factor =
         if topic.replication_factor == -1 { ctx.defaults.replication_factor } else { topic.replication_factor };
-    let unable = |why: String| {
-        let text = format!("Unable to replicate the partition {factor} time(s): {why}");
+    let unable = |reason: String| {
+        let text = format!("Unable to replicate the partition {factor} time(s): {reason}");
         Refusal::new(ErrorCode::InvalidReplicationFactor, text)
     };
     let mut placer = placer(ctx.image, seed);
     (0..count)
         .map(|_| {
             let replicas = placer.place(factor).map_err(|refusal| unable(refusal.text()))?;
-            let isr = active_of(ctx.image, &replicas);
+            let isr = active_replicas(ctx.image, &replicas);
             if isr.is_empty() {
                 return Err(unable("All brokers are currently fenced or in controlled shutdown.".to_owned()));
             }
@@ -215,7 +216,7 @@ fn place(ctx: &Context<'_>, topic: &CreatableTopic, seed: u64) -> Result<Assignm
         .collect()
 }
 
-fn manual(ctx: &Context<'_>, topic: &CreatableTopic) -> Result<Assignment, Refusal> {
+fn manual_assignment(ctx: &Context<'_>, topic: &CreatableTopic) -> Result<Assignment, Refusal> {
     let not_both = |what: &str| {
         let text = format!("A manual partition assignment was specified, but {what} was not set to -1.");
         Err(Refusal::new(ErrorCode::InvalidRequest, text))
@@ -235,9 +236,9 @@ fn manual(ctx: &Context<'_>, topic: &CreatableTopic) -> Result<Assignment, Refus
             return Err(bad(format!("Found multiple manual partition assignments for partition {index}")));
         }
         let replicas: Replicas = assignment.broker_ids.iter().copied().map(BrokerId).collect();
-        check_manual(ctx.image, &replicas, factor)?;
+        validate_manual_assignment(ctx.image, &replicas, factor)?;
         factor = Some(replicas.len());
-        let isr = active_of(ctx.image, &replicas);
+        let isr = active_replicas(ctx.image, &replicas);
         if isr.is_empty() {
             return Err(bad(format!(
                 "All brokers specified in the manual partition assignment for partition {index} are fenced or in controlled shutdown."
@@ -277,13 +278,13 @@ pub fn delete_topics(ctx: &Context<'_>, request: &DeleteTopicsRequest) -> Decisi
             }
         }
     }
-    let mut doomed: BTreeMap<Uuid, &str> = BTreeMap::new();
+    let mut to_delete: BTreeMap<Uuid, &str> = BTreeMap::new();
     for (id, times) in &ids {
         match ctx.image.topic_by_id(*id) {
             _ if *times > 1 => result(None, *id, invalid("Duplicate topic id.")),
             None => result(None, *id, Some(ErrorCode::UnknownTopicId.into())),
             Some(topic) => {
-                doomed.insert(*id, topic.name.as_str());
+                to_delete.insert(*id, topic.name.as_str());
             }
         }
     }
@@ -292,16 +293,16 @@ pub fn delete_topics(ctx: &Context<'_>, request: &DeleteTopicsRequest) -> Decisi
             _ if *times > 1 => result(Some(name), Uuid::ZERO, invalid("Duplicate topic name.")),
             None => result(Some(name), Uuid::ZERO, Some(ErrorCode::UnknownTopicOrPartition.into())),
             Some(id) if ids.contains_key(&id) => {
-                doomed.remove(&id);
+                to_delete.remove(&id);
                 result(Some(name), id, invalid("The provided topic name maps to an ID that was already supplied."));
             }
             Some(id) => {
-                doomed.insert(id, name);
+                to_delete.insert(id, name);
             }
         }
     }
     let mut records = Vec::new();
-    for (id, name) in doomed {
+    for (id, name) in to_delete {
         records.push(MetadataRecord::RemoveTopicRecord(RemoveTopicRecord { topic_id: id }));
         result(Some(name), id, None);
     }

@@ -89,11 +89,11 @@ impl Lease {
     #[must_use]
     pub fn renew(&mut self, deadline: Millis) -> bool {
         self.deadline = deadline;
-        let uncovered = self.queued.is_none_or(|queued| deadline < queued);
-        if uncovered {
+        let needs_entry = self.queued.is_none_or(|queued| deadline < queued);
+        if needs_entry {
             self.queued = Some(deadline);
         }
-        uncovered
+        needs_entry
     }
 
     /// Checks the lease when its entry for time `at` fires.

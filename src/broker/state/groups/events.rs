@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use super::group::{Cx, Group};
+use super::group::{Group, GroupContext};
 
 /// Kafka truncates the reason of a client to this many characters (KIP-800).
 const MAX_REASON_CHARS: usize = 255;
@@ -51,7 +51,7 @@ impl Cause {
 
 impl Group {
     /// Records an event of this group.
-    pub(super) fn log(&self, member: Option<&str>, message: &str, cx: &mut Cx<'_>) {
+    pub(super) fn log(&self, member: Option<&str>, message: &str, cx: &mut GroupContext<'_>) {
         if cx.events.len() >= MAX_PENDING_EVENTS {
             return;
         }

@@ -68,7 +68,7 @@ impl JoinPhase {
 }
 
 /// Shard state that a group's handlers need.
-pub(super) struct Cx<'a> {
+pub(super) struct GroupContext<'a> {
     pub(super) config: &'a GroupConfig,
     pub(super) timers: &'a mut Timers,
     pub(super) events: &'a mut Vec<GroupEvent>,
@@ -81,7 +81,7 @@ pub(super) struct Group {
     pub(super) id: Arc<str>,
     pub(super) state: GroupState,
     /// Previous state. A join phase entered from `Empty` is an initial one.
-    pub(super) previous: GroupState,
+    pub(super) previous_state: GroupState,
     pub(super) state_since: TimestampMs,
     pub(super) generation: i32,
     /// Rebalances started since this coordinator loaded the group.
@@ -91,7 +91,7 @@ pub(super) struct Group {
     pub(super) leader: Option<Arc<str>>,
     pub(super) members: BTreeMap<Arc<str>, Member>,
     /// Member IDs of static members, by instance ID.
-    pub(super) statics: BTreeMap<Arc<str>, Arc<str>>,
+    pub(super) static_members: BTreeMap<Arc<str>, Arc<str>>,
     /// Member IDs returned with MEMBER_ID_REQUIRED that have not joined yet.
     pub(super) pending_joins: BTreeMap<Arc<str>, Lease>,
     /// Members of this generation that have not sent SyncGroup yet.
@@ -99,17 +99,17 @@ pub(super) struct Group {
     /// Number of members with a parked JoinGroup.
     joining: usize,
     /// Number of members that support each protocol.
-    speakers: HashMap<Arc<str>, usize>,
+    protocol_counts: HashMap<Arc<str>, usize>,
     /// Whether a member arrived during the initial join phase, which extends it.
     pub(super) new_member_added: bool,
     /// Subscribed topics, if this is a consumer group and its member metadata can be parsed.
-    pub(super) subscribed: Option<BTreeSet<String>>,
+    pub(super) subscribed_topics: Option<BTreeSet<String>>,
     pub(super) join_phase: Option<JoinPhase>,
     pub(super) sync_deadline: Option<Millis>,
     /// Whether this generation's assignment is being written to the log.
     pub(super) assignment_in_flight: bool,
     /// Static member replacements that are not committed yet, oldest first.
-    pub(super) unwritten: Vec<Replacement>,
+    pub(super) pending_replacements: Vec<Replacement>,
 }
 
 impl Group {
@@ -117,7 +117,7 @@ impl Group {
         Group {
             id,
             state: GroupState::Empty,
-            previous: GroupState::Empty,
+            previous_state: GroupState::Empty,
             state_since: since,
             generation: 0,
             rebalances: 0,
@@ -125,17 +125,17 @@ impl Group {
             protocol: None,
             leader: None,
             members: BTreeMap::new(),
-            statics: BTreeMap::new(),
+            static_members: BTreeMap::new(),
             pending_joins: BTreeMap::new(),
             pending_syncs: BTreeSet::new(),
             joining: 0,
-            speakers: HashMap::new(),
+            protocol_counts: HashMap::new(),
             new_member_added: false,
-            subscribed: None,
+            subscribed_topics: None,
             join_phase: None,
             sync_deadline: None,
             assignment_in_flight: false,
-            unwritten: Vec::new(),
+            pending_replacements: Vec::new(),
         }
     }
 
@@ -153,7 +153,7 @@ impl Group {
         if !group.members.is_empty() {
             group.state = GroupState::Stable;
         }
-        group.subscribed = group.read_subscriptions();
+        group.subscribed_topics = group.read_subscriptions();
         group
     }
 
@@ -175,7 +175,7 @@ impl Group {
         Record::Group { group: self.id.clone(), value: Some(value) }
     }
 
-    pub(super) fn is_consumers(&self) -> bool {
+    pub(super) fn is_consumer_group(&self) -> bool {
         self.protocol_type.as_deref() == Some(CONSUMER)
     }
 
@@ -187,7 +187,7 @@ impl Group {
         self.joining
     }
 
-    pub(super) fn everyone_joined(&self) -> bool {
+    pub(super) fn all_members_joined(&self) -> bool {
         self.members.len() == self.joining && self.pending_joins.is_empty()
     }
 
@@ -199,14 +199,14 @@ impl Group {
     /// Returns whether the group subscribes to a topic, which prevents deleting its offsets. A consumer group whose
     /// metadata cannot be parsed counts as subscribed to every topic.
     pub(super) fn subscribes_to(&self, topic: &str) -> bool {
-        match &self.subscribed {
+        match &self.subscribed_topics {
             Some(topics) => topics.contains(topic),
-            None => self.is_consumers(),
+            None => self.is_consumer_group(),
         }
     }
 
-    pub(super) fn enter(&mut self, state: GroupState, now: Now) {
-        self.previous = self.state;
+    pub(super) fn transition_to(&mut self, state: GroupState, now: Now) {
+        self.previous_state = self.state;
         self.state = state;
         self.state_since = now.wall;
     }
@@ -214,7 +214,7 @@ impl Group {
     /// Checks that the member exists and, if an instance ID is given, that the member owns it.
     pub(super) fn validate_member(&self, member_id: &str, instance_id: Option<&str>) -> Result<(), ErrorCode> {
         if let Some(instance_id) = instance_id {
-            match self.statics.get(instance_id) {
+            match self.static_members.get(instance_id) {
                 None => return Err(ErrorCode::UnknownMemberId),
                 Some(holder) if **holder != *member_id => return Err(ErrorCode::FencedInstanceId),
                 Some(_) => {}
@@ -226,10 +226,10 @@ impl Group {
     /// Adds a member. Its instance ID must not be in use.
     pub(super) fn insert(&mut self, member: Member) {
         if let Some(instance_id) = &member.instance_id {
-            self.statics.insert(instance_id.clone(), member.id.clone());
+            self.static_members.insert(instance_id.clone(), member.id.clone());
         }
         for protocol in &member.protocols {
-            *self.speakers.entry(protocol.name.clone()).or_default() += 1;
+            *self.protocol_counts.entry(protocol.name.clone()).or_default() += 1;
         }
         self.joining += usize::from(member.joining.is_some());
         if self.leader.is_none() {
@@ -244,10 +244,10 @@ impl Group {
         self.pending_joins.remove(member_id);
         self.pending_syncs.remove(member_id);
         let member = self.members.remove(member_id)?;
-        self.forget_protocols(&member.protocols);
+        self.remove_protocols(&member.protocols);
         self.joining -= usize::from(member.joining.is_some());
         if let Some(instance_id) = &member.instance_id {
-            self.statics.remove(instance_id);
+            self.static_members.remove(instance_id);
         }
         if self.is_leader(member_id) {
             self.leader = self.members.keys().next().cloned();
@@ -255,12 +255,12 @@ impl Group {
         Some(member)
     }
 
-    fn forget_protocols(&mut self, protocols: &[Protocol]) {
+    fn remove_protocols(&mut self, protocols: &[Protocol]) {
         for protocol in protocols {
-            if let Some(count) = self.speakers.get_mut(&protocol.name) {
+            if let Some(count) = self.protocol_counts.get_mut(&protocol.name) {
                 *count -= 1;
                 if *count == 0 {
-                    self.speakers.remove(&protocol.name);
+                    self.protocol_counts.remove(&protocol.name);
                 }
             }
         }
@@ -271,9 +271,9 @@ impl Group {
         let Some(member) = self.members.get_mut(member_id) else { return };
         let old = std::mem::replace(&mut member.protocols, protocols);
         for protocol in &member.protocols {
-            *self.speakers.entry(protocol.name.clone()).or_default() += 1;
+            *self.protocol_counts.entry(protocol.name.clone()).or_default() += 1;
         }
-        self.forget_protocols(&old);
+        self.remove_protocols(&old);
     }
 
     /// Parks a member's JoinGroup. An earlier parked request is completed, because its connection is waiting for a
@@ -289,10 +289,10 @@ impl Group {
     }
 
     /// Completes a member's parked JoinGroup, if there is one.
-    pub(super) fn answer_join(&mut self, member_id: &str, answer: JoinAnswer, out: &mut Outcome) {
+    pub(super) fn respond_to_join(&mut self, member_id: &str, response: JoinAnswer, out: &mut Outcome) {
         if let Some(to) = self.members.get_mut(member_id).and_then(|m| m.joining.take()) {
             self.joining -= 1;
-            out.reply(to, Answer::Join(answer));
+            out.reply(to, Answer::Join(response));
         }
     }
 
@@ -302,36 +302,36 @@ impl Group {
             return !protocol_type.is_empty() && !protocols.is_empty();
         }
         self.protocol_type.as_deref() == Some(protocol_type)
-            && protocols.iter().any(|p| self.speakers.get(&p.name).copied().unwrap_or(0) == self.members.len())
+            && protocols.iter().any(|p| self.protocol_counts.get(&p.name).copied().unwrap_or(0) == self.members.len())
     }
 
     /// Selects the protocol that all members support and most prefer. Ties go to the first name in sort order.
     pub(super) fn select_protocol(&self) -> Option<Arc<str>> {
         let all = self.members.len();
         let candidates: BTreeSet<Arc<str>> =
-            self.speakers.iter().filter(|(_, count)| **count == all).map(|(name, _)| name.clone()).collect();
+            self.protocol_counts.iter().filter(|(_, count)| **count == all).map(|(name, _)| name.clone()).collect();
         let mut votes: BTreeMap<&Arc<str>, usize> = BTreeMap::new();
         for vote in self.members.values().filter_map(|m| m.vote(&candidates)) {
             *votes.entry(vote).or_default() += 1;
         }
-        let most = votes.values().max().copied()?;
-        votes.into_iter().find(|(_, count)| *count == most).map(|(name, _)| name.clone())
+        let max_votes = votes.values().max().copied()?;
+        votes.into_iter().find(|(_, count)| *count == max_votes).map(|(name, _)| name.clone())
     }
 
     /// Starts the next generation. The group becomes `CompletingRebalance`, or `Empty` if it has no members.
     pub(super) fn next_generation(&mut self, now: Now) {
         self.generation = self.generation.checked_add(1).unwrap_or(0);
         self.assignment_in_flight = false;
-        self.unwritten.clear();
+        self.pending_replacements.clear();
         self.pending_syncs.clear();
         self.protocol = self.select_protocol();
-        self.subscribed = self.read_subscriptions();
+        self.subscribed_topics = self.read_subscriptions();
         let state = if self.members.is_empty() { GroupState::Empty } else { GroupState::CompletingRebalance };
-        self.enter(state, now);
+        self.transition_to(state, now);
     }
 
     fn read_subscriptions(&self) -> Option<BTreeSet<String>> {
-        if !self.is_consumers() {
+        if !self.is_consumer_group() {
             return None;
         }
         let mut all = BTreeSet::new();
@@ -357,7 +357,7 @@ impl Group {
     }
 
     /// Builds a successful JoinGroup response.
-    pub(super) fn join_answer(&self, member_id: &Arc<str>, members: Vec<JoinedMember>) -> JoinAnswer {
+    pub(super) fn join_response(&self, member_id: &Arc<str>, members: Vec<JoinedMember>) -> JoinAnswer {
         JoinAnswer {
             error: ErrorCode::None,
             generation: self.generation,
@@ -371,7 +371,7 @@ impl Group {
     }
 
     /// Builds a successful SyncGroup response.
-    pub(super) fn sync_answer(&self, assignment: Bytes) -> SyncAnswer {
+    pub(super) fn sync_response(&self, assignment: Bytes) -> SyncAnswer {
         SyncAnswer {
             error: ErrorCode::None,
             protocol_type: self.protocol_type.clone(),
@@ -398,7 +398,7 @@ impl Group {
     }
 
     /// Fails every parked request with `error`.
-    pub(super) fn refuse_all(&mut self, error: ErrorCode, replies: &mut impl Extend<Reply>) {
+    pub(super) fn fail_parked_requests(&mut self, error: ErrorCode, replies: &mut impl Extend<Reply>) {
         for member in self.members.values_mut() {
             let join = member.joining.take().map(|to| (to, Answer::Join(JoinAnswer::error(error, member.id.clone()))));
             let sync = member.syncing.take().map(|to| (to, Answer::Sync(SyncAnswer::error(error))));

@@ -11,12 +11,12 @@ use logbus_model::{ErrorCode, LeaderEpoch, Offset, TimestampMs, Uuid};
 
 pub(super) const GROUP: &str = "g";
 
-pub(super) struct World {
+pub(super) struct Harness {
     pub(super) shard: Shard,
     pub(super) config: GroupConfig,
     pub(super) now: Now,
     tokens: u64,
-    pub(super) answers: BTreeMap<Token, Answer>,
+    pub(super) responses: BTreeMap<Token, Answer>,
     /// Committed records.
     pub(super) log: Vec<Record>,
     /// Writes waiting for [`Harness::commit_next`], unless commits are immediate.
@@ -24,17 +24,17 @@ pub(super) struct World {
     pub(super) immediate: bool,
 }
 
-impl World {
-    pub(super) fn new(config: GroupConfig) -> World {
+impl Harness {
+    pub(super) fn new(config: GroupConfig) -> Harness {
         let now = Now { monotonic: 0, wall: TimestampMs(1_000_000) };
         let mut shard = Shard::new(Arc::new(config.clone()));
         assert!(shard.loaded(now).records.is_empty());
-        World {
+        Harness {
             shard,
             config,
             now,
             tokens: 0,
-            answers: BTreeMap::new(),
+            responses: BTreeMap::new(),
             log: Vec::new(),
             writes: VecDeque::new(),
             immediate: true,
@@ -80,13 +80,13 @@ impl World {
 
     fn release(&mut self, replies: impl IntoIterator<Item = Reply>) {
         for reply in replies {
-            let previous = self.answers.insert(reply.to, reply.answer);
+            let previous = self.responses.insert(reply.to, reply.answer);
             assert_eq!(previous, None, "request {:?} got two responses", reply.to);
         }
     }
 
     /// Advances time, running every deadline on the way.
-    pub(super) fn pass(&mut self, ms: u64) {
+    pub(super) fn advance(&mut self, ms: u64) {
         let end = self.now.monotonic + ms;
         while let Some(at) = self.shard.next_deadline().filter(|at| *at <= end) {
             self.step_to(at.max(self.now.monotonic));
@@ -116,21 +116,21 @@ impl World {
     }
 
     pub(super) fn joined(&self, to: Token) -> JoinAnswer {
-        match self.answers.get(&to) {
+        match self.responses.get(&to) {
             Some(Answer::Join(answer)) => answer.clone(),
             other => panic!("no JoinGroup response: {other:?}"),
         }
     }
 
     pub(super) fn synced(&self, to: Token) -> SyncAnswer {
-        match self.answers.get(&to) {
+        match self.responses.get(&to) {
             Some(Answer::Sync(answer)) => answer.clone(),
             other => panic!("no SyncGroup response: {other:?}"),
         }
     }
 
-    pub(super) fn waits(&self, to: Token) -> bool {
-        !self.answers.contains_key(&to)
+    pub(super) fn is_pending(&self, to: Token) -> bool {
+        !self.responses.contains_key(&to)
     }
 
     pub(super) fn state(&self) -> GroupState {
@@ -143,21 +143,21 @@ impl World {
 
     /// Joins a dynamic member in two steps, as clients do since 2.2. Returns its ID and the parked request.
     pub(super) fn join_dynamic(&mut self, client: &str) -> (String, Token) {
-        let first = self.join(joiner(client));
+        let first = self.join(join_request(client));
         let member_id = self.joined(first).member_id.to_string();
         assert_eq!(self.joined(first).error, ErrorCode::MemberIdRequired);
-        let second = self.join(Join { member_id: member_id.clone(), ..joiner(client) });
+        let second = self.join(Join { member_id: member_id.clone(), ..join_request(client) });
         (member_id, second)
     }
 
     pub(super) fn sync(&mut self, member_id: &str, generation: i32, assignments: &[(&str, &'static str)]) -> Token {
-        self.send(Command::Sync(syncer(member_id, generation, assignments)))
+        self.send(Command::Sync(sync_request(member_id, generation, assignments)))
     }
 
-    pub(super) fn beat(&mut self, member_id: &str, generation: i32) -> ErrorCode {
+    pub(super) fn heartbeat(&mut self, member_id: &str, generation: i32) -> ErrorCode {
         let beat = Heartbeat { group: GROUP.into(), generation, member_id: member_id.into(), instance_id: None };
         let to = self.send(Command::Heartbeat(beat));
-        match self.answers[&to] {
+        match self.responses[&to] {
             Answer::Heartbeat(code) => code,
             ref other => panic!("{other:?}"),
         }
@@ -169,15 +169,15 @@ impl World {
             .map(|(id, instance)| Leaving { member_id: (*id).into(), instance_id: instance.map(str::to_owned) })
             .collect();
         let to = self.send(Command::Leave(Leave { group: GROUP.into(), members }));
-        match &self.answers[&to] {
+        match &self.responses[&to] {
             Answer::Leave(answer) => answer.members.clone(),
             other => panic!("{other:?}"),
         }
     }
 
     pub(super) fn commit(&mut self, member_id: &str, generation: i32, topic: &str, offset: i64) -> ErrorCode {
-        let to = self.send(Command::Commit(committer(member_id, generation, topic, offset)));
-        match &self.answers[&to] {
+        let to = self.send(Command::Commit(commit_request(member_id, generation, topic, offset)));
+        match &self.responses[&to] {
             Answer::Commit(codes) => codes[0],
             other => panic!("{other:?}"),
         }
@@ -189,7 +189,7 @@ impl World {
 
     pub(super) fn delete_group(&mut self) -> ErrorCode {
         let to = self.send(Command::DeleteGroups(vec![GROUP.into()]));
-        match &self.answers[&to] {
+        match &self.responses[&to] {
             Answer::DeleteGroups(codes) => codes[0],
             other => panic!("{other:?}"),
         }
@@ -198,7 +198,7 @@ impl World {
     /// Creates a stable group with one dynamic member that subscribes to topic `t`.
     pub(super) fn stable(&mut self, client: &str) -> String {
         let (member, join) = self.join_dynamic(client);
-        self.pass(u64::try_from(self.config.initial_rebalance_delay_ms).unwrap());
+        self.advance(u64::try_from(self.config.initial_rebalance_delay_ms).unwrap());
         let generation = self.joined(join).generation;
         self.sync(&member, generation, &[(&member, "all")]);
         assert_eq!(self.state(), GroupState::Stable);
@@ -223,7 +223,7 @@ pub(super) fn protocol(name: &str, topics: &[&str]) -> Protocol {
 }
 
 /// Builds the first JoinGroup of a dynamic consumer.
-pub(super) fn joiner(client: &str) -> Join {
+pub(super) fn join_request(client: &str) -> Join {
     Join {
         group: GROUP.into(),
         member_id: String::new(),
@@ -241,11 +241,11 @@ pub(super) fn joiner(client: &str) -> Join {
 }
 
 /// Builds the first JoinGroup of a static consumer.
-pub(super) fn static_joiner(instance: &str, fresh: &str) -> Join {
-    Join { instance_id: Some(instance.into()), fresh_id: fresh.into(), ..joiner("client") }
+pub(super) fn static_join_request(instance: &str, fresh: &str) -> Join {
+    Join { instance_id: Some(instance.into()), fresh_id: fresh.into(), ..join_request("client") }
 }
 
-pub(super) fn syncer(member_id: &str, generation: i32, assignments: &[(&str, &'static str)]) -> Sync {
+pub(super) fn sync_request(member_id: &str, generation: i32, assignments: &[(&str, &'static str)]) -> Sync {
     Sync {
         group: GROUP.into(),
         generation,
@@ -257,7 +257,7 @@ pub(super) fn syncer(member_id: &str, generation: i32, assignments: &[(&str, &'s
     }
 }
 
-pub(super) fn committer(member_id: &str, generation: i32, topic: &str, offset: i64) -> Commit {
+pub(super) fn commit_request(member_id: &str, generation: i32, topic: &str, offset: i64) -> Commit {
     Commit {
         group: GROUP.into(),
         generation,

@@ -4,30 +4,36 @@ use std::sync::Arc;
 
 use super::command::{Leave, LeaveAnswer, Leaving};
 use super::events::{Cause, ClientReason};
-use super::group::{Cx, Group, GroupState};
+use super::group::{Group, GroupContext, GroupState};
 use logbus_model::ErrorCode;
 
 impl Group {
     /// Handles a LeaveGroup, with a single rebalance for all leaving members.
-    pub(super) fn leave(&mut self, leave: &Leave, reasons: &[Option<String>], cx: &mut Cx<'_>) -> LeaveAnswer {
+    pub(super) fn leave(
+        &mut self,
+        leave: &Leave,
+        reasons: &[Option<String>],
+        cx: &mut GroupContext<'_>,
+    ) -> LeaveAnswer {
         let (mut members, mut left, mut first_reason) = (Vec::new(), Vec::new(), None);
         for (index, leaving) in leave.members.iter().enumerate() {
             let result = self.leave_one(leaving, cx);
             members.push(result.as_ref().err().copied().unwrap_or(ErrorCode::None));
             let Ok(member_id) = result else { continue };
-            let why = ClientReason(reasons.get(index).and_then(Option::as_deref));
+            let client_reason = ClientReason(reasons.get(index).and_then(Option::as_deref));
             let message = format!(
-                "[Group {}] Member {member_id} has left group through explicit `LeaveGroup` request; {why}",
+                "[Group {}] Member {member_id} has left group through explicit `LeaveGroup` request; {client_reason}",
                 self.id
             );
             self.log(Some(&member_id), &message, cx);
-            first_reason.get_or_insert(why);
+            first_reason.get_or_insert(client_reason);
             left.push(member_id);
         }
-        if let Some(why) = first_reason {
+        if let Some(client_reason) = first_reason {
             match self.state {
                 GroupState::Stable | GroupState::CompletingRebalance => {
-                    let reason = format!("explicit `LeaveGroup` request for ({}) members; {why}", left.join(", "));
+                    let reason =
+                        format!("explicit `LeaveGroup` request for ({}) members; {client_reason}", left.join(", "));
                     self.prepare_rebalance(&Cause { member: left.first().cloned(), reason }, cx);
                 }
                 GroupState::PreparingRebalance => self.maybe_complete_join(cx),
@@ -38,16 +44,16 @@ impl Group {
     }
 
     /// Removes one member and returns its id.
-    fn leave_one(&mut self, leaving: &Leaving, cx: &mut Cx<'_>) -> Result<Arc<str>, ErrorCode> {
+    fn leave_one(&mut self, leaving: &Leaving, cx: &mut GroupContext<'_>) -> Result<Arc<str>, ErrorCode> {
         if leaving.member_id.is_empty() {
-            let holder = leaving.instance_id.as_deref().and_then(|id| self.statics.get(id).cloned());
+            let holder = leaving.instance_id.as_deref().and_then(|id| self.static_members.get(id).cloned());
             let member_id = holder.ok_or(ErrorCode::UnknownMemberId)?;
-            self.expel(&member_id, cx);
+            self.evict(&member_id, cx);
             return Ok(member_id);
         }
         if self.pending_joins.remove(leaving.member_id.as_str()).is_none() {
             self.validate_member(&leaving.member_id, leaving.instance_id.as_deref())?;
-            self.expel(&leaving.member_id, cx);
+            self.evict(&leaving.member_id, cx);
         }
         Ok(leaving.member_id.as_str().into())
     }

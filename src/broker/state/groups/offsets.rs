@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use super::command::{Commit, DeleteOffsets};
-use super::group::{Cx, Group, GroupState};
+use super::group::{Group, GroupContext, GroupState};
 use super::open_transactions::OpenTransactions;
 use super::record::{CommittedOffset, Record};
 use logbus_model::{ErrorCode, LeaderEpoch, PartitionId, TimestampMs};
@@ -56,13 +56,13 @@ impl Offsets {
         }
     }
 
-    pub(super) fn launched(&mut self, group: &Arc<str>, commits: usize) {
+    pub(super) fn begin_writes(&mut self, group: &Arc<str>, commits: usize) {
         if commits > 0 {
             self.entry(group).in_flight += commits;
         }
     }
 
-    pub(super) fn landed(&mut self, group: &Arc<str>) {
+    pub(super) fn complete_write(&mut self, group: &Arc<str>) {
         if let Some(offsets) = self.groups.get_mut(group) {
             offsets.in_flight = offsets.in_flight.saturating_sub(1);
             self.drop_if_unused(group);
@@ -89,7 +89,7 @@ impl GroupOffsets {
         self.topics.iter().flat_map(|(topic, parts)| parts.iter().map(move |(p, offset)| (topic, *p, offset)))
     }
 
-    pub(super) fn is_busy(&self) -> bool {
+    pub(super) fn has_pending_writes(&self) -> bool {
         self.in_flight > 0
     }
 }
@@ -103,11 +103,11 @@ impl Group {
     /// may omit the member, as older producers do. It is also allowed during a rebalance, because the transaction ends
     /// before the next one begins.
     pub(super) fn validate_commit(&self, commit: &Commit, is_transactional: bool) -> Result<(), ErrorCode> {
-        let manages_itself = commit.generation < 0;
-        if manages_itself && self.state == GroupState::Empty {
+        let is_standalone = commit.generation < 0;
+        if is_standalone && self.state == GroupState::Empty {
             return Ok(());
         }
-        if !manages_itself || !commit.member_id.is_empty() || commit.instance_id.is_some() {
+        if !is_standalone || !commit.member_id.is_empty() || commit.instance_id.is_some() {
             self.validate_member(&commit.member_id, commit.instance_id.as_deref())?;
             if commit.generation != self.generation {
                 return Err(ErrorCode::IllegalGeneration);
@@ -123,7 +123,7 @@ impl Group {
     }
 
     /// Counts a commit as a heartbeat.
-    pub(super) fn committed_by(&mut self, member_id: &str, cx: &mut Cx<'_>) {
+    pub(super) fn on_commit(&mut self, member_id: &str, cx: &mut GroupContext<'_>) {
         if matches!(self.state, GroupState::Stable | GroupState::PreparingRebalance) {
             self.keep_alive(member_id, cx.now, cx.timers);
         }
@@ -131,7 +131,11 @@ impl Group {
 
     /// Checks whether offsets may be deleted. A consumer group allows it in any state, and is then checked per topic.
     pub(super) fn validate_offset_delete(&self) -> Result<(), ErrorCode> {
-        if self.state != GroupState::Empty && !self.is_consumers() { Err(ErrorCode::NonEmptyGroup) } else { Ok(()) }
+        if self.state != GroupState::Empty && !self.is_consumer_group() {
+            Err(ErrorCode::NonEmptyGroup)
+        } else {
+            Ok(())
+        }
     }
 
     /// Returns the time from which an offset's retention counts, or `None` if it does not expire.
@@ -141,7 +145,7 @@ impl Group {
             (Some(_), GroupState::Empty) => {
                 Some(if self.state_since == TimestampMs::NONE { offset.committed_at } else { self.state_since })
             }
-            (Some(_), GroupState::Stable) if self.is_consumers() && self.subscribed.is_some() => {
+            (Some(_), GroupState::Stable) if self.is_consumer_group() && self.subscribed_topics.is_some() => {
                 Some(offset.committed_at)
             }
             _ => None,
@@ -150,7 +154,7 @@ impl Group {
 }
 
 /// Appends the records for a validated commit, and returns the error codes.
-pub(super) fn commit(group: &Arc<str>, commit: Commit, cx: &mut Cx<'_>) -> Vec<ErrorCode> {
+pub(super) fn commit(group: &Arc<str>, commit: Commit, cx: &mut GroupContext<'_>) -> Vec<ErrorCode> {
     let wall = cx.now.wall;
     let expires_at = commit.retention_ms.map(|ms| wall + ms);
     let mut codes = Vec::with_capacity(commit.offsets.len());
@@ -187,7 +191,7 @@ pub(super) fn delete(
     offsets: Option<&GroupOffsets>,
     open: &OpenTransactions,
     delete: DeleteOffsets,
-    cx: &mut Cx<'_>,
+    cx: &mut GroupContext<'_>,
 ) -> Vec<ErrorCode> {
     let mut codes = Vec::with_capacity(delete.partitions.len());
     for (topic, partition) in delete.partitions {
@@ -195,8 +199,8 @@ pub(super) fn delete(
             codes.push(ErrorCode::GroupSubscribedToTopic);
             continue;
         }
-        let is_known = offsets.is_some_and(|o| o.is_busy() || o.get(&topic, partition).is_some());
-        if is_known || open.holds(&group.id, &topic, partition) {
+        let is_known = offsets.is_some_and(|o| o.has_pending_writes() || o.get(&topic, partition).is_some());
+        if is_known || open.is_pending(&group.id, &topic, partition) {
             cx.out.records.push(tombstone(&group.id, &topic, partition));
         }
         codes.push(ErrorCode::None);
@@ -210,10 +214,10 @@ pub(super) fn expire(
     group: Option<&Group>,
     offsets: &GroupOffsets,
     open: &OpenTransactions,
-    cx: &mut Cx<'_>,
+    cx: &mut GroupContext<'_>,
 ) -> bool {
     let now = cx.now.wall;
-    let mut all = true;
+    let mut all_expired = true;
     for (topic, partition, offset) in offsets.iter() {
         // Offsets without group metadata belong to a simple consumer.
         let base = match group {
@@ -224,11 +228,11 @@ pub(super) fn expire(
         let expired = base.is_some_and(|base| match offset.expires_at {
             Some(at) => now >= at,
             None => now - base >= cx.config.offsets_retention_ms,
-        }) && !open.holds(id, topic, partition);
+        }) && !open.is_pending(id, topic, partition);
         if expired {
             cx.out.records.push(tombstone(id, topic, partition));
         }
-        all &= expired;
+        all_expired &= expired;
     }
-    all && !open.holds_any(id)
+    all_expired && !open.has_pending(id)
 }

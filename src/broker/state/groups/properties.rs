@@ -13,7 +13,7 @@ use logbus_model::ErrorCode;
 enum Step {
     Join { client: usize, known: bool, is_static: bool, protocols: usize },
     Sync { client: usize },
-    Beat { client: usize },
+    Heartbeat { client: usize },
     Leave { client: usize },
     Commit { client: usize },
     SimpleCommit,
@@ -30,7 +30,7 @@ fn step() -> impl Strategy<Value = Step> {
         6 => (client.clone(), any::<bool>(), any::<bool>(), 0..3usize)
             .prop_map(|(client, known, is_static, protocols)| Step::Join { client, known, is_static, protocols }),
         5 => client.clone().prop_map(|client| Step::Sync { client }),
-        4 => client.clone().prop_map(|client| Step::Beat { client }),
+        4 => client.clone().prop_map(|client| Step::Heartbeat { client }),
         1 => client.clone().prop_map(|client| Step::Leave { client }),
         3 => client.prop_map(|client| Step::Commit { client }),
         1 => Just(Step::SimpleCommit),
@@ -51,8 +51,8 @@ struct Client {
     join: Option<Token>,
 }
 
-struct Play {
-    world: World,
+struct Simulation {
+    harness: Harness,
     clients: Vec<Client>,
     sent: Vec<Token>,
     acknowledged: Option<i64>,
@@ -60,27 +60,27 @@ struct Play {
     fresh: u64,
 }
 
-impl Play {
+impl Simulation {
     fn step(&mut self, step: Step) {
         match step {
             Step::Join { client, known, is_static, protocols } => self.join(client, known, is_static, protocols),
             Step::Sync { client } => {
                 let c = self.clients[client].clone();
                 let others: Vec<String> = self.clients.iter().map(|c| c.member_id.clone()).collect();
-                let mut sync = syncer(&c.member_id, c.generation, &[]);
+                let mut sync = sync_request(&c.member_id, c.generation, &[]);
                 sync.assignments = others.into_iter().map(|m| (m.clone(), bytes::Bytes::from(m))).collect();
                 (sync.protocol, sync.instance_id) = (None, c.instance);
-                let to = self.world.send(Command::Sync(sync));
+                let to = self.harness.send(Command::Sync(sync));
                 self.sent.push(to);
             }
-            Step::Beat { client } => {
+            Step::Heartbeat { client } => {
                 let c = self.clients[client].clone();
-                self.world.beat(&c.member_id, c.generation);
+                self.harness.heartbeat(&c.member_id, c.generation);
             }
             Step::Leave { client } => {
                 let c = self.clients[client].clone();
                 let leaving = vec![Leaving { member_id: c.member_id, instance_id: c.instance }];
-                let to = self.world.send(Command::Leave(Leave { group: GROUP.into(), members: leaving }));
+                let to = self.harness.send(Command::Leave(Leave { group: GROUP.into(), members: leaving }));
                 self.sent.push(to);
             }
             Step::Commit { client } => {
@@ -89,21 +89,21 @@ impl Play {
             }
             Step::SimpleCommit => self.commit("", -1),
             Step::DeleteGroup => {
-                let to = self.world.send(Command::DeleteGroups(vec![GROUP.into()]));
+                let to = self.harness.send(Command::DeleteGroups(vec![GROUP.into()]));
                 self.sent.push(to);
             }
-            Step::Pass { ms } => self.world.pass(ms),
-            Step::CommitNext => self.world.commit_next(),
-            Step::FailNext => self.world.fail_next(ErrorCode::NotEnoughReplicas),
+            Step::Pass { ms } => self.harness.advance(ms),
+            Step::CommitNext => self.harness.commit_next(),
+            Step::FailNext => self.harness.fail_next(ErrorCode::NotEnoughReplicas),
             Step::FailOver => {
                 // The state machine does not respond to requests whose write was lost. The connection fails them.
                 let lost: Vec<Token> =
-                    self.world.writes.iter().flat_map(|outcome| outcome.replies.iter().map(|r| r.to)).collect();
+                    self.harness.writes.iter().flat_map(|outcome| outcome.replies.iter().map(|r| r.to)).collect();
                 self.sent.retain(|to| !lost.contains(to));
-                self.world.fail_over();
+                self.harness.fail_over();
             }
         }
-        self.learn();
+        self.process_responses();
     }
 
     fn join(&mut self, client: usize, known: bool, is_static: bool, protocols: usize) {
@@ -114,12 +114,12 @@ impl Play {
             c.instance = is_static.then(|| format!("i{client}"));
         }
         let offers: &[&str] = [&["range"][..], &["range", "sticky"], &["sticky", "range"]][protocols];
-        let to = self.world.join(Join {
+        let to = self.harness.join(Join {
             member_id: c.member_id.clone(),
             instance_id: c.instance.clone(),
             fresh_id: self.fresh.to_string(),
             protocols: offers.iter().map(|name| protocol(name, &["t"])).collect(),
-            ..joiner(&format!("c{client}"))
+            ..join_request(&format!("c{client}"))
         });
         c.join = Some(to);
         self.sent.push(to);
@@ -128,14 +128,16 @@ impl Play {
     fn commit(&mut self, member_id: &str, generation: i32) {
         self.fresh += 1;
         let offset = i64::try_from(self.fresh).unwrap();
-        let to = self.world.send(Command::Commit(committer(member_id, generation, "t", offset)));
+        let to = self.harness.send(Command::Commit(commit_request(member_id, generation, "t", offset)));
         self.commits.insert(to, offset);
         self.sent.push(to);
     }
 
-    fn learn(&mut self) {
+    fn process_responses(&mut self) {
         for client in &mut self.clients {
-            let Some(Answer::Join(answer)) = client.join.and_then(|to| self.world.answers.get(&to)) else { continue };
+            let Some(Answer::Join(answer)) = client.join.and_then(|to| self.harness.responses.get(&to)) else {
+                continue;
+            };
             match answer.error {
                 ErrorCode::None | ErrorCode::MemberIdRequired => {
                     client.member_id = answer.member_id.to_string();
@@ -145,20 +147,20 @@ impl Play {
             }
             client.join = None;
         }
-        let landed: Vec<Token> = self.commits.keys().copied().filter(|to| !self.world.waits(*to)).collect();
-        for to in landed {
+        let completed: Vec<Token> = self.commits.keys().copied().filter(|to| !self.harness.is_pending(*to)).collect();
+        for to in completed {
             let offset = self.commits.remove(&to).unwrap();
-            if self.world.answers[&to] == Answer::Commit(vec![ErrorCode::None]) {
+            if self.harness.responses[&to] == Answer::Commit(vec![ErrorCode::None]) {
                 self.acknowledged = Some(offset);
             }
         }
     }
 
     fn check(&self, before: Option<(i32, GroupState)>, lost_leadership: bool) {
-        let Some(group) = self.world.shard.groups.get(GROUP) else { return };
+        let Some(group) = self.harness.shard.groups.get(GROUP) else { return };
         let parked = group.members.values().filter(|m| m.joining.is_some()).count();
         assert_eq!(parked, group.joining(), "wrong count of parked JoinGroups");
-        for (instance, member) in &group.statics {
+        for (instance, member) in &group.static_members {
             assert_eq!(group.members[member].instance_id.as_ref(), Some(instance));
         }
         assert!(group.leader.as_ref().is_none_or(|id| group.members.contains_key(id)) || group.members.is_empty());
@@ -191,10 +193,10 @@ proptest! {
 
     #[test]
     fn group_stays_consistent_and_every_request_completes(steps in prop::collection::vec(step(), 1..120)) {
-        let mut world = World::new(GroupConfig { max_size: 3, ..GroupConfig::default() });
+        let mut world = Harness::new(GroupConfig { max_size: 3, ..GroupConfig::default() });
         world.immediate = false;
-        let mut play = Play {
-            world,
+        let mut play = Simulation {
+            harness: world,
             clients: vec![Client::default(); 4],
             sent: Vec::new(),
             acknowledged: None,
@@ -202,7 +204,7 @@ proptest! {
             fresh: 0,
         };
         for step in steps {
-            let before = play.world.shard.groups.get(GROUP).map(|g| (g.generation, g.state));
+            let before = play.harness.shard.groups.get(GROUP).map(|g| (g.generation, g.state));
             // Deletion and expiry can remove acknowledged offsets and reset the generation.
             let forgets = matches!(step, Step::DeleteGroup | Step::CommitNext | Step::FailOver | Step::Pass { .. });
             play.step(step);
@@ -210,23 +212,23 @@ proptest! {
         }
         // With enough time and a healthy log, every request gets a response.
         for _ in 0..40 {
-            while !play.world.writes.is_empty() {
-                play.world.commit_next();
+            while !play.harness.writes.is_empty() {
+                play.harness.commit_next();
             }
-            play.world.pass(30_000);
-            play.learn();
+            play.harness.advance(30_000);
+            play.process_responses();
         }
         for to in &play.sent {
-            prop_assert!(!play.world.waits(*to), "request {to:?} got no response");
+            prop_assert!(!play.harness.is_pending(*to), "request {to:?} got no response");
         }
     }
 
     #[test]
     fn reloaded_shard_matches_the_live_one(steps in prop::collection::vec(step(), 1..80)) {
-        let mut world = World::new(GroupConfig::default());
+        let mut world = Harness::new(GroupConfig::default());
         world.immediate = false;
-        let mut play = Play {
-            world,
+        let mut play = Simulation {
+            harness: world,
             clients: vec![Client::default(); 4],
             sent: Vec::new(),
             acknowledged: None,
@@ -236,24 +238,24 @@ proptest! {
         for step in steps {
             play.step(step);
         }
-        while !play.world.writes.is_empty() {
-            play.world.commit_next();
+        while !play.harness.writes.is_empty() {
+            play.harness.commit_next();
         }
-        let live = play.world.shard.offset(GROUP, "t", 0).cloned();
-        let stable = play.world.shard.describe(GROUP).filter(|g| g.state == GroupState::Stable);
-        play.world.fail_over();
-        prop_assert_eq!(live, play.world.shard.offset(GROUP, "t", 0).cloned());
+        let live = play.harness.shard.offset(GROUP, "t", 0).cloned();
+        let stable = play.harness.shard.describe(GROUP).filter(|g| g.state == GroupState::Stable);
+        play.harness.fail_over();
+        prop_assert_eq!(live, play.harness.shard.offset(GROUP, "t", 0).cloned());
         if let Some(stable) = stable {
-            prop_assert_eq!(Some(stable), play.world.shard.describe(GROUP));
+            prop_assert_eq!(Some(stable), play.harness.shard.describe(GROUP));
         }
     }
 
     #[test]
     fn an_acknowledged_commit_is_never_lost_without_a_deletion(steps in prop::collection::vec(step(), 1..120)) {
-        let mut world = World::new(GroupConfig::default());
+        let mut world = Harness::new(GroupConfig::default());
         world.immediate = false;
-        let mut play = Play {
-            world,
+        let mut play = Simulation {
+            harness: world,
             clients: vec![Client::default(); 4],
             sent: Vec::new(),
             acknowledged: None,
@@ -262,7 +264,7 @@ proptest! {
         };
         for step in steps.into_iter().filter(|s| !matches!(s, Step::DeleteGroup)) {
             play.step(step);
-            prop_assert_eq!(play.acknowledged, play.world.committed("t"));
+            prop_assert_eq!(play.acknowledged, play.harness.committed("t"));
         }
     }
 }

@@ -58,7 +58,7 @@ impl Shard {
 
     /// Returns whether an open transaction has a pending offset for the partition.
     pub fn is_unstable(&self, group: &str, topic: &str, partition: PartitionId) -> bool {
-        self.open.holds(group, topic, partition)
+        self.open_txns.is_pending(group, topic, partition)
     }
 
     /// Returns all committed offsets of a group, sorted by topic and partition.

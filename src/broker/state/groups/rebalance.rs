@@ -6,18 +6,18 @@ use bytes::Bytes;
 
 use super::command::{Answer, JoinAnswer, SyncAnswer};
 use super::events::Cause;
-use super::group::{Cx, Group, GroupState, JoinPhase};
+use super::group::{Group, GroupContext, GroupState, JoinPhase};
 use super::timer::Timer;
 use crate::coordinator::Millis;
 use logbus_model::ErrorCode;
 
 /// Minimum delay before retrying a join phase in which no member rejoined. Without it, a rebalance timeout of zero
 /// would spin until the sessions expire.
-const RETRY_FLOOR_MS: i64 = 1_000;
+const MIN_JOIN_RETRY_MS: i64 = 1_000;
 
 impl Group {
     /// Starts a rebalance, or tries to complete the join phase of the current one.
-    pub(super) fn rebalance_or_complete(&mut self, cause: &Cause, cx: &mut Cx<'_>) {
+    pub(super) fn rebalance_or_complete(&mut self, cause: &Cause, cx: &mut GroupContext<'_>) {
         if self.state == GroupState::PreparingRebalance {
             self.maybe_complete_join(cx);
         } else {
@@ -26,7 +26,7 @@ impl Group {
     }
 
     /// Starts a join phase.
-    pub(super) fn prepare_rebalance(&mut self, cause: &Cause, cx: &mut Cx<'_>) {
+    pub(super) fn prepare_rebalance(&mut self, cause: &Cause, cx: &mut GroupContext<'_>) {
         self.rebalances += 1;
         let message = format!(
             "Preparing to rebalance group {} in state {} with old generation {} (reason: {}).",
@@ -43,10 +43,10 @@ impl Group {
             let delay_ms = i64::from(cx.config.initial_rebalance_delay_ms).max(0);
             let remaining_ms = (self.rebalance_timeout_ms() - delay_ms).max(0);
             self.schedule_join(JoinPhase::Initial { at: cx.now.after(delay_ms), delay_ms, remaining_ms }, cx);
-            self.enter(GroupState::PreparingRebalance, cx.now);
+            self.transition_to(GroupState::PreparingRebalance, cx.now);
         } else {
-            self.enter(GroupState::PreparingRebalance, cx.now);
-            if self.everyone_joined() {
+            self.transition_to(GroupState::PreparingRebalance, cx.now);
+            if self.all_members_joined() {
                 self.complete_join(cx);
             } else {
                 let at = cx.now.after(self.rebalance_timeout_ms());
@@ -55,21 +55,23 @@ impl Group {
         }
     }
 
-    fn schedule_join(&mut self, phase: JoinPhase, cx: &mut Cx<'_>) {
+    fn schedule_join(&mut self, phase: JoinPhase, cx: &mut GroupContext<'_>) {
         self.join_phase = Some(phase);
         cx.timers.push(phase.at(), Timer::Join(self.id.clone()));
     }
 
     /// Completes the join phase if all members have joined. An initial join phase always runs to its deadline.
-    pub(super) fn maybe_complete_join(&mut self, cx: &mut Cx<'_>) {
-        if self.state == GroupState::PreparingRebalance && self.previous != GroupState::Empty && self.everyone_joined()
+    pub(super) fn maybe_complete_join(&mut self, cx: &mut GroupContext<'_>) {
+        if self.state == GroupState::PreparingRebalance
+            && self.previous_state != GroupState::Empty
+            && self.all_members_joined()
         {
             self.complete_join(cx);
         }
     }
 
     /// Handles the join phase timer.
-    pub(super) fn join_phase_due(&mut self, at: Millis, cx: &mut Cx<'_>) {
+    pub(super) fn on_join_timeout(&mut self, at: Millis, cx: &mut GroupContext<'_>) {
         match self.join_phase {
             Some(JoinPhase::Initial { at: due, delay_ms, remaining_ms }) if due == at => {
                 if self.new_member_added && remaining_ms != 0 {
@@ -92,7 +94,7 @@ impl Group {
 
     /// Completes the join phase and starts the next generation. Dynamic members that did not rejoin are removed, and
     /// static members stay. An empty group is persisted. Otherwise the group waits for the leader's assignment.
-    pub(super) fn complete_join(&mut self, cx: &mut Cx<'_>) {
+    pub(super) fn complete_join(&mut self, cx: &mut GroupContext<'_>) {
         self.join_phase = None;
         self.new_member_added = false;
         let absent: Vec<Arc<str>> =
@@ -103,7 +105,7 @@ impl Group {
             self.remove(&member_id);
         }
         if !self.members.is_empty() && !self.elect_joined_leader() {
-            let at = cx.now.after(self.rebalance_timeout_ms().max(RETRY_FLOOR_MS));
+            let at = cx.now.after(self.rebalance_timeout_ms().max(MIN_JOIN_RETRY_MS));
             self.schedule_join(JoinPhase::Rebalance { at }, cx);
             return;
         }
@@ -122,8 +124,8 @@ impl Group {
         let ids: Vec<Arc<str>> = self.members.keys().cloned().collect();
         for id in ids {
             let members = if self.is_leader(&id) { self.joined_members() } else { Vec::new() };
-            let answer = self.join_answer(&id, members);
-            self.answer_join(&id, answer, cx.out);
+            let response = self.join_response(&id, members);
+            self.respond_to_join(&id, response, cx.out);
             self.keep_alive(&id, cx.now, cx.timers);
             if let Some(member) = self.members.get_mut(&id) {
                 member.is_new = false;
@@ -154,7 +156,7 @@ impl Group {
     }
 
     /// Handles the SyncGroup timer by removing the members that never sent SyncGroup.
-    pub(super) fn sync_due(&mut self, at: Millis, cx: &mut Cx<'_>) {
+    pub(super) fn on_sync_timeout(&mut self, at: Millis, cx: &mut GroupContext<'_>) {
         if self.sync_deadline != Some(at) {
             return;
         }
@@ -171,10 +173,10 @@ impl Group {
     }
 
     /// Handles a session timer. A member with a parked request is alive, and its session restarts with the response.
-    pub(super) fn session_due(&mut self, member_id: &str, cx: &mut Cx<'_>) {
+    pub(super) fn on_session_timeout(&mut self, member_id: &str, cx: &mut GroupContext<'_>) {
         if self.pending_joins.contains_key(member_id) {
             self.remove(member_id);
-            if self.state == GroupState::PreparingRebalance && self.everyone_joined() {
+            if self.state == GroupState::PreparingRebalance && self.all_members_joined() {
                 self.complete_join_unless_initial(cx);
             }
             return;
@@ -184,28 +186,28 @@ impl Group {
         }
         let message = format!("Member {member_id} in group {} has failed, removing it from the group.", self.id);
         self.log(Some(member_id), &message, cx);
-        self.expel(member_id, cx);
+        self.evict(member_id, cx);
         match self.state {
             GroupState::Stable | GroupState::CompletingRebalance => {
                 let reason = format!("removing member {member_id} on heartbeat expiration");
                 self.prepare_rebalance(&Cause::member(member_id, reason), cx);
             }
-            GroupState::PreparingRebalance if self.everyone_joined() => self.complete_join_unless_initial(cx),
+            GroupState::PreparingRebalance if self.all_members_joined() => self.complete_join_unless_initial(cx),
             GroupState::PreparingRebalance | GroupState::Empty => {}
         }
     }
 
     /// Kafka completes even an initial join phase when an expiry leaves only members that have joined. Here the initial
     /// delay is honored while members remain. If none remain, there is nothing to wait for.
-    fn complete_join_unless_initial(&mut self, cx: &mut Cx<'_>) {
-        if self.previous != GroupState::Empty || self.members.is_empty() {
+    fn complete_join_unless_initial(&mut self, cx: &mut GroupContext<'_>) {
+        if self.previous_state != GroupState::Empty || self.members.is_empty() {
             self.complete_join(cx);
         }
     }
 
     /// Removes a member and fails its parked requests with UNKNOWN_MEMBER_ID, so that a live client rejoins.
-    pub(super) fn expel(&mut self, member_id: &str, cx: &mut Cx<'_>) {
-        self.answer_join(member_id, JoinAnswer::error(ErrorCode::UnknownMemberId, Arc::from("")), cx.out);
+    pub(super) fn evict(&mut self, member_id: &str, cx: &mut GroupContext<'_>) {
+        self.respond_to_join(member_id, JoinAnswer::error(ErrorCode::UnknownMemberId, Arc::from("")), cx.out);
         if let Some(to) = self.members.get_mut(member_id).and_then(|m| m.syncing.take()) {
             cx.out.reply(to, Answer::Sync(SyncAnswer::error(ErrorCode::UnknownMemberId)));
         }
@@ -213,7 +215,7 @@ impl Group {
     }
 
     /// Fails every parked SyncGroup with `error` and clears the assignments.
-    pub(super) fn fail_syncs(&mut self, error: ErrorCode, cx: &mut Cx<'_>) {
+    pub(super) fn fail_syncs(&mut self, error: ErrorCode, cx: &mut GroupContext<'_>) {
         let ids: Vec<Arc<str>> = self.members.keys().cloned().collect();
         for id in ids {
             let Some(member) = self.members.get_mut(&id) else { continue };

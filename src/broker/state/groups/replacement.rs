@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use super::command::Protocol;
-use super::group::{Cx, Group, GroupState};
+use super::group::{Group, GroupContext, GroupState};
 use super::member::Member;
 use super::record::GroupMetadata;
 use crate::coordinator::Lease;
@@ -33,23 +33,25 @@ impl Replacement {
 
 impl Group {
     /// Drops the pending replacements whose new IDs are in a committed group record.
-    pub(super) fn replacements_written(&mut self, saved: &GroupMetadata) {
-        self.unwritten.retain(|r| saved.members.iter().all(|member| member.member_id != r.new_id));
+    pub(super) fn confirm_replacements(&mut self, saved: &GroupMetadata) {
+        self.pending_replacements.retain(|r| saved.members.iter().all(|member| member.member_id != r.new_id));
     }
 
     /// Rolls back the replacements in a group record that could not be written, as Kafka does
     /// (`GroupMetadataManager.updateStaticMemberThenRebalanceOrCompleteJoin`). Another coordinator would know these
     /// members only by their old IDs. A group that has left this generation persists its members with the next one.
-    pub(super) fn replacements_lost(&mut self, saved: &GroupMetadata, cx: &mut Cx<'_>) {
+    pub(super) fn roll_back_replacements(&mut self, saved: &GroupMetadata, cx: &mut GroupContext<'_>) {
         if self.state != GroupState::Stable || self.generation != saved.generation {
             return;
         }
-        while let Some(at) =
-            self.unwritten.iter().rposition(|r| saved.members.iter().any(|member| member.member_id == r.new_id))
+        while let Some(at) = self
+            .pending_replacements
+            .iter()
+            .rposition(|r| saved.members.iter().any(|member| member.member_id == r.new_id))
         {
-            let lost = self.unwritten.remove(at);
+            let lost = self.pending_replacements.remove(at);
             // The member was replaced again, so the later replacement inherits the ID to roll back to.
-            if let Some(later) = self.unwritten.iter_mut().find(|r| r.old_id == lost.new_id) {
+            if let Some(later) = self.pending_replacements.iter_mut().find(|r| r.old_id == lost.new_id) {
                 *later = Replacement { new_id: later.new_id.clone(), ..lost };
                 continue;
             }

@@ -9,7 +9,7 @@ use super::command::{
 };
 use super::config::GroupConfig;
 use super::events::{Cause, ClientReason, GroupEvent};
-use super::group::{Cx, Group, GroupState};
+use super::group::{Group, GroupContext, GroupState};
 use super::offsets::{self, Offsets};
 use super::open_transactions::OpenTransactions;
 use super::record::{GroupMetadata, Record};
@@ -23,7 +23,7 @@ pub struct Shard {
     pub(super) config: Arc<GroupConfig>,
     pub(super) groups: HashMap<Arc<str>, Group>,
     pub(super) offsets: Offsets,
-    pub(super) open: OpenTransactions,
+    pub(super) open_txns: OpenTransactions,
     pub(super) timers: Timers,
     events: Vec<GroupEvent>,
     loading: bool,
@@ -40,7 +40,7 @@ impl Machine for Shard {
             config,
             groups: HashMap::new(),
             offsets: Offsets::default(),
-            open: OpenTransactions::default(),
+            open_txns: OpenTransactions::default(),
             timers: Timers::default(),
             events: Vec::new(),
             loading: true,
@@ -57,10 +57,10 @@ impl Machine for Shard {
             Record::Offset { group, topic, partition, value } => {
                 match &value {
                     Some(offset) => {
-                        self.commit_landed(&group, offset.committed_at);
-                        self.open.committed(&group, &topic, partition);
+                        self.on_offset_written(&group, offset.committed_at);
+                        self.open_txns.on_commit(&group, &topic, partition);
                     }
-                    None => self.open.deleted(&group, &topic, partition),
+                    None => self.open_txns.on_delete(&group, &topic, partition),
                 }
                 self.offsets.apply(&group, topic, partition, value);
             }
@@ -81,16 +81,16 @@ impl Machine for Shard {
             // Only offset commits are ever written in a transaction.
             return self.apply(record, now);
         };
-        self.commit_landed(&group, value.committed_at);
-        self.open.hold(producer, &group, topic, partition, value);
+        self.on_offset_written(&group, value.committed_at);
+        self.open_txns.insert(producer, &group, topic, partition, value);
         Replies::new()
     }
 
     fn end_transaction(&mut self, producer: ProducerId, is_committed: bool, _now: Now) -> Replies<Answer> {
-        for mut held in self.open.end(producer) {
-            if let Some(value) = held.value.take().filter(|_| is_committed) {
-                self.open.counts(&held);
-                self.offsets.apply(&held.group, held.topic, held.partition, Some(value));
+        for mut pending in self.open_txns.end(producer) {
+            if let Some(value) = pending.value.take().filter(|_| is_committed) {
+                self.open_txns.on_txn_commit(&pending);
+                self.offsets.apply(&pending.group, pending.topic, pending.partition, Some(value));
             }
         }
         Replies::new()
@@ -111,7 +111,7 @@ impl Machine for Shard {
                 let reason = format!("Freshly-loaded group {id} (size {size}) is over capacity {max}");
                 group.prepare_rebalance(
                     &Cause { member: None, reason },
-                    &mut Cx { config, timers, events, now, out: &mut out },
+                    &mut GroupContext { config, timers, events, now, out: &mut out },
                 );
             }
         }
@@ -126,17 +126,18 @@ impl Machine for Shard {
     fn handle(&mut self, to: Token, command: Command, now: Now) -> Outcome {
         let mut out = Outcome::default();
         match command {
-            Command::Heartbeat(beat) => {
-                let code = self.with_group(&beat.group, now, &mut out, |group, cx| group.heartbeat(&beat, cx));
+            Command::Heartbeat(heartbeat) => {
+                let code =
+                    self.with_group(&heartbeat.group, now, &mut out, |group, cx| group.heartbeat(&heartbeat, cx));
                 out.reply(to, Answer::Heartbeat(code.unwrap_or(ErrorCode::UnknownMemberId)));
             }
             Command::Commit(commit) => {
-                let answer = self.commit(commit, false, now, &mut out);
-                out.reply(to, Answer::Commit(answer));
+                let response = self.commit(commit, false, now, &mut out);
+                out.reply(to, Answer::Commit(response));
             }
             Command::CommitInTransaction(commit) => {
-                let answer = self.commit(commit, true, now, &mut out);
-                out.reply(to, Answer::Commit(answer));
+                let response = self.commit(commit, true, now, &mut out);
+                out.reply(to, Answer::Commit(response));
             }
             Command::Join(join) => return self.join(to, join, None, now),
             Command::Sync(sync) => {
@@ -147,15 +148,15 @@ impl Machine for Shard {
             }
             Command::Leave(leave) => return self.leave(to, &leave, &[], now),
             Command::DeleteOffsets(delete) => {
-                let answer = self.delete_offsets(delete, now, &mut out);
-                out.reply(to, Answer::DeleteOffsets(answer));
+                let response = self.delete_offsets(delete, now, &mut out);
+                out.reply(to, Answer::DeleteOffsets(response));
             }
             Command::DeleteGroups(groups) => {
                 let codes = groups.iter().map(|group| self.delete_group(group, &mut out)).collect();
                 out.reply(to, Answer::DeleteGroups(codes));
             }
             Command::ForgetTopics(topics) => {
-                self.forget_topics(&topics, &mut out);
+                self.on_topics_deleted(&topics, &mut out);
                 out.reply(to, Answer::Forgotten);
             }
         }
@@ -171,12 +172,12 @@ impl Machine for Shard {
         while let Some((at, timer)) = self.timers.pop_due(now.monotonic) {
             let mut out = Outcome::default();
             match timer {
-                Timer::Session(group, member) => self.session_entry(at, &group, &member, now, &mut out),
+                Timer::Session(group, member) => self.on_session_timer(at, &group, &member, now, &mut out),
                 Timer::Join(group) => {
-                    self.with_group(&group, now, &mut out, |group, cx| group.join_phase_due(at, cx));
+                    self.with_group(&group, now, &mut out, |group, cx| group.on_join_timeout(at, cx));
                 }
                 Timer::Sync(group) => {
-                    self.with_group(&group, now, &mut out, |group, cx| group.sync_due(at, cx));
+                    self.with_group(&group, now, &mut out, |group, cx| group.on_sync_timeout(at, cx));
                 }
                 Timer::Expiry => {
                     self.expire_offsets(now, &mut out);
@@ -195,12 +196,12 @@ impl Machine for Shard {
         out.replies.extend(replies.into_iter().map(|r| Reply { to: r.to, answer: r.answer.failed(error) }));
         for record in records {
             match record {
-                Record::Offset { group, value: Some(_), .. } => self.offsets.landed(&group),
+                Record::Offset { group, value: Some(_), .. } => self.offsets.complete_write(&group),
                 Record::Group { group, value: Some(saved) } => {
                     let code = write_error(error);
                     self.with_group(&group, now, &mut out, |group, cx| {
-                        group.replacements_lost(&saved, cx);
-                        group.assignment_lost(&saved, code, cx);
+                        group.roll_back_replacements(&saved, cx);
+                        group.assignment_failed(&saved, code, cx);
                     });
                 }
                 Record::Offset { value: None, .. } | Record::Group { value: None, .. } => {}
@@ -214,7 +215,7 @@ impl Machine for Shard {
         for record in records {
             if let Record::Group { group, value: Some(saved) } = record {
                 let code = write_error(ErrorCode::RequestTimedOut);
-                self.with_group(group, now, &mut out, |group, cx| group.assignment_lost(saved, code, cx));
+                self.with_group(group, now, &mut out, |group, cx| group.assignment_failed(saved, code, cx));
             }
         }
         out
@@ -223,7 +224,7 @@ impl Machine for Shard {
     fn unload(mut self) -> Vec<Reply> {
         let mut replies = Vec::new();
         for group in self.groups.values_mut() {
-            group.refuse_all(ErrorCode::NotCoordinator, &mut replies);
+            group.fail_parked_requests(ErrorCode::NotCoordinator, &mut replies);
         }
         replies
     }
@@ -249,7 +250,7 @@ impl Shard {
             // Persist a new group before its members get responses. A new group that accepted no member is dropped.
             let kept = !is_new || !group.members.is_empty() || !group.pending_joins.is_empty();
             if is_new && kept && cx.out.records.is_empty() {
-                cx.out.records.push(group.newborn_record());
+                cx.out.records.push(group.initial_record());
             }
             kept
         });
@@ -264,8 +265,8 @@ impl Shard {
         let mut out = Outcome::default();
         let unknown =
             || LeaveAnswer { error: ErrorCode::None, members: vec![ErrorCode::UnknownMemberId; leave.members.len()] };
-        let answer = self.with_group(&leave.group, now, &mut out, |group, cx| group.leave(leave, reasons, cx));
-        out.reply(to, Answer::Leave(answer.unwrap_or_else(unknown)));
+        let response = self.with_group(&leave.group, now, &mut out, |group, cx| group.leave(leave, reasons, cx));
+        out.reply(to, Answer::Leave(response.unwrap_or_else(unknown)));
         out
     }
 
@@ -277,16 +278,16 @@ impl Shard {
     /// Creates a simple group for offsets whose group has no classic metadata. When Kafka converts a classic group to another
     /// protocol (KIP-848, KIP-1071), it writes a classic tombstone and keeps the offsets.
     fn adopt_orphaned_offsets(&mut self, now: Now) {
-        for id in self.offsets.groups().chain(self.open.iter().map(|held| &held.group)) {
+        for id in self.offsets.groups().chain(self.open_txns.iter().map(|pending| &pending.group)) {
             self.groups.entry(id.clone()).or_insert_with(|| Group::new(id.clone(), now.wall));
         }
     }
 
     /// Handles a committed offset write. Offsets without a group come from a consumer with manual assignment, and
     /// create a simple group.
-    fn commit_landed(&mut self, group: &Arc<str>, committed_at: TimestampMs) {
+    fn on_offset_written(&mut self, group: &Arc<str>, committed_at: TimestampMs) {
         if !self.loading {
-            self.offsets.landed(group);
+            self.offsets.complete_write(group);
         }
         if !self.groups.contains_key(group) {
             self.groups.insert(group.clone(), Group::new(group.clone(), committed_at));
@@ -301,8 +302,8 @@ impl Shard {
         let Shard { config, groups, timers, events, .. } = self;
         match groups.get_mut(&group) {
             Some(live) => {
-                live.replacements_written(&saved);
-                live.assignment_committed(&saved, &mut Cx { config, timers, events, now, out });
+                live.confirm_replacements(&saved);
+                live.assignment_committed(&saved, &mut GroupContext { config, timers, events, now, out });
             }
             None if saved.members.is_empty() => {
                 groups.insert(group.clone(), Group::from_metadata(group, saved));
@@ -316,31 +317,31 @@ impl Shard {
         group: &str,
         now: Now,
         out: &mut Outcome,
-        act: impl FnOnce(&mut Group, &mut Cx<'_>) -> T,
+        act: impl FnOnce(&mut Group, &mut GroupContext<'_>) -> T,
     ) -> Option<T> {
         let Shard { config, groups, timers, events, .. } = self;
-        groups.get_mut(group).map(|group| act(group, &mut Cx { config, timers, events, now, out }))
+        groups.get_mut(group).map(|group| act(group, &mut GroupContext { config, timers, events, now, out }))
     }
 
     fn commit(&mut self, commit: Commit, is_transactional: bool, now: Now, out: &mut Outcome) -> Vec<ErrorCode> {
-        let refuse = |error| vec![error; commit.offsets.len()];
+        let reject = |error| vec![error; commit.offsets.len()];
         let Shard { config, groups, timers, events, offsets, .. } = self;
-        let cx = &mut Cx { config, timers, events, now, out };
+        let cx = &mut GroupContext { config, timers, events, now, out };
         let id = match groups.get_mut(commit.group.as_str()) {
             Some(group) => {
                 if let Err(error) = group.validate_commit(&commit, is_transactional) {
-                    return refuse(error);
+                    return reject(error);
                 }
                 if !is_transactional {
-                    group.committed_by(&commit.member_id, cx);
+                    group.on_commit(&commit.member_id, cx);
                 }
                 group.id.clone()
             }
-            None if commit.generation >= 0 => return refuse(commit.unknown_group),
+            None if commit.generation >= 0 => return reject(commit.unknown_group),
             None => commit.group.as_str().into(),
         };
         let codes = offsets::commit(&id, commit, cx);
-        offsets.launched(&id, cx.out.records.len());
+        offsets.begin_writes(&id, cx.out.records.len());
         codes
     }
 
@@ -350,47 +351,47 @@ impl Shard {
         now: Now,
         out: &mut Outcome,
     ) -> Result<Vec<ErrorCode>, ErrorCode> {
-        let Shard { config, groups, timers, events, offsets, open, .. } = self;
+        let Shard { config, groups, timers, events, offsets, open_txns: open, .. } = self;
         let group = groups.get(delete.group.as_str()).ok_or(ErrorCode::GroupIdNotFound)?;
         group.validate_offset_delete()?;
         let offsets = offsets.get(&group.id);
-        Ok(offsets::delete(group, offsets, open, delete, &mut Cx { config, timers, events, now, out }))
+        Ok(offsets::delete(group, offsets, open, delete, &mut GroupContext { config, timers, events, now, out }))
     }
 
     fn delete_group(&self, group: &str, out: &mut Outcome) -> ErrorCode {
         let Some(group) = self.groups.get(group) else { return ErrorCode::GroupIdNotFound };
         let offsets = self.offsets.get(&group.id);
         // A commit in flight would outlive the group, and shows that the group is in use.
-        if group.state != GroupState::Empty || offsets.is_some_and(|o| o.is_busy()) {
+        if group.state != GroupState::Empty || offsets.is_some_and(|o| o.has_pending_writes()) {
             return ErrorCode::NonEmptyGroup;
         }
         for (topic, partition, _) in offsets.into_iter().flat_map(|o| o.iter()) {
             out.records.push(offsets::tombstone(&group.id, topic, partition));
         }
-        for (topic, partition) in self.open.of_group(&group.id) {
+        for (topic, partition) in self.open_txns.pending_partitions(&group.id) {
             out.records.push(offsets::tombstone(&group.id, topic, partition));
         }
         out.records.push(Record::Group { group: group.id.clone(), value: None });
         ErrorCode::None
     }
 
-    fn forget_topics(&self, topics: &HashMap<TopicName, Uuid>, out: &mut Outcome) {
+    fn on_topics_deleted(&self, topics: &HashMap<TopicName, Uuid>, out: &mut Outcome) {
         for group in self.offsets.groups() {
             for (topic, partition, offset) in self.offsets.get(group).into_iter().flat_map(|o| o.iter()) {
-                if topics.get(&**topic).is_some_and(|gone| offset.is_of(*gone)) {
+                if topics.get(&**topic).is_some_and(|deleted_id| offset.is_of(*deleted_id)) {
                     out.records.push(offsets::tombstone(group, topic, partition));
                 }
             }
         }
-        for held in self.open.iter() {
-            let is_of = |gone: &Uuid| held.value.as_ref().is_none_or(|offset| offset.is_of(*gone));
-            if topics.get(&*held.topic).is_some_and(is_of) {
-                out.records.push(offsets::tombstone(&held.group, &held.topic, held.partition));
+        for pending in self.open_txns.iter() {
+            let is_of = |deleted_id: &Uuid| pending.value.as_ref().is_none_or(|offset| offset.is_of(*deleted_id));
+            if topics.get(&*pending.topic).is_some_and(is_of) {
+                out.records.push(offsets::tombstone(&pending.group, &pending.topic, pending.partition));
             }
         }
     }
 
-    fn session_entry(&mut self, at: Millis, group: &Arc<str>, member: &Arc<str>, now: Now, out: &mut Outcome) {
+    fn on_session_timer(&mut self, at: Millis, group: &Arc<str>, member: &Arc<str>, now: Now, out: &mut Outcome) {
         let Some(live) = self.groups.get_mut(group) else { return };
         let lease = match live.pending_joins.get_mut(member) {
             Some(lease) => Some(lease),
@@ -400,7 +401,7 @@ impl Shard {
             Due::Stale => {}
             Due::Later(at) => self.timers.push(at, Timer::Session(group.clone(), member.clone())),
             Due::Now => {
-                self.with_group(group, now, out, |group, cx| group.session_due(member, cx));
+                self.with_group(group, now, out, |group, cx| group.on_session_timeout(member, cx));
             }
         }
     }
@@ -411,11 +412,11 @@ impl Shard {
 
     /// Writes tombstones for expired offsets, and for groups with no members and no offsets left.
     fn expire_offsets(&mut self, now: Now, out: &mut Outcome) {
-        let Shard { config, groups, timers, events, offsets, open, .. } = self;
-        let cx = &mut Cx { config, timers, events, now, out };
+        let Shard { config, groups, timers, events, offsets, open_txns: open, .. } = self;
+        let cx = &mut GroupContext { config, timers, events, now, out };
         for id in offsets.groups() {
             let (group, Some(stored)) = (groups.get(id), offsets.get(id)) else { continue };
-            if stored.is_busy() {
+            if stored.has_pending_writes() {
                 continue;
             }
             let none_left = offsets::expire(id, group, stored, open, cx);
@@ -423,7 +424,7 @@ impl Shard {
                 cx.out.records.push(Record::Group { group: id.clone(), value: None });
             }
         }
-        let is_empty = |id: &str| offsets.get(id).is_none() && !open.holds_any(id);
+        let is_empty = |id: &str| offsets.get(id).is_none() && !open.has_pending(id);
         for group in groups.values().filter(|g| g.is_abandoned() && is_empty(&g.id)) {
             cx.out.records.push(Record::Group { group: group.id.clone(), value: None });
         }
@@ -437,7 +438,7 @@ impl Group {
     }
 
     /// Returns the record of a group that has no generation yet.
-    fn newborn_record(&self) -> Record {
+    fn initial_record(&self) -> Record {
         let value = GroupMetadata {
             protocol_type: Arc::from(""),
             generation: 0,

@@ -7,14 +7,14 @@ use bytes::Bytes;
 
 use super::command::{Answer, Heartbeat, Sync, SyncAnswer};
 use super::events::Cause;
-use super::group::{Cx, Group, GroupState};
+use super::group::{Group, GroupContext, GroupState};
 use super::record::GroupMetadata;
 use crate::coordinator::Token;
 use logbus_model::ErrorCode;
 
 impl Group {
     /// Handles a SyncGroup. The request is parked until the leader's assignment is committed.
-    pub(super) fn sync(&mut self, to: Token, sync: Sync, cx: &mut Cx<'_>) {
+    pub(super) fn sync(&mut self, to: Token, sync: Sync, cx: &mut GroupContext<'_>) {
         if let Err(error) = self.validate_sync(&sync) {
             cx.out.reply(to, Answer::Sync(SyncAnswer::error(error)));
             return;
@@ -28,7 +28,7 @@ impl Group {
                 if let Some(old) = member.syncing.replace(to) {
                     cx.out.reply(old, Answer::Sync(SyncAnswer::error(ErrorCode::RebalanceInProgress)));
                 }
-                self.synced(&sync.member_id);
+                self.remove_pending_sync(&sync.member_id);
                 // A repeated SyncGroup from the leader must not write a second assignment.
                 if self.is_leader(&sync.member_id) && !self.assignment_in_flight {
                     self.assignment_in_flight = true;
@@ -39,8 +39,8 @@ impl Group {
             }
             GroupState::Stable => {
                 let assignment = member.assignment.clone();
-                self.synced(&sync.member_id);
-                cx.out.reply(to, Answer::Sync(self.sync_answer(assignment)));
+                self.remove_pending_sync(&sync.member_id);
+                cx.out.reply(to, Answer::Sync(self.sync_response(assignment)));
             }
         }
     }
@@ -53,8 +53,8 @@ impl Group {
         if sync.generation != self.generation {
             return Err(ErrorCode::IllegalGeneration);
         }
-        let differs = |said: &Option<String>, is: &Option<Arc<str>>| match (said, is) {
-            (Some(said), Some(is)) => **is != **said,
+        let differs = |requested: &Option<String>, actual: &Option<Arc<str>>| match (requested, actual) {
+            (Some(requested), Some(actual)) => **actual != **requested,
             _ => false,
         };
         if differs(&sync.protocol_type, &self.protocol_type) || differs(&sync.protocol, &self.protocol) {
@@ -63,7 +63,7 @@ impl Group {
         Ok(())
     }
 
-    fn synced(&mut self, member_id: &str) {
+    fn remove_pending_sync(&mut self, member_id: &str) {
         self.pending_syncs.remove(member_id);
         if self.pending_syncs.is_empty() {
             self.sync_deadline = None;
@@ -71,7 +71,7 @@ impl Group {
     }
 
     /// Sends the committed assignment to the members, unless the group has moved on.
-    pub(super) fn assignment_committed(&mut self, saved: &GroupMetadata, cx: &mut Cx<'_>) {
+    pub(super) fn assignment_committed(&mut self, saved: &GroupMetadata, cx: &mut GroupContext<'_>) {
         let still_awaited = self.state == GroupState::CompletingRebalance
             && self.assignment_in_flight
             && self.generation == saved.generation;
@@ -79,13 +79,13 @@ impl Group {
             return;
         }
         self.assignment_in_flight = false;
-        self.enter(GroupState::Stable, cx.now);
+        self.transition_to(GroupState::Stable, cx.now);
         for saved in &saved.members {
             let Some(member) = self.members.get_mut(&saved.member_id) else { continue };
             member.assignment = saved.assignment.clone();
             if let Some(to) = member.syncing.take() {
-                let answer = self.sync_answer(saved.assignment.clone());
-                cx.out.reply(to, Answer::Sync(answer));
+                let response = self.sync_response(saved.assignment.clone());
+                cx.out.reply(to, Answer::Sync(response));
                 // The session timer was ignored while the request was parked, so restart it.
                 self.keep_alive(&saved.member_id, cx.now, cx.timers);
             }
@@ -93,7 +93,7 @@ impl Group {
     }
 
     /// Starts a new rebalance after the assignment could not be written.
-    pub(super) fn assignment_lost(&mut self, saved: &GroupMetadata, error: ErrorCode, cx: &mut Cx<'_>) {
+    pub(super) fn assignment_failed(&mut self, saved: &GroupMetadata, error: ErrorCode, cx: &mut GroupContext<'_>) {
         let still_awaited = self.state == GroupState::CompletingRebalance
             && self.assignment_in_flight
             && self.generation == saved.generation;
@@ -106,22 +106,22 @@ impl Group {
     }
 
     /// Handles a Heartbeat.
-    pub(super) fn heartbeat(&mut self, beat: &Heartbeat, cx: &mut Cx<'_>) -> ErrorCode {
-        if let Err(error) = self.validate_member(&beat.member_id, beat.instance_id.as_deref()) {
+    pub(super) fn heartbeat(&mut self, request: &Heartbeat, cx: &mut GroupContext<'_>) -> ErrorCode {
+        if let Err(error) = self.validate_member(&request.member_id, request.instance_id.as_deref()) {
             return error;
         }
-        if beat.generation != self.generation {
+        if request.generation != self.generation {
             return ErrorCode::IllegalGeneration;
         }
         match self.state {
             GroupState::Empty => ErrorCode::UnknownMemberId,
             GroupState::PreparingRebalance => {
-                self.keep_alive(&beat.member_id, cx.now, cx.timers);
+                self.keep_alive(&request.member_id, cx.now, cx.timers);
                 ErrorCode::RebalanceInProgress
             }
             // A member may send heartbeats after its JoinGroup response, before it has its assignment.
             GroupState::CompletingRebalance | GroupState::Stable => {
-                self.keep_alive(&beat.member_id, cx.now, cx.timers);
+                self.keep_alive(&request.member_id, cx.now, cx.timers);
                 ErrorCode::None
             }
         }

@@ -141,8 +141,8 @@ impl MetadataChanges {
     /// Returns the IDs of the deleted topics by name, including topics without local replicas. `self` must be the
     /// changes from `old` to `new`.
     pub fn deleted_topics(&self, old: &MetadataImage, new: &MetadataImage) -> HashMap<TopicName, Uuid> {
-        let gone = self.topics().filter(|id| new.topic_by_id(*id).is_none());
-        gone.filter_map(|id| Some((old.topic_by_id(id)?.name.clone(), id))).collect()
+        let deleted = self.topics().filter(|id| new.topic_by_id(*id).is_none());
+        deleted.filter_map(|id| Some((old.topic_by_id(id)?.name.clone(), id))).collect()
     }
 
     /// Returns the actions that take `broker` from `old` to `new`. `self` must be the changes between them. Removals
@@ -152,22 +152,22 @@ impl MetadataChanges {
         let mut rest = Vec::new();
         for (id, (_, partitions)) in &self.topics {
             match (old.topic_by_id(*id), new.topic_by_id(*id)) {
-                (Some(gone), None) => {
-                    removals.extend(gone.iter().filter(|(_, p)| p.has_replica(broker)).map(|(partition, _)| {
-                        LocalChange::Remove { topic: gone.name.clone(), topic_id: *id, partition }
+                (Some(deleted), None) => {
+                    removals.extend(deleted.iter().filter(|(_, p)| p.has_replica(broker)).map(|(partition, _)| {
+                        LocalChange::Remove { topic: deleted.name.clone(), topic_id: *id, partition }
                     }))
                 }
                 (before, Some(topic)) => {
                     for partition in partitions.iter().copied() {
                         let Some(state) = topic.partition(partition) else { continue };
-                        let was = before.and_then(|t| t.partition(partition));
+                        let previous = before.and_then(|t| t.partition(partition));
                         let (topic, topic_id) = (topic.name.clone(), *id);
                         if !state.has_replica(broker) {
-                            if was.is_some_and(|p| p.has_replica(broker)) {
+                            if previous.is_some_and(|p| p.has_replica(broker)) {
                                 removals.push(LocalChange::Remove { topic, topic_id, partition });
                             }
                         } else if state.leader == broker {
-                            let new_epoch = was.is_none_or(|p| p.leader_epoch != state.leader_epoch);
+                            let new_epoch = previous.is_none_or(|p| p.leader_epoch != state.leader_epoch);
                             let state = Arc::clone(state);
                             rest.push(LocalChange::Lead { topic, topic_id, partition, state, new_epoch });
                         } else {

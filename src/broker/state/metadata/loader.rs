@@ -100,11 +100,11 @@ impl MetadataLoader {
     /// # Errors
     /// Fails if the record is inconsistent with the image, or is a misplaced transaction marker.
     pub fn load(&mut self, offset: Offset, epoch: LeaderEpoch, record: &MetadataRecord) -> Result<(), LoadError> {
-        let wrong = |what| Err(LoadError::Transaction { offset, what });
+        let invalid = |what| Err(LoadError::Transaction { offset, what });
         match record {
             MetadataRecord::BeginTransactionRecord(_) => {
                 if self.in_transaction() {
-                    return wrong("BeginTransactionRecord inside an open transaction");
+                    return invalid("BeginTransactionRecord inside an open transaction");
                 }
                 // Move the changes instead of cloning them. During a full replay they cover the whole log so far.
                 self.before_transaction = Some((self.working.clone(), std::mem::take(&mut self.changes)));
@@ -114,11 +114,11 @@ impl MetadataLoader {
                     let later = std::mem::replace(&mut self.changes, before);
                     self.changes.merge(later);
                 }
-                None => return wrong("EndTransactionRecord without an open transaction"),
+                None => return invalid("EndTransactionRecord without an open transaction"),
             },
             MetadataRecord::AbortTransactionRecord(_) => match self.before_transaction.take() {
                 Some((image, changes)) => (self.working, self.changes) = (image, changes),
-                None => return wrong("AbortTransactionRecord without an open transaction"),
+                None => return invalid("AbortTransactionRecord without an open transaction"),
             },
             other => {
                 self.working.apply(other, &mut self.changes).map_err(|source| LoadError::Apply { offset, source })?

@@ -17,19 +17,19 @@ type Shard<K, V> = HashMap<K, V, BuildHasherDefault<DefaultHasher>>;
 /// shard and the shard array, and modifying an unshared map copies nothing.
 #[derive(Clone, Debug)]
 pub struct Shards<K, V> {
-    spine: Arc<[Arc<Shard<K, V>>]>,
+    shards: Arc<[Arc<Shard<K, V>>]>,
     len: usize,
 }
 
 impl<K, V> Default for Shards<K, V> {
     fn default() -> Self {
         let empty = Arc::new(Shard::default());
-        Shards { spine: (0..SHARDS).map(|_| Arc::clone(&empty)).collect(), len: 0 }
+        Shards { shards: (0..SHARDS).map(|_| Arc::clone(&empty)).collect(), len: 0 }
     }
 }
 
 impl<K: Hash + Eq + Clone, V: Clone> Shards<K, V> {
-    fn place<Q: Hash + ?Sized>(key: &Q) -> usize {
+    fn shard_index<Q: Hash + ?Sized>(key: &Q) -> usize {
         let mut hasher = DefaultHasher::default();
         key.hash(&mut hasher);
         // Use the high bits, because the inner map picks buckets from the low bits of the same hash.
@@ -37,8 +37,8 @@ impl<K: Hash + Eq + Clone, V: Clone> Shards<K, V> {
     }
 
     fn shard_mut<Q: Hash + ?Sized>(&mut self, key: &Q) -> &mut Shard<K, V> {
-        let at = Self::place(key);
-        Arc::make_mut(&mut Arc::make_mut(&mut self.spine)[at])
+        let at = Self::shard_index(key);
+        Arc::make_mut(&mut Arc::make_mut(&mut self.shards)[at])
     }
 
     /// Returns the value for `key`.
@@ -46,7 +46,7 @@ impl<K: Hash + Eq + Clone, V: Clone> Shards<K, V> {
     where
         K: Borrow<Q>,
     {
-        self.spine[Self::place(key)].get(key)
+        self.shards[Self::shard_index(key)].get(key)
     }
 
     /// Returns whether the map contains `key`.
@@ -100,7 +100,7 @@ impl<K: Hash + Eq + Clone, V: Clone> Shards<K, V> {
 
     /// Iterates over all entries, in an order that depends only on the keys.
     pub fn iter(&self) -> impl Iterator<Item = (&K, &V)> {
-        self.spine.iter().flat_map(|shard| shard.iter())
+        self.shards.iter().flat_map(|shard| shard.iter())
     }
 
     /// Iterates over all keys.
@@ -118,11 +118,11 @@ impl<K: Hash + Eq + Clone, V: Clone> Shards<K, V> {
     where
         V: PartialEq,
     {
-        self.spine
+        self.shards
             .iter()
-            .zip(other.spine.iter())
-            .filter(|(mine, theirs)| !Arc::ptr_eq(mine, theirs))
-            .flat_map(|(mine, theirs)| mine.iter().filter(move |(key, value)| theirs.get(*key) != Some(*value)))
+            .zip(other.shards.iter())
+            .filter(|(left, right)| !Arc::ptr_eq(left, right))
+            .flat_map(|(left, right)| left.iter().filter(move |(key, value)| right.get(*key) != Some(*value)))
     }
 }
 

@@ -87,7 +87,7 @@ pub struct PartitionImage {
     /// In-sync replicas.
     pub isr: Replicas,
     /// Replica lists that are usually empty. `None` if all of them are.
-    pub exceptions: Option<Box<Exceptions>>,
+    pub exceptions: Option<Box<ExtraReplicaLists>>,
     /// The leader, or [`BrokerId::NONE`].
     pub leader: BrokerId,
     /// Leader recovery state.
@@ -101,7 +101,7 @@ pub struct PartitionImage {
 /// Replica lists that are always empty for most partitions. They are boxed, so that only partitions that use them need
 /// the memory.
 #[derive(Clone, Debug, PartialEq, Default)]
-pub struct Exceptions {
+pub struct ExtraReplicaLists {
     /// Eligible leader replicas (KIP-966): not in the ISR, but known to have every committed record.
     pub elr: Replicas,
     /// Last known leader, kept for when no ISR or ELR member can lead.
@@ -112,10 +112,10 @@ pub struct Exceptions {
     pub adding: Replicas,
 }
 
-impl Exceptions {
+impl ExtraReplicaLists {
     /// Boxes the lists, or returns `None` if all are empty.
-    pub fn boxed(self) -> Option<Box<Exceptions>> {
-        (self != Exceptions::default()).then(|| Box::new(self))
+    pub fn boxed(self) -> Option<Box<ExtraReplicaLists>> {
+        (self != ExtraReplicaLists::default()).then(|| Box::new(self))
     }
 }
 
@@ -142,43 +142,43 @@ impl PartitionImage {
         self.directories.get(at).copied()
     }
 
-    fn exception(&self, list: impl FnOnce(&Exceptions) -> &Replicas) -> &[BrokerId] {
+    fn extra_list(&self, list: impl FnOnce(&ExtraReplicaLists) -> &Replicas) -> &[BrokerId] {
         self.exceptions.as_deref().map_or(&[], |exceptions| list(exceptions))
     }
 
     /// Returns the eligible leader replicas.
     pub fn elr(&self) -> &[BrokerId] {
-        self.exception(|e| &e.elr)
+        self.extra_list(|e| &e.elr)
     }
 
     /// Returns the last known leader, which is kept while no replica can lead.
     pub fn last_known_elr(&self) -> &[BrokerId] {
-        self.exception(|e| &e.last_known_elr)
+        self.extra_list(|e| &e.last_known_elr)
     }
 
     /// Returns whether `broker`'s log may be authoritative for the partition: it is in the ISR, the ELR or the last
     /// known ELR.
     pub fn relies_on(&self, broker: BrokerId) -> bool {
-        self.relied_upon().any(|id| id == broker)
+        self.authoritative_replicas().any(|id| id == broker)
     }
 
     /// Returns whether the log of a broker other than `broker` may be authoritative.
     pub fn relies_on_others_than(&self, broker: BrokerId) -> bool {
-        self.relied_upon().any(|id| id != broker)
+        self.authoritative_replicas().any(|id| id != broker)
     }
 
-    fn relied_upon(&self) -> impl Iterator<Item = BrokerId> {
+    fn authoritative_replicas(&self) -> impl Iterator<Item = BrokerId> {
         self.isr.iter().chain(self.elr()).chain(self.last_known_elr()).copied()
     }
 
     /// Returns the replicas being removed by a reassignment.
     pub fn removing(&self) -> &[BrokerId] {
-        self.exception(|e| &e.removing)
+        self.extra_list(|e| &e.removing)
     }
 
     /// Returns the replicas being added by a reassignment.
     pub fn adding(&self) -> &[BrokerId] {
-        self.exception(|e| &e.adding)
+        self.extra_list(|e| &e.adding)
     }
 
     /// Returns whether a reassignment is in progress.
@@ -189,8 +189,8 @@ impl PartitionImage {
     /// Clears the ELR and the last known ELR.
     pub(super) fn clear_elr(&mut self) {
         if let Some(exceptions) = self.exceptions.take() {
-            let Exceptions { removing, adding, .. } = *exceptions;
-            self.exceptions = Exceptions { removing, adding, ..Exceptions::default() }.boxed();
+            let ExtraReplicaLists { removing, adding, .. } = *exceptions;
+            self.exceptions = ExtraReplicaLists { removing, adding, ..ExtraReplicaLists::default() }.boxed();
         }
     }
 
@@ -207,7 +207,7 @@ impl PartitionImage {
             replicas: replicas(&record.replicas),
             directories,
             isr: replicas(&record.isr),
-            exceptions: Exceptions {
+            exceptions: ExtraReplicaLists {
                 elr: replicas(record.eligible_leader_replicas.as_deref().unwrap_or_default()),
                 last_known_elr: replicas(record.last_known_elr.as_deref().unwrap_or_default()),
                 removing: replicas(&record.removing_replicas),
@@ -228,7 +228,7 @@ impl PartitionImage {
     /// Fails if the numbers of directories and replicas differ.
     pub fn merged(&self, record: &PartitionChangeRecord) -> Result<PartitionImage, ApplyError> {
         let mut next = self.clone();
-        let mut exceptions = next.exceptions.take().map_or_else(Exceptions::default, |exceptions| *exceptions);
+        let mut exceptions = next.exceptions.take().map_or_else(ExtraReplicaLists::default, |exceptions| *exceptions);
         let set = |slot: &mut Replicas, ids: &Option<Vec<i32>>| {
             if let Some(ids) = ids {
                 *slot = replicas(ids);

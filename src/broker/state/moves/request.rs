@@ -48,30 +48,30 @@ pub struct Verdict {
 
 /// Validates a request (`ReplicaManager.alterReplicaLogDirs`). `name_fits` is whether the future log's directory name
 /// is short enough for the file system.
-pub fn judge(name_fits: bool, destination: Destination, hosted: Hosted) -> Verdict {
-    let answer = |code| Verdict { cancel: false, prefer: false, begin: false, code };
+pub fn validate_move(name_fits: bool, destination: Destination, hosted: Hosted) -> Verdict {
+    let verdict = |code| Verdict { cancel: false, prefer: false, begin: false, code };
     if !name_fits {
-        return answer(ErrorCode::InvalidTopicException);
+        return verdict(ErrorCode::InvalidTopicException);
     }
     let to = match destination {
-        Destination::NotFound => return answer(ErrorCode::LogDirNotFound),
-        Destination::Offline => return answer(ErrorCode::KafkaStorageError),
+        Destination::NotFound => return verdict(ErrorCode::LogDirNotFound),
+        Destination::Offline => return verdict(ErrorCode::KafkaStorageError),
         Destination::Cordoned(to) | Destination::Online(to) => to,
     };
     let is_cordoned = matches!(destination, Destination::Cordoned(_));
     match hosted {
         // A move already headed there may continue, and naming the current directory is not a move.
         Hosted::At { dir, moving_to } if is_cordoned && dir != to && moving_to != Some(to) => {
-            answer(ErrorCode::InvalidReplicaAssignment)
+            verdict(ErrorCode::InvalidReplicaAssignment)
         }
-        Hosted::Unknown | Hosted::Elsewhere if is_cordoned => answer(ErrorCode::InvalidReplicaAssignment),
-        Hosted::Unknown => Verdict { prefer: true, ..answer(ErrorCode::UnknownTopicOrPartition) },
-        Hosted::Elsewhere => Verdict { prefer: true, ..answer(ErrorCode::ReplicaNotAvailable) },
-        Hosted::Offline => answer(ErrorCode::KafkaStorageError),
+        Hosted::Unknown | Hosted::Elsewhere if is_cordoned => verdict(ErrorCode::InvalidReplicaAssignment),
+        Hosted::Unknown => Verdict { prefer: true, ..verdict(ErrorCode::UnknownTopicOrPartition) },
+        Hosted::Elsewhere => Verdict { prefer: true, ..verdict(ErrorCode::ReplicaNotAvailable) },
+        Hosted::Offline => verdict(ErrorCode::KafkaStorageError),
         Hosted::At { dir, moving_to } => {
             let cancel = moving_to.is_some_and(|other| other != to);
             let begin = dir != to && (cancel || moving_to.is_none());
-            Verdict { cancel, begin, ..answer(ErrorCode::None) }
+            Verdict { cancel, begin, ..verdict(ErrorCode::None) }
         }
     }
 }

@@ -52,11 +52,11 @@ pub struct Follower {
     pub caught_up: TimestampMs,
     /// Broker epoch of the last fetch.
     broker_epoch: Option<i64>,
-    standing: ReplicaEligibility,
+    eligibility: ReplicaEligibility,
     /// The leader's log end offset at the last fetch.
-    seen_end: Offset,
+    last_fetch_leader_end: Offset,
     /// Time of the last fetch.
-    fetched: TimestampMs,
+    last_fetch_time: TimestampMs,
 }
 
 impl Follower {
@@ -67,42 +67,48 @@ impl Follower {
             log_start: Offset::NONE,
             caught_up: TimestampMs(0),
             broker_epoch: None,
-            standing: ReplicaEligibility { epoch: None, active: false },
-            seen_end: Offset::NONE,
-            fetched: TimestampMs(0),
+            eligibility: ReplicaEligibility { epoch: None, active: false },
+            last_fetch_leader_end: Offset::NONE,
+            last_fetch_time: TimestampMs(0),
         }
     }
 
     /// Returns whether the broker is neither fenced nor shutting down, according to the latest metadata.
     pub const fn is_active(&self) -> bool {
-        self.standing.active
+        self.eligibility.active
     }
 
     /// Resets the state for a new leader epoch (`resetReplicaState`). The log end offset is kept. An ISR member gets
     /// the full lag time to fetch, and any other follower must fetch before it can join.
-    fn begin_term(&mut self, in_sync: bool, leader_end: Offset, now: TimestampMs) {
+    fn reset(&mut self, in_sync: bool, leader_end: Offset, now: TimestampMs) {
         let since = if in_sync { now } else { TimestampMs(0) };
-        (self.caught_up, self.fetched) = (since, since);
+        (self.caught_up, self.last_fetch_time) = (since, since);
         if self.log_end != Offset::NONE {
-            self.seen_end = leader_end;
+            self.last_fetch_leader_end = leader_end;
         }
     }
 
     /// Records a fetch. The follower is caught up now if it fetches at the leader's log end offset. It was caught up at
     /// its previous fetch if it has reached the log end offset of that time. This keeps the follower of a busy leader
     /// in sync.
-    fn note(&mut self, fetch: &FollowerFetch, standing: ReplicaEligibility, leader_end: Offset, now: TimestampMs) {
+    fn record_fetch(
+        &mut self,
+        fetch: &FollowerFetch,
+        eligibility: ReplicaEligibility,
+        leader_end: Offset,
+        now: TimestampMs,
+    ) {
         if fetch.offset >= leader_end {
             self.caught_up = self.caught_up.max(now);
-        } else if fetch.offset >= self.seen_end {
-            self.caught_up = self.caught_up.max(self.fetched);
+        } else if fetch.offset >= self.last_fetch_leader_end {
+            self.caught_up = self.caught_up.max(self.last_fetch_time);
         }
         self.log_end = fetch.offset;
         self.log_start = fetch.log_start;
         self.broker_epoch = Some(fetch.broker_epoch);
-        self.standing = standing;
-        self.seen_end = self.seen_end.max(leader_end);
-        self.fetched = now;
+        self.eligibility = eligibility;
+        self.last_fetch_leader_end = self.last_fetch_leader_end.max(leader_end);
+        self.last_fetch_time = now;
     }
 
     fn is_caught_up(&self, leader_end: Offset, max_lag_ms: i64, now: TimestampMs) -> bool {
@@ -111,14 +117,14 @@ impl Follower {
 
     /// Returns whether the follower may join the ISR: its broker is active, with the epoch of its last fetch (KIP-903).
     fn is_eligible(&self) -> bool {
-        let same_life = self.broker_epoch.is_some_and(|epoch| epoch == -1 || self.standing.epoch == Some(epoch));
-        self.standing.active && same_life
+        let same_epoch = self.broker_epoch.is_some_and(|epoch| epoch == -1 || self.eligibility.epoch == Some(epoch));
+        self.eligibility.active && same_epoch
     }
 }
 
 /// State of a leader that has followers.
 #[derive(Clone, Debug)]
-pub(super) struct Leading {
+pub(super) struct LeaderState {
     /// Start offset of the leader epoch. A follower must reach it to join the ISR.
     epoch_start: Offset,
     followers: Vec<Follower>,
@@ -126,9 +132,9 @@ pub(super) struct Leading {
     proposed: Option<Replicas>,
 }
 
-impl Leading {
-    pub(super) const fn new(epoch_start: Offset) -> Leading {
-        Leading { epoch_start, followers: Vec::new(), proposed: None }
+impl LeaderState {
+    pub(super) const fn new(epoch_start: Offset) -> LeaderState {
+        LeaderState { epoch_start, followers: Vec::new(), proposed: None }
     }
 
     pub(super) const fn epoch_start(&self) -> Offset {
@@ -140,61 +146,67 @@ impl Leading {
     }
 
     /// Keeps one entry for each other replica. `new_epoch_start` is the log end offset if a new leader epoch starts.
-    pub(super) fn assigned(
+    pub(super) fn update_assignment(
         &mut self,
-        me: BrokerId,
+        local_id: BrokerId,
         assignment: &Assignment,
         isr_before: &Replicas,
-        new_term: Option<Offset>,
+        new_epoch_start: Option<Offset>,
         now: TimestampMs,
     ) {
-        self.followers.retain(|f| assignment.replicas.contains(&f.id) && f.id != me);
-        for id in assignment.replicas.iter().filter(|id| **id != me) {
+        self.followers.retain(|f| assignment.replicas.contains(&f.id) && f.id != local_id);
+        for id in assignment.replicas.iter().filter(|id| **id != local_id) {
             let in_sync = assignment.isr.contains(id);
-            if let Some(known) = self.followers.iter_mut().find(|f| f.id == *id) {
-                if let Some(log_end) = new_term {
-                    known.begin_term(in_sync, log_end, now);
+            if let Some(state) = self.followers.iter_mut().find(|f| f.id == *id) {
+                if let Some(log_end) = new_epoch_start {
+                    state.reset(in_sync, log_end, now);
                 }
                 if isr_before.contains(id) && !in_sync {
                     // The controller removed this follower from the ISR, so it must not hold back the high watermark
                     // until it fetches again.
-                    known.standing = ReplicaEligibility::default();
+                    state.eligibility = ReplicaEligibility::default();
                 }
             } else {
                 let mut new = Follower::new(*id);
-                new.begin_term(in_sync, self.epoch_start, now);
+                new.reset(in_sync, self.epoch_start, now);
                 self.followers.push(new);
             }
         }
-        if let Some(log_end) = new_term {
+        if let Some(log_end) = new_epoch_start {
             self.epoch_start = log_end;
             self.proposed = None;
         }
     }
 
     /// Records a follower's fetch. Returns `None` if the broker is not a replica.
-    pub(super) fn note(
+    pub(super) fn record_fetch(
         &mut self,
         fetch: &FollowerFetch,
-        standing: ReplicaEligibility,
+        eligibility: ReplicaEligibility,
         leader_end: Offset,
         now: TimestampMs,
     ) -> Option<Result<(), ErrorCode>> {
         let follower = self.followers.iter_mut().find(|f| f.id == fetch.follower)?;
-        if fetch.broker_epoch != -1 && standing.epoch.is_some_and(|epoch| epoch > fetch.broker_epoch) {
+        if fetch.broker_epoch != -1 && eligibility.epoch.is_some_and(|epoch| epoch > fetch.broker_epoch) {
             return Some(Err(ErrorCode::NotLeaderOrFollower));
         }
-        follower.note(fetch, standing, leader_end, now);
+        follower.record_fetch(fetch, eligibility, leader_end, now);
         Some(Ok(()))
     }
 
-    pub(super) fn broker_changed(&mut self, broker: BrokerId, standing: ReplicaEligibility) -> bool {
-        let known = self.followers.iter_mut().find(|f| f.id == broker && f.standing != standing);
-        known.map(|follower| follower.standing = standing).is_some()
+    pub(super) fn broker_changed(&mut self, broker: BrokerId, eligibility: ReplicaEligibility) -> bool {
+        let state = self.followers.iter_mut().find(|f| f.id == broker && f.eligibility != eligibility);
+        state.map(|follower| follower.eligibility = eligibility).is_some()
     }
 
     /// Returns the lowest log end offset among the replicas that must have a record before it is committed.
-    pub(super) fn committed(&self, isr: &Replicas, log_end: Offset, rules: IsrRules, now: TimestampMs) -> Offset {
+    pub(super) fn committed_offset(
+        &self,
+        isr: &Replicas,
+        log_end: Offset,
+        rules: IsrRules,
+        now: TimestampMs,
+    ) -> Offset {
         let mut committed = log_end;
         for follower in &self.followers {
             let counts = || {
@@ -210,7 +222,7 @@ impl Leading {
     }
 
     /// Returns the number of replicas that the pending proposal adds to the ISR.
-    pub(super) fn joining(&self, isr: &Replicas) -> usize {
+    pub(super) fn pending_additions(&self, isr: &Replicas) -> usize {
         self.proposed.as_ref().map_or(0, |proposed| proposed.iter().filter(|id| !isr.contains(id)).count())
     }
 
@@ -220,26 +232,26 @@ impl Leading {
     pub(super) fn expand(
         &mut self,
         follower: BrokerId,
-        me: BrokerId,
+        local_id: BrokerId,
         assignment: &Assignment,
         high_watermark: Offset,
     ) -> Option<IsrProposal> {
         if self.proposed.is_some() || assignment.isr.contains(&follower) {
             return None;
         }
-        let known = self.followers.iter().find(|f| f.id == follower)?;
-        if !known.is_eligible() || known.log_end < high_watermark || known.log_end < self.epoch_start {
+        let state = self.followers.iter().find(|f| f.id == follower)?;
+        if !state.is_eligible() || state.log_end < high_watermark || state.log_end < self.epoch_start {
             return None;
         }
         let mut isr = assignment.isr.clone();
         isr.push(follower);
-        Some(self.propose(me, assignment, isr))
+        Some(self.propose(local_id, assignment, isr))
     }
 
     /// Proposes removing lagging followers from the ISR, unless a proposal is pending.
     pub(super) fn shrink(
         &mut self,
-        me: BrokerId,
+        local_id: BrokerId,
         assignment: &Assignment,
         log_end: Offset,
         max_lag_ms: i64,
@@ -250,18 +262,18 @@ impl Leading {
         }
         let stays = |id: &BrokerId| {
             let follower = self.followers.iter().find(|f| f.id == *id);
-            *id == me || follower.is_some_and(|f| f.is_caught_up(log_end, max_lag_ms, now))
+            *id == local_id || follower.is_some_and(|f| f.is_caught_up(log_end, max_lag_ms, now))
         };
         let isr: Replicas = assignment.isr.iter().copied().filter(stays).collect();
-        (isr.len() < assignment.isr.len()).then(|| self.propose(me, assignment, isr))
+        (isr.len() < assignment.isr.len()).then(|| self.propose(local_id, assignment, isr))
     }
 
-    fn propose(&mut self, me: BrokerId, assignment: &Assignment, isr: Replicas) -> IsrProposal {
+    fn propose(&mut self, local_id: BrokerId, assignment: &Assignment, isr: Replicas) -> IsrProposal {
         // A follower that has not fetched yet has no epoch here. If its epoch changed, the controller has already
         // removed it.
         let epoch_of = |id: BrokerId| {
-            let known = self.followers.iter().find(|f| f.id == id && id != me);
-            known.and_then(|f| f.broker_epoch).unwrap_or(-1)
+            let state = self.followers.iter().find(|f| f.id == id && id != local_id);
+            state.and_then(|f| f.broker_epoch).unwrap_or(-1)
         };
         let proposal = IsrProposal {
             leader_epoch: assignment.leader_epoch,
@@ -280,16 +292,16 @@ impl Leading {
     }
 
     /// Clears the pending proposal.
-    pub(super) fn settle(&mut self) {
+    pub(super) fn clear_proposal(&mut self) {
         self.proposed = None;
     }
 
     /// Handles an AlterPartition error. Only two codes guarantee that the change was not and will not be applied. After
     /// any other, the proposed members keep counting until the next metadata update.
-    pub(super) fn refused(&mut self, code: ErrorCode) -> Altered {
+    pub(super) fn handle_error(&mut self, code: ErrorCode) -> Altered {
         match code {
             ErrorCode::OperationNotAttempted | ErrorCode::IneligibleReplica => {
-                self.settle();
+                self.clear_proposal();
                 Altered::Withdrawn
             }
             ErrorCode::UnknownTopicOrPartition

@@ -23,7 +23,7 @@ const fn ends(end: i64) -> LogEnds {
 }
 
 /// Returns broker 1 leading brokers 2 and 3 in leader epoch 4, which starts at `log_end`.
-fn led_from(isr: &[i32], log_end: i64) -> PartitionState {
+fn leader_at(isr: &[i32], log_end: i64) -> PartitionState {
     let assignment = Assignment {
         leader: BrokerId(1),
         leader_epoch: LeaderEpoch(4),
@@ -36,8 +36,8 @@ fn led_from(isr: &[i32], log_end: i64) -> PartitionState {
     state
 }
 
-fn led(isr: &[i32]) -> PartitionState {
-    led_from(isr, 0)
+fn leader(isr: &[i32]) -> PartitionState {
+    leader_at(isr, 0)
 }
 
 fn fetch(follower: i32, offset: i64) -> FollowerFetch {
@@ -65,7 +65,7 @@ fn isr(state: &PartitionState) -> Vec<i32> {
 
 #[test]
 fn the_high_watermark_is_the_slowest_in_sync_replica() {
-    let mut state = led(&[1, 2]);
+    let mut state = leader(&[1, 2]);
     assert!(!state.advance(Offset(10), rules(1), NOW), "the follower has not fetched yet");
     assert!(fetched(&mut state, 2, 6, 10, 0).advanced);
     assert_eq!(state.high_watermark(), Offset(6));
@@ -75,7 +75,7 @@ fn the_high_watermark_is_the_slowest_in_sync_replica() {
 
 #[test]
 fn unsynced_leader_appends_do_not_count() {
-    let mut state = led(&[1, 2]);
+    let mut state = leader(&[1, 2]);
     let log = LogEnds { end: Offset(10), counted: Offset(4) };
     assert!(state.follower_fetched(&fetch(2, 10), ACTIVE, log, rules(1), NOW).unwrap().advanced);
     assert_eq!(state.high_watermark(), Offset(4));
@@ -83,14 +83,14 @@ fn unsynced_leader_appends_do_not_count() {
 
 #[test]
 fn too_few_in_sync_replicas_stop_acks_all_and_the_high_watermark() {
-    let mut state = led(&[1]);
-    assert_eq!(state.judge_append(Acks::All, 2), Err(ErrorCode::NotEnoughReplicas));
-    assert_eq!(state.judge_append(Acks::Leader, 2), Ok(LeaderEpoch(4)));
-    assert_eq!(state.judge_committed(2), Err(ErrorCode::NotEnoughReplicasAfterAppend));
+    let mut state = leader(&[1]);
+    assert_eq!(state.validate_append(Acks::All, 2), Err(ErrorCode::NotEnoughReplicas));
+    assert_eq!(state.validate_append(Acks::Leader, 2), Ok(LeaderEpoch(4)));
+    assert_eq!(state.check_enough_replicas(2), Err(ErrorCode::NotEnoughReplicasAfterAppend));
     assert!(!state.advance(Offset(3), rules(2), NOW));
     assert!(state.advance(Offset(3), rules(1), NOW));
     assert_eq!(
-        state.judge_append(Acks::All, 9),
+        state.validate_append(Acks::All, 9),
         Err(ErrorCode::NotEnoughReplicas),
         "the minimum is capped at three replicas"
     );
@@ -98,7 +98,7 @@ fn too_few_in_sync_replicas_stop_acks_all_and_the_high_watermark() {
 
 #[test]
 fn reports_fenced_or_unknown_leader_epoch() {
-    let state = led(&[1]);
+    let state = leader(&[1]);
     assert_eq!(state.check_leader(LeaderEpoch(3)), Err(ErrorCode::FencedLeaderEpoch));
     assert_eq!(state.check_leader(LeaderEpoch(5)), Err(ErrorCode::UnknownLeaderEpoch));
     assert_eq!(state.check_leader(LeaderEpoch::NONE), Ok(()));
@@ -106,7 +106,7 @@ fn reports_fenced_or_unknown_leader_epoch() {
 
 #[test]
 fn an_older_assignment_changes_nothing() {
-    let mut state = led(&[1, 2, 3]);
+    let mut state = leader(&[1, 2, 3]);
     let old = Assignment { partition_epoch: 6, leader: BrokerId(9), ..state.assignment().clone() };
     assert_eq!(state.assign(old, Offset(0), NOW), Assigned::Stale);
     assert!(state.is_leader());
@@ -114,16 +114,16 @@ fn an_older_assignment_changes_nothing() {
 
 #[test]
 fn caught_up_follower_joins_and_counts_immediately() {
-    let mut state = led(&[1]);
+    let mut state = leader(&[1]);
     assert!(state.advance(Offset(10), rules(1), NOW));
     assert_eq!(fetched(&mut state, 2, 9, 10, 0).proposal, None, "it lacks a committed record");
     let proposal = fetched(&mut state, 2, 10, 10, 1).proposal.expect("it has all of them");
     assert_eq!((proposal.leader_epoch, proposal.partition_epoch), (LeaderEpoch(4), 7));
     assert_eq!(proposal.isr.to_vec(), [(BrokerId(1), -1), (BrokerId(2), 9)]);
     assert!(!state.advance(Offset(12), rules(1), NOW + 2), "a joining follower holds back the high watermark");
-    assert_eq!(state.judge_committed(2), Ok(()), "a joining follower counts after the append");
+    assert_eq!(state.check_enough_replicas(2), Ok(()), "a joining follower counts after the append");
     assert_eq!(
-        state.judge_append(Acks::All, 2),
+        state.validate_append(Acks::All, 2),
         Err(ErrorCode::NotEnoughReplicas),
         "a joining follower does not count before the append"
     );
@@ -136,7 +136,7 @@ fn caught_up_follower_joins_and_counts_immediately() {
 
 #[test]
 fn follower_must_reach_the_epoch_start_offset() {
-    let mut state = led_from(&[1], 10);
+    let mut state = leader_at(&[1], 10);
     assert_eq!(state.high_watermark(), Offset(0), "the committed offset is not known yet");
     assert_eq!(fetched(&mut state, 2, 9, 10, 0).proposal, None);
     assert!(fetched(&mut state, 2, 10, 10, 0).proposal.is_some());
@@ -144,29 +144,29 @@ fn follower_must_reach_the_epoch_start_offset() {
 
 #[test]
 fn ineligible_brokers_do_not_join_the_isr() {
-    let standings = [
+    let eligibilities = [
         ReplicaEligibility { epoch: Some(9), active: false },
         ReplicaEligibility { epoch: Some(8), active: true },
         ReplicaEligibility { epoch: None, active: true },
     ];
-    for standing in standings {
-        let mut state = led(&[1]);
-        let fetched = state.follower_fetched(&fetch(2, 0), standing, ends(0), rules(1), NOW).unwrap();
-        assert_eq!(fetched.proposal, None, "{standing:?}");
+    for eligibility in eligibilities {
+        let mut state = leader(&[1]);
+        let fetched = state.follower_fetched(&fetch(2, 0), eligibility, ends(0), rules(1), NOW).unwrap();
+        assert_eq!(fetched.proposal, None, "{eligibility:?}");
     }
-    let mut state = led(&[1]);
+    let mut state = leader(&[1]);
     let unnamed = FollowerFetch { broker_epoch: -1, ..fetch(2, 0) };
     assert!(state.follower_fetched(&unnamed, ACTIVE, ends(0), rules(1), NOW).unwrap().proposal.is_some());
 }
 
 #[test]
 fn rejects_fetch_with_stale_broker_epoch_or_from_non_replica() {
-    let mut state = led(&[1, 2]);
-    let reborn = ReplicaEligibility { epoch: Some(10), active: true };
-    let refused = |state: &mut PartitionState, fetch: FollowerFetch, standing| {
-        state.follower_fetched(&fetch, standing, ends(5), rules(1), NOW).unwrap_err()
+    let mut state = leader(&[1, 2]);
+    let restarted = ReplicaEligibility { epoch: Some(10), active: true };
+    let refused = |state: &mut PartitionState, fetch: FollowerFetch, eligibility| {
+        state.follower_fetched(&fetch, eligibility, ends(5), rules(1), NOW).unwrap_err()
     };
-    assert_eq!(refused(&mut state, fetch(2, 5), reborn), ErrorCode::NotLeaderOrFollower);
+    assert_eq!(refused(&mut state, fetch(2, 5), restarted), ErrorCode::NotLeaderOrFollower);
     assert_eq!(state.followers()[0].log_end, Offset::NONE);
     assert_eq!(refused(&mut state, fetch(7, 5), ACTIVE), ErrorCode::UnknownLeaderEpoch);
     let old = FollowerFetch { knows_epoch: false, ..fetch(7, 5) };
@@ -175,7 +175,7 @@ fn rejects_fetch_with_stale_broker_epoch_or_from_non_replica() {
 
 #[test]
 fn lagging_follower_counts_until_the_shrink_commits() {
-    let mut state = led(&[1, 2, 3]);
+    let mut state = leader(&[1, 2, 3]);
     fetched(&mut state, 2, 10, 10, 0);
     fetched(&mut state, 3, 4, 10, 0);
     assert_eq!(state.shrink(Offset(10), rules(1), NOW + LAG), None, "not yet");
@@ -191,7 +191,7 @@ fn lagging_follower_counts_until_the_shrink_commits() {
 
 #[test]
 fn follower_of_a_busy_leader_stays_in_sync() {
-    let mut state = led(&[1, 2]);
+    let mut state = leader(&[1, 2]);
     for round in 0..100 {
         // Each fetch starts at the log end offset of the previous fetch.
         fetched(&mut state, 2, 10 * round, 10 * (round + 1), 1000 * round);
@@ -205,7 +205,7 @@ fn follower_of_a_busy_leader_stays_in_sync() {
 
 #[test]
 fn caught_up_follower_outside_isr_counts_until_fenced() {
-    let mut state = led(&[1]);
+    let mut state = leader(&[1]);
     let low = rules(1);
     let proposal = fetched(&mut state, 2, 0, 0, 0).proposal.unwrap();
     assert_eq!(state.altered(&proposal, &AlterOutcome::Refused(ErrorCode::IneligibleReplica)), Altered::Withdrawn);
@@ -217,7 +217,7 @@ fn caught_up_follower_outside_isr_counts_until_fenced() {
 
 #[test]
 fn follower_removed_by_the_controller_does_not_count() {
-    let mut state = led(&[1, 2, 3]);
+    let mut state = leader(&[1, 2, 3]);
     fetched(&mut state, 2, 10, 10, 0);
     fetched(&mut state, 3, 10, 10, 0);
     let fenced = Assignment { isr: ids(&[1, 2]), partition_epoch: 8, ..state.assignment().clone() };
@@ -229,11 +229,11 @@ fn follower_removed_by_the_controller_does_not_count() {
 #[test]
 fn error_code_decides_between_retry_wait_and_withdraw() {
     let outcome = |code| {
-        let mut state = led(&[1]);
+        let mut state = leader(&[1]);
         let proposal = fetched(&mut state, 2, 0, 0, 0).proposal.unwrap();
         let altered = state.altered(&proposal, &AlterOutcome::Refused(code));
-        let asks_anew = fetched(&mut state, 2, 0, 0, 1).proposal.is_some();
-        (altered, asks_anew)
+        let proposes_again = fetched(&mut state, 2, 0, 0, 1).proposal.is_some();
+        (altered, proposes_again)
     };
     assert_eq!(outcome(ErrorCode::IneligibleReplica), (Altered::Withdrawn, true));
     assert_eq!(outcome(ErrorCode::OperationNotAttempted), (Altered::Withdrawn, true));
@@ -253,7 +253,7 @@ fn error_code_decides_between_retry_wait_and_withdraw() {
 
 #[test]
 fn ignores_response_to_an_earlier_proposal() {
-    let mut state = led(&[1]);
+    let mut state = leader(&[1]);
     let proposal = fetched(&mut state, 2, 0, 0, 0).proposal.unwrap();
     let newer = Assignment { partition_epoch: 8, isr: ids(&[1, 3]), ..state.assignment().clone() };
     state.assign(newer, Offset(0), NOW);
@@ -267,12 +267,12 @@ fn ignores_response_to_an_earlier_proposal() {
 /// KAFKA-12686: the metadata update for a change can arrive after its response, while the next proposal is pending.
 #[test]
 fn late_metadata_keeps_the_next_proposal_pending() {
-    let mut state = led(&[1]);
+    let mut state = leader(&[1]);
     let first = fetched(&mut state, 2, 0, 0, 0).proposal.unwrap();
     assert_eq!(state.altered(&first, &accepted(8, &[1, 2])), Altered::Committed);
     let second = fetched(&mut state, 3, 0, 0, 0).proposal.unwrap();
-    let told = Assignment { partition_epoch: 8, isr: ids(&[1, 2]), ..state.assignment().clone() };
-    assert_eq!(state.assign(told, Offset(0), NOW), Assigned::Updated);
+    let metadata = Assignment { partition_epoch: 8, isr: ids(&[1, 2]), ..state.assignment().clone() };
+    assert_eq!(state.assign(metadata, Offset(0), NOW), Assigned::Updated);
     fetched(&mut state, 2, 5, 5, 0);
     assert_eq!(state.high_watermark(), Offset(0), "broker 3 may be in sync by now");
     assert_eq!(state.altered(&second, &accepted(9, &[1, 2, 3])), Altered::Committed);
@@ -280,7 +280,7 @@ fn late_metadata_keeps_the_next_proposal_pending() {
 
 #[test]
 fn reelected_leader_keeps_follower_offsets_and_resets_lag() {
-    let mut state = led(&[1, 2]);
+    let mut state = leader(&[1, 2]);
     fetched(&mut state, 2, 5, 5, 0);
     let again = Assignment { leader_epoch: LeaderEpoch(5), partition_epoch: 8, ..state.assignment().clone() };
     assert_eq!(state.assign(again, Offset(5), NOW + 2 * LAG), Assigned::Leads);
@@ -291,7 +291,7 @@ fn reelected_leader_keeps_follower_offsets_and_resets_lag() {
 
 #[test]
 fn new_leader_waits_for_a_fetch_from_every_isr_member() {
-    let mut state = led(&[2, 1]);
+    let mut state = leader(&[2, 1]);
     let follows = Assignment {
         leader: BrokerId(2),
         leader_epoch: LeaderEpoch(5),
@@ -301,7 +301,7 @@ fn new_leader_waits_for_a_fetch_from_every_isr_member() {
     fetched(&mut state, 2, 3, 3, 0);
     assert_eq!(state.assign(follows.clone(), Offset(3), NOW), Assigned::Follows);
     assert!(!state.advance(Offset(9), rules(1), NOW));
-    assert_eq!(state.judge_append(Acks::Leader, 1), Err(ErrorCode::NotLeaderOrFollower));
+    assert_eq!(state.validate_append(Acks::Leader, 1), Err(ErrorCode::NotLeaderOrFollower));
     let leads = Assignment { leader: BrokerId(1), leader_epoch: LeaderEpoch(6), partition_epoch: 9, ..follows };
     assert_eq!(state.assign(leads, Offset(7), NOW), Assigned::Leads);
     assert!(!state.advance(Offset(7), rules(1), NOW), "offsets from an earlier leadership do not count");
@@ -310,7 +310,7 @@ fn new_leader_waits_for_a_fetch_from_every_isr_member() {
 
 #[test]
 fn single_replica_commits_immediately_and_can_gain_followers() {
-    let mut state = led(&[1]);
+    let mut state = leader(&[1]);
     let alone = Assignment { replicas: ids(&[1]), partition_epoch: 8, ..state.assignment().clone() };
     state.assign(alone.clone(), Offset(0), NOW);
     assert!(state.advance(Offset(5), rules(1), NOW));
@@ -327,7 +327,7 @@ fn fetched_err(state: &mut PartitionState, follower: i32) -> ErrorCode {
 
 #[test]
 fn follower_high_watermark_is_capped_at_its_log_end() {
-    let mut state = led(&[1, 2]);
+    let mut state = leader(&[1, 2]);
     let follows = Assignment {
         leader: BrokerId(2),
         leader_epoch: LeaderEpoch(5),
@@ -344,7 +344,7 @@ fn follower_high_watermark_is_capped_at_its_log_end() {
 
 #[test]
 fn consumers_may_be_sent_to_in_sync_followers_that_have_the_offset() {
-    let mut state = led(&[1, 2]);
+    let mut state = leader(&[1, 2]);
     fetched(&mut state, 2, 8, 10, 0);
     fetched(&mut state, 3, 9, 10, 0);
     let at = |offset| state.readable_at(Offset(offset)).map(|f| f.id.get()).collect::<Vec<_>>();
@@ -353,7 +353,7 @@ fn consumers_may_be_sent_to_in_sync_followers_that_have_the_offset() {
 
 #[test]
 fn low_watermark_is_the_lowest_log_start_offset() {
-    let mut state = led(&[1, 2]);
+    let mut state = leader(&[1, 2]);
     assert_eq!(state.low_watermark(Offset(5)), Offset::NONE, "broker 2 has not reported its log start offset");
     let at_start = FollowerFetch { log_start: Offset(3), ..fetch(2, 8) };
     state.follower_fetched(&at_start, ACTIVE, ends(8), rules(1), NOW).unwrap();

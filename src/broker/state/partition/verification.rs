@@ -6,39 +6,39 @@ use std::collections::HashMap;
 use logbus_model::{ProducerId, TimestampMs};
 
 /// Number of entries at which expired ones are swept.
-const MANY: usize = 1024;
+const SWEEP_THRESHOLD: usize = 1024;
 /// Time after which the coordinator has either responded or never will.
-const LASTS_MS: i64 = 600_000;
+const EXPIRY_MS: i64 = 600_000;
 
 /// A token held from the start of verification until the append. A marker for the producer, or a batch that opens the
 /// transaction, invalidates it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Ticket(u64);
+pub struct VerificationGuard(u64);
 
 /// The verification guards of a partition.
 #[derive(Debug, Default)]
 pub struct Verifications {
-    open: HashMap<ProducerId, (Ticket, TimestampMs)>,
-    given: u64,
+    open: HashMap<ProducerId, (VerificationGuard, TimestampMs)>,
+    last_id: u64,
     sweep_at: usize,
 }
 
 impl Verifications {
     /// Starts verification for a producer and returns its guard.
-    pub fn begin(&mut self, producer: ProducerId, now: TimestampMs) -> Ticket {
-        if self.open.len() >= self.sweep_at.max(MANY) {
-            self.open.retain(|_, (_, since)| now - *since < LASTS_MS);
+    pub fn begin(&mut self, producer: ProducerId, now: TimestampMs) -> VerificationGuard {
+        if self.open.len() >= self.sweep_at.max(SWEEP_THRESHOLD) {
+            self.open.retain(|_, (_, since)| now - *since < EXPIRY_MS);
             self.sweep_at = 2 * self.open.len();
         }
-        let next = Ticket(self.given + 1);
-        let (ticket, _) = *self.open.entry(producer).or_insert((next, now));
-        self.given += u64::from(ticket == next);
-        ticket
+        let next = VerificationGuard(self.last_id + 1);
+        let (guard, _) = *self.open.entry(producer).or_insert((next, now));
+        self.last_id += u64::from(guard == next);
+        guard
     }
 
     /// Returns whether the guard allows appending the transaction's first batch.
-    pub fn admits(&self, producer: ProducerId, ticket: Option<Ticket>) -> bool {
-        ticket.is_some() && self.open.get(&producer).map(|(open, _)| *open) == ticket
+    pub fn admits(&self, producer: ProducerId, guard: Option<VerificationGuard>) -> bool {
+        guard.is_some() && self.open.get(&producer).map(|(open, _)| *open) == guard
     }
 
     /// Invalidates the producer's guard, because its transaction was opened or ended.
@@ -60,22 +60,22 @@ mod tests {
     fn guard_is_invalid_after_the_transaction_ends() {
         let mut partition = Verifications::default();
         let (one, other) = (ProducerId(1), ProducerId(2));
-        let ticket = partition.begin(one, NOW);
-        assert_eq!(partition.begin(one, NOW), ticket, "concurrent verifications share a guard");
-        assert!(partition.admits(one, Some(ticket)) && !partition.admits(one, None));
-        assert!(!partition.admits(other, Some(ticket)));
+        let guard = partition.begin(one, NOW);
+        assert_eq!(partition.begin(one, NOW), guard, "concurrent verifications share a guard");
+        assert!(partition.admits(one, Some(guard)) && !partition.admits(one, None));
+        assert!(!partition.admits(other, Some(guard)));
         partition.end(one);
-        assert!(!partition.admits(one, Some(ticket)));
+        assert!(!partition.admits(one, Some(guard)));
         let next = partition.begin(one, NOW);
-        assert!(partition.admits(one, Some(next)) && !partition.admits(one, Some(ticket)));
+        assert!(partition.admits(one, Some(next)) && !partition.admits(one, Some(guard)));
     }
 
     #[test]
     fn unused_guards_expire() {
         let mut partition = Verifications::default();
         for id in 0..5_000 {
-            partition.begin(ProducerId(id), NOW + id * LASTS_MS);
+            partition.begin(ProducerId(id), NOW + id * EXPIRY_MS);
         }
-        assert!(partition.open.len() <= MANY, "{}", partition.open.len());
+        assert!(partition.open.len() <= SWEEP_THRESHOLD, "{}", partition.open.len());
     }
 }

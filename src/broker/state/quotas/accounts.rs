@@ -3,14 +3,14 @@
 
 use std::collections::HashMap;
 
-use super::limits::Holder;
+use super::limits::QuotaKey;
 use super::window::{Span, Window};
 use logbus_model::TimestampMs;
 
 /// Time that an account is kept for metrics after its last request. It is longer than a typical scrape interval.
-const KEEP_MS: i64 = 5 * 60_000;
+const RETENTION_MS: i64 = 5 * 60_000;
 /// Samples and seconds per sample for the average throttle time, as in Kafka's default metric config.
-const AVERAGE: (i32, i32) = (2, 30);
+const THROTTLE_AVERAGE_WINDOW: (i32, i32) = (2, 30);
 
 /// Usage of one quota key.
 #[derive(Debug)]
@@ -20,8 +20,8 @@ struct Account {
     limit: f64,
     used: Window,
     /// Throttling applied: total milliseconds and count.
-    pauses: [Window; 2],
-    last: TimestampMs,
+    throttle_times: [Window; 2],
+    last_used: TimestampMs,
 }
 
 /// Metrics of one account.
@@ -43,97 +43,97 @@ pub struct Reading {
 #[derive(Debug)]
 pub struct Accounts {
     span: Span,
-    most: usize,
+    capacity: usize,
     accounts: HashMap<u64, Account>,
 }
 
 impl Accounts {
     /// Creates an empty set that holds up to `capacity` accounts.
-    pub fn new(span: Span, most: usize) -> Accounts {
-        Accounts { span, most, accounts: HashMap::new() }
+    pub fn new(span: Span, capacity: usize) -> Accounts {
+        Accounts { span, capacity, accounts: HashMap::new() }
     }
 
-    fn open(&mut self, number: u64, holder: Holder<'_>, limit: f64, now: TimestampMs) -> &mut Account {
-        if self.accounts.len() >= self.most && !self.accounts.contains_key(&number) {
-            self.make_room(now);
+    fn get_or_create(&mut self, hash: u64, key: QuotaKey<'_>, limit: f64, now: TimestampMs) -> &mut Account {
+        if self.accounts.len() >= self.capacity && !self.accounts.contains_key(&hash) {
+            self.evict(now);
         }
-        let account = self.accounts.entry(number).or_insert_with(|| Account {
-            user: holder.user.into(),
-            client_id: holder.client_id.into(),
+        let account = self.accounts.entry(hash).or_insert_with(|| Account {
+            user: key.user.into(),
+            client_id: key.client_id.into(),
             limit,
             used: Window::default(),
-            pauses: Default::default(),
-            last: now,
+            throttle_times: Default::default(),
+            last_used: now,
         });
-        (account.limit, account.last) = (limit, now);
+        (account.limit, account.last_used) = (limit, now);
         account
     }
 
     /// Records usage and returns the throttle time in milliseconds.
-    pub fn charge(&mut self, number: u64, holder: Holder<'_>, limit: f64, used: f64, now: TimestampMs) -> i64 {
+    pub fn charge(&mut self, hash: u64, key: QuotaKey<'_>, limit: f64, used: f64, now: TimestampMs) -> i64 {
         let span = self.span;
-        let account = self.open(number, holder, limit, now);
+        let account = self.get_or_create(hash, key, limit, now);
         account.used.add(span, used, now);
         account.used.delay_ms(span, limit, now)
     }
 
     /// Returns whether an account has no usage in the current window.
-    pub fn is_idle(&self, number: u64, now: TimestampMs) -> bool {
-        self.accounts.get(&number).is_none_or(|account| account.used.is_idle(self.span, now))
+    pub fn is_idle(&self, hash: u64, now: TimestampMs) -> bool {
+        self.accounts.get(&hash).is_none_or(|account| account.used.is_idle(self.span, now))
     }
 
     /// Returns the throttle time in milliseconds for the usage recorded so far.
-    pub fn owed(&mut self, number: u64, limit: f64, now: TimestampMs) -> i64 {
-        self.accounts.get_mut(&number).map_or(0, |account| account.used.delay_ms(self.span, limit, now))
+    pub fn owed(&mut self, hash: u64, limit: f64, now: TimestampMs) -> i64 {
+        self.accounts.get_mut(&hash).map_or(0, |account| account.used.delay_ms(self.span, limit, now))
     }
 
     /// Reverts usage that was recorded but did not happen.
-    pub fn take_back(&mut self, number: u64, used: f64, now: TimestampMs) {
-        if let Some(account) = self.accounts.get_mut(&number) {
+    pub fn take_back(&mut self, hash: u64, used: f64, now: TimestampMs) {
+        if let Some(account) = self.accounts.get_mut(&hash) {
             account.used.add(self.span, -used, now);
         }
     }
 
     /// Records a throttle time for metrics.
-    pub fn paused(&mut self, number: u64, holder: Holder<'_>, limit: f64, ms: i64, now: TimestampMs) {
-        let [total, count] = &mut self.open(number, holder, limit, now).pauses;
-        let span = Span::new(AVERAGE.0, AVERAGE.1);
+    pub fn paused(&mut self, hash: u64, key: QuotaKey<'_>, limit: f64, ms: i64, now: TimestampMs) {
+        let [total, count] = &mut self.get_or_create(hash, key, limit, now).throttle_times;
+        let span = Span::new(THROTTLE_AVERAGE_WINDOW.0, THROTTLE_AVERAGE_WINDOW.1);
         total.add(span, ms as f64, now);
         count.add(span, 1.0, now);
     }
 
     /// Drops expired accounts and returns the metrics of the rest.
     pub fn read(&mut self, now: TimestampMs) -> Vec<Reading> {
-        self.accounts.retain(|_, account| now - account.last < KEEP_MS);
+        self.accounts.retain(|_, account| now - account.last_used < RETENTION_MS);
         let span = self.span;
         let read = |account: &mut Account| {
-            let [total, count] = &mut account.pauses;
-            let average = Span::new(AVERAGE.0, AVERAGE.1);
-            let pauses = count.rate(average, now);
+            let [total, count] = &mut account.throttle_times;
+            let average = Span::new(THROTTLE_AVERAGE_WINDOW.0, THROTTLE_AVERAGE_WINDOW.1);
+            let throttle_rate = count.rate(average, now);
             Reading {
                 user: account.user.clone(),
                 client_id: account.client_id.clone(),
                 limit: account.limit,
                 rate: account.used.rate(span, now),
-                pause_ms: if pauses > 0.0 { total.rate(average, now) / pauses } else { 0.0 },
+                pause_ms: if throttle_rate > 0.0 { total.rate(average, now) / throttle_rate } else { 0.0 },
             }
         };
         self.accounts.values_mut().map(read).collect()
     }
 
     /// Evicts idle accounts. If that is not enough, evicts the half with the lowest usage relative to their quotas.
-    fn make_room(&mut self, now: TimestampMs) {
+    fn evict(&mut self, now: TimestampMs) {
         let span = self.span;
-        self.accounts.retain(|_, account| now - account.last < span.ms());
-        if self.accounts.len() < self.most / 4 * 3 {
+        self.accounts.retain(|_, account| now - account.last_used < span.ms());
+        if self.accounts.len() < self.capacity / 4 * 3 {
             return;
         }
         let mut shares: Vec<(f64, u64)> =
-            self.accounts.iter_mut().map(|(number, a)| (a.used.rate(span, now) / a.limit, *number)).collect();
+            self.accounts.iter_mut().map(|(hash, a)| (a.used.rate(span, now) / a.limit, *hash)).collect();
         let half = shares.len() / 2;
         if half > 0 {
             shares.select_nth_unstable_by(half, |a, b| a.0.total_cmp(&b.0));
-            shares[..half].iter().for_each(|(_, number)| drop(self.accounts.remove(number)));
+            shares[..half].iter().for_each(|(_, hash)| drop(self.accounts.remove(hash)));
         }
     }
 }
@@ -142,10 +142,10 @@ impl Accounts {
 mod tests {
     use super::*;
 
-    const ALICE: Holder<'_> = Holder { user: "alice", client_id: "" };
+    const ALICE: QuotaKey<'_> = QuotaKey { user: "alice", client_id: "" };
 
-    fn accounts(most: usize) -> Accounts {
-        Accounts::new(Span::new(11, 1), most)
+    fn accounts(capacity: usize) -> Accounts {
+        Accounts::new(Span::new(11, 1), capacity)
     }
 
     #[test]
@@ -161,16 +161,16 @@ mod tests {
         accounts.take_back(1, 500.0, start);
         assert_eq!(accounts.owed(1, 100.0, start), 0);
         assert_eq!(accounts.owed(1, 50.0, start), 10_000, "a lower quota applies immediately");
-        assert!(accounts.read(start + KEEP_MS).is_empty(), "idle accounts expire");
+        assert!(accounts.read(start + RETENTION_MS).is_empty(), "idle accounts expire");
     }
 
     #[test]
     fn changing_client_ids_neither_fill_memory_nor_reset_other_accounts() {
         let (mut accounts, now) = (accounts(100), TimestampMs(0));
         accounts.charge(0, ALICE, 100.0, 5_000.0, now);
-        for number in 1..100_000 {
-            let client_id = number.to_string();
-            accounts.charge(number, Holder { user: "", client_id: &client_id }, 100.0, 1.0, now);
+        for hash in 1..100_000 {
+            let client_id = hash.to_string();
+            accounts.charge(hash, QuotaKey { user: "", client_id: &client_id }, 100.0, 1.0, now);
         }
         assert!(accounts.read(now).len() <= 100);
         assert_eq!(accounts.owed(0, 100.0, now), 40_000);

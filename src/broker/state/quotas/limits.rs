@@ -7,7 +7,7 @@ use crate::metadata::QuotaEntity;
 
 /// The user and client ID whose usage is counted together. An empty name means that all values share the quota.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct Holder<'a> {
+pub struct QuotaKey<'a> {
     /// The user.
     pub user: &'a str,
     /// The client id.
@@ -16,37 +16,37 @@ pub struct Holder<'a> {
 
 /// Quotas by name, and the default for all other names.
 #[derive(Clone, Debug, Default, PartialEq)]
-struct ByName {
+struct NamedLimits {
     named: HashMap<Box<str>, f64>,
-    others: Option<f64>,
+    default: Option<f64>,
 }
 
-impl ByName {
+impl NamedLimits {
     fn set(&mut self, name: Option<&str>, limit: f64) {
         match name {
             Some(name) => drop(self.named.insert(name.into(), limit)),
-            None => self.others = Some(limit),
+            None => self.default = Some(limit),
         }
     }
 
-    fn of(&self, name: &str) -> Option<f64> {
-        self.named.get(name).copied().or(self.others)
+    fn get(&self, name: &str) -> Option<f64> {
+        self.named.get(name).copied().or(self.default)
     }
 }
 
 /// The quotas of one user, or of the default user.
 #[derive(Clone, Debug, Default, PartialEq)]
-struct OfUser {
-    own: Option<f64>,
-    clients: ByName,
+struct UserLimits {
+    user_limit: Option<f64>,
+    clients: NamedLimits,
 }
 
 /// All quotas of one resource.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Limits {
-    users: HashMap<Box<str>, OfUser>,
-    other_users: OfUser,
-    clients: ByName,
+    users: HashMap<Box<str>, UserLimits>,
+    default_user: UserLimits,
+    clients: NamedLimits,
 }
 
 impl Limits {
@@ -66,13 +66,13 @@ impl Limits {
                 }
                 continue;
             };
-            let of_user = match user {
+            let user_limits = match user {
                 Some(name) => limits.users.entry(name.into()).or_default(),
-                None => &mut limits.other_users,
+                None => &mut limits.default_user,
             };
             match client_id {
-                Some(client_id) => of_user.clients.set(client_id, limit),
-                None => of_user.own = Some(limit),
+                Some(client_id) => user_limits.clients.set(client_id, limit),
+                None => user_limits.user_limit = Some(limit),
             }
         }
         limits
@@ -85,17 +85,17 @@ impl Limits {
 
     /// Returns the quota for a client and the key that shares it, or `None` if the client is unlimited. Only user
     /// quotas apply to an empty client ID.
-    pub fn of<'a>(&self, user: &'a str, client_id: &'a str) -> Option<(Holder<'a>, f64)> {
-        let of_client = |clients: &ByName| clients.of(client_id).filter(|_| !client_id.is_empty());
-        for of_user in [self.users.get(user), Some(&self.other_users)].into_iter().flatten() {
-            if let Some(limit) = of_client(&of_user.clients) {
-                return Some((Holder { user, client_id }, limit));
+    pub fn lookup<'a>(&self, user: &'a str, client_id: &'a str) -> Option<(QuotaKey<'a>, f64)> {
+        let client_limit = |clients: &NamedLimits| clients.get(client_id).filter(|_| !client_id.is_empty());
+        for user_limits in [self.users.get(user), Some(&self.default_user)].into_iter().flatten() {
+            if let Some(limit) = client_limit(&user_limits.clients) {
+                return Some((QuotaKey { user, client_id }, limit));
             }
-            if let Some(limit) = of_user.own {
-                return Some((Holder { user, client_id: "" }, limit));
+            if let Some(limit) = user_limits.user_limit {
+                return Some((QuotaKey { user, client_id: "" }, limit));
             }
         }
-        of_client(&self.clients).map(|limit| (Holder { user: "", client_id }, limit))
+        client_limit(&self.clients).map(|limit| (QuotaKey { user: "", client_id }, limit))
     }
 }
 
@@ -111,11 +111,11 @@ mod tests {
     }
 
     /// Returns the eight quota levels in order of precedence, each with its quota key.
-    fn levels() -> [(QuotaEntity, Holder<'static>); 8] {
+    fn levels() -> [(QuotaEntity, QuotaKey<'static>); 8] {
         let (user, client, both) = (
-            Holder { user: "alice", client_id: "" },
-            Holder { user: "", client_id: "app" },
-            Holder { user: "alice", client_id: "app" },
+            QuotaKey { user: "alice", client_id: "" },
+            QuotaKey { user: "", client_id: "app" },
+            QuotaKey { user: "alice", client_id: "app" },
         );
         [
             (entity(&[("user", Some("alice")), ("client-id", Some("app"))]), both),
@@ -142,15 +142,15 @@ mod tests {
         let all: Vec<(usize, &QuotaEntity)> = levels.iter().enumerate().map(|(i, (entity, _))| (i, entity)).collect();
         for strongest in 0..all.len() {
             let expected = Some((levels[strongest].1, strongest as f64));
-            assert_eq!(limits(&all[strongest..]).of("alice", "app"), expected, "level {}", strongest + 1);
+            assert_eq!(limits(&all[strongest..]).lookup("alice", "app"), expected, "level {}", strongest + 1);
             assert_eq!(
-                limits(&all[strongest..=strongest]).of("alice", "app"),
+                limits(&all[strongest..=strongest]).lookup("alice", "app"),
                 expected,
                 "level {} alone",
                 strongest + 1
             );
         }
-        assert_eq!(limits(&[]).of("alice", "app"), None);
+        assert_eq!(limits(&[]).lookup("alice", "app"), None);
         assert!(limits(&[]).is_empty() && !limits(&all[7..]).is_empty());
     }
 
@@ -158,9 +158,9 @@ mod tests {
     fn ignores_quotas_of_other_entities_and_resources() {
         let levels = levels();
         let named: Vec<(usize, &QuotaEntity)> = [0, 2, 3, 6].map(|i| (i, &levels[i].0)).to_vec();
-        assert_eq!(limits(&named).of("bob", "other"), None);
-        assert_eq!(limits(&named).of("bob", "app").map(|(_, limit)| limit), Some(3.0));
-        assert_eq!(limits(&named).of("alice", "other").map(|(_, limit)| limit), Some(2.0));
+        assert_eq!(limits(&named).lookup("bob", "other"), None);
+        assert_eq!(limits(&named).lookup("bob", "app").map(|(_, limit)| limit), Some(3.0));
+        assert_eq!(limits(&named).lookup("alice", "other").map(|(_, limit)| limit), Some(2.0));
         let values = BTreeMap::from([("consumer_byte_rate".to_owned(), 5.0)]);
         assert!(Limits::new(Resource::Produce, [(&levels[5].0, &values)].into_iter()).is_empty());
     }
@@ -169,7 +169,7 @@ mod tests {
     fn only_user_quotas_apply_without_a_client_id() {
         let levels = levels();
         let all: Vec<(usize, &QuotaEntity)> = levels.iter().enumerate().map(|(i, (entity, _))| (i, entity)).collect();
-        assert_eq!(limits(&all).of("alice", ""), Some((levels[2].1, 2.0)));
-        assert_eq!(limits(&all[6..]).of("alice", ""), None);
+        assert_eq!(limits(&all).lookup("alice", ""), Some((levels[2].1, 2.0)));
+        assert_eq!(limits(&all[6..]).lookup("alice", ""), None);
     }
 }

@@ -4,8 +4,8 @@
 use std::collections::HashMap;
 
 use super::Resource;
-use super::bucket::Bucket;
-use super::limits::{Holder, Limits};
+use super::bucket::TokenBucket;
+use super::limits::{Limits, QuotaKey};
 use super::window::Span;
 use crate::controller::{Decision, Refusal};
 use crate::metadata::MetadataImage;
@@ -16,13 +16,13 @@ use logbus_wire::messages::delete_topics::DeleteTopicsResponse;
 use logbus_wire::records::metadata::MetadataRecord;
 
 /// Resource type of a topic in a `ConfigRecord`.
-const TOPIC: i8 = 2;
+const TOPIC_RESOURCE_TYPE: i8 = 2;
 /// Number of buckets at which full ones are dropped.
-const MANY: usize = 1_000;
+const SWEEP_THRESHOLD: usize = 1_000;
 
 /// The client that sent a request.
 #[derive(Clone, Copy, Debug)]
-pub struct Asker<'a> {
+pub struct QuotaClient<'a> {
     /// The user.
     pub user: &'a str,
     /// The client id.
@@ -38,17 +38,17 @@ pub struct MutationQuotas {
     span: Span,
     /// Quotas cached from the image, rebuilt when they change.
     limits: Option<Limits>,
-    buckets: HashMap<(Box<str>, Box<str>), Bucket>,
+    buckets: HashMap<(Box<str>, Box<str>), TokenBucket>,
 }
 
 /// One client's quota during a request.
 struct Allowance<'a> {
-    bucket: Option<(&'a mut Bucket, f64)>,
+    bucket: Option<(&'a mut TokenBucket, f64)>,
     span: Span,
     is_strict: bool,
     now: TimestampMs,
     /// Highest throttle time so far.
-    pause_ms: i64,
+    throttle_ms: i64,
 }
 
 impl Allowance<'_> {
@@ -62,29 +62,29 @@ impl Allowance<'_> {
         if self.is_strict {
             let due = bucket.delay_ms(span, *rate, now);
             if due > 0 {
-                self.pause_ms = self.pause_ms.max(due);
+                self.throttle_ms = self.throttle_ms.max(due);
                 return Err(ErrorCode::ThrottlingQuotaExceeded.into());
             }
         }
         bucket.take(span, *rate, partitions as f64, now);
         if !self.is_strict {
-            self.pause_ms = self.pause_ms.max(bucket.delay_ms(span, *rate, now));
+            self.throttle_ms = self.throttle_ms.max(bucket.delay_ms(span, *rate, now));
         }
         Ok(())
     }
 
     fn throttle_time_ms(&self) -> i32 {
-        i32::try_from(self.pause_ms).unwrap_or(i32::MAX)
+        i32::try_from(self.throttle_ms).unwrap_or(i32::MAX)
     }
 }
 
 /// Removes a topic's records from a decision.
-fn spare(records: &mut Vec<MetadataRecord>, topic: Uuid, name: &str) {
+fn remove_topic_records(records: &mut Vec<MetadataRecord>, topic: Uuid, name: &str) {
     records.retain(|record| match record {
         MetadataRecord::TopicRecord(r) => r.topic_id != topic,
         MetadataRecord::PartitionRecord(r) => r.topic_id != topic,
         MetadataRecord::RemoveTopicRecord(r) => r.topic_id != topic,
-        MetadataRecord::ConfigRecord(r) => r.resource_type != TOPIC || r.resource_name != name,
+        MetadataRecord::ConfigRecord(r) => r.resource_type != TOPIC_RESOURCE_TYPE || r.resource_name != name,
         _ => true,
     });
 }
@@ -100,32 +100,32 @@ impl MutationQuotas {
         self.limits = None;
     }
 
-    fn allowance(&mut self, image: &MetadataImage, asker: Asker<'_>, now: TimestampMs) -> Allowance<'_> {
+    fn allowance(&mut self, image: &MetadataImage, client: QuotaClient<'_>, now: TimestampMs) -> Allowance<'_> {
         let span = self.span;
         let limits = self.limits.get_or_insert_with(|| Limits::new(Resource::Mutations, image.quotas()));
-        let held = limits.of(asker.user, asker.client_id);
-        if self.buckets.len() >= MANY {
+        let quota = limits.lookup(client.user, client.client_id);
+        if self.buckets.len() >= SWEEP_THRESHOLD {
             self.buckets.retain(|_, bucket| !bucket.is_full(span, now));
         }
-        let bucket = held.map(|(Holder { user, client_id }, rate)| {
-            let new = || Bucket::full(span, rate, now);
+        let bucket = quota.map(|(QuotaKey { user, client_id }, rate)| {
+            let new = || TokenBucket::full(span, rate, now);
             (self.buckets.entry((user.into(), client_id.into())).or_insert_with(new), rate)
         });
-        Allowance { bucket, span, is_strict: asker.is_strict, now, pause_ms: 0 }
+        Allowance { bucket, span, is_strict: client.is_strict, now, throttle_ms: 0 }
     }
 
     /// Applies the quota to a CreateTopics decision.
     pub fn create_topics(
         &mut self,
         image: &MetadataImage,
-        asker: Asker<'_>,
+        client: QuotaClient<'_>,
         now: TimestampMs,
         Decision { mut records, mut answer }: Decision<CreateTopicsResponse>,
     ) -> Decision<CreateTopicsResponse> {
-        let mut allowance = self.allowance(image, asker, now);
+        let mut allowance = self.allowance(image, client, now);
         for topic in answer.topics.iter_mut().filter(|topic| topic.error_code == 0) {
             if let Err(refusal) = allowance.take(usize::try_from(topic.num_partitions).unwrap_or(0)) {
-                spare(&mut records, topic.topic_id, &topic.name);
+                remove_topic_records(&mut records, topic.topic_id, &topic.name);
                 *topic = CreatableTopicResult {
                     name: std::mem::take(&mut topic.name),
                     error_code: refusal.code.code(),
@@ -142,15 +142,15 @@ impl MutationQuotas {
     pub fn delete_topics(
         &mut self,
         image: &MetadataImage,
-        asker: Asker<'_>,
+        client: QuotaClient<'_>,
         now: TimestampMs,
         Decision { mut records, mut answer }: Decision<DeleteTopicsResponse>,
     ) -> Decision<DeleteTopicsResponse> {
-        let mut allowance = self.allowance(image, asker, now);
+        let mut allowance = self.allowance(image, client, now);
         for topic in answer.responses.iter_mut().filter(|topic| topic.error_code == 0) {
             let partitions = image.topic_by_id(topic.topic_id).map_or(0, |known| known.partitions.len());
             if let Err(refusal) = allowance.take(partitions) {
-                spare(&mut records, topic.topic_id, topic.name.as_deref().unwrap_or_default());
+                remove_topic_records(&mut records, topic.topic_id, topic.name.as_deref().unwrap_or_default());
                 (topic.error_code, topic.error_message) = (refusal.code.code(), Some(refusal.text()));
             }
         }
@@ -162,19 +162,23 @@ impl MutationQuotas {
     pub fn create_partitions(
         &mut self,
         image: &MetadataImage,
-        asker: Asker<'_>,
+        client: QuotaClient<'_>,
         now: TimestampMs,
         request: &CreatePartitionsRequest,
         Decision { mut records, mut answer }: Decision<CreatePartitionsResponse>,
     ) -> Decision<CreatePartitionsResponse> {
-        let mut allowance = self.allowance(image, asker, now);
+        let mut allowance = self.allowance(image, client, now);
         for result in answer.results.iter_mut().filter(|result| result.error_code == 0) {
             let Some(topic) = image.topic(&result.name) else { continue };
-            let wanted = request.topics.iter().find(|asked| asked.name == result.name).map_or(0, |asked| asked.count);
-            let more = usize::try_from(wanted).unwrap_or(0).saturating_sub(topic.partitions.len());
-            if let Err(refusal) = allowance.take(more) {
+            let wanted = request
+                .topics
+                .iter()
+                .find(|requested| requested.name == result.name)
+                .map_or(0, |requested| requested.count);
+            let added = usize::try_from(wanted).unwrap_or(0).saturating_sub(topic.partitions.len());
+            if let Err(refusal) = allowance.take(added) {
                 if let Some(id) = image.topic_id(&result.name) {
-                    spare(&mut records, id, &result.name);
+                    remove_topic_records(&mut records, id, &result.name);
                 }
                 (result.error_code, result.error_message) = (refusal.code.code(), Some(refusal.text()));
             }

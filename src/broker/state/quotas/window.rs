@@ -36,7 +36,7 @@ impl Span {
 
 #[derive(Clone, Copy, Debug)]
 struct Sample {
-    began: TimestampMs,
+    start: TimestampMs,
     last: TimestampMs,
     used: f64,
 }
@@ -51,7 +51,7 @@ pub struct Window {
 impl Window {
     /// Records usage. A negative value reverts earlier usage.
     pub fn add(&mut self, span: Span, used: f64, now: TimestampMs) {
-        match self.samples.back_mut().filter(|sample| now - sample.began < span.sample_ms) {
+        match self.samples.back_mut().filter(|sample| now - sample.start < span.sample_ms) {
             Some(sample) => {
                 sample.used += used;
                 sample.last = now;
@@ -61,16 +61,16 @@ impl Window {
                 if self.samples.len() > span.samples {
                     self.samples.pop_front();
                 }
-                self.samples.push_back(Sample { began: now, last: now, used });
+                self.samples.push_back(Sample { start: now, last: now, used });
             }
         }
     }
 
     /// Drops expired samples and returns the milliseconds that the rest cover. The result is at least the length of all
     /// complete samples, so that a new client's rate is not overestimated.
-    fn length(&mut self, span: Span, now: TimestampMs) -> i64 {
+    fn window_ms(&mut self, span: Span, now: TimestampMs) -> i64 {
         self.samples.retain(|sample| now - sample.last < span.ms());
-        let passed = self.samples.front().map_or(0, |oldest| now - oldest.began);
+        let passed = self.samples.front().map_or(0, |oldest| now - oldest.start);
         let missing = (span.samples as i64 - 1 - passed / span.sample_ms).max(0);
         (passed + missing * span.sample_ms).max(1)
     }
@@ -82,7 +82,7 @@ impl Window {
 
     /// Returns the usage per second.
     pub fn rate(&mut self, span: Span, now: TimestampMs) -> f64 {
-        let ms = self.length(span, now);
+        let ms = self.window_ms(span, now);
         self.samples.iter().map(|sample| sample.used).sum::<f64>() * 1e3 / ms as f64
     }
 
@@ -92,7 +92,7 @@ impl Window {
         if rate <= bound {
             return 0;
         }
-        ((rate - bound) / bound * self.length(span, now) as f64).round() as i64
+        ((rate - bound) / bound * self.window_ms(span, now) as f64).round() as i64
     }
 }
 

@@ -8,14 +8,14 @@ use crate::partition::{AlterOutcome, IsrProposal};
 use logbus_model::TimestampMs;
 
 /// Backoff before retrying a failed request.
-const RETRY_MS: i64 = 50;
+const RETRY_BACKOFF_MS: i64 = 50;
 
 /// Waiting and in-flight ISR proposals.
 #[derive(Debug, Default)]
 pub struct AlterQueue {
     waiting: BTreeMap<ReplicaKey, IsrProposal>,
     in_flight: BTreeMap<ReplicaKey, IsrProposal>,
-    pause_until: TimestampMs,
+    backoff_until: TimestampMs,
 }
 
 impl AlterQueue {
@@ -28,12 +28,12 @@ impl AlterQueue {
     /// Requeues a proposal that the controller did not process.
     pub fn retry(&mut self, key: ReplicaKey, proposal: IsrProposal, now: TimestampMs) {
         self.waiting.entry(key).or_insert(proposal);
-        self.pause_until = now + RETRY_MS;
+        self.backoff_until = now + RETRY_BACKOFF_MS;
     }
 
     /// Returns the proposals for the next request, or `None` while a request is in flight or during the backoff.
     pub fn next(&mut self, now: TimestampMs) -> Option<&BTreeMap<ReplicaKey, IsrProposal>> {
-        if !self.in_flight.is_empty() || self.waiting.is_empty() || now < self.pause_until {
+        if !self.in_flight.is_empty() || self.waiting.is_empty() || now < self.backoff_until {
             return None;
         }
         self.in_flight = std::mem::take(&mut self.waiting);
@@ -42,7 +42,7 @@ impl AlterQueue {
 
     /// Returns when the next request may be sent, if proposals are waiting and none is in flight.
     pub fn next_deadline(&self) -> Option<TimestampMs> {
-        (self.in_flight.is_empty() && !self.waiting.is_empty()).then_some(self.pause_until)
+        (self.in_flight.is_empty() && !self.waiting.is_empty()).then_some(self.backoff_until)
     }
 
     /// Handles the response, with one outcome per partition. Partitions missing from it are requeued.

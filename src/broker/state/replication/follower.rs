@@ -67,10 +67,10 @@ pub enum AppendFailure {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Step {
+enum FetchPhase {
     Fetching,
-    AsksEnd,
-    AsksStart,
+    ListingEndOffset,
+    ListingStartOffset,
     /// Stopped until the controller starts a new leader epoch.
     Stopped,
 }
@@ -79,21 +79,21 @@ enum Step {
 #[derive(Clone, Debug)]
 pub struct FollowerState {
     position: Position,
-    step: Step,
+    phase: FetchPhase,
     /// No request is sent before this time.
-    pause_until: TimestampMs,
+    backoff_until: TimestampMs,
     /// Number of consecutive responses saying that the broker is not the leader, or not yet.
-    too_early: u8,
+    not_leader_count: u8,
 }
 
 /// The first backoff for a leader that is not ready is `replica.fetch.backoff.ms` divided by two to this power.
-const FIRST_PAUSE: u8 = 6;
+const INITIAL_BACKOFF_SHIFT: u8 = 6;
 
 impl FollowerState {
     /// Starts following from the local log end offset.
     pub fn new(leader_epoch: LeaderEpoch, log: &impl ReplicaLog) -> FollowerState {
         let position = Position { leader_epoch, offset: log.end(), last_epoch: log.latest_epoch() };
-        FollowerState { position, step: Step::Fetching, pause_until: TimestampMs(0), too_early: 0 }
+        FollowerState { position, phase: FetchPhase::Fetching, backoff_until: TimestampMs(0), not_leader_count: 0 }
     }
 
     /// Returns the fetch position.
@@ -103,33 +103,35 @@ impl FollowerState {
 
     /// Returns whether fetching has stopped until the next leader epoch, because of a fenced epoch or a storage error.
     pub const fn is_stopped(&self) -> bool {
-        matches!(self.step, Step::Stopped)
+        matches!(self.phase, FetchPhase::Stopped)
     }
 
     /// Returns the request to send now, if any.
     pub fn wants(&self, now: TimestampMs) -> Option<Want> {
-        if now < self.pause_until {
+        if now < self.backoff_until {
             return None;
         }
-        match self.step {
-            Step::Fetching => Some(Want::Records(self.position)),
-            Step::AsksEnd => Some(Want::LeaderEnd(self.position.leader_epoch)),
-            Step::AsksStart => Some(Want::LeaderStart(self.position.leader_epoch)),
-            Step::Stopped => None,
+        match self.phase {
+            FetchPhase::Fetching => Some(Want::Records(self.position)),
+            FetchPhase::ListingEndOffset => Some(Want::LeaderEnd(self.position.leader_epoch)),
+            FetchPhase::ListingStartOffset => Some(Want::LeaderStart(self.position.leader_epoch)),
+            FetchPhase::Stopped => None,
         }
     }
 
     /// Returns when the next request is due, or `None` if fetching has stopped.
     pub const fn next_deadline(&self) -> Option<TimestampMs> {
-        match self.step {
-            Step::Stopped => None,
-            Step::Fetching | Step::AsksEnd | Step::AsksStart => Some(self.pause_until),
+        match self.phase {
+            FetchPhase::Stopped => None,
+            FetchPhase::Fetching | FetchPhase::ListingEndOffset | FetchPhase::ListingStartOffset => {
+                Some(self.backoff_until)
+            }
         }
     }
 
     /// Backs off after a missing response or a retriable error (`replica.fetch.backoff.ms`).
     pub fn delay(&mut self, now: TimestampMs, backoff_ms: i64) {
-        self.pause_until = now + backoff_ms;
+        self.backoff_until = now + backoff_ms;
     }
 
     /// Handles the response to a fetch sent from position `sent`. A response for any other than the current position is
@@ -137,22 +139,22 @@ impl FollowerState {
     pub fn answered(
         &mut self,
         sent: &Position,
-        answer: &FetchAnswer,
+        response: &FetchAnswer,
         log: &impl ReplicaLog,
         now: TimestampMs,
         backoff_ms: i64,
     ) -> Action {
-        if *sent != self.position || self.step != Step::Fetching || now < self.pause_until {
+        if *sent != self.position || self.phase != FetchPhase::Fetching || now < self.backoff_until {
             return Action::Nothing;
         }
-        match (answer.error, answer.diverging) {
-            (ErrorCode::None, Some((epoch, end))) => Action::Truncate(self.parting(epoch, end, log)),
+        match (response.error, response.diverging) {
+            (ErrorCode::None, Some((epoch, end))) => Action::Truncate(self.truncation_offset(epoch, end, log)),
             (ErrorCode::None, None) => Action::Append,
             (ErrorCode::OffsetOutOfRange, _) => {
-                self.step = Step::AsksEnd;
+                self.phase = FetchPhase::ListingEndOffset;
                 Action::Nothing
             }
-            (error, _) => self.refused(error, now, backoff_ms),
+            (error, _) => self.handle_error(error, now, backoff_ms),
         }
     }
 
@@ -163,31 +165,35 @@ impl FollowerState {
     /// offset restarts there. Otherwise its offset is valid, or has become valid (`fetchOffsetAndTruncate`).
     pub fn located(
         &mut self,
-        asked_in: LeaderEpoch,
+        request_epoch: LeaderEpoch,
         found: Result<Offset, ErrorCode>,
         log: &impl ReplicaLog,
         now: TimestampMs,
         backoff_ms: i64,
     ) -> Action {
-        if asked_in != self.position.leader_epoch {
+        if request_epoch != self.position.leader_epoch {
             return Action::Nothing;
         }
-        let own_end = log.end();
-        match (self.step, found) {
-            (Step::AsksEnd | Step::AsksStart, Err(error)) => self.refused(error, now, backoff_ms),
-            (Step::AsksEnd, Ok(leader_end)) if leader_end < own_end => Action::Truncate(leader_end),
-            (Step::AsksEnd, Ok(_)) => {
-                self.step = Step::AsksStart;
+        let local_end = log.end();
+        match (self.phase, found) {
+            (FetchPhase::ListingEndOffset | FetchPhase::ListingStartOffset, Err(error)) => {
+                self.handle_error(error, now, backoff_ms)
+            }
+            (FetchPhase::ListingEndOffset, Ok(leader_end)) if leader_end < local_end => Action::Truncate(leader_end),
+            (FetchPhase::ListingEndOffset, Ok(_)) => {
+                self.phase = FetchPhase::ListingStartOffset;
                 Action::Nothing
             }
-            (Step::AsksStart, Ok(leader_start)) if leader_start > own_end => Action::StartOver(leader_start),
-            (Step::AsksStart, Ok(_)) => {
-                self.go_on(log);
+            (FetchPhase::ListingStartOffset, Ok(leader_start)) if leader_start > local_end => {
+                Action::StartOver(leader_start)
+            }
+            (FetchPhase::ListingStartOffset, Ok(_)) => {
+                self.resume(log);
                 // The leader may reject the same offset again, so back off.
                 self.delay(now, backoff_ms);
                 Action::Nothing
             }
-            (Step::Fetching | Step::Stopped, _) => Action::Nothing,
+            (FetchPhase::Fetching | FetchPhase::Stopped, _) => Action::Nothing,
         }
     }
 
@@ -197,53 +203,53 @@ impl FollowerState {
     /// The leader reads a response from its files while sending it. If it loses leadership meanwhile, it may truncate
     /// its log and refill it from the new leader. Appending those batches would permanently hide an earlier divergence
     /// (KAFKA-18723).
-    pub fn of_this_term(&self, written_in: impl IntoIterator<Item = LeaderEpoch>) -> usize {
-        let mut before = self.position.last_epoch;
+    pub fn appendable_batches(&self, batch_epochs: impl IntoIterator<Item = LeaderEpoch>) -> usize {
+        let mut previous = self.position.last_epoch;
         let follows = |epoch: &LeaderEpoch| {
-            let is_good = *epoch == LeaderEpoch::NONE || (before <= *epoch && *epoch <= self.position.leader_epoch);
-            before = before.max(*epoch);
-            is_good
+            let is_valid = *epoch == LeaderEpoch::NONE || (previous <= *epoch && *epoch <= self.position.leader_epoch);
+            previous = previous.max(*epoch);
+            is_valid
         };
-        written_in.into_iter().take_while(follows).count()
+        batch_epochs.into_iter().take_while(follows).count()
     }
 
     /// Updates the position after a response's records, if any, were appended.
     pub fn appended(&mut self, log: &impl ReplicaLog) {
-        self.go_on(log);
+        self.resume(log);
     }
 
     /// Updates the position after the log was truncated for an [`Action`].
     pub fn truncated(&mut self, log: &impl ReplicaLog) {
-        self.go_on(log);
+        self.resume(log);
     }
 
     /// Handles an [`Action`] that failed.
     pub fn append_failed(&mut self, failure: AppendFailure, now: TimestampMs, backoff_ms: i64) {
         match failure {
             AppendFailure::Records => self.delay(now, backoff_ms),
-            AppendFailure::Storage => self.step = Step::Stopped,
+            AppendFailure::Storage => self.phase = FetchPhase::Stopped,
         }
     }
 
-    fn go_on(&mut self, log: &impl ReplicaLog) {
+    fn resume(&mut self, log: &impl ReplicaLog) {
         self.position.offset = log.end();
         self.position.last_epoch = log.latest_epoch();
-        self.step = Step::Fetching;
-        self.too_early = 0;
+        self.phase = FetchPhase::Fetching;
+        self.not_leader_count = 0;
     }
 
-    fn refused(&mut self, error: ErrorCode, now: TimestampMs, backoff_ms: i64) -> Action {
+    fn handle_error(&mut self, error: ErrorCode, now: TimestampMs, backoff_ms: i64) -> Action {
         match error {
             // The leader has a newer epoch, which the next metadata update will bring.
-            ErrorCode::FencedLeaderEpoch => self.step = Step::Stopped,
+            ErrorCode::FencedLeaderEpoch => self.phase = FetchPhase::Stopped,
             // Usually the leader has not seen its election yet, and will shortly. Nothing is committed until all ISR
             // members fetch, so start with a short backoff.
             ErrorCode::UnknownLeaderEpoch
             | ErrorCode::NotLeaderOrFollower
             | ErrorCode::UnknownTopicId
             | ErrorCode::UnknownTopicOrPartition => {
-                let pause = backoff_ms >> FIRST_PAUSE.saturating_sub(self.too_early);
-                self.too_early = self.too_early.saturating_add(1);
+                let pause = backoff_ms >> INITIAL_BACKOFF_SHIFT.saturating_sub(self.not_leader_count);
+                self.not_leader_count = self.not_leader_count.saturating_add(1);
                 self.delay(now, pause.max(backoff_ms.min(1)));
             }
             // For example a storage error, which may clear.
@@ -254,21 +260,21 @@ impl FollowerState {
 
     /// Returns the truncation offset for a diverging epoch (`getOffsetTruncationState`). If the local log lacks that
     /// epoch, this is the end of the preceding one, and the next fetch continues the search from there.
-    fn parting(&self, epoch: LeaderEpoch, leader_end: Offset, log: &impl ReplicaLog) -> Offset {
-        let own_end = log.end();
+    fn truncation_offset(&self, epoch: LeaderEpoch, leader_end: Offset, log: &impl ReplicaLog) -> Offset {
+        let local_end = log.end();
         if leader_end == Offset::NONE {
-            return self.position.offset.min(own_end);
+            return self.position.offset.min(local_end);
         }
-        let (own_epoch, end_of_own) = match epoch {
+        let (local_epoch, local_epoch_end) = match epoch {
             LeaderEpoch::NONE => (LeaderEpoch::NONE, Offset::NONE),
             epoch => log.end_offset_for_epoch(epoch),
         };
-        if own_epoch == LeaderEpoch::NONE {
-            leader_end.min(own_end)
-        } else if own_epoch == epoch {
-            end_of_own.min(leader_end).min(own_end)
+        if local_epoch == LeaderEpoch::NONE {
+            leader_end.min(local_end)
+        } else if local_epoch == epoch {
+            local_epoch_end.min(leader_end).min(local_end)
         } else {
-            end_of_own.min(own_end)
+            local_epoch_end.min(local_end)
         }
     }
 }

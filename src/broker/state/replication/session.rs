@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
 use super::ReplicaKey;
-use crate::fetch_session::FetchWant;
+use crate::fetch_session::PartitionFetchParams;
 use logbus_model::ErrorCode;
 
 /// The session fields and partitions of one fetch request.
@@ -16,7 +16,7 @@ pub struct SessionFetch {
     /// `session_epoch`.
     pub epoch: i32,
     /// Partitions that are new or have changed parameters.
-    pub wants: Vec<(ReplicaKey, FetchWant)>,
+    pub wants: Vec<(ReplicaKey, PartitionFetchParams)>,
     /// Partitions to remove from the session.
     pub forgotten: Vec<ReplicaKey>,
 }
@@ -28,7 +28,7 @@ pub struct FetcherSession {
     /// Epoch of the next request. 0 requests a new session.
     epoch: i32,
     /// Sorted by key, so that a topic's partitions are adjacent.
-    partitions: BTreeMap<ReplicaKey, Said>,
+    partitions: BTreeMap<ReplicaKey, SessionPartition>,
     /// Number of partitions to fetch.
     wanted: usize,
     /// Partitions that the next request may have to include.
@@ -37,30 +37,30 @@ pub struct FetcherSession {
 
 /// A partition's desired and last sent fetch parameters. `None` means that it is not fetched.
 #[derive(Clone, Copy, Debug, Default)]
-struct Said {
-    want: Option<FetchWant>,
-    told: Option<FetchWant>,
+struct SessionPartition {
+    want: Option<PartitionFetchParams>,
+    sent: Option<PartitionFetchParams>,
 }
 
 impl FetcherSession {
     /// Sets a partition's fetch parameters for the next request. `None` stops fetching it.
-    pub fn want(&mut self, key: ReplicaKey, want: Option<FetchWant>) {
-        let said = match want {
+    pub fn want(&mut self, key: ReplicaKey, want: Option<PartitionFetchParams>) {
+        let entry = match want {
             Some(_) => self.partitions.entry(key).or_default(),
             None => match self.partitions.get_mut(&key) {
-                Some(said) => said,
+                Some(entry) => entry,
                 None => return,
             },
         };
-        self.wanted = self.wanted + usize::from(want.is_some()) - usize::from(said.want.is_some());
-        said.want = want;
-        match *said {
-            Said { want: None, told: None } => {
+        self.wanted = self.wanted + usize::from(want.is_some()) - usize::from(entry.want.is_some());
+        entry.want = want;
+        match *entry {
+            SessionPartition { want: None, sent: None } => {
                 self.changed.remove(&key);
                 self.partitions.remove(&key);
             }
-            Said { want, told } if want == told => drop(self.changed.remove(&key)),
-            Said { .. } => drop(self.changed.insert(key)),
+            SessionPartition { want, sent } if want == sent => drop(self.changed.remove(&key)),
+            SessionPartition { .. } => drop(self.changed.insert(key)),
         }
     }
 
@@ -75,15 +75,15 @@ impl FetcherSession {
     pub fn next(&mut self, last: Option<ReplicaKey>) -> SessionFetch {
         if self.epoch == 0 {
             self.changed.clear();
-            self.partitions.retain(|_, said| {
-                said.told = said.want;
-                said.want.is_some()
+            self.partitions.retain(|_, entry| {
+                entry.sent = entry.want;
+                entry.want.is_some()
             });
-            let wants = |(key, said): (&ReplicaKey, &Said)| Some((*key, said.want?));
+            let wants = |(key, entry): (&ReplicaKey, &SessionPartition)| Some((*key, entry.want?));
             let wants = match last {
                 Some(last) => {
-                    let behind = self.partitions.range((Bound::Excluded(last), Bound::Unbounded));
-                    behind.chain(self.partitions.range(..=last)).filter_map(wants).collect()
+                    let after = self.partitions.range((Bound::Excluded(last), Bound::Unbounded));
+                    after.chain(self.partitions.range(..=last)).filter_map(wants).collect()
                 }
                 None => self.partitions.iter().filter_map(wants).collect(),
             };
@@ -91,9 +91,9 @@ impl FetcherSession {
         }
         let (mut wants, mut forgotten) = (Vec::new(), Vec::new());
         for key in std::mem::take(&mut self.changed) {
-            let Some(said) = self.partitions.get_mut(&key) else { continue };
-            said.told = said.want;
-            match said.want {
+            let Some(entry) = self.partitions.get_mut(&key) else { continue };
+            entry.sent = entry.want;
+            match entry.want {
                 Some(want) => wants.push((key, want)),
                 None => {
                     self.partitions.remove(&key);
@@ -105,8 +105,8 @@ impl FetcherSession {
     }
 
     /// Returns the parameters last sent for a partition.
-    pub fn sent(&self, key: &ReplicaKey) -> Option<&FetchWant> {
-        self.partitions.get(key)?.told.as_ref()
+    pub fn sent(&self, key: &ReplicaKey) -> Option<&PartitionFetchParams> {
+        self.partitions.get(key)?.sent.as_ref()
     }
 
     /// Handles a successful response. `id` is the session ID, or 0 if the leader created no session.
@@ -137,11 +137,17 @@ mod tests {
 
     const NOW: TimestampMs = TimestampMs(1000);
 
-    fn want(fetch_offset: i64) -> FetchWant {
-        FetchWant { current_leader_epoch: 3, fetch_offset, last_fetched_epoch: 2, log_start_offset: 0, max_bytes: 9 }
+    fn want(fetch_offset: i64) -> PartitionFetchParams {
+        PartitionFetchParams {
+            current_leader_epoch: 3,
+            fetch_offset,
+            last_fetched_epoch: 2,
+            log_start_offset: 0,
+            max_bytes: 9,
+        }
     }
 
-    fn wants(list: &[(i32, i64)]) -> Vec<(ReplicaKey, FetchWant)> {
+    fn wants(list: &[(i32, i64)]) -> Vec<(ReplicaKey, PartitionFetchParams)> {
         list.iter().map(|&(partition, offset)| ((Uuid(7), partition), want(offset))).collect()
     }
 
@@ -176,8 +182,8 @@ mod tests {
         session.answered(42);
         next(&mut session, &[(0, 5)]);
         session.failed(None);
-        let anew = next(&mut session, &[(0, 5)]);
-        assert_eq!((anew.id, anew.epoch, anew.wants.len()), (42, 0, 1));
+        let full = next(&mut session, &[(0, 5)]);
+        assert_eq!((full.id, full.epoch, full.wants.len()), (42, 0, 1));
         session.failed(Some(ErrorCode::FetchSessionIdNotFound));
         assert_eq!(next(&mut session, &[(0, 5)]).id, 0, "there is no session to close");
         session.answered(0);
@@ -223,7 +229,7 @@ mod tests {
             let key = |&(id, partition): &ReplicaKey| FetchKey { topic_id: id, topic: "".into(), partition };
             let named: Vec<_> = request.wants.iter().map(|(k, want)| (key(k), *want)).collect();
             let forgotten: Vec<_> = request.forgotten.iter().map(key).collect();
-            let asked = SessionRequest {
+            let session_request = SessionRequest {
                 id: request.id,
                 epoch: request.epoch,
                 wants: &named,
@@ -232,7 +238,7 @@ mod tests {
                 privileged: false,
                 changed: &[],
             };
-            let (mode, mut plan) = leader.plan(&asked, 42, NOW).unwrap();
+            let (mode, mut plan) = leader.plan(&session_request, 42, NOW).unwrap();
             plan.sort_by_key(|planned| planned.key.partition);
             let planned: Vec<_> = plan.into_iter().map(|p| ((p.key.topic_id, p.key.partition), p.want)).collect();
             assert_eq!(planned, wants(round), "round {n}");

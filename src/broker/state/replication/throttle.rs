@@ -5,7 +5,7 @@ use logbus_model::{BrokerId, PartitionId, TimestampMs};
 /// Maximum burst, in milliseconds at the throttle rate. It is small so that short reassignments also keep to the rate.
 const BURST_MS: i64 = 100;
 /// Poll interval while the rate is zero.
-const STANDSTILL_MS: i64 = 1_000;
+const ZERO_RATE_POLL_MS: i64 = 1_000;
 /// The rate that disables throttling.
 const UNBOUNDED: i64 = i64::MAX;
 
@@ -17,12 +17,12 @@ pub struct Throttle {
     /// Balance in thousandths of a byte, to avoid rounding losses. Negative after an overdraft.
     left: i64,
     /// Time of the last refill.
-    at: TimestampMs,
+    last_refill: TimestampMs,
 }
 
 impl Default for Throttle {
     fn default() -> Self {
-        Throttle { rate: UNBOUNDED, left: 0, at: TimestampMs(0) }
+        Throttle { rate: UNBOUNDED, left: 0, last_refill: TimestampMs(0) }
     }
 }
 
@@ -30,7 +30,7 @@ impl Throttle {
     /// Sets the rate in bytes per second. `i64::MAX` means unlimited.
     pub fn set_rate(&mut self, rate: i64, now: TimestampMs) {
         if self.rate != rate {
-            *self = Throttle { rate, left: rate.saturating_mul(BURST_MS), at: now };
+            *self = Throttle { rate, left: rate.saturating_mul(BURST_MS), last_refill: now };
         }
     }
 
@@ -39,7 +39,7 @@ impl Throttle {
         if self.rate == UNBOUNDED {
             return false;
         }
-        self.fill(now);
+        self.refill(now);
         self.left <= 0
     }
 
@@ -48,7 +48,7 @@ impl Throttle {
         if self.rate == UNBOUNDED {
             return UNBOUNDED;
         }
-        self.fill(now);
+        self.refill(now);
         // Round up, so that a fraction of a byte allows progress.
         self.left.saturating_add(999).div_euclid(1_000)
     }
@@ -56,7 +56,7 @@ impl Throttle {
     /// Records transferred bytes.
     pub fn record(&mut self, bytes: u64, now: TimestampMs) {
         if self.rate != UNBOUNDED {
-            self.fill(now);
+            self.refill(now);
             self.left = self.left.saturating_sub(i64::try_from(bytes).unwrap_or(i64::MAX).saturating_mul(1_000));
         }
     }
@@ -67,14 +67,14 @@ impl Throttle {
             return 0;
         }
         // A rate of zero never refills, but it may be raised.
-        if self.rate == 0 { STANDSTILL_MS } else { self.left.saturating_neg() / self.rate + 1 }
+        if self.rate == 0 { ZERO_RATE_POLL_MS } else { self.left.saturating_neg() / self.rate + 1 }
     }
 
     /// Refills the bucket. If the clock went backwards, refilling continues from the new time.
-    fn fill(&mut self, now: TimestampMs) {
-        let passed = (now - self.at).max(0);
+    fn refill(&mut self, now: TimestampMs) {
+        let passed = (now - self.last_refill).max(0);
         let filled = self.left.saturating_add(self.rate.saturating_mul(passed));
-        (self.left, self.at) = (filled.min(self.rate.saturating_mul(BURST_MS)), now);
+        (self.left, self.last_refill) = (filled.min(self.rate.saturating_mul(BURST_MS)), now);
     }
 }
 

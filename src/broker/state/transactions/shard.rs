@@ -35,7 +35,7 @@ pub struct Shard {
     config: Arc<TransactionConfig>,
     transactions: BTreeMap<Arc<str>, Transaction>,
     /// IDs with an uncommitted record. No other transition is allowed until it is committed.
-    moving: BTreeSet<Arc<str>>,
+    pending: BTreeSet<Arc<str>>,
     /// IDs whose transaction is prepared and waits for its markers.
     unmarked: BTreeSet<Arc<str>>,
     timers: Timers<Timer>,
@@ -51,7 +51,7 @@ impl Machine for Shard {
         Shard {
             config,
             transactions: BTreeMap::new(),
-            moving: BTreeSet::new(),
+            pending: BTreeSet::new(),
             unmarked: BTreeSet::new(),
             timers: Timers::default(),
         }
@@ -63,7 +63,7 @@ impl Machine for Shard {
 
     fn apply(&mut self, record: Record, _now: Now) -> Replies<Answer> {
         let Record { id, value } = record;
-        self.moving.remove(&id);
+        self.pending.remove(&id);
         match &value {
             Some(transaction) if transaction.status.marking().is_some() => self.unmarked.insert(Arc::clone(&id)),
             _ => self.unmarked.remove(&id),
@@ -93,7 +93,7 @@ impl Machine for Shard {
             Command::AddPartitions(add) => Answer::Done(self.add_partitions(add, now, &mut out)),
             Command::Verify(verify) => Answer::Verified(self.verify(&verify)),
             Command::End(end) => self.end(end, now, &mut out),
-            Command::Marked { id, producer } => Answer::Done(self.marked(&id, producer, now, &mut out)),
+            Command::Marked { id, producer } => Answer::Done(self.on_markers_written(&id, producer, now, &mut out)),
         };
         out.reply(to, answer);
         out
@@ -107,12 +107,12 @@ impl Machine for Shard {
         let mut outcomes = Vec::new();
         while let Some((_, timer)) = self.timers.pop_due(now.monotonic) {
             let (interval, records) = match timer {
-                Timer::Abort => (self.config.abort_interval_ms, self.overdue(now)),
-                Timer::Expiry => (self.config.expiry_interval_ms, self.unused(now)),
+                Timer::Abort => (self.config.abort_interval_ms, self.abort_timed_out(now)),
+                Timer::Expiry => (self.config.expiry_interval_ms, self.expire_ids(now)),
             };
             self.timers.push(now.after(interval), timer);
             for record in records {
-                self.moving.insert(Arc::clone(&record.id));
+                self.pending.insert(Arc::clone(&record.id));
                 outcomes.push(Outcome { records: vec![record], replies: Replies::new() });
             }
         }
@@ -127,17 +127,17 @@ impl Machine for Shard {
         _now: Now,
     ) -> OutcomeOf<Self> {
         for record in &records {
-            self.moving.remove(&record.id);
+            self.pending.remove(&record.id);
         }
         let code = write_error(error);
-        let told = |reply: Reply<Answer>| {
+        let fail = |reply: Reply<Answer>| {
             let answer = match reply.answer {
                 Answer::Producer(_) | Answer::NeedsProducerId => Answer::Producer(Err(code)),
                 Answer::Verified(_) | Answer::Done(_) => Answer::Done(code),
             };
             Reply { answer, ..reply }
         };
-        Outcome { records: Vec::new(), replies: replies.into_iter().map(told).collect() }
+        Outcome { records: Vec::new(), replies: replies.into_iter().map(fail).collect() }
     }
 
     fn unload(self) -> Vec<Reply<Answer>> {
@@ -159,13 +159,13 @@ impl Shard {
 
     /// Returns the prepared transactions whose markers must be written. Send [`Command::Marked`] once they all are.
     pub fn unmarked(&self) -> impl Iterator<Item = (&Arc<str>, &Transaction)> {
-        let waiting = self.unmarked.iter().filter(|id| !self.moving.contains(*id));
+        let waiting = self.unmarked.iter().filter(|id| !self.pending.contains(*id));
         waiting.filter_map(|id| self.transactions.get_key_value(id))
     }
 
     /// Writes a state transition, and blocks further ones until it is committed.
     fn write(&mut self, id: &Arc<str>, value: Transaction, out: &mut Outcome) {
-        self.moving.insert(Arc::clone(id));
+        self.pending.insert(Arc::clone(id));
         out.records.push(Record { id: Arc::clone(id), value: Some(value) });
     }
 
@@ -174,33 +174,35 @@ impl Shard {
         if !(1..=self.config.max_timeout_ms).contains(&timeout_ms) {
             return Answer::Producer(Err(ErrorCode::InvalidTransactionTimeout));
         }
-        if self.moving.contains(&id) {
+        if self.pending.contains(&id) {
             return Answer::Producer(Err(ErrorCode::ConcurrentTransactions));
         }
-        let Some(known) = self.transactions.get(&id) else {
+        let Some(current) = self.transactions.get(&id) else {
             let Some(unused) = unused else { return Answer::NeedsProducerId };
             let new = Transaction::new(unused, timeout_ms, now.wall);
             let producer = new.producer;
             self.write(&id, new, out);
             return Answer::Producer(Ok(producer));
         };
-        if expected.is_some_and(|asking| !known.knows(asking) && !known.awaits_markers(asking)) {
+        if expected
+            .is_some_and(|requester| !current.is_valid_producer_id(requester) && !current.awaits_markers(requester))
+        {
             return Answer::Producer(Err(ErrorCode::ProducerFenced));
         }
-        let expected = expected.map(|asking| asking.epoch);
-        let next = match known.status {
+        let expected = expected.map(|requester| requester.epoch);
+        let next = match current.status {
             Status::PrepareCommit | Status::PrepareAbort => Err(ErrorCode::ConcurrentTransactions),
             Status::Ongoing => {
                 // The fencing epoch is not given to any producer. The client retries and gets the next one.
-                let fenced = known.fenced(self.config.level, now.wall);
+                let fenced = current.prepare_fence(self.config.level, now.wall);
                 self.write(&id, fenced, out);
                 return Answer::Producer(Err(ErrorCode::ConcurrentTransactions));
             }
-            _ if known.needs_id(expected) => match unused {
-                Some(unused) => known.renamed(unused, expected, timeout_ms, now.wall),
+            _ if current.needs_id(expected) => match unused {
+                Some(unused) => current.prepare_id_rotation(unused, expected, timeout_ms, now.wall),
                 None => return Answer::NeedsProducerId,
             },
-            _ => known.begun_again(expected, timeout_ms, now.wall),
+            _ => current.prepare_epoch_bump(expected, timeout_ms, now.wall),
         };
         Answer::Producer(next.map(|next| {
             let producer = next.producer;
@@ -211,44 +213,46 @@ impl Shard {
 
     fn add_partitions(&mut self, add: AddPartitions, now: Now, out: &mut Outcome) -> ErrorCode {
         let AddPartitions { id, producer, partitions, level } = add;
-        let Some(known) = self.transactions.get(&id) else { return ErrorCode::InvalidProducerIdMapping };
-        if self.moving.contains(&id) {
+        let Some(current) = self.transactions.get(&id) else { return ErrorCode::InvalidProducerIdMapping };
+        if self.pending.contains(&id) {
             return ErrorCode::ConcurrentTransactions;
         }
-        if let Err(refused) = is_producer(known, producer) {
-            return refused;
+        if let Err(error) = validate_producer(current, producer) {
+            return error;
         }
-        if known.status != Status::Ongoing || !partitions.iter().all(|added| known.partitions.contains(added)) {
-            let grown = known.grown(partitions, level, now.wall);
-            self.write(&id, grown, out);
+        if current.status != Status::Ongoing || !partitions.iter().all(|added| current.partitions.contains(added)) {
+            let updated = current.prepare_add_partitions(partitions, level, now.wall);
+            self.write(&id, updated, out);
         }
         ErrorCode::None
     }
 
     fn verify(&self, verify: &Verify) -> Vec<ErrorCode> {
-        let of_all = |code| vec![code; verify.partitions.len()];
-        let Some(known) = self.transactions.get(&verify.id) else { return of_all(ErrorCode::InvalidProducerIdMapping) };
-        if let Err(refused) = is_producer(known, verify.producer) {
-            return of_all(refused);
+        let fail_all = |code| vec![code; verify.partitions.len()];
+        let Some(current) = self.transactions.get(&verify.id) else {
+            return fail_all(ErrorCode::InvalidProducerIdMapping);
+        };
+        if let Err(error) = validate_producer(current, verify.producer) {
+            return fail_all(error);
         }
-        let judge = |partition| match known.partitions.contains(partition) {
+        let check = |partition| match current.partitions.contains(partition) {
             true => ErrorCode::None,
             false => ErrorCode::TransactionAbortable,
         };
-        verify.partitions.iter().map(judge).collect()
+        verify.partitions.iter().map(check).collect()
     }
 
     fn end(&mut self, end: End, now: Now, out: &mut Outcome) -> Answer {
         let End { id, producer, ending, level, unused } = end;
-        let Some(known) = self.transactions.get(&id) else {
+        let Some(current) = self.transactions.get(&id) else {
             return Answer::Producer(Err(ErrorCode::InvalidProducerIdMapping));
         };
-        let verdict = known.judge_end(producer, ending, level);
-        if self.moving.contains(&id) {
+        let verdict = current.validate_end(producer, ending, level);
+        if self.pending.contains(&id) {
             // Report an invalid or fenced producer even during a pending transition, if the transition cannot change
             // that.
             return Answer::Producer(Err(match verdict {
-                EndVerdict::Refused(code @ (ErrorCode::InvalidProducerIdMapping | ErrorCode::ProducerFenced))
+                EndVerdict::Rejected(code @ (ErrorCode::InvalidProducerIdMapping | ErrorCode::ProducerFenced))
                     if !level.ends_epochs() =>
                 {
                     code
@@ -257,53 +261,53 @@ impl Shard {
             }));
         }
         match verdict {
-            EndVerdict::Refused(code) => Answer::Producer(Err(code)),
-            EndVerdict::Ended => Answer::Producer(Ok(known.producer)),
-            EndVerdict::Ends => {
-                let needs_id = level.ends_epochs() && known.is_worn_out();
+            EndVerdict::Rejected(code) => Answer::Producer(Err(code)),
+            EndVerdict::AlreadyEnded => Answer::Producer(Ok(current.producer)),
+            EndVerdict::Proceed => {
+                let needs_id = level.ends_epochs() && current.is_epoch_exhausted();
                 let next_id = match unused {
                     Some(unused) if needs_id => unused,
                     None if needs_id => return Answer::NeedsProducerId,
                     _ => ProducerId::NONE,
                 };
-                let ended = known.ending(ending, level, next_id, now.wall);
-                let next = ended.after_the_end();
+                let ended = current.prepare_end(ending, level, next_id, now.wall);
+                let next = ended.next_producer();
                 self.write(&id, ended, out);
                 Answer::Producer(Ok(next))
             }
         }
     }
 
-    fn marked(&mut self, id: &Arc<str>, producer: Producer, now: Now, out: &mut Outcome) -> ErrorCode {
-        let Some(known) = self.transactions.get(id) else { return ErrorCode::InvalidProducerIdMapping };
-        if self.moving.contains(id) {
+    fn on_markers_written(&mut self, id: &Arc<str>, producer: Producer, now: Now, out: &mut Outcome) -> ErrorCode {
+        let Some(current) = self.transactions.get(id) else { return ErrorCode::InvalidProducerIdMapping };
+        if self.pending.contains(id) {
             return ErrorCode::ConcurrentTransactions;
         }
-        if known.status.marking().is_none() || known.producer != producer {
+        if current.status.marking().is_none() || current.producer != producer {
             return ErrorCode::InvalidTxnState;
         }
-        let completed = known.completed(now.wall);
+        let completed = current.prepare_complete(now.wall);
         self.write(id, completed, out);
         ErrorCode::None
     }
 
     /// Returns abort records for the transactions that exceeded their timeout.
-    fn overdue(&self, now: Now) -> Vec<Record> {
-        let idle = self.transactions.iter().filter(|(id, _)| !self.moving.contains(*id));
+    fn abort_timed_out(&self, now: Now) -> Vec<Record> {
+        let idle = self.transactions.iter().filter(|(id, _)| !self.pending.contains(*id));
         let overdue = idle.filter(|(_, transaction)| {
             transaction.status == Status::Ongoing
                 && now.wall.get() - transaction.started.get() > i64::from(transaction.timeout_ms)
         });
         let fence = |(id, transaction): (&Arc<str>, &Transaction)| Record {
             id: Arc::clone(id),
-            value: Some(transaction.fenced(self.config.level, now.wall)),
+            value: Some(transaction.prepare_fence(self.config.level, now.wall)),
         };
         overdue.map(fence).collect()
     }
 
     /// Returns tombstones for expired transactional IDs.
-    fn unused(&self, now: Now) -> Vec<Record> {
-        let idle = self.transactions.iter().filter(|(id, _)| !self.moving.contains(*id));
+    fn expire_ids(&self, now: Now) -> Vec<Record> {
+        let idle = self.transactions.iter().filter(|(id, _)| !self.pending.contains(*id));
         let unused = idle.filter(|(_, transaction)| {
             let is_over = matches!(transaction.status, Status::Empty | Status::CompleteCommit | Status::CompleteAbort);
             is_over && now.wall.get() - transaction.updated.get() >= self.config.id_expiration_ms
@@ -313,17 +317,17 @@ impl Shard {
 }
 
 /// Checks that the requester is the current producer and may modify its transaction now.
-fn is_producer(known: &Transaction, asking: Producer) -> Result<(), ErrorCode> {
-    if known.awaits_markers(asking) {
+fn validate_producer(current: &Transaction, requester: Producer) -> Result<(), ErrorCode> {
+    if current.awaits_markers(requester) {
         return Err(ErrorCode::ConcurrentTransactions);
     }
-    if asking.id != known.producer.id {
+    if requester.id != current.producer.id {
         return Err(ErrorCode::InvalidProducerIdMapping);
     }
-    if asking.epoch != known.producer.epoch {
+    if requester.epoch != current.producer.epoch {
         return Err(ErrorCode::ProducerFenced);
     }
-    if known.status.marking().is_some() {
+    if current.status.marking().is_some() {
         return Err(ErrorCode::ConcurrentTransactions);
     }
     Ok(())

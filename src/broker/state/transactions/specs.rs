@@ -8,24 +8,24 @@ use crate::coordinator::{Machine, Now, Outcome, Token};
 use logbus_model::{ErrorCode, ProducerEpoch, ProducerId, TimestampMs};
 
 pub(super) const ID: &str = "payments";
-const OLD: Level = Level(1);
-const NEW: Level = Level(2);
+const TV1: Level = Level(1);
+const TV2: Level = Level(2);
 
 /// A shard with its log and clock. Writes commit immediately.
-pub(super) struct World {
+pub(super) struct Harness {
     pub(super) shard: Shard,
     pub(super) log: Vec<Record>,
     pub(super) now: Now,
-    pub(super) answers: BTreeMap<Token, Answer>,
+    pub(super) responses: BTreeMap<Token, Answer>,
     ids: i64,
 }
 
-impl World {
-    pub(super) fn new() -> World {
+impl Harness {
+    pub(super) fn new() -> Harness {
         let now = Now { monotonic: 0, wall: TimestampMs(1_000_000) };
         let mut shard = Shard::new(Arc::new(TransactionConfig::default()));
         assert!(shard.loaded(now).is_empty());
-        World { shard, log: Vec::new(), now, answers: BTreeMap::new(), ids: 1_000 }
+        Harness { shard, log: Vec::new(), now, responses: BTreeMap::new(), ids: 1_000 }
     }
 
     pub(super) fn take(&mut self, outcome: Outcome<Record, Answer>) {
@@ -33,20 +33,20 @@ impl World {
             self.log.push(record.clone());
             assert!(self.shard.apply(record, self.now).is_empty());
         }
-        self.answers.extend(outcome.replies.into_iter().map(|reply| (reply.to, reply.answer)));
+        self.responses.extend(outcome.replies.into_iter().map(|reply| (reply.to, reply.answer)));
     }
 
-    pub(super) fn ask(&mut self, command: Command) -> Answer {
+    pub(super) fn send(&mut self, command: Command) -> Answer {
         let to = Token(u64::try_from(self.log.len()).unwrap());
         let outcome = self.shard.handle(to, command, self.now);
         self.take(outcome);
-        self.answers.remove(&to).unwrap()
+        self.responses.remove(&to).unwrap()
     }
 
     pub(super) fn init(&mut self, expected: Option<Producer>) -> Result<Producer, ErrorCode> {
         let mut init = Init { id: ID.into(), timeout_ms: 60_000, expected, unused: None };
         loop {
-            match self.ask(Command::Init(init.clone())) {
+            match self.send(Command::Init(init.clone())) {
                 Answer::NeedsProducerId => init.unused = Some(self.unused_id()),
                 Answer::Producer(producer) => return producer,
                 other => panic!("{other:?}"),
@@ -56,7 +56,7 @@ impl World {
 
     pub(super) fn add(&mut self, producer: Producer, partition: i32, level: Level) -> ErrorCode {
         let partitions = vec![("orders".into(), partition)];
-        match self.ask(Command::AddPartitions(AddPartitions { id: ID.into(), producer, partitions, level })) {
+        match self.send(Command::AddPartitions(AddPartitions { id: ID.into(), producer, partitions, level })) {
             Answer::Done(code) => code,
             other => panic!("{other:?}"),
         }
@@ -65,7 +65,7 @@ impl World {
     pub(super) fn end(&mut self, producer: Producer, ending: Ending, level: Level) -> Result<Producer, ErrorCode> {
         let mut end = End { id: ID.into(), producer, ending, level, unused: None };
         loop {
-            match self.ask(Command::End(end.clone())) {
+            match self.send(Command::End(end.clone())) {
                 Answer::NeedsProducerId => end.unused = Some(self.unused_id()),
                 Answer::Producer(producer) => return producer,
                 other => panic!("{other:?}"),
@@ -79,7 +79,7 @@ impl World {
     }
 
     /// Writes the pending markers, and returns the producer, result and partitions of each transaction.
-    pub(super) fn mark(&mut self) -> Vec<(Producer, Ending, Vec<i32>)> {
+    pub(super) fn write_markers(&mut self) -> Vec<(Producer, Ending, Vec<i32>)> {
         let waiting: Vec<(Arc<str>, Transaction)> =
             self.shard.unmarked().map(|(id, transaction)| (Arc::clone(id), transaction.clone())).collect();
         let mut marks = Vec::new();
@@ -87,7 +87,7 @@ impl World {
             let producer = transaction.producer;
             let partitions = transaction.partitions.iter().map(|(_, partition)| *partition).collect();
             marks.push((producer, transaction.status.marking().unwrap(), partitions));
-            assert_eq!(self.ask(Command::Marked { id, producer }), Answer::Done(ErrorCode::None));
+            assert_eq!(self.send(Command::Marked { id, producer }), Answer::Done(ErrorCode::None));
         }
         marks
     }
@@ -104,7 +104,7 @@ impl World {
         assert!(self.shard.loaded(self.now).is_empty());
     }
 
-    pub(super) fn pass(&mut self, ms: u64) {
+    pub(super) fn advance(&mut self, ms: u64) {
         self.now.monotonic += ms;
         self.now.wall = self.now.wall + i64::try_from(ms).unwrap();
         for outcome in self.shard.tick(self.now) {
@@ -113,7 +113,7 @@ impl World {
     }
 
     /// Sets the producer's epoch directly.
-    pub(super) fn worn_to(&mut self, epoch: i16) -> Producer {
+    pub(super) fn set_epoch(&mut self, epoch: i16) -> Producer {
         let mut known = self.shard.transaction(ID).unwrap().clone();
         known.producer.epoch = ProducerEpoch(epoch);
         let producer = known.producer;
@@ -128,193 +128,196 @@ fn at(id: i64, epoch: i16) -> Producer {
 
 #[test]
 fn end_txn_responds_after_prepare_and_bumps_the_epoch() {
-    let mut world = World::new();
-    let producer = world.init(None).unwrap();
+    let mut harness = Harness::new();
+    let producer = harness.init(None).unwrap();
     assert_eq!(producer, at(1_001, 0));
-    assert_eq!((world.add(producer, 0, NEW), world.add(producer, 3, NEW)), (ErrorCode::None, ErrorCode::None));
-    let next = world.end(producer, Ending::Commit, NEW).unwrap();
+    assert_eq!((harness.add(producer, 0, TV2), harness.add(producer, 3, TV2)), (ErrorCode::None, ErrorCode::None));
+    let next = harness.end(producer, Ending::Commit, TV2).unwrap();
     assert_eq!(next, at(1_001, 1));
-    assert_eq!(world.add(next, 0, NEW), ErrorCode::ConcurrentTransactions, "the markers are not written yet");
-    assert_eq!(world.mark(), [(next, Ending::Commit, vec![0, 3])]);
-    assert_eq!(world.shard.transaction(ID).unwrap().status, Status::CompleteCommit);
-    assert_eq!(world.add(next, 0, NEW), ErrorCode::None);
+    assert_eq!(harness.add(next, 0, TV2), ErrorCode::ConcurrentTransactions, "the markers are not written yet");
+    assert_eq!(harness.write_markers(), [(next, Ending::Commit, vec![0, 3])]);
+    assert_eq!(harness.shard.transaction(ID).unwrap().status, Status::CompleteCommit);
+    assert_eq!(harness.add(next, 0, TV2), ErrorCode::None);
 }
 
 #[test]
 fn older_clients_keep_their_epoch_across_transactions() {
-    let mut world = World::new();
-    let producer = world.init(None).unwrap();
-    world.add(producer, 0, OLD);
-    assert_eq!(world.end(producer, Ending::Abort, OLD), Ok(producer));
-    assert_eq!(world.end(producer, Ending::Abort, OLD), Err(ErrorCode::ConcurrentTransactions));
-    assert_eq!(world.mark(), [(producer, Ending::Abort, vec![0])]);
-    assert_eq!(world.end(producer, Ending::Abort, OLD), Ok(producer), "the response may have been lost");
-    assert_eq!(world.end(producer, Ending::Commit, OLD), Err(ErrorCode::InvalidTxnState));
+    let mut harness = Harness::new();
+    let producer = harness.init(None).unwrap();
+    harness.add(producer, 0, TV1);
+    assert_eq!(harness.end(producer, Ending::Abort, TV1), Ok(producer));
+    assert_eq!(harness.end(producer, Ending::Abort, TV1), Err(ErrorCode::ConcurrentTransactions));
+    assert_eq!(harness.write_markers(), [(producer, Ending::Abort, vec![0])]);
+    assert_eq!(harness.end(producer, Ending::Abort, TV1), Ok(producer), "the response may have been lost");
+    assert_eq!(harness.end(producer, Ending::Commit, TV1), Err(ErrorCode::InvalidTxnState));
 }
 
 #[test]
 fn new_instance_aborts_the_open_transaction_and_fences_the_old_one() {
-    let mut world = World::new();
-    let first = world.init(None).unwrap();
-    world.add(first, 0, NEW);
-    assert_eq!(world.init(None), Err(ErrorCode::ConcurrentTransactions), "the abort comes first");
-    assert_eq!(world.init(None), Err(ErrorCode::ConcurrentTransactions), "the markers are not written yet");
-    assert_eq!(world.mark(), [(at(1_001, 1), Ending::Abort, vec![0])]);
-    let second = world.init(None).unwrap();
+    let mut harness = Harness::new();
+    let first = harness.init(None).unwrap();
+    harness.add(first, 0, TV2);
+    assert_eq!(harness.init(None), Err(ErrorCode::ConcurrentTransactions), "the abort comes first");
+    assert_eq!(harness.init(None), Err(ErrorCode::ConcurrentTransactions), "the markers are not written yet");
+    assert_eq!(harness.write_markers(), [(at(1_001, 1), Ending::Abort, vec![0])]);
+    let second = harness.init(None).unwrap();
     assert_eq!(second, at(1_001, 2));
-    assert_eq!(world.add(first, 0, NEW), ErrorCode::ProducerFenced);
-    assert_eq!(world.end(first, Ending::Commit, NEW), Err(ErrorCode::ProducerFenced));
-    assert_eq!(world.end(first, Ending::Commit, OLD), Err(ErrorCode::ProducerFenced));
+    assert_eq!(harness.add(first, 0, TV2), ErrorCode::ProducerFenced);
+    assert_eq!(harness.end(first, Ending::Commit, TV2), Err(ErrorCode::ProducerFenced));
+    assert_eq!(harness.end(first, Ending::Commit, TV1), Err(ErrorCode::ProducerFenced));
 }
 
 #[test]
 fn late_end_txn_does_not_affect_the_next_transaction() {
-    let mut world = World::new();
-    let first = world.init(None).unwrap();
-    world.add(first, 0, NEW);
-    let second = world.end(first, Ending::Commit, NEW).unwrap();
-    world.mark();
-    assert_eq!(world.end(first, Ending::Commit, NEW), Ok(second), "a retry gets the same response");
-    world.add(second, 7, NEW);
+    let mut harness = Harness::new();
+    let first = harness.init(None).unwrap();
+    harness.add(first, 0, TV2);
+    let second = harness.end(first, Ending::Commit, TV2).unwrap();
+    harness.write_markers();
+    assert_eq!(harness.end(first, Ending::Commit, TV2), Ok(second), "a retry gets the same response");
+    harness.add(second, 7, TV2);
     for ending in [Ending::Commit, Ending::Abort] {
-        assert_eq!(world.end(first, ending, NEW), Err(ErrorCode::ProducerFenced));
+        assert_eq!(harness.end(first, ending, TV2), Err(ErrorCode::ProducerFenced));
     }
-    assert_eq!(world.shard.transaction(ID).unwrap().status, Status::Ongoing);
+    assert_eq!(harness.shard.transaction(ID).unwrap().status, Status::Ongoing);
 }
 
 #[test]
 fn abort_without_a_transaction_bumps_the_epoch() {
-    let mut world = World::new();
-    let producer = world.init(None).unwrap();
-    let next = world.end(producer, Ending::Abort, NEW).unwrap();
-    assert_eq!((next, world.mark()), (at(1_001, 1), vec![(next, Ending::Abort, vec![])]));
-    assert_eq!(world.end(next, Ending::Commit, NEW), Err(ErrorCode::InvalidTxnState));
+    let mut harness = Harness::new();
+    let producer = harness.init(None).unwrap();
+    let next = harness.end(producer, Ending::Abort, TV2).unwrap();
+    assert_eq!((next, harness.write_markers()), (at(1_001, 1), vec![(next, Ending::Abort, vec![])]));
+    assert_eq!(harness.end(next, Ending::Commit, TV2), Err(ErrorCode::InvalidTxnState));
 }
 
 #[test]
 fn retried_init_gets_the_same_epoch() {
-    let mut world = World::new();
-    let first = world.init(None).unwrap();
-    let again = world.init(Some(first)).unwrap();
-    assert_eq!((again, world.init(Some(first))), (at(1_001, 1), Ok(again)));
-    assert_eq!(world.init(Some(at(1_001, 7))), Err(ErrorCode::ProducerFenced));
-    assert_eq!(world.init(Some(at(5, 0))), Err(ErrorCode::ProducerFenced));
+    let mut harness = Harness::new();
+    let first = harness.init(None).unwrap();
+    let again = harness.init(Some(first)).unwrap();
+    assert_eq!((again, harness.init(Some(first))), (at(1_001, 1), Ok(again)));
+    assert_eq!(harness.init(Some(at(1_001, 7))), Err(ErrorCode::ProducerFenced));
+    assert_eq!(harness.init(Some(at(5, 0))), Err(ErrorCode::ProducerFenced));
 }
 
 #[test]
 fn epoch_overflow_rotates_the_producer_id() {
-    let mut world = World::new();
-    world.init(None).unwrap();
-    let last = world.worn_to(i16::MAX - 1);
-    world.add(last, 0, NEW);
-    let next = world.end(last, Ending::Commit, NEW).unwrap();
+    let mut harness = Harness::new();
+    harness.init(None).unwrap();
+    let last = harness.set_epoch(i16::MAX - 1);
+    harness.add(last, 0, TV2);
+    let next = harness.end(last, Ending::Commit, TV2).unwrap();
     assert_eq!(next, at(1_002, 0));
-    assert_eq!(world.mark(), [(at(1_001, i16::MAX), Ending::Commit, vec![0])]);
-    assert_eq!(world.end(last, Ending::Commit, NEW), Ok(next), "a retry gets the same response");
-    let last = world.worn_to(i16::MAX - 1);
-    assert_eq!(world.init(Some(last)), Ok(at(1_003, 0)));
-    assert_eq!(world.init(Some(last)), Ok(at(1_003, 0)), "a retry gets the same response");
-    world.worn_to(i16::MAX - 1);
-    world.add(at(1_003, i16::MAX - 1), 0, NEW);
-    assert_eq!(world.init(None), Err(ErrorCode::ConcurrentTransactions));
-    assert_eq!(world.mark(), [(at(1_003, i16::MAX), Ending::Abort, vec![0])]);
-    let late = world.end(at(1_003, i16::MAX - 1), Ending::Abort, NEW);
+    assert_eq!(harness.write_markers(), [(at(1_001, i16::MAX), Ending::Commit, vec![0])]);
+    assert_eq!(harness.end(last, Ending::Commit, TV2), Ok(next), "a retry gets the same response");
+    let last = harness.set_epoch(i16::MAX - 1);
+    assert_eq!(harness.init(Some(last)), Ok(at(1_003, 0)));
+    assert_eq!(harness.init(Some(last)), Ok(at(1_003, 0)), "a retry gets the same response");
+    harness.set_epoch(i16::MAX - 1);
+    harness.add(at(1_003, i16::MAX - 1), 0, TV2);
+    assert_eq!(harness.init(None), Err(ErrorCode::ConcurrentTransactions));
+    assert_eq!(harness.write_markers(), [(at(1_003, i16::MAX), Ending::Abort, vec![0])]);
+    let late = harness.end(at(1_003, i16::MAX - 1), Ending::Abort, TV2);
     assert_eq!(late, Err(ErrorCode::ProducerFenced), "a producer with the maximum epoch could not be fenced");
-    assert_eq!(world.init(None), Ok(at(1_004, 0)));
+    assert_eq!(harness.init(None), Ok(at(1_004, 0)));
 }
 
 #[test]
 fn new_epoch_must_retry_until_the_markers_are_written() {
     for (epoch, fails_over) in [(7, false), (i16::MAX - 1, false), (i16::MAX - 1, true)] {
-        let mut world = World::new();
-        world.init(None).unwrap();
-        let before = world.worn_to(epoch);
-        world.add(before, 0, NEW);
-        let next = world.end(before, Ending::Commit, NEW).unwrap();
+        let mut harness = Harness::new();
+        harness.init(None).unwrap();
+        let before = harness.set_epoch(epoch);
+        harness.add(before, 0, TV2);
+        let next = harness.end(before, Ending::Commit, TV2).unwrap();
         if fails_over {
-            world.fail_over();
+            harness.fail_over();
         }
         let retry = ErrorCode::ConcurrentTransactions;
         let verify = Verify { id: ID.into(), producer: next, partitions: vec![("orders".into(), 0)] };
-        assert_eq!(world.add(next, 0, NEW), retry, "epoch {epoch}");
-        assert_eq!(world.ask(Command::Verify(verify)), Answer::Verified(vec![retry]));
-        assert_eq!(world.end(next, Ending::Abort, NEW), Err(retry));
-        assert_eq!(world.init(Some(next)), Err(retry));
-        assert_eq!(world.end(before, Ending::Commit, NEW), Err(retry));
-        assert_eq!(world.add(at(5, 0), 0, NEW), ErrorCode::InvalidProducerIdMapping);
-        world.mark();
-        assert_eq!(world.add(next, 0, NEW), ErrorCode::None);
+        assert_eq!(harness.add(next, 0, TV2), retry, "epoch {epoch}");
+        assert_eq!(harness.send(Command::Verify(verify)), Answer::Verified(vec![retry]));
+        assert_eq!(harness.end(next, Ending::Abort, TV2), Err(retry));
+        assert_eq!(harness.init(Some(next)), Err(retry));
+        assert_eq!(harness.end(before, Ending::Commit, TV2), Err(retry));
+        assert_eq!(harness.add(at(5, 0), 0, TV2), ErrorCode::InvalidProducerIdMapping);
+        harness.write_markers();
+        assert_eq!(harness.add(next, 0, TV2), ErrorCode::None);
     }
 }
 
 #[test]
 fn timed_out_transaction_is_aborted_and_its_producer_can_recover() {
-    let mut world = World::new();
-    let producer = world.init(None).unwrap();
-    world.add(producer, 0, NEW);
-    world.pass(60_000);
-    assert_eq!(world.mark(), []);
-    world.pass(10_000);
-    assert_eq!(world.mark(), [(at(1_001, 1), Ending::Abort, vec![0])]);
-    assert_eq!(world.end(producer, Ending::Commit, NEW), Err(ErrorCode::InvalidTxnState));
-    assert_eq!(world.init(Some(producer)), Ok(at(1_001, 1)));
+    let mut harness = Harness::new();
+    let producer = harness.init(None).unwrap();
+    harness.add(producer, 0, TV2);
+    harness.advance(60_000);
+    assert_eq!(harness.write_markers(), []);
+    harness.advance(10_000);
+    assert_eq!(harness.write_markers(), [(at(1_001, 1), Ending::Abort, vec![0])]);
+    assert_eq!(harness.end(producer, Ending::Commit, TV2), Err(ErrorCode::InvalidTxnState));
+    assert_eq!(harness.init(Some(producer)), Ok(at(1_001, 1)));
 }
 
 #[test]
 fn new_coordinator_completes_prepared_transactions() {
-    let mut world = World::new();
-    let producer = world.init(None).unwrap();
-    world.add(producer, 0, NEW);
-    let next = world.end(producer, Ending::Commit, NEW).unwrap();
-    world.fail_over();
-    assert_eq!(world.mark(), [(next, Ending::Commit, vec![0])]);
-    assert_eq!(world.end(producer, Ending::Commit, NEW), Ok(next));
-    world.fail_over();
-    assert_eq!(world.mark(), []);
+    let mut harness = Harness::new();
+    let producer = harness.init(None).unwrap();
+    harness.add(producer, 0, TV2);
+    let next = harness.end(producer, Ending::Commit, TV2).unwrap();
+    harness.fail_over();
+    assert_eq!(harness.write_markers(), [(next, Ending::Commit, vec![0])]);
+    assert_eq!(harness.end(producer, Ending::Commit, TV2), Ok(next));
+    harness.fail_over();
+    assert_eq!(harness.write_markers(), []);
 }
 
 #[test]
 fn unused_transactional_ids_expire() {
-    let mut world = World::new();
-    let producer = world.init(None).unwrap();
-    world.pass(6 * 24 * 3_600_000);
-    assert!(world.shard.transaction(ID).is_some());
-    world.pass(24 * 3_600_000);
-    assert_eq!(world.shard.transaction(ID), None);
-    assert_eq!(world.add(producer, 0, NEW), ErrorCode::InvalidProducerIdMapping);
+    let mut harness = Harness::new();
+    let producer = harness.init(None).unwrap();
+    harness.advance(6 * 24 * 3_600_000);
+    assert!(harness.shard.transaction(ID).is_some());
+    harness.advance(24 * 3_600_000);
+    assert_eq!(harness.shard.transaction(ID), None);
+    assert_eq!(harness.add(producer, 0, TV2), ErrorCode::InvalidProducerIdMapping);
 }
 
 #[test]
 fn verifies_partitions_of_a_transaction() {
-    let mut world = World::new();
-    let producer = world.init(None).unwrap();
-    world.add(producer, 2, OLD);
+    let mut harness = Harness::new();
+    let producer = harness.init(None).unwrap();
+    harness.add(producer, 2, TV1);
     let partitions = vec![("orders".into(), 2), ("orders".into(), 3)];
     let verify = |producer| Command::Verify(Verify { id: ID.into(), producer, partitions: partitions.clone() });
-    assert_eq!(world.ask(verify(producer)), Answer::Verified(vec![ErrorCode::None, ErrorCode::TransactionAbortable]));
-    assert_eq!(world.ask(verify(at(1_001, 9))), Answer::Verified(vec![ErrorCode::ProducerFenced; 2]));
+    assert_eq!(
+        harness.send(verify(producer)),
+        Answer::Verified(vec![ErrorCode::None, ErrorCode::TransactionAbortable])
+    );
+    assert_eq!(harness.send(verify(at(1_001, 9))), Answer::Verified(vec![ErrorCode::ProducerFenced; 2]));
 }
 
 #[test]
 fn pending_write_blocks_transitions_and_failed_write_has_no_effect() {
-    let mut world = World::new();
-    let producer = world.init(None).unwrap();
-    let add = AddPartitions { id: ID.into(), producer, partitions: vec![("orders".into(), 0)], level: NEW };
-    let held = world.shard.handle(Token(900), Command::AddPartitions(add), world.now);
-    assert_eq!(world.end(producer, Ending::Commit, NEW), Err(ErrorCode::ConcurrentTransactions));
-    assert_eq!(world.init(None), Err(ErrorCode::ConcurrentTransactions));
-    let told = world.shard.write_failed(held.records, held.replies, ErrorCode::NotEnoughReplicas, world.now);
-    world.take(told);
-    assert_eq!(world.answers.remove(&Token(900)), Some(Answer::Done(ErrorCode::CoordinatorNotAvailable)));
-    assert_eq!(world.shard.transaction(ID).unwrap().status, Status::Empty);
-    assert_eq!(world.add(producer, 0, NEW), ErrorCode::None);
+    let mut harness = Harness::new();
+    let producer = harness.init(None).unwrap();
+    let add = AddPartitions { id: ID.into(), producer, partitions: vec![("orders".into(), 0)], level: TV2 };
+    let held = harness.shard.handle(Token(900), Command::AddPartitions(add), harness.now);
+    assert_eq!(harness.end(producer, Ending::Commit, TV2), Err(ErrorCode::ConcurrentTransactions));
+    assert_eq!(harness.init(None), Err(ErrorCode::ConcurrentTransactions));
+    let failed = harness.shard.write_failed(held.records, held.replies, ErrorCode::NotEnoughReplicas, harness.now);
+    harness.take(failed);
+    assert_eq!(harness.responses.remove(&Token(900)), Some(Answer::Done(ErrorCode::CoordinatorNotAvailable)));
+    assert_eq!(harness.shard.transaction(ID).unwrap().status, Status::Empty);
+    assert_eq!(harness.add(producer, 0, TV2), ErrorCode::None);
 }
 
 #[test]
 fn rejects_invalid_timeouts() {
-    let mut world = World::new();
+    let mut harness = Harness::new();
     for timeout_ms in [0, -1, 900_001] {
         let init = Init { id: ID.into(), timeout_ms, expected: None, unused: None };
-        assert_eq!(world.ask(Command::Init(init)), Answer::Producer(Err(ErrorCode::InvalidTransactionTimeout)));
+        assert_eq!(harness.send(Command::Init(init)), Answer::Producer(Err(ErrorCode::InvalidTransactionTimeout)));
     }
 }

@@ -7,7 +7,7 @@ use super::command::Producer;
 use logbus_model::{ErrorCode, PartitionId, ProducerEpoch, ProducerId, TimestampMs};
 
 /// Highest epoch given to a producer. The one above it is reserved for fencing.
-const LAST_EPOCH: i16 = i16::MAX - 1;
+const MAX_PRODUCER_EPOCH: i16 = i16::MAX - 1;
 
 /// A partition that a transaction writes to.
 pub type Partition = (Arc<str>, PartitionId);
@@ -144,23 +144,24 @@ impl Transaction {
     }
 
     /// Returns whether no epoch is left for another producer instance.
-    pub(super) fn is_worn_out(&self) -> bool {
-        self.producer.epoch.0 >= LAST_EPOCH
+    pub(super) fn is_epoch_exhausted(&self) -> bool {
+        self.producer.epoch.0 >= MAX_PRODUCER_EPOCH
     }
 
     /// Returns whether the next instance needs a new producer ID. A retry of an earlier epoch bump does not.
     pub(super) fn needs_id(&self, expected: Option<ProducerEpoch>) -> bool {
-        let asks_again = expected == Some(self.last_epoch) && expected != Some(self.producer.epoch);
-        self.is_worn_out() && !(asks_again && self.producer.epoch.0 <= LAST_EPOCH)
+        let is_retry = expected == Some(self.last_epoch) && expected != Some(self.producer.epoch);
+        self.is_epoch_exhausted() && !(is_retry && self.producer.epoch.0 <= MAX_PRODUCER_EPOCH)
     }
 
     /// Returns whether the requester has the current producer ID, or the previous one because it missed the rotation.
-    pub(super) fn knows(&self, asking: Producer) -> bool {
-        asking.id == self.producer.id || (asking.id == self.previous_id && asking.epoch.0 >= LAST_EPOCH)
+    pub(super) fn is_valid_producer_id(&self, requester: Producer) -> bool {
+        requester.id == self.producer.id
+            || (requester.id == self.previous_id && requester.epoch.0 >= MAX_PRODUCER_EPOCH)
     }
 
     /// Bumps the epoch for a new producer instance, or for the same one after an error.
-    pub(super) fn begun_again(
+    pub(super) fn prepare_epoch_bump(
         &self,
         expected: Option<ProducerEpoch>,
         timeout_ms: i32,
@@ -168,18 +169,18 @@ impl Transaction {
     ) -> Result<Transaction, ErrorCode> {
         let current = self.producer.epoch;
         let (epoch, last_epoch) = match expected {
-            None => (self.epoch_after(), ProducerEpoch::NONE),
-            Some(expected) if expected == current => (self.epoch_after(), current),
+            None => (self.next_epoch(), ProducerEpoch::NONE),
+            Some(expected) if expected == current => (self.next_epoch(), current),
             // A retry: the response to the first request was lost.
             Some(expected) if expected == self.last_epoch => (current, self.last_epoch),
             Some(_) => return Err(ErrorCode::ProducerFenced),
         };
         let producer = Producer { epoch, ..self.producer };
-        Ok(Transaction { producer, last_epoch, ..self.emptied(timeout_ms, now) })
+        Ok(Transaction { producer, last_epoch, ..self.reset(timeout_ms, now) })
     }
 
     /// Switches to a new producer ID, because the epochs are exhausted.
-    pub(super) fn renamed(
+    pub(super) fn prepare_id_rotation(
         &self,
         id: ProducerId,
         expected: Option<ProducerEpoch>,
@@ -192,11 +193,11 @@ impl Transaction {
         Ok(Transaction {
             producer: Producer { id, epoch: ProducerEpoch(0) },
             last_epoch: expected.unwrap_or(ProducerEpoch::NONE),
-            ..self.emptied(timeout_ms, now)
+            ..self.reset(timeout_ms, now)
         })
     }
 
-    fn emptied(&self, timeout_ms: i32, now: TimestampMs) -> Transaction {
+    fn reset(&self, timeout_ms: i32, now: TimestampMs) -> Transaction {
         Transaction {
             previous_id: self.producer.id,
             next_id: ProducerId::NONE,
@@ -210,19 +211,25 @@ impl Transaction {
     }
 
     /// Adds partitions, starting a transaction if none is open.
-    pub(super) fn grown(&self, added: Vec<Partition>, level: Level, now: TimestampMs) -> Transaction {
-        let mut grown = Transaction { previous_id: self.producer.id, updated: now, level, ..self.clone() };
+    pub(super) fn prepare_add_partitions(&self, added: Vec<Partition>, level: Level, now: TimestampMs) -> Transaction {
+        let mut next = Transaction { previous_id: self.producer.id, updated: now, level, ..self.clone() };
         if self.status != Status::Ongoing {
-            (grown.status, grown.started) = (Status::Ongoing, now);
+            (next.status, next.started) = (Status::Ongoing, now);
         }
-        grown.partitions.extend(added);
-        grown
+        next.partitions.extend(added);
+        next
     }
 
     /// Prepares a commit or abort. `next_id` is the next producer ID if the epochs are exhausted.
-    pub(super) fn ending(&self, ending: Ending, level: Level, next_id: ProducerId, now: TimestampMs) -> Transaction {
+    pub(super) fn prepare_end(
+        &self,
+        ending: Ending,
+        level: Level,
+        next_id: ProducerId,
+        now: TimestampMs,
+    ) -> Transaction {
         let (epoch, last_epoch) = match level.ends_epochs() {
-            true => (self.epoch_after(), self.producer.epoch),
+            true => (self.next_epoch(), self.producer.epoch),
             false => (self.producer.epoch, self.last_epoch),
         };
         Transaction { last_epoch, level, next_id, ..self.prepared(ending, epoch, now) }
@@ -230,9 +237,9 @@ impl Transaction {
 
     /// Prepares an abort that fences the producer. With `transaction.version` 2, the producer can request the new epoch
     /// and continue.
-    pub(super) fn fenced(&self, level: Level, now: TimestampMs) -> Transaction {
+    pub(super) fn prepare_fence(&self, level: Level, now: TimestampMs) -> Transaction {
         let last_epoch = if level.ends_epochs() { self.producer.epoch } else { ProducerEpoch::NONE };
-        Transaction { last_epoch, level, ..self.prepared(Ending::Abort, self.epoch_after(), now) }
+        Transaction { last_epoch, level, ..self.prepared(Ending::Abort, self.next_epoch(), now) }
     }
 
     fn prepared(&self, ending: Ending, epoch: ProducerEpoch, now: TimestampMs) -> Transaction {
@@ -252,13 +259,13 @@ impl Transaction {
     }
 
     /// Completes the transaction after all markers are written.
-    pub(super) fn completed(&self, now: TimestampMs) -> Transaction {
+    pub(super) fn prepare_complete(&self, now: TimestampMs) -> Transaction {
         let status = match self.status {
             Status::PrepareCommit => Status::CompleteCommit,
             _ => Status::CompleteAbort,
         };
         Transaction {
-            producer: self.after_the_end(),
+            producer: self.next_producer(),
             previous_id: self.producer.id,
             next_id: ProducerId::NONE,
             status,
@@ -269,7 +276,7 @@ impl Transaction {
     }
 
     /// Returns the producer ID and epoch that apply once the pending EndTxn completes.
-    pub(super) fn after_the_end(&self) -> Producer {
+    pub(super) fn next_producer(&self) -> Producer {
         match self.next_id {
             ProducerId::NONE => self.producer,
             id => Producer { id, epoch: ProducerEpoch(0) },
@@ -279,71 +286,77 @@ impl Transaction {
     /// Returns whether `producer` holds the id and epoch that the pending EndTxn returned. It must retry until the markers
     /// are written. After an epoch overflow, that id is not yet the id of this transaction.
     pub(super) fn awaits_markers(&self, producer: Producer) -> bool {
-        self.status.marking().is_some() && self.level.ends_epochs() && producer == self.after_the_end()
+        self.status.marking().is_some() && self.level.ends_epochs() && producer == self.next_producer()
     }
 
-    fn epoch_after(&self) -> ProducerEpoch {
+    fn next_epoch(&self) -> ProducerEpoch {
         ProducerEpoch(self.producer.epoch.0.saturating_add(1))
     }
 
     /// Returns whether an EndTxn is a retry of one that already bumped the epoch.
-    fn has_ended_for(&self, asking: Producer) -> bool {
-        let next_epoch = asking.id == self.producer.id && self.producer.epoch.0 == asking.epoch.0.saturating_add(1);
-        let next_id = asking.id == self.previous_id && asking.epoch.0 == LAST_EPOCH && self.producer.epoch.0 == 0;
+    fn is_end_retry(&self, requester: Producer) -> bool {
+        let next_epoch =
+            requester.id == self.producer.id && self.producer.epoch.0 == requester.epoch.0.saturating_add(1);
+        let next_id =
+            requester.id == self.previous_id && requester.epoch.0 == MAX_PRODUCER_EPOCH && self.producer.epoch.0 == 0;
         next_epoch || next_id
     }
 
     /// Validates an EndTxn.
-    pub(super) fn judge_end(&self, asking: Producer, ending: Ending, level: Level) -> EndVerdict {
-        if level.ends_epochs() && self.awaits_markers(asking) {
-            return EndVerdict::Refused(ErrorCode::ConcurrentTransactions);
+    pub(super) fn validate_end(&self, requester: Producer, ending: Ending, level: Level) -> EndVerdict {
+        if level.ends_epochs() && self.awaits_markers(requester) {
+            return EndVerdict::Rejected(ErrorCode::ConcurrentTransactions);
         }
-        if level.ends_epochs() { self.judge_end_of_epoch(asking, ending) } else { self.judge_plain_end(asking, ending) }
+        if level.ends_epochs() {
+            self.validate_end_v2(requester, ending)
+        } else {
+            self.validate_end_v1(requester, ending)
+        }
     }
 
     /// Validates an EndTxn from a client that keeps its epoch across transactions. A late request is indistinguishable
     /// from one for the next transaction.
-    fn judge_plain_end(&self, asking: Producer, ending: Ending) -> EndVerdict {
-        if asking.id != self.producer.id {
-            return EndVerdict::Refused(ErrorCode::InvalidProducerIdMapping);
+    fn validate_end_v1(&self, requester: Producer, ending: Ending) -> EndVerdict {
+        if requester.id != self.producer.id {
+            return EndVerdict::Rejected(ErrorCode::InvalidProducerIdMapping);
         }
-        if asking.epoch != self.producer.epoch {
-            return EndVerdict::Refused(ErrorCode::ProducerFenced);
+        if requester.epoch != self.producer.epoch {
+            return EndVerdict::Rejected(ErrorCode::ProducerFenced);
         }
         match self.status {
-            Status::Ongoing => EndVerdict::Ends,
-            status if status.ended() == Some(ending) => EndVerdict::Ended,
-            status if status.marking() == Some(ending) => EndVerdict::Refused(ErrorCode::ConcurrentTransactions),
-            _ => EndVerdict::Refused(ErrorCode::InvalidTxnState),
+            Status::Ongoing => EndVerdict::Proceed,
+            status if status.ended() == Some(ending) => EndVerdict::AlreadyEnded,
+            status if status.marking() == Some(ending) => EndVerdict::Rejected(ErrorCode::ConcurrentTransactions),
+            _ => EndVerdict::Rejected(ErrorCode::InvalidTxnState),
         }
     }
 
-    fn judge_end_of_epoch(&self, asking: Producer, ending: Ending) -> EndVerdict {
-        let (is_again, is_current) = (self.has_ended_for(asking), asking == self.producer);
-        if asking.id != self.producer.id && !is_again {
-            return EndVerdict::Refused(ErrorCode::InvalidProducerIdMapping);
+    fn validate_end_v2(&self, requester: Producer, ending: Ending) -> EndVerdict {
+        let (is_retry, is_current) = (self.is_end_retry(requester), requester == self.producer);
+        if requester.id != self.producer.id && !is_retry {
+            return EndVerdict::Rejected(ErrorCode::InvalidProducerIdMapping);
         }
-        let is_its_own = match self.status {
+        let is_valid_epoch = match self.status {
             Status::Ongoing | Status::Empty => is_current,
-            Status::PrepareCommit | Status::PrepareAbort => is_again,
-            Status::CompleteCommit | Status::CompleteAbort => is_again || is_current,
+            Status::PrepareCommit | Status::PrepareAbort => is_retry,
+            Status::CompleteCommit | Status::CompleteAbort => is_retry || is_current,
         };
-        if !is_its_own {
-            return EndVerdict::Refused(ErrorCode::ProducerFenced);
+        if !is_valid_epoch {
+            return EndVerdict::Rejected(ErrorCode::ProducerFenced);
         }
         match self.status {
-            Status::Ongoing => EndVerdict::Ends,
-            status if status.marking() == Some(ending) => EndVerdict::Refused(ErrorCode::ConcurrentTransactions),
+            Status::Ongoing => EndVerdict::Proceed,
+            status if status.marking() == Some(ending) => EndVerdict::Rejected(ErrorCode::ConcurrentTransactions),
             // No epoch is left to fence a producer that continues with this one.
-            status if is_again && status.ended().is_some() && self.producer.epoch.0 > LAST_EPOCH => {
-                EndVerdict::Refused(ErrorCode::ProducerFenced)
+            status if is_retry && status.ended().is_some() && self.producer.epoch.0 > MAX_PRODUCER_EPOCH => {
+                EndVerdict::Rejected(ErrorCode::ProducerFenced)
             }
-            status if is_again && status.ended() == Some(ending) => EndVerdict::Ended,
+            status if is_retry && status.ended() == Some(ending) => EndVerdict::AlreadyEnded,
             // No transaction is open. The epoch bump fences any writes still in flight.
-            Status::Empty | Status::CompleteCommit | Status::CompleteAbort if !is_again && ending == Ending::Abort => {
-                EndVerdict::Ends
+            Status::Empty | Status::CompleteCommit | Status::CompleteAbort if !is_retry && ending == Ending::Abort => {
+                EndVerdict::Proceed
             }
-            _ => EndVerdict::Refused(ErrorCode::InvalidTxnState),
+            _ => EndVerdict::Rejected(ErrorCode::InvalidTxnState),
         }
     }
 }
@@ -352,9 +365,9 @@ impl Transaction {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum EndVerdict {
     /// The request ends a transaction, which may be empty.
-    Ends,
+    Proceed,
     /// The request is a retry of a completed EndTxn.
-    Ended,
+    AlreadyEnded,
     /// The request is rejected.
-    Refused(ErrorCode),
+    Rejected(ErrorCode),
 }

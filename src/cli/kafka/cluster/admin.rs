@@ -28,7 +28,7 @@ pub const CONTROLLER: Argument = Argument::one(
 
 /// A cluster handle and the kind of endpoint that it bootstraps from.
 #[derive(Debug)]
-pub struct Reached {
+pub struct AdminTarget {
     /// The cluster handle, which is not connected yet.
     pub cluster: Cluster,
     /// Whether the bootstrap addresses are brokers or controllers.
@@ -41,15 +41,18 @@ pub struct Reached {
 ///
 /// # Errors
 /// Fails like the Java client if the address or the file is invalid.
-pub fn reach(line: &Line) -> Result<Reached, Failure> {
-    reach_with(&line.before, line.before.value("--command-config"))
+pub fn connect_admin(line: &Line) -> Result<AdminTarget, Failure> {
+    connect_admin_with(&line.before, line.before.value("--command-config"))
 }
 
 /// Like [`connect_admin`], with the given options and properties file.
 ///
 /// # Errors
 /// See [`connect_admin`].
-pub fn reach_with(options: &crate::grammar::argparse::Namespace, file: Option<&str>) -> Result<Reached, Failure> {
+pub fn connect_admin_with(
+    options: &crate::grammar::argparse::Namespace,
+    file: Option<&str>,
+) -> Result<AdminTarget, Failure> {
     let properties = match file {
         Some(file) => load(file)?,
         None => Properties::default(),
@@ -59,13 +62,13 @@ pub fn reach_with(options: &crate::grammar::argparse::Namespace, file: Option<&s
         None => (Side::Brokers, options.value("--bootstrap-server")),
     };
     let config = client_config(list, &properties)?;
-    Ok(Reached { cluster: Cluster::new(config), side, properties })
+    Ok(AdminTarget { cluster: Cluster::new(config), side, properties })
 }
 
 /// Formats a failed admin request as the class and message of its cause, like a tool that lets the future's exception
 /// reach `main`.
-pub fn thrown(error: &OpsError, call: &str) -> Stop {
-    Stop::Failure(Failure::of_error(error, call).to_string())
+pub fn admin_error(error: &OpsError, call: &str) -> Stop {
+    Stop::Failure(Failure::from_ops_error(error, call).to_string())
 }
 
 /// Formats a table like `prettyPrintTable`: each cell is padded to the column width and followed by a tab.

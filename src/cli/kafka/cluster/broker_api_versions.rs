@@ -5,11 +5,11 @@ use std::io::{self, Write};
 
 use serde_json::json;
 
-use crate::answer;
 use crate::cluster::{Failure, block_on, connect};
 use crate::grammar::jopt::{Opt, Type, parse};
 use crate::grammar::options;
 use crate::grammar::usage::{HELP, Stop, Streams, VERSION, help_or_version, require};
+use crate::report;
 use crate::tool::{Grammar, Tool};
 use logbus_client::parse_bootstrap;
 use logbus_ops::brokers::{self, BrokerApis};
@@ -61,11 +61,11 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
         let all = brokers::api_versions(&cluster, Side::Brokers, None).await;
         let unreachable = || {
             let nodes = cluster.config().bootstrap.iter().enumerate();
-            let nodes: Vec<String> = nodes.map(|(at, a)| node(a, -1 - at as i32, None)).collect();
+            let nodes: Vec<String> = nodes.map(|(at, a)| format_node(a, -1 - at as i32, None)).collect();
             Stop::Failure(format!("Request METADATA failed on brokers [{}]", nodes.join(", ")))
         };
         let all = all.map_err(|error| {
-            Failure::of_error(&error, "listNodes");
+            Failure::from_ops_error(&error, "listNodes");
             unreachable()
         })?;
         print(&all, streams.out)?;
@@ -75,12 +75,12 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
 
 /// Prints the API versions of each node. Also used by `kafka-cluster api-versions`.
 pub fn print(nodes: &[BrokerApis], out: &mut dyn Write) -> io::Result<()> {
-    answer::of("api-versions");
+    report::set_kind("api-versions");
     for node in nodes {
         for (key, name, min, max) in node.ranges() {
-            let ours = ApiKey::from_code(key).map(|api| *api.versions().end());
-            let usable = ours.map(|version| version.min(max)).filter(|version| *version >= min);
-            answer::row(
+            let supported = ApiKey::from_code(key).map(|api| *api.versions().end());
+            let usable = supported.map(|version| version.min(max)).filter(|version| *version >= min);
+            report::row(
                 "api-versions",
                 || json!({"broker": node.id, "key": key, "name": name, "min": min, "max": max, "usable": usable}),
             );
@@ -91,18 +91,18 @@ pub fn print(nodes: &[BrokerApis], out: &mut dyn Write) -> io::Result<()> {
 }
 
 /// Formats a node like Java's `Node.toString`.
-fn node(address: &str, id: i32, rack: Option<&str>) -> String {
+fn format_node(address: &str, id: i32, rack: Option<&str>) -> String {
     format!("{address} (id: {id} rack: {} isFenced: false)", rack.unwrap_or("null"))
 }
 
 /// Formats a broker's supported version ranges and the usable version of each API.
 fn format_broker(broker: &BrokerApis) -> String {
-    let name = node(&broker.address, broker.id, broker.rack.as_deref());
+    let name = format_node(&broker.address, broker.id, broker.rack.as_deref());
     if let Err(error) = &broker.versions {
-        return format!("{name} -> ERROR: {}\n", Failure::of_error(&error.clone().into(), "apiVersions"));
+        return format!("{name} -> ERROR: {}\n", Failure::from_ops_error(&error.clone().into(), "apiVersions"));
     }
     let mut apis: BTreeMap<i16, String> =
-        broker.ranges().map(|(key, name, min, max)| (key, line(key, name, min, max))).collect();
+        broker.ranges().map(|(key, name, min, max)| (key, format_api(key, name, min, max))).collect();
     // List every client API, including those that the broker does not know.
     for api in ApiKey::ALL.iter().copied().filter(|api| api.is_for_clients()) {
         apis.entry(api.code()).or_insert_with(|| format!("{}({}): UNSUPPORTED", api.name(), api.code()));
@@ -111,19 +111,19 @@ fn format_broker(broker: &BrokerApis) -> String {
     format!("{name} -> (\n\t{}\n)\n", lines.join(",\n\t"))
 }
 
-fn line(key: i16, name: Option<&str>, min: i16, max: i16) -> String {
+fn format_api(key: i16, name: Option<&str>, min: i16, max: i16) -> String {
     let range = if min == max { min.to_string() } else { format!("{min} to {max}") };
-    let Some((name, ours)) = name.zip(ApiKey::from_code(key).map(ApiKey::versions)) else {
+    let Some((name, supported)) = name.zip(ApiKey::from_code(key).map(ApiKey::versions)) else {
         return format!("UNKNOWN({key}): {range}");
     };
-    let use_of_it = if *ours.end() < min {
+    let usability = if *supported.end() < min {
         "unusable: node too new".to_owned()
-    } else if max < *ours.start() {
+    } else if max < *supported.start() {
         "unusable: node too old".to_owned()
     } else {
-        format!("usable: {}", max.min(*ours.end()))
+        format!("usable: {}", max.min(*supported.end()))
     };
-    format!("{name}({key}): {range} [{use_of_it}]")
+    format!("{name}({key}): {range} [{usability}]")
 }
 
 #[cfg(test)]
@@ -132,8 +132,8 @@ mod tests {
 
     #[test]
     fn prints_version_range_and_usable_version() {
-        assert_eq!(line(0, Some("Produce"), 0, 11), "Produce(0): 0 to 11 [usable: 11]");
-        assert_eq!(line(0, Some("Produce"), 99, 99), "Produce(0): 99 [unusable: node too new]");
-        assert_eq!(line(1000, None, 0, 1), "UNKNOWN(1000): 0 to 1");
+        assert_eq!(format_api(0, Some("Produce"), 0, 11), "Produce(0): 0 to 11 [usable: 11]");
+        assert_eq!(format_api(0, Some("Produce"), 99, 99), "Produce(0): 99 [unusable: node too new]");
+        assert_eq!(format_api(1000, None, 0, 1), "UNKNOWN(1000): 0 to 1");
     }
 }

@@ -4,13 +4,13 @@ use std::io::Write;
 
 use serde_json::json;
 
-use crate::answer;
-use crate::cluster::admin::{Reached, reach_with, thrown};
+use crate::cluster::admin::{AdminTarget, admin_error, connect_admin_with};
 use crate::cluster::block_on;
 use crate::cluster::broker_api_versions;
 use crate::grammar::argparse::{Argument, Group, Parser, Type};
 use crate::grammar::commands::{Command, Commands, Line};
 use crate::grammar::usage::{Stop, Streams};
+use crate::report;
 use crate::tool::{Grammar, Tool};
 use logbus_client::ClientError;
 use logbus_model::ErrorCode;
@@ -139,19 +139,19 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
         Ok(line) => line,
         Err(declined) => return declined.stop(1, streams),
     };
-    let reached = reach_it(&line, streams.out)?;
+    let target = connect(&line, streams.out)?;
     match line.command {
-        "cluster-id" => cluster_id(&reached, streams.out),
-        "unregister" => unregister(&reached, Side::Brokers, line.own.number("--id").unwrap_or(-1), streams.out),
+        "cluster-id" => cluster_id(&target, streams.out),
+        "unregister" => unregister(&target, Side::Brokers, line.own.number("--id").unwrap_or(-1), streams.out),
         "unregister-controller" => {
-            unregister(&reached, Side::Controllers, line.own.number("--id").unwrap_or(-1), streams.out)
+            unregister(&target, Side::Controllers, line.own.number("--id").unwrap_or(-1), streams.out)
         }
-        "api-versions" => api_versions(&reached, streams.out),
-        _ => list_endpoints(&reached, line.own.has("--include-fenced-brokers"), streams.out),
+        "api-versions" => api_versions(&target, streams.out),
+        _ => list_endpoints(&target, line.own.has("--include-fenced-brokers"), streams.out),
     }
 }
 
-fn reach_it(line: &Line, out: &mut dyn Write) -> Result<Reached, Stop> {
+fn connect(line: &Line, out: &mut dyn Write) -> Result<AdminTarget, Stop> {
     let (old, new) = (line.own.value("--config"), line.own.value("--command-config"));
     if old.is_some() && new.is_some() {
         return Err(Stop::Failure("--config and --command-config cannot be specified together.".to_owned()));
@@ -162,32 +162,32 @@ fn reach_it(line: &Line, out: &mut dyn Write) -> Result<Reached, Stop> {
             "Option --config has been deprecated and will be removed in a future version. Use --command-config instead."
         )?;
     }
-    reach_with(&line.own, new.or(old)).map_err(|failure| Stop::Failure(failure.message))
+    connect_admin_with(&line.own, new.or(old)).map_err(|failure| Stop::Failure(failure.message))
 }
 
-fn cluster_id(reached: &Reached, out: &mut dyn Write) -> Result<(), Stop> {
-    let nodes = ask(reached, false)?;
+fn cluster_id(target: &AdminTarget, out: &mut dyn Write) -> Result<(), Stop> {
+    let nodes = describe_nodes(target, false)?;
     if nodes.cluster_id.is_empty() {
-        answer::missing("the cluster tells no id");
+        report::missing("the cluster tells no id");
         return Ok(writeln!(out, "No cluster ID found. The Kafka version is probably too old.")?);
     }
-    answer::whole("cluster", || json!({"cluster_id": nodes.cluster_id}));
+    report::document("cluster", || json!({"cluster_id": nodes.cluster_id}));
     Ok(writeln!(out, "Cluster ID: {}", nodes.cluster_id)?)
 }
 
-fn ask(reached: &Reached, fenced: bool) -> Result<Nodes, Stop> {
-    block_on(async { Ok(cluster::nodes(&reached.cluster, reached.side, fenced).await) })?
-        .map_err(|error| thrown(&error, "listNodes"))
+fn describe_nodes(target: &AdminTarget, fenced: bool) -> Result<Nodes, Stop> {
+    block_on(async { Ok(cluster::nodes(&target.cluster, target.side, fenced).await) })?
+        .map_err(|error| admin_error(&error, "listNodes"))
 }
 
-fn unregister(reached: &Reached, node: Side, id: i32, out: &mut dyn Write) -> Result<(), Stop> {
+fn unregister(target: &AdminTarget, node: Side, id: i32, out: &mut dyn Write) -> Result<(), Stop> {
     let (name, title, call) = match node {
         Side::Brokers => ("broker", "Broker", "unregisterBroker"),
         Side::Controllers => ("controller", "Controller", "unregisterController"),
     };
-    match block_on(async { Ok(cluster::unregister(&reached.cluster, reached.side, node, id).await) })? {
+    match block_on(async { Ok(cluster::unregister(&target.cluster, target.side, node, id).await) })? {
         Ok(()) => {
-            answer::did("unregister", name, id);
+            report::action_done("unregister", name, id);
             Ok(writeln!(out, "{title} {id} is no longer registered.")?)
         }
         Err(error) => {
@@ -198,25 +198,25 @@ fn unregister(reached: &Reached, node: Side, id: i32, out: &mut dyn Write) -> Re
             if matches!(&error, OpsError::Client(e) if is_old(e)) {
                 writeln!(out, "The target cluster does not support the {name} unregistration API.")?;
             }
-            Err(thrown(&error, call))
+            Err(admin_error(&error, call))
         }
     }
 }
 
-fn api_versions(reached: &Reached, out: &mut dyn Write) -> Result<(), Stop> {
-    let all = block_on(async { Ok(brokers::api_versions(&reached.cluster, reached.side, None).await) })?
-        .map_err(|error| thrown(&error, "listNodes"))?;
+fn api_versions(target: &AdminTarget, out: &mut dyn Write) -> Result<(), Stop> {
+    let all = block_on(async { Ok(brokers::api_versions(&target.cluster, target.side, None).await) })?
+        .map_err(|error| admin_error(&error, "listNodes"))?;
     Ok(broker_api_versions::print(&all, out)?)
 }
 
-fn list_endpoints(reached: &Reached, fenced: bool, out: &mut dyn Write) -> Result<(), Stop> {
-    if fenced && reached.side == Side::Controllers {
-        let only = "The option --include-fenced-brokers is only supported with --bootstrap-server option";
-        return Err(Stop::Failure(only.to_owned()));
+fn list_endpoints(target: &AdminTarget, fenced: bool, out: &mut dyn Write) -> Result<(), Stop> {
+    if fenced && target.side == Side::Controllers {
+        let message = "The option --include-fenced-brokers is only supported with --bootstrap-server option";
+        return Err(Stop::Failure(message.to_owned()));
     }
-    let nodes = ask(reached, fenced)?;
-    answer::rows("endpoints", &nodes.nodes);
-    Ok(out.write_all(endpoints(&nodes, reached.side).as_bytes())?)
+    let nodes = describe_nodes(target, fenced)?;
+    report::rows("endpoints", &nodes.nodes);
+    Ok(out.write_all(endpoints(&nodes, target.side).as_bytes())?)
 }
 
 fn endpoints(nodes: &Nodes, side: Side) -> String {

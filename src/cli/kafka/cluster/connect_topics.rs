@@ -1,11 +1,11 @@
 //! `connect-internal-topics.sh` (`org.apache.kafka.tools.ConnectInternalTopics`): creates the three internal topics of
 //! a Kafka Connect cluster before any worker starts (KIP-1209).
 
-use crate::answer;
 use crate::cluster::{Failure, block_on, client_config, properties_of};
 use crate::grammar::argparse::{Argument, Group, Parser, Type};
 use crate::grammar::commands::{Command, Commands};
 use crate::grammar::usage::{Stop, Streams};
+use crate::report;
 use crate::tool::{Grammar, Tool};
 use logbus_client::{Cluster, Properties};
 use logbus_model::ErrorCode;
@@ -70,36 +70,36 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
         return Err(Stop::Failure(text.trim_end().to_owned()));
     }
     let properties =
-        properties_of(file).map_err(|_| told(streams, 2, &format!("Unable to read worker config at {file}")))?;
+        properties_of(file).map_err(|_| fail(streams, 2, &format!("Unable to read worker config at {file}")))?;
     let properties = properties.partly_resolved();
     writeln!(streams.out, "Parsed arguments and loaded worker properties\nSubcommand: create")?;
     let planned = TOPICS.iter().map(|(kind, partitions)| plan(&properties, kind, *partitions));
-    let planned = planned.collect::<Result<Vec<_>, String>>().map_err(|why| told(streams, 2, &why))?;
+    let planned = planned.collect::<Result<Vec<_>, String>>().map_err(|why| fail(streams, 2, &why))?;
     writeln!(streams.out, "Running create command for internal topics\nAdmin properties loaded for topic admin")?;
     let config =
-        client_config(None, &properties).map_err(|e| told(streams, 3, &format!("Unexpected error: {}", e.message)))?;
-    for (topic, remarks) in planned {
-        streams.out.write_all(remarks.as_bytes())?;
+        client_config(None, &properties).map_err(|e| fail(streams, 3, &format!("Unexpected error: {}", e.message)))?;
+    for (topic, warnings) in planned {
+        streams.out.write_all(warnings.as_bytes())?;
         // Each `block_on` has its own runtime, and connections cannot outlive their runtime.
         let cluster = Cluster::new(config.clone());
         let created = block_on(async { Ok(topics::create(&cluster, std::slice::from_ref(&topic), false).await) })?;
         let name = &topic.name;
-        let refused = match created {
+        let create_error = match created {
             Ok(outcomes) => outcomes.into_iter().find_map(|outcome| outcome.result.err()).map(Failure::from),
-            Err(error) => Some(Failure::of_error(&error, "createTopics")),
+            Err(error) => Some(Failure::from_ops_error(&error, "createTopics")),
         };
-        match refused {
+        match create_error {
             None => {
-                answer::did("create", "topic", name);
+                report::action_done("create", "topic", name);
                 writeln!(streams.out, "Created internal topic: {name}")?;
             }
             Some(failure) if failure.exception.ends_with(ErrorCode::TopicAlreadyExists.exception()) => {
                 writeln!(streams.out, "Internal topic already exists: {name}")?;
             }
             Some(failure) => {
-                answer::refused("create", "topic", name, &failure.message);
+                report::refused("create", "topic", name, &failure.message);
                 let text = format!("Unexpected error: Unable to create topic(s) '{name}': {}", failure.message);
-                return Err(told(streams, 3, &text));
+                return Err(fail(streams, 3, &text));
             }
         }
     }
@@ -107,8 +107,8 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
 }
 
 /// Prints `why` to stderr and stops with exit code `code`.
-fn told(streams: &mut Streams<'_>, code: u8, why: &str) -> Stop {
-    answer::missing(why);
+fn fail(streams: &mut Streams<'_>, code: u8, why: &str) -> Stop {
+    report::missing(why);
     match streams.out.flush().and_then(|()| writeln!(streams.err, "{why}")) {
         Ok(()) => Stop::Exit(code),
         Err(error) => Stop::Io(error),
@@ -132,30 +132,32 @@ fn plan(file: &Properties, kind: &str, partitions: i32) -> Result<(NewTopic, Str
             .map_err(|_| format!("Invalid value {text} for configuration {kind}.{key}: Not a number of type {ty}")),
     };
     let replicas = number("replication.factor", 3, "SHORT")?;
-    let mut remarks = String::new();
-    let of_configs = kind == "config.storage";
-    if let Some(given) = file.get("config.storage.partitions").filter(|_| of_configs) {
-        remarks.push_str(&format!(
+    let mut warnings = String::new();
+    let is_config_topic = kind == "config.storage";
+    if let Some(given) = file.get("config.storage.partitions").filter(|_| is_config_topic) {
+        warnings.push_str(&format!(
             "Ignoring 'config.storage.partitions={given}' setting, since config topic partitions is always 1\n"
         ));
     }
     if let Some(given) = file.get(&format!("{kind}.cleanup.policy")) {
-        remarks
+        warnings
             .push_str(&format!("Ignoring '{kind}.cleanup.policy={given}' setting, since compaction is always used\n"));
     }
-    let own = ["topic", "replication.factor", "partitions", "cleanup.policy"];
+    let reserved = ["topic", "replication.factor", "partitions", "cleanup.policy"];
     let settings = file.iter().filter_map(|(key, value)| Some((key.strip_prefix(kind)?.strip_prefix('.')?, value)));
-    let mut configs: Vec<(String, String)> =
-        settings.filter(|(key, _)| !own.contains(key)).map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
+    let mut configs: Vec<(String, String)> = settings
+        .filter(|(key, _)| !reserved.contains(key))
+        .map(|(key, value)| (key.to_owned(), value.to_owned()))
+        .collect();
     configs.push(("cleanup.policy".to_owned(), "compact".to_owned()));
     let topic = NewTopic {
         name: name.to_owned(),
-        partitions: Some(if of_configs { 1 } else { number("partitions", partitions, "INT")? }),
+        partitions: Some(if is_config_topic { 1 } else { number("partitions", partitions, "INT")? }),
         replication_factor: Some(i16::try_from(replicas).unwrap_or(i16::MAX)),
         configs,
         ..NewTopic::default()
     };
-    Ok((topic, remarks))
+    Ok((topic, warnings))
 }
 
 #[cfg(test)]
@@ -177,12 +179,12 @@ mod tests {
             ("config.storage.replication.factor", "1"),
             ("config.storage.segment.bytes", "1048576"),
         ]);
-        let (topic, remarks) = plan(&file, "config.storage", 1).unwrap();
+        let (topic, warnings) = plan(&file, "config.storage", 1).unwrap();
         assert_eq!((topic.name.as_str(), topic.partitions, topic.replication_factor), ("c", Some(1), Some(1)));
         let configs: Vec<(&str, &str)> =
             topic.configs.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect();
         assert_eq!(configs, [("segment.bytes", "1048576"), ("cleanup.policy", "compact")]);
-        assert_eq!(remarks.lines().count(), 2, "{remarks}");
+        assert_eq!(warnings.lines().count(), 2, "{warnings}");
     }
 
     #[test]

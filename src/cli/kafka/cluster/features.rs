@@ -5,12 +5,12 @@ use std::io::Write;
 
 use serde_json::{Value, json};
 
-use crate::answer;
-use crate::cluster::admin::{CONTROLLER, SERVER, reach, thrown};
+use crate::cluster::admin::{CONTROLLER, SERVER, admin_error, connect_admin};
 use crate::cluster::block_on;
 use crate::grammar::argparse::{Argument, Group, Namespace, Parser, Type};
-use crate::grammar::commands::{Command, Commands, Declined, Line};
+use crate::grammar::commands::{Command, CommandLineError, Commands, Line};
 use crate::grammar::usage::{Stop, Streams};
+use crate::report;
 use crate::tool::{Grammar, Tool};
 use logbus_ops::features::{
     self, Features, LATEST_METADATA_VERSION, METADATA_VERSION, NEWEST_METADATA_VERSION, UpgradeType, level_text,
@@ -128,8 +128,8 @@ pub(crate) const COMMANDS: Commands = Commands {
 pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let line = match COMMANDS.parse(args) {
         Ok(line) => line,
-        Err(Declined::Wrong { message, .. }) => {
-            answer::usage();
+        Err(CommandLineError::Wrong { message, .. }) => {
+            report::usage_error();
             // Kafka's tool prints this error without a trailing newline.
             write!(streams.err, "Command line error: {message}. Type --help for help.")?;
             return Err(Stop::Exit(1));
@@ -145,10 +145,10 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
 }
 
 fn describe(line: &Line, out: &mut dyn Write) -> Result<(), Stop> {
-    let reached = reach(line).map_err(|failure| Stop::Failure(failure.message))?;
-    let features = block_on(async { Ok(features::describe(&reached.cluster, reached.side).await) })?
-        .map_err(|error| thrown(&error, "describeFeatures"))?;
-    answer::whole("features", || &features);
+    let target = connect_admin(line).map_err(|failure| Stop::Failure(failure.message))?;
+    let features = block_on(async { Ok(features::describe(&target.cluster, target.side).await) })?
+        .map_err(|error| admin_error(&error, "describeFeatures"))?;
+    report::document("features", || &features);
     Ok(out.write_all(table(&features).as_bytes())?)
 }
 
@@ -178,7 +178,7 @@ pub(crate) fn version_mapping(release: Option<&str>, out: &mut dyn Write) -> Res
         None => (LATEST_METADATA_VERSION, features::metadata_version_name(LATEST_METADATA_VERSION).unwrap_or_default()),
     };
     let row = |feature: &str, level: i16| {
-        answer::row("feature-levels", || json!({"feature": feature, "level": level}));
+        report::row("feature-levels", || json!({"feature": feature, "level": level}));
     };
     row(METADATA_VERSION, level);
     writeln!(out, "{METADATA_VERSION}={level} ({name})")?;
@@ -210,7 +210,7 @@ pub(crate) fn dependencies<'a>(
     for word in words {
         let (name, level) = parse(word).map_err(Stop::Failure)?;
         let needed = features::dependencies(&name, level).map_err(Stop::Failure)?;
-        answer::row("feature-dependencies", || {
+        report::row("feature-dependencies", || {
             let needs: Vec<Value> =
                 needed.iter().map(|(feature, level)| json!({"feature": feature, "level": level})).collect();
             json!({"feature": name, "level": level, "needs": needs})
@@ -239,7 +239,7 @@ fn parse_level(word: &str) -> Result<(String, i16), String> {
 }
 
 /// Returns the feature levels that the options request.
-fn wanted(command: &str, options: &Namespace, out: &mut dyn Write) -> Result<BTreeMap<String, i16>, Stop> {
+fn requested_levels(command: &str, options: &Namespace, out: &mut dyn Write) -> Result<BTreeMap<String, i16>, Stop> {
     let mut levels = BTreeMap::new();
     let mut add = |name: String, level: i16| match levels.insert(name.clone(), level) {
         Some(_) => Err(Stop::Failure(format!("Feature {name} was specified more than once."))),
@@ -276,16 +276,16 @@ fn wanted(command: &str, options: &Namespace, out: &mut dyn Write) -> Result<BTr
 }
 
 fn update(line: &Line, streams: &mut Streams<'_>) -> Result<(), Stop> {
-    let levels = wanted(line.command, &line.own, streams.out)?;
+    let levels = requested_levels(line.command, &line.own, streams.out)?;
     let dry_run = line.own.has("--dry-run");
     let kind = match line.command {
         "upgrade" => UpgradeType::Upgrade,
         _ if line.own.has("--unsafe") => UpgradeType::UnsafeDowngrade,
         _ => UpgradeType::SafeDowngrade,
     };
-    let reached = reach(line).map_err(|failure| Stop::Failure(failure.message))?;
-    let update = async { Ok(features::update(&reached.cluster, reached.side, &levels, kind, dry_run).await) };
-    let outcomes = block_on(update)?.map_err(|error| thrown(&error, "updateFeatures"))?;
+    let target = connect_admin(line).map_err(|failure| Stop::Failure(failure.message))?;
+    let update = async { Ok(features::update(&target.cluster, target.side, &levels, kind, dry_run).await) };
+    let outcomes = block_on(update)?.map_err(|error| admin_error(&error, "updateFeatures"))?;
     let failed = outcomes.iter().filter(|outcome| outcome.result.is_err()).count();
     for outcome in &outcomes {
         let level = levels.get(&outcome.name).copied().unwrap_or_default();
@@ -297,7 +297,7 @@ fn update(line: &Line, streams: &mut Streams<'_>) -> Result<(), Stop> {
             _ => "disabled",
         };
         let action = if dry_run { format!("{} (dry run)", line.command) } else { line.command.to_owned() };
-        answer::outcome(&action, "feature", name, outcome.result.as_ref().copied().map_err(|refusal| refusal.text()));
+        report::outcome(&action, "feature", name, outcome.result.as_ref().copied().map_err(|refusal| refusal.text()));
         match &outcome.result {
             Ok(()) if dry_run => writeln!(streams.out, "{name} can be {past}{to}.")?,
             Ok(()) => writeln!(streams.out, "{name} was {past}{to}.")?,
@@ -324,7 +324,7 @@ mod tests {
 
     fn levels(line: &str) -> Result<Vec<(String, i16)>, String> {
         let line = COMMANDS.parse(&words(line)).unwrap();
-        match wanted(line.command, &line.own, &mut Vec::new()) {
+        match requested_levels(line.command, &line.own, &mut Vec::new()) {
             Ok(levels) => Ok(levels.into_iter().collect()),
             Err(Stop::Failure(message)) => Err(message),
             Err(_) => panic!("expected Stop::Failure"),

@@ -3,13 +3,13 @@
 use std::io::Write;
 use std::path::Path;
 
-use crate::answer;
-use crate::cluster::admin::{CONTROLLER, Reached, SERVER, reach, tabbed, thrown};
+use crate::cluster::admin::{AdminTarget, CONTROLLER, SERVER, admin_error, connect_admin, tabbed};
 use crate::cluster::{Failure, block_on};
 use crate::grammar::argparse::{Argument, Group, Namespace, Parser, Type};
 use crate::grammar::commands::{Command, Commands};
 use crate::grammar::usage::{Stop, Streams};
 use crate::java::millis;
+use crate::report;
 use crate::tool::{Grammar, Tool};
 use logbus_client::Cluster;
 use logbus_model::Uuid;
@@ -131,21 +131,21 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     if let Some(file) = line.before.value("--command-config").filter(|file| !Path::new(file).exists()) {
         return Err(Stop::Failure(format!("Properties file {file} does not exist.")));
     }
-    let reached = reach(&line).map_err(|failure| Stop::Failure(failure.message))?;
+    let target = connect_admin(&line).map_err(|failure| Stop::Failure(failure.message))?;
     match line.command {
-        "describe" => describe(&reached, &line.own, streams.out),
+        "describe" => describe(&target, &line.own, streams.out),
         "add-controller" => {
             if line.before.value("--command-config").is_none() {
                 let needed = "You must supply the configuration file of the controller you are adding when using add-controller.";
                 return Err(Stop::Failure(needed.to_owned()));
             }
-            add(&reached, line.own.has("--dry-run"), streams.out)
+            add(&target, line.own.has("--dry-run"), streams.out)
         }
-        _ => remove(&reached, &line.own, streams.out),
+        _ => remove(&target, &line.own, streams.out),
     }
 }
 
-fn describe(reached: &Reached, options: &Namespace, out: &mut dyn Write) -> Result<(), Stop> {
+fn describe(target: &AdminTarget, options: &Namespace, out: &mut dyn Write) -> Result<(), Stop> {
     let failed = |text: &str| Err(Stop::Failure(text.to_owned()));
     let (status, replication) = (options.has("--status"), options.has("--replication"));
     match (status, replication) {
@@ -162,9 +162,9 @@ fn describe(reached: &Reached, options: &Namespace, out: &mut dyn Write) -> Resu
     }
     // With `--status`, Kafka's tool requests the cluster ID first.
     let call = if status { "listNodes" } else { "describeMetadataQuorum" };
-    let quorum = block_on(async { Ok(quorum::describe(&reached.cluster, reached.side).await) })?
-        .map_err(|error| thrown(&error, call))?;
-    answer::whole("quorum", || &quorum);
+    let quorum = block_on(async { Ok(quorum::describe(&target.cluster, target.side).await) })?
+        .map_err(|error| admin_error(&error, call))?;
+    report::document("quorum", || &quorum);
     let text = if status {
         status_text(&quorum)
     } else {
@@ -176,10 +176,10 @@ fn describe(reached: &Reached, options: &Namespace, out: &mut dyn Write) -> Resu
 /// Formats the output of `--status`.
 fn status_text(quorum: &Quorum) -> String {
     let voters = || quorum.voters.iter();
-    let farthest = voters().min_by_key(|voter| voter.log_end_offset);
-    let lag = farthest.map_or(0, |voter| quorum.lag(voter));
+    let most_lagging = voters().min_by_key(|voter| voter.log_end_offset);
+    let lag = most_lagging.map_or(0, |voter| quorum.lag(voter));
     // The leader is always caught up. The lag time is unknown for a follower that has never caught up.
-    let lag_time = match (quorum.leader(), farthest) {
+    let lag_time = match (quorum.leader(), most_lagging) {
         (Some(leader), Some(last)) if leader.id == last.id => 0,
         (Some(leader), Some(last)) => match (leader.last_caught_up, last.last_caught_up) {
             (Some(now), Some(then)) => now - then,
@@ -188,7 +188,7 @@ fn status_text(quorum: &Quorum) -> String {
         _ => -1,
     };
     let list = |replicas: &[Replica]| {
-        let cells: Vec<String> = replicas.iter().map(|replica| member(quorum, replica)).collect();
+        let cells: Vec<String> = replicas.iter().map(|replica| format_replica(quorum, replica)).collect();
         format!("[{}]", cells.join(", "))
     };
     format!(
@@ -204,7 +204,7 @@ fn status_text(quorum: &Quorum) -> String {
     )
 }
 
-fn member(quorum: &Quorum, replica: &Replica) -> String {
+fn format_replica(quorum: &Quorum, replica: &Replica) -> String {
     let mut text = format!("{{\"id\": {}", replica.id);
     if !replica.directory_id.is_zero() {
         text.push_str(&format!(", \"directoryId\": \"{}\"", replica.directory_id));
@@ -243,13 +243,13 @@ fn replication_text(quorum: &Quorum, human: bool, now: i64) -> String {
     tabbed(&rows)
 }
 
-fn add(reached: &Reached, dry_run: bool, out: &mut dyn Write) -> Result<(), Stop> {
-    let voter = quorum::new_voter(&reached.properties).map_err(Stop::Failure)?;
+fn add(target: &AdminTarget, dry_run: bool, out: &mut dyn Write) -> Result<(), Stop> {
+    let voter = quorum::new_voter(&target.properties).map_err(Stop::Failure)?;
     if !dry_run {
-        block_on(async { Ok(quorum::add_voter(&reached.cluster, reached.side, &voter).await) })?
-            .map_err(|error| thrown(&error, "addRaftVoter"))?;
+        block_on(async { Ok(quorum::add_voter(&target.cluster, target.side, &voter).await) })?
+            .map_err(|error| admin_error(&error, "addRaftVoter"))?;
     }
-    answer::did(if dry_run { "add (dry run)" } else { "add" }, "controller", voter.id);
+    report::action_done(if dry_run { "add (dry run)" } else { "add" }, "controller", voter.id);
     Ok(writeln!(
         out,
         "{} controller {} with directory id {} and endpoints: {}",
@@ -260,7 +260,7 @@ fn add(reached: &Reached, dry_run: bool, out: &mut dyn Write) -> Result<(), Stop
     )?)
 }
 
-fn remove(reached: &Reached, options: &Namespace, out: &mut dyn Write) -> Result<(), Stop> {
+fn remove(target: &AdminTarget, options: &Namespace, out: &mut dyn Write) -> Result<(), Stop> {
     let id: i32 = options.number("--controller-id").unwrap_or(-1);
     if id < 0 {
         return Err(Stop::Failure(format!("Invalid negative --controller-id: {id}")));
@@ -275,10 +275,10 @@ fn remove(reached: &Reached, options: &Namespace, out: &mut dyn Write) -> Result
     })?;
     let (dry_run, unregister) = (options.has("--dry-run"), options.has("--unregister"));
     if !dry_run {
-        block_on(async { Ok(quorum::remove_voter(&reached.cluster, reached.side, id, directory_id).await) })?
-            .map_err(|error| not_removed(&error, id, unregister))?;
+        block_on(async { Ok(quorum::remove_voter(&target.cluster, target.side, id, directory_id).await) })?
+            .map_err(|error| removal_error(&error, id, unregister))?;
     }
-    answer::did(if dry_run { "remove (dry run)" } else { "remove" }, "controller", id);
+    report::action_done(if dry_run { "remove (dry run)" } else { "remove" }, "controller", id);
     let action = if dry_run { "DRY RUN of removing" } else { "Removed" };
     writeln!(out, "{action} KRaft controller {id} with directory id {directory_id}")?;
     if !unregister {
@@ -286,31 +286,31 @@ fn remove(reached: &Reached, options: &Namespace, out: &mut dyn Write) -> Result
     }
     if !dry_run {
         // The earlier connections were closed with their runtime.
-        let cluster = Cluster::new(reached.cluster.config().clone());
-        block_on(async { Ok(cluster::unregister(&cluster, reached.side, Side::Controllers, id).await) })?.map_err(
+        let cluster = Cluster::new(target.cluster.config().clone());
+        block_on(async { Ok(cluster::unregister(&cluster, target.side, Side::Controllers, id).await) })?.map_err(
             |error| {
-                let why = Failure::of_error(&error, "unregisterController").message;
-                by_hand(&format!("Failed to unregister controller {id}: {why}"), id)
+                let why = Failure::from_ops_error(&error, "unregisterController").message;
+                with_unregister_hint(&format!("Failed to unregister controller {id}: {why}"), id)
             },
         )?;
     }
-    answer::did(if dry_run { "unregister (dry run)" } else { "unregister" }, "controller", id);
+    report::action_done(if dry_run { "unregister (dry run)" } else { "unregister" }, "controller", id);
     let action = if dry_run { "DRY RUN of unregistering" } else { "Unregistered" };
     Ok(writeln!(out, "{action} KRaft controller {id}")?)
 }
 
 /// Returns the error for a failed voter removal, with a hint if the controller can still be unregistered.
-fn not_removed(error: &OpsError, id: i32, unregister: bool) -> Stop {
-    let failure = Failure::of_error(error, "removeRaftVoter");
+fn removal_error(error: &OpsError, id: i32, unregister: bool) -> Stop {
+    let failure = Failure::from_ops_error(error, "removeRaftVoter");
     let is_gone =
         ["UnsupportedVersionException", "VoterNotFoundException"].iter().any(|e| failure.exception.ends_with(e));
     if unregister && is_gone {
-        return by_hand(&format!("Failed to remove KRaft voter {id}: {}", failure.message), id);
+        return with_unregister_hint(&format!("Failed to remove KRaft voter {id}: {}", failure.message), id);
     }
     Stop::Failure(failure.to_string())
 }
 
-fn by_hand(what: &str, id: i32) -> Stop {
+fn with_unregister_hint(what: &str, id: i32) -> Stop {
     Stop::Failure(format!(
         "{what}. To unregister the controller from the cluster, run `kafka-cluster.sh unregister-controller --id {id}`."
     ))

@@ -5,13 +5,13 @@ mod commands;
 use std::io::Write;
 
 pub(crate) use self::commands::COMMANDS;
-use crate::answer;
-use crate::cluster::admin::{reach, tabbed};
-use crate::cluster::{Failure, block_on, is_awaited};
+use crate::cluster::admin::{connect_admin, tabbed};
+use crate::cluster::{Failure, block_on, is_coordinator_unavailable};
 use crate::grammar::argparse::Namespace;
 use crate::grammar::commands::Line;
 use crate::grammar::usage::{KAFKA_COMMIT, KAFKA_VERSION, Stop, Streams};
 use crate::java::{hash_map_order_of_longs, millis};
+use crate::report;
 use crate::tool::{Grammar, Tool};
 use logbus_client::{At, ClientError, Cluster};
 use logbus_model::ErrorCode;
@@ -41,47 +41,47 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
         Err(declined) => return declined.stop(1, streams),
     };
     let cluster = connect(&line)?;
-    block_on(act(&cluster, line.command, &line.own, streams.out))
+    block_on(run_command(&cluster, line.command, &line.own, streams.out))
 }
 
 fn connect(line: &Line) -> Result<Cluster, Stop> {
-    match reach(line) {
-        Ok(reached) => Ok(reached.cluster),
+    match connect_admin(line) {
+        Ok(target) => Ok(target.cluster),
         Err(failure) if failure.exception == "java.nio.file.NoSuchFileException" => {
-            Err(explained("Failed to load admin client properties", &failure.message))
+            Err(failure_with_cause("Failed to load admin client properties", &failure.message))
         }
         Err(failure) => Err(Stop::uncaught(&failure.exception, failure.message)),
     }
 }
 
-async fn act(cluster: &Cluster, command: &str, own: &Namespace, out: &mut dyn Write) -> Result<(), Stop> {
+async fn run_command(cluster: &Cluster, command: &str, options: &Namespace, out: &mut dyn Write) -> Result<(), Stop> {
     match command {
-        "list" => list(cluster, own, out).await,
-        "describe" => describe(cluster, own.value("--transactional-id").unwrap_or_default(), out).await,
-        "describe-producers" => describe_producers(cluster, own, out).await,
-        "abort" => abort(cluster, own).await,
-        "find-hanging" => find_hanging(cluster, own, out).await,
-        _ => terminate(cluster, own.value("--transactionalId").unwrap_or_default()).await,
+        "list" => list(cluster, options, out).await,
+        "describe" => describe(cluster, options.value("--transactional-id").unwrap_or_default(), out).await,
+        "describe-producers" => describe_producers(cluster, options, out).await,
+        "abort" => abort(cluster, options).await,
+        "find-hanging" => find_hanging(cluster, options, out).await,
+        _ => terminate(cluster, options.value("--transactionalId").unwrap_or_default()).await,
     }
 }
 
 /// Returns an error that names the failed operation and its cause.
-fn explained(what: &str, cause: &str) -> Stop {
+fn failure_with_cause(what: &str, cause: &str) -> Stop {
     Stop::Failure(format!("{what}: {cause}. Enable debug logging for additional detail."))
 }
 
 /// Like [`failure_with_cause`], for an `ops` error. `why` maps an error code to the Java client's message.
-fn failed(what: &str, error: &OpsError, call: &str, why: impl Fn(ErrorCode) -> Option<String>) -> Stop {
-    let said = match error {
+fn request_failure(what: &str, error: &OpsError, call: &str, why: impl Fn(ErrorCode) -> Option<String>) -> Stop {
+    let cause = match error {
         OpsError::Client(e) => {
             if let Some(code) = e.code() {
-                answer::trouble(code.exception(), code.message());
+                report::record_error(code.exception(), code.message());
             }
-            e.code().filter(|_| !is_awaited(e)).and_then(why)
+            e.code().filter(|_| !is_coordinator_unavailable(e)).and_then(why)
         }
         _ => None,
     };
-    explained(what, &said.unwrap_or_else(|| Failure::of_error(error, call).message))
+    failure_with_cause(what, &cause.unwrap_or_else(|| Failure::from_ops_error(error, call).message))
 }
 
 /// Returns Java's message for a broker without transaction support, where FindCoordinator is the first request to fail.
@@ -101,24 +101,24 @@ fn or_none<T: ToString>(value: Option<T>) -> String {
     value.map_or_else(|| "None".to_owned(), |value| value.to_string())
 }
 
-async fn list(cluster: &Cluster, own: &Namespace, out: &mut dyn Write) -> Result<(), Stop> {
+async fn list(cluster: &Cluster, options: &Namespace, out: &mut dyn Write) -> Result<(), Stop> {
     let filter = ListFilter {
-        longer_than_ms: own.number("--duration-filter"),
-        pattern: own.value("--transactional-id-pattern").map(str::to_owned),
+        longer_than_ms: options.number("--duration-filter"),
+        pattern: options.value("--transactional-id-pattern").map(str::to_owned),
         ..ListFilter::default()
     };
     let what = "Failed to list transactions";
-    let told = transactions::list(cluster, &filter).await;
-    let listed = match told.and_then(|told| Ok(told.whole()?)) {
+    let response = transactions::list(cluster, &filter).await;
+    let listed = match response.and_then(|response| Ok(response.whole()?)) {
         Ok(listed) => listed,
         Err(OpsError::Client(ClientError::Refused { subject, code: ErrorCode::InvalidRegularExpression, .. })) => {
             let broker = subject.rsplit(' ').next().unwrap_or_default();
-            let said = format!("ListTransactions request sent to broker {broker} failed with an unexpected exception");
-            return Err(explained(what, &said));
+            let cause = format!("ListTransactions request sent to broker {broker} failed with an unexpected exception");
+            return Err(failure_with_cause(what, &cause));
         }
-        Err(error) => return Err(failed(what, &error, "listTransactions(api=METADATA)", |_| None)),
+        Err(error) => return Err(request_failure(what, &error, "listTransactions(api=METADATA)", |_| None)),
     };
-    answer::rows("transactions", &listed);
+    report::rows("transactions", &listed);
     let rows = listed
         .into_iter()
         .map(|t| [t.transactional_id, t.coordinator.to_string(), t.producer_id.to_string(), t.state])
@@ -130,7 +130,7 @@ async fn list(cluster: &Cluster, own: &Namespace, out: &mut dyn Write) -> Result
 async fn describe(cluster: &Cluster, id: &str, out: &mut dyn Write) -> Result<(), Stop> {
     let t = transactions::describe(cluster, id).await.map_err(|error| {
         let what = format!("Failed to describe transaction state of transactional-id `{id}`");
-        failed(&what, &error.into(), "describeTransactions(api=FIND_COORDINATOR)", |code| {
+        request_failure(&what, &error.into(), "describeTransactions(api=FIND_COORDINATOR)", |code| {
             let request = format!("DescribeTransactions request for transactionalId `{id}` failed");
             Some(match code {
                 ErrorCode::UnsupportedVersion => no_coordinator(id),
@@ -140,7 +140,7 @@ async fn describe(cluster: &Cluster, id: &str, out: &mut dyn Write) -> Result<()
             })
         })
     })?;
-    answer::row("transactions", || &t);
+    report::row("transactions", || &t);
     let headers = [
         "CoordinatorId",
         "TransactionalId",
@@ -170,14 +170,15 @@ async fn describe(cluster: &Cluster, id: &str, out: &mut dyn Write) -> Result<()
 }
 
 /// Returns the partition that the options select, and its display name.
-fn partition(own: &Namespace) -> (At, String) {
-    let at: At = (own.value("--topic").unwrap_or_default().to_owned(), own.number("--partition").unwrap_or_default());
+fn partition(options: &Namespace) -> (At, String) {
+    let at: At =
+        (options.value("--topic").unwrap_or_default().to_owned(), options.number("--partition").unwrap_or_default());
     let name = format!("{}-{}", at.0, at.1);
     (at, name)
 }
 
 /// Returns the Java client's message for a DescribeProducers error on a partition.
-fn untold(partition: &str, broker: Option<i32>, code: ErrorCode) -> Option<String> {
+fn describe_producers_error(partition: &str, broker: Option<i32>, code: ErrorCode) -> Option<String> {
     let failed = format!("Failed to describe active producers for partition {partition}");
     match (code, broker) {
         (ErrorCode::UnknownTopicOrPartition | ErrorCode::LeaderNotAvailable, _) => None,
@@ -193,28 +194,31 @@ fn untold(partition: &str, broker: Option<i32>, code: ErrorCode) -> Option<Strin
 
 async fn producers(
     cluster: &Cluster,
-    own: &Namespace,
+    options: &Namespace,
     broker: Option<i32>,
     what: &str,
 ) -> Result<Vec<transactions::Producer>, Stop> {
-    let (at, name) = partition(own);
-    let ours = |error: OpsError| failed(what, &error, "describeProducers", |code| untold(&name, broker, code));
-    let mut all = transactions::describe_producers(cluster, std::slice::from_ref(&at), broker).await.map_err(ours)?;
+    let (at, name) = partition(options);
+    let to_stop = |error: OpsError| {
+        request_failure(what, &error, "describeProducers", |code| describe_producers_error(&name, broker, code))
+    };
+    let mut all =
+        transactions::describe_producers(cluster, std::slice::from_ref(&at), broker).await.map_err(to_stop)?;
     match all.remove(&at) {
-        Some(producers) => producers.map_err(|refusal| ours(refusal.about(&name))),
+        Some(producers) => producers.map_err(|refusal| to_stop(refusal.about(&name))),
         None => Ok(Vec::new()),
     }
 }
 
-async fn describe_producers(cluster: &Cluster, own: &Namespace, out: &mut dyn Write) -> Result<(), Stop> {
-    let broker: Option<i32> = own.number("--broker-id");
+async fn describe_producers(cluster: &Cluster, options: &Namespace, out: &mut dyn Write) -> Result<(), Stop> {
+    let broker: Option<i32> = options.number("--broker-id");
     let on = broker.map_or_else(|| "leader".to_owned(), |id| format!("broker {id}"));
-    let what = format!("Failed to describe producers for partition {} on {on}", partition(own).1);
-    let found = producers(cluster, own, broker, &what).await?;
-    let (topic, index) = partition(own).0;
-    answer::of("producers");
+    let what = format!("Failed to describe producers for partition {} on {on}", partition(options).1);
+    let found = producers(cluster, options, broker, &what).await?;
+    let (topic, index) = partition(options).0;
+    report::set_kind("producers");
     for producer in &found {
-        answer::row("producers", || {
+        report::row("producers", || {
             let mut row = serde_json::to_value(producer).unwrap_or_default();
             if let Some(fields) = row.as_object_mut() {
                 fields.insert("topic".to_owned(), topic.clone().into());
@@ -247,10 +251,10 @@ async fn describe_producers(cluster: &Cluster, own: &Namespace, out: &mut dyn Wr
     Ok(out.write_all(table(headers, rows).as_bytes())?)
 }
 
-async fn abort(cluster: &Cluster, own: &Namespace) -> Result<(), Stop> {
-    let ((topic, index), name) = partition(own);
-    let start: Option<i64> = own.number("--start-offset");
-    let producer_id: Option<i64> = own.number("--producer-id");
+async fn abort(cluster: &Cluster, options: &Namespace) -> Result<(), Stop> {
+    let ((topic, index), name) = partition(options);
+    let start: Option<i64> = options.number("--start-offset");
+    let producer_id: Option<i64> = options.number("--producer-id");
     let spec = match (start, producer_id) {
         (None, None) => {
             return Err(Stop::Failure(
@@ -259,13 +263,13 @@ async fn abort(cluster: &Cluster, own: &Namespace) -> Result<(), Stop> {
         }
         (None, Some(producer_id)) => {
             let missing = |flag: &str| Stop::Failure(format!("Missing required argument {flag}"));
-            let producer_epoch = own.number("--producer-epoch").ok_or_else(|| missing("--producer-epoch"))?;
-            let epoch: i32 = own.number("--coordinator-epoch").ok_or_else(|| missing("--coordinator-epoch"))?;
+            let producer_epoch = options.number("--producer-epoch").ok_or_else(|| missing("--producer-epoch"))?;
+            let epoch: i32 = options.number("--coordinator-epoch").ok_or_else(|| missing("--coordinator-epoch"))?;
             AbortSpec { topic, partition: index, producer_id, producer_epoch, coordinator_epoch: epoch.max(0) }
         }
         (Some(start), _) => {
             let what = format!("Failed to validate producer state for partition {name}");
-            let found = producers(cluster, own, None, &what).await?;
+            let found = producers(cluster, options, None, &what).await?;
             let Some(p) = found.into_iter().find(|p| p.transaction_start == Some(start)) else {
                 return Err(Stop::Failure(format!(
                     "Could not find any open transactions starting at offset {start} on partition {name}"
@@ -285,7 +289,7 @@ async fn abort(cluster: &Cluster, own: &Namespace) -> Result<(), Stop> {
         let spec = format!(
             "AbortTransactionSpec(topicPartition={name}, producerId={producer_id}, producerEpoch={producer_epoch}, coordinatorEpoch={coordinator_epoch})"
         );
-        failed(&format!("Failed to abort transaction {spec}"), &error, "abortTransaction", |code| {
+        request_failure(&format!("Failed to abort transaction {spec}"), &error, "abortTransaction", |code| {
             let request = format!("WriteTxnMarkers request with {spec} failed");
             match code {
                 ErrorCode::UnknownTopicOrPartition | ErrorCode::LeaderNotAvailable => None,
@@ -298,14 +302,14 @@ async fn abort(cluster: &Cluster, own: &Namespace) -> Result<(), Stop> {
             }
         })
     })?;
-    answer::did("abort", "transaction", name);
+    report::action_done("abort", "transaction", name);
     Ok(())
 }
 
-async fn find_hanging(cluster: &Cluster, own: &Namespace, out: &mut dyn Write) -> Result<(), Stop> {
-    let broker: Option<i32> = own.number("--broker-id");
-    let only: Option<i32> = own.number("--partition");
-    let topic = own.value("--topic");
+async fn find_hanging(cluster: &Cluster, options: &Namespace, out: &mut dyn Write) -> Result<(), Stop> {
+    let broker: Option<i32> = options.number("--broker-id");
+    let only: Option<i32> = options.number("--partition");
+    let topic = options.value("--topic");
     if topic.is_none() && broker.is_none() {
         return Err(Stop::Failure(
             "The `find-hanging` command requires either --topic or --broker-id to limit the scope of the search"
@@ -324,24 +328,25 @@ async fn find_hanging(cluster: &Cluster, own: &Namespace, out: &mut dyn Write) -
                     0 => "Failed to list topics".to_owned(),
                     n => format!("Failed to describe {n} topics"),
                 };
-                failed(&what, &error, "listTopics", |_| None)
+                request_failure(&what, &error, "listTopics", |_| None)
             })?
         }
     };
-    let oldest = own.number::<i64>("--max-transaction-timeout").unwrap_or(15) * 60_000;
+    let max_timeout_ms = options.number::<i64>("--max-transaction-timeout").unwrap_or(15) * 60_000;
     let now = millis();
-    let ours = |error: OpsError| {
+    let to_stop = |error: OpsError| {
         let on = broker.map_or_else(|| "Optional.empty".to_owned(), |id| format!("Optional[{id}]"));
         let what = format!("Failed to describe producers for {} partitions on broker {on}", partitions.len());
-        failed(&what, &error, "describeProducers", |_| None)
+        request_failure(&what, &error, "describeProducers", |_| None)
     };
-    let search = transactions::find_hanging(cluster, &partitions, broker, oldest, now).await.map_err(ours)?;
+    let search =
+        transactions::find_hanging(cluster, &partitions, broker, max_timeout_ms, now).await.map_err(to_stop)?;
     if let Some(((topic, partition), refusal)) = search.untold.into_iter().next() {
-        return Err(ours(refusal.about(format!("cannot describe the producers of {topic}-{partition}"))));
+        return Err(to_stop(refusal.about(format!("cannot describe the producers of {topic}-{partition}"))));
     }
     let mut found = search.found;
     hash_map_order_of_longs(&mut found, |hanging| hanging.producer.producer_id);
-    answer::rows("hanging_transactions", &found);
+    report::rows("hanging_transactions", &found);
     Ok(out.write_all(hanging_text(&found, now).as_bytes())?)
 }
 
@@ -374,7 +379,7 @@ fn hanging_text(found: &[Hanging], now: i64) -> String {
 async fn terminate(cluster: &Cluster, id: &str) -> Result<(), Stop> {
     transactions::terminate(cluster, id).await.map_err(|error| {
         let what = format!("Failed to force terminate transactionalId `{id}`");
-        failed(&what, &error, "fenceProducer(api=FIND_COORDINATOR)", |code| {
+        request_failure(&what, &error, "fenceProducer(api=FIND_COORDINATOR)", |code| {
             let request = format!("InitProducerId request for transactionalId `{id}` failed due to");
             Some(match code {
                 ErrorCode::UnsupportedVersion => no_coordinator(id),
@@ -386,22 +391,24 @@ async fn terminate(cluster: &Cluster, id: &str) -> Result<(), Stop> {
             })
         })
     })?;
-    answer::did("terminate", "transaction", id);
+    report::action_done("terminate", "transaction", id);
     Ok(())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::grammar::commands::Declined;
+    use crate::grammar::commands::CommandLineError;
 
-    fn parsed(line: &str) -> Result<Line, Declined> {
+    fn parsed(line: &str) -> Result<Line, CommandLineError> {
         COMMANDS.parse(&line.split_whitespace().map(str::to_owned).collect::<Vec<_>>())
     }
 
     #[test]
     fn usage_includes_options_before_the_subcommand() {
-        let Err(Declined::Wrong { text, message }) = parsed("--bootstrap-server a:1 abort --topic x") else { panic!() };
+        let Err(CommandLineError::Wrong { text, message }) = parsed("--bootstrap-server a:1 abort --topic x") else {
+            panic!()
+        };
         assert_eq!(message, "argument --partition is required");
         assert!(
             text.starts_with(
@@ -409,7 +416,7 @@ mod tests {
             ),
             "{text}"
         );
-        let Err(Declined::Wrong { message, .. }) = parsed("list") else { panic!() };
+        let Err(CommandLineError::Wrong { message, .. }) = parsed("list") else { panic!() };
         assert_eq!(message, "argument --bootstrap-server is required");
     }
 

@@ -3,7 +3,6 @@
 use std::io;
 use std::time::{Duration, Instant};
 
-use crate::answer;
 use crate::cluster::{Failure, block_on, load, resolved, subscribed};
 use crate::console::formatter::Formatter;
 use crate::console::options as reading;
@@ -12,6 +11,7 @@ use crate::grammar::options;
 use crate::grammar::usage::{
     HELP, Stop, Streams, VERSION, exactly_one_of, help_or_version, key_values, log4j, name_in_use_old_first, require,
 };
+use crate::report;
 use crate::tool::{Grammar, Tool};
 use logbus_client::{Cluster, Consumer, ConsumerConfig, Properties, StartAt};
 use logbus_java_regex::{JavaRegex, SyntaxError};
@@ -89,28 +89,28 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let options = parse(OPTIONS, args).map_err(Stop::usage_option)?;
     let about = "This tool helps to read data from Kafka topics and outputs it to standard output";
     help_or_version(&options, args.is_empty(), about, streams)?;
-    let plan = Plan::read(&options, streams)?;
+    let plan = Plan::from_options(&options, streams)?;
     let mut count = 0;
     let done = block_on(async { Ok(consume(&plan, &options, &mut count, streams).await) })?;
     streams.out.flush()?;
     let stopped = format!("Error processing message, terminating consumer process:  ({CLASS})");
     let code = match done {
         Ok(()) => 0,
-        Err(End::Timeout) => {
+        Err(ConsumeError::Timeout) => {
             let timeout = "org.apache.kafka.common.errors.TimeoutException";
             log4j("ERROR", format!("{stopped}\n{timeout}"), streams.err)?;
             0
         }
-        Err(End::Closed) => {
+        Err(ConsumeError::Closed) => {
             writeln!(streams.err, "Unable to write to standard out, closing consumer.")?;
             0
         }
-        Err(End::Poll(failure)) => {
+        Err(ConsumeError::Poll(failure)) => {
             log4j("ERROR", format!("{stopped}\n{failure}"), streams.err)?;
             0
         }
-        Err(ref end @ (End::Fatal(ref failure) | End::Late(ref failure))) => {
-            if matches!(end, End::Late(_)) {
+        Err(ref end @ (ConsumeError::Fatal(ref failure) | ConsumeError::AfterSetup(ref failure))) => {
+            if matches!(end, ConsumeError::AfterSetup(_)) {
                 writeln!(streams.err, "Processed a total of {count} messages")?;
             }
             let text = format!("Unknown error when running consumer:  ({CLASS})\n{failure}");
@@ -135,26 +135,26 @@ struct Plan {
 }
 
 impl Plan {
-    fn read(options: &Options, streams: &mut Streams<'_>) -> Result<Plan, Stop> {
+    fn from_options(options: &Options, streams: &mut Streams<'_>) -> Result<Plan, Stop> {
         let has = |name| options.has(name);
-        let refuse = |message: &str| Err(Stop::Usage(message.to_owned()));
+        let usage_error = |message: &str| Err(Stop::Usage(message.to_owned()));
         exactly_one_of(options, &["topic", "include"])?;
         let partition: Option<i32> =
             if has("partition") { options.number("partition").map_err(Stop::uncaught_option)? } else { None };
         if partition.is_some() {
             if !has("topic") {
-                return refuse("The topic is required when partition is specified.");
+                return usage_error("The topic is required when partition is specified.");
             }
             if has("from-beginning") && has("offset") {
-                return refuse("Options from-beginning and offset cannot be specified together.");
+                return usage_error("Options from-beginning and offset cannot be specified together.");
             }
         } else if has("offset") {
-            return refuse("The partition is required when offset is specified.");
+            return usage_error("The partition is required when offset is specified.");
         }
         require(options, &["bootstrap-server"])?;
-        let own = name_in_use_old_first(options, "consumer-property", "command-property")?;
+        let property_option = name_in_use_old_first(options, "consumer-property", "command-property")?;
         let file = name_in_use_old_first(options, "consumer.config", "command-config")?;
-        for (new, used) in [("command-property", own), ("command-config", file)] {
+        for (new, used) in [("command-property", property_option), ("command-config", file)] {
             if used != new {
                 writeln!(
                     streams.out,
@@ -166,13 +166,13 @@ impl Plan {
             Some(path) => load(path).map_err(|failure| Stop::uncaught(&failure.exception, &failure.message))?,
             None => Properties::default(),
         };
-        let pairs = key_values(&options.values(own));
-        let groups = groups(options, &properties, &pairs)?;
+        let pairs = key_values(&options.values(property_option));
+        let groups = group_id(options, &properties, &pairs)?;
         for (key, value) in pairs {
             properties.set(key, value);
         }
         if groups.is_some() && partition.is_some() {
-            return refuse("Options group and partition cannot be specified together.");
+            return usage_error("Options group and partition cannot be specified together.");
         }
         match properties.get("auto.offset.reset").map(str::to_owned) {
             Some(reset) if has("from-beginning") && reset != "earliest" => {
@@ -199,16 +199,16 @@ impl Plan {
         let start = start(options)?;
         let timeout: Option<i64> = options.number("timeout-ms").map_err(Stop::uncaught_option)?;
         let timeout = timeout.and_then(|ms| u64::try_from(ms).ok()).map(Duration::from_millis);
-        let formatter = Formatter::read(options, streams)?;
+        let formatter = Formatter::from_options(options, streams)?;
         Ok(Plan { properties, formatter, partition, start, timeout })
     }
 }
 
 /// Returns the group ID, which can be set in three places and must be the same in all of them.
-fn groups(options: &Options, file: &Properties, pairs: &[(String, String)]) -> Result<Option<String>, Stop> {
-    let typed = options.value("group").map_err(Stop::uncaught_option)?;
+fn group_id(options: &Options, file: &Properties, pairs: &[(String, String)]) -> Result<Option<String>, Stop> {
+    let from_flag = options.value("group").map_err(Stop::uncaught_option)?;
     let pair = pairs.iter().find(|(key, _)| key == "group.id").map(|(_, value)| value.as_str());
-    let mut named: Vec<&str> = [typed, file.get("group.id"), pair].into_iter().flatten().collect();
+    let mut named: Vec<&str> = [from_flag, file.get("group.id"), pair].into_iter().flatten().collect();
     named.sort_unstable();
     named.dedup();
     crate::java::hash_map_order(&mut named, |group| group);
@@ -240,7 +240,7 @@ fn start(options: &Options) -> Result<StartAt, Stop> {
 }
 
 /// The reason why consuming stopped early.
-enum End {
+enum ConsumeError {
     Timeout,
     /// The reader closed stdout.
     Closed,
@@ -249,26 +249,35 @@ enum End {
     /// A setup error.
     Fatal(Failure),
     /// An error after the consumer was created. The message count is printed first.
-    Late(Failure),
+    AfterSetup(Failure),
 }
 
-impl From<io::Error> for End {
-    fn from(_: io::Error) -> End {
-        End::Closed
+impl From<io::Error> for ConsumeError {
+    fn from(_: io::Error) -> ConsumeError {
+        ConsumeError::Closed
     }
 }
 
-async fn consume(plan: &Plan, options: &Options, count: &mut u64, streams: &mut Streams<'_>) -> Result<(), End> {
-    let fatal = |error: logbus_client::ClientError| End::Fatal(Failure::of_error(&OpsError::Client(error), "consumer"));
-    let illegal = |error: OptionError| End::Fatal(Failure::of("joptsimple.OptionException", error.to_string()));
+async fn consume(
+    plan: &Plan,
+    options: &Options,
+    count: &mut u64,
+    streams: &mut Streams<'_>,
+) -> Result<(), ConsumeError> {
+    let fatal = |error: logbus_client::ClientError| {
+        ConsumeError::Fatal(Failure::from_ops_error(&OpsError::Client(error), "consumer"))
+    };
+    let illegal =
+        |error: OptionError| ConsumeError::Fatal(Failure::new("joptsimple.OptionException", error.to_string()));
     let bootstrap = options.value("bootstrap-server").map_err(illegal)?;
     let config = resolved(bootstrap, &plan.properties).map_err(fatal)?.patient();
     let settings = ConsumerConfig::from_properties(&plan.properties).map_err(fatal)?;
     let cluster = Cluster::new(config);
-    let late = |error: OptionError| End::Late(Failure::of("joptsimple.OptionException", error.to_string()));
+    let late =
+        |error: OptionError| ConsumeError::AfterSetup(Failure::new("joptsimple.OptionException", error.to_string()));
     let limit: Option<i64> = options.number("max-messages").map_err(late)?;
     let topics = match options.value("include").map_err(illegal)? {
-        Some(pattern) => included(&cluster, pattern, &settings).await?,
+        Some(pattern) => matching_topics(&cluster, pattern, &settings).await?,
         None => vec![options.value("topic").map_err(illegal)?.unwrap_or_default().to_owned()],
     };
     let mut consumer = match plan.partition {
@@ -288,46 +297,50 @@ async fn consume(plan: &Plan, options: &Options, count: &mut u64, streams: &mut 
             Consumer::assign(cluster, settings, at).await.map_err(fatal)?
         }
     };
-    let result = read(plan, &mut consumer, limit, count, options.has("skip-message-on-error"), streams).await;
+    let result = poll_loop(plan, &mut consumer, limit, count, options.has("skip-message-on-error"), streams).await;
     let _ = consumer.close().await;
     result
 }
 
-async fn included(cluster: &Cluster, pattern: &str, settings: &ConsumerConfig) -> Result<Vec<String>, End> {
-    let invalid = |error: SyntaxError| Failure::of("java.util.regex.PatternSyntaxException", error.to_string());
-    let pattern = JavaRegex::whole(pattern).map_err(|error| End::Fatal(invalid(error)))?;
+async fn matching_topics(
+    cluster: &Cluster,
+    pattern: &str,
+    settings: &ConsumerConfig,
+) -> Result<Vec<String>, ConsumeError> {
+    let invalid = |error: SyntaxError| Failure::new("java.util.regex.PatternSyntaxException", error.to_string());
+    let pattern = JavaRegex::whole(pattern).map_err(|error| ConsumeError::Fatal(invalid(error)))?;
     let topics = subscribed(cluster, &pattern, settings).await;
-    topics.map_err(|error| End::Fatal(Failure::of_error(&error.into(), "listTopics")))
+    topics.map_err(|error| ConsumeError::Fatal(Failure::from_ops_error(&error.into(), "listTopics")))
 }
 
-async fn read(
+async fn poll_loop(
     plan: &Plan,
     consumer: &mut Consumer,
     limit: Option<i64>,
     count: &mut u64,
     skip_errors: bool,
     streams: &mut Streams<'_>,
-) -> Result<(), End> {
-    let enough = |count: u64| limit.is_some_and(|limit| limit >= 0 && count >= limit.unsigned_abs());
+) -> Result<(), ConsumeError> {
+    let limit_reached = |count: u64| limit.is_some_and(|limit| limit >= 0 && count >= limit.unsigned_abs());
     let mut last = Instant::now();
     let mut interrupted = std::pin::pin!(tokio::signal::ctrl_c());
-    while !enough(*count) {
-        let patience = Duration::from_millis(100).min(plan.timeout.unwrap_or(Duration::MAX));
+    while !limit_reached(*count) {
+        let poll_timeout = Duration::from_millis(100).min(plan.timeout.unwrap_or(Duration::MAX));
         let fetched = tokio::select! {
-            fetched = consumer.poll(patience) => fetched,
+            fetched = consumer.poll(poll_timeout) => fetched,
             _ = &mut interrupted => return Ok(()),
         };
-        let fetched = fetched.map_err(|error| End::Poll(Failure::of_error(&error.into(), "fetch")))?;
+        let fetched = fetched.map_err(|error| ConsumeError::Poll(Failure::from_ops_error(&error.into(), "fetch")))?;
         if fetched.is_empty() {
             streams.out.flush()?;
-            answer::flush();
+            report::flush();
             if plan.timeout.is_some_and(|timeout| last.elapsed() > timeout) {
-                return Err(End::Timeout);
+                return Err(ConsumeError::Timeout);
             }
             continue;
         }
         for records in fetched {
-            if enough(*count) {
+            if limit_reached(*count) {
                 // Do not commit records that were not printed.
                 consumer.used_until(&records.topic, records.partition, records.start());
                 continue;
@@ -337,26 +350,26 @@ async fn read(
                 .map_while(Result::ok)
                 .map(|(header, _)| (header.last_offset().0, header.timestamp_type()))
                 .collect();
-            let times = |offset: i64| {
+            let timestamp_type = |offset: i64| {
                 let batch = spans.partition_point(|(last, _)| *last < offset);
-                spans.get(batch).map_or(TimestampType::CreateTime, |(_, times)| *times)
+                spans.get(batch).map_or(TimestampType::CreateTime, |(_, timestamp_type)| *timestamp_type)
             };
             let next = records.for_each(|record| {
-                if enough(*count) {
+                if limit_reached(*count) {
                     return false;
                 }
                 *count += 1;
-                let written = if answer::is_json() {
-                    answer::line(|| {
+                let written = if report::is_json() {
+                    report::line(|| {
                         logbus_cli_common::record_json::document(&records.topic, records.partition, record)
                     });
-                    if answer::is_unread() { Err(io::ErrorKind::BrokenPipe.into()) } else { Ok(()) }
+                    if report::is_output_closed() { Err(io::ErrorKind::BrokenPipe.into()) } else { Ok(()) }
                 } else {
-                    answer::line(|| serde_json::Value::Null);
-                    plan.formatter.write(records.partition, times(record.offset.0), record, streams.out)
+                    report::line(|| serde_json::Value::Null);
+                    plan.formatter.write(records.partition, timestamp_type(record.offset.0), record, streams.out)
                 };
                 match written {
-                    Ok(()) => !enough(*count),
+                    Ok(()) => !limit_reached(*count),
                     Err(error) if error.kind() == io::ErrorKind::InvalidData && skip_errors => true,
                     Err(error) => {
                         failed = Some(error);
@@ -364,14 +377,14 @@ async fn read(
                     }
                 }
             });
-            let next = next.map_err(|error| End::Poll(Failure::of_error(&error.into(), "fetch")))?;
+            let next = next.map_err(|error| ConsumeError::Poll(Failure::from_ops_error(&error.into(), "fetch")))?;
             match failed {
                 Some(error) if error.kind() == io::ErrorKind::InvalidData => {
                     let failure =
-                        Failure::of("org.apache.kafka.common.errors.SerializationException", error.to_string());
-                    return Err(End::Fatal(failure));
+                        Failure::new("org.apache.kafka.common.errors.SerializationException", error.to_string());
+                    return Err(ConsumeError::Fatal(failure));
                 }
-                Some(_) => return Err(End::Closed),
+                Some(_) => return Err(ConsumeError::Closed),
                 None => consumer.used_until(&records.topic, records.partition, next),
             }
         }

@@ -15,7 +15,7 @@ const SERIALIZATION: &str = "org.apache.kafka.common.serialization.";
 /// The record fields to print, and their separators.
 #[derive(Clone, Debug)]
 pub struct Formatter {
-    form: Form,
+    format: Format,
     timestamp: bool,
     partition: bool,
     offset: bool,
@@ -28,52 +28,52 @@ pub struct Formatter {
     line_separator: Vec<u8>,
     headers_separator: Vec<u8>,
     null_literal: Vec<u8>,
-    key_reader: Reader,
-    value_reader: Reader,
-    headers_reader: Reader,
+    key_deserializer: Deserializer,
+    value_deserializer: Deserializer,
+    headers_deserializer: Deserializer,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Form {
+enum Format {
     Default,
-    Nothing,
+    NoOp,
     /// Prints the selected record types of a coordinator topic as JSON.
-    Coordinator(CoordinatorTopic, Kinds),
+    Coordinator(CoordinatorTopic, RecordTypes),
 }
 
 /// The record types of a coordinator topic to print.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Kinds {
+enum RecordTypes {
     All,
     Commits,
     ClassicGroups,
     ShareGroups,
 }
 
-impl Kinds {
-    const fn has(self, ty: i16) -> bool {
+impl RecordTypes {
+    const fn contains(self, ty: i16) -> bool {
         match self {
-            Kinds::All => true,
-            Kinds::Commits => matches!(ty, 0 | 1),
-            Kinds::ClassicGroups => ty == GROUP_METADATA,
-            Kinds::ShareGroups => matches!(ty, 10..=15),
+            RecordTypes::All => true,
+            RecordTypes::Commits => matches!(ty, 0 | 1),
+            RecordTypes::ClassicGroups => ty == GROUP_METADATA,
+            RecordTypes::ShareGroups => matches!(ty, 10..=15),
         }
     }
 }
 
 /// Returns the format for a formatter class. The class names from before 4.0 (`kafka.coordinator.…`) are not supported.
-fn form_named(class: &str) -> Option<Form> {
-    let topic = |topic, kinds| Some(Form::Coordinator(topic, kinds));
+fn format_for_class(class: &str) -> Option<Format> {
+    let topic = |topic, kinds| Some(Format::Coordinator(topic, kinds));
     match class.strip_prefix(PACKAGE)? {
-        "DefaultMessageFormatter" => Some(Form::Default),
+        "DefaultMessageFormatter" => Some(Format::Default),
         // The logging formatter also logs each record, but below the log level of the tools.
-        "LoggingMessageFormatter" => Some(Form::Default),
-        "NoOpMessageFormatter" => Some(Form::Nothing),
-        "OffsetsMessageFormatter" => topic(CoordinatorTopic::Offsets, Kinds::Commits),
-        "GroupMetadataMessageFormatter" => topic(CoordinatorTopic::Offsets, Kinds::ClassicGroups),
-        "ShareGroupMessageFormatter" => topic(CoordinatorTopic::Offsets, Kinds::ShareGroups),
-        "TransactionLogMessageFormatter" => topic(CoordinatorTopic::Transactions, Kinds::All),
-        "group.share.ShareGroupStateMessageFormatter" => topic(CoordinatorTopic::ShareState, Kinds::All),
+        "LoggingMessageFormatter" => Some(Format::Default),
+        "NoOpMessageFormatter" => Some(Format::NoOp),
+        "OffsetsMessageFormatter" => topic(CoordinatorTopic::Offsets, RecordTypes::Commits),
+        "GroupMetadataMessageFormatter" => topic(CoordinatorTopic::Offsets, RecordTypes::ClassicGroups),
+        "ShareGroupMessageFormatter" => topic(CoordinatorTopic::Offsets, RecordTypes::ShareGroups),
+        "TransactionLogMessageFormatter" => topic(CoordinatorTopic::Transactions, RecordTypes::All),
+        "group.share.ShareGroupStateMessageFormatter" => topic(CoordinatorTopic::ShareState, RecordTypes::All),
         _ => None,
     }
 }
@@ -81,13 +81,13 @@ fn form_named(class: &str) -> Option<Form> {
 /// Prints a record of a coordinator topic. Like Kafka's formatters, it adds no newline.
 fn write_coordinator(
     topic: CoordinatorTopic,
-    kinds: Kinds,
+    kinds: RecordTypes,
     record: &Record<'_>,
     out: &mut dyn Write,
 ) -> io::Result<()> {
     let Some(key) = record.key else { return Ok(()) };
     match CoordinatorRecord::read(topic, key, record.value, false) {
-        Ok(read) if kinds.has(read.ty) => out.write_all(jackson(&read.to_json()).as_bytes()),
+        Ok(read) if kinds.contains(read.ty) => out.write_all(jackson(&read.to_json()).as_bytes()),
         Ok(_) | Err(Unreadable::UnknownType(_)) => Ok(()),
         Err(Unreadable::Broken(why)) => {
             let text = format!("Could not read record at offset {} due to: {why}", record.offset.0);
@@ -97,7 +97,7 @@ fn write_coordinator(
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Reader {
+enum Deserializer {
     /// Prints the bytes unchanged.
     Raw,
     Integer,
@@ -108,35 +108,41 @@ enum Reader {
     Uuid,
 }
 
-impl Reader {
-    fn named(class: &str) -> Option<Reader> {
+impl Deserializer {
+    fn from_class(class: &str) -> Option<Deserializer> {
         match class.strip_prefix(SERIALIZATION) {
             Some("StringDeserializer" | "ByteArrayDeserializer" | "BytesDeserializer" | "ByteBufferDeserializer") => {
-                Some(Reader::Raw)
+                Some(Deserializer::Raw)
             }
-            Some("IntegerDeserializer") => Some(Reader::Integer),
-            Some("LongDeserializer") => Some(Reader::Long),
-            Some("ShortDeserializer") => Some(Reader::Short),
-            Some("FloatDeserializer") => Some(Reader::Float),
-            Some("DoubleDeserializer") => Some(Reader::Double),
-            Some("UUIDDeserializer") => Some(Reader::Uuid),
+            Some("IntegerDeserializer") => Some(Deserializer::Integer),
+            Some("LongDeserializer") => Some(Deserializer::Long),
+            Some("ShortDeserializer") => Some(Deserializer::Short),
+            Some("FloatDeserializer") => Some(Deserializer::Float),
+            Some("DoubleDeserializer") => Some(Deserializer::Double),
+            Some("UUIDDeserializer") => Some(Deserializer::Uuid),
             _ => None,
         }
     }
 
     fn write(self, bytes: &[u8], out: &mut dyn Write) -> io::Result<()> {
-        let wrong = |size: usize| {
+        let size_error = |size: usize| {
             let text = format!("Size of data received by {self:?}Deserializer is not {size}");
             io::Error::new(io::ErrorKind::InvalidData, text)
         };
         match self {
-            Reader::Raw => out.write_all(bytes),
-            Reader::Integer => write!(out, "{}", i32::from_be_bytes(bytes.try_into().map_err(|_| wrong(4))?)),
-            Reader::Long => write!(out, "{}", i64::from_be_bytes(bytes.try_into().map_err(|_| wrong(8))?)),
-            Reader::Short => write!(out, "{}", i16::from_be_bytes(bytes.try_into().map_err(|_| wrong(2))?)),
-            Reader::Float => write!(out, "{:?}", f32::from_be_bytes(bytes.try_into().map_err(|_| wrong(4))?)),
-            Reader::Double => write!(out, "{:?}", f64::from_be_bytes(bytes.try_into().map_err(|_| wrong(8))?)),
-            Reader::Uuid => out.write_all(bytes),
+            Deserializer::Raw => out.write_all(bytes),
+            Deserializer::Integer => {
+                write!(out, "{}", i32::from_be_bytes(bytes.try_into().map_err(|_| size_error(4))?))
+            }
+            Deserializer::Long => write!(out, "{}", i64::from_be_bytes(bytes.try_into().map_err(|_| size_error(8))?)),
+            Deserializer::Short => write!(out, "{}", i16::from_be_bytes(bytes.try_into().map_err(|_| size_error(2))?)),
+            Deserializer::Float => {
+                write!(out, "{:?}", f32::from_be_bytes(bytes.try_into().map_err(|_| size_error(4))?))
+            }
+            Deserializer::Double => {
+                write!(out, "{:?}", f64::from_be_bytes(bytes.try_into().map_err(|_| size_error(8))?))
+            }
+            Deserializer::Uuid => out.write_all(bytes),
         }
     }
 }
@@ -146,10 +152,10 @@ impl Formatter {
     ///
     /// # Errors
     /// Returns a usage error if the formatter class is unknown.
-    pub fn read(options: &Options, streams: &mut Streams<'_>) -> Result<Formatter, Stop> {
+    pub fn from_options(options: &Options, streams: &mut Streams<'_>) -> Result<Formatter, Stop> {
         let value = |name| options.value(name).map_err(Stop::uncaught_option);
         let class = value("formatter")?.unwrap_or_default();
-        let form = form_named(class).ok_or_else(|| Stop::Usage(class.to_owned()))?;
+        let form = format_for_class(class).ok_or_else(|| Stop::Usage(class.to_owned()))?;
         if options.has("formatter-property") && options.has("property") {
             return Err(Stop::Usage(
                 "Options --property and --formatter-property cannot be specified together.".to_owned(),
@@ -175,27 +181,27 @@ impl Formatter {
             }
         }
         settings.extend(key_values(&options.values(name)));
-        if form == Form::Default {
+        if form == Format::Default {
             let classes = DESERIALIZERS.iter().filter_map(|key| settings.get(*key));
-            for class in classes.filter(|class| Reader::named(class).is_none()) {
+            for class in classes.filter(|class| Deserializer::from_class(class).is_none()) {
                 let text = format!(
                     "Unable to instantiate a deserializer from {class} ({PACKAGE}DefaultMessageFormatter)\njava.lang.ClassNotFoundException: {class}"
                 );
                 log4j("ERROR", text, streams.err)?;
             }
         }
-        Ok(Formatter::with(form, &settings))
+        Ok(Formatter::new(form, &settings))
     }
 
     /// Creates a formatter from properties. An unknown deserializer falls back to raw bytes.
-    fn with(form: Form, settings: &Settings) -> Formatter {
-        let flag =
-            |key, otherwise| settings.get(key).map_or(otherwise, |text| text.trim().eq_ignore_ascii_case("true"));
-        let text = |key: &str, otherwise: &str| settings.get(key).map_or(otherwise, String::as_str).as_bytes().to_vec();
-        let [key_reader, value_reader, headers_reader] =
-            DESERIALIZERS.map(|key| settings.get(key).and_then(|class| Reader::named(class)).unwrap_or(Reader::Raw));
+    fn new(form: Format, settings: &Settings) -> Formatter {
+        let flag = |key, default| settings.get(key).map_or(default, |text| text.trim().eq_ignore_ascii_case("true"));
+        let text = |key: &str, default: &str| settings.get(key).map_or(default, String::as_str).as_bytes().to_vec();
+        let [key_reader, value_reader, headers_reader] = DESERIALIZERS.map(|key| {
+            settings.get(key).and_then(|class| Deserializer::from_class(class)).unwrap_or(Deserializer::Raw)
+        });
         Formatter {
-            form,
+            format: form,
             timestamp: flag("print.timestamp", false),
             partition: flag("print.partition", false),
             offset: flag("print.offset", false),
@@ -208,9 +214,9 @@ impl Formatter {
             line_separator: text("line.separator", "\n"),
             headers_separator: text("headers.separator", ","),
             null_literal: text("null.literal", "null"),
-            key_reader,
-            value_reader,
-            headers_reader,
+            key_deserializer: key_reader,
+            value_deserializer: value_reader,
+            headers_deserializer: headers_reader,
         }
     }
 
@@ -221,11 +227,11 @@ impl Formatter {
     pub fn write(
         &self,
         partition: i32,
-        times: TimestampType,
+        timestamp_type: TimestampType,
         record: &Record<'_>,
         out: &mut dyn Write,
     ) -> io::Result<()> {
-        self.write_delivered(partition, times, record, None, out)
+        self.write_delivered(partition, timestamp_type, record, None, out)
     }
 
     /// Prints one record with its delivery count.
@@ -235,59 +241,59 @@ impl Formatter {
     pub fn write_delivered(
         &self,
         partition: i32,
-        times: TimestampType,
+        timestamp_type: TimestampType,
         record: &Record<'_>,
         delivery_count: Option<i16>,
         out: &mut dyn Write,
     ) -> io::Result<()> {
-        match self.form {
-            Form::Nothing => Ok(()),
-            Form::Coordinator(topic, kinds) => write_coordinator(topic, kinds, record, out),
-            Form::Default => self.write_default(partition, times, record, delivery_count, out),
+        match self.format {
+            Format::NoOp => Ok(()),
+            Format::Coordinator(topic, kinds) => write_coordinator(topic, kinds, record, out),
+            Format::Default => self.write_default(partition, timestamp_type, record, delivery_count, out),
         }
     }
 
     fn write_default(
         &self,
         partition: i32,
-        times: TimestampType,
+        timestamp_type: TimestampType,
         record: &Record<'_>,
         delivery_count: Option<i16>,
         out: &mut dyn Write,
     ) -> io::Result<()> {
         let mut first = true;
-        let mut between = |out: &mut dyn Write| {
+        let mut separate = |out: &mut dyn Write| {
             if std::mem::take(&mut first) { Ok(()) } else { out.write_all(&self.key_separator) }
         };
         if self.timestamp {
-            between(out)?;
-            match (record.timestamp.0, times) {
+            separate(out)?;
+            match (record.timestamp.0, timestamp_type) {
                 (-1, _) => write!(out, "NO_TIMESTAMP")?,
                 (at, TimestampType::CreateTime) => write!(out, "CreateTime:{at}")?,
                 (at, TimestampType::LogAppendTime) => write!(out, "LogAppendTime:{at}")?,
             }
         }
         if self.partition {
-            between(out)?;
+            separate(out)?;
             write!(out, "Partition:{partition}")?;
         }
         if self.offset {
-            between(out)?;
+            separate(out)?;
             write!(out, "Offset:{}", record.offset.0)?;
         }
         if self.delivery {
-            between(out)?;
+            separate(out)?;
             match delivery_count {
                 Some(count) => write!(out, "Delivery:{count}")?,
                 None => write!(out, "Delivery:NOT_PRESENT")?,
             }
         }
         if self.epoch {
-            between(out)?;
+            separate(out)?;
             write!(out, "Epoch:NOT_PRESENT")?;
         }
         if self.headers {
-            between(out)?;
+            separate(out)?;
             if record.headers.is_empty() {
                 write!(out, "NO_HEADERS")?;
             }
@@ -297,16 +303,16 @@ impl Formatter {
                 }
                 out.write_all(header.key)?;
                 write!(out, ":")?;
-                self.field(self.headers_reader, header.value, out)?;
+                self.field(self.headers_deserializer, header.value, out)?;
             }
         }
         if self.key {
-            between(out)?;
-            self.field(self.key_reader, record.key, out)?;
+            separate(out)?;
+            self.field(self.key_deserializer, record.key, out)?;
         }
         if self.value {
-            between(out)?;
-            self.field(self.value_reader, record.value, out)?;
+            separate(out)?;
+            self.field(self.value_deserializer, record.value, out)?;
             out.write_all(&self.line_separator)?;
         } else if !first {
             out.write_all(&self.line_separator)?;
@@ -314,7 +320,7 @@ impl Formatter {
         Ok(())
     }
 
-    fn field(&self, reader: Reader, bytes: Option<&[u8]>, out: &mut dyn Write) -> io::Result<()> {
+    fn field(&self, reader: Deserializer, bytes: Option<&[u8]>, out: &mut dyn Write) -> io::Result<()> {
         match bytes {
             Some(bytes) => reader.write(bytes, out),
             None => out.write_all(&self.null_literal),
@@ -331,7 +337,7 @@ mod tests {
     fn printed(pairs: &[(&str, &str)], key: Option<&[u8]>, value: Option<&[u8]>) -> String {
         let mut settings = Settings::new();
         pairs.iter().for_each(|(key, value)| drop(settings.insert((*key).to_owned(), (*value).to_owned())));
-        let formatter = Formatter::with(Form::Default, &settings);
+        let formatter = Formatter::new(Format::Default, &settings);
         let record = Record {
             offset: Offset(12),
             timestamp: TimestampMs(1_739_569_505_569),
@@ -374,7 +380,7 @@ mod tests {
     fn deserializes_numbers_and_rejects_wrong_sizes() {
         let long = "org.apache.kafka.common.serialization.LongDeserializer";
         assert_eq!(printed(&[("value.deserializer", long)], None, Some(&[0, 0, 0, 0, 0, 0, 1, 0])), "256\n");
-        let error = Reader::Long.write(b"x", &mut Vec::new()).unwrap_err();
+        let error = Deserializer::Long.write(b"x", &mut Vec::new()).unwrap_err();
         assert_eq!(error.to_string(), "Size of data received by LongDeserializer is not 8");
     }
 
@@ -387,8 +393,8 @@ mod tests {
         let mut value = vec![0, 3];
         value.extend(OffsetCommitValue { offset: 7, commit_timestamp: 9, ..Default::default() }.to_bytes(3));
         let shown = |class: &str, value: Option<&[u8]>| {
-            let form = form_named(&format!("{PACKAGE}{class}")).unwrap();
-            let formatter = Formatter::with(form, &Settings::new());
+            let form = format_for_class(&format!("{PACKAGE}{class}")).unwrap();
+            let formatter = Formatter::new(form, &Settings::new());
             let record = Record {
                 offset: Offset(12),
                 timestamp: TimestampMs(1),
@@ -413,6 +419,6 @@ mod tests {
         );
         assert_eq!(shown(commits, None), format!(r#"{{"key":{data},"value":null}}"#));
         assert_eq!(shown("GroupMetadataMessageFormatter", Some(&value)), "");
-        assert_eq!(form_named("kafka.coordinator.group.GroupMetadataManager$OffsetsMessageFormatter"), None);
+        assert_eq!(format_for_class("kafka.coordinator.group.GroupMetadataManager$OffsetsMessageFormatter"), None);
     }
 }

@@ -12,7 +12,7 @@ pub type LineHeader<'a> = (&'a [u8], Option<&'a [u8]>);
 
 /// A parsed input line.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Parsed<'a> {
+pub struct ParsedLine<'a> {
     pub key: Option<&'a [u8]>,
     pub value: Option<&'a [u8]>,
     /// The headers, in order.
@@ -27,7 +27,7 @@ pub struct LineReader {
     ignore_error: bool,
     key_separator: Vec<u8>,
     headers_delimiter: Vec<u8>,
-    between_headers: Separator,
+    headers_separator: Separator,
     headers_key_separator: Vec<u8>,
     null_marker: Option<Vec<u8>>,
 }
@@ -37,27 +37,27 @@ impl LineReader {
     ///
     /// # Errors
     /// Fails if the properties conflict.
-    pub fn read(options: &Options, option: &str) -> Result<LineReader, Stop> {
+    pub fn from_options(options: &Options, option: &str) -> Result<LineReader, Stop> {
         let failed = |failure: Failure| Stop::Failure(failure.to_string());
         let mut settings = match options.value("reader-config").map_err(|e| Stop::Failure(e.to_string()))? {
             Some(file) => settings_of(file).map_err(failed)?,
             None => Settings::new(),
         };
         settings.extend(key_values(&options.values(option)));
-        LineReader::with(&settings)
-            .map_err(|message| failed(Failure::of("org.apache.kafka.common.KafkaException", message)))
+        LineReader::new(&settings)
+            .map_err(|message| failed(Failure::new("org.apache.kafka.common.KafkaException", message)))
     }
 
-    fn with(settings: &Settings) -> Result<LineReader, String> {
+    fn new(settings: &Settings) -> Result<LineReader, String> {
         let flag = |key: &str| settings.get(key).is_some_and(|text| text.trim().eq_ignore_ascii_case("true"));
-        let text = |key: &str, otherwise: &str| settings.get(key).map_or(otherwise, String::as_str).as_bytes().to_vec();
+        let text = |key: &str, default: &str| settings.get(key).map_or(default, String::as_str).as_bytes().to_vec();
         let reader = LineReader {
             parse_key: flag("parse.key"),
             parse_headers: flag("parse.headers"),
             ignore_error: flag("ignore.error"),
             key_separator: text("key.separator", "\t"),
             headers_delimiter: text("headers.delimiter", "\t"),
-            between_headers: Separator::new(settings.get("headers.separator").map_or(",", String::as_str)),
+            headers_separator: Separator::new(settings.get("headers.separator").map_or(",", String::as_str)),
             headers_key_separator: text("headers.key.separator", ":"),
             null_marker: settings.get("null.marker").map(|text| text.as_bytes().to_vec()),
         };
@@ -87,10 +87,10 @@ impl LineReader {
     ///
     /// # Errors
     /// Returns a message with the missing part and the line number.
-    pub fn parse<'a>(&self, line: &'a [u8], number: u64) -> Result<Parsed<'a>, String> {
+    pub fn parse<'a>(&self, line: &'a [u8], number: u64) -> Result<ParsedLine<'a>, String> {
         let mut rest = line;
-        let mut part = |wanted: bool, separator: &[u8], name: &str| -> Result<Option<&'a [u8]>, String> {
-            if !wanted {
+        let mut part = |enabled: bool, separator: &[u8], name: &str| -> Result<Option<&'a [u8]>, String> {
+            if !enabled {
                 return Ok(None);
             }
             match memchr::memmem::find(rest, separator) {
@@ -105,7 +105,7 @@ impl LineReader {
         };
         let headers = part(self.parse_headers, &self.headers_delimiter, "headers delimiter")?;
         let key = part(self.parse_key, &self.key_separator, "key separator")?;
-        Ok(Parsed {
+        Ok(ParsedLine {
             key: key.and_then(|key| self.unless_null(key)),
             value: self.unless_null(rest),
             headers: match headers.and_then(|headers| self.unless_null(headers)) {
@@ -137,7 +137,7 @@ impl LineReader {
                 String::from_utf8_lossy(pair)
             )),
         };
-        self.between_headers.split(text).into_iter().map(header).collect()
+        self.headers_separator.split(text).into_iter().map(header).collect()
     }
 }
 
@@ -175,13 +175,13 @@ impl Separator {
     /// Splits `text` like `Pattern.split`, which drops trailing empty parts.
     fn split<'a>(&self, text: &'a [u8]) -> Vec<&'a [u8]> {
         let (mut parts, mut begin, mut from) = (Vec::new(), 0, 0);
-        while let Some(met) = self.find(text, from).filter(|met| met.start < text.len()) {
+        while let Some(found) = self.find(text, from).filter(|found| found.start < text.len()) {
             // A zero-width match splits the text, but produces no leading empty part.
-            if met.end > 0 {
-                parts.push(&text[begin..met.start]);
-                begin = met.end;
+            if found.end > 0 {
+                parts.push(&text[begin..found.start]);
+                begin = found.end;
             }
-            from = if met.is_empty() { met.end + 1 } else { met.end };
+            from = if found.is_empty() { found.end + 1 } else { found.end };
         }
         parts.push(&text[begin..]);
         while parts.len() > 1 && parts.last().is_some_and(|part| part.is_empty()) {
@@ -198,7 +198,7 @@ mod tests {
     fn reader(pairs: &[(&str, &str)]) -> Result<LineReader, String> {
         let mut settings = Settings::new();
         pairs.iter().for_each(|(key, value)| drop(settings.insert((*key).to_owned(), (*value).to_owned())));
-        LineReader::with(&settings)
+        LineReader::new(&settings)
     }
 
     #[test]
@@ -214,7 +214,7 @@ mod tests {
         assert_eq!((parsed.key, parsed.value), (Some(b"k".as_slice()), Some(b"v\tw".as_slice())));
         assert_eq!(parsed.headers, [(b"h1".as_slice(), Some(b"v1".as_slice())), (b"h2".as_slice(), None)]);
         let parsed = reader.parse(b"NULL\tNULL\tNULL", 1).unwrap();
-        assert_eq!(parsed, Parsed::default());
+        assert_eq!(parsed, ParsedLine::default());
     }
 
     #[test]

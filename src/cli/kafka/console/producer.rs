@@ -2,12 +2,12 @@
 
 use std::io::IsTerminal;
 
-use crate::answer;
 use crate::cluster::{Failure, block_on, load, resolved};
-use crate::console::line_reader::{LineReader, Parsed};
+use crate::console::line_reader::{LineReader, ParsedLine};
 use crate::grammar::jopt::{Opt, OptionError, Options, Type, parse};
 use crate::grammar::options;
 use crate::grammar::usage::{HELP, Stop, Streams, VERSION, help_or_version, key_values, log4j, name_in_use, require};
+use crate::report;
 use crate::tool::{Grammar, Tool};
 use logbus_cli_common::lines;
 use logbus_client::{ClientError, Cluster, Producer, ProducerConfig, ProducerRecord, Properties, parse_bootstrap};
@@ -121,7 +121,7 @@ pub const OPTIONS: &[Opt] = &[
 
 /// Producer configs and the options that set them. An option's default applies only if the config is unset. Later
 /// entries take precedence.
-const SETTINGS: [(&str, &str); 11] = [
+const CONFIG_OPTIONS: [(&str, &str); 11] = [
     ("linger.ms", "timeout"),
     ("acks", "request-required-acks"),
     ("request.timeout.ms", "request-timeout-ms"),
@@ -136,7 +136,7 @@ const SETTINGS: [(&str, &str); 11] = [
 ];
 
 /// Converts an option error that occurs after parsing. Only its message is printed.
-fn told(error: OptionError) -> Stop {
+fn option_error(error: OptionError) -> Stop {
     Stop::Failure(error.to_string())
 }
 
@@ -163,23 +163,23 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
             "Warning: --max-partition-memory-bytes is deprecated and will be removed in Apache Kafka 5.0. Use --batch-size instead."
         )?;
     }
-    let bootstrap = match options.value("bootstrap-server").map_err(told)? {
+    let bootstrap = match options.value("bootstrap-server").map_err(option_error)? {
         None => return Err(Stop::Usage("Error while validating the bootstrap address\n".to_owned())),
         Some(list) => list,
     };
     if parse_bootstrap(bootstrap).is_err() {
         return Err(Stop::Usage("Please provide valid host:port like host1:9091,host2:9092\n".to_owned()));
     }
-    let class = options.value("line-reader").map_err(told)?.unwrap_or(READER);
+    let class = options.value("line-reader").map_err(option_error)?.unwrap_or(READER);
     if class != READER {
         return Err(Stop::Failure(format!("java.lang.ClassNotFoundException: {class}")));
     }
-    let reader = LineReader::read(&options, reader_pairs)?;
+    let reader = LineReader::from_options(&options, reader_pairs)?;
     let properties = properties(&options, file, pairs)?;
     let mut client = resolved(Some(bootstrap), &properties).map_err(config_error)?.patient();
     client.api_timeout = properties.millis("max.block.ms").map_err(config_error)?.unwrap_or(client.api_timeout);
     let producer = ProducerConfig::from_properties(&properties).map_err(config_error)?;
-    let topic = options.value("topic").map_err(told)?.unwrap_or_default();
+    let topic = options.value("topic").map_err(option_error)?.unwrap_or_default();
     streams.out.flush()?;
     let max_request_size = producer.max_request_size;
     let producer = Producer::new(Cluster::new(client), producer);
@@ -191,7 +191,7 @@ fn config_error(error: ClientError) -> Stop {
 }
 
 fn properties(options: &Options, file: &str, pairs: &str) -> Result<Properties, Stop> {
-    let mut properties = match options.value(file).map_err(told)? {
+    let mut properties = match options.value(file).map_err(option_error)? {
         Some(path) => load(path).map_err(|failure| Stop::Failure(failure.to_string()))?,
         None => Properties::default(),
     };
@@ -201,7 +201,7 @@ fn properties(options: &Options, file: &str, pairs: &str) -> Result<Properties, 
     // Honor a compression.type property, as the documentation's examples intend. Kafka's tool overwrites it with
     // `none`.
     if options.has("compression-codec") {
-        let codec = options.value("compression-codec").map_err(told)?.unwrap_or("gzip");
+        let codec = options.value("compression-codec").map_err(option_error)?.unwrap_or("gzip");
         properties.set("compression.type", codec);
     }
     let codec = properties.get("compression.type").unwrap_or("none");
@@ -213,9 +213,9 @@ fn properties(options: &Options, file: &str, pairs: &str) -> Result<Properties, 
     if properties.get("client.id").is_none() {
         properties.set("client.id", "console-producer");
     }
-    for (key, option) in SETTINGS {
+    for (key, option) in CONFIG_OPTIONS {
         let number = matches!(key, "acks") || options.number::<i64>(option).is_ok();
-        let text = options.value(option).map_err(told)?.unwrap_or_default();
+        let text = options.value(option).map_err(option_error)?.unwrap_or_default();
         if !number {
             return Err(Stop::Failure(format!("Cannot parse argument '{text}' of option {option}")));
         }
@@ -239,7 +239,7 @@ async fn send(
         lines::read(None, max_request_size).map_err(|_| Stop::Failure("standard input cannot be read".to_owned()))?;
     let mut number = 0;
     let mut stopped = Ok(());
-    let mut good: u64 = 0;
+    let mut sent_count: u64 = 0;
     'input: loop {
         if prompt {
             write!(streams.out, ">")?;
@@ -248,7 +248,7 @@ async fn send(
         let chunk = loop {
             tokio::select! {
                 chunk = input.recv() => break chunk,
-                driven = producer.drive() => report(driven, topic, &[], streams)?,
+                driven = producer.drive() => log_send_error(driven, topic, &[], streams)?,
             }
         };
         let Some(chunk) = chunk else { break };
@@ -257,7 +257,7 @@ async fn send(
             let text = format!(
                 "Line {number} is larger than {max_request_size}, which is the value of the max.request.size configuration."
             );
-            let failure = Failure::of("org.apache.kafka.common.errors.RecordTooLargeException", text);
+            let failure = Failure::new("org.apache.kafka.common.errors.RecordTooLargeException", text);
             if sync {
                 return Err(Stop::Failure(format!("java.util.concurrent.ExecutionException: {failure}")));
             }
@@ -266,8 +266,12 @@ async fn send(
         }
         for line in lines::lines(&chunk?) {
             number += 1;
-            if lines::is_cut(line, None) {
-                log4j("WARN", format!("Line {number} may lack its end: {}", lines::CUT), streams.err)?;
+            if lines::is_truncated(line, None) {
+                log4j(
+                    "WARN",
+                    format!("Line {number} may lack its end: {}", lines::TRUNCATED_BY_TERMINAL),
+                    streams.err,
+                )?;
             }
             let parsed = match reader.parse(line, number) {
                 Ok(parsed) => parsed,
@@ -289,36 +293,36 @@ async fn send(
             }
             match sent {
                 Err(error) if sync => {
-                    let failure = Failure::of_error(&OpsError::Client(error), "produce");
+                    let failure = Failure::from_ops_error(&OpsError::Client(error), "produce");
                     return Err(Stop::Failure(format!("java.util.concurrent.ExecutionException: {failure}")));
                 }
                 sent => {
-                    good += u64::from(sent.is_ok());
-                    report(sent, topic, std::slice::from_ref(&parsed), streams)?;
+                    sent_count += u64::from(sent.is_ok());
+                    log_send_error(sent, topic, std::slice::from_ref(&parsed), streams)?;
                 }
             }
         }
     }
     // Like Kafka's tool, send the records that were read before an invalid line.
     let flushed = producer.flush().await;
-    answer::of(answer::ACTIONS);
-    if good > 0 && flushed.is_ok() {
-        let more = serde_json::Map::from_iter([("records".to_owned(), good.into())]);
-        answer::did_with("produce", "topic", topic, more);
+    report::set_kind(report::ACTIONS);
+    if sent_count > 0 && flushed.is_ok() {
+        let more = serde_json::Map::from_iter([("records".to_owned(), sent_count.into())]);
+        report::action_done_with("produce", "topic", topic, more);
     }
-    report(flushed, topic, &[], streams)?;
+    log_send_error(flushed, topic, &[], streams)?;
     stopped
 }
 
 /// Logs a failed send. The tool continues.
-fn report(
+fn log_send_error(
     sent: Result<(), ClientError>,
     topic: &str,
-    record: &[Parsed<'_>],
+    record: &[ParsedLine<'_>],
     streams: &mut Streams<'_>,
 ) -> Result<(), Stop> {
     let Err(error) = sent else { return Ok(()) };
-    let failure = Failure::of_error(&OpsError::Client(error), "produce");
+    let failure = Failure::from_ops_error(&OpsError::Client(error), "produce");
     let size = |field: Option<&[u8]>| field.map_or_else(|| "null".to_owned(), |bytes| format!("{} bytes", bytes.len()));
     let (key, value) = record.first().map_or((None, None), |record| (record.key, record.value));
     let text = format!(

@@ -3,7 +3,6 @@
 use std::io;
 use std::time::{Duration, Instant};
 
-use crate::answer;
 use crate::cluster::{Failure, block_on, load};
 use crate::console::formatter::Formatter;
 use crate::console::options as reading;
@@ -12,6 +11,7 @@ use crate::grammar::options;
 use crate::grammar::usage::{
     HELP, Stop, Streams, VERSION, help_or_version, key_values, log4j, name_in_use_old_first, require,
 };
+use crate::report;
 use crate::tool::{Grammar, Tool};
 use logbus_client::{Acknowledge, ClientConfig, Cluster, Properties, ShareConfig, ShareConsumer, ShareRecords};
 use logbus_ops::OpsError;
@@ -66,32 +66,40 @@ const ABOUT: &str =
 pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let options = parse(OPTIONS, args).map_err(Stop::usage_option)?;
     help_or_version(&options, args.is_empty(), ABOUT, streams)?;
-    let plan = Plan::read(&options, streams)?;
+    let plan = Plan::from_options(&options, streams)?;
     let mut count = 0;
     let done = block_on(async { Ok(consume(&plan, &options, &mut count, streams).await) })?;
     streams.out.flush()?;
     let fatal = match done {
         Ok(()) => None,
-        Err(End::Timeout) => {
+        Err(ConsumeError::Timeout) => {
             let timeout = "org.apache.kafka.common.errors.TimeoutException";
-            log4j("ERROR", format!("{}\n{timeout}", stopped("Error processing message, terminating")), streams.err)?;
+            log4j(
+                "ERROR",
+                format!("{}\n{timeout}", termination_message("Error processing message, terminating")),
+                streams.err,
+            )?;
             None
         }
-        Err(End::Closed) => {
+        Err(ConsumeError::Closed) => {
             writeln!(streams.err, "Unable to write to standard out, closing consumer.")?;
             None
         }
-        Err(End::Poll(failure)) => {
-            log4j("ERROR", format!("{}\n{failure}", stopped("Error processing message, terminating")), streams.err)?;
+        Err(ConsumeError::Poll(failure)) => {
+            log4j(
+                "ERROR",
+                format!("{}\n{failure}", termination_message("Error processing message, terminating")),
+                streams.err,
+            )?;
             None
         }
         // The consumer never started, so no message count is printed.
-        Err(End::Setup(failure)) => return Err(unknown(&failure, streams)?),
-        Err(End::Fatal(failure)) => Some(failure),
+        Err(ConsumeError::Setup(failure)) => return Err(log_fatal_error(&failure, streams)?),
+        Err(ConsumeError::Fatal(failure)) => Some(failure),
     };
     writeln!(streams.err, "Processed a total of {count} messages")?;
     if let Some(failure) = &fatal {
-        return Err(unknown(failure, streams)?);
+        return Err(log_fatal_error(failure, streams)?);
     }
     if options.has("enable-systest-events") {
         writeln!(streams.out, "shutdown_complete")?;
@@ -99,11 +107,11 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     Ok(())
 }
 
-fn stopped(what: &str) -> String {
+fn termination_message(what: &str) -> String {
     format!("{what} consumer process:  ({CLASS})")
 }
 
-fn unknown(failure: &Failure, streams: &mut Streams<'_>) -> io::Result<Stop> {
+fn log_fatal_error(failure: &Failure, streams: &mut Streams<'_>) -> io::Result<Stop> {
     log4j("ERROR", format!("Unknown error when running consumer:  ({CLASS})\n{failure}"), streams.err)?;
     Ok(Stop::Exit(1))
 }
@@ -112,23 +120,23 @@ fn unknown(failure: &Failure, streams: &mut Streams<'_>) -> io::Result<Stop> {
 struct Plan {
     properties: Properties,
     formatter: Formatter,
-    verdict: Acknowledge,
+    ack_type: Acknowledge,
     topic: String,
 }
 
 impl Plan {
-    fn read(options: &Options, streams: &mut Streams<'_>) -> Result<Plan, Stop> {
-        let refuse = |message: &str| Err(Stop::Usage(message.to_owned()));
+    fn from_options(options: &Options, streams: &mut Streams<'_>) -> Result<Plan, Stop> {
+        let usage_error = |message: &str| Err(Stop::Usage(message.to_owned()));
         if !options.has("topic") {
-            return refuse("--topic is a required argument");
+            return usage_error("--topic is a required argument");
         }
         require(options, &["bootstrap-server"])?;
         if options.has("reject") && options.has("release") {
-            return refuse("At most one of --reject and --release may be specified.");
+            return usage_error("At most one of --reject and --release may be specified.");
         }
-        let own = name_in_use_old_first(options, "consumer-property", "command-property")?;
+        let property_option = name_in_use_old_first(options, "consumer-property", "command-property")?;
         let file = name_in_use_old_first(options, "consumer-config", "command-config")?;
-        for (new, used) in [("command-property", own), ("command-config", file)] {
+        for (new, used) in [("command-property", property_option), ("command-config", file)] {
             if used != new {
                 writeln!(
                     streams.out,
@@ -140,8 +148,8 @@ impl Plan {
             Some(path) => load(path).map_err(|failure| Stop::uncaught(&failure.exception, &failure.message))?,
             None => Properties::default(),
         };
-        let pairs = key_values(&options.values(own));
-        let group = group(options, &properties, &pairs)?;
+        let pairs = key_values(&options.values(property_option));
+        let group = group_id(options, &properties, &pairs)?;
         for (key, value) in pairs {
             properties.set(key, value);
         }
@@ -150,22 +158,22 @@ impl Plan {
         }
         properties.set("group.id", group);
         properties.set("share.acknowledgement.mode", "explicit");
-        let verdict = match () {
+        let ack_type = match () {
             () if options.has("reject") => Acknowledge::Reject,
             () if options.has("release") => Acknowledge::Release,
             () => Acknowledge::Accept,
         };
-        let formatter = Formatter::read(options, streams)?;
+        let formatter = Formatter::from_options(options, streams)?;
         let topic = options.value("topic").map_err(Stop::uncaught_option)?.unwrap_or_default().to_owned();
-        Ok(Plan { properties, formatter, verdict, topic })
+        Ok(Plan { properties, formatter, ack_type, topic })
     }
 }
 
 /// Returns the group ID, which can be set in three places and must be the same in all of them.
-fn group(options: &Options, file: &Properties, pairs: &[(String, String)]) -> Result<String, Stop> {
-    let typed = options.value("group").map_err(Stop::uncaught_option)?;
+fn group_id(options: &Options, file: &Properties, pairs: &[(String, String)]) -> Result<String, Stop> {
+    let from_flag = options.value("group").map_err(Stop::uncaught_option)?;
     let pair = pairs.iter().find(|(key, _)| key == "group.id").map(|(_, value)| value.as_str());
-    let mut named: Vec<&str> = [typed, file.get("group.id"), pair].into_iter().flatten().collect();
+    let mut named: Vec<&str> = [from_flag, file.get("group.id"), pair].into_iter().flatten().collect();
     named.sort_unstable();
     named.dedup();
     crate::java::hash_map_order(&mut named, |group| group);
@@ -180,7 +188,7 @@ fn group(options: &Options, file: &Properties, pairs: &[(String, String)]) -> Re
 }
 
 /// The reason why consuming stopped early.
-enum End {
+enum ConsumeError {
     Timeout,
     /// The reader closed stdout.
     Closed,
@@ -192,20 +200,25 @@ enum End {
     Fatal(Failure),
 }
 
-impl From<io::Error> for End {
-    fn from(_: io::Error) -> End {
-        End::Closed
+impl From<io::Error> for ConsumeError {
+    fn from(_: io::Error) -> ConsumeError {
+        ConsumeError::Closed
     }
 }
 
-async fn consume(plan: &Plan, options: &Options, count: &mut u64, streams: &mut Streams<'_>) -> Result<(), End> {
-    let illegal = |error: OptionError| Failure::of("joptsimple.OptionException", error.to_string());
+async fn consume(
+    plan: &Plan,
+    options: &Options,
+    count: &mut u64,
+    streams: &mut Streams<'_>,
+) -> Result<(), ConsumeError> {
+    let illegal = |error: OptionError| Failure::new("joptsimple.OptionException", error.to_string());
     let setup = |error: logbus_client::ClientError| {
-        End::Setup(Failure::of_settings(&error, "Failed to construct Kafka share consumer"))
+        ConsumeError::Setup(Failure::from_config_error(&error, "Failed to construct Kafka share consumer"))
     };
-    let timeout: Option<i32> = options.number("timeout-ms").map_err(|error| End::Setup(illegal(error)))?;
+    let timeout: Option<i32> = options.number("timeout-ms").map_err(|error| ConsumeError::Setup(illegal(error)))?;
     let timeout = timeout.and_then(|ms| u64::try_from(ms).ok()).map(Duration::from_millis);
-    let bootstrap = options.value("bootstrap-server").map_err(|error| End::Setup(illegal(error)))?;
+    let bootstrap = options.value("bootstrap-server").map_err(|error| ConsumeError::Setup(illegal(error)))?;
     let config = ClientConfig::from_properties(bootstrap, &plan.properties).map_err(setup)?.patient();
     let settings = ShareConfig::from_properties(&plan.properties).map_err(setup)?;
     let mut consumer = ShareConsumer::subscribe(Cluster::new(config), settings, vec![plan.topic.clone()]);
@@ -216,7 +229,7 @@ async fn consume(plan: &Plan, options: &Options, count: &mut u64, streams: &mut 
             let reader = Reader { plan, limit, timeout, rejects_errors: options.has("reject-message-on-error") };
             reader.read(&mut consumer, count, streams).await
         }
-        Err(error) => Err(End::Fatal(illegal(error))),
+        Err(error) => Err(ConsumeError::Fatal(illegal(error))),
     };
     // A failure to close does not affect the records that were printed.
     let _ = consumer.close().await;
@@ -231,26 +244,32 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    fn has_enough(&self, count: u64) -> bool {
+    fn limit_reached(&self, count: u64) -> bool {
         self.limit.is_some_and(|limit| count >= limit)
     }
 
-    async fn read(&self, consumer: &mut ShareConsumer, count: &mut u64, streams: &mut Streams<'_>) -> Result<(), End> {
-        let failed =
-            |error: logbus_client::ClientError| End::Poll(Failure::of_error(&OpsError::Client(error), "fetch"));
+    async fn read(
+        &self,
+        consumer: &mut ShareConsumer,
+        count: &mut u64,
+        streams: &mut Streams<'_>,
+    ) -> Result<(), ConsumeError> {
+        let failed = |error: logbus_client::ClientError| {
+            ConsumeError::Poll(Failure::from_ops_error(&OpsError::Client(error), "fetch"))
+        };
         let mut last = Instant::now();
         let mut interrupted = std::pin::pin!(tokio::signal::ctrl_c());
-        while !self.has_enough(*count) {
-            let patience = Duration::from_millis(100).min(self.timeout.unwrap_or(Duration::MAX));
+        while !self.limit_reached(*count) {
+            let poll_timeout = Duration::from_millis(100).min(self.timeout.unwrap_or(Duration::MAX));
             let polled = tokio::select! {
-                polled = consumer.poll(patience) => polled.map_err(failed)?,
+                polled = consumer.poll(poll_timeout) => polled.map_err(failed)?,
                 _ = &mut interrupted => return Ok(()),
             };
             if polled.is_empty() {
                 streams.out.flush()?;
-                answer::flush();
+                report::flush();
                 if self.timeout.is_some_and(|timeout| last.elapsed() > timeout) {
-                    return Err(End::Timeout);
+                    return Err(ConsumeError::Timeout);
                 }
                 continue;
             }
@@ -269,30 +288,30 @@ impl Reader<'_> {
         consumer: &mut ShareConsumer,
         count: &mut u64,
         streams: &mut Streams<'_>,
-    ) -> Result<(), End> {
-        if self.has_enough(*count) {
+    ) -> Result<(), ConsumeError> {
+        if self.limit_reached(*count) {
             return Ok(());
         }
         let (topic, partition) = (records.topic.as_str(), records.partition);
         let mut failed: Option<io::Error> = None;
         let mut logged: io::Result<()> = Ok(());
-        let read = records.for_each(|shown| {
+        let read = records.for_each(|delivery| {
             *count += 1;
-            let offset = shown.record.offset.0;
-            let delivered = Some(shown.delivery_count);
-            let written = if answer::is_json() {
-                answer::line(|| {
-                    let mut document = logbus_cli_common::record_json::document(topic, partition, shown.record);
-                    document["delivery_count"] = shown.delivery_count.into();
+            let offset = delivery.record.offset.0;
+            let delivered = Some(delivery.delivery_count);
+            let written = if report::is_json() {
+                report::line(|| {
+                    let mut document = logbus_cli_common::record_json::document(topic, partition, delivery.record);
+                    document["delivery_count"] = delivery.delivery_count.into();
                     document
                 });
-                if answer::is_unread() { Err(io::ErrorKind::BrokenPipe.into()) } else { Ok(()) }
+                if report::is_output_closed() { Err(io::ErrorKind::BrokenPipe.into()) } else { Ok(()) }
             } else {
-                answer::good();
-                self.plan.formatter.write_delivered(partition, shown.times, shown.record, delivered, streams.out)
+                report::count_success();
+                self.plan.formatter.write_delivered(partition, delivery.times, delivery.record, delivered, streams.out)
             };
-            let verdict = match written {
-                Ok(()) => self.plan.verdict,
+            let ack_type = match written {
+                Ok(()) => self.plan.ack_type,
                 Err(error) if error.kind() == io::ErrorKind::InvalidData && self.rejects_errors => {
                     let text = format!("Error processing message, rejecting this message:  ({CLASS})\n{error}");
                     logged = log4j("ERROR", text, streams.err);
@@ -303,17 +322,17 @@ impl Reader<'_> {
                     return false;
                 }
             };
-            consumer.acknowledge(topic, partition, offset, verdict);
-            logged.is_ok() && !self.has_enough(*count)
+            consumer.acknowledge(topic, partition, offset, ack_type);
+            logged.is_ok() && !self.limit_reached(*count)
         });
-        read.map_err(|error| End::Poll(Failure::of_error(&error.into(), "fetch")))?;
+        read.map_err(|error| ConsumeError::Poll(Failure::from_ops_error(&error.into(), "fetch")))?;
         logged?;
         match failed {
             Some(error) if error.kind() == io::ErrorKind::InvalidData => {
                 let class = "org.apache.kafka.common.errors.SerializationException";
-                Err(End::Fatal(Failure::of(class, error.to_string())))
+                Err(ConsumeError::Fatal(Failure::new(class, error.to_string())))
             }
-            Some(_) => Err(End::Closed),
+            Some(_) => Err(ConsumeError::Closed),
             None => Ok(()),
         }
     }
@@ -339,7 +358,7 @@ mod tests {
             ),
             ("--topic t --bootstrap-server a:1 --formatter x", "x"),
         ] {
-            let (code, _, err) = TOOL.said(line);
+            let (code, _, err) = TOOL.run_captured(line);
             assert_eq!((code, err.as_str()), (1, expected), "{line}");
         }
     }
@@ -348,7 +367,7 @@ mod tests {
     fn group_id_has_a_default_and_must_not_conflict() {
         let read = |line: &str, pairs: &[(String, String)]| {
             let args: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-            group(&parse(OPTIONS, &args).unwrap(), &Properties::default(), pairs)
+            group_id(&parse(OPTIONS, &args).unwrap(), &Properties::default(), pairs)
         };
         assert_eq!(read("", &[]).unwrap(), NAME);
         assert_eq!(read("--group g", &[]).unwrap(), "g");

@@ -138,17 +138,17 @@ impl Argument {
     }
 
     fn convert(&self, ty: Type, text: &str) -> Result<(), String> {
-        let (fits, java) = match ty {
+        let (is_valid, java) = match ty {
             Type::String => (true, ""),
             Type::Short => (text.parse::<i16>().is_ok(), "Short"),
             Type::Integer => (text.parse::<i32>().is_ok(), "Integer"),
             Type::Long => (text.parse::<i64>().is_ok(), "Long"),
             Type::Double => (double(text).is_some(), "Double"),
         };
-        if fits && (self.choices.is_empty() || self.choices.contains(&text)) {
+        if is_valid && (self.choices.is_empty() || self.choices.contains(&text)) {
             return Ok(());
         }
-        if fits {
+        if is_valid {
             let choices = self.choices.join(",");
             return Err(format!("argument {}: invalid choice: '{text}' (choose from {{{choices}}})", self.name()));
         }
@@ -214,7 +214,7 @@ impl Group {
 
 /// The reason why parsing stopped.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Refused {
+pub enum ParseError {
     /// The user requested the help.
     Help,
     /// An error message, and the unknown option if that was the cause.
@@ -270,7 +270,7 @@ impl Parser {
     ///
     /// # Errors
     /// Returns [`ParseError`] for the first invalid argument, or for a missing required option.
-    pub fn parse(&self, args: &[String]) -> Result<Namespace, Refused> {
+    pub fn parse(&self, args: &[String]) -> Result<Namespace, ParseError> {
         let (namespace, chosen, _) = self.scan(args, false)?;
         self.check_required(&namespace, chosen)?;
         Ok(namespace)
@@ -278,22 +278,26 @@ impl Parser {
 
     /// Parses options to the end, or to the first positional argument if `stop_at_positional` is set. Also returns
     /// whether an option of the exclusive group was given, and the number of arguments consumed.
-    pub(crate) fn scan(&self, args: &[String], stops_at_words: bool) -> Result<(Namespace, bool, usize), Refused> {
-        let refuse = |message: String| Err(Refused::Error(message, None));
+    pub(crate) fn scan(
+        &self,
+        args: &[String],
+        stop_at_positional: bool,
+    ) -> Result<(Namespace, bool, usize), ParseError> {
+        let parse_error = |message: String| Err(ParseError::Error(message, None));
         let mut namespace = Namespace { arguments: self.arguments, found: Vec::new() };
         let mut chosen: Option<&Argument> = None;
         let mut at = 0;
         while let Some(word) = args.get(at) {
             if !is_flag(word) {
-                if stops_at_words {
+                if stop_at_positional {
                     break;
                 }
-                return refuse(format!("unrecognized arguments: '{}'", args[at..].join(" ")));
+                return parse_error(format!("unrecognized arguments: '{}'", args[at..].join(" ")));
             }
             at += 1;
             if word == "--" {
                 match args.get(at..).filter(|rest| !rest.is_empty()) {
-                    Some(rest) => return refuse(format!("unrecognized arguments: '{}'", rest.join(" "))),
+                    Some(rest) => return parse_error(format!("unrecognized arguments: '{}'", rest.join(" "))),
                     None => break,
                 }
             }
@@ -301,17 +305,17 @@ impl Parser {
                 Some((flag, value)) => (flag, Some(value)),
                 None => (word.as_str(), None),
             };
-            let Some(argument) = self.resolve(flag).map_err(|message| Refused::Error(message, None))? else {
+            let Some(argument) = self.resolve(flag).map_err(|message| ParseError::Error(message, None))? else {
                 // `-hx` means `-h`, and the rest is ignored.
                 if word.starts_with("-h") {
-                    return Err(Refused::Help);
+                    return Err(ParseError::Help);
                 }
-                return Err(Refused::Error(format!("unrecognized arguments: '{word}'"), Some(word.clone())));
+                return Err(ParseError::Error(format!("unrecognized arguments: '{word}'"), Some(word.clone())));
             };
             if argument.exclusive {
                 match chosen {
                     Some(other) if other.flags != argument.flags => {
-                        return refuse(format!(
+                        return parse_error(format!(
                             "argument {}: not allowed with argument {}",
                             argument.name(),
                             other.name()
@@ -320,33 +324,33 @@ impl Parser {
                     _ => chosen = Some(argument),
                 }
             }
-            let words = self.take(argument, inline, args, &mut at)?;
+            let words = self.take_values(argument, inline, args, &mut at)?;
             namespace.found.push((argument.flags[0], words));
         }
         Ok((namespace, chosen.is_some(), at))
     }
 
-    fn take(
+    fn take_values(
         &self,
         argument: &Argument,
         inline: Option<&str>,
         args: &[String],
         at: &mut usize,
-    ) -> Result<Vec<String>, Refused> {
-        let refuse = |message: String| Refused::Error(message, None);
+    ) -> Result<Vec<String>, ParseError> {
+        let parse_error = |message: String| ParseError::Error(message, None);
         match (argument.takes, inline) {
             (Takes::Help | Takes::Nothing, Some(value)) => {
-                Err(refuse(format!("argument {}: ignore implicit argument '{value}'", argument.name())))
+                Err(parse_error(format!("argument {}: ignore implicit argument '{value}'", argument.name())))
             }
-            (Takes::Help, None) => Err(Refused::Help),
+            (Takes::Help, None) => Err(ParseError::Help),
             (Takes::Nothing, None) => Ok(Vec::new()),
             (Takes::One(ty), inline) => {
                 let next = args.get(*at).filter(|next| inline.is_none() && !is_flag(next));
                 *at += usize::from(next.is_some());
                 let Some(value) = inline.or(next.map(String::as_str)) else {
-                    return Err(refuse(format!("argument {}: expected one argument", argument.name())));
+                    return Err(parse_error(format!("argument {}: expected one argument", argument.name())));
                 };
-                argument.convert(ty, value).map_err(refuse)?;
+                argument.convert(ty, value).map_err(parse_error)?;
                 Ok(vec![value.to_owned()])
             }
             (Takes::Words, Some(value)) => Ok(vec![value.to_owned()]),
@@ -354,7 +358,7 @@ impl Parser {
                 let words: Vec<String> = args[*at..].iter().take_while(|next| !is_flag(next)).cloned().collect();
                 *at += words.len();
                 if words.is_empty() {
-                    return Err(refuse(format!("argument {}: expected 1 argument(s)", argument.name())));
+                    return Err(parse_error(format!("argument {}: expected 1 argument(s)", argument.name())));
                 }
                 Ok(words)
             }
@@ -378,16 +382,16 @@ impl Parser {
         Err(format!("ambiguous option: {flag} could match {}", candidates.join(", ")))
     }
 
-    pub(crate) fn check_required(&self, namespace: &Namespace, chosen: bool) -> Result<(), Refused> {
+    pub(crate) fn check_required(&self, namespace: &Namespace, chosen: bool) -> Result<(), ParseError> {
         // If several options are missing, argparse4j reports the last one.
         if let Some(missing) = self.arguments.iter().rev().find(|a| a.required && !namespace.has(a.flags[0])) {
-            return Err(Refused::Error(format!("argument {} is required", missing.name()), None));
+            return Err(ParseError::Error(format!("argument {} is required", missing.name()), None));
         }
         if chosen || !self.group.is_required() {
             return Ok(());
         }
         let group: Vec<String> = self.arguments.iter().filter(|a| a.exclusive).map(Argument::name).collect();
-        Err(Refused::Error(format!("one of the arguments {} is required", group.join(" ")), None))
+        Err(ParseError::Error(format!("one of the arguments {} is required", group.join(" ")), None))
     }
 }
 

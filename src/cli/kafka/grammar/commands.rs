@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use crate::grammar::argparse::{HELP_INDENT, Namespace, Parser, Refused, did_you_mean, wrap};
+use crate::grammar::argparse::{HELP_INDENT, Namespace, ParseError, Parser, did_you_mean, wrap};
 use crate::grammar::usage::{Stop, Streams};
 
 /// A tool with subcommands.
@@ -38,7 +38,7 @@ pub struct Line {
 
 /// The reason why parsing produced no subcommand to run.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Declined {
+pub enum CommandLineError {
     /// The user requested this help text.
     Help(String),
     /// The command line is invalid.
@@ -50,55 +50,55 @@ pub enum Declined {
     },
 }
 
-impl Declined {
+impl CommandLineError {
     /// Prints the help to stdout or the error to stderr, like argparse4j's default handler.
     ///
     /// # Errors
     /// Always returns the [`Stop`] that ends the tool.
     pub fn stop<T>(self, help_exit: u8, streams: &mut Streams<'_>) -> Result<T, Stop> {
         match self {
-            Declined::Help(text) => {
+            CommandLineError::Help(text) => {
                 streams.out.write_all(text.as_bytes())?;
                 Err(Stop::Exit(help_exit))
             }
-            Declined::Wrong { text, .. } => Err(Stop::Failure(text.trim_end().to_owned())),
+            CommandLineError::Wrong { text, .. } => Err(Stop::Failure(text.trim_end().to_owned())),
         }
     }
 }
 
 impl Commands {
     /// Parses the arguments after the tool's name.
-    pub fn parse(&self, args: &[String]) -> Result<Line, Declined> {
-        let (before, chosen, at) = self.parser.scan(args, true).map_err(|refused| self.declined(refused))?;
-        let Some(word) = args.get(at) else { return Err(self.wrong("too few arguments".to_owned())) };
+    pub fn parse(&self, args: &[String]) -> Result<Line, CommandLineError> {
+        let (before, chosen, at) = self.parser.scan(args, true).map_err(|error| self.convert_error(error))?;
+        let Some(word) = args.get(at) else { return Err(self.usage_error("too few arguments".to_owned())) };
         let Some(command) = self.commands.iter().find(|command| command.name == word) else {
             let known: Vec<String> = self.commands.iter().map(|command| format!("'{}'", command.name)).collect();
             let message = format!("invalid choice: '{word}' (choose from {})", known.join(", "));
             let names = self.commands.iter().map(|command| (command.name, command.name));
             let text = self.parser.error(&message, None) + &did_you_mean(word, names);
-            return Err(Declined::Wrong { message, text });
+            return Err(CommandLineError::Wrong { message, text });
         };
-        let own = command.parser.parse(&args[at + 1..]).map_err(|refused| match refused {
-            Refused::Help => Declined::Help(command.parser.help()),
-            Refused::Error(message, unknown) => {
-                Declined::Wrong { text: command.parser.error(&message, unknown.as_deref()), message }
+        let own = command.parser.parse(&args[at + 1..]).map_err(|error| match error {
+            ParseError::Help => CommandLineError::Help(command.parser.help()),
+            ParseError::Error(message, unknown) => {
+                CommandLineError::Wrong { text: command.parser.error(&message, unknown.as_deref()), message }
             }
         })?;
-        self.parser.check_required(&before, chosen).map_err(|refused| self.declined(refused))?;
+        self.parser.check_required(&before, chosen).map_err(|error| self.convert_error(error))?;
         Ok(Line { command: command.name, before, own })
     }
 
-    fn declined(&self, refused: Refused) -> Declined {
-        match refused {
-            Refused::Help => Declined::Help(self.help()),
-            Refused::Error(message, unknown) => {
-                Declined::Wrong { text: self.parser.error(&message, unknown.as_deref()), message }
+    fn convert_error(&self, error: ParseError) -> CommandLineError {
+        match error {
+            ParseError::Help => CommandLineError::Help(self.help()),
+            ParseError::Error(message, unknown) => {
+                CommandLineError::Wrong { text: self.parser.error(&message, unknown.as_deref()), message }
             }
         }
     }
 
-    fn wrong(&self, message: String) -> Declined {
-        self.declined(Refused::Error(message, None))
+    fn usage_error(&self, message: String) -> CommandLineError {
+        self.convert_error(ParseError::Error(message, None))
     }
 
     /// Returns the tool's help text.
@@ -161,13 +161,13 @@ mod tests {
         }
     }
 
-    fn parsed(line: &str) -> Result<Line, Declined> {
+    fn parsed(line: &str) -> Result<Line, CommandLineError> {
         TOOL.parse(&line.split_whitespace().map(str::to_owned).collect::<Vec<_>>())
     }
 
     fn message(line: &str) -> String {
         match parsed(line) {
-            Err(Declined::Wrong { message, .. }) => message,
+            Err(CommandLineError::Wrong { message, .. }) => message,
             other => panic!("{line}: {other:?}"),
         }
     }
@@ -184,9 +184,9 @@ mod tests {
         assert_eq!(message(""), "too few arguments");
         assert_eq!(message("look"), "one of the arguments --server --controller is required");
         assert_eq!(message("--server a:1 frob"), "invalid choice: 'frob' (choose from 'look', 'change')");
-        let Err(Declined::Wrong { text, .. }) = parsed("--server a:1 look -f") else { panic!() };
+        let Err(CommandLineError::Wrong { text, .. }) = parsed("--server a:1 look -f") else { panic!() };
         assert!(text.starts_with("usage: kafka-tool look [-h] [--feature FEATURE]\nkafka-tool: error: "), "{text}");
-        let Err(Declined::Help(text)) = parsed("-h") else { panic!() };
+        let Err(CommandLineError::Help(text)) = parsed("-h") else { panic!() };
         assert!(text.starts_with("usage: kafka-tool [-h] (--server SERVER | --controller CONTROLLER)\n"), "{text}");
         assert!(text.contains("\n    look                 Look.\n"), "{text}");
     }

@@ -8,7 +8,7 @@
 //! - Values are converted when they are read, not during parsing.
 //! - Non-option arguments are kept and ignored.
 
-use crate::answer;
+use crate::report;
 use std::fmt;
 
 use logbus_model::{SortRows as _, java_string_hash};
@@ -137,8 +137,8 @@ pub enum OptionError {
 
 impl OptionError {
     /// Records a usage error, regardless of how the tool handles it.
-    fn told(self) -> OptionError {
-        answer::usage();
+    fn recorded(self) -> OptionError {
+        report::usage_error();
         self
     }
 
@@ -168,7 +168,7 @@ pub struct Options {
 /// # Errors
 /// Fails on an unknown option, a missing value, or an option that requires another one.
 pub fn parse(table: &'static [Opt], args: &[String]) -> Result<Options, OptionError> {
-    scan(table, args).map_err(OptionError::told)
+    scan(table, args).map_err(OptionError::recorded)
 }
 
 fn scan(table: &'static [Opt], args: &[String]) -> Result<Options, OptionError> {
@@ -203,7 +203,7 @@ fn scan(table: &'static [Opt], args: &[String]) -> Result<Options, OptionError> 
         };
         options.found.push((opt, value));
     }
-    options.check_companions()?;
+    options.check_dependencies()?;
     Ok(options)
 }
 
@@ -220,11 +220,11 @@ fn option_token(word: &str) -> Option<(&str, Option<&str>)> {
 }
 
 impl Options {
-    fn check_companions(&self) -> Result<(), OptionError> {
+    fn check_dependencies(&self) -> Result<(), OptionError> {
         if self.has("help") || self.has("version") {
             return Ok(());
         }
-        let mut lonely: Vec<&str> = self
+        let mut unavailable: Vec<&str> = self
             .table
             .iter()
             .filter(|opt| !opt.only_with.is_empty() && self.has(opt.name))
@@ -232,11 +232,11 @@ impl Options {
             .map(|opt| opt.name)
             .collect();
         // List them in the iteration order of Java's hash map of rules.
-        lonely.sort_rows_by_key(|name| {
+        unavailable.sort_rows_by_key(|name| {
             let hash = java_string_hash(name).wrapping_add(31) as u32;
             (hash ^ (hash >> 16)) & 15
         });
-        if lonely.is_empty() { Ok(()) } else { Err(OptionError::Unavailable(lonely.join(", "))) }
+        if unavailable.is_empty() { Ok(()) } else { Err(OptionError::Unavailable(unavailable.join(", "))) }
     }
 
     /// Returns whether the option was given.
@@ -266,7 +266,7 @@ impl Options {
     pub fn value<'a>(&'a self, name: &'a str) -> Result<Option<&'a str>, OptionError> {
         let mut values = self.given(name);
         match (values.next(), values.next()) {
-            (Some(_), Some(_)) => Err(OptionError::MultipleArguments(name.to_owned()).told()),
+            (Some(_), Some(_)) => Err(OptionError::MultipleArguments(name.to_owned()).recorded()),
             (Some(value), None) => Ok(Some(value)),
             (None, _) => Ok(self.table.iter().find(|opt| opt.name == name).and_then(|opt| opt.default)),
         }
@@ -290,7 +290,7 @@ impl Options {
         let Some(text) = self.value(name)? else { return Ok(None) };
         match text.parse() {
             Ok(number) => Ok(Some(number)),
-            Err(_) => Err(OptionError::Conversion { value: text.to_owned(), option: name.to_owned() }.told()),
+            Err(_) => Err(OptionError::Conversion { value: text.to_owned(), option: name.to_owned() }.recorded()),
         }
     }
 

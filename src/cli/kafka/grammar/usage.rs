@@ -3,8 +3,8 @@
 
 use std::io::{self, Write};
 
-use crate::answer;
 use crate::grammar::jopt::{Arg, Opt, OptionError, Options};
+use crate::report;
 use logbus_model::SortRows as _;
 
 /// `--help`, which every tool has (`CommandDefaultOptions`).
@@ -64,7 +64,7 @@ impl Stop {
 
     /// Prints the error, if there is one, and returns the exit code.
     pub fn finish(&self, table: &[Opt], streams: &mut Streams<'_>) -> u8 {
-        let said = match self {
+        let written = match self {
             Stop::Usage(message) => writeln!(streams.err, "{message}").and_then(|()| print_table(table, streams.err)),
             Stop::Failure(message) => writeln!(streams.err, "{message}"),
             Stop::Exit(_) | Stop::Io(_) => Ok(()),
@@ -73,7 +73,7 @@ impl Stop {
             Stop::Exit(code) => *code,
             // A closed pipe is not a failure, because Java's print streams ignore write errors.
             Stop::Io(error) if error.kind() == io::ErrorKind::BrokenPipe => 0,
-            _ if said.is_err() => 1,
+            _ if written.is_err() => 1,
             _ => 1,
         }
     }
@@ -84,16 +84,11 @@ impl Stop {
 ///
 /// # Errors
 /// Returns [`Stop`] in each of these cases.
-pub fn help_or_version(
-    options: &Options,
-    nothing_given: bool,
-    about: &str,
-    streams: &mut Streams<'_>,
-) -> Result<(), Stop> {
+pub fn help_or_version(options: &Options, no_args: bool, about: &str, streams: &mut Streams<'_>) -> Result<(), Stop> {
     if options.has("help") {
-        answer::helped();
+        report::help_shown();
     }
-    if nothing_given || options.has("help") {
+    if no_args || options.has("help") {
         return Err(Stop::Usage(about.to_owned()));
     }
     if options.has("version") {
@@ -217,7 +212,7 @@ fn wrap(text: &str, width: usize) -> Vec<String> {
     let mut lines = Vec::new();
     for paragraph in text.trim().split('\n') {
         let mut line = String::new();
-        for word in pieces(paragraph) {
+        for word in line_break_segments(paragraph) {
             if line.chars().count() + word.chars().count() > width {
                 lines.push(line.trim_end().to_owned());
                 line = String::from("  ");
@@ -232,7 +227,7 @@ fn wrap(text: &str, width: usize) -> Vec<String> {
 }
 
 /// Splits text at the possible line breaks, like Java's `BreakIterator`.
-pub(crate) fn pieces(text: &str) -> impl Iterator<Item = &str> {
+pub(crate) fn line_break_segments(text: &str) -> impl Iterator<Item = &str> {
     let mut rest = text;
     std::iter::from_fn(move || {
         if rest.is_empty() {

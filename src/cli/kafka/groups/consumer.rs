@@ -8,18 +8,19 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::action_error::{ActionError, EXECUTION, RUNTIME, misused};
-use crate::answer;
-use crate::cluster::{Failure, block_on, connect, vouch};
+use crate::action_error::{ActionError, EXECUTION, RUNTIME, usage_error};
+use crate::cluster::{Failure, block_on, connect, warn_if_incomplete};
 use crate::grammar::jopt::{Opt, Options, Type, parse};
 use crate::grammar::usage::{HELP, Stop, Streams, VERSION, forbid, help_or_version, require};
 use crate::groups::consumer_text as text;
 use crate::groups::offset_deletion;
 use crate::groups::options as of_groups;
 use crate::groups::resets::{
-    Moved, NoTarget, TARGETS, at_most_one, carry_out, export, in_order, no_target, target, tell_active,
+    NewOffsets, TARGETS, TargetError, at_most_one, export, missing_target_error, ordered_offsets, report_active_group,
+    run_reset, target,
 };
 use crate::java::hash_map_order;
+use crate::report;
 use crate::tool::{Grammar, Tool};
 use logbus_client::{At, ClientError, Cluster};
 use logbus_model::ErrorCode;
@@ -108,20 +109,20 @@ pub(crate) const DESCRIBED: &str = "described-groups";
 /// Runs the tool.
 pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let options = parse(OPTIONS, args).map_err(Stop::uncaught_option)?;
-    check(&options, args.is_empty(), streams)?;
+    validate_options(&options, args.is_empty(), streams)?;
     if options.has("validate-regex") {
         let regex = options.value("validate-regex").map_err(Stop::usage_option)?.unwrap_or_default();
         match regex::Regex::new(regex) {
             Ok(_) => {
-                answer::row("regex", || json!({"regex": regex, "valid": true}));
+                report::row("regex", || json!({"regex": regex, "valid": true}));
                 writeln!(streams.out, "The regular expression `{regex}` is valid.")?;
             }
             Err(error) => {
                 let why = error.to_string();
                 let why = why.lines().last().unwrap_or_default().trim_start_matches("error: ");
-                answer::row("regex", || json!({"regex": regex, "valid": false, "error": re2(why)}));
-                answer::fails(format!("{regex} is not valid: {}", re2(why)));
-                writeln!(streams.out, "The regular expression `{regex}` is invalid: {}.", re2(why))?;
+                report::row("regex", || json!({"regex": regex, "valid": false, "error": re2_message(why)}));
+                report::condition_failed(format!("{regex} is not valid: {}", re2_message(why)));
+                writeln!(streams.out, "The regular expression `{regex}` is invalid: {}.", re2_message(why))?;
             }
         }
         return Ok(());
@@ -131,16 +132,16 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
             Ok(timeout) => timeout.unwrap_or(30_000),
             Err(error) => return Ok(Err(error.into())),
         };
-        Ok(match connect_within(&options, timeout) {
+        Ok(match connect_with_timeout(&options, timeout) {
             Ok(cluster) => {
-                let done = act(&cluster, &options, streams).await;
+                let done = run_action(&cluster, &options, streams).await;
                 if done.is_ok() && (options.has("list") || options.has("describe")) {
-                    vouch(&cluster, streams).await?;
+                    warn_if_incomplete(&cluster, streams).await?;
                 }
                 done
             }
             Err(file) if file.exception.starts_with("java.") => {
-                Err(Failure::of("java.lang.RuntimeException", file.to_string()).into())
+                Err(Failure::new("java.lang.RuntimeException", file.to_string()).into())
             }
             Err(failure) => Err(failure.into()),
         })
@@ -160,7 +161,7 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
 }
 
 /// Translates an error message of the `regex` crate to RE2's wording.
-fn re2(why: &str) -> &str {
+fn re2_message(why: &str) -> &str {
     match why {
         "unclosed character class" => "missing closing ]",
         "unclosed group" => "missing closing )",
@@ -171,7 +172,7 @@ fn re2(why: &str) -> &str {
     }
 }
 
-fn connect_within(options: &Options, timeout_ms: i64) -> Result<Cluster, Failure> {
+fn connect_with_timeout(options: &Options, timeout_ms: i64) -> Result<Cluster, Failure> {
     let cluster = connect(options)?;
     let mut config = cluster.config().clone();
     config.set_timeout(Duration::from_millis(u64::try_from(timeout_ms).unwrap_or_default()));
@@ -179,10 +180,10 @@ fn connect_within(options: &Options, timeout_ms: i64) -> Result<Cluster, Failure
 }
 
 /// Validates option combinations (`ConsumerGroupCommandOptions.checkArgs`).
-fn check(options: &Options, nothing_given: bool, streams: &mut Streams<'_>) -> Result<(), Stop> {
+fn validate_options(options: &Options, no_args: bool, streams: &mut Streams<'_>) -> Result<(), Stop> {
     let has = |name| options.has(name);
     let refuse = |message: String| Err(Stop::Usage(message));
-    help_or_version(options, nothing_given, ABOUT, streams)?;
+    help_or_version(options, no_args, ABOUT, streams)?;
     if !has("validate-regex") {
         require(options, &["bootstrap-server"])?;
     }
@@ -235,9 +236,9 @@ fn check(options: &Options, nothing_given: bool, streams: &mut Streams<'_>) -> R
 }
 
 /// Suffix of the Java call name when a group request fails at its first step, FindCoordinator.
-const FIND: &str = "(api=FIND_COORDINATOR)";
+const FIND_COORDINATOR: &str = "(api=FIND_COORDINATOR)";
 
-async fn act(cluster: &Cluster, options: &Options, streams: &mut Streams<'_>) -> Result<(), ActionError> {
+async fn run_action(cluster: &Cluster, options: &Options, streams: &mut Streams<'_>) -> Result<(), ActionError> {
     if options.has("list") {
         list(cluster, options, streams.out).await
     } else if options.has("describe") {
@@ -252,23 +253,23 @@ async fn act(cluster: &Cluster, options: &Options, streams: &mut Streams<'_>) ->
 }
 
 /// Returns the groups named by `--group`, or all consumer groups.
-async fn chosen(cluster: &Cluster, options: &Options) -> Result<Vec<String>, ActionError> {
+async fn selected_groups(cluster: &Cluster, options: &Options) -> Result<Vec<String>, ActionError> {
     if options.has("all-groups") {
-        return Ok(listed(cluster, &[], &[]).await?.into_iter().map(|group| group.group).collect());
+        return Ok(list_groups(cluster, &[], &[]).await?.into_iter().map(|group| group.group).collect());
     }
     Ok(options.values("group").into_iter().map(str::to_owned).collect())
 }
 
 /// Lists groups of the classic and consumer protocols, in the order of Java's result map.
-async fn listed(
+async fn list_groups(
     cluster: &Cluster,
     states: &[String],
     types: &[String],
 ) -> Result<Vec<groups::ListedGroup>, ActionError> {
-    let (mut all, silent) = groups::list_as_answered(cluster, states, types)
+    let (mut all, broker_errors) = groups::list_unsorted(cluster, states, types)
         .await
         .map_err(|error| Failure::without_brokers(&error, "ListGroups").inside(EXECUTION).inside(RUNTIME))?;
-    if let Some((_, refusal)) = silent.into_iter().next() {
+    if let Some((_, refusal)) = broker_errors.into_iter().next() {
         return Err(Failure::from(refusal).into());
     }
     all.retain(|group| {
@@ -282,15 +283,15 @@ async fn listed(
 async fn list(cluster: &Cluster, options: &Options, out: &mut dyn Write) -> Result<(), ActionError> {
     let (with_type, with_state) = (options.has("type"), options.has("state"));
     let states = match options.value("state")? {
-        Some(words) if !words.is_empty() => text::states(words).map_err(misused)?,
+        Some(words) if !words.is_empty() => text::parse_states(words).map_err(usage_error)?,
         _ => Vec::new(),
     };
     let types = match options.value("type")? {
-        Some(words) if !words.is_empty() => text::types(words).map_err(misused)?,
+        Some(words) if !words.is_empty() => text::parse_types(words).map_err(usage_error)?,
         _ => Vec::new(),
     };
-    let groups = listed(cluster, &states, &types).await?;
-    answer::rows("groups", &groups);
+    let groups = list_groups(cluster, &states, &types).await?;
+    report::rows("groups", &groups);
     if !with_type && !with_state {
         for group in groups {
             writeln!(out, "{}", group.group)?;
@@ -303,22 +304,22 @@ async fn list(cluster: &Cluster, options: &Options, out: &mut dyn Write) -> Resu
 async fn describe(cluster: &Cluster, options: &Options, streams: &mut Streams<'_>) -> Result<(), ActionError> {
     let verbose = options.has("verbose");
     let mut described: BTreeMap<String, DescribedGroup> = BTreeMap::new();
-    let names = chosen(cluster, options).await?;
-    let answers = groups::describe(cluster, &names)
-        .await
-        .map_err(|e| Failure::of_error(&e, &format!("describeConsumerGroups{FIND}")).inside(EXECUTION))?;
-    for (name, answer) in answers {
+    let names = selected_groups(cluster, options).await?;
+    let responses = groups::describe(cluster, &names).await.map_err(|e| {
+        Failure::from_ops_error(&e, &format!("describeConsumerGroups{FIND_COORDINATOR}")).inside(EXECUTION)
+    })?;
+    for (name, answer) in responses {
         let group = answer.map_err(|error| {
-            Failure::of_error(&with_group(error, &name), "describeConsumerGroups").inside(EXECUTION)
+            Failure::from_ops_error(&with_not_found_message(error, &name), "describeConsumerGroups").inside(EXECUTION)
         })?;
         described.insert(name, group);
     }
-    answer::of(DESCRIBED);
+    report::set_kind(DESCRIBED);
     for group in described.values() {
         if group.state == "Dead" {
-            answer::missing(format!("Consumer group '{}' does not exist.", group.group));
+            report::missing(format!("Consumer group '{}' does not exist.", group.group));
         } else if options.has("members") || options.has("state") {
-            answer::row(DESCRIBED, || group);
+            report::row(DESCRIBED, || group);
         }
         if options.has("members") {
             text::print_members(group, verbose, streams)?;
@@ -327,9 +328,9 @@ async fn describe(cluster: &Cluster, options: &Options, streams: &mut Streams<'_
         } else {
             let rows = groups::offsets(cluster, group)
                 .await
-                .map_err(|e| Failure::of_error(&e, "listConsumerGroupOffsets").inside(EXECUTION))?;
+                .map_err(|e| Failure::from_ops_error(&e, "listConsumerGroupOffsets").inside(EXECUTION))?;
             if group.state != "Dead" {
-                answer::row(DESCRIBED, || with_offsets(group, &rows));
+                report::row(DESCRIBED, || with_offsets(group, &rows));
             }
             text::print_offsets(group, &rows, verbose, streams)?;
         }
@@ -340,19 +341,19 @@ async fn describe(cluster: &Cluster, options: &Options, streams: &mut Streams<'_
 /// Returns a group and its offsets in the JSON format of the native command, except for the lag. Kafka computes it as
 /// the end offset minus the committed offset, even if records were deleted.
 pub(crate) fn with_offsets(group: &DescribedGroup, rows: &[groups::PartitionLag]) -> Value {
-    let mut whole = serde_json::to_value(group).unwrap_or_default();
+    let mut document = serde_json::to_value(group).unwrap_or_default();
     let mut rows = rows.to_vec();
     for row in rows.iter_mut().filter(|_| !group.is_share()) {
         row.lag = row.end.zip(row.committed).map(|(end, committed)| end - committed);
     }
-    if let Some(fields) = whole.as_object_mut() {
+    if let Some(fields) = document.as_object_mut() {
         fields.insert("offsets".to_owned(), serde_json::to_value(rows).unwrap_or_default());
     }
-    whole
+    document
 }
 
 /// Adds the message for GROUP_ID_NOT_FOUND, which brokers before 4.0 do not send.
-fn with_group(error: ClientError, group: &str) -> OpsError {
+fn with_not_found_message(error: ClientError, group: &str) -> OpsError {
     match error {
         ClientError::Refused { subject, code: ErrorCode::GroupIdNotFound, message: None } => ClientError::Refused {
             subject,
@@ -365,53 +366,53 @@ fn with_group(error: ClientError, group: &str) -> OpsError {
 }
 
 async fn delete(cluster: &Cluster, options: &Options, out: &mut dyn Write) -> Result<(), ActionError> {
-    let names = chosen(cluster, options).await?;
-    let (mut gone, mut kept) = (Vec::new(), Vec::new());
+    let names = selected_groups(cluster, options).await?;
+    let (mut deleted, mut failed) = (Vec::new(), Vec::new());
     match groups::delete(cluster, &names).await {
         Ok(outcomes) => {
             for outcome in outcomes {
                 let why = outcome.result.as_ref().copied().map_err(|refusal| refusal.text());
-                answer::outcome("delete", "group", &outcome.name, why);
+                report::outcome("delete", "group", &outcome.name, why);
                 match outcome.result {
-                    Ok(()) => gone.push(outcome.name),
-                    Err(refusal) => kept.push((outcome.name, Failure::from(refusal))),
+                    Ok(()) => deleted.push(outcome.name),
+                    Err(refusal) => failed.push((outcome.name, Failure::from(refusal))),
                 }
             }
         }
         // In Java each group has its own future, which fails independently.
         Err(error) => {
-            let call = format!("deleteConsumerGroups{FIND}");
-            kept.extend(names.into_iter().map(|name| (name, Failure::of_error(&error, &call))));
+            let call = format!("deleteConsumerGroups{FIND_COORDINATOR}");
+            failed.extend(names.into_iter().map(|name| (name, Failure::from_ops_error(&error, &call))));
         }
     }
-    hash_map_order(&mut gone, |name| name);
-    hash_map_order(&mut kept, |(name, _)| name);
-    let quoted: Vec<String> = gone.iter().map(|name| format!("'{name}'")).collect();
-    if kept.is_empty() {
+    hash_map_order(&mut deleted, |name| name);
+    hash_map_order(&mut failed, |(name, _)| name);
+    let quoted: Vec<String> = deleted.iter().map(|name| format!("'{name}'")).collect();
+    if failed.is_empty() {
         return Ok(writeln!(out, "Deletion of requested consumer groups ({}) was successful.", quoted.join(", "))?);
     }
     writeln!(out, "\nError: Deletion of some consumer groups failed:")?;
-    for (name, failure) in kept {
+    for (name, failure) in failed {
         writeln!(out, "* Group '{name}' could not be deleted due to: {failure}")?;
     }
-    if !gone.is_empty() {
+    if !deleted.is_empty() {
         writeln!(out, "\nThese consumer groups were deleted successfully: {}", quoted.join(", "))?;
     }
     Ok(())
 }
 
 async fn reset(cluster: &Cluster, options: &Options, streams: &mut Streams<'_>) -> Result<(), ActionError> {
-    let mut names = chosen(cluster, options).await?;
+    let mut names = selected_groups(cluster, options).await?;
     hash_map_order(&mut names, |name| name);
-    let mut moved = Moved::new();
+    let mut new_offsets = NewOffsets::new();
     for name in names {
         let offsets = reset_group(cluster, options, &name, streams).await?;
-        moved.push((name, offsets));
+        new_offsets.push((name, offsets));
     }
     if options.has("export") {
-        return Ok(export(options, &moved, streams.out)?);
+        return Ok(export(options, &new_offsets, streams.out)?);
     }
-    Ok(text::print_reset(&moved, streams.out)?)
+    Ok(text::print_reset(&new_offsets, streams.out)?)
 }
 
 async fn reset_group(
@@ -422,30 +423,30 @@ async fn reset_group(
 ) -> Result<Vec<(At, i64)>, ActionError> {
     match groups::describe_one(cluster, group).await {
         Ok(described) if !described.is_inactive() => {
-            tell_active(group, &described.state, streams.out)?;
+            report_active_group(group, &described.state, streams.out)?;
             return Ok(Vec::new());
         }
         Err(error) if error.code() != Some(ErrorCode::GroupIdNotFound) => {
-            let call = format!("describeConsumerGroups{FIND}");
-            return Err(Failure::of_error(&error.into(), &call).inside(EXECUTION).inside(RUNTIME).into());
+            let call = format!("describeConsumerGroups{FIND_COORDINATOR}");
+            return Err(Failure::from_ops_error(&error.into(), &call).inside(EXECUTION).inside(RUNTIME).into());
         }
         _ => {}
     }
     let scope = if options.has("all-topics") {
         Scope::Committed
     } else if options.has("topic") {
-        Scope::Topics(topic_words(options)?)
+        Scope::Topics(topic_args(options)?)
     } else if options.has("from-file") {
         Scope::Committed
     } else {
-        return Err(misused("One of the reset scopes should be defined: --all-topics, --topic."));
+        return Err(usage_error("One of the reset scopes should be defined: --all-topics, --topic."));
     };
     let to = match target(options, group) {
-        Ok(to) => to.ok_or_else(no_target)?,
-        Err(NoTarget::Option(error)) => return Err(error.into()),
-        Err(NoTarget::Failed(failure)) => return Err(failure.into()),
-        Err(NoTarget::Unreadable(why, _)) => {
-            answer::trouble("", &why);
+        Ok(to) => to.ok_or_else(missing_target_error)?,
+        Err(TargetError::Option(error)) => return Err(error.into()),
+        Err(TargetError::Failed(failure)) => return Err(failure.into()),
+        Err(TargetError::Unreadable(why, _)) => {
+            report::record_error("", &why);
             writeln!(streams.out, "\nError: No reset plan for group {group} found.")?;
             streams.out.flush()?;
             // Kafka leaves it at that; why is worth a line.
@@ -453,19 +454,19 @@ async fn reset_group(
             return Ok(Vec::new());
         }
     };
-    let plan = carry_out(cluster, options, group, (&scope, &to), "alterConsumerGroupOffsets", streams).await?;
-    answer::row("reset-offsets", || &plan);
-    Ok(in_order(plan.moves))
+    let plan = run_reset(cluster, options, group, (&scope, &to), "alterConsumerGroupOffsets", streams).await?;
+    report::row("reset-offsets", || &plan);
+    Ok(ordered_offsets(plan.moves))
 }
 
 async fn delete_offsets(cluster: &Cluster, options: &Options, out: &mut dyn Write) -> Result<(), ActionError> {
     let group = options.value("group")?.unwrap_or_default().to_owned();
-    let (wanted, results) = offset_deletion::partitions(cluster, topic_words(options)?).await;
+    let (wanted, results) = offset_deletion::partitions(cluster, topic_args(options)?).await;
     let done = offset_deletion::delete(cluster, &group, wanted, results, out).await?;
-    Ok(done.map_err(|error| Failure::of_error(&error, "deleteConsumerGroupOffsets").inside(EXECUTION))?)
+    Ok(done.map_err(|error| Failure::from_ops_error(&error, "deleteConsumerGroupOffsets").inside(EXECUTION))?)
 }
 
 /// Parses the `--topic` arguments.
-fn topic_words(options: &Options) -> Result<Vec<offset_deletion::TopicWord>, ActionError> {
-    offset_deletion::topic_words(&options.values("topic")).map_err(misused)
+fn topic_args(options: &Options) -> Result<Vec<offset_deletion::TopicArg>, ActionError> {
+    offset_deletion::parse_topic_args(&options.values("topic")).map_err(usage_error)
 }

@@ -8,7 +8,7 @@ use logbus_client::At;
 use logbus_model::SortRows as _;
 use logbus_ops::groups::{DescribedGroup, ListedGroup, Member, PartitionLag};
 
-const NOTHING: &str = "-";
+const MISSING: &str = "-";
 
 /// Group states in lower case, and their protocol spelling.
 const STATES: [(&str, &str); 8] = [
@@ -23,7 +23,7 @@ const STATES: [(&str, &str); 8] = [
 ];
 
 /// Parses the value of `--state`.
-pub(crate) fn states(words: &str) -> Result<Vec<String>, String> {
+pub(crate) fn parse_states(words: &str) -> Result<Vec<String>, String> {
     let read = |word: &str| {
         let word = word.trim().to_ascii_lowercase();
         STATES.iter().skip(1).find(|(typed, _)| *typed == word).map(|(_, name)| (*name).to_owned())
@@ -35,7 +35,7 @@ pub(crate) fn states(words: &str) -> Result<Vec<String>, String> {
 }
 
 /// Parses the value of `--type`.
-pub(crate) fn types(words: &str) -> Result<Vec<String>, String> {
+pub(crate) fn parse_types(words: &str) -> Result<Vec<String>, String> {
     let read = |word: &str| match word.trim().to_ascii_lowercase().as_str() {
         "classic" => Some("Classic".to_owned()),
         "consumer" => Some("Consumer".to_owned()),
@@ -45,8 +45,8 @@ pub(crate) fn types(words: &str) -> Result<Vec<String>, String> {
     words.split(',').map(read).collect::<Option<Vec<String>>>().ok_or_else(refuse)
 }
 
-fn widest<'a>(least: usize, cells: impl Iterator<Item = &'a str>) -> usize {
-    cells.map(|cell| cell.chars().count()).fold(least, usize::max)
+fn widest<'a>(min: usize, cells: impl Iterator<Item = &'a str>) -> usize {
+    cells.map(|cell| cell.chars().count()).fold(min, usize::max)
 }
 
 /// Prints the output of `--list --state --type`.
@@ -81,7 +81,7 @@ pub(crate) fn print_list(
 }
 
 /// Prints the state warning that precedes a group's table. Returns whether there is a table to print.
-fn remark(group: &DescribedGroup, rows: usize, streams: &mut Streams<'_>) -> io::Result<bool> {
+fn print_state_warning(group: &DescribedGroup, rows: usize, streams: &mut Streams<'_>) -> io::Result<bool> {
     let name = &group.group;
     match group.state.as_str() {
         "Dead" => writeln!(streams.out, "\nError: Consumer group '{name}' does not exist.")?,
@@ -105,15 +105,15 @@ pub(crate) fn print_offsets(
     verbose: bool,
     streams: &mut Streams<'_>,
 ) -> io::Result<()> {
-    if !remark(group, rows.len(), streams)? {
+    if !print_state_warning(group, rows.len(), streams)? {
         return Ok(());
     }
-    let number = |number: Option<i64>| number.map_or_else(|| NOTHING.to_owned(), |number| number.to_string());
-    let cells: Vec<[String; 10]> = in_order(group, rows)
+    let number = |number: Option<i64>| number.map_or_else(|| MISSING.to_owned(), |number| number.to_string());
+    let cells: Vec<[String; 10]> = order_by_member(group, rows)
         .into_iter()
         .map(|row| {
             let owner = row.member.and_then(|index| group.members.get(index));
-            let of = |part: fn(&Member) -> &str| owner.map_or(NOTHING, part).to_owned();
+            let column_of = |part: fn(&Member) -> &str| owner.map_or(MISSING, part).to_owned();
             [
                 group.group.clone(),
                 row.topic.clone(),
@@ -122,9 +122,9 @@ pub(crate) fn print_offsets(
                 number(row.committed),
                 number(row.end),
                 number(row.end.zip(row.committed).map(|(end, committed)| end - committed)),
-                of(|member| &member.id),
-                of(|member| &member.host),
-                of(|member| &member.client_id),
+                column_of(|member| &member.id),
+                column_of(|member| &member.host),
+                column_of(|member| &member.client_id),
             ]
         })
         .collect();
@@ -159,7 +159,7 @@ pub(crate) fn print_offsets(
 }
 
 /// Orders rows by member, starting with the member that has the most partitions. Unassigned partitions come last.
-fn in_order<'a>(group: &DescribedGroup, rows: &'a [PartitionLag]) -> Vec<&'a PartitionLag> {
+fn order_by_member<'a>(group: &DescribedGroup, rows: &'a [PartitionLag]) -> Vec<&'a PartitionLag> {
     let mut owners: Vec<usize> = (0..group.members.len()).collect();
     owners.sort_rows_by_key(|&index| std::cmp::Reverse(group.members[index].assignment.len()));
     let mut ordered: Vec<&PartitionLag> =
@@ -175,29 +175,29 @@ fn assignment(partitions: &[At]) -> String {
         topics.entry(topic).or_default().push(*partition);
     }
     if topics.is_empty() {
-        return NOTHING.to_owned();
+        return MISSING.to_owned();
     }
-    let share = |(topic, mut partitions): (&str, Vec<i32>)| {
+    let format_topic = |(topic, mut partitions): (&str, Vec<i32>)| {
         partitions.sort_unstable();
         let partitions: Vec<String> = partitions.iter().map(ToString::to_string).collect();
         format!("{topic}:{}", partitions.join(","))
     };
-    topics.into_iter().map(share).collect::<Vec<_>>().join(";")
+    topics.into_iter().map(format_topic).collect::<Vec<_>>().join(";")
 }
 
 /// Prints the output of `--describe --members`. The header is printed even if there are no members.
 pub(crate) fn print_members(group: &DescribedGroup, verbose: bool, streams: &mut Streams<'_>) -> io::Result<()> {
-    let sized = remark(group, group.members.len(), streams)?;
+    let has_rows = print_state_warning(group, group.members.len(), streams)?;
     let members: &[Member] = &group.members;
-    let of = |least: usize, part: fn(&Member) -> &str| widest(least, members.iter().filter(|_| sized).map(part));
-    let group_width = if sized { widest(15, std::iter::once(group.group.as_str())) } else { 15 };
-    let (id, host, client) = (of(15, |m| &m.id), of(15, |m| &m.host), of(15, |m| &m.client_id));
-    let instance = of(17, |m| m.instance_id.as_deref().unwrap_or_default());
+    let column_of = |min: usize, part: fn(&Member) -> &str| widest(min, members.iter().filter(|_| has_rows).map(part));
+    let group_width = if has_rows { widest(15, std::iter::once(group.group.as_str())) } else { 15 };
+    let (id, host, client) = (column_of(15, |m| &m.id), column_of(15, |m| &m.host), column_of(15, |m| &m.client_id));
+    let instance = column_of(17, |m| m.instance_id.as_deref().unwrap_or_default());
     let with_instance = members.iter().any(|m| m.instance_id.as_deref().is_some_and(|id| !id.is_empty()));
-    let shares: Vec<(String, String)> =
+    let assignments: Vec<(String, String)> =
         members.iter().map(|member| (assignment(&member.assignment), assignment(&member.target))).collect();
-    let current_width = widest(20, shares.iter().map(|(current, _)| current.as_str()));
-    let target_width = widest(20, shares.iter().map(|(_, target)| target.as_str()));
+    let current_width = widest(20, assignments.iter().map(|(current, _)| current.as_str()));
+    let target_width = widest(20, assignments.iter().map(|(_, target)| target.as_str()));
     let mixed = members.iter().any(|m| m.upgraded == Some(true)) && members.iter().any(|m| m.upgraded == Some(false));
     let out = &mut *streams.out;
     let mut line = |first: [&str; 6], more: [&str; 5]| {
@@ -221,9 +221,9 @@ pub(crate) fn print_members(group: &DescribedGroup, verbose: bool, streams: &mut
     let padded = format!("\n{:group_width$}", &head[0][1..]);
     let head = [padded.as_str(), head[1], head[2], head[3], head[4], head[5]];
     line(head, ["CURRENT-EPOCH", "CURRENT-ASSIGNMENT", "TARGET-EPOCH", "TARGET-ASSIGNMENT", "UPGRADED"])?;
-    for (member, (current, target)) in members.iter().zip(&shares) {
-        let epoch = |epoch: Option<i32>| epoch.map_or_else(|| NOTHING.to_owned(), |epoch| epoch.to_string());
-        let upgraded = member.upgraded.map_or_else(|| NOTHING.to_owned(), |upgraded| upgraded.to_string());
+    for (member, (current, target)) in members.iter().zip(&assignments) {
+        let epoch = |epoch: Option<i32>| epoch.map_or_else(|| MISSING.to_owned(), |epoch| epoch.to_string());
+        let upgraded = member.upgraded.map_or_else(|| MISSING.to_owned(), |upgraded| upgraded.to_string());
         line(
             [
                 &group.group,
@@ -241,13 +241,13 @@ pub(crate) fn print_members(group: &DescribedGroup, verbose: bool, streams: &mut
 
 /// Prints the output of `--describe --state`.
 pub(crate) fn print_state(group: &DescribedGroup, verbose: bool, streams: &mut Streams<'_>) -> io::Result<()> {
-    if !remark(group, 1, streams)? {
+    if !print_state_warning(group, 1, streams)? {
         return Ok(());
     }
     let coordinator = format!("{}  ({})", group.coordinator_address, group.coordinator);
     let (group_width, width) = (widest(15, std::iter::once(group.group.as_str())), coordinator.chars().count().max(25));
-    let assignor = if group.assignor.is_empty() { NOTHING } else { &group.assignor };
-    let epoch = |epoch: Option<i32>| epoch.map_or_else(|| NOTHING.to_owned(), |epoch| epoch.to_string());
+    let assignor = if group.assignor.is_empty() { MISSING } else { &group.assignor };
+    let epoch = |epoch: Option<i32>| epoch.map_or_else(|| MISSING.to_owned(), |epoch| epoch.to_string());
     let (group_epoch, target_epoch) = (epoch(group.group_epoch), epoch(group.assignment_epoch));
     let members = group.members.len().to_string();
     let rows = [
@@ -294,7 +294,7 @@ pub(crate) fn print_deleted(results: BTreeMap<At, Option<String>>, out: &mut dyn
     rows.sort_rows_by_key(|((topic, partition), _)| format!("{topic}{partition}"));
     write!(out, "\n{:width$} {:<10} {:<15}", "TOPIC", "PARTITION", "STATUS")?;
     for ((topic, partition), error) in rows {
-        let partition = if partition >= 0 { partition.to_string() } else { NOTHING.to_owned() };
+        let partition = if partition >= 0 { partition.to_string() } else { MISSING.to_owned() };
         let status = error.map_or_else(|| "Successful".to_owned(), |error| format!("Error: {error}"));
         write!(out, "\n{topic:width$} {partition:<10} {status:<15}")?;
     }
@@ -393,8 +393,8 @@ mod tests {
 
     #[test]
     fn parses_state_and_type_lists() {
-        assert_eq!(states("stable, EMPTY").unwrap(), ["Stable", "Empty"]);
-        assert!(states("x").unwrap_err().starts_with("Invalid state list 'x'. Valid states are: "));
-        assert_eq!(types("classic").unwrap(), ["Classic"]);
+        assert_eq!(parse_states("stable, EMPTY").unwrap(), ["Stable", "Empty"]);
+        assert!(parse_states("x").unwrap_err().starts_with("Invalid state list 'x'. Valid states are: "));
+        assert_eq!(parse_types("classic").unwrap(), ["Classic"]);
     }
 }

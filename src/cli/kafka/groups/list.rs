@@ -2,12 +2,12 @@
 
 use std::io::{self, Write};
 
-use crate::answer;
-use crate::cluster::{Failure, block_on, connect, vouch};
+use crate::cluster::{Failure, block_on, connect, warn_if_incomplete};
 use crate::grammar::jopt::{Opt, Options, Type, parse};
 use crate::grammar::options;
 use crate::grammar::usage::{HELP, Stop, Streams, VERSION, forbid, help_or_version, log4j};
 use crate::java::hash_map_order;
+use crate::report;
 use crate::tool::{Grammar, Tool};
 use logbus_ops::groups::{self, ListedGroup};
 
@@ -59,13 +59,13 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     forbid(&options, "consumer", &["group-type", "protocol", "share", "streams"])?;
     forbid(&options, "share", &["consumer", "group-type", "protocol", "streams"])?;
     forbid(&options, "streams", &["consumer", "group-type", "protocol", "share"])?;
-    match block_on(async { Ok(listed(&options).await) })? {
+    match block_on(async { Ok(list_groups(&options).await) })? {
         Ok(mut all) => {
-            all.retain(|group| is_wanted(group, kind, &options));
-            answer::rows("groups", &all);
+            all.retain(|group| matches_filter(group, kind, &options));
+            report::rows("groups", &all);
             print(&all, streams.out)?;
             let cluster = connect(&options).map_err(|failure| Stop::Failure(failure.message))?;
-            block_on(vouch(&cluster, streams))
+            block_on(warn_if_incomplete(&cluster, streams))
         }
         Err(failure) => {
             writeln!(streams.out, "Error while executing groups command : {}", failure.message)?;
@@ -76,12 +76,12 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     }
 }
 
-async fn listed(options: &Options) -> Result<Vec<ListedGroup>, Failure> {
+async fn list_groups(options: &Options) -> Result<Vec<ListedGroup>, Failure> {
     let cluster = connect(options)?;
-    let (mut all, silent) = groups::list_as_answered(&cluster, &[], &[])
+    let (mut all, broker_errors) = groups::list_unsorted(&cluster, &[], &[])
         .await
         .map_err(|error| Failure::without_brokers(&error, "ListGroups"))?;
-    if let Some((_, refusal)) = silent.into_iter().next() {
+    if let Some((_, refusal)) = broker_errors.into_iter().next() {
         return Err(refusal.into());
     }
     hash_map_order(&mut all, |group| &group.group);
@@ -93,14 +93,14 @@ async fn listed(options: &Options) -> Result<Vec<ListedGroup>, Failure> {
     Ok(all)
 }
 
-fn is_wanted(group: &ListedGroup, kind: Option<&str>, options: &Options) -> bool {
+fn matches_filter(group: &ListedGroup, kind: Option<&str>, options: &Options) -> bool {
     let is = |kind: &str| group.kind.eq_ignore_ascii_case(kind);
     let protocol = options.value("protocol").ok().flatten();
-    let spoken = protocol.is_none_or(|protocol| group.protocol_type == protocol);
+    let protocol_matches = protocol.is_none_or(|protocol| group.protocol_type == protocol);
     if let Some(kind) = kind {
-        is(kind) && spoken
+        is(kind) && protocol_matches
     } else if protocol.is_some() {
-        spoken
+        protocol_matches
     } else if options.has("consumer") {
         matches!(group.protocol_type.as_str(), "consumer" | "") || is("Consumer")
     } else if options.has("share") {
@@ -147,7 +147,7 @@ mod tests {
         ];
         let wanted = |line: &str, kind: Option<&str>| -> Vec<String> {
             let options = parse(OPTIONS, &line.split_whitespace().map(str::to_owned).collect::<Vec<_>>()).unwrap();
-            groups.iter().filter(|g| is_wanted(g, kind, &options)).map(|g| g.group.clone()).collect()
+            groups.iter().filter(|g| matches_filter(g, kind, &options)).map(|g| g.group.clone()).collect()
         };
         assert_eq!(wanted("--consumer", None), ["new", "old", "simple"]);
         assert_eq!(wanted("--share", None), ["share"]);

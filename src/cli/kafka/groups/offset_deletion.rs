@@ -3,24 +3,24 @@
 use std::collections::BTreeMap;
 use std::io::{self, Write};
 
-use crate::answer;
 use crate::cluster::Failure;
 use crate::groups::consumer_text::print_deleted;
+use crate::report;
 use logbus_client::{At, ClientError, Cluster};
 use logbus_model::ErrorCode;
 use logbus_ops::{OpsError, Refusal, groups};
 
 /// A topic and an optional list of its partitions.
-pub(crate) type TopicWord = (String, Option<Vec<i32>>);
+pub(crate) type TopicArg = (String, Option<Vec<i32>>);
 
 /// The result for each partition: an error message, or `None` if its offset was deleted.
-pub(crate) type Results = BTreeMap<At, Option<String>>;
+pub(crate) type DeletionResults = BTreeMap<At, Option<String>>;
 
 /// Parses `topic` or `topic:0,1`.
 ///
 /// # Errors
 /// Returns Kafka's message for a malformed argument.
-pub(crate) fn topic_words(words: &[&str]) -> Result<Vec<TopicWord>, String> {
+pub(crate) fn parse_topic_args(words: &[&str]) -> Result<Vec<TopicArg>, String> {
     let read = |word: &&str| {
         if !word.contains(':') {
             return Ok(((*word).to_owned(), None));
@@ -39,15 +39,15 @@ pub(crate) fn topic_words(words: &[&str]) -> Result<Vec<TopicWord>, String> {
 }
 
 /// Expands topic arguments to partitions. Topics that cannot be described are returned as failed results.
-pub(crate) async fn partitions(cluster: &Cluster, words: Vec<TopicWord>) -> (Vec<At>, Results) {
-    let (mut wanted, mut results) = (Vec::new(), Results::new());
+pub(crate) async fn partitions(cluster: &Cluster, words: Vec<TopicArg>) -> (Vec<At>, DeletionResults) {
+    let (mut wanted, mut results) = (Vec::new(), DeletionResults::new());
     for (topic, partitions) in words {
         match partitions {
             Some(partitions) => wanted.extend(partitions.into_iter().map(|p| (topic.clone(), p))),
             None => match cluster.topic(&topic, true).await {
                 Ok(known) => wanted.extend(known.partitions.iter().map(|p| (topic.clone(), p.index))),
                 Err(error) => {
-                    let failure = Failure::of_error(&error.into(), "describeTopics");
+                    let failure = Failure::from_ops_error(&error.into(), "describeTopics");
                     results.insert((topic, -1), Some(failure.to_string()));
                 }
             },
@@ -64,21 +64,21 @@ pub(crate) async fn delete(
     cluster: &Cluster,
     group: &str,
     wanted: Vec<At>,
-    mut results: Results,
+    mut results: DeletionResults,
     out: &mut dyn Write,
 ) -> io::Result<Result<(), OpsError>> {
-    let whole = match groups::delete_offsets(cluster, group, &wanted).await {
+    let top_level_error = match groups::delete_offsets(cluster, group, &wanted).await {
         Ok(codes) => {
-            let worst = codes.values().copied().find(|code| *code != ErrorCode::None);
+            let first_error = codes.values().copied().find(|code| *code != ErrorCode::None);
             for (at, code) in codes {
                 let failure =
                     (code != ErrorCode::None).then(|| Failure::from(Refusal { code, message: None }).to_string());
                 results.insert(at, failure);
             }
-            worst
+            first_error
         }
         Err(OpsError::Client(ClientError::Refused { code, message, .. })) => {
-            let failure = Failure::of_code(code, message.as_deref()).to_string();
+            let failure = Failure::from_code(code, message.as_deref()).to_string();
             results.extend(wanted.into_iter().map(|at| (at, Some(failure.clone()))));
             Some(code)
         }
@@ -86,9 +86,9 @@ pub(crate) async fn delete(
     };
     for ((topic, partition), error) in &results {
         let name = if *partition < 0 { topic.clone() } else { format!("{topic}-{partition}") };
-        answer::outcome("delete", "offset", name, error.as_ref().map_or(Ok(()), Err));
+        report::outcome("delete", "offset", name, error.as_ref().map_or(Ok(()), Err));
     }
-    match whole {
+    match top_level_error {
         None => writeln!(out, "Request succeeded for deleting offsets from group {group}.")?,
         Some(
             code @ (ErrorCode::InvalidGroupId
@@ -112,11 +112,11 @@ mod tests {
 
     #[test]
     fn parses_topic_with_optional_partitions() {
-        let words = topic_words(&["a", "b:0,2"]).unwrap();
+        let words = parse_topic_args(&["a", "b:0,2"]).unwrap();
         assert_eq!(words, [("a".to_owned(), None), ("b".to_owned(), Some(vec![0, 2]))]);
-        assert_eq!(topic_words(&["a:x"]).unwrap_err(), "Invalid partition 'x' specified in topic arg 'a:x''");
+        assert_eq!(parse_topic_args(&["a:x"]).unwrap_err(), "Invalid partition 'x' specified in topic arg 'a:x''");
         assert_eq!(
-            topic_words(&["a:1:2"]).unwrap_err(),
+            parse_topic_args(&["a:1:2"]).unwrap_err(),
             "Invalid topic arg 'a:1:2', expected topic name and partitions"
         );
     }

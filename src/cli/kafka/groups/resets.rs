@@ -3,17 +3,17 @@
 use std::collections::BTreeMap;
 use std::io::{self, Write};
 
-use crate::action_error::{ActionError, RUNTIME, misused};
-use crate::answer;
-use crate::cluster::{Failure, unread};
+use crate::action_error::{ActionError, RUNTIME, usage_error};
+use crate::cluster::{Failure, unreadable_file_message};
 use crate::grammar::jopt::{OptionError, Options};
 use crate::grammar::usage::{Stop, Streams, forbid, log4j};
 use crate::java::datetime::parse_datetime;
 use crate::java::{parse_duration, partition_map_order};
+use crate::report;
 use logbus_client::{At, Cluster, read_text};
 use logbus_model::TimestampMs;
 use logbus_ops::groups::OffsetRows;
-use logbus_ops::groups::reset::{self, Move, Note, ResetPlan, ResetTo, Scope};
+use logbus_ops::groups::reset::{self, ClampReason, OffsetReset, ResetPlan, ResetTo, Scope};
 use logbus_ops::{OpsError, csv};
 
 /// The reset target options, in the order in which conflicts are checked.
@@ -29,28 +29,28 @@ pub(crate) fn at_most_one(options: &Options, choice: &[&'static str]) -> Result<
 }
 
 /// Returns the usage error for a missing reset target.
-pub(crate) fn no_target() -> ActionError {
+pub(crate) fn missing_target_error() -> ActionError {
     let all: Vec<String> = TARGETS.iter().map(|target| format!("[{target}]")).collect();
-    misused(format!("Option '[reset-offsets]' requires one of the following scenarios: [{}]", all.join(", ")))
+    usage_error(format!("Option '[reset-offsets]' requires one of the following scenarios: [{}]", all.join(", ")))
 }
 
 /// The reason why a reset target is invalid.
-pub(crate) enum NoTarget {
+pub(crate) enum TargetError {
     Option(OptionError),
     Failed(Failure),
     /// A malformed offsets file, with Jackson's message and our own error.
     Unreadable(String, OpsError),
 }
 
-impl From<OptionError> for NoTarget {
-    fn from(error: OptionError) -> NoTarget {
-        NoTarget::Option(error)
+impl From<OptionError> for TargetError {
+    fn from(error: OptionError) -> TargetError {
+        TargetError::Option(error)
     }
 }
 
 /// Returns the reset target that the options select, if any.
-pub(crate) fn target(options: &Options, group: &str) -> Result<Option<ResetTo>, NoTarget> {
-    let failed = |class: &str, message: String| NoTarget::Failed(Failure::of(class, message));
+pub(crate) fn target(options: &Options, group: &str) -> Result<Option<ResetTo>, TargetError> {
+    let failed = |class: &str, message: String| TargetError::Failed(Failure::new(class, message));
     if let Some(offset) = options.number("to-offset")? {
         return Ok(Some(ResetTo::Offset(offset)));
     }
@@ -62,16 +62,17 @@ pub(crate) fn target(options: &Options, group: &str) -> Result<Option<ResetTo>, 
         return Ok(Some(ResetTo::Time(TimestampMs(at))));
     }
     if let Some(text) = options.value("by-duration")? {
-        let back = parse_duration(text).ok_or_else(|| {
+        let duration_ms = parse_duration(text).ok_or_else(|| {
             failed("java.time.format.DateTimeParseException", "Text cannot be parsed to a Duration".to_owned())
         })?;
-        return Ok(Some(ResetTo::Time(TimestampMs(TimestampMs::now().0 - back))));
+        return Ok(Some(ResetTo::Time(TimestampMs(TimestampMs::now().0 - duration_ms))));
     }
     if let Some(file) = options.value("from-file")? {
-        let text = read_text(file)
-            .map_err(|error| failed(RUNTIME, format!("java.io.IOException: {}", unread(file, &error))))?;
+        let text = read_text(file).map_err(|error| {
+            failed(RUNTIME, format!("java.io.IOException: {}", unreadable_file_message(file, &error)))
+        })?;
         let rows = reset::parse_csv_rows(&text, group);
-        let rows = rows.map_err(|error| NoTarget::Unreadable(unreadable(&text, &error), error))?;
+        let rows = rows.map_err(|error| TargetError::Unreadable(jackson_error(&text, &error), error))?;
         return Ok(Some(ResetTo::Each(last_offsets(file, rows))));
     }
     Ok(match () {
@@ -91,7 +92,7 @@ pub(crate) fn last_offsets(file: &str, rows: OffsetRows) -> BTreeMap<At, i64> {
 }
 
 /// Returns Jackson's error message for the first field that is not a number.
-fn unreadable(text: &str, error: &OpsError) -> String {
+fn jackson_error(text: &str, error: &OpsError) -> String {
     for row in csv::read(text).unwrap_or_default() {
         let [.., partition, offset] = row.fields.as_slice() else { continue };
         let (ty, field) = match (partition.trim().parse::<i32>(), offset.trim().parse::<i64>()) {
@@ -107,26 +108,26 @@ fn unreadable(text: &str, error: &OpsError) -> String {
 }
 
 /// Warns about offsets that were adjusted to the available range.
-pub(crate) fn tell_notes(moves: &[Move], to: &ResetTo, streams: &mut Streams<'_>) -> io::Result<()> {
-    moves.iter().try_for_each(|moved| tell_note(moved, to, streams))
+pub(crate) fn warn_adjusted_offsets(moves: &[OffsetReset], to: &ResetTo, streams: &mut Streams<'_>) -> io::Result<()> {
+    moves.iter().try_for_each(|moved| warn_adjusted_offset(moved, to, streams))
 }
 
-fn tell_note(moved: &Move, to: &ResetTo, streams: &mut Streams<'_>) -> io::Result<()> {
+fn warn_adjusted_offset(moved: &OffsetReset, to: &ResetTo, streams: &mut Streams<'_>) -> io::Result<()> {
     let (how, end) = match moved.note {
         None => return Ok(()),
-        Some(Note::NothingThatLate) => {
+        Some(ClampReason::NothingThatLate) => {
             return writeln!(
                 streams.out,
                 "\nWarn: Partition {} from topic {} is empty. Falling back to latest known offset.",
                 moved.partition, moved.topic
             );
         }
-        Some(Note::PastEnd) => ("higher", "latest"),
-        Some(Note::BeforeStart) => ("lower", "earliest"),
+        Some(ClampReason::PastEnd) => ("higher", "latest"),
+        Some(ClampReason::BeforeStart) => ("lower", "earliest"),
     };
     let text = format!(
         "New offset ({}) is {how} than {end} offset for topic partition {}-{}. Value will be set to {}. (org.apache.kafka.tools.GroupOffsetsResetter)",
-        wish(to, moved),
+        requested_offset(to, moved),
         moved.topic,
         moved.partition,
         moved.new
@@ -135,7 +136,7 @@ fn tell_note(moved: &Move, to: &ResetTo, streams: &mut Streams<'_>) -> io::Resul
 }
 
 /// Returns the requested offset, before it was clamped to the log start or end offset.
-fn wish(to: &ResetTo, moved: &Move) -> i64 {
+fn requested_offset(to: &ResetTo, moved: &OffsetReset) -> i64 {
     match to {
         ResetTo::Offset(offset) => *offset,
         ResetTo::ShiftBy(by) => moved.committed.unwrap_or_default().saturating_add(*by),
@@ -145,17 +146,17 @@ fn wish(to: &ResetTo, moved: &Move) -> i64 {
 }
 
 /// The new offsets of each group.
-pub(crate) type Moved = Vec<(String, Vec<(At, i64)>)>;
+pub(crate) type NewOffsets = Vec<(String, Vec<(At, i64)>)>;
 
 /// Returns the new offsets of a plan, in the order of Java's partition map.
-pub(crate) fn in_order(moves: Vec<Move>) -> Vec<(At, i64)> {
+pub(crate) fn ordered_offsets(moves: Vec<OffsetReset>) -> Vec<(At, i64)> {
     let mut rows: Vec<(At, i64)> = moves.into_iter().map(|moved| ((moved.topic, moved.partition), moved.new)).collect();
     partition_map_order(&mut rows, |(at, _)| at);
     rows
 }
 
 /// Prints the output of `--export`, in the format that `--from-file` reads.
-pub(crate) fn export(options: &Options, moved: &Moved, out: &mut dyn Write) -> io::Result<()> {
+pub(crate) fn export(options: &Options, moved: &NewOffsets, out: &mut dyn Write) -> io::Result<()> {
     let with_group = options.values("group").len() != 1;
     for (group, offsets) in moved {
         let lines = reset::to_kafka_csv(with_group.then_some(group.as_str()), offsets);
@@ -165,8 +166,8 @@ pub(crate) fn export(options: &Options, moved: &Moved, out: &mut dyn Write) -> i
 }
 
 /// Reports that the offsets of an active group cannot be reset.
-pub(crate) fn tell_active(group: &str, state: &str, out: &mut dyn Write) -> io::Result<()> {
-    answer::missing(format!(
+pub(crate) fn report_active_group(group: &str, state: &str, out: &mut dyn Write) -> io::Result<()> {
+    report::missing(format!(
         "group {group} has members: its state is {state}, and only the offsets of an inactive one are reset"
     ));
     writeln!(
@@ -177,7 +178,7 @@ pub(crate) fn tell_active(group: &str, state: &str, out: &mut dyn Write) -> io::
 
 /// Plans a reset and warns about clamped offsets. With `--execute`, also applies it. `call` is Java's name for that
 /// request.
-pub(crate) async fn carry_out(
+pub(crate) async fn run_reset(
     cluster: &Cluster,
     options: &Options,
     group: &str,
@@ -187,14 +188,14 @@ pub(crate) async fn carry_out(
 ) -> Result<ResetPlan, ActionError> {
     let plan = reset::plan(cluster, group, scope, to).await.map_err(|error| match error {
         OpsError::Invalid(message) if message.starts_with("The partitions ") => {
-            Failure::of("org.apache.kafka.common.errors.UnknownTopicOrPartitionException", message).into()
+            Failure::new("org.apache.kafka.common.errors.UnknownTopicOrPartitionException", message).into()
         }
-        OpsError::Invalid(message) => misused(message),
-        other => ActionError::from(Failure::of_error(&other, "describeTopics")),
+        OpsError::Invalid(message) => usage_error(message),
+        other => ActionError::from(Failure::from_ops_error(&other, "describeTopics")),
     })?;
-    tell_notes(&plan.moves, to, streams)?;
+    warn_adjusted_offsets(&plan.moves, to, streams)?;
     if options.has("execute") {
-        reset::execute(cluster, &plan).await.map_err(|error| Failure::of_error(&error, call))?;
+        reset::execute(cluster, &plan).await.map_err(|error| Failure::from_ops_error(&error, call))?;
     }
     Ok(plan)
 }

@@ -6,22 +6,22 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
 use std::time::Duration;
 
-use crate::action_error::{ActionError, EXECUTION, RUNTIME, misused};
-use crate::answer;
+use crate::action_error::{ActionError, EXECUTION, RUNTIME, usage_error};
 use crate::cluster::{Failure, block_on, connect};
 use crate::grammar::jopt::{Opt, Options, Type, parse};
 use crate::grammar::options;
 use crate::grammar::usage::{HELP, Stop, Streams, VERSION, forbid, help_or_version, require};
 use crate::groups::consumer::{DESCRIBED, with_offsets};
-use crate::groups::offset_deletion::{TopicWord, topic_words};
+use crate::groups::offset_deletion::{TopicArg, parse_topic_args};
 use crate::groups::options as of_groups;
-use crate::groups::resets::{NoTarget, at_most_one, export, in_order, target, tell_notes};
+use crate::groups::resets::{TargetError, at_most_one, export, ordered_offsets, target, warn_adjusted_offsets};
 use crate::groups::share_text as text;
 use crate::java::{hash_map_order, hash_map_order_copied, partition_map_order};
+use crate::report;
 use crate::tool::{Grammar, Tool};
 use logbus_client::{At, ClientError, Cluster};
 use logbus_model::ErrorCode;
-use logbus_ops::groups::reset::{Move, ResetPlan, ResetTo, Scope};
+use logbus_ops::groups::reset::{OffsetReset, ResetPlan, ResetTo, Scope};
 use logbus_ops::groups::{self, DescribedGroup, ListedGroup, share};
 use logbus_ops::{OpsError, Refusal};
 
@@ -95,11 +95,11 @@ const TARGETS: [&str; 6] = ["to-offset", "to-datetime", "to-earliest", "to-lates
 /// Runs the tool.
 pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let options = parse(OPTIONS, args).map_err(Stop::uncaught_option)?;
-    check(&options, args.is_empty(), streams)?;
+    validate_options(&options, args.is_empty(), streams)?;
     let done = block_on(async {
-        Ok(match connect_within(&options) {
-            Ok(cluster) => act(&cluster, &options, streams).await,
-            Err(trouble) => Err(trouble),
+        Ok(match connect_with_timeout(&options) {
+            Ok(cluster) => run_action(&cluster, &options, streams).await,
+            Err(error) => Err(error),
         })
     })?;
     match done {
@@ -116,36 +116,36 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
 }
 
 /// Validates option combinations (`ShareGroupCommandOptions.checkArgs`).
-fn check(options: &Options, nothing_given: bool, streams: &mut Streams<'_>) -> Result<(), Stop> {
+fn validate_options(options: &Options, no_args: bool, streams: &mut Streams<'_>) -> Result<(), Stop> {
     let has = |name: &str| options.has(name);
-    let unless = |fine: bool, message: &str| if fine { Ok(()) } else { Err(Stop::Usage(message.to_owned())) };
-    help_or_version(options, nothing_given, ABOUT, streams)?;
+    let ensure = |condition: bool, message: &str| if condition { Ok(()) } else { Err(Stop::Usage(message.to_owned())) };
+    help_or_version(options, no_args, ABOUT, streams)?;
     require(options, &["bootstrap-server"])?;
     let any = |names: &[&str]| names.iter().any(|name| has(name));
     if has("describe") {
-        unless(any(&["group", "all-groups"]), "Option [describe] takes one of these options: [all-groups], [group]")?;
+        ensure(any(&["group", "all-groups"]), "Option [describe] takes one of these options: [all-groups], [group]")?;
         let views = ["members", "offsets", "state"].iter().filter(|view| has(view)).count();
-        unless(views <= 1, "Option [describe] takes at most one of these options: [members], [offsets], [state]")?;
+        ensure(views <= 1, "Option [describe] takes at most one of these options: [members], [offsets], [state]")?;
         if has("state") {
             let state = options.value("state").map_err(Stop::usage_option)?;
-            unless(state.is_none(), "Option [describe] does not take a value for [state]")?;
+            ensure(state.is_none(), "Option [describe] does not take a value for [state]")?;
         }
     }
     if has("delete") {
-        unless(any(&["group", "all-groups"]), "Option [delete] takes the options [group] or [all-groups].")?;
+        ensure(any(&["group", "all-groups"]), "Option [delete] takes the options [group] or [all-groups].")?;
         let both = has("group") && has("all-groups");
-        unless(!both, "Option [delete] takes either [group] or [all-groups], not both.")?;
-        unless(!any(&["topic", "all-topics"]), "Option [delete] does not take the options [topic] or [all-topics].")?;
+        ensure(!both, "Option [delete] takes either [group] or [all-groups], not both.")?;
+        ensure(!any(&["topic", "all-topics"]), "Option [delete] does not take the options [topic] or [all-topics].")?;
     }
     if has("delete-offsets") {
         let both = has("group") && has("topic");
-        unless(both, "Option [delete-offsets] takes the following options: [group], [topic]")?;
+        ensure(both, "Option [delete-offsets] takes the following options: [group], [topic]")?;
     }
     if has("reset-offsets") {
         let both = has("dry-run") && has("execute");
-        unless(!both, "Option [reset-offsets] only accepts one of [execute] and [dry-run]")?;
-        unless(any(&["dry-run", "execute"]), "Option [reset-offsets] takes the option: [execute] or [dry-run]")?;
-        unless(has("group"), "Option [reset-offsets] takes the option: [group]")?;
+        ensure(!both, "Option [reset-offsets] only accepts one of [execute] and [dry-run]")?;
+        ensure(any(&["dry-run", "execute"]), "Option [reset-offsets] takes the option: [execute] or [dry-run]")?;
+        ensure(has("group"), "Option [reset-offsets] takes the option: [group]")?;
         for (choice, message) in [
             (
                 SCOPES.as_slice(),
@@ -156,7 +156,7 @@ fn check(options: &Options, nothing_given: bool, streams: &mut Streams<'_>) -> R
                 "Option [reset-offsets] takes one of these options: [from-file], [to-current], [to-datetime], [to-earliest], [to-latest], [to-offset]",
             ),
         ] {
-            unless(any(choice), message)?;
+            ensure(any(choice), message)?;
             at_most_one(options, choice)?;
         }
     }
@@ -164,13 +164,13 @@ fn check(options: &Options, nothing_given: bool, streams: &mut Streams<'_>) -> R
     forbid(options, "group", &["list"])?;
     forbid(options, "topic", &["list", "describe"])?;
     let actions = ACTIONS.iter().filter(|action| has(action)).count();
-    unless(
+    ensure(
         actions == 1,
         "Command must include exactly one action: --list, --describe, --delete, --reset-offsets, --delete-offsets.",
     )
 }
 
-fn connect_within(options: &Options) -> Result<Cluster, ActionError> {
+fn connect_with_timeout(options: &Options) -> Result<Cluster, ActionError> {
     let cluster = connect(options).map_err(|failure| match failure.exception.starts_with("java.") {
         true => failure.inside(RUNTIME),
         false => failure,
@@ -181,7 +181,7 @@ fn connect_within(options: &Options) -> Result<Cluster, ActionError> {
     Ok(Cluster::new(config))
 }
 
-async fn act(cluster: &Cluster, options: &Options, streams: &mut Streams<'_>) -> Result<(), ActionError> {
+async fn run_action(cluster: &Cluster, options: &Options, streams: &mut Streams<'_>) -> Result<(), ActionError> {
     if options.has("list") {
         list(cluster, options, streams.out).await
     } else if options.has("describe") {
@@ -196,21 +196,21 @@ async fn act(cluster: &Cluster, options: &Options, streams: &mut Streams<'_>) ->
 }
 
 /// Lists the share groups, in the order of Java's result map.
-async fn listed(cluster: &Cluster, states: &[String]) -> Result<Vec<ListedGroup>, Failure> {
+async fn list_groups(cluster: &Cluster, states: &[String]) -> Result<Vec<ListedGroup>, Failure> {
     let share = ["Share".to_owned()];
-    let (mut all, silent) = groups::list_as_answered(cluster, states, &share)
+    let (mut all, broker_errors) = groups::list_unsorted(cluster, states, &share)
         .await
-        .map_err(|error| Failure::of_error(&error, "findAllBrokers").inside(EXECUTION))?;
-    if let Some((_, refusal)) = silent.into_iter().next() {
+        .map_err(|error| Failure::from_ops_error(&error, "findAllBrokers").inside(EXECUTION))?;
+    if let Some((_, refusal)) = broker_errors.into_iter().next() {
         return Err(Failure::from(refusal).inside(EXECUTION));
     }
     hash_map_order(&mut all, |group| &group.group);
     Ok(all)
 }
 
-async fn names(cluster: &Cluster, options: &Options) -> Result<Vec<String>, Failure> {
+async fn selected_groups(cluster: &Cluster, options: &Options) -> Result<Vec<String>, Failure> {
     if options.has("all-groups") {
-        return Ok(listed(cluster, &[])
+        return Ok(list_groups(cluster, &[])
             .await
             .map_err(|failure| failure.inside(RUNTIME))?
             .into_iter()
@@ -222,46 +222,46 @@ async fn names(cluster: &Cluster, options: &Options) -> Result<Vec<String>, Fail
 
 async fn list(cluster: &Cluster, options: &Options, out: &mut dyn Write) -> Result<(), ActionError> {
     if !options.has("state") {
-        let groups = listed(cluster, &[]).await.map_err(|failure| failure.inside(RUNTIME))?;
-        answer::rows("groups", &groups);
+        let groups = list_groups(cluster, &[]).await.map_err(|failure| failure.inside(RUNTIME))?;
+        report::rows("groups", &groups);
         for group in groups {
             writeln!(out, "{}", group.group)?;
         }
         return Ok(());
     }
     let states = match options.value("state")? {
-        Some(words) if !words.is_empty() => text::states(words).map_err(misused)?,
+        Some(words) if !words.is_empty() => text::parse_states(words).map_err(usage_error)?,
         _ => Vec::new(),
     };
-    let groups = listed(cluster, &states).await?;
-    answer::rows("groups", &groups);
+    let groups = list_groups(cluster, &states).await?;
+    report::rows("groups", &groups);
     Ok(text::print_list(&groups, out)?)
 }
 
 async fn describe(cluster: &Cluster, options: &Options, streams: &mut Streams<'_>) -> Result<(), ActionError> {
     let verbose = options.has("verbose");
-    let mut names = names(cluster, options).await?;
+    let mut names = selected_groups(cluster, options).await?;
     hash_map_order(&mut names, |name| name);
     let mut described: BTreeMap<String, DescribedGroup> = BTreeMap::new();
     for name in &names {
         let group = share::describe(cluster, name).await.map_err(|error| {
-            let failure = Failure::of_error(&error.into(), "describeShareGroups");
+            let failure = Failure::from_ops_error(&error.into(), "describeShareGroups");
             failure.inside(EXECUTION)
         })?;
         described.insert(name.clone(), group);
     }
-    answer::of(DESCRIBED);
+    report::set_kind(DESCRIBED);
     let with_rows = !options.has("members") && !options.has("state");
     for group in described.values() {
         if group.state == "Dead" {
-            answer::missing(format!("Share group '{}' does not exist.", group.group));
-        } else if with_rows && answer::is_json() {
+            report::missing(format!("Share group '{}' does not exist.", group.group));
+        } else if with_rows && report::is_json() {
             let rows = groups::offsets(cluster, group).await.map_err(|error| {
-                Failure::of_error(&error, "describeShareGroupOffsets").inside(EXECUTION).inside(RUNTIME)
+                Failure::from_ops_error(&error, "describeShareGroupOffsets").inside(EXECUTION).inside(RUNTIME)
             })?;
-            answer::row(DESCRIBED, || with_offsets(group, &rows));
+            report::row(DESCRIBED, || with_offsets(group, &rows));
         } else {
-            answer::row(DESCRIBED, || group);
+            report::row(DESCRIBED, || group);
         }
     }
     if options.has("members") {
@@ -273,7 +273,7 @@ async fn describe(cluster: &Cluster, options: &Options, streams: &mut Streams<'_
     let mut offsets = BTreeMap::new();
     for name in described.into_keys() {
         let rows = share::start_offsets(cluster, &name).await.map_err(|error| {
-            Failure::of_error(&error, "describeShareGroupOffsets").inside(EXECUTION).inside(RUNTIME)
+            Failure::from_ops_error(&error, "describeShareGroupOffsets").inside(EXECUTION).inside(RUNTIME)
         })?;
         offsets.insert(name, rows);
     }
@@ -281,62 +281,62 @@ async fn describe(cluster: &Cluster, options: &Options, streams: &mut Streams<'_
 }
 
 async fn delete(cluster: &Cluster, options: &Options, out: &mut dyn Write) -> Result<(), ActionError> {
-    let there = listed(cluster, &[]).await.map_err(|failure| failure.inside(RUNTIME))?;
+    let existing = list_groups(cluster, &[]).await.map_err(|failure| failure.inside(RUNTIME))?;
     let wanted: Vec<String> = match options.has("all-groups") {
-        true => there.iter().map(|group| group.group.clone()).collect(),
+        true => existing.iter().map(|group| group.group.clone()).collect(),
         false => options.values("group").into_iter().map(str::to_owned).collect(),
     };
     let mut seen = BTreeSet::new();
-    let (mut kept, mut deletable) = (Vec::new(), Vec::new());
+    let (mut failed, mut deletable) = (Vec::new(), Vec::new());
     for name in wanted.into_iter().filter(|name| seen.insert(name.clone())) {
-        match undeletable(&name, there.iter().find(|group| group.group == name)) {
-            Some(failure) => kept.push((name, failure)),
+        match deletion_error(&name, existing.iter().find(|group| group.group == name)) {
+            Some(failure) => failed.push((name, failure)),
             None => deletable.push(name),
         }
     }
     // Java copies the map of these failures and then adds the later ones, which affects the order.
-    hash_map_order(&mut kept, |(name, _)| name);
-    let early = kept.len();
+    hash_map_order(&mut failed, |(name, _)| name);
+    let early = failed.len();
     let outcomes = groups::delete(cluster, &deletable)
         .await
-        .map_err(|error| Failure::of_error(&error, "deleteShareGroups").inside(EXECUTION))?;
-    let mut gone = Vec::new();
+        .map_err(|error| Failure::from_ops_error(&error, "deleteShareGroups").inside(EXECUTION))?;
+    let mut deleted = Vec::new();
     for outcome in outcomes {
         match outcome.result {
-            Ok(()) => gone.push(outcome.name),
-            Err(refusal) => kept.push((outcome.name, Failure::from(refusal))),
+            Ok(()) => deleted.push(outcome.name),
+            Err(refusal) => failed.push((outcome.name, Failure::from(refusal))),
         }
     }
-    gone.iter().for_each(|name| answer::did("delete", "group", name));
-    kept.iter().for_each(|(name, failure)| answer::refused("delete", "group", name, &failure.message));
-    hash_map_order(&mut gone, |name| name);
-    hash_map_order_copied(&mut kept, early, |(name, _)| name);
-    Ok(text::print_deletion(&gone, &kept, out)?)
+    deleted.iter().for_each(|name| report::action_done("delete", "group", name));
+    failed.iter().for_each(|(name, failure)| report::refused("delete", "group", name, &failure.message));
+    hash_map_order(&mut deleted, |name| name);
+    hash_map_order_copied(&mut failed, early, |(name, _)| name);
+    Ok(text::print_deletion(&deleted, &failed, out)?)
 }
 
 /// Returns the error for a group that is rejected before the delete request is sent.
-fn undeletable(name: &str, listed: Option<&ListedGroup>) -> Option<Failure> {
+fn deletion_error(name: &str, listed: Option<&ListedGroup>) -> Option<Failure> {
     let Some(group) = listed else {
         let message = format!("Group '{name}' is not a share group.");
-        return Some(Failure::of_code(ErrorCode::GroupIdNotFound, Some(&message)));
+        return Some(Failure::from_code(ErrorCode::GroupIdNotFound, Some(&message)));
     };
     match group.state.as_str() {
         "Dead" => {
             let message = format!("Share group '{name}' group state is DEAD.");
-            Some(Failure::of("java.lang.IllegalStateException", message))
+            Some(Failure::new("java.lang.IllegalStateException", message))
         }
         "Empty" => None,
-        _ => Some(Failure::of_code(ErrorCode::NonEmptyGroup, Some(&format!("Share group '{name}' is not EMPTY.")))),
+        _ => Some(Failure::from_code(ErrorCode::NonEmptyGroup, Some(&format!("Share group '{name}' is not EMPTY.")))),
     }
 }
 
 async fn delete_offsets(cluster: &Cluster, options: &Options, out: &mut dyn Write) -> Result<(), ActionError> {
     let group = options.value("group")?.unwrap_or_default().to_owned();
     let topics: BTreeSet<String> = options.values("topic").into_iter().map(str::to_owned).collect();
-    let asked: Vec<String> = topics.iter().cloned().collect();
-    let mut whole: Option<Failure> = None;
+    let requested: Vec<String> = topics.iter().cloned().collect();
+    let mut first_failure: Option<Failure> = None;
     let mut rows: BTreeMap<String, Option<String>> = BTreeMap::new();
-    match share::delete_offsets(cluster, &group, &asked).await {
+    match share::delete_offsets(cluster, &group, &requested).await {
         Ok(outcomes) => {
             let answer = |name: &String| outcomes.iter().find(|outcome| outcome.name == *name);
             let mut in_order: Vec<&String> = topics.iter().collect();
@@ -344,22 +344,22 @@ async fn delete_offsets(cluster: &Cluster, options: &Options, out: &mut dyn Writ
             for name in in_order {
                 let failure = match answer(name) {
                     Some(outcome) => outcome.result.clone().err().map(Failure::from),
-                    None => Some(Failure::of(
+                    None => Some(Failure::new(
                         "java.lang.IllegalArgumentException",
                         format!("Offset deletion result for topic \"{name}\" was not included in the response"),
                     )),
                 };
                 rows.insert(name.clone(), failure.as_ref().map(|failure| failure.message.clone()));
-                whole = whole.or(failure);
+                first_failure = first_failure.or(failure);
             }
         }
         Err(error) => {
-            let failure = Failure::of_error(&error, "deleteShareGroupOffsets");
+            let failure = Failure::from_ops_error(&error, "deleteShareGroupOffsets");
             rows.extend(topics.into_iter().map(|name| (name, Some(failure.message.clone()))));
-            whole = Some(failure);
+            first_failure = Some(failure);
         }
     }
-    if let Some(failure) = whole {
+    if let Some(failure) = first_failure {
         match failure.exception.rsplit('.').next().unwrap_or_default() {
             "InvalidGroupIdException"
             | "GroupIdNotFoundException"
@@ -371,7 +371,7 @@ async fn delete_offsets(cluster: &Cluster, options: &Options, out: &mut dyn Writ
         }
     }
     for (name, why) in &rows {
-        answer::outcome("delete", "offset", name, why.as_ref().map_or(Ok(()), Err));
+        report::outcome("delete", "offset", name, why.as_ref().map_or(Ok(()), Err));
     }
     Ok(text::print_deleted_offsets(&rows, out)?)
 }
@@ -380,23 +380,23 @@ async fn reset(cluster: &Cluster, options: &Options, streams: &mut Streams<'_>) 
     let group = options.value("group")?.unwrap_or_default().to_owned();
     // Reject an invalid offset before sending any request.
     options.number::<i64>("to-offset")?;
-    let end = |message: String| ActionError::Stop(Stop::Failure(message));
+    let fail = |message: String| ActionError::Stop(Stop::Failure(message));
     let state = match share::describe(cluster, &group).await {
-        Ok(described) if !described.is_inactive() => return Err(end(format!("Share group '{group}' is not empty."))),
+        Ok(described) if !described.is_inactive() => return Err(fail(format!("Share group '{group}' is not empty."))),
         Ok(described) => described.state,
         Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => "Dead".to_owned(),
-        Err(error) => return Err(end(Failure::of_error(&error.into(), "describeShareGroups").message)),
+        Err(error) => return Err(fail(Failure::from_ops_error(&error.into(), "describeShareGroups").message)),
     };
-    let moves = moves(cluster, options, &group, streams).await?;
+    let moves = plan_reset(cluster, options, &group, streams).await?;
     let plan = ResetPlan { group: group.clone(), state, moves };
-    let rows = in_order(plan.moves.clone());
+    let rows = ordered_offsets(plan.moves.clone());
     if options.has("execute") && !options.has("dry-run") {
-        let answers = share::alter(cluster, &group, &rows)
+        let results = share::alter(cluster, &group, &rows)
             .await
-            .map_err(|error| Failure::of_error(&error, "alterShareGroupOffsets"))?;
-        altered(&answers)?;
+            .map_err(|error| Failure::from_ops_error(&error, "alterShareGroupOffsets"))?;
+        check_altered(&results)?;
     }
-    answer::row("reset-offsets", || &plan);
+    report::row("reset-offsets", || &plan);
     if options.has("export") {
         return Ok(export(options, &vec![(group, rows)], streams.out)?);
     }
@@ -404,44 +404,44 @@ async fn reset(cluster: &Cluster, options: &Options, streams: &mut Streams<'_>) 
     Ok(crate::groups::consumer_text::print_reset(&moved, streams.out)?)
 }
 
-async fn moves(
+async fn plan_reset(
     cluster: &Cluster,
     options: &Options,
     group: &str,
     streams: &mut Streams<'_>,
-) -> Result<Vec<Move>, ActionError> {
-    let words: Vec<TopicWord> = topic_words(&options.values("topic")).map_err(misused)?;
+) -> Result<Vec<OffsetReset>, ActionError> {
+    let words: Vec<TopicArg> = parse_topic_args(&options.values("topic")).map_err(usage_error)?;
     let scope = if options.has("topic") { Scope::Topics(words) } else { Scope::Committed };
     let to = match target(options, group) {
         Ok(to) => to.unwrap_or(ResetTo::Current),
-        Err(NoTarget::Option(error)) => return Err(error.into()),
-        Err(NoTarget::Failed(failure)) => return Err(failure.into()),
-        Err(NoTarget::Unreadable(why, _)) => {
-            answer::trouble("", &why);
+        Err(TargetError::Option(error)) => return Err(error.into()),
+        Err(TargetError::Failed(failure)) => return Err(failure.into()),
+        Err(TargetError::Unreadable(why, _)) => {
+            report::record_error("", &why);
             writeln!(streams.out, "\nError: No reset plan for group {group} found.")?;
             return Ok(Vec::new());
         }
     };
     let moves = share::plan(cluster, group, &scope, &to).await.map_err(|error| match error {
         OpsError::Invalid(message) => {
-            Failure::of("org.apache.kafka.common.errors.UnknownTopicOrPartitionException", message).into()
+            Failure::new("org.apache.kafka.common.errors.UnknownTopicOrPartitionException", message).into()
         }
-        OpsError::Client(ClientError::Refused { .. }) => Failure::of_error(&error, "describeTopics").into(),
-        other => ActionError::from(Failure::of_error(&other, "listShareGroupOffsets")),
+        OpsError::Client(ClientError::Refused { .. }) => Failure::from_ops_error(&error, "describeTopics").into(),
+        other => ActionError::from(Failure::from_ops_error(&other, "listShareGroupOffsets")),
     })?;
-    tell_notes(&moves, &to, streams)?;
+    warn_adjusted_offsets(&moves, &to, streams)?;
     Ok(moves)
 }
 
 /// Fails with the partitions whose offsets were not altered, like `AlterShareGroupOffsetsResult.all`.
-fn altered(answers: &BTreeMap<At, Result<(), Refusal>>) -> Result<(), Failure> {
+fn check_altered(results: &BTreeMap<At, Result<(), Refusal>>) -> Result<(), Failure> {
     let mut refused: Vec<(&At, &Refusal)> =
-        answers.iter().filter_map(|(at, answer)| Some((at, answer.as_ref().err()?))).collect();
+        results.iter().filter_map(|(at, answer)| Some((at, answer.as_ref().err()?))).collect();
     partition_map_order(&mut refused, |(at, _)| at);
     let Some((_, first)) = refused.first() else { return Ok(()) };
     let names: Vec<String> = refused.iter().map(|((topic, partition), _)| format!("{topic}-{partition}")).collect();
     let text = format!("Failed altering group offsets for the following partitions: [{}]", names.join(", "));
-    Err(Failure::of_code(first.code, Some(&text)))
+    Err(Failure::from_code(first.code, Some(&text)))
 }
 
 #[cfg(test)]

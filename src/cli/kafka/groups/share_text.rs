@@ -10,20 +10,20 @@ use logbus_model::SortRows as _;
 use logbus_ops::groups::share::StartOffset;
 use logbus_ops::groups::{DescribedGroup, ListedGroup, Member};
 
-const NOTHING: &str = "-";
+const MISSING: &str = "-";
 /// The states of a share group.
 const STATES: [&str; 3] = ["Empty", "Stable", "Dead"];
 
 /// Parses the value of `--state`.
-pub(crate) fn states(words: &str) -> Result<Vec<String>, String> {
+pub(crate) fn parse_states(words: &str) -> Result<Vec<String>, String> {
     let read =
         |word: &str| STATES.iter().find(|state| state.eq_ignore_ascii_case(word.trim())).map(|s| (*s).to_owned());
     let refuse = || format!("Invalid state list '{words}'. Valid states are: {}", STATES.join(", "));
     words.split(',').map(read).collect::<Option<Vec<String>>>().ok_or_else(refuse)
 }
 
-fn widest<'a>(least: usize, cells: impl Iterator<Item = &'a str>) -> usize {
-    cells.map(|cell| cell.chars().count()).fold(least, usize::max)
+fn widest<'a>(min: usize, cells: impl Iterator<Item = &'a str>) -> usize {
+    cells.map(|cell| cell.chars().count()).fold(min, usize::max)
 }
 
 fn name_width(group: &str) -> usize {
@@ -41,7 +41,7 @@ pub(crate) fn print_list(groups: &[ListedGroup], out: &mut dyn Write) -> io::Res
 }
 
 /// Prints the state warning that precedes a group's table.
-fn remark(group: &DescribedGroup, streams: &mut Streams<'_>) -> io::Result<()> {
+fn print_state_warning(group: &DescribedGroup, streams: &mut Streams<'_>) -> io::Result<()> {
     let name = &group.group;
     match group.state.as_str() {
         "Dead" => writeln!(streams.out, "\nError: Share group '{name}' does not exist."),
@@ -73,7 +73,7 @@ pub(crate) fn print_offsets(group: &str, rows: &[StartOffset], verbose: bool, ou
         // Without a start offset, the other columns are not shown either.
         let known = |number: Option<i64>| match row.start.and(number) {
             Some(number) => number.to_string(),
-            None => NOTHING.to_owned(),
+            None => MISSING.to_owned(),
         };
         let epoch = known(row.leader_epoch.map(i64::from));
         line(group, &row.topic, &row.partition.to_string(), &epoch, &known(row.start), &known(row.lag))?;
@@ -83,7 +83,7 @@ pub(crate) fn print_offsets(group: &str, rows: &[StartOffset], verbose: bool, ou
 
 /// Prints the output of `--describe --state`.
 pub(crate) fn print_state(group: &DescribedGroup, verbose: bool, streams: &mut Streams<'_>) -> io::Result<()> {
-    remark(group, streams)?;
+    print_state_warning(group, streams)?;
     let coordinator = format!("{}  ({})", group.coordinator_address, group.coordinator);
     let (group_width, width) = (name_width(&group.group), widest(25, std::iter::once(coordinator.as_str())));
     let number = |number: Option<i32>| number.unwrap_or(-1).to_string();
@@ -108,25 +108,25 @@ fn assignment(partitions: &[At]) -> String {
     for (topic, partition) in partitions {
         topics.entry(topic).or_default().push(*partition);
     }
-    let share = |(topic, mut partitions): (&str, Vec<i32>)| {
+    let format_topic = |(topic, mut partitions): (&str, Vec<i32>)| {
         partitions.sort_unstable();
         let partitions: Vec<String> = partitions.iter().map(ToString::to_string).collect();
         format!("{topic}:{}", partitions.join(","))
     };
-    let mut shares: Vec<String> = topics.into_iter().map(share).collect();
-    shares.sort_rows();
-    shares.join(";")
+    let mut parts: Vec<String> = topics.into_iter().map(format_topic).collect();
+    parts.sort_rows();
+    parts.join(";")
 }
 
 /// Prints the output of `--describe --members`.
 pub(crate) fn print_members(group: &DescribedGroup, verbose: bool, streams: &mut Streams<'_>) -> io::Result<()> {
-    remark(group, streams)?;
+    print_state_warning(group, streams)?;
     if group.state == "Dead" || group.members.is_empty() {
         return Ok(());
     }
     let group_width = name_width(&group.group);
-    let of = |part: fn(&Member) -> &str| widest(15, group.members.iter().map(part));
-    let (id, host, client) = (of(|m| &m.id), of(|m| &m.host), of(|m| &m.client_id));
+    let width_of = |part: fn(&Member) -> &str| widest(15, group.members.iter().map(part));
+    let (id, host, client) = (width_of(|m| &m.id), width_of(|m| &m.host), width_of(|m| &m.client_id));
     let out = &mut *streams.out;
     let mut line = |[name, member, address, client_id, partitions, epoch, share]: [&str; 7]| {
         write!(out, "\n{name:group_width$} {member:id$} {address:host$} {client_id:client$} {partitions:<12} ")?;
@@ -151,16 +151,16 @@ pub(crate) fn print_members(group: &DescribedGroup, verbose: bool, streams: &mut
 }
 
 /// Prints the output of `--delete`.
-pub(crate) fn print_deletion(gone: &[String], kept: &[(String, Failure)], out: &mut dyn Write) -> io::Result<()> {
-    let quoted: Vec<String> = gone.iter().map(|name| format!("'{name}'")).collect();
-    if kept.is_empty() {
+pub(crate) fn print_deletion(deleted: &[String], failed: &[(String, Failure)], out: &mut dyn Write) -> io::Result<()> {
+    let quoted: Vec<String> = deleted.iter().map(|name| format!("'{name}'")).collect();
+    if failed.is_empty() {
         return writeln!(out, "Deletion of requested share groups ({}) was successful.", quoted.join(", "));
     }
     writeln!(out, "\nError: Deletion of some share groups failed:")?;
-    for (name, failure) in kept {
+    for (name, failure) in failed {
         writeln!(out, "* Group '{name}' could not be deleted due to: {failure}")?;
     }
-    if gone.is_empty() {
+    if deleted.is_empty() {
         return Ok(());
     }
     writeln!(out, "\nThese share groups were deleted successfully: {}", quoted.join(", "))
@@ -261,7 +261,9 @@ mod tests {
 
     #[test]
     fn accepts_only_share_group_states() {
-        assert_eq!(states("stable, EMPTY").unwrap(), ["Stable", "Empty"]);
-        assert!(states("assigning").unwrap_err().starts_with("Invalid state list 'assigning'. Valid states are: "));
+        assert_eq!(parse_states("stable, EMPTY").unwrap(), ["Stable", "Empty"]);
+        assert!(
+            parse_states("assigning").unwrap_err().starts_with("Invalid state list 'assigning'. Valid states are: ")
+        );
     }
 }

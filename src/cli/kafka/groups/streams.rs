@@ -9,7 +9,7 @@ use crate::grammar::options;
 use crate::grammar::usage::{HELP, Stop, Streams, VERSION, forbid, help_or_version, require};
 use crate::groups::options as of_groups;
 use crate::groups::resets::{TARGETS, at_most_one};
-use crate::groups::streams_act::act;
+use crate::groups::streams_actions::run_action;
 use crate::tool::{Grammar, Tool};
 
 /// `kafka-streams-groups`.
@@ -89,8 +89,8 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     // Kafka's tool has no option table to print if parsing fails.
     let options = parse(OPTIONS, args).map_err(|error| Stop::Failure(error.to_string()))?;
     help_or_version(&options, args.is_empty(), ABOUT, streams)?;
-    check(&options)?;
-    match block_on(async { Ok(act(&options, streams).await) })? {
+    validate_options(&options)?;
+    match block_on(async { Ok(run_action(&options, streams).await) })? {
         Ok(()) => Ok(()),
         Err(ActionError::Stop(stop)) => Err(stop),
         Err(ActionError::Failed(failure)) => {
@@ -102,7 +102,7 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
 }
 
 /// Validates option combinations (`StreamsGroupCommandOptions.checkArgs`).
-fn check(options: &Options) -> Result<(), Stop> {
+fn validate_options(options: &Options) -> Result<(), Stop> {
     let has = |name| options.has(name);
     let refuse = |message: String| Err(Stop::Usage(message));
     require(options, &["bootstrap-server"])?;
@@ -191,10 +191,10 @@ fn check_internal_topics(options: &Options) -> Result<(), Stop> {
 mod tests {
     use super::*;
 
-    fn refused(line: &str) -> String {
+    fn usage_message(line: &str) -> String {
         let words: Vec<String> =
             format!("--bootstrap-server b:1 {line}").split_whitespace().map(str::to_owned).collect();
-        match check(&parse(OPTIONS, &words).unwrap()) {
+        match validate_options(&parse(OPTIONS, &words).unwrap()) {
             Ok(()) => String::new(),
             Err(Stop::Usage(text)) => text,
             other => panic!("{other:?}"),
@@ -213,7 +213,7 @@ mod tests {
             "--reset-offsets --group a --all-input-topics --to-earliest --dry-run",
             "--reset-offsets --group a --input-topic t:0 --to-offset 3 --execute --delete-internal-topic x",
         ] {
-            assert_eq!(refused(line), "", "{line}");
+            assert_eq!(usage_message(line), "", "{line}");
         }
         for (line, text) in [
             ("--describe", "Option [describe] takes one of these options: [all-groups], [group]"),
@@ -232,7 +232,7 @@ mod tests {
             ),
             ("--group a", "Command must include exactly one action"),
         ] {
-            assert!(refused(line).starts_with(text), "{line}: {}", refused(line));
+            assert!(usage_message(line).starts_with(text), "{line}: {}", usage_message(line));
         }
     }
 }

@@ -5,12 +5,12 @@ mod positions;
 use std::time::Duration;
 
 use crate::action_error::ActionError;
-use crate::answer;
 use crate::cluster::{Failure, block_on, client_config, load};
 use crate::grammar::jopt::{Opt, Options, Type, parse};
 use crate::grammar::usage::{HELP, Stop, Streams, VERSION, forbid, help_or_version};
 use crate::groups::options as of_groups;
 use crate::java::{hash_map_order, partition_map_order};
+use crate::report;
 use crate::tool::{Grammar, Tool};
 use logbus_client::{At, Cluster, Properties, Topics};
 use logbus_model::ErrorCode;
@@ -81,7 +81,7 @@ const ABOUT: &str = "This tool helps to quickly reset an application in order to
 /// The mutually exclusive reset targets, in the order in which conflicts are checked.
 const TARGETS: [&str; 7] =
     ["to-offset", "to-datetime", "by-duration", "to-earliest", "to-latest", "from-file", "shift-by"];
-const NULL: &str =
+const NULL_OFFSET_MESSAGE: &str =
     "Cannot invoke \"java.lang.Long.longValue()\" because the return value of \"java.util.Map.get(Object)\" is null";
 
 /// Runs the tool.
@@ -96,11 +96,11 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
         forbid(&options, target, &others)?;
     }
     forbid(&options, "config-file", &["command-config"])?;
-    let ended = match set_up(&options, streams) {
+    let result = match set_up(&options, streams) {
         Ok(tool) => block_on(async { Ok(tool.run(streams).await) })?,
-        Err(trouble) => Err(trouble),
+        Err(error) => Err(error),
     };
-    match ended {
+    match result {
         Ok(true) => Ok(()),
         Ok(false) => Err(Stop::Exit(1)),
         Err(ActionError::Stop(stop)) => Err(stop),
@@ -128,17 +128,17 @@ fn set_up<'a>(options: &'a Options, streams: &mut Streams<'_>) -> Result<Reset<'
 }
 
 fn failed(class: &str, message: impl Into<String>) -> ActionError {
-    ActionError::Failed(Failure::of(class, message))
+    ActionError::Failed(Failure::new(class, message))
 }
 
 /// Wraps an error in an `ExecutionException`, as Java futures do.
-fn execution(error: &OpsError, call: &str) -> ActionError {
-    failed("java.util.concurrent.ExecutionException", Failure::of_error(error, call).to_string())
+fn execution_error(error: &OpsError, call: &str) -> ActionError {
+    failed("java.util.concurrent.ExecutionException", Failure::from_ops_error(error, call).to_string())
 }
 
 /// Converts an error like the Java consumer, which does not wrap it.
-fn plain(error: &OpsError) -> ActionError {
-    ActionError::Failed(Failure::of_error(error, "consumer"))
+fn consumer_error(error: &OpsError) -> ActionError {
+    ActionError::Failed(Failure::from_ops_error(error, "consumer"))
 }
 
 struct Reset<'a> {
@@ -156,8 +156,9 @@ impl Reset<'_> {
 
     /// Resets the application. Returns whether all topics exist.
     async fn run(&self, streams: &mut Streams<'_>) -> Result<bool, ActionError> {
-        self.put_members_out(streams).await?;
-        let metadata = self.cluster.metadata(Topics::All).await.map_err(|e| execution(&e.into(), "listTopics"))?;
+        self.ensure_no_members(streams).await?;
+        let metadata =
+            self.cluster.metadata(Topics::All).await.map_err(|e| execution_error(&e.into(), "listTopics"))?;
         let known = metadata.topics.into_values().filter(|topic| topic.error.is_ok() && !topic.internal);
         let mut all: Vec<String> = known.map(|topic| topic.name).collect();
         hash_map_order(&mut all, |name| name);
@@ -167,7 +168,7 @@ impl Reset<'_> {
                 "----Dry run displays the actions which will be performed when running Streams Reset Tool----"
             )?;
         }
-        let found = self.move_positions(&all, streams).await?;
+        let found = self.reset_offsets(&all, streams).await?;
         self.delete_internal_topics(&all, streams).await?;
         Ok(found)
     }
@@ -177,33 +178,33 @@ impl Reset<'_> {
         if self.options.has("dry-run") { format!("{name} (dry run)") } else { name.to_owned() }
     }
 
-    async fn put_members_out(&self, streams: &mut Streams<'_>) -> Result<(), ActionError> {
+    async fn ensure_no_members(&self, streams: &mut Streams<'_>) -> Result<(), ActionError> {
         let mut config = self.cluster.config().clone();
         config.set_timeout(Duration::from_secs(10));
-        let hasty = Cluster::new(config);
-        let group = match groups::describe_one(&hasty, self.application).await {
+        let short_timeout_cluster = Cluster::new(config);
+        let group = match groups::describe_one(&short_timeout_cluster, self.application).await {
             Err(e) if e.code() == Some(ErrorCode::GroupIdNotFound) => return Ok(()),
-            other => other.map_err(|e| execution(&e.into(), "describeConsumerGroups"))?,
+            other => other.map_err(|e| execution_error(&e.into(), "describeConsumerGroups"))?,
         };
         if group.members.is_empty() {
             return Ok(());
         }
         if !self.options.has("force") {
-            return Err(failed("java.lang.IllegalStateException", still_active(&group)));
+            return Err(failed("java.lang.IllegalStateException", active_group_message(&group)));
         }
         writeln!(streams.out, "Force deleting all active members in the group: {}", group.group)?;
         let removed = streams_reset::remove_members(&self.cluster, &group).await;
-        removed.map_err(|e| execution(&e, "leaveGroup"))?;
-        group.members.iter().for_each(|member| answer::did("remove", "member", &member.id));
+        removed.map_err(|e| execution_error(&e, "leaveGroup"))?;
+        group.members.iter().for_each(|member| report::action_done("remove", "member", &member.id));
         Ok(())
     }
 
     async fn delete_internal_topics(&self, all: &[String], streams: &mut Streams<'_>) -> Result<(), ActionError> {
         let (input, intermediate) = (self.list("input-topics"), self.list("intermediate-topics"));
-        let is_own = |topic: &&String| {
+        let is_internal = |topic: &&String| {
             !input.contains(topic) && !intermediate.contains(topic) && is_internal_topic(topic, self.application)
         };
-        let inferred: Vec<String> = all.iter().filter(is_own).cloned().collect();
+        let inferred: Vec<String> = all.iter().filter(is_internal).cloned().collect();
         let specified = self.list("internal-topics");
         if specified.iter().any(|topic| !inferred.contains(topic)) {
             return Err(failed(
@@ -213,24 +214,24 @@ impl Reset<'_> {
         }
         let (how, which) = if specified.is_empty() { ("inferred", inferred) } else { ("specified", specified) };
         writeln!(streams.out, "Deleting {how} internal topics [{}]", which.join(", "))?;
-        answer::of(answer::ACTIONS);
+        report::set_kind(report::ACTIONS);
         if self.options.has("dry-run") {
-            which.iter().for_each(|topic| answer::did(&self.action("delete"), "topic", topic));
+            which.iter().for_each(|topic| report::action_done(&self.action("delete"), "topic", topic));
         }
         if !self.options.has("dry-run") && !which.is_empty() {
             let outcomes = topics::delete(&self.cluster, &which).await;
-            let outcomes = outcomes.map_err(|e| ActionError::Failed(Failure::of_error(&e, "deleteTopics")))?;
+            let outcomes = outcomes.map_err(|e| ActionError::Failed(Failure::from_ops_error(&e, "deleteTopics")))?;
             for outcome in &outcomes {
                 let why = outcome.result.as_ref().map_err(|refusal| refusal.text());
-                answer::outcome("delete", "topic", &outcome.name, why.map(|_| ()));
+                report::outcome("delete", "topic", &outcome.name, why.map(|_| ()));
             }
-            let mut kept: Vec<_> = outcomes.into_iter().filter(|outcome| outcome.result.is_err()).collect();
-            hash_map_order(&mut kept, |outcome| &outcome.name);
+            let mut not_deleted: Vec<_> = outcomes.into_iter().filter(|outcome| outcome.result.is_err()).collect();
+            hash_map_order(&mut not_deleted, |outcome| &outcome.name);
             streams.out.flush()?;
-            for outcome in &kept {
+            for outcome in &not_deleted {
                 writeln!(streams.err, "ERROR: deleting topic {}", outcome.name)?;
             }
-            if !kept.is_empty() {
+            if !not_deleted.is_empty() {
                 let text = "Encountered an error deleting one or more topics";
                 return Err(failed("java.lang.RuntimeException", text));
             }
@@ -240,8 +241,8 @@ impl Reset<'_> {
 }
 
 /// Returns Java's error message for a group with active members, including their details.
-fn still_active(group: &DescribedGroup) -> String {
-    let share = |partitions: &[At]| {
+fn active_group_message(group: &DescribedGroup) -> String {
+    let format_assignment = |partitions: &[At]| {
         let mut partitions = partitions.to_vec();
         partition_map_order(&mut partitions, |at| at);
         let names: Vec<String> = partitions.iter().map(|(topic, partition)| format!("{topic}-{partition}")).collect();
@@ -250,7 +251,7 @@ fn still_active(group: &DescribedGroup) -> String {
     let or_null = |text: Option<String>| text.unwrap_or_else(|| "null".to_owned());
     let member = |m: &Member| {
         let target = match group.kind {
-            "Consumer" => format!("Optional[{}]", share(&m.target)),
+            "Consumer" => format!("Optional[{}]", format_assignment(&m.target)),
             _ => "Optional.empty".to_owned(),
         };
         format!(
@@ -259,7 +260,7 @@ fn still_active(group: &DescribedGroup) -> String {
             or_null(m.instance_id.clone()),
             m.client_id,
             m.host,
-            share(&m.assignment),
+            format_assignment(&m.assignment),
             or_null(m.epoch.map(|epoch| epoch.to_string())),
             or_null(m.upgraded.map(|upgraded| upgraded.to_string())),
         )

@@ -9,13 +9,13 @@ use logbus_client::At;
 use logbus_ops::groups::streams::{StreamsGroup, StreamsMember, TaskIds};
 use logbus_ops::groups::{ListedGroup, PartitionLag};
 
-const NOTHING: &str = "-";
+const MISSING: &str = "-";
 
 /// The states of streams groups.
 const STATES: [&str; 6] = ["Empty", "NotReady", "Stable", "Assigning", "Reconciling", "Dead"];
 
 /// Parses the value of `--state`.
-pub(crate) fn states(words: &str) -> Result<Vec<String>, String> {
+pub(crate) fn parse_states(words: &str) -> Result<Vec<String>, String> {
     let read =
         |word: &str| STATES.iter().find(|state| state.eq_ignore_ascii_case(word.trim())).map(|s| (*s).to_owned());
     words
@@ -26,27 +26,27 @@ pub(crate) fn states(words: &str) -> Result<Vec<String>, String> {
 }
 
 /// Returns a group in the JSON format of `groups describe`, plus the fields specific to streams groups.
-pub(crate) fn described(group: &StreamsGroup, offsets: Option<&[PartitionLag]>) -> Value {
-    let mut whole = serde_json::to_value(group.clone().into_described()).unwrap_or_default();
-    let members = whole.get_mut("members").and_then(Value::as_array_mut).into_iter().flatten();
+pub(crate) fn to_json(group: &StreamsGroup, offsets: Option<&[PartitionLag]>) -> Value {
+    let mut document = serde_json::to_value(group.clone().into_described()).unwrap_or_default();
+    let members = document.get_mut("members").and_then(Value::as_array_mut).into_iter().flatten();
     for (fields, member) in members.filter_map(Value::as_object_mut).zip(&group.members) {
         fields.insert("process_id".to_owned(), json!(member.process_id));
         fields.insert("classic".to_owned(), json!(member.is_classic));
         fields.insert("tasks".to_owned(), json!(member.assignment));
         fields.insert("target_tasks".to_owned(), json!(member.target));
     }
-    if let Some(fields) = whole.as_object_mut() {
+    if let Some(fields) = document.as_object_mut() {
         fields.insert("topology_epoch".to_owned(), json!(group.topology_epoch));
         fields.insert("subtopologies".to_owned(), json!(group.subtopologies));
         if let Some(rows) = offsets {
             fields.insert("offsets".to_owned(), json!(rows));
         }
     }
-    whole
+    document
 }
 
-fn widest<'a>(least: usize, cells: impl IntoIterator<Item = &'a str>) -> usize {
-    cells.into_iter().map(|cell| cell.chars().count()).fold(least, usize::max)
+fn widest<'a>(min: usize, cells: impl IntoIterator<Item = &'a str>) -> usize {
+    cells.into_iter().map(|cell| cell.chars().count()).fold(min, usize::max)
 }
 
 /// Prints the output of `--list --state`.
@@ -60,7 +60,7 @@ pub(crate) fn print_list(groups: &[ListedGroup], out: &mut dyn Write) -> io::Res
 }
 
 /// Prints the state warning that precedes a group's table.
-fn remark(group: &StreamsGroup, out: &mut dyn Write) -> io::Result<()> {
+fn print_state_warning(group: &StreamsGroup, out: &mut dyn Write) -> io::Result<()> {
     match group.state.as_str() {
         "Dead" => writeln!(out, "\nError: Streams group '{}' does not exist.", group.group),
         "Empty" => writeln!(out, "\nError: Streams group '{}' has no active members.", group.group),
@@ -69,7 +69,7 @@ fn remark(group: &StreamsGroup, out: &mut dyn Write) -> io::Result<()> {
 }
 
 /// Returns whether there is a table to print.
-fn is_shown(group: &StreamsGroup) -> bool {
+fn has_table(group: &StreamsGroup) -> bool {
     group.state != "Dead" && !group.members.is_empty()
 }
 
@@ -97,13 +97,13 @@ fn assignment(member: &StreamsMember, with_target: bool) -> String {
 
 /// Prints the output of `--describe --members`.
 pub(crate) fn print_members(group: &StreamsGroup, verbose: bool, out: &mut dyn Write) -> io::Result<()> {
-    if !is_shown(group) {
+    if !has_table(group) {
         return Ok(());
     }
-    remark(group, out)?;
-    let of = |part: fn(&StreamsMember) -> &str| widest(15, group.members.iter().map(part));
-    let (name, id) = (widest(15, [group.group.as_str()]), of(|m| &m.id));
-    let (process, client) = (of(|m| &m.process_id), of(|m| &m.client_id));
+    print_state_warning(group, out)?;
+    let width_of = |part: fn(&StreamsMember) -> &str| widest(15, group.members.iter().map(part));
+    let (name, id) = (widest(15, [group.group.as_str()]), width_of(|m| &m.id));
+    let (process, client) = (width_of(|m| &m.process_id), width_of(|m| &m.client_id));
     let (target_epoch, topology_epoch) = (group.assignment_epoch.to_string(), group.topology_epoch.to_string());
     let mut line = |row: [&str; 9]| {
         let [own, target, topology, member, protocol, epoch, process_id, client_id, tasks] = row;
@@ -144,7 +144,7 @@ pub(crate) fn print_members(group: &StreamsGroup, verbose: bool, out: &mut dyn W
 
 /// Prints the output of `--describe --state`.
 pub(crate) fn print_state(group: &StreamsGroup, verbose: bool, out: &mut dyn Write) -> io::Result<()> {
-    remark(group, out)?;
+    print_state_warning(group, out)?;
     let coordinator = format!("{} ({})", group.coordinator_address, group.coordinator);
     let (name, at) = (widest(15, [group.group.as_str()]), widest(25, [coordinator.as_str()]));
     let (epoch, target) = (group.group_epoch.to_string(), group.assignment_epoch.to_string());
@@ -170,13 +170,13 @@ pub(crate) fn print_offsets(
     verbose: bool,
     out: &mut dyn Write,
 ) -> io::Result<()> {
-    if !is_shown(group) {
+    if !has_table(group) {
         return Ok(());
     }
-    remark(group, out)?;
+    print_state_warning(group, out)?;
     let name = widest(15, [group.group.as_str()]);
     let topic = widest(15, rows.iter().map(|row| row.topic.as_str()));
-    let number = |number: Option<i64>| number.map_or_else(|| NOTHING.to_owned(), |number| number.to_string());
+    let number = |number: Option<i64>| number.map_or_else(|| MISSING.to_owned(), |number| number.to_string());
     let mut line = |own: &str, of: &str, cells: [&str; 5]| {
         let [partition, current, epoch, end, lag] = cells;
         if verbose {
@@ -215,24 +215,24 @@ pub(crate) fn print_reset(groups: &[(String, Vec<(At, i64)>)], out: &mut dyn Wri
 }
 
 /// Prints the output of `--delete`.
-pub(crate) fn print_deleted(gone: &[String], kept: &[(String, Failure)], out: &mut dyn Write) -> io::Result<()> {
-    let names = gone.join("', '");
-    if kept.is_empty() {
+pub(crate) fn print_deleted(deleted: &[String], failed: &[(String, Failure)], out: &mut dyn Write) -> io::Result<()> {
+    let names = deleted.join("', '");
+    if failed.is_empty() {
         return writeln!(out, "Deletion of requested streams groups ('{names}') was successful.");
     }
     writeln!(out, "\nError: Deletion of some streams groups failed:")?;
-    for (group, failure) in kept {
+    for (group, failure) in failed {
         writeln!(out, "* Group '{group}' could not be deleted due to: {failure}")?;
     }
-    if gone.is_empty() {
+    if deleted.is_empty() {
         return Ok(());
     }
     writeln!(out, "\nThese streams groups were deleted successfully: '{names}'.")
 }
 
 /// Prints the result of deleting the internal topics of deleted groups.
-pub(crate) fn print_internal(groups: &[&str], unfinished: &[(String, Failure)], out: &mut dyn Write) -> io::Result<()> {
-    if unfinished.is_empty() {
+pub(crate) fn print_internal(groups: &[&str], failures: &[(String, Failure)], out: &mut dyn Write) -> io::Result<()> {
+    if failures.is_empty() {
         return writeln!(
             out,
             "Deletion of associated internal topics of the streams groups ('{}') was successful.",
@@ -240,7 +240,7 @@ pub(crate) fn print_internal(groups: &[&str], unfinished: &[(String, Failure)], 
         );
     }
     writeln!(out, "Deletion of some associated internal topics failed:")?;
-    unfinished.iter().try_for_each(|(group, failure)| {
+    failures.iter().try_for_each(|(group, failure)| {
         writeln!(out, "* Internal topics of the streams group '{group}' could not be deleted due to: {failure}")
     })
 }
@@ -282,16 +282,16 @@ mod tests {
 
     #[test]
     fn described_group_has_common_fields_and_tasks() {
-        let whole = described(&group(vec![member()]), Some(&[]));
+        let document = to_json(&group(vec![member()]), Some(&[]));
         assert_eq!(
-            (&whole["group"], &whole["type"], &whole["topology_epoch"]),
+            (&document["group"], &document["type"], &document["topology_epoch"]),
             (&json!("app"), &json!("Streams"), &json!(0))
         );
-        let member = &whole["members"][0];
+        let member = &document["members"][0];
         assert_eq!((&member["id"], &member["process_id"]), (&json!("m1"), &json!("p1")));
         assert_eq!(member["tasks"]["active"], json!([{"subtopology": "0", "partitions": [0, 1]}]));
-        assert_eq!(whole["offsets"], json!([]));
-        assert_eq!(described(&group(vec![]), None).get("offsets"), None);
+        assert_eq!(document["offsets"], json!([]));
+        assert_eq!(to_json(&group(vec![]), None).get("offsets"), None);
     }
 
     fn printed(print: impl FnOnce(&mut dyn Write) -> io::Result<()>) -> String {
@@ -352,7 +352,7 @@ mod tests {
 
     #[test]
     fn accepts_only_streams_group_states() {
-        assert_eq!(states("stable, notready").unwrap(), ["Stable", "NotReady"]);
-        assert!(states("foo").unwrap_err().starts_with("Invalid state list 'foo'. Valid states are: "));
+        assert_eq!(parse_states("stable, notready").unwrap(), ["Stable", "NotReady"]);
+        assert!(parse_states("foo").unwrap_err().starts_with("Invalid state list 'foo'. Valid states are: "));
     }
 }

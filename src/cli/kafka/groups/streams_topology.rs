@@ -13,13 +13,13 @@ pub(crate) fn text(topology: &TopologyDescription) -> String {
     for part in &topology.subtopologies {
         out.push_str(&format!("   Sub-topology: {}\n", part.subtopology_id));
         let nodes: Vec<&TopologyDescriptionNode> = part.nodes.iter().collect();
-        nodes.iter().for_each(|of| out.push_str(&node(of, &nodes)));
+        nodes.iter().for_each(|current| out.push_str(&node(current, &nodes)));
         out.push('\n');
     }
     for (store, id) in topology.global_stores.iter().zip(topology.subtopologies.len()..) {
         out.push_str(&format!("   Sub-topology: {id} for global store (will not generate tasks)\n"));
         let nodes = [&store.source, &store.processor];
-        nodes.iter().for_each(|of| out.push_str(&node(of, &nodes)));
+        nodes.iter().for_each(|current| out.push_str(&node(current, &nodes)));
         out.push('\n');
     }
     out
@@ -27,16 +27,19 @@ pub(crate) fn text(topology: &TopologyDescription) -> String {
 
 fn node(node: &TopologyDescriptionNode, all: &[&TopologyDescriptionNode]) -> String {
     let name = &node.name;
-    let before = all.iter().filter(|other| other.successors.contains(name)).map(|other| &other.name);
-    let (before, behind) = (names(before), names(&node.successors));
+    let predecessors = all.iter().filter(|other| other.successors.contains(name)).map(|other| &other.name);
+    let (predecessors, successors) = (names(predecessors), names(&node.successors));
     match node.node_type {
-        SOURCE => format!("    Source: {name} (topics: {})\n      --> {behind}\n", list(&node.source_topics)),
+        SOURCE => format!("    Source: {name} (topics: {})\n      --> {successors}\n", list(&node.source_topics)),
         SINK => {
             let topic = node.sink_topic.as_deref().unwrap_or("null");
-            format!("    Sink: {name} (topic: {topic})\n      <-- {before}\n")
+            format!("    Sink: {name} (topic: {topic})\n      <-- {predecessors}\n")
         }
         _ => {
-            format!("    Processor: {name} (stores: {})\n      --> {behind}\n      <-- {before}\n", list(&node.stores))
+            format!(
+                "    Processor: {name} (stores: {})\n      --> {successors}\n      <-- {predecessors}\n",
+                list(&node.stores)
+            )
         }
     }
 }

@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use jiff::civil::DateTime;
 
 /// The hint that shows the format that every tool accepts.
-const FORM: &str = "write YYYY-MM-DDThh:mm:ss.sss, and Z or +hh:mm behind it for a zone";
+const FORMAT_HINT: &str = "write YYYY-MM-DDThh:mm:ss.sss, and Z or +hh:mm behind it for a zone";
 
 /// Parses a timestamp to milliseconds since the Unix epoch. The default time zone is UTC.
 ///
@@ -23,35 +23,35 @@ pub fn parse_datetime(text: &str) -> Result<i64, String> {
     };
     let zoned = if time.contains(['+', '-', 'Z']) { text.to_owned() } else { format!("{text}Z") };
     let refused = || format!("java.text.ParseException: Unparseable date: \"{zoned}\"");
-    let read = read(&zoned).ok_or_else(refused)?;
-    if read.is_meant {
-        return Ok(read.at.as_millisecond());
+    let parsed = parse_like_java(&zoned).ok_or_else(refused)?;
+    if parsed.is_intended {
+        return Ok(parsed.at.as_millisecond());
     }
-    Err(format!("{}: Kafka would take it for {:.3}; {FORM}", refused(), read.at))
+    Err(format!("{}: Kafka would take it for {:.3}; {FORMAT_HINT}", refused(), parsed.at))
 }
 
 /// The time that Java would parse, and whether it is what the user intended.
-struct Read {
+struct JavaTime {
     at: Timestamp,
-    is_meant: bool,
+    is_intended: bool,
 }
 
-fn read(text: &str) -> Option<Read> {
-    let mut rest = Rest(text);
+fn parse_like_java(text: &str) -> Option<JavaTime> {
+    let mut rest = Cursor(text);
     let (year, year_digits) = rest.number()?;
-    rest.sign('-')?;
+    rest.literal('-')?;
     let (month, _) = rest.number()?;
-    rest.sign('-')?;
+    rest.literal('-')?;
     let (day, _) = rest.number()?;
-    rest.sign('T')?;
+    rest.literal('T')?;
     let (hour, _) = rest.number()?;
-    rest.sign(':')?;
+    rest.literal(':')?;
     let (minute, _) = rest.number()?;
-    rest.sign(':')?;
+    rest.literal(':')?;
     let (second, _) = rest.number()?;
-    rest.sign('.')?;
+    rest.literal('.')?;
     let (millis, digits) = rest.number()?;
-    let (zone, zone_is_whole) = rest.zone()?;
+    let (zone, zone_is_complete) = rest.zone()?;
     if year < 1 || millis > 999 || second > 59 {
         return None;
     }
@@ -64,14 +64,14 @@ fn read(text: &str) -> Option<Read> {
     // Java reads the fraction as a count of milliseconds. The two values differ unless there are three digits or all
     // are zero.
     let fraction_is_count = millis * 10i64.pow(digits) == millis * 1000;
-    let is_meant = year_digits >= 4 && fraction_is_count && zone_is_whole && rest.0.trim().is_empty();
-    Some(Read { at, is_meant })
+    let is_intended = year_digits >= 4 && fraction_is_count && zone_is_complete && rest.0.trim().is_empty();
+    Some(JavaTime { at, is_intended })
 }
 
 /// The remaining input.
-struct Rest<'a>(&'a str);
+struct Cursor<'a>(&'a str);
 
-impl Rest<'_> {
+impl Cursor<'_> {
     /// Reads a number after optional whitespace, and returns it with its digit count.
     fn number(&mut self) -> Option<(i64, u32)> {
         self.0 = self.0.trim_start_matches([' ', '\t']);
@@ -83,7 +83,7 @@ impl Rest<'_> {
         Some((number, digits.len() as u32))
     }
 
-    fn sign(&mut self, sign: char) -> Option<()> {
+    fn literal(&mut self, sign: char) -> Option<()> {
         self.0 = self.0.strip_prefix(sign)?;
         Some(())
     }
@@ -102,14 +102,14 @@ impl Rest<'_> {
             text.get(..2).filter(|two| two.bytes().all(|b| b.is_ascii_digit())).and_then(|two| two.parse::<i32>().ok())
         };
         let hours = two(zone).filter(|hours| *hours < 24)?;
-        let behind = &zone[2..];
-        if let Some(minutes) = behind.strip_prefix(':').and_then(two).filter(|minutes| *minutes < 60) {
-            self.0 = &behind[3..];
+        let after_hours = &zone[2..];
+        if let Some(minutes) = after_hours.strip_prefix(':').and_then(two).filter(|minutes| *minutes < 60) {
+            self.0 = &after_hours[3..];
             return Some((sign * (hours * 60 + minutes), true));
         }
-        let end = behind.find(|c: char| !c.is_ascii_digit() && c != ':').unwrap_or(behind.len());
-        self.0 = &behind[end..];
-        Some((sign * hours * 60, matches!(&behind[..end], "" | "00")))
+        let end = after_hours.find(|c: char| !c.is_ascii_digit() && c != ':').unwrap_or(after_hours.len());
+        self.0 = &after_hours[end..];
+        Some((sign * hours * 60, matches!(&after_hours[..end], "" | "00")))
     }
 }
 
@@ -149,8 +149,8 @@ mod tests {
             ("26-10-25T02:30:00.000", "0026-10-25T02:30:00.000Z"),
             ("2026-10-25T02:30:00.000Z+02:00", "2026-10-25T02:30:00.000Z"),
         ] {
-            let told = parse_datetime(text).unwrap_err();
-            assert!(told.contains(&format!("take it for {taken_for}; write YYYY")), "{text}: {told}");
+            let message = parse_datetime(text).unwrap_err();
+            assert!(message.contains(&format!("take it for {taken_for}; write YYYY")), "{text}: {message}");
         }
     }
 
@@ -170,8 +170,8 @@ mod tests {
             "0000-10-25T02:30:00.000",
             "99999999999999999999-10-25T02:30:00.000",
         ] {
-            let told = parse_datetime(text).unwrap_err();
-            assert_eq!(told, format!("java.text.ParseException: Unparseable date: \"{}\"", zoned(text)), "{text}");
+            let message = parse_datetime(text).unwrap_err();
+            assert_eq!(message, format!("java.text.ParseException: Unparseable date: \"{}\"", zoned(text)), "{text}");
         }
         assert!(parse_datetime("2024-01-01").unwrap_err().contains("does not contain a 'T'"));
     }

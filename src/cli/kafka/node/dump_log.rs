@@ -7,9 +7,9 @@ use std::io::Write;
 use std::path::Path;
 
 use self::indexes::{Findings, dump_index, dump_producer_snapshot, dump_time_index, dump_transaction_index};
-use crate::answer;
 use crate::grammar::jopt::{Opt, Options, Type, parse};
 use crate::grammar::usage::{HELP, Stop, Streams, VERSION, help_or_version, require};
+use crate::report;
 use crate::tool::{Grammar, Tool};
 use logbus_cli_common::dump_json::{self, partition_of};
 use logbus_offline::dump::{
@@ -99,8 +99,8 @@ pub fn dump_files<'a>(
         let mut text = Vec::new();
         let done = match name.rsplit_once('.').map(|(_, suffix)| suffix) {
             Some("log" | "checkpoint") => {
-                let how = LogOptions::read(options, filter, file)?;
-                dump_log(file, name, &how, &mut findings, progress, streams.out)
+                let log_options = LogOptions::from_options(options, filter, file)?;
+                dump_log(file, name, &log_options, &mut findings, progress, streams.out)
             }
             Some("index") => dump_index(file, name, options, &mut findings, &mut text),
             Some("timeindex") => dump_time_index(file, name, options, &mut findings, &mut text),
@@ -108,13 +108,13 @@ pub fn dump_files<'a>(
             Some("txnindex") => dump_transaction_index(file, name, &mut text),
             _ => {
                 streams.out.flush()?;
-                answer::missing(format!("{file} is no file of a partition"));
+                report::missing(format!("{file} is no file of a partition"));
                 writeln!(streams.err, "Ignoring unknown file {file}")?;
                 Ok(())
             }
         };
         if !text.is_empty() {
-            answer::line(|| {
+            report::line(|| {
                 let lines = String::from_utf8_lossy(&text);
                 serde_json::json!({"kind": "file", "path": file, "lines": lines.lines().collect::<Vec<_>>()})
             });
@@ -139,8 +139,8 @@ struct LogOptions<'a> {
 }
 
 impl LogOptions<'_> {
-    fn read<'a>(options: &Options, filter: &'a Filter, file: &str) -> Result<LogOptions<'a>, Stop> {
-        let chosen = |name: &str| options.has(name);
+    fn from_options<'a>(options: &Options, filter: &'a Filter, file: &str) -> Result<LogOptions<'a>, Stop> {
+        let has_option = |name: &str| options.has(name);
         let decoders = [
             "offsets-decoder",
             "transaction-log-decoder",
@@ -148,10 +148,10 @@ impl LogOptions<'_> {
             "remote-log-metadata-decoder",
             "share-group-state-decoder",
         ];
-        let contents = chosen("print-data-log")
-            || chosen("value-decoder-class")
-            || chosen("key-decoder-class")
-            || decoders.into_iter().any(chosen);
+        let contents = has_option("print-data-log")
+            || has_option("value-decoder-class")
+            || has_option("key-decoder-class")
+            || decoders.into_iter().any(has_option);
         let decoder = match decoders.into_iter().find(|name| options.has(name)) {
             Some("offsets-decoder") => Decoder::Offsets,
             Some("transaction-log-decoder") => Decoder::Transactions,
@@ -159,16 +159,16 @@ impl LogOptions<'_> {
             Some("share-group-state-decoder") => Decoder::ShareGroupState,
             Some("remote-log-metadata-decoder") => Decoder::RemoteLogMetadata,
             _ => Decoder::Plain {
-                key: plain(options, "key-decoder-class")?,
-                value: plain(options, "value-decoder-class")?,
+                key: plain_decoder(options, "key-decoder-class")?,
+                value: plain_decoder(options, "value-decoder-class")?,
             },
         };
         let max_bytes = options.number("max-bytes").map_err(Stop::uncaught_option)?.unwrap_or(i32::MAX);
         Ok(LogOptions {
             partition: partition_of(Path::new(file)),
-            deep: chosen("deep-iteration") || contents,
+            deep: has_option("deep-iteration") || contents,
             contents,
-            metadata: !chosen("skip-record-metadata"),
+            metadata: !has_option("skip-record-metadata"),
             decoder,
             max_bytes,
             filter,
@@ -176,7 +176,7 @@ impl LogOptions<'_> {
     }
 }
 
-fn plain(options: &Options, name: &str) -> Result<Plain, Stop> {
+fn plain_decoder(options: &Options, name: &str) -> Result<Plain, Stop> {
     let class = options.value(name).map_err(Stop::uncaught_option)?.unwrap_or(STRING_DECODER);
     match class.strip_prefix("org.apache.kafka.tools.api.") {
         Some("StringDecoder") => Ok(Plain::Text),
@@ -217,7 +217,7 @@ fn base_offset(name: &str) -> Result<i64, Stop> {
 }
 
 /// Returns the path of the same segment's file with another extension.
-fn beside(file: &str, name: &str, extension: &str) -> std::path::PathBuf {
+fn sibling_path(file: &str, name: &str, extension: &str) -> std::path::PathBuf {
     let path = std::path::absolute(file).unwrap_or_else(|_| file.into());
     path.with_file_name(format!("{}.{extension}", name.split('.').next().unwrap_or_default()))
 }
@@ -229,7 +229,7 @@ fn absolute(file: &str) -> String {
 fn dump_log(
     file: &str,
     name: &str,
-    how: &LogOptions<'_>,
+    log_options: &LogOptions<'_>,
     findings: &mut Findings,
     progress: &mut dyn FnMut(u64),
     out: &mut dyn Write,
@@ -246,10 +246,10 @@ fn dump_log(
         writeln!(out, "Snapshot end offset: {offset}, epoch: {epoch}")?;
     }
     let mut entries = Entries::open(Path::new(file)).map_err(uncaught)?;
-    let Ok(max_bytes) = u64::try_from(how.max_bytes) else {
+    let Ok(max_bytes) = u64::try_from(log_options.max_bytes) else {
         return Err(Stop::uncaught(
             "java.lang.IllegalArgumentException",
-            format!("Invalid size: {} in read from {name}", how.max_bytes),
+            format!("Invalid size: {} in read from {name}", log_options.max_bytes),
         ));
     };
     entries.window(0, max_bytes).map_err(uncaught)?;
@@ -260,7 +260,7 @@ fn dump_log(
         match entries.next_entry().map_err(uncaught) {
             Ok(Some((position, bytes))) => {
                 progress(position);
-                let done = dump_batch(position, bytes, how, &mut last_offset, &mut gaps, &mut scratch, out);
+                let done = dump_batch(position, bytes, log_options, &mut last_offset, &mut gaps, &mut scratch, out);
                 if done.is_err() {
                     break done;
                 }
@@ -274,7 +274,7 @@ fn dump_log(
     }
     result?;
     let trailing = entries.len() - entries.position();
-    if trailing > 0 && how.max_bytes == i32::MAX {
+    if trailing > 0 && log_options.max_bytes == i32::MAX {
         writeln!(out, "Found {trailing} invalid bytes at the end of {name}")?;
     }
     Ok(())
@@ -283,46 +283,46 @@ fn dump_log(
 fn dump_batch(
     position: u64,
     bytes: &[u8],
-    how: &LogOptions<'_>,
+    log_options: &LogOptions<'_>,
     last_offset: &mut i64,
     gaps: &mut BTreeMap<i64, i64>,
     scratch: &mut Vec<u8>,
     out: &mut dyn Write,
 ) -> Result<(), Stop> {
-    let broken = |source| uncaught(DumpError::Batch { position, source });
-    let batch = Batch::parse(bytes).map_err(broken)?;
-    if !how.filter.may_hold(&batch) {
+    let batch_error = |source| uncaught(DumpError::Batch { position, source });
+    let batch = Batch::parse(bytes).map_err(batch_error)?;
+    if !log_options.filter.may_hold(&batch) {
         *last_offset = batch.last_offset().0;
         return Ok(());
     }
-    let mut shown = !how.filter.asks_records();
+    let mut shown = !log_options.filter.filters_records();
     if shown {
-        answer::line(|| dump_json::batch_json(&how.partition, &batch, position));
+        report::line(|| dump_json::batch_json(&log_options.partition, &batch, position));
         print_batch(&batch, position, out)?;
     }
-    if !how.deep {
+    if !log_options.deep {
         return Ok(());
     }
-    batch.each_record(scratch, DECOMPRESSED_LIMIT, broken, |record| {
+    batch.each_record(scratch, DECOMPRESSED_LIMIT, batch_error, |record| {
         if record.offset.0 != *last_offset + 1 {
             gaps.insert(*last_offset, record.offset.0);
         }
         *last_offset = record.offset.0;
-        if !how.filter.takes(&batch, &record) {
+        if !log_options.filter.matches(&batch, &record) {
             return Ok(());
         }
         if !std::mem::replace(&mut shown, true) {
-            answer::line(|| dump_json::batch_json(&how.partition, &batch, position));
+            report::line(|| dump_json::batch_json(&log_options.partition, &batch, position));
             print_batch(&batch, position, out)?;
         }
-        if answer::is_json() {
-            let control = if batch.is_control() { Some(control_record(&record).map_err(broken)?) } else { None };
-            let decoder = how.contents.then_some(how.decoder);
-            let document = dump_json::record_json(&how.partition, &batch, &record, control, decoder);
+        if report::is_json() {
+            let control = if batch.is_control() { Some(control_record(&record).map_err(batch_error)?) } else { None };
+            let decoder = log_options.contents.then_some(log_options.decoder);
+            let document = dump_json::record_json(&log_options.partition, &batch, &record, control, decoder);
             let document = document.map_err(|text| Stop::uncaught("java.lang.RuntimeException", text))?;
-            answer::line(|| document);
+            report::line(|| document);
         }
-        print_record(&batch, &record, how, out)
+        print_record(&batch, &record, log_options, out)
     })
 }
 
@@ -369,12 +369,12 @@ fn optional_long(value: Option<i64>) -> String {
 fn print_record(
     batch: &Batch<'_>,
     record: &RecordView<'_>,
-    how: &LogOptions<'_>,
+    log_options: &LogOptions<'_>,
     out: &mut dyn Write,
 ) -> Result<(), Stop> {
     let size = |field: Option<&[u8]>| field.map_or(-1, |bytes| bytes.len() as i64);
     let mut prefix = "| ";
-    if how.metadata {
+    if log_options.metadata {
         write!(
             out,
             "| offset: {} {}: {} keySize: {} valueSize: {}",
@@ -396,8 +396,9 @@ fn print_record(
             print_control(record, out)?;
         }
     }
-    if how.contents && !batch.is_control() {
-        let decoded = how.decoder.decode(record).map_err(|text| Stop::uncaught("java.lang.RuntimeException", text))?;
+    if log_options.contents && !batch.is_control() {
+        let decoded =
+            log_options.decoder.decode(record).map_err(|text| Stop::uncaught("java.lang.RuntimeException", text))?;
         if let Some(key) = decoded.key {
             write!(out, "{prefix}key: {key}")?;
             prefix = " ";

@@ -5,10 +5,10 @@
 
 use std::path::Path;
 
-use crate::grammar::argparse::{Argument, Group, Parser, Refused, Type};
+use crate::grammar::argparse::{Argument, Group, ParseError, Parser, Type};
 use crate::grammar::usage::{KAFKA_VERSION, Stop, Streams};
 use crate::tool::{Grammar, Tool};
-use logbus_cli_common::prompt::converse;
+use logbus_cli_common::prompt::run_shell;
 use logbus_offline::dump::DumpError;
 use logbus_offline::metadata_tree::{Reply, Shell, TreeError, load};
 
@@ -51,12 +51,12 @@ pub(crate) const PARSER: Parser = Parser {
 pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let (file, command) = match parse(args) {
         Ok(parsed) => parsed,
-        Err(Refused::Help) => {
+        Err(ParseError::Help) => {
             let list = "\npositional arguments:\n  command                The command to run.\n";
             streams.out.write_all(PARSER.help_with(list).as_bytes())?;
             return Err(Stop::Exit(1));
         }
-        Err(Refused::Error(message, unknown)) => {
+        Err(ParseError::Error(message, unknown)) => {
             return Err(Stop::Failure(PARSER.error(&message, unknown.as_deref()).trim_end().to_owned()));
         }
     };
@@ -81,11 +81,11 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
         return Ok(());
     }
     writeln!(streams.out, "Starting...\n[ Kafka Metadata Shell ]")?;
-    Ok(converse(&mut shell, ">> ", streams.out)?)
+    Ok(run_shell(&mut shell, ">> ", streams.out)?)
 }
 
 /// Returns the snapshot file and the positional arguments.
-fn parse(args: &[String]) -> Result<(String, Vec<String>), Refused> {
+fn parse(args: &[String]) -> Result<(String, Vec<String>), ParseError> {
     let (mut options, mut command) = (Vec::new(), Vec::new());
     let mut words = args.iter();
     while let Some(word) = words.next() {
@@ -113,8 +113,8 @@ mod tests {
         let expected = ("f.log".to_owned(), vec!["ls".to_owned(), "/".to_owned()]);
         assert_eq!(parsed("-s f.log ls /").unwrap(), expected);
         assert_eq!(parsed("ls / --snap f.log").unwrap(), expected);
-        let refused = Refused::Error("argument --snapshot/-s is required".to_owned(), None);
+        let refused = ParseError::Error("argument --snapshot/-s is required".to_owned(), None);
         assert_eq!(parsed("ls /").unwrap_err(), refused);
-        assert_eq!(parsed("-s f ls -h").unwrap_err(), Refused::Help);
+        assert_eq!(parsed("-s f ls -h").unwrap_err(), ParseError::Help);
     }
 }

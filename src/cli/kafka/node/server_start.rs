@@ -7,9 +7,9 @@ use std::process::{Command, Stdio};
 
 use serde_json::{Map, json};
 
-use crate::answer;
 use crate::grammar::jopt::{Opt, Type, parse};
 use crate::grammar::usage::{KAFKA_VERSION, Stop, Streams, key_values, log4j};
+use crate::report;
 use crate::tool::{Grammar, Tool};
 
 /// `kafka-server-start`.
@@ -38,16 +38,16 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
         None => {
             let called = std::env::args().next().filter(|word| word.contains(SCRIPT));
             let called = called.unwrap_or_else(|| format!("{SCRIPT}.sh"));
-            answer::usage();
+            report::usage_error();
             writeln!(streams.out, "USAGE: {called} [-daemon] server.properties [--override property=value]*")?;
             Err(Stop::Exit(1))
         }
-        Some((first, rest)) if first == "-daemon" => leave_running(rest),
+        Some((first, rest)) if first == "-daemon" => start_daemon(rest),
         Some(_) => {
-            let start = Start::read(args, streams)?;
+            let start = StartArgs::read(args, streams)?;
             streams.out.flush()?;
             // This command line appears in the process list, and `kafka-server-stop` finds the broker by it.
-            let error = Command::new(program()?).arg0("logbus").arg("broker").args(start.words()).exec();
+            let error = Command::new(program()?).arg0("logbus").arg("broker").args(start.broker_args()).exec();
             Err(Stop::Failure(format!("cannot start the broker: {error}")))
         }
     }
@@ -59,27 +59,27 @@ fn program() -> Result<PathBuf, Stop> {
 
 /// The arguments of `kafka.Kafka`.
 #[derive(Debug, PartialEq, Eq)]
-struct Start {
+struct StartArgs {
     file: String,
     overrides: Vec<(String, String)>,
 }
 
-impl Start {
-    fn read(args: &[String], streams: &mut Streams<'_>) -> Result<Start, Stop> {
-        let asked = |word: &str| args.iter().any(|arg| arg == word);
-        if asked("--help") {
-            answer::helped();
+impl StartArgs {
+    fn read(args: &[String], streams: &mut Streams<'_>) -> Result<StartArgs, Stop> {
+        let has_arg = |word: &str| args.iter().any(|arg| arg == word);
+        if has_arg("--help") {
+            report::help_shown();
         }
-        let Some((file, rest)) = args.split_first().filter(|_| !asked("--help")) else {
+        let Some((file, rest)) = args.split_first().filter(|_| !has_arg("--help")) else {
             let text = "USAGE: java [options] kafka.Kafka server.properties [--override property=value]*";
             return Err(Stop::Usage(text.to_owned()));
         };
-        if asked("--version") {
+        if has_arg("--version") {
             writeln!(streams.out, "{KAFKA_VERSION}")?;
             return Err(Stop::Exit(0));
         }
         let mut fatal = |exception: &str, message: &str| -> Stop {
-            answer::trouble(exception, message);
+            report::record_error(exception, message);
             let text = format!("Exiting Kafka due to fatal exception (kafka.Kafka$)\n{exception}: {message}");
             log4j("ERROR", text, streams.err).map_or_else(Stop::Io, |()| Stop::Exit(1))
         };
@@ -94,15 +94,15 @@ impl Start {
         let words = options.values("override");
         // Kafka treats an override without `=` as an unknown config, and starts without the intended value.
         if let Some(word) = words.iter().find(|word| !word.contains('=')) {
-            answer::usage();
+            report::usage_error();
             let message = format!("Invalid command line properties: {word}");
             return Err(fatal("java.lang.IllegalArgumentException", &message));
         }
-        Ok(Start { file: file.clone(), overrides: key_values(&words) })
+        Ok(StartArgs { file: file.clone(), overrides: key_values(&words) })
     }
 
     /// Returns the equivalent arguments for `logbus broker`.
-    fn words(&self) -> Vec<String> {
+    fn broker_args(&self) -> Vec<String> {
         let mut words = vec!["--config".to_owned(), self.file.clone()];
         words
             .extend(self.overrides.iter().flat_map(|(key, value)| ["--override".to_owned(), format!("{key}={value}")]));
@@ -111,21 +111,21 @@ impl Start {
 }
 
 /// Starts this tool again in the background, with its output in `$LOG_DIR/kafkaServer.out`.
-fn leave_running(args: &[String]) -> Result<(), Stop> {
-    let set = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
-    let directory = PathBuf::from(set("LOG_DIR").unwrap_or_else(|| "logs".to_owned()));
-    let file = directory.join(format!("{}.out", daemon_name(&set("EXTRA_ARGS").unwrap_or_default())));
-    let cannot = |what: &Path, error: std::io::Error| Stop::Failure(format!("{}: {error}", what.display()));
-    fs::create_dir_all(&directory).map_err(|error| cannot(&directory, error))?;
-    let out = File::create(&file).map_err(|error| cannot(&file, error))?;
-    let err = out.try_clone().map_err(|error| cannot(&file, error))?;
+fn start_daemon(args: &[String]) -> Result<(), Stop> {
+    let env_var = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
+    let directory = PathBuf::from(env_var("LOG_DIR").unwrap_or_else(|| "logs".to_owned()));
+    let file = directory.join(format!("{}.out", daemon_name(&env_var("EXTRA_ARGS").unwrap_or_default())));
+    let io_error = |what: &Path, error: std::io::Error| Stop::Failure(format!("{}: {error}", what.display()));
+    fs::create_dir_all(&directory).map_err(|error| io_error(&directory, error))?;
+    let out = File::create(&file).map_err(|error| io_error(&file, error))?;
+    let err = out.try_clone().map_err(|error| io_error(&file, error))?;
     let mut command = Command::new(program()?);
     // Use a new process group, so that signals to the shell's group do not stop the broker.
     command.arg(SCRIPT).args(args).stdin(Stdio::null()).stdout(out).stderr(err).process_group(0);
     match command.spawn() {
         Ok(child) => {
             let more = Map::from_iter([("output".to_owned(), json!(file))]);
-            answer::did_with("start", "process", child.id(), more);
+            report::action_done_with("start", "process", child.id(), more);
             Ok(())
         }
         Err(error) => Err(Stop::Failure(format!("cannot start the broker: {error}"))),
@@ -142,10 +142,10 @@ fn daemon_name(extra: &str) -> &str {
 mod tests {
     use super::*;
 
-    fn read(line: &str) -> Result<Start, String> {
+    fn read(line: &str) -> Result<StartArgs, String> {
         let words: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
         let (mut out, mut err) = (Vec::new(), Vec::new());
-        let read = Start::read(&words, &mut Streams { out: &mut out, err: &mut err });
+        let read = StartArgs::read(&words, &mut Streams { out: &mut out, err: &mut err });
         read.map_err(|stop| match stop {
             Stop::Usage(text) => text,
             Stop::Exit(code) => format!("{code} {}{}", String::from_utf8_lossy(&out), String::from_utf8_lossy(&err)),
@@ -158,7 +158,10 @@ mod tests {
         let file = tempfile::NamedTempFile::new().unwrap();
         let path = file.path().display().to_string();
         let start = read(&format!("{path} --override a=1 --override=b=x=y")).unwrap();
-        assert_eq!(start.words()[1..], [path.as_str(), "--override", "a=1", "--override", "b=x=y"].map(str::to_owned));
+        assert_eq!(
+            start.broker_args()[1..],
+            [path.as_str(), "--override", "a=1", "--override", "b=x=y"].map(str::to_owned)
+        );
         assert_eq!(read(&format!("{path} c d")).unwrap_err(), "Found non argument parameters: c,d");
         assert!(read(&format!("{path} --foo")).unwrap_err().ends_with(
             "ERROR Exiting Kafka due to fatal exception (kafka.Kafka$)\njoptsimple.UnrecognizedOptionException: foo is not a recognized option\n"

@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use crate::answer;
 use crate::grammar::usage::{Stop, Streams};
+use crate::report;
 use crate::tool::{Grammar, Tool};
 use logbus_machine::local_brokers::{self, LocalBroker};
 
@@ -21,8 +21,8 @@ pub(crate) const TOOL: Tool = Tool {
 /// Runs the tool.
 pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let name = std::env::var("SIGNAL").ok().filter(|name| !name.is_empty()).unwrap_or_else(|| "TERM".to_owned());
-    let asked = Asked::read(args);
-    if asked.node_id.is_some() && asked.process_role.is_some() {
+    let filter = BrokerFilter::parse(args);
+    if filter.node_id.is_some() && filter.process_role.is_some() {
         writeln!(
             streams.out,
             "When both node-id and process-role are provided, the value for node-id will take precedence"
@@ -31,19 +31,19 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let proc = Path::new(local_brokers::PROC);
     let running = local_brokers::find(proc)
         .map_err(|error| Stop::Failure(format!("cannot tell which processes run, {}: {error}", proc.display())))?;
-    answer::of(answer::ACTIONS);
+    report::set_kind(report::ACTIONS);
     if running.is_empty() {
-        answer::missing("No kafka server to stop");
+        report::missing("No kafka server to stop");
         writeln!(streams.out, "No kafka server to stop")?;
         return Err(Stop::Exit(1));
     }
     let Some(signal) = local_brokers::signal(&name) else {
         return Err(Stop::Failure(format!("kill: {name}: invalid signal specification")));
     };
-    let (mut met, mut failed, mut unknown) = (false, false, false);
+    let (mut matched, mut failed, mut unknown) = (false, false, false);
     for broker in &running {
-        match asked.means(broker) {
-            Some(true) => met = true,
+        match filter.matches(broker) {
+            Some(true) => matched = true,
             Some(false) => continue,
             None => {
                 unknown = true;
@@ -51,52 +51,52 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
             }
         }
         match local_brokers::send(proc, broker, signal) {
-            Ok(()) => answer::did("stop", "process", broker.pid),
+            Ok(()) => report::action_done("stop", "process", broker.pid),
             Err(error) => {
                 let reason = error.to_string();
                 let reason = reason.split(" (os error").next().unwrap_or_default();
-                answer::refused("stop", "process", broker.pid, reason);
+                report::refused("stop", "process", broker.pid, reason);
                 writeln!(streams.err, "kill: ({}) - {reason}", broker.pid)?;
                 failed = true;
             }
         }
     }
     // No broker matched, and at least one could not be identified.
-    if unknown && !met {
+    if unknown && !matched {
         writeln!(
             streams.out,
             "Can not find the configuration file in the current directory. Please make sure the kafka stop process and the start process are called in the same directory."
         )?;
         failed = true;
     }
-    if !met {
+    if !matched {
         // Kafka's script ignores this and exits with 0.
-        answer::missing("none of the brokers that run is the one that is meant");
+        report::missing("none of the brokers that run is the one that is meant");
     }
     if failed { Err(Stop::Exit(1)) } else { Ok(()) }
 }
 
 /// Selects the brokers to stop. If neither field is set, all brokers match.
 #[derive(Debug, PartialEq, Eq)]
-struct Asked {
+struct BrokerFilter {
     node_id: Option<String>,
     process_role: Option<String>,
 }
 
-impl Asked {
+impl BrokerFilter {
     /// Parses like Kafka's script, which finds its options anywhere in the arguments and ignores all others.
-    fn read(args: &[String]) -> Asked {
+    fn parse(args: &[String]) -> BrokerFilter {
         let words = args.join(" ");
         let value = |name: &str| {
-            let behind = &words[words.find(name)? + name.len()..];
-            let value = behind.split([' ', '=']).next().unwrap_or_default();
+            let rest = &words[words.find(name)? + name.len()..];
+            let value = rest.split([' ', '=']).next().unwrap_or_default();
             Some(value.to_owned()).filter(|value| !value.is_empty())
         };
-        Asked { node_id: value("--node-id="), process_role: value("--process-role=") }
+        BrokerFilter { node_id: value("--node-id="), process_role: value("--process-role=") }
     }
 
     /// Returns whether `broker` matches, or `None` if its config is unreadable.
-    fn means(&self, broker: &LocalBroker) -> Option<bool> {
+    fn matches(&self, broker: &LocalBroker) -> Option<bool> {
         if self.node_id.is_none() && self.process_role.is_none() {
             return Some(true);
         }
@@ -114,8 +114,8 @@ mod tests {
     use super::*;
     use logbus_machine::local_brokers::{Role, UnreadableConfig};
 
-    fn asked(line: &str) -> Asked {
-        Asked::read(&line.split_whitespace().map(str::to_owned).collect::<Vec<_>>())
+    fn filter_of(line: &str) -> BrokerFilter {
+        BrokerFilter::parse(&line.split_whitespace().map(str::to_owned).collect::<Vec<_>>())
     }
 
     fn broker(id: &str, roles: &str) -> LocalBroker {
@@ -125,7 +125,7 @@ mod tests {
     #[test]
     fn node_id_takes_precedence_over_role() {
         let (one, two) = (broker("1", "broker,controller"), broker("2", "controller"));
-        let means = |line: &str| [&one, &two].map(|broker| asked(line).means(broker).unwrap());
+        let means = |line: &str| [&one, &two].map(|broker| filter_of(line).matches(broker).unwrap());
         assert_eq!(means(""), [true, true]);
         assert_eq!(means("--node-id=2"), [false, true]);
         assert_eq!(means("--process-role=controller"), [false, true], "the whole role list must match");
@@ -136,7 +136,7 @@ mod tests {
     #[test]
     fn match_is_unknown_if_config_is_unreadable() {
         let broker = LocalBroker { pid: 1, role: Err(UnreadableConfig("gone".into())) };
-        assert_eq!(asked("").means(&broker), Some(true));
-        assert_eq!(asked("--node-id=1").means(&broker), None);
+        assert_eq!(filter_of("").matches(&broker), Some(true));
+        assert_eq!(filter_of("--node-id=1").matches(&broker), None);
     }
 }

@@ -6,12 +6,12 @@ use std::path::{Path, PathBuf};
 
 use serde_json::json;
 
-use crate::answer;
 use crate::cluster::features::{DEPENDENCIES_HELP, VERSION_MAPPING_HELP, dependencies, version_mapping};
 use crate::grammar::argparse::{Argument, Group, Parser, Type};
 use crate::grammar::commands::{Command, Commands};
 use crate::grammar::usage::{Stop, Streams};
 use crate::node::storage_format::{self, parse_level};
+use crate::report;
 use crate::tool::{Grammar, Tool};
 use logbus_client::read_text;
 use logbus_client::text_file::{how_to_save, not_text, reason};
@@ -141,7 +141,7 @@ pub(crate) const COMMANDS: Commands = Commands {
 
 /// Runs the tool.
 pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
-    let line = match COMMANDS.parse(&expanded(args)?) {
+    let line = match COMMANDS.parse(&expand_arg_files(args)?) {
         Ok(line) => line,
         Err(declined) => return declined.stop(0, streams),
     };
@@ -158,14 +158,14 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
         "feature-dependencies" => dependencies(line.own.all("--feature"), parse_level, streams.out),
         _ => {
             let id = Uuid::random();
-            answer::whole("uuid", || json!({"uuid": id.to_string()}));
+            report::document("uuid", || json!({"uuid": id.to_string()}));
             Ok(writeln!(streams.out, "{id}")?)
         }
     }
 }
 
 /// Replaces each `@file` argument with the lines of that file.
-fn expanded(args: &[String]) -> Result<Vec<String>, Stop> {
+fn expand_arg_files(args: &[String]) -> Result<Vec<String>, Stop> {
     let mut words = Vec::new();
     for arg in args {
         match arg.strip_prefix('@').filter(|file| !file.is_empty()) {
@@ -235,15 +235,15 @@ fn info(directories: &[PathBuf], out: &mut dyn Write) -> Result<(), Stop> {
     let paths: Vec<String> = found.iter().map(|dir| dir.display().to_string()).collect();
     list(out, if paths.len() == 1 { "log directory" } else { "log directories" }, &paths)?;
     if let Some(meta) = &first {
-        writeln!(out, "Found metadata: {}\n", shown(meta))?;
+        writeln!(out, "Found metadata: {}\n", format_meta_properties(meta))?;
     }
-    answer::of("storage");
+    report::set_kind("storage");
     for dir in &found {
         if let Ok(dir) = logbus_offline::storage::info(dir) {
-            answer::row("storage", || dir);
+            report::row("storage", || dir);
         }
     }
-    problems.iter().for_each(answer::missing);
+    problems.iter().for_each(report::missing);
     list(out, if problems.len() == 1 { "problem" } else { "problems" }, &problems)?;
     if problems.is_empty() { Ok(()) } else { Err(Stop::Exit(1)) }
 }
@@ -258,7 +258,7 @@ fn list(out: &mut dyn Write, what: &str, lines: &[String]) -> std::io::Result<()
 }
 
 /// Formats like `MetaProperties.toString`, which sorts by key.
-fn shown(meta: &MetaProperties) -> String {
+fn format_meta_properties(meta: &MetaProperties) -> String {
     let directory = meta.directory_id.map(|id| format!("directory.id={id}, ")).unwrap_or_default();
     format!("{{cluster.id={}, {directory}node.id={}, version=1}}", meta.cluster_id, meta.node_id)
 }
@@ -267,7 +267,7 @@ fn shown(meta: &MetaProperties) -> String {
 mod tests {
     use super::*;
 
-    fn ran(line: &str) -> (Result<(), Stop>, String) {
+    fn run_line(line: &str) -> (Result<(), Stop>, String) {
         let words: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
         let (mut out, mut err) = (Vec::new(), Vec::new());
         let result = run(&words, &mut Streams { out: &mut out, err: &mut err });
@@ -276,13 +276,13 @@ mod tests {
 
     #[test]
     fn version_mapping_and_dependencies_match_kafka() {
-        let (result, text) = ran("version-mapping -r 4.0");
+        let (result, text) = run_line("version-mapping -r 4.0");
         assert!(result.is_ok());
         assert_eq!(
             text,
             "metadata.version=25 (4.0)\nkraft.version=1\ntransaction.version=2\ngroup.version=1\neligible.leader.replicas.version=0\nshare.version=0\nstreams.version=0\n"
         );
-        let (_, text) = ran("feature-dependencies -f eligible.leader.replicas.version=1 -f metadata.version=30");
+        let (_, text) = run_line("feature-dependencies -f eligible.leader.replicas.version=1 -f metadata.version=30");
         assert_eq!(
             text,
             "eligible.leader.replicas.version=1 requires:\n    metadata.version=23 (4.0-IV1)\nmetadata.version=30 (4.3-IV0) has no dependencies.\n"
@@ -294,7 +294,7 @@ mod tests {
                 "Invalid feature format: x. Expected format: 'feature=version' (e.g. 'group.version=1')",
             ),
         ] {
-            assert!(matches!(ran(line).0, Err(Stop::Failure(message)) if message == error), "{line}");
+            assert!(matches!(run_line(line).0, Err(Stop::Failure(message)) if message == error), "{line}");
         }
     }
 
@@ -302,7 +302,7 @@ mod tests {
     fn expands_argument_files() {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(file.path(), "-r\n3.9\n").unwrap();
-        let (_, text) = ran(&format!("version-mapping @{}", file.path().display()));
+        let (_, text) = run_line(&format!("version-mapping @{}", file.path().display()));
         assert!(text.starts_with("metadata.version=21 (3.9)\n"), "{text}");
     }
 }

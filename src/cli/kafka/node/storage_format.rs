@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
-use crate::answer;
 use crate::grammar::argparse::Namespace;
 use crate::grammar::usage::Stop;
 use crate::java::{hash_map_order, hash_map_order_copied};
 use crate::node::storage_scram;
+use crate::report;
 use logbus_config::{BrokerConfig, Role};
 use logbus_log::files::META_PROPERTIES_FILE;
 use logbus_log::storage::{FormatError, FormatRequest, InitialVoter, VoterEndpoint, format_with_voters};
@@ -56,7 +56,7 @@ pub(crate) fn run(config: &BrokerConfig, options: &Namespace, out: &mut dyn Writ
         );
     }
     let levels = levels(level, options, is_static)?;
-    let mut records = bootstrap(level, &levels);
+    let mut records = bootstrap_records(level, &levels);
     let mut users = options.all("--add-scram").peekable();
     if users.peek().is_some() && level < SCRAM_SINCE {
         return failed("SCRAM is only supported in metadata.version 3.5-IV2 or later.");
@@ -66,7 +66,7 @@ pub(crate) fn run(config: &BrokerConfig, options: &Namespace, out: &mut dyn Writ
         records.push(MetadataRecord::UserScramCredentialRecord(credential));
     }
     let values: Vec<bytes::Bytes> = records.iter().map(|record| record.to_value(0)).collect();
-    let alone = standalone.then(|| endpoints(config));
+    let standalone_endpoints = standalone.then(|| endpoints(config));
     let (log_dirs, metadata_dir) = (config.log_dirs(), config.metadata_log_dir());
     let request = FormatRequest {
         cluster_id: options.value("--cluster-id").unwrap_or_default(),
@@ -74,15 +74,15 @@ pub(crate) fn run(config: &BrokerConfig, options: &Namespace, out: &mut dyn Writ
         log_dirs: &log_dirs,
         metadata_dir: &metadata_dir,
         bootstrap: &values,
-        sole_voter: alone.as_deref(),
+        sole_voter: standalone_endpoints.as_deref(),
         ignore_formatted: options.has("--ignore-formatted"),
         now: TimestampMs::now(),
     };
     let mut report =
-        format_with_voters(&request, &voters, &mut Uuid::random).map_err(|error| stopped(&error, &request))?;
-    answer::of(answer::ACTIONS);
+        format_with_voters(&request, &voters, &mut Uuid::random).map_err(|error| format_failure(&error, &request))?;
+    report::set_kind(report::ACTIONS);
     for (dir, _) in &report.formatted {
-        answer::did("format", "directory", dir.display());
+        report::action_done("format", "directory", dir.display());
     }
     if report.formatted.is_empty() {
         return Ok(writeln!(out, "All of the log directories are already formatted.")?);
@@ -103,7 +103,7 @@ pub(crate) fn run(config: &BrokerConfig, options: &Namespace, out: &mut dyn Writ
     Ok(())
 }
 
-fn stopped(error: &FormatError, request: &FormatRequest<'_>) -> Stop {
+fn format_failure(error: &FormatError, request: &FormatRequest<'_>) -> Stop {
     match error {
         FormatError::Foreign { dir, cluster_id, .. } if cluster_id != request.cluster_id => Stop::uncaught(
             "java.lang.RuntimeException",
@@ -155,10 +155,10 @@ fn levels(release: i16, options: &Namespace, is_static: bool) -> Result<BTreeMap
             return failed(format!("Unsupported feature: {name}. Supported features are: {}", known.join(", ")));
         }
         let needs = features::dependencies(&name, level);
-        for (needed, least) in needs.map_err(|e| Stop::uncaught("java.lang.IllegalArgumentException", e))? {
-            if needed == METADATA_VERSION && release < least {
+        for (needed, min_level) in needs.map_err(|e| Stop::uncaught("java.lang.IllegalArgumentException", e))? {
+            if needed == METADATA_VERSION && release < min_level {
                 return failed(format!(
-                    "{name} could not be set to {level} because it depends on {needed} level {least}"
+                    "{name} could not be set to {level} because it depends on {needed} level {min_level}"
                 ));
             }
         }
@@ -183,7 +183,7 @@ fn levels(release: i16, options: &Namespace, is_static: bool) -> Result<BTreeMap
 
 /// Returns the bootstrap records: `metadata.version`, then the enabled features. `kraft.version` has no record here,
 /// because it is stored in the first snapshot.
-fn bootstrap(release: i16, levels: &BTreeMap<String, i16>) -> Vec<MetadataRecord> {
+fn bootstrap_records(release: i16, levels: &BTreeMap<String, i16>) -> Vec<MetadataRecord> {
     let record = |name: &str, feature_level| {
         MetadataRecord::FeatureLevelRecord(FeatureLevelRecord { name: name.to_owned(), feature_level })
     };
@@ -251,10 +251,10 @@ fn parse_voters(text: &str, listener: &str) -> Result<Vec<InitialVoter>, String>
 
 /// Parses `feature=level`, with the error message of `kafka-storage`.
 pub(crate) fn parse_level(word: &str) -> Result<(String, i16), String> {
-    let wrong =
+    let invalid =
         || format!("Invalid feature format: {word}. Expected format: 'feature=version' (e.g. 'group.version=1')");
-    let (name, level) = word.split_once('=').ok_or_else(wrong)?;
-    let level = level.trim().parse().map_err(|_| wrong())?;
+    let (name, level) = word.split_once('=').ok_or_else(invalid)?;
+    let level = level.trim().parse().map_err(|_| invalid())?;
     Ok((name.trim().to_owned(), level))
 }
 

@@ -72,7 +72,7 @@ fn credential(mechanism: ScramMechanism, mut parts: BTreeMap<&str, &str>) -> Res
     if iterations > ScramMechanism::MAX_ITERATIONS {
         return bound("<=", ScramMechanism::MAX_ITERATIONS);
     }
-    let salt = salt.unwrap_or_else(fresh_salt);
+    let salt = salt.unwrap_or_else(random_salt);
     let salted =
         given.unwrap_or_else(|| mechanism.salted_password(password.unwrap_or_default().as_bytes(), &salt, iterations));
     Ok(UserScramCredentialRecord {
@@ -86,7 +86,7 @@ fn credential(mechanism: ScramMechanism, mut parts: BTreeMap<&str, &str>) -> Res
 }
 
 /// Returns a random 32-byte salt.
-fn fresh_salt() -> Vec<u8> {
+fn random_salt() -> Vec<u8> {
     [Uuid::random(), Uuid::random()].iter().flat_map(|id| id.0.to_be_bytes()).collect()
 }
 
@@ -129,7 +129,7 @@ mod tests {
 
     #[test]
     fn parse_errors_match_kafka() {
-        for (word, wrong) in [
+        for (word, expected) in [
             ("foo", "Failed to find equals sign in SCRAM argument 'foo'"),
             ("SCRAM-SHA-1=[a=b]", "The add-scram mechanism SCRAM-SHA-1 is not supported."),
             ("SCRAM-SHA-256=a]", "Expected configuration string to start with ["),
@@ -151,7 +151,7 @@ mod tests {
             ),
             ("SCRAM-SHA-256=[name=a,password=x,b=c,d=e]", "Unknown SCRAM configurations: b, d"),
         ] {
-            assert_eq!(parse(word), Err(wrong.to_owned()), "{word}");
+            assert_eq!(parse(word), Err(expected.to_owned()), "{word}");
         }
     }
 }

@@ -8,9 +8,9 @@ use std::io::BufRead;
 
 use serde_json::{Map, Value, json};
 
-use crate::answer;
 use crate::cluster::{Failure, block_on};
 use crate::grammar::usage::{Stop, Streams};
+use crate::report;
 use crate::tool::{Grammar, Tool};
 use logbus_cli_common::lines;
 use logbus_client::{Broker, ClientConfig, Cluster, Properties, Topics};
@@ -31,7 +31,7 @@ pub(crate) const TOOL: Tool = Tool {
 };
 
 /// Maximum number of partitions per request.
-const PAGE: i32 = 2_000;
+const PAGE_SIZE: i32 = 2_000;
 
 /// Runs the tool.
 pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
@@ -47,7 +47,7 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     writeln!(streams.out, "Connecting to {address}")?;
     if !command.is_empty() {
         writeln!(streams.out, "\nWATCHER::\n\nWatchedEvent state:SyncConnected type:None path:null")?;
-        return obey(&cluster, command, streams);
+        return run_command(&cluster, command, streams);
     }
     writeln!(streams.out, "Welcome to ZooKeeper!\nJLine support is disabled")?;
     streams.out.flush()?;
@@ -56,10 +56,10 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
         match words.first().map(String::as_str) {
             None => {}
             Some("quit") => break,
-            Some(_) => match obey(&cluster, &words, streams) {
+            Some(_) => match run_command(&cluster, &words, streams) {
                 // A failed command does not end the session.
                 Err(Stop::Failure(message)) => {
-                    answer::trouble("", &message);
+                    report::record_error("", &message);
                     writeln!(streams.err, "{message}")?;
                 }
                 other => other?,
@@ -79,26 +79,26 @@ fn address_and_command(args: &[String]) -> Option<(&str, &[String])> {
     Some((address, rest))
 }
 
-fn obey(cluster: &Cluster, words: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
+fn run_command(cluster: &Cluster, words: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let path = words.iter().skip(1).find(|word| word.starts_with('/')).map(|path| path.trim_end_matches('/'));
     let missing = || Stop::Failure(format!("Node does not exist: {}", path.filter(|p| !p.is_empty()).unwrap_or("/")));
     match (words[0].as_str(), path) {
         ("ls" | "ls2", Some(path)) => {
             let children =
-                ask(cluster, |cluster| async move { children(&cluster, path).await })?.ok_or_else(missing)?;
+                query(cluster, |cluster| async move { children(&cluster, path).await })?.ok_or_else(missing)?;
             Ok(writeln!(streams.out, "[{}]", children.join(", "))?)
         }
         ("get", Some(path)) => {
-            let value = ask(cluster, |cluster| async move { value(&cluster, path).await })?.ok_or_else(missing)?;
+            let value = query(cluster, |cluster| async move { value(&cluster, path).await })?.ok_or_else(missing)?;
             Ok(writeln!(streams.out, "{value}")?)
         }
         ("stat", Some(path)) => {
-            let there = ask(cluster, |cluster| async move { children(&cluster, path).await })?;
-            let there = match there {
+            let found = query(cluster, |cluster| async move { children(&cluster, path).await })?;
+            let found = match found {
                 Some(children) => Some(children.len()),
-                None => ask(cluster, |cluster| async move { value(&cluster, path).await })?.map(|_| 0),
+                None => query(cluster, |cluster| async move { value(&cluster, path).await })?.map(|_| 0),
             };
-            Ok(writeln!(streams.out, "numChildren = {}", there.ok_or_else(missing)?)?)
+            Ok(writeln!(streams.out, "numChildren = {}", found.ok_or_else(missing)?)?)
         }
         ("ls" | "ls2" | "get" | "stat", None) => Err(Stop::Failure(format!("{} path", words[0]))),
         (other, _) => Err(Stop::Failure(format!(
@@ -107,13 +107,13 @@ fn obey(cluster: &Cluster, words: &[String], streams: &mut Streams<'_>) -> Resul
     }
 }
 
-fn ask<'a, T, F>(cluster: &'a Cluster, question: impl FnOnce(Cluster) -> F) -> Result<T, Stop>
+fn query<'a, T, F>(cluster: &'a Cluster, request: impl FnOnce(Cluster) -> F) -> Result<T, Stop>
 where
     F: Future<Output = logbus_ops::Result<T>> + 'a,
 {
-    let answer = question(cluster.clone());
-    block_on(async { Ok(answer.await) })?
-        .map_err(|error: OpsError| Stop::Failure(Failure::of_error(&error, "listNodes").message))
+    let response = request(cluster.clone());
+    block_on(async { Ok(response.await) })?
+        .map_err(|error: OpsError| Stop::Failure(Failure::from_ops_error(&error, "listNodes").message))
 }
 
 fn parts(path: &str) -> Vec<&str> {
@@ -151,7 +151,7 @@ async fn value(cluster: &Cluster, path: &str) -> logbus_ops::Result<Option<Strin
         ["brokers", "ids", id] => {
             let brokers = cluster.metadata(Topics::None).await?.brokers;
             match id.parse::<i32>().ok().and_then(|id| brokers.get(&id)) {
-                Some(broker) => Some(registration(broker, &settings(cluster, broker.id).await?).to_string()),
+                Some(broker) => Some(registration(broker, &broker_configs(cluster, broker.id).await?).to_string()),
                 None => None,
             }
         }
@@ -161,8 +161,8 @@ async fn value(cluster: &Cluster, path: &str) -> logbus_ops::Result<Option<Strin
             topic(cluster, name).await?.and_then(|topic| state(&topic, index, epoch)).map(|state| state.to_string())
         }
         ["config", "topics", name] => topic(cluster, name).await?.map(|topic| {
-            let own = topic.overrides().map(|c| (c.name.clone(), json!(c.value.clone().unwrap_or_default())));
-            json!({"version": 1, "config": own.collect::<Map<String, Value>>()}).to_string()
+            let overrides = topic.overrides().map(|c| (c.name.clone(), json!(c.value.clone().unwrap_or_default())));
+            json!({"version": 1, "config": overrides.collect::<Map<String, Value>>()}).to_string()
         }),
         ["controller"] => {
             let leader = quorum::describe(cluster, Side::Brokers).await?.leader_id;
@@ -179,11 +179,11 @@ async fn value(cluster: &Cluster, path: &str) -> logbus_ops::Result<Option<Strin
 }
 
 async fn topic(cluster: &Cluster, name: &str) -> logbus_ops::Result<Option<DescribedTopic>> {
-    let found = topics::describe(cluster, Some(&[name.to_owned()]), PAGE).await?;
+    let found = topics::describe(cluster, Some(&[name.to_owned()]), PAGE_SIZE).await?;
     Ok(found.into_iter().find_map(|(_, topic)| topic.ok()))
 }
 
-async fn settings(cluster: &Cluster, id: i32) -> logbus_ops::Result<BTreeMap<String, String>> {
+async fn broker_configs(cluster: &Cluster, id: i32) -> logbus_ops::Result<BTreeMap<String, String>> {
     let described = configs::describe(cluster, &[Resource::broker(Some(id))], false).await?;
     let entries = described.into_iter().filter_map(|d| d.result.ok()).flatten();
     Ok(entries.filter_map(|entry| Some((entry.name, entry.value?))).collect())

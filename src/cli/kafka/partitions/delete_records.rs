@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use crate::answer;
-use crate::cluster::{Failure, block_on, connect, unread};
+use crate::cluster::{Failure, block_on, connect, unreadable_file_message};
 use crate::grammar::jopt::{Opt, Type, parse};
 use crate::grammar::usage::{HELP, Stop, Streams, VERSION, help_or_version, require};
 use crate::java::{partition_map_order, partition_map_order_sized};
+use crate::report;
 use crate::tool::{Grammar, Tool};
 use logbus_client::{At, read_text};
 use logbus_ops::records;
@@ -57,23 +57,23 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let cluster = connect(&options).map_err(|failure| Stop::Failure(failure.message))?;
     let path = options.value("offset-json-file").map_err(|error| Stop::Failure(error.to_string()))?.unwrap_or_default();
     let text = read_text(path).map_err(|error| {
-        let text = unread(path, &error);
-        answer::trouble("", &text);
+        let text = unreadable_file_message(path, &error);
+        report::record_error("", &text);
         Stop::Failure(text)
     })?;
-    let before = offsets(&text).map_err(Stop::Failure)?;
+    let before = parse_offsets(&text).map_err(Stop::Failure)?;
     writeln!(streams.out, "Executing records delete operation")?;
     let deleted = block_on(async { Ok(records::delete(&cluster, &before).await) })?;
     writeln!(streams.out, "Records delete operation completed:")?;
-    answer::of("deleted-records");
+    report::set_kind("deleted-records");
     let mut rows: Vec<(At, Result<i64, Failure>)> = match deleted {
         Ok(deleted) => {
-            let told = |result: records::Deleted| result.map_err(|code| Failure::of_code(code, None));
-            deleted.into_iter().map(|(at, result)| (at, told(result))).collect()
+            let convert = |result: records::Deleted| result.map_err(|code| Failure::from_code(code, None));
+            deleted.into_iter().map(|(at, result)| (at, convert(result))).collect()
         }
         // In Java each partition has its own future, which fails independently.
         Err(error) => {
-            let failure = || Failure::of_error(&error, "deleteRecords(api=METADATA)");
+            let failure = || Failure::from_ops_error(&error, "deleteRecords(api=METADATA)");
             before.into_keys().map(|at| (at, Err(failure()))).collect()
         }
     };
@@ -81,7 +81,7 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     for ((topic, partition), result) in rows {
         match result {
             Ok(low) => {
-                answer::row("deleted-records", || json!({"topic": topic, "partition": partition, "start": low}));
+                report::row("deleted-records", || json!({"topic": topic, "partition": partition, "start": low}));
                 writeln!(streams.out, "partition: {topic}-{partition}\tlow_watermark: {low}")?;
             }
             Err(failure) => writeln!(streams.out, "partition: {topic}-{partition}\terror: {failure}")?,
@@ -91,15 +91,15 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
 }
 
 /// Parses the offset JSON file, which has the first offset to keep in each partition.
-fn offsets(text: &str) -> Result<BTreeMap<At, i64>, String> {
+fn parse_offsets(text: &str) -> Result<BTreeMap<At, i64>, String> {
     let json: Value = serde_json::from_str(text).map_err(|_| "The input string is not a valid JSON")?;
-    let wrong = |what: &str, value: &Value| format!("Expected `{what}` value, received {value}");
+    let type_error = |what: &str, value: &Value| format!("Expected `{what}` value, received {value}");
     let object = json.as_object().ok_or_else(|| format!("Expected JSON object, received {json}"))?;
     if let Some(version) = object.get("version") {
         match version.as_i64() {
             Some(1) => {}
             Some(other) => return Err(format!("Not supported version field value {other}")),
-            None => return Err(wrong("Integer", version)),
+            None => return Err(type_error("Integer", version)),
         }
     }
     let list = object.get("partitions").ok_or("Missing partitions field")?;
@@ -109,23 +109,23 @@ fn offsets(text: &str) -> Result<BTreeMap<At, i64>, String> {
         let entry = entry.as_object().ok_or_else(|| format!("Expected JSON object, received {entry}"))?;
         let field = |name: &str| entry.get(name).ok_or_else(|| format!("No such field exists: `{name}`"));
         let (topic, partition) = (field("topic")?, field("partition")?);
-        let topic = topic.as_str().ok_or_else(|| wrong("String", topic))?;
+        let topic = topic.as_str().ok_or_else(|| type_error("String", topic))?;
         let number =
-            partition.as_i64().and_then(|p| i32::try_from(p).ok()).ok_or_else(|| wrong("Integer", partition))?;
+            partition.as_i64().and_then(|p| i32::try_from(p).ok()).ok_or_else(|| type_error("Integer", partition))?;
         let offset = field("offset")?;
-        found.push(((topic.to_owned(), number), offset.as_i64().ok_or_else(|| wrong("Long", offset))?));
+        found.push(((topic.to_owned(), number), offset.as_i64().ok_or_else(|| type_error("Long", offset))?));
     }
-    let mut twice: Vec<(At, ())> = Vec::new();
+    let mut duplicates: Vec<(At, ())> = Vec::new();
     for (at, (partition, _)) in found.iter().enumerate() {
-        if found[..at].iter().any(|(other, _)| other == partition) && !twice.iter().any(|(t, ())| t == partition) {
-            twice.push((partition.clone(), ()));
+        if found[..at].iter().any(|(other, _)| other == partition) && !duplicates.iter().any(|(t, ())| t == partition) {
+            duplicates.push((partition.clone(), ()));
         }
     }
-    if twice.is_empty() {
+    if duplicates.is_empty() {
         return Ok(found.into_iter().collect());
     }
-    partition_map_order(&mut twice, |(at, ())| at);
-    let names: Vec<String> = twice.iter().map(|((topic, partition), ())| format!("{topic}-{partition}")).collect();
+    partition_map_order(&mut duplicates, |(at, ())| at);
+    let names: Vec<String> = duplicates.iter().map(|((topic, partition), ())| format!("{topic}-{partition}")).collect();
     Err(format!("Offset json file contains duplicate topic partitions: {}", names.join(",")))
 }
 
@@ -136,8 +136,8 @@ mod tests {
     #[test]
     fn rejects_malformed_files_and_duplicate_partitions() {
         let good = r#"{"partitions":[{"topic":"t","partition":0,"offset":5},{"topic":"t","partition":1,"offset":-1}],"version":1}"#;
-        assert_eq!(offsets(good).unwrap(), BTreeMap::from([(("t".into(), 0), 5), (("t".into(), 1), -1)]));
-        for (text, said) in [
+        assert_eq!(parse_offsets(good).unwrap(), BTreeMap::from([(("t".into(), 0), 5), (("t".into(), 1), -1)]));
+        for (text, expected) in [
             ("nope", "The input string is not a valid JSON"),
             ("{}", "Missing partitions field"),
             (r#"{"version":2}"#, "Not supported version field value 2"),
@@ -147,7 +147,7 @@ mod tests {
             ),
             (r#"{"partitions":[{"topic":"t","partition":0}]}"#, "No such field exists: `offset`"),
         ] {
-            assert_eq!(offsets(text).unwrap_err(), said);
+            assert_eq!(parse_offsets(text).unwrap_err(), expected);
         }
     }
 }

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use crate::answer;
-use crate::cluster::{Failure, block_on, connect, vouch};
+use crate::cluster::{Failure, block_on, connect, warn_if_incomplete};
 use crate::grammar::jopt::{Opt, OptionError, Options, Type, parse};
 use crate::grammar::usage::{HELP, Stop, Streams, VERSION, help_or_version, require};
 use crate::java::{TopicPattern, plain_addresses};
+use crate::report;
 use crate::tool::{Grammar, Tool};
 use logbus_client::{Isolation, OffsetAt};
 use logbus_model::TimestampMs;
@@ -59,37 +59,39 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     if args.is_empty() {
         return Err(Stop::Usage(ABOUT.to_owned()));
     }
-    let options = parse(OPTIONS, args).map_err(said)?;
+    let options = parse(OPTIONS, args).map_err(option_error)?;
     help_or_version(&options, false, ABOUT, streams)?;
     require(&options, &["bootstrap-server"])?;
-    if !plain_addresses(options.value("bootstrap-server").map_err(said)?.unwrap_or_default()) {
+    if !plain_addresses(options.value("bootstrap-server").map_err(option_error)?.unwrap_or_default()) {
         return Err(Stop::Usage("Please provide valid host:port like host1:9091,host2:9092\n".to_owned()));
     }
     if options.has("topic-partitions") && (options.has("topic") || options.has("partitions")) {
-        return Err(occurred("--topic-partitions cannot be used with --topic or --partitions"));
+        return Err(error_occurred("--topic-partitions cannot be used with --topic or --partitions"));
     }
-    let at = offset(options.value("time").map_err(said)?.unwrap_or_default())?;
+    let at = offset(options.value("time").map_err(option_error)?.unwrap_or_default())?;
     let rules = rules(&options)?;
     let include_internal = !options.has("exclude-internal-topics");
-    let cluster = connect(&options).map_err(|failure| occurred(&failure.message))?;
+    let cluster = connect(&options).map_err(|failure| error_occurred(&failure.message))?;
     block_on(async {
-        let failed = |error: logbus_ops::OpsError, call: &str| occurred(&Failure::of_error(&error, call).to_string());
-        let wanted = |topic: &str, partition: i32| rules.iter().any(|rule| rule.takes(topic, partition));
+        let failed = |error: logbus_ops::OpsError, call: &str| {
+            error_occurred(&Failure::from_ops_error(&error, call).to_string())
+        };
+        let wanted = |topic: &str, partition: i32| rules.iter().any(|rule| rule.matches(topic, partition));
         let mut all =
             offsets::partitions(&cluster, include_internal, wanted).await.map_err(|e| failed(e, "listTopics"))?;
         if all.is_empty() {
-            return Err(occurred("Could not match any topic-partitions with the specified filters"));
+            return Err(error_occurred("Could not match any topic-partitions with the specified filters"));
         }
         all.sort_by_cached_key(|(topic, partition)| format!("{topic}-{partition}"));
         let found = offsets::look_up(&cluster, &all, at, Isolation::ReadUncommitted).await;
         let found = found.map_err(|error| failed(error, "listOffsets"))?;
-        answer::rows("offsets", found.iter().filter(|row| row.error.is_none() && row.offset.is_some()));
+        report::rows("offsets", found.iter().filter(|row| row.error.is_none() && row.offset.is_some()));
         let mut lines = Vec::new();
         for row in found {
             let (topic, partition) = (row.topic, row.partition);
             match (row.error, row.offset) {
                 (Some(code), _) => {
-                    let failure = Failure::of_code(code, None);
+                    let failure = Failure::from_code(code, None);
                     writeln!(
                         streams.err,
                         "Skip getting offsets for topic-partition {topic}-{partition} due to error: {failure}"
@@ -100,16 +102,16 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
             }
         }
         streams.out.write_all(lines.concat().as_bytes())?;
-        vouch(&cluster, streams).await
+        warn_if_incomplete(&cluster, streams).await
     })
 }
 
-fn occurred(text: &str) -> Stop {
+fn error_occurred(text: &str) -> Stop {
     Stop::Failure(format!("Error occurred: {text}"))
 }
 
-fn said(error: OptionError) -> Stop {
-    occurred(&error.to_string())
+fn option_error(error: OptionError) -> Stop {
+    error_occurred(&error.to_string())
 }
 
 /// Parses `--time`.
@@ -122,7 +124,7 @@ fn offset(text: &str) -> Result<OffsetAt, Stop> {
         "-5" | "latest-tiered" => OffsetAt::LatestTiered,
         "-6" | "earliest-pending-upload" => OffsetAt::EarliestPendingUpload,
         time => OffsetAt::Time(TimestampMs(time.parse().map_err(|_| {
-            occurred(&format!(
+            error_occurred(&format!(
                 "Malformed time argument {text}. Please use -1 or latest / -2 or earliest / -3 or max-timestamp / -4 or earliest-local / -5 or latest-tiered / -6 or earliest-pending-upload, or a specified long format timestamp"
             ))
         })?)),
@@ -145,41 +147,44 @@ enum Partitions {
 }
 
 impl Rule {
-    fn takes(&self, topic: &str, partition: i32) -> bool {
-        let fits = match &self.partitions {
+    fn matches(&self, topic: &str, partition: i32) -> bool {
+        let partition_matches = match &self.partitions {
             Partitions::Set(set) => set.is_empty() || set.contains(&partition),
             Partitions::Range(from, to) => (*from..*to).contains(&partition),
         };
-        fits && self.topic.matches(topic)
+        partition_matches && self.topic.matches(topic)
     }
 }
 
 fn rules(options: &Options) -> Result<Vec<Rule>, Stop> {
-    let pattern = |text: &str| TopicPattern::new(text).map_err(|text| occurred(&text));
-    if let Some(list) = options.value("topic-partitions").map_err(said)? {
+    let pattern = |text: &str| TopicPattern::new(text).map_err(|text| error_occurred(&text));
+    if let Some(list) = options.value("topic-partitions").map_err(option_error)? {
         return list.split(',').map(|text| rule(text, pattern)).collect();
     }
-    let topic = pattern(options.value("topic").map_err(said)?.unwrap_or(".*"))?;
-    let text = options.value("partitions").map_err(said)?.unwrap_or_default();
+    let topic = pattern(options.value("topic").map_err(option_error)?.unwrap_or(".*"))?;
+    let text = options.value("partitions").map_err(option_error)?.unwrap_or_default();
     let ids = text.split(',').filter(|_| !text.is_empty()).map(str::parse);
     let set = ids.collect::<Result<BTreeSet<i32>, _>>().map_err(|_| {
-        occurred(&format!("--partitions expects a comma separated list of numeric partition ids, but received: {text}"))
+        error_occurred(&format!(
+            "--partitions expects a comma separated list of numeric partition ids, but received: {text}"
+        ))
     })?;
     Ok(vec![Rule { topic, partitions: Partitions::Set(set) }])
 }
 
 /// Parses `TOPIC`, `TOPIC:1`, `TOPIC:0-3`, `TOPIC:5-` or `TOPIC:-3`. The topic is optional.
 fn rule(text: &str, pattern: impl Fn(&str) -> Result<TopicPattern, Stop>) -> Result<Rule, Stop> {
-    let invalid = || occurred(&format!("org.apache.kafka.tools.TerseException: Invalid rule specification: {text}"));
+    let invalid =
+        || error_occurred(&format!("org.apache.kafka.tools.TerseException: Invalid rule specification: {text}"));
     let (topic, partitions) = text.split_once(':').unwrap_or((text, ""));
     if !partitions.bytes().all(|b| b.is_ascii_digit() || b == b'-') {
         return Err(invalid());
     }
-    let number = |text: &str, otherwise: i32| {
+    let number = |text: &str, default: i32| {
         if text.is_empty() {
-            Ok(otherwise)
+            Ok(default)
         } else {
-            text.parse().map_err(|_| occurred(&format!("For input string: \"{text}\"")))
+            text.parse().map_err(|_| error_occurred(&format!("For input string: \"{text}\"")))
         }
     };
     let partitions = match partitions.split_once('-') {
@@ -195,7 +200,7 @@ fn rule(text: &str, pattern: impl Fn(&str) -> Result<TopicPattern, Stop>) -> Res
 mod tests {
     use super::*;
 
-    fn of(line: &str) -> Result<Vec<Rule>, String> {
+    fn rules_for(line: &str) -> Result<Vec<Rule>, String> {
         let words: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
         rules(&parse(OPTIONS, &words).unwrap()).map_err(|stop| match stop {
             Stop::Failure(text) => text,
@@ -205,25 +210,25 @@ mod tests {
 
     #[test]
     fn selects_partitions_by_id_or_range() {
-        let rules = of("--topic-partitions a:1,b:0-3,c.,d:5-,:-2").unwrap();
+        let rules = rules_for("--topic-partitions a:1,b:0-3,c.,d:5-,:-2").unwrap();
         let taken =
-            |topic: &str| -> Vec<i32> { (0..8).filter(|p| rules.iter().any(|rule| rule.takes(topic, *p))).collect() };
+            |topic: &str| -> Vec<i32> { (0..8).filter(|p| rules.iter().any(|rule| rule.matches(topic, *p))).collect() };
         assert_eq!(taken("a"), [0, 1]);
         assert_eq!(taken("b"), [0, 1, 2]);
         assert_eq!(taken("cx"), [0, 1, 2, 3, 4, 5, 6, 7]);
         assert_eq!(taken("d"), [0, 1, 5, 6, 7]);
         assert_eq!(taken("e"), [0, 1]);
-        assert!(of("--topic a --partitions 1,7").unwrap()[0].takes("a", 7));
+        assert!(rules_for("--topic a --partitions 1,7").unwrap()[0].matches("a", 7));
     }
 
     #[test]
     fn invalid_partition_errors_match_kafka() {
         assert_eq!(
-            of("--topic-partitions a:x").unwrap_err(),
+            rules_for("--topic-partitions a:x").unwrap_err(),
             "Error occurred: org.apache.kafka.tools.TerseException: Invalid rule specification: a:x"
         );
         assert_eq!(
-            of("--partitions x").unwrap_err(),
+            rules_for("--partitions x").unwrap_err(),
             "Error occurred: --partitions expects a comma separated list of numeric partition ids, but received: x"
         );
         assert!(offset("x").is_err());

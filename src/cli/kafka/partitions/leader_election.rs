@@ -2,11 +2,11 @@
 
 use std::io::Write;
 
-use crate::answer;
-use crate::cluster::{Failure, block_on, client_config, load, unread};
+use crate::cluster::{Failure, block_on, client_config, load, unreadable_file_message};
 use crate::grammar::jopt::{Opt, OptionError, Options, Type, parse};
 use crate::grammar::usage::{HELP, KAFKA_VERSION, Stop, Streams, VERSION};
 use crate::java::partition_map_order;
+use crate::report;
 use crate::tool::{Grammar, Tool};
 use logbus_client::{Cluster, Properties, read_text};
 use logbus_ops::elections::{self, Election, ElectionOutcome, ElectionType};
@@ -52,8 +52,8 @@ pub const OPTIONS: &[Opt] = &[
 /// Runs the tool.
 pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let about = "This tool asks the controller for new leaders of partitions: preferred replicas, or unclean ones.";
-    let said = |error: OptionError| Stop::Failure(error.to_string());
-    let options = parse(OPTIONS, args).map_err(said)?;
+    let option_error = |error: OptionError| Stop::Failure(error.to_string());
+    let options = parse(OPTIONS, args).map_err(option_error)?;
     if args.is_empty() || options.has("help") {
         return Err(Stop::Usage(about.to_owned()));
     }
@@ -61,7 +61,7 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
         writeln!(streams.out, "{KAFKA_VERSION}")?;
         return Ok(());
     }
-    let (kind, partitions) = check(&options)?;
+    let (kind, partitions) = validate_options(&options)?;
     if options.has("admin.config") {
         writeln!(
             streams.out,
@@ -72,14 +72,14 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let elections = block_on(async { Ok(elections::elect(&cluster, kind, partitions.as_deref()).await) })?;
     match elections {
         Ok(elections) => {
-            answer::of("elections");
+            report::set_kind("elections");
             for one in &elections {
-                answer::count("elections", one, one.outcome == ElectionOutcome::Elected);
+                report::count("elections", one, one.outcome == ElectionOutcome::Elected);
             }
-            report(kind, elections, streams.out)
+            print_results(kind, elections, streams.out)
         }
         Err(error) => {
-            let failure = Failure::of_error(&error, "electLeaders");
+            let failure = Failure::from_ops_error(&error, "electLeaders");
             let message = match failure.exception.rsplit('.').next() {
                 Some("TimeoutException") => "Timeout waiting for election results",
                 Some("ClusterAuthorizationException") => "Not authorized to perform leader election",
@@ -91,11 +91,11 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     }
 }
 
-type Wanted = (ElectionType, Option<Vec<(String, i32)>>);
+type ElectionSpec = (ElectionType, Option<Vec<(String, i32)>>);
 
 /// Validates the options, and returns the election type and the partitions.
-fn check(options: &Options) -> Result<Wanted, Stop> {
-    let said = |error: OptionError| Stop::Failure(error.to_string());
+fn validate_options(options: &Options) -> Result<ElectionSpec, Stop> {
+    let option_error = |error: OptionError| Stop::Failure(error.to_string());
     let failed = |text: String| Err(Stop::Failure(text));
     let missing: Vec<&str> =
         ["bootstrap-server", "election-type"].into_iter().filter(|name| !options.has(name)).collect();
@@ -112,17 +112,17 @@ fn check(options: &Options) -> Result<Wanted, Stop> {
     if options.has("partition") && !options.has("topic") {
         return failed("Option partition is only allowed if topic is used".to_owned());
     }
-    let kind = options.value("election-type").map_err(said)?.unwrap_or_default();
+    let kind = options.value("election-type").map_err(option_error)?.unwrap_or_default();
     let kind = match kind.to_ascii_lowercase().as_str() {
         "preferred" => ElectionType::Preferred,
         "unclean" => ElectionType::Unclean,
         _ => return failed(format!("Cannot parse argument '{kind}' of option election-type")),
     };
-    if let Some(topic) = options.value("topic").map_err(said)? {
-        let partition = options.number::<i32>("partition").map_err(said)?.unwrap_or_default();
+    if let Some(topic) = options.value("topic").map_err(option_error)? {
+        let partition = options.number::<i32>("partition").map_err(option_error)?.unwrap_or_default();
         return Ok((kind, Some(vec![(topic.to_owned(), partition)])));
     }
-    match options.value("path-to-json-file").map_err(said)? {
+    match options.value("path-to-json-file").map_err(option_error)? {
         Some(path) => Ok((kind, Some(read_partitions(path)?))),
         None => Ok((kind, None)),
     }
@@ -131,8 +131,9 @@ fn check(options: &Options) -> Result<Wanted, Stop> {
 /// Reads the file of `--path-to-json-file`.
 fn read_partitions(path: &str) -> Result<Vec<(String, i32)>, Stop> {
     let failed = |text: &str| Stop::Failure(text.to_owned());
-    let text = read_text(path)
-        .map_err(|error| Stop::Failure(Failure::of("java.io.IOException", unread(path, &error)).to_string()))?;
+    let text = read_text(path).map_err(|error| {
+        Stop::Failure(Failure::new("java.io.IOException", unreadable_file_message(path, &error)).to_string())
+    })?;
     let json: serde_json::Value = serde_json::from_str(&text).map_err(|_| failed("Replica election data is empty"))?;
     let list = json.get("partitions").ok_or_else(|| failed("Replica election data is missing \"partitions\" field"))?;
     let mut partitions: Vec<(String, i32)> = Vec::new();
@@ -153,35 +154,35 @@ fn read_partitions(path: &str) -> Result<Vec<(String, i32)>, Stop> {
             }
         }
     }
-    let mut twice: Vec<String> = Vec::new();
+    let mut duplicates: Vec<String> = Vec::new();
     for (at, (topic, partition)) in partitions.iter().enumerate() {
         let name = format!("{topic}-{partition}");
-        if partitions[..at].contains(&partitions[at]) && !twice.contains(&name) {
-            twice.push(name);
+        if partitions[..at].contains(&partitions[at]) && !duplicates.contains(&name) {
+            duplicates.push(name);
         }
     }
-    if !twice.is_empty() {
-        let list = twice.join(", ");
+    if !duplicates.is_empty() {
+        let list = duplicates.join(", ");
         return Err(Stop::Failure(format!("Replica election data contains duplicate partitions: [{list}]")));
     }
     Ok(partitions)
 }
 
 fn connect(options: &Options) -> Result<Cluster, Failure> {
-    let said = |error: OptionError| Failure::of("joptsimple.OptionException", error.to_string());
-    let file = match options.value("command-config").map_err(said)? {
+    let option_error = |error: OptionError| Failure::new("joptsimple.OptionException", error.to_string());
+    let file = match options.value("command-config").map_err(option_error)? {
         Some(file) => Some(file),
-        None => options.value("admin.config").map_err(said)?,
+        None => options.value("admin.config").map_err(option_error)?,
     };
     let properties = file.map(load).transpose()?.unwrap_or_else(Properties::default);
-    let list = options.value("bootstrap-server").map_err(said)?;
+    let list = options.value("bootstrap-server").map_err(option_error)?;
     let mut config = client_config(list, &properties)?;
     config.api_timeout = TIMEOUT;
     config.request_timeout = TIMEOUT;
     Ok(Cluster::new(config))
 }
 
-fn report(kind: ElectionType, elections: Vec<Election>, out: &mut dyn Write) -> Result<(), Stop> {
+fn print_results(kind: ElectionType, elections: Vec<Election>, out: &mut dyn Write) -> Result<(), Stop> {
     let mut elections: Vec<((String, i32), ElectionOutcome)> =
         elections.into_iter().map(|e| ((e.topic, e.partition), e.outcome)).collect();
     partition_map_order(&mut elections, |(at, _)| at);
@@ -190,15 +191,15 @@ fn report(kind: ElectionType, elections: Vec<Election>, out: &mut dyn Write) -> 
         ElectionType::Unclean => "UNCLEAN",
     };
     let named = |wanted: &ElectionOutcome| {
-        let of = elections.iter().filter(|(_, outcome)| outcome == wanted);
-        of.map(|((topic, partition), _)| format!("{topic}-{partition}")).collect::<Vec<_>>().join(", ")
+        let matching = elections.iter().filter(|(_, outcome)| outcome == wanted);
+        matching.map(|((topic, partition), _)| format!("{topic}-{partition}")).collect::<Vec<_>>().join(", ")
     };
-    let (elected, kept) = (named(&ElectionOutcome::Elected), named(&ElectionOutcome::NotNeeded));
+    let (elected, not_needed) = (named(&ElectionOutcome::Elected), named(&ElectionOutcome::NotNeeded));
     if !elected.is_empty() {
         writeln!(out, "Successfully completed leader election ({kind}) for partitions {elected}")?;
     }
-    if !kept.is_empty() {
-        writeln!(out, "Valid replica already elected for partitions {kept}")?;
+    if !not_needed.is_empty() {
+        writeln!(out, "Valid replica already elected for partitions {not_needed}")?;
     }
     let mut failed = 0;
     for ((topic, partition), outcome) in elections {
@@ -219,9 +220,9 @@ fn report(kind: ElectionType, elections: Vec<Election>, out: &mut dyn Write) -> 
 mod tests {
     use super::*;
 
-    fn refused(line: &str) -> String {
+    fn error_message(line: &str) -> String {
         let words: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-        match check(&parse(OPTIONS, &words).unwrap()) {
+        match validate_options(&parse(OPTIONS, &words).unwrap()) {
             Err(Stop::Failure(message)) => message,
             other => panic!("{line}: {:?}", other.is_ok()),
         }
@@ -247,7 +248,7 @@ mod tests {
                 "Cannot parse argument 'x' of option election-type",
             ),
         ] {
-            assert_eq!(refused(&line), expected, "{line}");
+            assert_eq!(error_message(&line), expected, "{line}");
         }
     }
 
@@ -261,7 +262,7 @@ mod tests {
             election(1, ElectionOutcome::NotNeeded),
             election(2, ElectionOutcome::Refused(refusal)),
         ];
-        let Err(Stop::Failure(said)) = report(ElectionType::Preferred, all, &mut out) else { panic!() };
+        let Err(Stop::Failure(said)) = print_results(ElectionType::Preferred, all, &mut out) else { panic!() };
         assert_eq!(said, "1 replica(s) could not be elected");
         let text = String::from_utf8(out).unwrap();
         assert!(text.starts_with("Successfully completed leader election (PREFERRED) for partitions t-0\nValid replica already elected for partitions t-1\nError completing leader election (PREFERRED) for partition: t-2: org.apache.kafka.common.errors.PreferredLeaderNotAvailableException: "), "{text}");

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use crate::answer;
-use crate::cluster::{Failure, block_on, connect, vouch};
+use crate::cluster::{Failure, block_on, connect, warn_if_incomplete};
 use crate::grammar::jopt::{Opt, OptionError, Options, Type, parse};
 use crate::grammar::usage::{HELP, Stop, Streams, VERSION, help_or_version, require};
 use crate::java::{hash_map_order, partition_map_order};
+use crate::report;
 use crate::tool::{Grammar, Tool};
 use logbus_client::Topics;
 use logbus_ops::log_dirs::{self, LogDirDescription};
@@ -53,47 +53,48 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     help_or_version(&options, args.is_empty(), about, streams)?;
     require(&options, &["bootstrap-server", "describe"])?;
     let wanted_brokers = brokers(&options)?;
-    let topics = words(&options, "topic-list")?;
+    let topics = list_option(&options, "topic-list")?;
     let cluster = connect(&options).map_err(|failure| Stop::Failure(failure.message))?;
-    let failed = |error: logbus_ops::OpsError| Stop::Failure(Failure::of_error(&error, "listNodes").to_string());
+    let failed = |error: logbus_ops::OpsError| Stop::Failure(Failure::from_ops_error(&error, "listNodes").to_string());
     block_on(async {
         let known = cluster.metadata(Topics::None).await.map_err(|error| failed(error.into()))?.brokers;
         let all: Vec<i32> = known.keys().copied().collect();
-        let asked = if wanted_brokers.is_empty() { all.clone() } else { wanted_brokers };
-        let strange: Vec<i32> = asked.iter().copied().filter(|id| !known.contains_key(id)).collect();
-        if !strange.is_empty() {
+        let requested = if wanted_brokers.is_empty() { all.clone() } else { wanted_brokers };
+        let unknown: Vec<i32> = requested.iter().copied().filter(|id| !known.contains_key(id)).collect();
+        if !unknown.is_empty() {
             return Err(Stop::Failure(format!(
                 "ERROR: The given brokers do not exist from --broker-list: {}. Current existent brokers: {}",
-                comma(&strange),
-                comma(&all)
+                join_ids(&unknown),
+                join_ids(&all)
             )));
         }
         writeln!(streams.out, "Querying brokers for log directories information")?;
         let mut found = BTreeMap::new();
-        for (id, directories) in log_dirs::describe(&cluster, &asked).await {
+        for (id, directories) in log_dirs::describe(&cluster, &requested).await {
             match directories {
                 Ok(directories) => drop(found.insert(id, directories)),
                 Err(error) => {
                     // Java's message does not name the broker that failed to respond.
-                    let _ = vouch(&cluster, streams).await;
+                    let _ = warn_if_incomplete(&cluster, streams).await;
                     return Err(failed(error.into()));
                 }
             }
         }
         let ids: Vec<i32> = found.keys().copied().collect();
-        writeln!(streams.out, "Received log directory information from brokers {}", comma(&ids))?;
-        tell(&found, &topics);
+        writeln!(streams.out, "Received log directory information from brokers {}", join_ids(&ids))?;
+        report_log_dirs(&found, &topics);
         writeln!(streams.out, "{}", document(found, &topics))?;
-        vouch(&cluster, streams).await
+        warn_if_incomplete(&cluster, streams).await
     })
 }
 
 /// Reports the directories in the JSON format of the native command. A topic with no replicas is reported as missing.
-fn tell(brokers: &BTreeMap<i32, Vec<LogDirDescription>>, topics: &[String]) {
-    answer::of("log-dirs");
+fn report_log_dirs(brokers: &BTreeMap<i32, Vec<LogDirDescription>>, topics: &[String]) {
+    report::set_kind("log-dirs");
     for (id, dir) in brokers.iter().flat_map(|(id, dirs)| dirs.iter().map(move |dir| (id, dir))) {
-        let meant = |topic: &String| topics.is_empty() || topics.contains(topic);
-        let replicas: Vec<&log_dirs::Replica> = dir.replicas.iter().filter(|replica| meant(&replica.topic)).collect();
+        let is_selected = |topic: &String| topics.is_empty() || topics.contains(topic);
+        let replicas: Vec<&log_dirs::Replica> =
+            dir.replicas.iter().filter(|replica| is_selected(&replica.topic)).collect();
         let data = json!({
             "broker": id,
             "path": dir.path,
@@ -102,26 +103,26 @@ fn tell(brokers: &BTreeMap<i32, Vec<LogDirDescription>>, topics: &[String]) {
             "usable_bytes": dir.usable_bytes,
             "replicas": replicas,
         });
-        answer::count("log-dirs", data, topics.is_empty() || !replicas.is_empty());
+        report::count("log-dirs", data, topics.is_empty() || !replicas.is_empty());
         if dir.error != logbus_model::ErrorCode::None {
-            answer::missing(format!("{} of broker {id}: {}", dir.path, dir.error.message()));
+            report::missing(format!("{} of broker {id}: {}", dir.path, dir.error.message()));
         }
     }
     let all = || brokers.values().flatten().flat_map(|dir| &dir.replicas);
     for topic in topics.iter().filter(|topic| !all().any(|replica| replica.topic == **topic)) {
-        answer::missing(format!("no broker that was asked has a replica of {topic}"));
+        report::missing(format!("no broker that was asked has a replica of {topic}"));
     }
 }
 
-fn words(options: &Options, name: &str) -> Result<Vec<String>, Stop> {
-    let said = |error: OptionError| Stop::Failure(error.to_string());
-    let text = options.value(name).map_err(said)?.unwrap_or_default().to_owned();
+fn list_option(options: &Options, name: &str) -> Result<Vec<String>, Stop> {
+    let option_error = |error: OptionError| Stop::Failure(error.to_string());
+    let text = options.value(name).map_err(option_error)?.unwrap_or_default().to_owned();
     Ok(text.split(',').filter(|word| !word.is_empty()).map(str::to_owned).collect())
 }
 
 fn brokers(options: &Options) -> Result<Vec<i32>, Stop> {
     let mut ids = Vec::new();
-    for word in words(options, "broker-list")? {
+    for word in list_option(options, "broker-list")? {
         let id: i32 = word.parse().map_err(|_| Stop::Failure(format!("For input string: \"{word}\"")))?;
         if !ids.contains(&id) {
             ids.push(id);
@@ -130,7 +131,7 @@ fn brokers(options: &Options) -> Result<Vec<i32>, Stop> {
     Ok(ids)
 }
 
-fn comma(ids: &[i32]) -> String {
+fn join_ids(ids: &[i32]) -> String {
     ids.iter().map(i32::to_string).collect::<Vec<_>>().join(",")
 }
 

@@ -9,12 +9,12 @@ use serde_json::json;
 
 use self::execute::{cancel, execute};
 use self::generate::generate;
-use crate::answer;
 use crate::cluster::{self, Failure, block_on, resolved};
 use crate::grammar::jopt::{Opt, OptionError, Options, Type, parse};
 use crate::grammar::usage::{HELP, Stop, Streams, VERSION, help_or_version, require};
 use crate::java::{hash_map_order, number_set_order};
 use crate::partitions::reassign_text as text;
+use crate::report;
 use crate::tool::{Grammar, Tool};
 use logbus_client::text_file::reason;
 use logbus_client::{At, ClientError, Cluster, Properties, Target, Topics, read_text};
@@ -127,36 +127,36 @@ impl From<Failure> for ReassignError {
 
 impl From<OptionError> for ReassignError {
     fn from(error: OptionError) -> ReassignError {
-        let failure = Failure::of(&format!("joptsimple.{}", error.exception()), error.to_string());
+        let failure = Failure::new(&format!("joptsimple.{}", error.exception()), error.to_string());
         let OptionError::Conversion { value, .. } = error else { return failure.into() };
-        let number = Failure::of("java.lang.NumberFormatException", format!("For input string: \"{value}\""));
+        let number = Failure::new("java.lang.NumberFormatException", format!("For input string: \"{value}\""));
         ReassignError::Thrown(
             failure,
-            vec![Failure::of("joptsimple.internal.ReflectionException", number.to_string()), number],
+            vec![Failure::new("joptsimple.internal.ReflectionException", number.to_string()), number],
         )
     }
 }
 
 /// Returns a function that wraps an error in an `ExecutionException`. `call` names the request in timeout messages.
-fn future(call: &'static str) -> impl Fn(OpsError) -> ReassignError {
-    move |error| nested(Failure::of_error(&error, call))
+fn execution_error(call: &'static str) -> impl Fn(OpsError) -> ReassignError {
+    move |error| wrap_in_execution(Failure::from_ops_error(&error, call))
 }
 
-fn nested(cause: Failure) -> ReassignError {
-    ReassignError::Thrown(Failure::of("java.util.concurrent.ExecutionException", cause.to_string()), vec![cause])
+fn wrap_in_execution(cause: Failure) -> ReassignError {
+    ReassignError::Thrown(Failure::new("java.util.concurrent.ExecutionException", cause.to_string()), vec![cause])
 }
 
 /// Runs the tool.
 pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let options = parse(OPTIONS, args).map_err(Stop::uncaught_option)?;
     help_or_version(&options, args.is_empty(), ABOUT, streams)?;
-    let action = check(&options)?;
-    let done = block_on(async { Ok(act(action, &options, streams).await) })?;
-    let said = match done {
+    let action = validate_options(&options)?;
+    let done = block_on(async { Ok(run_action(action, &options, streams).await) })?;
+    let output = match done {
         Ok(()) => return Ok(()),
         Err(ReassignError::Stop(stop)) => return Err(stop),
         Err(ReassignError::Terse(message)) => {
-            answer::missing(&message);
+            report::missing(&message);
             format!("{message}\n")
         }
         // Java prints a stack trace and an empty line. Only the first line and the causes are kept here.
@@ -165,12 +165,12 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
             format!("Error: {}\n{failure}\n{cause}\n", failure.message)
         }
     };
-    streams.out.write_all(said.as_bytes())?;
+    streams.out.write_all(output.as_bytes())?;
     Err(Stop::Exit(1))
 }
 
 /// Validates option combinations (`validateAndParseArgs`), and returns the action.
-fn check(options: &Options) -> Result<&'static str, Stop> {
+fn validate_options(options: &Options) -> Result<&'static str, Stop> {
     let mut given = ACTIONS.into_iter().filter(|action| options.has(action));
     let (Some(action), None) = (given.next(), given.next()) else {
         let all = ACTIONS.map(|action| format!("--{action}")).join(", ");
@@ -220,27 +220,28 @@ fn check(options: &Options) -> Result<&'static str, Stop> {
 }
 
 /// A cluster handle, and whether it connects to the controllers.
-struct Site {
+struct ReassignClient {
     cluster: Cluster,
     by_controller: bool,
 }
 
-async fn act(action: &str, options: &Options, streams: &mut Streams<'_>) -> Result<(), ReassignError> {
-    let site = connect(options).await?;
-    let cluster = &site.cluster;
+async fn run_action(action: &str, options: &Options, streams: &mut Streams<'_>) -> Result<(), ReassignError> {
+    let client = connect(options).await?;
+    let cluster = &client.cluster;
     match action {
         "verify" => {
-            let entries = plan(options)?;
-            verify(&site, &entries, options.has("preserve-throttles"), streams).await
+            let entries = read_plan(options)?;
+            verify(&client, &entries, options.has("preserve-throttles"), streams).await
         }
         "generate" => generate(cluster, options, streams).await,
         "execute" => execute(cluster, options, streams).await,
-        "cancel" => cancel(&site, options, streams).await,
+        "cancel" => cancel(&client, options, streams).await,
         _ => {
-            let moving = requests::moving(cluster, None).await.map_err(future("listPartitionReassignments"))?;
-            answer::of("reassignments");
+            let moving =
+                requests::moving(cluster, None).await.map_err(execution_error("listPartitionReassignments"))?;
+            report::set_kind("reassignments");
             for ((topic, partition), m) in &moving {
-                answer::row("reassignments", || {
+                report::row("reassignments", || {
                     json!({
                         "topic": topic,
                         "partition": partition,
@@ -250,13 +251,13 @@ async fn act(action: &str, options: &Options, streams: &mut Streams<'_>) -> Resu
                     })
                 });
             }
-            writeln!(streams.out, "{}", text::listed(&moving))?;
+            writeln!(streams.out, "{}", text::reassignment_list(&moving))?;
             Ok(())
         }
     }
 }
 
-async fn connect(options: &Options) -> Result<Site, ReassignError> {
+async fn connect(options: &Options) -> Result<ReassignClient, ReassignError> {
     const CLIENT_ID: &str = "reassign-partitions-tool";
     let mut properties = match options.value("command-config")? {
         Some(path) => cluster::load(path)?,
@@ -267,50 +268,54 @@ async fn connect(options: &Options) -> Result<Site, ReassignError> {
     }
     let by_controller = options.has("bootstrap-controller");
     let list = options.value(if by_controller { "bootstrap-controller" } else { "bootstrap-server" })?;
-    let invalid =
-        |error: ClientError| ReassignError::from(Failure::of_settings(&error, "Failed to create new KafkaAdminClient"));
+    let invalid = |error: ClientError| {
+        ReassignError::from(Failure::from_config_error(&error, "Failed to create new KafkaAdminClient"))
+    };
     let mut config = resolved(list, &properties).map_err(invalid)?;
     if by_controller {
         // Any controller can report the active controller, which then gets all further requests.
         let request = DescribeClusterRequest { endpoint_type: 2, ..Default::default() };
         let entry = Cluster::new(config.clone());
-        let asked = entry.request(Target::Any, &request).await.map_err(OpsError::from);
-        let answer = asked.map_err(future("describeCluster"))?;
-        if let Some(active) = answer.brokers.iter().find(|b| b.broker_id == answer.controller_id) {
+        let result = entry.request(Target::Any, &request).await.map_err(OpsError::from);
+        let response = result.map_err(execution_error("describeCluster"))?;
+        if let Some(active) = response.brokers.iter().find(|b| b.broker_id == response.controller_id) {
             config.bootstrap = vec![logbus_model::address(&active.host, active.port)];
         }
     }
-    Ok(Site { cluster: Cluster::new(config), by_controller })
+    Ok(ReassignClient { cluster: Cluster::new(config), by_controller })
 }
 
 fn read(path: &str) -> Result<String, ReassignError> {
     match read_text(path) {
         Ok(text) => Ok(text),
         Err(e) if e.kind() == std::io::ErrorKind::NotFound => {
-            let failure = Failure::of("java.io.IOException", format!("Unable to read file {path}"));
-            Err(ReassignError::Thrown(failure, vec![Failure::of("java.nio.file.NoSuchFileException", path)]))
+            let failure = Failure::new("java.io.IOException", format!("Unable to read file {path}"));
+            Err(ReassignError::Thrown(failure, vec![Failure::new("java.nio.file.NoSuchFileException", path)]))
         }
-        Err(e) => Err(Failure::of("java.io.IOException", format!("{path}: {}", reason(&e))).into()),
+        Err(e) => Err(Failure::new("java.io.IOException", format!("{path}: {}", reason(&e))).into()),
     }
 }
 
-fn plan(options: &Options) -> Result<Vec<Entry>, ReassignError> {
+fn read_plan(options: &Options) -> Result<Vec<Entry>, ReassignError> {
     let path = options.value("reassignment-json-file")?.unwrap_or_default();
-    Ok(file::parse(&read(path)?).map_err(|error| text::of_plan(&error))?)
+    Ok(file::parse(&read(path)?).map_err(|error| text::plan_failure(&error))?)
 }
 
 /// Returns the current replica assignment of the topics. A missing topic fails with the tool's own message.
 async fn assignments(cluster: &Cluster, topics: &[String]) -> Result<BTreeMap<At, Vec<i32>>, ReassignError> {
     let metadata = cluster.metadata(Topics::Named(topics)).await.map_err(OpsError::from);
-    let metadata = metadata.map_err(future("describeTopics"))?;
+    let metadata = metadata.map_err(execution_error("describeTopics"))?;
     let mut found = BTreeMap::new();
     for topic in metadata.topics.into_values() {
         match topic.error {
             ErrorCode::None | ErrorCode::LeaderNotAvailable => {}
             ErrorCode::UnknownTopicOrPartition => {
-                return Err(nested(Failure::of_code(topic.error, Some(&format!("Topic {} not found.", topic.name)))));
+                return Err(wrap_in_execution(Failure::from_code(
+                    topic.error,
+                    Some(&format!("Topic {} not found.", topic.name)),
+                )));
             }
-            other => return Err(nested(Failure::of_code(other, None))),
+            other => return Err(wrap_in_execution(Failure::from_code(other, None))),
         }
         found.extend(topic.partitions.into_iter().map(|p| ((topic.name.clone(), p.index), p.replicas)));
     }
@@ -319,25 +324,27 @@ async fn assignments(cluster: &Cluster, topics: &[String]) -> Result<BTreeMap<At
 
 /// Returns the log directories of the replicas that are on live brokers.
 async fn log_dirs(cluster: &Cluster, replicas: &BTreeMap<At, Vec<i32>>) -> Result<LogDirs, ReassignError> {
-    let metadata = cluster.metadata(Topics::None).await.map_err(OpsError::from).map_err(future("describeCluster"))?;
+    let metadata =
+        cluster.metadata(Topics::None).await.map_err(OpsError::from).map_err(execution_error("describeCluster"))?;
     let all = replicas.iter().flat_map(|(at, ids)| ids.iter().map(move |id| (at.clone(), *id)));
-    let here: BTreeSet<(At, i32)> = all.filter(|(_, id)| metadata.brokers.contains_key(id)).collect();
-    let found = requests::on_disk(cluster, &here).await.map_err(future("describeReplicaLogDirs"))?;
+    let live: BTreeSet<(At, i32)> = all.filter(|(_, id)| metadata.brokers.contains_key(id)).collect();
+    let found = requests::on_disk(cluster, &live).await.map_err(execution_error("describeReplicaLogDirs"))?;
     Ok(found.into_iter().filter_map(|(replica, on)| Some((replica, on.current?))).collect())
 }
 
 async fn verify(
-    site: &Site,
+    client: &ReassignClient,
     entries: &[Entry],
     preserve_throttles: bool,
     streams: &mut Streams<'_>,
 ) -> Result<(), ReassignError> {
-    let cluster = &site.cluster;
-    let moving = requests::moving(cluster, None).await.map_err(future("listPartitionReassignments"))?;
-    let still: BTreeSet<&String> = entries.iter().filter(|e| !moving.contains_key(&e.at())).map(|e| &e.topic).collect();
-    let still: Vec<String> = still.into_iter().cloned().collect();
-    let metadata = cluster.metadata(Topics::Named(&still)).await.map_err(OpsError::from);
-    let metadata = metadata.map_err(future("describeTopics"))?;
+    let cluster = &client.cluster;
+    let moving = requests::moving(cluster, None).await.map_err(execution_error("listPartitionReassignments"))?;
+    let not_moving: BTreeSet<&String> =
+        entries.iter().filter(|e| !moving.contains_key(&e.at())).map(|e| &e.topic).collect();
+    let not_moving: Vec<String> = not_moving.into_iter().cloned().collect();
+    let metadata = cluster.metadata(Topics::Named(&not_moving)).await.map_err(OpsError::from);
+    let metadata = metadata.map_err(execution_error("describeTopics"))?;
     let mut states = BTreeMap::new();
     for entry in entries {
         let (current, done) = match (moving.get(&entry.at()), metadata.topics.get(&entry.topic)) {
@@ -348,24 +355,24 @@ async fn verify(
                 let partition = topic.partitions.get(index);
                 if partition.is_none() && index <= topic.partitions.len() {
                     let message = format!("Index {index} out of bounds for length {}", topic.partitions.len());
-                    return Err(Failure::of("java.lang.IndexOutOfBoundsException", message).into());
+                    return Err(Failure::new("java.lang.IndexOutOfBoundsException", message).into());
                 }
                 (partition.map(|p| p.replicas.clone()).unwrap_or_default(), true)
             }
             (None, Some(topic)) if topic.error != ErrorCode::UnknownTopicOrPartition => {
-                return Err(nested(Failure::of_code(topic.error, None)));
+                return Err(wrap_in_execution(Failure::from_code(topic.error, None)));
             }
             _ => (Vec::new(), true),
         };
-        states.insert(entry.at(), text::State { current, target: entry.replicas.clone(), done });
+        states.insert(entry.at(), text::PartitionState { current, target: entry.replicas.clone(), done });
     }
-    answer::of("reassignment-states");
+    report::set_kind("reassignment-states");
     for ((topic, partition), state) in &states {
         let reached = state.done && state.current == state.target;
         if !reached {
-            answer::fails(format!("{topic}-{partition} is not where it is to be"));
+            report::condition_failed(format!("{topic}-{partition} is not where it is to be"));
         }
-        answer::row("reassignment-states", || {
+        report::row("reassignment-states", || {
             json!({
                 "topic": topic,
                 "partition": partition,
@@ -379,24 +386,28 @@ async fn verify(
     writeln!(streams.out, "{}", text::states(&states))?;
     let wanted = file::log_dirs(entries);
     let found = requests::on_disk(cluster, &wanted.keys().cloned().collect()).await;
-    let found = found.map_err(future("describeReplicaLogDirs"))?;
+    let found = found.map_err(execution_error("describeReplicaLogDirs"))?;
     writeln!(streams.out, "{}", text::log_dir_states(&wanted, &found))?;
-    let on_the_way = found.values().any(|on| on.current.is_some() && on.future.is_some());
-    if moving.is_empty() && !on_the_way && !preserve_throttles {
-        clear_throttles(site, entries, streams).await?;
+    let is_moving_log_dirs = found.values().any(|on| on.current.is_some() && on.future.is_some());
+    if moving.is_empty() && !is_moving_log_dirs && !preserve_throttles {
+        clear_throttles(client, entries, streams).await?;
     }
     Ok(())
 }
 
-async fn clear_throttles(site: &Site, entries: &[Entry], streams: &mut Streams<'_>) -> Result<(), ReassignError> {
-    let cluster = &site.cluster;
-    let nodes: Vec<i32> = if site.by_controller {
+async fn clear_throttles(
+    client: &ReassignClient,
+    entries: &[Entry],
+    streams: &mut Streams<'_>,
+) -> Result<(), ReassignError> {
+    let cluster = &client.cluster;
+    let nodes: Vec<i32> = if client.by_controller {
         let request = DescribeClusterRequest { endpoint_type: 2, ..Default::default() };
-        let answer = cluster.request(Target::Any, &request).await.map_err(OpsError::from);
-        answer.map_err(future("describeCluster"))?.brokers.iter().map(|b| b.broker_id).collect()
+        let response = cluster.request(Target::Any, &request).await.map_err(OpsError::from);
+        response.map_err(execution_error("describeCluster"))?.brokers.iter().map(|b| b.broker_id).collect()
     } else {
         let metadata = cluster.metadata(Topics::None).await.map_err(OpsError::from);
-        metadata.map_err(future("describeCluster"))?.brokers.into_keys().collect()
+        metadata.map_err(execution_error("describeCluster"))?.brokers.into_keys().collect()
     };
     let brokers: BTreeSet<i32> = nodes.into_iter().chain(entries.iter().flat_map(|e| e.replicas.clone())).collect();
     let topics: BTreeSet<String> = entries.iter().map(|e| e.topic.clone()).collect();
@@ -405,11 +416,11 @@ async fn clear_throttles(site: &Site, entries: &[Entry], streams: &mut Streams<'
     let mut names: Vec<&str> = topics.iter().map(String::as_str).collect();
     hash_map_order(&mut names, |name| name);
     writeln!(streams.out, "Clearing broker-level throttles on broker{} {}", text::plural(ids.len()), text::ids(&ids))?;
-    if !site.by_controller {
-        throttle::clear_brokers(cluster, &brokers).await.map_err(future("incrementalAlterConfigs"))?;
+    if !client.by_controller {
+        throttle::clear_brokers(cluster, &brokers).await.map_err(execution_error("incrementalAlterConfigs"))?;
     }
     writeln!(streams.out, "Clearing topic-level throttles on topic{} {}", text::plural(names.len()), names.join(","))?;
-    let cleared = if site.by_controller {
+    let cleared = if client.by_controller {
         throttle::clear_at_controller(cluster, &brokers, &topics).await
     } else {
         throttle::clear_topics(cluster, &topics).await
@@ -417,12 +428,12 @@ async fn clear_throttles(site: &Site, entries: &[Entry], streams: &mut Streams<'
     cleared.map_err(|error| match error {
         // For this request, unlike others, the broker's message names the missing topic.
         OpsError::Client(ClientError::Refused { code, message, .. }) => {
-            nested(Failure::of_code(code, message.as_deref()))
+            wrap_in_execution(Failure::from_code(code, message.as_deref()))
         }
-        other => future("incrementalAlterConfigs")(other),
+        other => execution_error("incrementalAlterConfigs")(other),
     })
 }
 
-fn refuse(message: String) -> Failure {
-    Failure::of("org.apache.kafka.tools.AdminCommandFailedException", message)
+fn command_failed(message: String) -> Failure {
+    Failure::new("org.apache.kafka.tools.AdminCommandFailedException", message)
 }

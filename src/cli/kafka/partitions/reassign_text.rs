@@ -10,10 +10,10 @@ use logbus_ops::reassign::name;
 use logbus_ops::reassign::requests::{Moving, OnDisk};
 
 /// The error for `--execute` without `--additional` while a reassignment is in progress.
-pub(crate) const IN_THE_WAY: &str = "Cannot execute because there is an existing partition assignment.  Use --additional to override this and create a new partition assignment in addition to the existing one. The --additional flag can also be used to change the throttle by resubmitting the current reassignment.";
+pub(crate) const REASSIGNMENT_IN_PROGRESS: &str = "Cannot execute because there is an existing partition assignment.  Use --additional to override this and create a new partition assignment in addition to the existing one. The --additional flag can also be used to change the throttle by resubmitting the current reassignment.";
 
 /// Printed whenever a throttle is set.
-pub(crate) const VERIFY_LATER: &str =
+pub(crate) const THROTTLE_WARNING: &str =
     "Warning: You must run --verify periodically, until the reassignment completes, to ensure the throttle is removed.";
 
 /// Returns the plural suffix for `count`.
@@ -38,7 +38,7 @@ pub(crate) fn replica((at, id): &(At, i32)) -> String {
 
 /// The state of a partition compared with its target assignment.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct State {
+pub(crate) struct PartitionState {
     /// The current replicas.
     pub(crate) current: Vec<i32>,
     /// The target replicas.
@@ -48,7 +48,7 @@ pub(crate) struct State {
 }
 
 /// Formats the partition section of `--verify`.
-pub(crate) fn states(states: &BTreeMap<At, State>) -> String {
+pub(crate) fn states(states: &BTreeMap<At, PartitionState>) -> String {
     let mut lines = vec!["Status of partition reassignment:".to_owned()];
     for (at, state) in states {
         lines.push(if !state.done {
@@ -96,7 +96,7 @@ pub(crate) fn log_dir_states(wanted: &BTreeMap<(At, i32), String>, found: &BTree
 }
 
 /// Formats the output of `--list`.
-pub(crate) fn listed(moving: &BTreeMap<At, Moving>) -> String {
+pub(crate) fn reassignment_list(moving: &BTreeMap<At, Moving>) -> String {
     if moving.is_empty() {
         return "No partition reassignments found.".to_owned();
     }
@@ -111,21 +111,21 @@ pub(crate) fn listed(moving: &BTreeMap<At, Moving>) -> String {
 }
 
 /// Returns the Java exception for an invalid plan file.
-pub(crate) fn of_plan(error: &PlanFileError) -> Failure {
+pub(crate) fn plan_failure(error: &PlanFileError) -> Failure {
     const OPERATION: &str = "org.apache.kafka.tools.AdminOperationException";
     match error {
         // Jackson throws different exceptions for a missing field and for invalid JSON.
         PlanFileError::Json(text) => {
             match text.strip_prefix("missing field ").and_then(|rest| rest.split(" at ").next()) {
-                Some(field) => Failure::of(
+                Some(field) => Failure::new(
                     "com.fasterxml.jackson.databind.JsonMappingException",
                     format!("No such field exists: {}", field.replace('`', "\"")),
                 ),
-                None => Failure::of(OPERATION, format!("com.fasterxml.jackson.core.JsonParseException: {text}")),
+                None => Failure::new(OPERATION, format!("com.fasterxml.jackson.core.JsonParseException: {text}")),
             }
         }
-        PlanFileError::Version(_) => Failure::of(OPERATION, error.to_string()),
-        _ => Failure::of("org.apache.kafka.tools.AdminCommandFailedException", error.to_string()),
+        PlanFileError::Version(_) => Failure::new(OPERATION, error.to_string()),
+        _ => Failure::new("org.apache.kafka.tools.AdminCommandFailedException", error.to_string()),
     }
 }
 
@@ -139,15 +139,18 @@ mod tests {
 
     #[test]
     fn partition_states_match_kafka() {
-        let state =
-            |current: &[i32], target: &[i32], done| State { current: current.into(), target: target.into(), done };
-        let told = states(&BTreeMap::from([
+        let state = |current: &[i32], target: &[i32], done| PartitionState {
+            current: current.into(),
+            target: target.into(),
+            done,
+        };
+        let output = states(&BTreeMap::from([
             (at(0), state(&[1, 2], &[1, 2], true)),
             (at(1), state(&[1, 2], &[3], false)),
             (at(2), state(&[1, 2], &[3, 4], true)),
         ]));
         assert_eq!(
-            told,
+            output,
             "Status of partition reassignment:\nReassignment of partition t-0 is completed.\n\
              Reassignment of partition t-1 is still in progress.\n\
              There is no active reassignment of partition t-2, but replica set is 1,2 rather than 3,4."
@@ -183,11 +186,11 @@ mod tests {
 
     #[test]
     fn lists_adding_and_removing_replicas() {
-        assert_eq!(listed(&BTreeMap::new()), "No partition reassignments found.");
+        assert_eq!(reassignment_list(&BTreeMap::new()), "No partition reassignments found.");
         let moving = Moving { replicas: vec![2, 3, 1], adding: vec![2, 3], removing: vec![1] };
         let grown = Moving { replicas: vec![1, 2], adding: vec![2], removing: vec![] };
         assert_eq!(
-            listed(&BTreeMap::from([(at(0), moving), (at(1), grown)])),
+            reassignment_list(&BTreeMap::from([(at(0), moving), (at(1), grown)])),
             "Current partition reassignments:\nt-0: replicas: 2,3,1. adding: 2,3. removing: 1.\n\
              t-1: replicas: 1,2. adding: 2."
         );

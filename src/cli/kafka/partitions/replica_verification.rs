@@ -4,11 +4,11 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use crate::answer;
 use crate::cluster::{Failure, block_on, client_config};
 use crate::grammar::jopt::{Opt, OptionError, Type, parse};
 use crate::grammar::usage::{HELP, Stop, Streams, VERSION, help_or_version, log4j, require};
 use crate::java::{TopicPattern, partition_map_order, plain_addresses};
+use crate::report;
 use crate::tool::{Grammar, Tool};
 use logbus_client::{At, Cluster, OffsetAt, Properties};
 use logbus_model::TimestampMs;
@@ -50,65 +50,65 @@ pub const OPTIONS: &[Opt] = &[
 pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let notice = format!("This tool is deprecated and may be removed in a future major release. ({CLASS})");
     log4j("WARN", notice, streams.err)?;
-    let options = parse(OPTIONS, args).map_err(said)?;
+    let options = parse(OPTIONS, args).map_err(option_error)?;
     help_or_version(&options, args.is_empty(), ABOUT, streams)?;
     require(&options, &["broker-list"])?;
-    let brokers = options.value("broker-list").map_err(said)?.unwrap_or_default();
+    let brokers = options.value("broker-list").map_err(option_error)?.unwrap_or_default();
     if !plain_addresses(brokers) {
         return Err(Stop::Usage("Please provide valid host:port like host1:9091,host2:9092\n".to_owned()));
     }
-    let config = client_config(Some(brokers), &Properties::default()).map_err(|failure| told(&failure))?;
+    let config = client_config(Some(brokers), &Properties::default()).map_err(|failure| to_stop(&failure))?;
     let cluster = Cluster::new(config);
-    let topics = options.value("topics-include").map_err(said)?.unwrap_or_default();
+    let topics = options.value("topics-include").map_err(option_error)?.unwrap_or_default();
     let pattern = TopicPattern::new(topics).map_err(|_| Stop::Failure(format!("{topics} is an invalid regex")))?;
-    let time: i64 = options.number("time").map_err(said)?.unwrap_or(-1);
-    let every: i64 = options.number("report-interval-ms").map_err(said)?.unwrap_or(30_000);
+    let time: i64 = options.number("time").map_err(option_error)?.unwrap_or(-1);
+    let interval_ms: i64 = options.number("report-interval-ms").map_err(option_error)?.unwrap_or(30_000);
     let limits = FetchLimits {
-        partition_bytes: options.number("fetch-size").map_err(said)?.unwrap_or(1 << 20),
-        max_wait_ms: options.number("max-wait-ms").map_err(said)?.unwrap_or(1_000),
+        partition_bytes: options.number("fetch-size").map_err(option_error)?.unwrap_or(1 << 20),
+        max_wait_ms: options.number("max-wait-ms").map_err(option_error)?.unwrap_or(1_000),
     };
     block_on(async {
-        let failed = |error: logbus_ops::OpsError| told(&Failure::of_error(&error, "listTopics"));
+        let failed = |error: logbus_ops::OpsError| to_stop(&Failure::from_ops_error(&error, "listTopics"));
         let verification = Verification::of_topics(&cluster, limits, |topic| pattern.matches(topic)).await;
         let mut verification = verification.map_err(failed)?;
         if verification.partitions.is_empty() {
             let text = "No topics found. [topics-include] if specified, is either filtering out all topics or there is no topic.";
-            answer::missing(text);
+            report::missing(text);
             log4j("ERROR", format!("{text} ({CLASS})"), streams.err)?;
             return Err(Stop::Exit(1));
         }
         partition_map_order(&mut verification.partitions, |at| at);
         verification.begin_at(offset(time, &verification.partitions)?).await.map_err(failed)?;
-        line(streams, "verification process is started")?;
-        let mut report = Report::new(verification.partitions.len(), every);
+        print_line(streams, "verification process is started")?;
+        let mut report = LagReport::new(verification.partitions.len(), interval_ms);
         loop {
             let mut differences = Vec::new();
             let verified = verification.round(|difference| {
-                let goes_on = matches!(difference, Difference::Checksum { .. });
+                let keep_going = matches!(difference, Difference::Checksum { .. });
                 differences.push(difference);
-                goes_on
+                keep_going
             });
             let verified = verified.await;
             for difference in differences {
-                answer::row("replica-difference", || document(&difference));
-                answer::fails(text(&difference));
-                line(streams, &text(&difference))?;
+                report::row("replica-difference", || document(&difference));
+                report::condition_failed(text(&difference));
+                print_line(streams, &text(&difference))?;
                 if matches!(difference, Difference::Offset { .. }) {
                     return Err(Stop::Exit(1));
                 }
             }
-            if let Some(text) = report.after(&verified) {
-                line(streams, &text)?;
+            if let Some(text) = report.update(&verified) {
+                print_line(streams, &text)?;
             }
         }
     })
 }
 
-fn said(error: OptionError) -> Stop {
+fn option_error(error: OptionError) -> Stop {
     Stop::Failure(error.to_string())
 }
 
-fn told(failure: &Failure) -> Stop {
+fn to_stop(failure: &Failure) -> Stop {
     Stop::Failure(failure.message.clone())
 }
 
@@ -128,10 +128,10 @@ fn offset(time: i64, partitions: &[At]) -> Result<OffsetAt, Stop> {
     }
 }
 
-fn line(streams: &mut Streams<'_>, text: &str) -> Result<(), Stop> {
+fn print_line(streams: &mut Streams<'_>, text: &str) -> Result<(), Stop> {
     let now = jiff::Zoned::now().strftime("%Y-%m-%d %H:%M:%S,%3f").to_string();
-    answer::flush();
-    if answer::is_unread() {
+    report::flush();
+    if report::is_output_closed() {
         return Err(Stop::Io(std::io::ErrorKind::BrokenPipe.into()));
     }
     writeln!(streams.out, "{now}: {text}")?;
@@ -140,14 +140,16 @@ fn line(streams: &mut Streams<'_>, text: &str) -> Result<(), Stop> {
 
 fn text(difference: &Difference) -> String {
     match difference {
-        Difference::Offset { at: (topic, partition), first: (a, ours), other: (b, theirs) } => {
+        Difference::Offset { at: (topic, partition), first: (a, first_value), other: (b, other_value) } => {
             format!(
-                "partition {topic}-{partition}: replica {a}'s offset {ours} doesn't match replica {b}'s offset {theirs}"
+                "partition {topic}-{partition}: replica {a}'s offset {first_value} doesn't match replica {b}'s offset {other_value}"
             )
         }
-        Difference::Checksum { at: (topic, partition), offset, first: (a, ours), other: (b, theirs) } => format!(
-            "partition {topic}-{partition} has unmatched checksum at offset {offset}; replica {a}'s checksum {ours}; replica {b}'s checksum {theirs}"
-        ),
+        Difference::Checksum { at: (topic, partition), offset, first: (a, first_value), other: (b, other_value) } => {
+            format!(
+                "partition {topic}-{partition} has unmatched checksum at offset {offset}; replica {a}'s checksum {first_value}; replica {b}'s checksum {other_value}"
+            )
+        }
     }
 }
 
@@ -165,43 +167,45 @@ fn document(difference: &Difference) -> Value {
 }
 
 /// The periodic report of the maximum lag.
-struct Report {
+struct LagReport {
     partitions: usize,
-    every: i64,
+    interval_ms: i64,
     last: Instant,
-    worst: Option<At>,
+    max_lag_partition: Option<At>,
     offset: i64,
 }
 
-impl Report {
-    fn new(partitions: usize, every: i64) -> Report {
-        Report { partitions, every, last: Instant::now(), worst: None, offset: -1 }
+impl LagReport {
+    fn new(partitions: usize, interval_ms: i64) -> LagReport {
+        LagReport { partitions, interval_ms, last: Instant::now(), max_lag_partition: None, offset: -1 }
     }
 
-    fn after(&mut self, verified: &[Verified]) -> Option<String> {
+    fn update(&mut self, verified: &[Verified]) -> Option<String> {
         let mut lag = -1;
         for partition in verified {
             if partition.lag > lag {
                 lag = partition.lag;
                 self.offset = partition.offset;
-                self.worst = Some(partition.at.clone());
+                self.max_lag_partition = Some(partition.at.clone());
             }
         }
-        let early = u64::try_from(self.every).is_ok_and(|every| self.last.elapsed() <= Duration::from_millis(every));
+        let early = u64::try_from(self.interval_ms)
+            .is_ok_and(|interval_ms| self.last.elapsed() <= Duration::from_millis(interval_ms));
         if early {
             return None;
         }
         self.last = Instant::now();
-        answer::row("replica-lag", || {
+        report::row("replica-lag", || {
             json!({
                 "max_lag": lag,
-                "topic": self.worst.as_ref().map(|(topic, _)| topic),
-                "partition": self.worst.as_ref().map(|(_, partition)| partition),
+                "topic": self.max_lag_partition.as_ref().map(|(topic, _)| topic),
+                "partition": self.max_lag_partition.as_ref().map(|(_, partition)| partition),
                 "offset": self.offset,
                 "partitions": self.partitions,
             })
         });
-        let name = self.worst.as_ref().map_or_else(|| "null".to_owned(), |(topic, p)| format!("{topic}-{p}"));
+        let name =
+            self.max_lag_partition.as_ref().map_or_else(|| "null".to_owned(), |(topic, p)| format!("{topic}-{p}"));
         Some(format!(
             "max lag is {lag} for partition {name} at offset {} among {} partitions",
             self.offset, self.partitions
@@ -216,16 +220,16 @@ mod tests {
     #[test]
     fn reports_first_partition_with_max_lag() {
         let verified = |topic: &str, offset, lag| Verified { at: (topic.to_owned(), 0), offset, lag };
-        let mut report = Report::new(3, -1);
+        let mut report = LagReport::new(3, -1);
         let rows = [verified("a", 10, 0), verified("b", 7, 2), verified("c", 1, 2)];
         assert_eq!(
-            report.after(&rows).as_deref(),
+            report.update(&rows).as_deref(),
             Some("max lag is 2 for partition b-0 at offset 7 among 3 partitions")
         );
-        assert_eq!(Report::new(1, 60_000).after(&rows), None, "the report interval has not elapsed");
+        assert_eq!(LagReport::new(1, 60_000).update(&rows), None, "the report interval has not elapsed");
         let unknown = [verified("a", 10, -11)];
         assert_eq!(
-            Report::new(1, -1).after(&unknown).as_deref(),
+            LagReport::new(1, -1).update(&unknown).as_deref(),
             Some("max lag is -1 for partition null at offset -1 among 1 partitions")
         );
     }

@@ -9,12 +9,12 @@ use serde_json::json;
 
 use self::describe::describe;
 use crate::action_error::ActionError;
-use crate::answer;
-use crate::cluster::{Failure, STILL_UNRESOLVED, block_on, connect, vouch};
+use crate::cluster::{Failure, STILL_UNRESOLVED, block_on, connect, warn_if_incomplete};
 use crate::grammar::jopt::{Opt, OptionError, Options, Type, parse};
 use crate::grammar::options;
 use crate::grammar::usage::{HELP, Stop, Streams, VERSION, forbid, help_or_version, log4j, require};
 use crate::java::TopicPattern;
+use crate::report;
 use crate::tool::{Grammar, Tool};
 use logbus_client::{Cluster, Topics};
 use logbus_model::{ErrorCode, SortRows as _};
@@ -100,7 +100,7 @@ pub const OPTIONS: &[Opt] = &[
 ];
 
 const ACTIONS: [&str; 5] = ["create", "list", "alter", "describe", "delete"];
-const REPORTS: [(&str, PartitionProblem); 5] = [
+const PROBLEM_FILTERS: [(&str, PartitionProblem); 5] = [
     ("under-replicated-partitions", PartitionProblem::UnderReplicated),
     ("under-replicated", PartitionProblem::UnderReplicated),
     ("unavailable-partitions", PartitionProblem::Unavailable),
@@ -110,35 +110,35 @@ const REPORTS: [(&str, PartitionProblem); 5] = [
 
 /// Runs the tool.
 pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
-    let thrown = |error: OptionError| Stop::Failure(error.to_string());
-    let options = parse(OPTIONS, args).map_err(thrown)?;
+    let option_error = |error: OptionError| Stop::Failure(error.to_string());
+    let options = parse(OPTIONS, args).map_err(option_error)?;
     if args.is_empty() {
         return Err(Stop::Usage("Create, delete, describe, or change a topic.".to_owned()));
     }
     help_or_version(&options, false, "This tool helps to create, delete, describe, or change a topic.", streams)?;
-    check(&options, streams)?;
+    validate_options(&options, streams)?;
     let cluster = match connect(&options) {
         Ok(cluster) => cluster,
         // The Java client resolves the addresses while the command runs.
-        Err(failure) if failure.message.starts_with(STILL_UNRESOLVED) => return Err(failed(failure, streams)?),
+        Err(failure) if failure.message.starts_with(STILL_UNRESOLVED) => return Err(print_failure(failure, streams)?),
         Err(failure) => return Err(Stop::Failure(failure.message)),
     };
-    let is_look = options.has("list") || options.has("describe");
+    let is_read_only = options.has("list") || options.has("describe");
     let done = block_on(async {
-        let done = act(&cluster, &options, streams).await;
-        if done.is_ok() && is_look {
-            vouch(&cluster, streams).await?;
+        let done = run_action(&cluster, &options, streams).await;
+        if done.is_ok() && is_read_only {
+            warn_if_incomplete(&cluster, streams).await?;
         }
         Ok(done)
     })?;
     match done {
         Ok(()) => Ok(()),
         Err(ActionError::Stop(stop)) => Err(stop),
-        Err(ActionError::Failed(failure)) => Err(failed(failure, streams)?),
+        Err(ActionError::Failed(failure)) => Err(print_failure(failure, streams)?),
     }
 }
 
-fn failed(failure: Failure, streams: &mut Streams<'_>) -> io::Result<Stop> {
+fn print_failure(failure: Failure, streams: &mut Streams<'_>) -> io::Result<Stop> {
     writeln!(streams.out, "Error while executing topic command : {}", failure.message)?;
     streams.out.flush()?;
     // Java follows this line with the stack trace and then the logger name.
@@ -147,7 +147,7 @@ fn failed(failure: Failure, streams: &mut Streams<'_>) -> io::Result<Stop> {
 }
 
 /// Validates option combinations (`TopicCommandOptions.checkArgs`).
-fn check(options: &Options, streams: &mut Streams<'_>) -> Result<(), Stop> {
+fn validate_options(options: &Options, streams: &mut Streams<'_>) -> Result<(), Stop> {
     let has = |name| options.has(name);
     if ACTIONS.iter().filter(|action| has(action)).count() != 1 {
         return Err(Stop::Usage(
@@ -196,9 +196,9 @@ fn check(options: &Options, streams: &mut Streams<'_>) -> Result<(), Stop> {
     if has("create") {
         forbid(options, "replica-assignment", &["partitions", "replication-factor"])?;
     }
-    for (report, _) in REPORTS {
-        only_with(report, &["describe"])?;
-        forbid(options, report, &["topics-with-overrides"])?;
+    for (filter, _) in PROBLEM_FILTERS {
+        only_with(filter, &["describe"])?;
+        forbid(options, filter, &["topics-with-overrides"])?;
     }
     only_with("topics-with-overrides", &["describe"])?;
     only_with("if-exists", &["alter", "delete", "describe"])?;
@@ -206,34 +206,35 @@ fn check(options: &Options, streams: &mut Streams<'_>) -> Result<(), Stop> {
     only_with("exclude-internal", &["list", "describe"])
 }
 
-fn illegal(message: impl Into<String>) -> Failure {
-    Failure::of("java.lang.IllegalArgumentException", message)
+fn illegal_argument(message: impl Into<String>) -> Failure {
+    Failure::new("java.lang.IllegalArgumentException", message)
 }
 
-async fn act(cluster: &Cluster, options: &Options, streams: &mut Streams<'_>) -> Result<(), ActionError> {
+async fn run_action(cluster: &Cluster, options: &Options, streams: &mut Streams<'_>) -> Result<(), ActionError> {
     if options.has("create") {
         create(cluster, options, streams.out).await
     } else if options.has("alter") {
         alter(cluster, options).await
     } else if options.has("list") {
-        let topics = matching(cluster, options).await?;
-        answer::rows("topics", topics.iter().map(|name| json!({"name": name})));
+        let topics = matching_topics(cluster, options).await?;
+        report::rows("topics", topics.iter().map(|name| json!({"name": name})));
         Ok(writeln!(streams.out, "{}", topics.join("\n"))?)
     } else if options.has("describe") {
         describe(cluster, options, streams.out).await
     } else {
-        let topics = existing(cluster, options).await?;
-        let outcomes = topics::delete(cluster, &topics).await.map_err(|e| Failure::of_error(&e, "deleteTopics"))?;
-        tell("delete", &outcomes);
+        let topics = existing_topics(cluster, options).await?;
+        let outcomes =
+            topics::delete(cluster, &topics).await.map_err(|e| Failure::from_ops_error(&e, "deleteTopics"))?;
+        report_outcomes("delete", &outcomes);
         outcomes.into_iter().try_for_each(|outcome| outcome.result.map_err(|refusal| Failure::from(refusal).into()))
     }
 }
 
 /// Reports the outcome for each topic. If the tool then fails, the first error is recorded a second time.
-fn tell(action: &str, outcomes: &[Outcome]) {
-    answer::of(answer::ACTIONS);
+fn report_outcomes(action: &str, outcomes: &[Outcome]) {
+    report::set_kind(report::ACTIONS);
     for outcome in outcomes {
-        answer::outcome(
+        report::outcome(
             action,
             "topic",
             &outcome.name,
@@ -243,7 +244,7 @@ fn tell(action: &str, outcomes: &[Outcome]) {
 }
 
 /// Reads the topic definition for `--create` and `--alter`.
-fn wanted(options: &Options) -> Result<NewTopic, ActionError> {
+fn topic_spec(options: &Options) -> Result<NewTopic, ActionError> {
     let name = options.value("topic")?.unwrap_or_default().to_owned();
     let partitions = options.number::<i32>("partitions")?;
     let replication_factor = options.number::<i32>("replication-factor")?;
@@ -254,10 +255,10 @@ fn wanted(options: &Options) -> Result<NewTopic, ActionError> {
     let configs = parse_configs(&options.values("config"))?;
     if options.has("create") {
         if replication_factor.is_some_and(|factor| !(1..=i32::from(i16::MAX)).contains(&factor)) {
-            return Err(illegal("The replication factor must be between 1 and 32767 inclusive").into());
+            return Err(illegal_argument("The replication factor must be between 1 and 32767 inclusive").into());
         }
         if partitions.is_some_and(|count| count < 1) {
-            return Err(illegal("The partitions must be greater than 0").into());
+            return Err(illegal_argument("The partitions must be greater than 0").into());
         }
     }
     let replication_factor = replication_factor.and_then(|factor| i16::try_from(factor).ok());
@@ -270,24 +271,24 @@ fn parse_assignment(text: &str) -> Result<Vec<Vec<i32>>, Failure> {
     for (partition, list) in text.split(',').enumerate() {
         let brokers = list.split(':').map(|id| {
             let id = id.trim();
-            let bad = || Failure::of("java.lang.NumberFormatException", format!("For input string: \"{id}\""));
+            let bad = || Failure::new("java.lang.NumberFormatException", format!("For input string: \"{id}\""));
             id.parse::<i32>().map_err(|_| bad())
         });
         let brokers = brokers.collect::<Result<Vec<i32>, Failure>>()?;
-        let twice: BTreeSet<String> = brokers
+        let duplicates: BTreeSet<String> = brokers
             .iter()
             .filter(|id| brokers.iter().filter(|other| other == id).count() > 1)
             .map(ToString::to_string)
             .collect();
-        if !twice.is_empty() {
-            let twice: Vec<String> = twice.into_iter().collect();
-            return Err(Failure::of(
+        if !duplicates.is_empty() {
+            let duplicates: Vec<String> = duplicates.into_iter().collect();
+            return Err(Failure::new(
                 "org.apache.kafka.tools.AdminCommandFailedException",
-                format!("Partition replica lists may not contain duplicate entries: {}", twice.join(",")),
+                format!("Partition replica lists may not contain duplicate entries: {}", duplicates.join(",")),
             ));
         }
         if assignment.first().is_some_and(|first| first.len() != brokers.len()) {
-            return Err(Failure::of(
+            return Err(Failure::new(
                 "org.apache.kafka.tools.AdminOperationException",
                 format!("Partition {partition} has different replication factor: {brokers:?}"),
             ));
@@ -302,7 +303,7 @@ fn parse_configs(words: &[&str]) -> Result<Vec<(String, String)>, Failure> {
     for word in words {
         let parts: Vec<&str> = word.trim_end_matches('=').split('=').map(str::trim).collect();
         let [name, value] = parts[..] else {
-            return Err(illegal(
+            return Err(illegal_argument(
                 "requirement failed: Invalid topic config: all configs to be added must be in the format \"key=val\".",
             ));
         };
@@ -313,7 +314,7 @@ fn parse_configs(words: &[&str]) -> Result<Vec<(String, String)>, Failure> {
 }
 
 async fn create(cluster: &Cluster, options: &Options, out: &mut dyn Write) -> Result<(), ActionError> {
-    let topic = wanted(options)?;
+    let topic = topic_spec(options)?;
     if topic.name.contains(['.', '_']) {
         writeln!(
             out,
@@ -321,28 +322,29 @@ async fn create(cluster: &Cluster, options: &Options, out: &mut dyn Write) -> Re
         )?;
     }
     let name = topic.name.clone();
-    let outcomes = topics::create(cluster, &[topic], false).await.map_err(|e| Failure::of_error(&e, "createTopics"))?;
+    let outcomes =
+        topics::create(cluster, &[topic], false).await.map_err(|e| Failure::from_ops_error(&e, "createTopics"))?;
     let result = outcomes.into_iter().find(|outcome| outcome.name == name).map(|outcome| outcome.result);
     if let Some(Err(refusal)) = &result
         && !(refusal.code == ErrorCode::TopicAlreadyExists && options.has("if-not-exists"))
     {
-        answer::refused("create", "topic", &name, refusal.text());
+        report::refused("create", "topic", &name, refusal.text());
     }
     match result {
         Some(Err(refusal)) if refusal.code == ErrorCode::TopicAlreadyExists && options.has("if-not-exists") => {
-            answer::of(answer::ACTIONS);
+            report::set_kind(report::ACTIONS);
             Ok(())
         }
         // The Java tool detects a value of the wrong type itself, before it sends the request.
         Some(Err(refusal)) if refusal.text().starts_with("Invalid value ") => {
-            Err(Failure::of("org.apache.kafka.common.config.ConfigException", refusal.text()).into())
+            Err(Failure::new("org.apache.kafka.common.config.ConfigException", refusal.text()).into())
         }
         Some(Err(refusal)) => Err(Failure::from(refusal).into()),
         Some(Ok(_)) => {
-            answer::did("create", "topic", &name);
+            report::action_done("create", "topic", &name);
             Ok(writeln!(out, "Created topic {name}.")?)
         }
-        None => Err(Failure::of(
+        None => Err(Failure::new(
             "org.apache.kafka.common.errors.ApiException",
             format!("The server response did not contain a result for topic {name}"),
         )
@@ -351,34 +353,36 @@ async fn create(cluster: &Cluster, options: &Options, out: &mut dyn Write) -> Re
 }
 
 async fn alter(cluster: &Cluster, options: &Options) -> Result<(), ActionError> {
-    let wanted = wanted(options)?;
-    let names = existing(cluster, options).await?;
+    let wanted = topic_spec(options)?;
+    let names = existing_topics(cluster, options).await?;
     if names.is_empty() {
-        tell("alter", &[]);
+        report_outcomes("alter", &[]);
         return Ok(());
     }
-    let metadata =
-        cluster.metadata(Topics::Named(&names)).await.map_err(|e| Failure::of_error(&e.into(), "describeTopics"))?;
+    let metadata = cluster
+        .metadata(Topics::Named(&names))
+        .await
+        .map_err(|e| Failure::from_ops_error(&e.into(), "describeTopics"))?;
     let count = wanted.partitions.unwrap_or_default();
-    let more: Vec<NewPartitions> = names
+    let new_partitions: Vec<NewPartitions> = names
         .into_iter()
         .map(|topic| {
-            let there = metadata.topics.get(&topic).map_or(0, |topic| topic.partitions.len());
-            NewPartitions { topic, count, assignment: wanted.assignment.iter().skip(there).cloned().collect() }
+            let current_count = metadata.topics.get(&topic).map_or(0, |topic| topic.partitions.len());
+            NewPartitions { topic, count, assignment: wanted.assignment.iter().skip(current_count).cloned().collect() }
         })
         .collect();
-    let outcomes = topics::create_partitions(cluster, &more, false).await;
-    let outcomes = outcomes.map_err(|e| Failure::of_error(&e, "createPartitions"))?;
-    tell("alter", &outcomes);
+    let outcomes = topics::create_partitions(cluster, &new_partitions, false).await;
+    let outcomes = outcomes.map_err(|e| Failure::from_ops_error(&e, "createPartitions"))?;
+    report_outcomes("alter", &outcomes);
     outcomes.into_iter().try_for_each(|outcome| outcome.result.map_err(|refusal| Failure::from(refusal).into()))
 }
 
 /// Returns the sorted topics that match `--topic`, or all topics if it is absent.
-async fn matching(cluster: &Cluster, options: &Options) -> Result<Vec<String>, ActionError> {
-    let metadata = cluster.metadata(Topics::All).await.map_err(|e| Failure::of_error(&e.into(), "listTopics"))?;
+async fn matching_topics(cluster: &Cluster, options: &Options) -> Result<Vec<String>, ActionError> {
+    let metadata = cluster.metadata(Topics::All).await.map_err(|e| Failure::from_ops_error(&e.into(), "listTopics"))?;
     let pattern = match options.value("topic")? {
         Some(text) => {
-            Some(TopicPattern::new(text).map_err(|message| Failure::of("java.lang.RuntimeException", message))?)
+            Some(TopicPattern::new(text).map_err(|message| Failure::new("java.lang.RuntimeException", message))?)
         }
         None => None,
     };
@@ -392,11 +396,11 @@ async fn matching(cluster: &Cluster, options: &Options) -> Result<Vec<String>, A
 }
 
 /// Like [`matching_topics`], but no match is an error unless `--if-exists` is given.
-async fn existing(cluster: &Cluster, options: &Options) -> Result<Vec<String>, ActionError> {
-    let names = matching(cluster, options).await?;
+async fn existing_topics(cluster: &Cluster, options: &Options) -> Result<Vec<String>, ActionError> {
+    let names = matching_topics(cluster, options).await?;
     match options.value("topic")? {
-        Some(asked) if names.is_empty() && !asked.is_empty() && !options.has("if-exists") => {
-            Err(illegal(format!("Topic '{asked}' does not exist as expected")).into())
+        Some(requested) if names.is_empty() && !requested.is_empty() && !options.has("if-exists") => {
+            Err(illegal_argument(format!("Topic '{requested}' does not exist as expected")).into())
         }
         _ => Ok(names),
     }

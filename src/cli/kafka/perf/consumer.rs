@@ -54,7 +54,7 @@ pub const OPTIONS: &[Opt] = &[
 ];
 
 /// Converts an error that occurs after parsing. Only its message is printed.
-fn told(error: impl ToString) -> Stop {
+fn to_stop(error: impl ToString) -> Stop {
     Stop::Failure(error.to_string())
 }
 
@@ -75,7 +75,7 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     if !options.has("hide-header") {
         writeln!(streams.out, "{}", header(detailed))?;
     }
-    let plan = Plan::read(&options)?;
+    let plan = Plan::from_options(&options)?;
     streams.out.flush()?;
     block_on(plan.run(&options, streams))?;
     if options.has("print-metrics") {
@@ -88,7 +88,7 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
 struct Plan {
     client: ClientConfig,
     consumer: ConsumerConfig,
-    who: String,
+    log_prefix: String,
     records: i64,
     timeout: i64,
     interval: i64,
@@ -98,38 +98,39 @@ struct Plan {
 }
 
 impl Plan {
-    fn read(options: &Options) -> Result<Plan, Stop> {
+    fn from_options(options: &Options) -> Result<Plan, Stop> {
         let file = if options.has("consumer.config") { "consumer.config" } else { "command-config" };
         let properties = properties(options, file)?;
-        let construct = |_| told("Failed to construct kafka consumer");
-        let bootstrap = options.value("bootstrap-server").map_err(told)?;
+        let construct = |_| to_stop("Failed to construct kafka consumer");
+        let bootstrap = options.value("bootstrap-server").map_err(to_stop)?;
         let client = resolved(bootstrap, &properties).map_err(construct)?.patient();
-        let consumer = ConsumerConfig::from_properties(&properties).map_err(told)?;
+        let consumer = ConsumerConfig::from_properties(&properties).map_err(to_stop)?;
         let name = if options.has("messages") { "messages" } else { "num-records" };
-        let records = options.number(name).map_err(told)?.unwrap_or_default();
-        let timeout = options.number("timeout").map_err(told)?.unwrap_or_default();
-        let interval: i64 = options.number("reporting-interval").map_err(told)?.unwrap_or_default();
+        let records = options.number(name).map_err(to_stop)?.unwrap_or_default();
+        let timeout = options.number("timeout").map_err(to_stop)?.unwrap_or_default();
+        let interval: i64 = options.number("reporting-interval").map_err(to_stop)?.unwrap_or_default();
         if interval <= 0 {
-            return Err(told("Reporting interval must be greater than 0."));
+            return Err(to_stop("Reporting interval must be greater than 0."));
         }
-        let pattern = options.value("date-format").map_err(told)?.unwrap_or_default();
-        let dates = DateFormat::new(pattern).map_err(told)?;
-        let poll_records = properties.number("max.poll.records").map_err(told)?.unwrap_or(500).max(1);
+        let pattern = options.value("date-format").map_err(to_stop)?.unwrap_or_default();
+        let dates = DateFormat::new(pattern).map_err(to_stop)?;
+        let poll_records = properties.number("max.poll.records").map_err(to_stop)?.unwrap_or(500).max(1);
         let get = |key| properties.get(key).unwrap_or_default();
-        let who = format!("[Consumer clientId={}, groupId={}]", get("client.id"), get("group.id"));
-        Ok(Plan { client, consumer, who, records, timeout, interval, poll_records, dates })
+        let log_prefix = format!("[Consumer clientId={}, groupId={}]", get("client.id"), get("group.id"));
+        Ok(Plan { client, consumer, log_prefix, records, timeout, interval, poll_records, dates })
     }
 
     async fn run(self, options: &Options, streams: &mut Streams<'_>) -> Result<(), Stop> {
-        let failed = |error: ClientError| told(Failure::of_error(&OpsError::Client(error), "consumer").message);
+        let failed =
+            |error: ClientError| to_stop(Failure::from_ops_error(&OpsError::Client(error), "consumer").message);
         let mut report = Report::new(self.interval, options.has("show-detailed-stats"), &self.dates);
         let cluster = Cluster::new(self.client.clone());
-        let mut heard = millis();
+        let mut last_received = millis();
         let topics = loop {
             match topics(&cluster, options, &self.consumer).await {
                 Ok(topics) => break Some(topics?),
                 Err(error) if error.is_unreachable() => {
-                    if !self.patience(&error, heard, streams).await? {
+                    if !self.warn_and_back_off(&error, last_received, streams).await? {
                         break None;
                     }
                 }
@@ -138,21 +139,22 @@ impl Plan {
         };
         if let Some(topics) = topics {
             let mut consumer = Consumer::subscribe(cluster, self.consumer.clone(), topics).map_err(failed)?;
-            heard = millis();
-            let mut now = heard;
-            while report.records() < self.records && now - heard <= self.timeout {
+            last_received = millis();
+            let mut now = last_received;
+            while report.records() < self.records && now - last_received <= self.timeout {
                 // A slow group join must not keep the tool running past its timeout.
-                let left = Duration::from_millis((self.timeout - (millis() - heard)).max(0).unsigned_abs() + 100);
+                let left =
+                    Duration::from_millis((self.timeout - (millis() - last_received)).max(0).unsigned_abs() + 100);
                 let polled = tokio::time::timeout(left, consumer.poll(Duration::from_millis(100))).await;
-                report.rebalanced(consumer.rebalance_time());
+                report.set_rebalance_time(consumer.rebalance_time());
                 match polled {
                     Ok(Ok(fetched)) if fetched.is_empty() => {}
                     Ok(Ok(fetched)) => {
-                        heard = millis();
-                        self.take(fetched, &mut consumer, &mut report, streams)?;
+                        last_received = millis();
+                        self.count_records(fetched, &mut consumer, &mut report, streams)?;
                     }
                     Ok(Err(error)) if error.is_unreachable() => {
-                        self.patience(&error, heard, streams).await?;
+                        self.warn_and_back_off(&error, last_received, streams).await?;
                     }
                     Ok(Err(error)) => return Err(failed(error)),
                     Err(_) => break,
@@ -169,15 +171,20 @@ impl Plan {
     }
 
     /// Logs a connection error like the Java client, and backs off. Returns whether to retry.
-    async fn patience(&self, error: &ClientError, heard: i64, streams: &mut Streams<'_>) -> Result<bool, Stop> {
+    async fn warn_and_back_off(
+        &self,
+        error: &ClientError,
+        last_received: i64,
+        streams: &mut Streams<'_>,
+    ) -> Result<bool, Stop> {
         let now = jiff::Zoned::now().strftime("%Y-%m-%d %H:%M:%S,%3f").to_string();
-        writeln!(streams.err, "[{now}] WARN {} {error} (org.apache.kafka.clients.NetworkClient)", self.who)?;
+        writeln!(streams.err, "[{now}] WARN {} {error} (org.apache.kafka.clients.NetworkClient)", self.log_prefix)?;
         tokio::time::sleep(self.client.retry_backoff_max).await;
-        Ok(millis() - heard <= self.timeout)
+        Ok(millis() - last_received <= self.timeout)
     }
 
     /// Counts the records of a fetch response, up to the end of the poll that reaches the limit.
-    fn take(
+    fn count_records(
         &self,
         fetched: Vec<PartitionRecords>,
         consumer: &mut Consumer,
@@ -205,7 +212,7 @@ impl Plan {
                 }
                 !enough && printed.is_ok()
             });
-            consumer.used_until(&records.topic, records.partition, next.map_err(told)?);
+            consumer.used_until(&records.topic, records.partition, next.map_err(to_stop)?);
             printed?;
         }
         Ok(())
@@ -234,7 +241,7 @@ async fn topics(
 ) -> Result<Result<Vec<String>, Stop>, ClientError> {
     // Connect first, because a group join would retry silently for longer than the tool's timeout.
     cluster.connection(Target::Any).await?;
-    let value = |name| options.value(name).map_err(|error: OptionError| told(error));
+    let value = |name| options.value(name).map_err(|error: OptionError| to_stop(error));
     let pattern = match (value("topic"), value("include")) {
         (Ok(Some(topic)), _) => return Ok(Ok(vec![topic.to_owned()])),
         (Err(stop), _) | (_, Err(stop)) => return Ok(Err(stop)),
@@ -242,25 +249,25 @@ async fn topics(
     };
     match JavaRegex::whole(pattern) {
         Ok(pattern) => subscribed(cluster, &pattern, settings).await.map(Ok),
-        Err(error) => Ok(Err(told(error))),
+        Err(error) => Ok(Err(to_stop(error))),
     }
 }
 
 fn properties(options: &Options, file: &str) -> Result<Properties, Stop> {
-    let mut properties = match options.value(file).map_err(told)? {
-        Some(path) => load(path).map_err(|failure| told(failure.message))?,
+    let mut properties = match options.value(file).map_err(to_stop)? {
+        Some(path) => load(path).map_err(|failure| to_stop(failure.message))?,
         None => Properties::default(),
     };
     for pair in options.values("command-property") {
         let (key, value) = pair.split_once('=').unwrap_or((pair, ""));
         properties.set(key, value);
     }
-    let group = match options.value("group").map_err(told)? {
+    let group = match options.value("group").map_err(to_stop)? {
         Some(group) => group.to_owned(),
         None => format!("perf-consumer-{}", millis() % 100_000),
     };
     properties.set("group.id", group);
-    let number = |name: &str| options.number::<i32>(name).map_err(told).map(|n| n.unwrap_or_default().to_string());
+    let number = |name: &str| options.number::<i32>(name).map_err(to_stop).map(|n| n.unwrap_or_default().to_string());
     properties.set("receive.buffer.bytes", number("socket-buffer-size")?);
     properties.set("max.partition.fetch.bytes", number("fetch-size")?);
     properties.set("auto.offset.reset", if options.has("from-latest") { "latest" } else { "earliest" });
@@ -292,7 +299,7 @@ mod tests {
                 "Option \"[consumer.config]\" can't be used with option \"[command-config]\"",
             ),
         ] {
-            assert_eq!(TOOL.said(line), (1, String::new(), expected.to_owned()), "{line}");
+            assert_eq!(TOOL.run_captured(line), (1, String::new(), expected.to_owned()), "{line}");
         }
     }
 
@@ -306,9 +313,9 @@ mod tests {
             ("--num-records 1 --command-config /nowhere", "/nowhere"),
         ] {
             let line = format!("--bootstrap-server 127.0.0.1:1 --topic t {words}");
-            assert_eq!(TOOL.said(&line), (1, heads.clone(), expected.to_owned()), "{line}");
+            assert_eq!(TOOL.run_captured(&line), (1, heads.clone(), expected.to_owned()), "{line}");
         }
-        let old = TOOL.said("--bootstrap-server 127.0.0.1:1 --topic t --messages x --hide-header");
+        let old = TOOL.run_captured("--bootstrap-server 127.0.0.1:1 --topic t --messages x --hide-header");
         assert_eq!(old.1, "Warning: --messages is deprecated. Use --num-records instead.\n");
     }
 }

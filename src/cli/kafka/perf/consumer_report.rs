@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use crate::answer;
 use crate::java::date_format::DateFormat;
 use crate::java::{fixed, millis};
+use crate::report;
 
 /// The document kind of its JSON output.
 const KIND: &str = "consumer-perf";
@@ -58,7 +58,7 @@ impl<'a> Report<'a> {
     }
 
     /// Sets the total time spent in rebalances so far.
-    pub fn rebalanced(&mut self, total: Duration) {
+    pub fn set_rebalance_time(&mut self, total: Duration) {
         self.rebalance = total.as_millis() as i64;
     }
 
@@ -80,8 +80,8 @@ impl<'a> Report<'a> {
         let fetch = now - self.reported.at - rebalance;
         let mib = (self.bytes - self.reported.bytes) as f64 / MIB;
         let records = (self.records - self.reported.records) as f64;
-        let a_second = |amount: f64| if fetch <= 0 { 0.0 } else { 1000.0 * amount / fetch as f64 };
-        answer::row(KIND, || {
+        let per_second = |amount: f64| if fetch <= 0 { 0.0 } else { 1000.0 * amount / fetch as f64 };
+        report::row(KIND, || {
             json!({
                 "final": false,
                 "end_ms": now,
@@ -101,8 +101,8 @@ impl<'a> Report<'a> {
             fixed(1000.0 * mib / elapsed, 4),
             self.records,
             fixed(records / elapsed * 1000.0, 4),
-            fixed(a_second(mib), 4),
-            fixed(a_second(records), 4),
+            fixed(per_second(mib), 4),
+            fixed(per_second(records), 4),
         )
     }
 
@@ -117,7 +117,7 @@ impl<'a> Report<'a> {
         let fetching = if fetch == 0 && self.records > 0 { 0.001 } else { fetch as f64 / 1000.0 };
         let mib = self.bytes as f64 / MIB;
         let records = self.records as f64;
-        answer::row(KIND, || {
+        report::row(KIND, || {
             json!({
                 "final": true,
                 "end_ms": ended,
@@ -160,7 +160,7 @@ mod tests {
     fn prints_one_summary_row() {
         let dates = DateFormat::new("'D'").unwrap();
         let mut report = Report::started(1_000, 5_000, false, &dates);
-        report.rebalanced(Duration::from_millis(500));
+        report.set_rebalance_time(Duration::from_millis(500));
         for _ in 0..3 {
             assert_eq!(report.record(1 << 19, 1_200), None);
         }
@@ -172,7 +172,7 @@ mod tests {
         let dates = DateFormat::new("'D'").unwrap();
         let mut report = Report::started(0, 1_000, true, &dates);
         assert_eq!(report.record(1 << 20, 999), None);
-        report.rebalanced(Duration::from_millis(1_500));
+        report.set_rebalance_time(Duration::from_millis(1_500));
         assert_eq!(
             report.record(1 << 20, 2_000).unwrap(),
             "D, 0, 2.0000, 1.0000, 2, 1.0000, 1500, 500, 4.0000, 4.0000"

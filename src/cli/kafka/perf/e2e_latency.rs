@@ -6,12 +6,12 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use crate::answer;
 use crate::cluster::{Failure, block_on, load, resolved};
 use crate::grammar::jopt::{Opt, Options, Type, parse};
 use crate::grammar::usage::{HELP, Stop, Streams, VERSION, help_or_version, require};
 use crate::java::fixed;
 use crate::java::random::Random;
+use crate::report;
 use crate::tool::{Grammar, Tool};
 use logbus_client::{
     ClientConfig, ClientError, Cluster, Consumer, ConsumerConfig, Producer, ProducerConfig, ProducerRecord, Properties,
@@ -33,7 +33,7 @@ pub(crate) const TOOL: Tool = Tool {
 };
 
 /// Maximum time to wait for a produced record to be consumed.
-const PATIENCE: Duration = Duration::from_secs(60);
+const POLL_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The options, in the order of the help table.
 pub const OPTIONS: &[Opt] = &[
@@ -59,30 +59,30 @@ pub const OPTIONS: &[Opt] = &[
 const REQUIRED: [&str; 5] = ["bootstrap-server", "topic", "num-records", "producer-acks", "record-size"];
 
 /// Converts an error that occurs after parsing. Only its message is printed.
-fn told(error: impl ToString) -> Stop {
+fn to_stop(error: impl ToString) -> Stop {
     Stop::Failure(error.to_string())
 }
 
 /// Runs the tool.
 pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
-    let args = named(args, streams)?;
+    let args = to_named_args(args, streams)?;
     let options = parse(OPTIONS, &args).map_err(|error| Stop::Usage(error.to_string()))?;
     let about = "This tool measures end-to-end latency in Kafka by sending messages and timing their reception.";
     help_or_version(&options, args.is_empty(), about, streams)?;
     require(&options, &REQUIRED)?;
-    let plan = Plan::read(&options)?;
+    let plan = Plan::from_options(&options)?;
     streams.out.flush()?;
     block_on(plan.run(streams))
 }
 
 /// Converts the deprecated positional arguments to named options.
-fn named(args: &[String], streams: &mut Streams<'_>) -> Result<Vec<String>, Stop> {
+fn to_named_args(args: &[String], streams: &mut Streams<'_>) -> Result<Vec<String>, Stop> {
     let is_named = |arg: &String| arg.strip_prefix("--").is_some_and(|name| REQUIRED.contains(&name));
     if args.is_empty() || args.iter().any(is_named) {
         return Ok(args.to_vec());
     }
     if args.len() != 5 && args.len() != 6 {
-        return Err(told(format!(
+        return Err(to_stop(format!(
             "Invalid number of arguments. Expected 5 or 6 positional arguments, but got {}. Usage: bootstrap-server topic num-records producer-acks record-size [optional] command-config",
             args.len()
         )));
@@ -110,16 +110,16 @@ struct Plan {
 }
 
 impl Plan {
-    fn read(options: &Options) -> Result<Plan, Stop> {
-        let acks = options.value("producer-acks").map_err(told)?.unwrap_or_default();
+    fn from_options(options: &Options) -> Result<Plan, Stop> {
+        let acks = options.value("producer-acks").map_err(to_stop)?.unwrap_or_default();
         if acks != "1" && acks != "all" {
             let text = "Invalid value for --producer-acks. Latency testing requires synchronous acknowledgement. Please use '1' or 'all'.";
             return Err(Stop::Usage(text.to_owned()));
         }
-        let number = |name: &str, least: i32, must: &str| -> Result<i32, Stop> {
-            let number = options.number(name).map_err(told)?.unwrap_or(0);
-            if number < least {
-                return Err(Stop::Usage(format!("Value for --{name} must be a {must}.")));
+        let number = |name: &str, min: i32, requirement: &str| -> Result<i32, Stop> {
+            let number = options.number(name).map_err(to_stop)?.unwrap_or(0);
+            if number < min {
+                return Err(Stop::Usage(format!("Value for --{name} must be a {requirement}.")));
             }
             Ok(number)
         };
@@ -130,8 +130,8 @@ impl Plan {
         let header_value =
             usize::try_from(number("record-header-size", -1, "non-negative integer or -1 for null header value")?).ok();
         let headers = size("num-headers")?;
-        let mut properties = match options.value("command-config").map_err(told)? {
-            Some(path) => load(path).map_err(|failure| told(failure.message))?,
+        let mut properties = match options.value("command-config").map_err(to_stop)? {
+            Some(path) => load(path).map_err(|failure| to_stop(failure.message))?,
             None => Properties::default(),
         };
         for (key, value) in [
@@ -143,13 +143,15 @@ impl Plan {
         ] {
             properties.set(key, value);
         }
-        let bootstrap = options.value("bootstrap-server").map_err(told)?;
+        let bootstrap = options.value("bootstrap-server").map_err(to_stop)?;
         Ok(Plan {
-            topic: options.value("topic").map_err(told)?.unwrap_or_default().to_owned(),
+            topic: options.value("topic").map_err(to_stop)?.unwrap_or_default().to_owned(),
             records,
-            client: resolved(bootstrap, &properties).map_err(|_| told("Failed to construct kafka consumer"))?.patient(),
-            producer: ProducerConfig::from_properties(&properties).map_err(told)?,
-            consumer: ConsumerConfig::from_properties(&properties).map_err(told)?,
+            client: resolved(bootstrap, &properties)
+                .map_err(|_| to_stop("Failed to construct kafka consumer"))?
+                .patient(),
+            producer: ProducerConfig::from_properties(&properties).map_err(to_stop)?,
+            consumer: ConsumerConfig::from_properties(&properties).map_err(to_stop)?,
             value,
             key,
             headers,
@@ -159,7 +161,8 @@ impl Plan {
     }
 
     async fn run(self, streams: &mut Streams<'_>) -> Result<(), Stop> {
-        let failed = |error: ClientError| told(Failure::of_error(&OpsError::Client(error), "listTopics").message);
+        let failed =
+            |error: ClientError| to_stop(Failure::from_ops_error(&OpsError::Client(error), "listTopics").message);
         // Use separate connections, so that a fetch response does not queue behind a produce response.
         let (reading, writing) = (Cluster::new(self.client.clone()), Cluster::new(self.client.clone()));
         let known = reading.metadata(Topics::All).await.map_err(failed)?;
@@ -169,9 +172,9 @@ impl Plan {
         let mut consumer = self.consumer(reading).await.map_err(failed)?;
         let mut producer = Producer::new(writing, self.producer.clone());
         let mut random = Random::new(0);
-        let mut times = Times::default();
+        let mut times = Latencies::default();
         for n in 0..self.records {
-            let sent = Sent::random(&self, &mut random);
+            let sent = SentRecord::random(&self, &mut random);
             let headers: Vec<(&[u8], Option<&[u8]>)> =
                 sent.headers.iter().map(|(key, value)| (key.as_slice(), value.as_deref())).collect();
             let record = ProducerRecord {
@@ -181,14 +184,14 @@ impl Plan {
                 headers: &headers,
                 ..ProducerRecord::default()
             };
-            let begun = Instant::now();
+            let started = Instant::now();
             let produced = match producer.send(&record).await {
                 Ok(_) => producer.flush().await,
                 Err(error) => Err(error),
             };
-            produced.map_err(|error| told(Failure::of_error(&OpsError::Client(error), "produce")))?;
-            let fetched = consumer.poll(PATIENCE).await.map_err(failed)?;
-            let took = begun.elapsed();
+            produced.map_err(|error| to_stop(Failure::from_ops_error(&OpsError::Client(error), "produce")))?;
+            let fetched = consumer.poll(POLL_TIMEOUT).await.map_err(failed)?;
+            let latency = started.elapsed();
             let mut found = Vec::new();
             for part in &fetched {
                 part.for_each(|record| {
@@ -197,15 +200,15 @@ impl Plan {
                 })
                 .map_err(failed)?;
             }
-            judge(found).map_err(told)?;
+            validate_poll(found).map_err(to_stop)?;
             if n % 1000 == 0 {
-                writeln!(streams.out, "{n}\t{:?}", took.as_nanos() as f64 / 1000.0 / 1000.0)?;
+                writeln!(streams.out, "{n}\t{:?}", latency.as_nanos() as f64 / 1000.0 / 1000.0)?;
                 streams.out.flush()?;
             }
-            times.add(took);
+            times.add(latency);
         }
         times.sort();
-        answer::whole("e2e-latency", || times.document());
+        report::document("e2e-latency", || times.document());
         streams.out.write_all(times.summary().as_bytes())?;
         Ok(())
     }
@@ -240,25 +243,25 @@ async fn create_topic(cluster: &Cluster, topic: &str, streams: &mut Streams<'_>)
             Some(Err(refusal)) => Failure::from(refusal),
             _ => return Ok(()),
         },
-        Err(error) => Failure::of_error(&error, "createTopics"),
+        Err(error) => Failure::from_ops_error(&error, "createTopics"),
     };
     writeln!(streams.out, "Creation of topic {topic} failed")?;
-    Err(told(format!("java.util.concurrent.ExecutionException: {failure}")))
+    Err(to_stop(format!("java.util.concurrent.ExecutionException: {failure}")))
 }
 
 /// A produced record.
 #[derive(Debug, Default)]
-struct Sent {
+struct SentRecord {
     key: Vec<u8>,
     value: Vec<u8>,
     headers: Vec<(Vec<u8>, Option<Vec<u8>>)>,
 }
 
-impl Sent {
-    fn random(plan: &Plan, random: &mut Random) -> Sent {
+impl SentRecord {
+    fn random(plan: &Plan, random: &mut Random) -> SentRecord {
         // Like Kafka's tool, repeat one letter for all bytes.
         let mut bytes = |length: usize| vec![b'A' + random.below(26) as u8; length];
-        Sent {
+        SentRecord {
             key: bytes(plan.key),
             value: bytes(plan.value),
             headers: (0..plan.headers).map(|_| (bytes(plan.header_key), plan.header_value.map(&mut bytes))).collect(),
@@ -318,7 +321,7 @@ fn array(bytes: Option<&[u8]>) -> String {
 }
 
 /// Checks that the poll returned exactly the record that was produced.
-fn judge(found: Vec<Result<(), String>>) -> Result<(), String> {
+fn validate_poll(found: Vec<Result<(), String>>) -> Result<(), String> {
     let count = found.len();
     match found.into_iter().next() {
         None => Err("poll() timed out before finding a result (timeout:[60000ms])".to_owned()),
@@ -330,15 +333,15 @@ fn judge(found: Vec<Result<(), String>>) -> Result<(), String> {
 
 /// The latency of each record.
 #[derive(Debug, Default)]
-struct Times {
+struct Latencies {
     total: Duration,
     millis: Vec<u128>,
 }
 
-impl Times {
-    fn add(&mut self, took: Duration) {
-        self.total += took;
-        self.millis.push(took.as_millis());
+impl Latencies {
+    fn add(&mut self, latency: Duration) {
+        self.total += latency;
+        self.millis.push(latency.as_millis());
     }
 
     fn sort(&mut self) {
@@ -346,8 +349,8 @@ impl Times {
     }
 
     /// Returns the latency at a quantile. The latencies must be sorted.
-    fn at(&self, share: f64) -> u128 {
-        self.millis.get((self.millis.len() as f64 * share) as usize).copied().unwrap_or(0)
+    fn quantile_ms(&self, quantile: f64) -> u128 {
+        self.millis.get((self.millis.len() as f64 * quantile) as usize).copied().unwrap_or(0)
     }
 
     fn average(&self) -> f64 {
@@ -355,7 +358,7 @@ impl Times {
     }
 
     fn document(&self) -> Value {
-        let at = |share| u64::try_from(self.at(share)).unwrap_or(u64::MAX);
+        let at = |share| u64::try_from(self.quantile_ms(share)).unwrap_or(u64::MAX);
         json!({
             "records": self.millis.len(),
             "average_ms": self.average(),
@@ -369,9 +372,9 @@ impl Times {
         format!(
             "Avg latency: {} ms\nPercentiles: 50th = {}, 99th = {}, 99.9th = {}\n",
             fixed(self.average(), 4),
-            self.at(0.5),
-            self.at(0.99),
-            self.at(0.999)
+            self.quantile_ms(0.5),
+            self.quantile_ms(0.99),
+            self.quantile_ms(0.999)
         )
     }
 }
@@ -408,21 +411,21 @@ mod tests {
                 "Cannot parse argument 'x' of option num-records",
             ),
         ] {
-            assert_eq!(TOOL.said(line), (1, String::new(), expected.to_owned()), "{line}");
+            assert_eq!(TOOL.run_captured(line), (1, String::new(), expected.to_owned()), "{line}");
         }
     }
 
     #[test]
     fn accepts_deprecated_positional_arguments() {
-        let (code, out, err) = TOOL.said("a:1 t 1 2 1");
+        let (code, out, err) = TOOL.run_captured("a:1 t 1 2 1");
         assert!(out.starts_with("WARNING: Positional argument usage is deprecated"), "{out}");
         assert!(code == 1 && err.starts_with("Invalid value for --producer-acks."), "{err}");
-        assert_eq!(TOOL.said("a:1 t 1 1 1 /nowhere").2, "/nowhere");
+        assert_eq!(TOOL.run_captured("a:1 t 1 1 1 /nowhere").2, "/nowhere");
     }
 
     #[test]
     fn latency_summary_matches_kafka() {
-        let mut times = Times::default();
+        let mut times = Latencies::default();
         for millis in [3, 1, 2, 10] {
             times.add(Duration::from_micros(millis * 1_000 + 500));
         }
@@ -432,12 +435,12 @@ mod tests {
 
     #[test]
     fn poll_must_return_exactly_the_produced_record() {
-        assert!(judge(Vec::new()).unwrap_err().starts_with("poll() timed out"));
+        assert!(validate_poll(Vec::new()).unwrap_err().starts_with("poll() timed out"));
         assert_eq!(
-            judge(vec![Ok(()), Ok(())]).unwrap_err(),
+            validate_poll(vec![Ok(()), Ok(())]).unwrap_err(),
             "Only one result was expected during this test. We found [2]"
         );
-        assert_eq!(judge(vec![Ok(())]), Ok(()));
+        assert_eq!(validate_poll(vec![Ok(())]), Ok(()));
         assert_eq!((array(None), array(Some(b"A\xff"))), ("null".to_owned(), "[65, -1]".to_owned()));
     }
 }

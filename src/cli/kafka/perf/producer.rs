@@ -3,8 +3,8 @@
 use std::collections::{HashMap, VecDeque};
 use std::time::Duration;
 
-use crate::cluster::{Failure, block_on, is_awaited, resolved};
-use crate::grammar::argparse::{Argument, Group, Parser, Refused, Type};
+use crate::cluster::{Failure, block_on, is_coordinator_unavailable, resolved};
+use crate::grammar::argparse::{Argument, Group, ParseError, Parser, Type};
 use crate::grammar::usage::{Stop, Streams};
 use crate::java::millis;
 use crate::perf::producer_plan::Plan;
@@ -155,11 +155,11 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
             return Ok(());
         }
         // Kafka's tool exits with 1 after printing its help.
-        Err(Refused::Help) => {
+        Err(ParseError::Help) => {
             streams.out.write_all(PARSER.help().as_bytes())?;
             return Err(Stop::Exit(1));
         }
-        Err(Refused::Error(message, unknown)) => {
+        Err(ParseError::Error(message, unknown)) => {
             let text = PARSER.error(&message, unknown.as_deref());
             return Err(Stop::Failure(text.trim_end().to_owned()));
         }
@@ -175,19 +175,21 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
         ..ProducerConfig::from_properties(&plan.properties).map_err(invalid)?
     };
     let mut client = resolved(None, &plan.properties).map_err(construct)?.patient();
-    let patience = plan.properties.millis("max.block.ms").map_err(invalid)?.unwrap_or(Duration::from_secs(60));
-    client.api_timeout = patience;
+    let max_block = plan.properties.millis("max.block.ms").map_err(invalid)?.unwrap_or(Duration::from_secs(60));
+    client.api_timeout = max_block;
     streams.out.flush()?;
-    block_on(Run::new(plan, patience, Producer::new(Cluster::new(client), config)).go(streams))
+    block_on(Run::new(plan, max_block, Producer::new(Cluster::new(client), config)).run(streams))
 }
 
 /// Returns whether the Java producer would retry InitProducerId until it times out.
-fn is_still_awaited(error: &ClientError) -> bool {
-    error.is_unreachable() || is_awaited(error) || error.code() == Some(ErrorCode::ConcurrentTransactions)
+fn is_init_retriable(error: &ClientError) -> bool {
+    error.is_unreachable()
+        || is_coordinator_unavailable(error)
+        || error.code() == Some(ErrorCode::ConcurrentTransactions)
 }
 
 /// A record in flight.
-struct Sent {
+struct InFlightRecord {
     at: i64,
     bytes: usize,
     steady: bool,
@@ -196,22 +198,22 @@ struct Sent {
 struct Run {
     plan: Plan,
     /// `max.block.ms`.
-    patience: Duration,
+    max_block: Duration,
     producer: Producer,
     stats: Stats,
     steady: Option<Stats>,
     /// In-flight records by partition, in send order, which is also the order of the responses.
-    under_way: HashMap<i32, VecDeque<Sent>>,
+    in_flight: HashMap<i32, VecDeque<InFlightRecord>>,
     failed: bool,
 }
 
 impl Run {
-    fn new(plan: Plan, patience: Duration, producer: Producer) -> Run {
+    fn new(plan: Plan, max_block: Duration, producer: Producer) -> Run {
         let stats = Stats::new(plan.records, plan.interval, false);
-        Run { plan, patience, producer, stats, steady: None, under_way: HashMap::new(), failed: false }
+        Run { plan, max_block, producer, stats, steady: None, in_flight: HashMap::new(), failed: false }
     }
 
-    async fn go(mut self, streams: &mut Streams<'_>) -> Result<(), Stop> {
+    async fn run(mut self, streams: &mut Streams<'_>) -> Result<(), Stop> {
         if self.plan.warmup > 0 {
             writeln!(
                 streams.out,
@@ -223,10 +225,10 @@ impl Run {
         if self.plan.transaction.is_some() {
             match self.producer.init_transactions().await {
                 Ok(()) => {}
-                Err(error) if is_still_awaited(&error) => {
+                Err(error) if is_init_retriable(&error) => {
                     let text = format!(
                         "Timeout expired after {}ms while awaiting InitProducerId. InitTransactions timed out - did not complete coordinator discovery or receive the InitProducerId response within max.block.ms.",
-                        self.patience.as_millis()
+                        self.max_block.as_millis()
                     );
                     return Err(Stop::uncaught("org.apache.kafka.common.errors.TimeoutException", text));
                 }
@@ -251,14 +253,14 @@ impl Run {
         // Count each remaining response as it arrives, rather than after all of them have.
         while !self.failed {
             let more = self.producer.drain().await;
-            self.count(streams)?;
+            self.count_deliveries(streams)?;
             match more {
                 Ok(true) => {}
                 Ok(false) => break,
                 Err(error) => self.fail(&error, streams)?,
             }
         }
-        self.count(streams)?;
+        self.count_deliveries(streams)?;
         streams.out.write_all(self.stats.summary().as_bytes())?;
         if let Some(steady) = &mut self.steady {
             streams.out.write_all(steady.summary().as_bytes())?;
@@ -277,7 +279,7 @@ impl Run {
         for n in 0..self.plan.records {
             if self.plan.warmup > 0 && n == self.plan.warmup {
                 self.steady = Some(Stats::new(self.plan.records - n, self.plan.interval, true));
-                self.stats.be_silent();
+                self.stats.suppress_interval_lines();
             }
             let value = self.plan.payload.next(n, &mut self.plan.random);
             let bytes = value.len();
@@ -298,19 +300,19 @@ impl Run {
             };
             match self.producer.send(&record).await {
                 Ok(partition) => {
-                    let sent = Sent { at, bytes, steady: self.steady.is_some() };
-                    self.under_way.entry(partition).or_default().push_back(sent);
+                    let sent = InFlightRecord { at, bytes, steady: self.steady.is_some() };
+                    self.in_flight.entry(partition).or_default().push_back(sent);
                 }
                 // An oversized record does not affect the following ones.
                 Err(error) if error.code() == Some(ErrorCode::MessageTooLarge) && self.producer.failure().is_none() => {
-                    writeln!(streams.err, "{}", Failure::of_error(&OpsError::Client(error), "produce"))?;
+                    writeln!(streams.err, "{}", Failure::from_ops_error(&OpsError::Client(error), "produce"))?;
                 }
                 Err(error) => {
-                    self.count(streams)?;
+                    self.count_deliveries(streams)?;
                     return self.fail(&error, streams);
                 }
             }
-            self.count(streams)?;
+            self.count_deliveries(streams)?;
             if let (Some(duration), Some(since)) = (self.plan.transaction, open_since)
                 && duration <= at - since
             {
@@ -334,7 +336,7 @@ impl Run {
     async fn commit(&mut self, streams: &mut Streams<'_>) -> Result<(), Stop> {
         loop {
             let more = self.producer.drain().await;
-            self.count(streams)?;
+            self.count_deliveries(streams)?;
             match more {
                 Ok(true) => {}
                 Ok(false) => break,
@@ -355,7 +357,7 @@ impl Run {
                 () = &mut over => return Ok(()),
                 driven = self.producer.drive() => driven,
             };
-            self.count(streams)?;
+            self.count_deliveries(streams)?;
             if let Err(error) = driven {
                 return self.fail(&error, streams);
             }
@@ -366,19 +368,19 @@ impl Run {
     fn fail(&mut self, error: &ClientError, streams: &mut Streams<'_>) -> Result<(), Stop> {
         self.failed = true;
         streams.out.flush()?;
-        writeln!(streams.err, "{}", Failure::of_error(&OpsError::Client(error.clone()), "produce"))?;
+        writeln!(streams.err, "{}", Failure::from_ops_error(&OpsError::Client(error.clone()), "produce"))?;
         Ok(())
     }
 
     /// Counts the records acknowledged since the last call.
-    fn count(&mut self, streams: &mut Streams<'_>) -> Result<(), Stop> {
+    fn count_deliveries(&mut self, streams: &mut Streams<'_>) -> Result<(), Stop> {
         let deliveries = self.producer.take_deliveries();
         if deliveries.is_empty() {
             return Ok(());
         }
         let now = millis();
         for Delivery { partition, count, result, .. } in deliveries {
-            let Some(queue) = self.under_way.get_mut(&partition) else { continue };
+            let Some(queue) = self.in_flight.get_mut(&partition) else { continue };
             for sent in queue.drain(..queue.len().min(count as usize)) {
                 if result.is_err() {
                     continue;
@@ -403,15 +405,15 @@ pub(crate) struct Throttle {
     target: f64,
     start: i64,
     step: Duration,
-    owed: Duration,
+    sleep_deficit: Duration,
 }
 
 impl Throttle {
-    const SHORTEST: Duration = Duration::from_millis(2);
+    const MIN_SLEEP: Duration = Duration::from_millis(2);
 
     pub(crate) fn new(target: f64) -> Throttle {
         let step = if target > 0.0 { Duration::try_from_secs_f64(1.0 / target) } else { Ok(Duration::MAX) };
-        Throttle { target, start: millis(), step: step.unwrap_or(Duration::MAX), owed: Duration::ZERO }
+        Throttle { target, start: millis(), step: step.unwrap_or(Duration::MAX), sleep_deficit: Duration::ZERO }
     }
 
     /// Returns how long to pause after record `n`, which was sent at `now`. A rate of 0 pauses forever.
@@ -422,9 +424,9 @@ impl Throttle {
         if self.target < 0.0 || n as f64 / f64::from(seconds) <= self.target {
             return None;
         }
-        self.owed = self.owed.saturating_add(self.step);
-        (self.owed >= Throttle::SHORTEST)
-            .then(|| std::mem::take(&mut self.owed).min(Duration::from_secs(u32::MAX.into())))
+        self.sleep_deficit = self.sleep_deficit.saturating_add(self.step);
+        (self.sleep_deficit >= Throttle::MIN_SLEEP)
+            .then(|| std::mem::take(&mut self.sleep_deficit).min(Duration::from_secs(u32::MAX.into())))
     }
 }
 
@@ -437,7 +439,7 @@ mod tests {
         assert_eq!(PARSER.help(), include_str!("../../../../tests/golden/kafka-producer-perf-test.help"));
     }
 
-    fn said(line: &[&str]) -> (u8, String, String) {
+    fn run_captured(line: &[&str]) -> (u8, String, String) {
         let args: Vec<String> = line.iter().map(|&word| word.to_owned()).collect();
         let (mut out, mut err) = (Vec::new(), Vec::new());
         let mut streams = Streams { out: &mut out, err: &mut err };
@@ -447,8 +449,8 @@ mod tests {
 
     #[test]
     fn prints_help_without_arguments_and_exits_with_1_on_help_flag() {
-        assert_eq!(said(&[]), (0, PARSER.help(), String::new()));
-        assert_eq!(said(&["--help"]), (1, PARSER.help(), String::new()));
+        assert_eq!(run_captured(&[]), (0, PARSER.help(), String::new()));
+        assert_eq!(run_captured(&["--help"]), (1, PARSER.help(), String::new()));
     }
 
     #[test]

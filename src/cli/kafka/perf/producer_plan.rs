@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use crate::cluster::load;
-use crate::grammar::argparse::{Namespace, Refused, double};
+use crate::grammar::argparse::{Namespace, ParseError, double};
 use crate::grammar::usage::{Stop, Streams};
 use crate::java::random::SplittableRandom;
 use logbus_client::text_file::reason;
@@ -12,7 +12,7 @@ use logbus_java_regex::JavaRegex;
 use logbus_model::Uuid;
 
 /// Default transaction duration, in milliseconds.
-const TRANSACTION_MS: i64 = 3_000;
+const DEFAULT_TRANSACTION_MS: i64 = 3_000;
 
 /// The parameters of a run.
 #[derive(Debug)]
@@ -42,14 +42,14 @@ pub struct Plan {
 
 impl Plan {
     /// Validates option values and combinations, in the same order as Kafka.
-    pub fn check(options: &Namespace) -> Result<(), Refused> {
+    pub fn check(options: &Namespace) -> Result<(), ParseError> {
         let number = |flag: &str| options.number::<i64>(flag);
         let positive = |flag: &str| number(flag).is_none_or(|n| n > 0);
         let has = |flag: &str| options.has(flag);
         let sources =
             ["--bootstrap-server", "--command-property", "--producer-props", "--producer.config", "--command-config"];
         let is_keyed = options.value("--key-distribution").is_some_and(|kind| kind != "none");
-        let wrong = if !positive("--num-records") {
+        let message = if !positive("--num-records") {
             "--num-records should be greater than zero."
         } else if number("--warmup-records") >= number("--num-records") {
             "The value for --warmup-records must be strictly fewer than the number of records in the test, --num-records."
@@ -74,7 +74,7 @@ impl Plan {
         } else {
             return Ok(());
         };
-        Err(Refused::Error(wrong.to_owned(), None))
+        Err(ParseError::Error(message.to_owned(), None))
     }
 
     /// Builds the plan and reads its files, printing the same messages as Kafka's tool.
@@ -108,7 +108,7 @@ impl Plan {
             properties
                 .set("transactional.id", format!("performance-producer-{}", Uuid(uuid::Uuid::new_v4().as_u128())));
         }
-        let transaction = properties.get("transactional.id").map(|_| duration.unwrap_or(TRANSACTION_MS));
+        let transaction = properties.get("transactional.id").map(|_| duration.unwrap_or(DEFAULT_TRANSACTION_MS));
         Ok(Plan {
             topic: options.value("--topic").unwrap_or_default().to_owned(),
             records: options.number("--num-records").unwrap_or(1),
@@ -117,7 +117,7 @@ impl Plan {
             interval: options.number("--reporting-interval").unwrap_or(5_000),
             properties,
             payload,
-            keys: Keys::of(options),
+            keys: Keys::from_options(options),
             // Java reads the seed as a signed number.
             random: SplittableRandom::new(options.number::<i64>("--random-seed").unwrap_or(0) as u64),
             transaction,
@@ -162,7 +162,7 @@ pub enum Keys {
 }
 
 impl Keys {
-    fn of(options: &Namespace) -> Keys {
+    fn from_options(options: &Namespace) -> Keys {
         match (options.value("--key-distribution"), options.number("--record-key-range")) {
             (Some("range"), Some(bound)) => Keys::Range(bound),
             (Some("random"), Some(bound)) => Keys::Random(bound),
@@ -236,16 +236,17 @@ impl Payload {
 
 /// Splits text like `java.util.Scanner`, which skips a leading and a trailing delimiter.
 fn tokens(text: &str, delimiter: &JavaRegex) -> Vec<Vec<u8>> {
-    let met = |from: usize| delimiter.find_at(text.as_bytes(), from);
+    let find_delimiter = |from: usize| delimiter.find_at(text.as_bytes(), from);
     let mut tokens = Vec::new();
     let mut at = 0;
     loop {
-        if let Some(found) = met(at).filter(|found| found.start == at) {
+        if let Some(found) = find_delimiter(at).filter(|found| found.start == at) {
             at = found.end;
         }
         let Some(first) = text[at..].chars().next() else { return tokens };
         // An empty match at the start of a token does not end it.
-        let end = met(at).filter(|found| *found != (at..at)).or_else(|| met(at + first.len_utf8()));
+        let end =
+            find_delimiter(at).filter(|found| *found != (at..at)).or_else(|| find_delimiter(at + first.len_utf8()));
         let end = end.map_or(text.len(), |found| found.start);
         tokens.push(text.as_bytes()[at..end].to_vec());
         at = end;
@@ -256,19 +257,19 @@ fn tokens(text: &str, delimiter: &JavaRegex) -> Vec<Vec<u8>> {
 mod tests {
     use super::*;
 
-    fn cut(text: &str, delimiter: &str) -> Vec<String> {
+    fn split_text(text: &str, delimiter: &str) -> Vec<String> {
         let tokens = tokens(text, &JavaRegex::new(delimiter).unwrap());
         tokens.into_iter().map(|token| String::from_utf8(token).unwrap()).collect()
     }
 
     #[test]
     fn splits_payload_files_like_scanner() {
-        assert_eq!(cut("a\nbb\nc\n", "\n"), ["a", "bb", "c"]);
-        assert_eq!(cut("\na\n\nb", "\n"), ["a", "", "b"]);
-        assert_eq!(cut("a,b;c", "[,;]"), ["a", "b", "c"]);
-        assert_eq!(cut("a\u{e9}b", ""), ["a", "\u{e9}", "b"]);
-        assert_eq!(cut("a\n b\nc", "\n(?! )"), ["a\n b", "c"]);
-        assert_eq!(cut("\n", "\n"), [""; 0]);
+        assert_eq!(split_text("a\nbb\nc\n", "\n"), ["a", "bb", "c"]);
+        assert_eq!(split_text("\na\n\nb", "\n"), ["a", "", "b"]);
+        assert_eq!(split_text("a,b;c", "[,;]"), ["a", "b", "c"]);
+        assert_eq!(split_text("a\u{e9}b", ""), ["a", "\u{e9}", "b"]);
+        assert_eq!(split_text("a\n b\nc", "\n(?! )"), ["a\n b", "c"]);
+        assert_eq!(split_text("\n", "\n"), [""; 0]);
     }
 
     #[test]

@@ -2,8 +2,8 @@
 
 use serde_json::json;
 
-use crate::answer;
 use crate::java::{fixed, millis};
+use crate::report;
 
 /// Target number of latency samples for the percentiles.
 const SAMPLES: i64 = 500_000;
@@ -94,13 +94,13 @@ impl Stats {
     }
 
     /// Stops printing interval lines.
-    pub fn be_silent(&mut self) {
+    pub fn suppress_interval_lines(&mut self) {
         self.silent = true;
     }
 
     fn window_line(&self, elapsed: i64) -> String {
         let (records, mib) = self.window.rates(elapsed);
-        answer::row(KIND, || {
+        report::row(KIND, || {
             json!({
                 "final": false,
                 "steady": self.steady,
@@ -131,8 +131,9 @@ impl Stats {
     fn summary_after(&mut self, elapsed: i64) -> String {
         let (records, mib) = self.total.rates(elapsed);
         self.latencies.sort_unstable();
-        let at = |share: f64| self.latencies.get((share * self.latencies.len() as f64) as usize).copied().unwrap_or(0);
-        answer::row(KIND, || {
+        let at =
+            |quantile: f64| self.latencies.get((quantile * self.latencies.len() as f64) as usize).copied().unwrap_or(0);
+        report::row(KIND, || {
             json!({
                 "final": true,
                 "steady": self.steady,
@@ -197,7 +198,7 @@ mod tests {
     #[test]
     fn steady_state_is_announced_and_replaces_overall_interval_lines() {
         let (mut all, mut steady) = (Stats::new(10, 10, false), Stats::new(5, 10, true));
-        all.be_silent();
+        all.suppress_interval_lines();
         assert_eq!(all.record(1, 1, all.start + 10).unwrap(), "");
         assert!(steady.record(1, 1, steady.start + 10).unwrap().starts_with("In steady state.\n1 records sent, "));
         assert!(steady.summary().starts_with("1 steady state records sent, "));

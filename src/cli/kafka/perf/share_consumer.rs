@@ -12,7 +12,6 @@ use tokio::task::JoinSet;
 
 use serde_json::json;
 
-use crate::answer;
 use crate::cluster::{Failure, block_on, load};
 use crate::console::options as reading;
 use crate::grammar::jopt::{Opt, Options, Type, parse};
@@ -23,6 +22,7 @@ use crate::grammar::usage::{
 use crate::java::date_format::DateFormat;
 use crate::java::{fixed, millis};
 use crate::perf::options as measuring;
+use crate::report;
 use crate::tool::{Grammar, Tool};
 use logbus_client::{ClientConfig, Cluster, Properties, ShareConfig, ShareConsumer};
 use logbus_model::SortRows as _;
@@ -68,7 +68,7 @@ const KIND: &str = "share-consumer-perf";
 const MIB: f64 = 1024.0 * 1024.0;
 
 /// Converts an error that occurs after parsing. Only its message is printed.
-fn told(error: impl ToString) -> Stop {
+fn to_stop(error: impl ToString) -> Stop {
     Stop::Failure(error.to_string())
 }
 
@@ -121,16 +121,16 @@ struct Reporting {
 
 impl Plan {
     fn read(options: &Options) -> Result<Plan, Stop> {
-        let threads: i32 = options.number("threads").map_err(told)?.unwrap_or(1);
+        let threads: i32 = options.number("threads").map_err(to_stop)?.unwrap_or(1);
         let properties = properties(options)?;
-        let bootstrap = options.value("bootstrap-server").map_err(told)?;
-        let construct = |_| told("Failed to construct Kafka share consumer");
+        let bootstrap = options.value("bootstrap-server").map_err(to_stop)?;
+        let construct = |_| to_stop("Failed to construct Kafka share consumer");
         let client = ClientConfig::from_properties(bootstrap, &properties).map_err(construct)?.patient();
         let share = ShareConfig::from_properties(&properties).map_err(construct)?;
         let name = if options.has("messages") { "messages" } else { "num-records" };
-        let records = options.number(name).map_err(told)?.unwrap_or_default();
-        let timeout = options.number("timeout").map_err(told)?.unwrap_or_default();
-        let topic = options.value("topic").map_err(told)?.unwrap_or_default().to_owned();
+        let records = options.number(name).map_err(to_stop)?.unwrap_or_default();
+        let timeout = options.number("timeout").map_err(to_stop)?.unwrap_or_default();
+        let topic = options.value("topic").map_err(to_stop)?.unwrap_or_default().to_owned();
         let interval = match options.number("reporting-interval") {
             Ok(interval) => match interval.unwrap_or_default() {
                 interval if interval > 0 => Ok(interval),
@@ -138,14 +138,14 @@ impl Plan {
             },
             Err(error) => Err(format!("joptsimple.{}: {error}", error.exception())),
         };
-        let pattern = options.value("date-format").map_err(told)?.unwrap_or_default();
+        let pattern = options.value("date-format").map_err(to_stop)?.unwrap_or_default();
         let dates =
-            DateFormat::new(pattern).map_err(|why| told(format!("java.lang.IllegalArgumentException: {why}")))?;
+            DateFormat::new(pattern).map_err(|why| to_stop(format!("java.lang.IllegalArgumentException: {why}")))?;
         Ok(Plan {
             client,
             share,
             topic,
-            threads: usize::try_from(threads).ok().filter(|threads| *threads > 0).ok_or_else(|| told("null"))?,
+            threads: usize::try_from(threads).ok().filter(|threads| *threads > 0).ok_or_else(|| to_stop("null"))?,
             records,
             timeout,
             reporting: Reporting { interval, detailed: options.has("show-detailed-stats"), dates },
@@ -154,7 +154,7 @@ impl Plan {
     }
 
     async fn run(self, streams: &mut Streams<'_>) -> Result<(), Stop> {
-        let (say, mut said) = mpsc::unbounded_channel::<Said>();
+        let (output, mut output_rx) = mpsc::unbounded_channel::<OutputLine>();
         let total = Arc::new(AtomicI64::new(0));
         let start = millis();
         let mut readers: JoinSet<(Reader, Result<(), String>)> = JoinSet::new();
@@ -166,10 +166,10 @@ impl Plan {
             let reader = Reader {
                 number,
                 client_id: client.client_id.clone(),
-                wait: client.retry_backoff_max,
+                backoff: client.retry_backoff_max,
                 consumer: ShareConsumer::subscribe(Cluster::new(client), self.share.clone(), vec![self.topic.clone()]),
                 total: Arc::clone(&total),
-                say: say.clone(),
+                output: output.clone(),
                 records: 0,
                 bytes: 0,
             };
@@ -180,24 +180,24 @@ impl Plan {
                 (reader, read)
             });
         }
-        drop(say);
+        drop(output);
         let mut done: Vec<Reader> = Vec::new();
         let mut failed = None;
         while done.len() < self.threads {
             tokio::select! {
-                Some(said) = said.recv() => said.write(streams)?,
+                Some(said) = output_rx.recv() => said.write(streams)?,
                 Some(ended) = readers.join_next() => {
-                    let (reader, read) = ended.map_err(told)?;
+                    let (reader, read) = ended.map_err(to_stop)?;
                     failed = failed.or(read.err());
                     done.push(reader);
                 }
             }
         }
-        while let Ok(said) = said.try_recv() {
-            said.write(streams)?;
+        while let Ok(output_rx) = output_rx.try_recv() {
+            output_rx.write(streams)?;
         }
         if let Some(failure) = failed {
-            return Err(told(failure));
+            return Err(to_stop(failure));
         }
         done.sort_rows_by_key(|reader| reader.number);
         let end = millis();
@@ -210,7 +210,7 @@ impl Plan {
         }
         let records: i64 = done.iter().map(|reader| reader.records).sum();
         if records < self.records {
-            answer::missing(format!("{records} of {} records came within {} ms", self.records, self.timeout));
+            report::missing(format!("{records} of {} records came within {} ms", self.records, self.timeout));
             writeln!(
                 streams.out,
                 "WARNING: Exiting before consuming the expected number of records: timeout ({} ms) exceeded. You can use the --timeout option to increase the timeout.",
@@ -218,7 +218,7 @@ impl Plan {
             )?;
         }
         for reader in &mut done {
-            reader.consumer.commit().await.map_err(|error| told(failure(error).message))?;
+            reader.consumer.commit().await.map_err(|error| to_stop(failure(error).message))?;
         }
         let bytes = done.iter().map(|reader| reader.bytes).sum();
         writeln!(streams.out, "{}", self.row(None, bytes, records, start, end))?;
@@ -234,7 +234,7 @@ impl Plan {
         let dates = &self.reporting.dates;
         let seconds = (end - start) as f64 / 1000.0;
         let mib = bytes as f64 / MIB;
-        answer::row(KIND, || {
+        report::row(KIND, || {
             json!({
                 "final": true,
                 "consumer": consumer,
@@ -259,23 +259,23 @@ impl Plan {
 }
 
 fn failure(error: logbus_client::ClientError) -> Failure {
-    Failure::of_error(&OpsError::Client(error), "share consumer")
+    Failure::from_ops_error(&OpsError::Client(error), "share consumer")
 }
 
 /// A line of output from a reader task.
-enum Said {
+enum OutputLine {
     Out(String),
     Err(String),
 }
 
-impl Said {
+impl OutputLine {
     fn write(self, streams: &mut Streams<'_>) -> Result<(), Stop> {
         match self {
-            Said::Out(line) => {
+            OutputLine::Out(line) => {
                 writeln!(streams.out, "{line}")?;
                 streams.out.flush()?;
             }
-            Said::Err(line) => writeln!(streams.err, "{line}")?,
+            OutputLine::Err(line) => writeln!(streams.err, "{line}")?,
         }
         Ok(())
     }
@@ -285,11 +285,11 @@ impl Said {
 struct Reader {
     number: usize,
     client_id: String,
-    wait: Duration,
+    backoff: Duration,
     consumer: ShareConsumer,
     /// Number of records consumed by all readers.
     total: Arc<AtomicI64>,
-    say: mpsc::UnboundedSender<Said>,
+    output: mpsc::UnboundedSender<OutputLine>,
     records: i64,
     bytes: u64,
 }
@@ -297,30 +297,31 @@ struct Reader {
 impl Reader {
     async fn read(&mut self, wanted: i64, timeout: i64, reporting: &Reporting) -> Result<(), String> {
         let mut now = millis();
-        let mut heard = now;
+        let mut last_received = now;
         let mut reported = Reported { at: now, records: 0, bytes: 0 };
-        while self.total.load(Ordering::Relaxed) < wanted && now - heard <= timeout {
+        while self.total.load(Ordering::Relaxed) < wanted && now - last_received <= timeout {
             let polled = self.consumer.poll(Duration::from_millis(100)).await;
             now = millis();
             let polled = match polled {
                 Ok(polled) => polled,
                 Err(error) if error.is_unreachable() => {
                     let time = jiff::Zoned::now().strftime("%Y-%m-%d %H:%M:%S,%3f").to_string();
-                    let who = format!("[ShareConsumer clientId={}]", self.client_id);
-                    let line = format!("[{time}] WARN {who} {error} (org.apache.kafka.clients.NetworkClient)");
-                    let _ = self.say.send(Said::Err(line));
-                    tokio::time::sleep(self.wait).await;
+                    let log_prefix = format!("[ShareConsumer clientId={}]", self.client_id);
+                    let line = format!("[{time}] WARN {log_prefix} {error} (org.apache.kafka.clients.NetworkClient)");
+                    let _ = self.output.send(OutputLine::Err(line));
+                    tokio::time::sleep(self.backoff).await;
                     continue;
                 }
                 Err(error) => return Err(failure(error).to_string()),
             };
             if !polled.is_empty() {
-                heard = now;
+                last_received = now;
             }
             for records in polled {
                 let mut failed = None;
-                let read = records.for_each(|shown| {
-                    let size = shown.record.key.map_or(0, <[u8]>::len) + shown.record.value.map_or(0, <[u8]>::len);
+                let read = records.for_each(|delivery| {
+                    let size =
+                        delivery.record.key.map_or(0, <[u8]>::len) + delivery.record.value.map_or(0, <[u8]>::len);
                     self.records += 1;
                     self.total.fetch_add(1, Ordering::Relaxed);
                     self.bytes += size as u64;
@@ -329,7 +330,7 @@ impl Reader {
                             if reporting.detailed {
                                 let row = reported.row(self.number, self.bytes, self.records, now, &reporting.dates);
                                 let line = format!("{row} for share consumer {}", self.number);
-                                let _ = self.say.send(Said::Out(line));
+                                let _ = self.output.send(OutputLine::Out(line));
                             }
                             reported = Reported { at: now, records: self.records, bytes: self.bytes };
                         }
@@ -359,7 +360,7 @@ impl Reported {
     fn row(&self, consumer: usize, bytes: u64, records: i64, now: i64, dates: &DateFormat) -> String {
         let elapsed = (now - self.at) as f64;
         let mib = (bytes - self.bytes) as f64 / MIB;
-        answer::row(KIND, || {
+        report::row(KIND, || {
             json!({
                 "final": false,
                 "consumer": consumer,
@@ -371,7 +372,7 @@ impl Reported {
                 "mib_per_second": 1000.0 * mib / elapsed,
             })
         });
-        answer::flush();
+        report::flush();
         format!(
             "{}, {}, {}, {}, {}, {records}, {}",
             dates.format(self.at),
@@ -386,16 +387,16 @@ impl Reported {
 
 fn properties(options: &Options) -> Result<Properties, Stop> {
     let file = if options.has("consumer.config") { "consumer.config" } else { "command-config" };
-    let mut properties = match options.value(file).map_err(told)? {
-        Some(path) => load(path).map_err(|failure| told(failure.message))?,
+    let mut properties = match options.value(file).map_err(to_stop)? {
+        Some(path) => load(path).map_err(|failure| to_stop(failure.message))?,
         None => Properties::default(),
     };
     for (key, value) in key_values(&options.values("command-property")) {
         properties.set(key, value);
     }
-    properties.set("group.id", options.value("group").map_err(told)?.unwrap_or_default());
+    properties.set("group.id", options.value("group").map_err(to_stop)?.unwrap_or_default());
     for (option, key) in [("socket-buffer-size", "receive.buffer.bytes"), ("fetch-size", "fetch.max.bytes")] {
-        properties.set(key, options.number::<i32>(option).map_err(told)?.unwrap_or_default().to_string());
+        properties.set(key, options.number::<i32>(option).map_err(to_stop)?.unwrap_or_default().to_string());
     }
     if properties.get("client.id").is_none() {
         properties.set("client.id", "perf-share-consumer-client");
@@ -423,7 +424,7 @@ mod tests {
                 "java.lang.IllegalArgumentException: Illegal pattern character 'b'",
             ),
         ] {
-            let (code, _, err) = TOOL.said(line);
+            let (code, _, err) = TOOL.run_captured(line);
             assert_eq!((code, err.as_str()), (1, expected), "{line}");
         }
     }

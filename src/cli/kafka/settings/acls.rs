@@ -5,11 +5,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
 
-use crate::answer;
 use crate::cluster::{Failure, block_on, load, resolved};
 use crate::grammar::jopt::{Opt, OptionError, Options, Type, parse};
 use crate::grammar::usage::{HELP, Stop, Streams, VERSION, forbid, help_or_version};
-use crate::java::ask;
+use crate::java::read_reply;
+use crate::report;
 use crate::tool::{Grammar, Tool};
 use logbus_client::{Cluster, Properties};
 use logbus_ops::OpsError;
@@ -113,8 +113,8 @@ const NO_RESOURCE: &str = "You must provide at least one resource: --topic <topi
 pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let options = parse(OPTIONS, args).map_err(Stop::usage_option)?;
     help_or_version(&options, args.is_empty(), "This tool helps to manage acls on kafka.", streams)?;
-    check(&options)?;
-    match block_on(async { Ok(act(&options, streams).await) })? {
+    validate_options(&options)?;
+    match block_on(async { Ok(run_action(&options, streams).await) })? {
         Ok(()) => Ok(()),
         Err(AclsError::Stop(stop)) => Err(stop),
         Err(AclsError::Failed { failure, wrapped }) => {
@@ -136,23 +136,24 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
 }
 
 /// Validates option combinations.
-fn check(options: &Options) -> Result<(), Stop> {
+fn validate_options(options: &Options) -> Result<(), Stop> {
     let has = |name| options.has(name);
-    let refuse = |wrong: bool, message: &str| if wrong { Err(Stop::Usage(message.to_owned())) } else { Ok(()) };
+    let refuse =
+        |is_invalid: bool, message: &str| if is_invalid { Err(Stop::Usage(message.to_owned())) } else { Ok(()) };
     let (server, controller) = (has("bootstrap-server"), has("bootstrap-controller"));
     refuse(server && controller, "Only one of --bootstrap-server or --bootstrap-controller must be specified")?;
     refuse(!server && !controller, "One of --bootstrap-server or --bootstrap-controller must be specified")?;
     let actions = ["add", "remove", "list"].iter().filter(|action| has(action)).count();
     refuse(actions != 1, "Command must include exactly one action: --list, --add, --remove. ")?;
-    let who = ["producer", "consumer", "allow-host", "allow-principal", "deny-host", "deny-principal"];
-    forbid(options, "list", &who)?;
+    let entry_options = ["producer", "consumer", "allow-host", "allow-principal", "deny-host", "deny-principal"];
+    forbid(options, "list", &entry_options)?;
     forbid(options, "producer", &["operation", "deny-principal", "deny-host"])?;
     forbid(options, "consumer", &["operation", "deny-principal", "deny-host"])?;
     refuse(has("principal") && !has("list"), "The --principal option is only available if --list is set")?;
     refuse(has("producer") && !has("topic"), PRODUCER)?;
     refuse(has("idempotent") && !has("producer"), "The --idempotent option is only available if --producer is set")?;
-    let beside = !has("producer") && (has("cluster") || has("transactional-id"));
-    refuse(has("consumer") && (!has("topic") || !has("group") || beside), CONSUMER)
+    let has_other_resource = !has("producer") && (has("cluster") || has("transactional-id"));
+    refuse(has("consumer") && (!has("topic") || !has("group") || has_other_resource), CONSUMER)
 }
 
 /// The reason why an action failed.
@@ -184,7 +185,7 @@ impl From<std::io::Error> for AclsError {
 impl From<OptionError> for AclsError {
     fn from(error: OptionError) -> AclsError {
         let exception = format!("joptsimple.{}", error.exception());
-        Failure::of(&exception, error.to_string()).into()
+        Failure::new(&exception, error.to_string()).into()
     }
 }
 
@@ -195,14 +196,14 @@ impl From<Failure> for AclsError {
 }
 
 fn failed(error: &OpsError, call: &str) -> AclsError {
-    AclsError::Failed { failure: Failure::of_error(error, call), wrapped: true }
+    AclsError::Failed { failure: Failure::from_ops_error(error, call), wrapped: true }
 }
 
 fn usage(message: impl Into<String>) -> AclsError {
     AclsError::Stop(Stop::Usage(message.into()))
 }
 
-fn reach(options: &Options) -> Result<(Cluster, Side), AclsError> {
+fn connect(options: &Options) -> Result<(Cluster, Side), AclsError> {
     let properties = match options.value("command-config")? {
         Some(file) => load(file)?,
         None => Properties::default(),
@@ -212,7 +213,7 @@ fn reach(options: &Options) -> Result<(Cluster, Side), AclsError> {
         None => (Side::Controllers, options.value("bootstrap-controller")?),
     };
     let config = resolved(list, &properties).map_err(|error| {
-        let failure = Failure::of("org.apache.kafka.common.KafkaException", "Failed to create new KafkaAdminClient");
+        let failure = Failure::new("org.apache.kafka.common.KafkaException", "Failed to create new KafkaAdminClient");
         let cause = match (list, &error) {
             (Some(list), _) if logbus_client::parse_bootstrap(list).is_err() => {
                 format!(
@@ -222,13 +223,13 @@ fn reach(options: &Options) -> Result<(Cluster, Side), AclsError> {
             }
             _ => error.to_string(),
         };
-        AclsError::Caused { failure, cause: Failure::of("org.apache.kafka.common.config.ConfigException", cause) }
+        AclsError::Caused { failure, cause: Failure::new("org.apache.kafka.common.config.ConfigException", cause) }
     })?;
     Ok((Cluster::new(config), side))
 }
 
-async fn act(options: &Options, streams: &mut Streams<'_>) -> Result<(), AclsError> {
-    let (cluster, side) = reach(options)?;
+async fn run_action(options: &Options, streams: &mut Streams<'_>) -> Result<(), AclsError> {
+    let (cluster, side) = connect(options)?;
     if options.has("add") {
         add(&cluster, side, options, streams.out).await
     } else if options.has("remove") {
@@ -239,7 +240,7 @@ async fn act(options: &Options, streams: &mut Streams<'_>) -> Result<(), AclsErr
 }
 
 /// ACL entries by resource pattern.
-type Wanted = BTreeMap<Pattern, BTreeSet<Entry>>;
+type AclsByResource = BTreeMap<Pattern, BTreeSet<Entry>>;
 
 async fn add(cluster: &Cluster, side: Side, options: &Options, out: &mut dyn Write) -> Result<(), AclsError> {
     let pattern_type = pattern_type(options)?;
@@ -247,28 +248,33 @@ async fn add(cluster: &Cluster, side: Side, options: &Options, out: &mut dyn Wri
         let message = format!("A '--resource-pattern-type' value of '{pattern_type}' is not valid when adding acls.");
         return Err(usage(message));
     }
-    let wanted = wanted(options, pattern_type)?;
+    let wanted = requested_acls(options, pattern_type)?;
     if wanted.values().any(BTreeSet::is_empty) {
         return Err(usage("You must specify one of: --allow-principal, --deny-principal when trying to add ACLs."));
     }
-    answer::of(answer::ACTIONS);
+    report::set_kind(report::ACTIONS);
     for (pattern, entries) in wanted {
-        let there =
+        let existing =
             acls::list(cluster, side, &Filter::about(&pattern)).await.map_err(|e| failed(&e, "describeAcls"))?;
         let all = entries.into_iter().map(|entry| Acl { pattern: pattern.clone(), entry });
-        let (old, new): (Vec<Acl>, Vec<Acl>) = all.partition(|acl| there.contains(acl));
+        let (old, new): (Vec<Acl>, Vec<Acl>) = all.partition(|acl| existing.contains(acl));
         for acl in old {
-            writeln!(out, "Acl (pattern={}, entry={}) already exists.", shown(&acl.pattern), entry(&acl.entry))?;
+            writeln!(
+                out,
+                "Acl (pattern={}, entry={}) already exists.",
+                format_pattern(&acl.pattern),
+                entry(&acl.entry)
+            )?;
         }
         if new.is_empty() {
             continue;
         }
         let lines = entries_text(new.iter().map(|acl| &acl.entry));
-        writeln!(out, "Adding ACLs for resource `{}`: \n {lines}", shown(&pattern))?;
+        writeln!(out, "Adding ACLs for resource `{}`: \n {lines}", format_pattern(&pattern))?;
         out.flush()?;
         for (acl, result) in acls::add(cluster, side, &new).await.map_err(|e| failed(&e, "createAcls"))? {
-            let name = format!("{} {}", shown(&acl.pattern), self::entry(&acl.entry));
-            answer::outcome("add", "acl", name, result.as_ref().copied().map_err(|refusal| refusal.text()));
+            let name = format!("{} {}", format_pattern(&acl.pattern), self::entry(&acl.entry));
+            report::outcome("add", "acl", name, result.as_ref().copied().map_err(|refusal| refusal.text()));
             result.map_err(|refusal| AclsError::Failed { failure: refusal.into(), wrapped: true })?;
         }
     }
@@ -276,27 +282,27 @@ async fn add(cluster: &Cluster, side: Side, options: &Options, out: &mut dyn Wri
 }
 
 async fn remove(cluster: &Cluster, side: Side, options: &Options, out: &mut dyn Write) -> Result<(), AclsError> {
-    answer::of(answer::ACTIONS);
-    for (pattern, entries) in wanted(options, pattern_type(options)?)? {
+    report::set_kind(report::ACTIONS);
+    for (pattern, entries) in requested_acls(options, pattern_type(options)?)? {
         let (question, filters) = if entries.is_empty() {
-            let filter = shown(&pattern);
+            let filter = format_pattern(&pattern);
             let question = format!("Are you sure you want to delete all ACLs for resource filter `{filter}`? (y/n)");
             (question, vec![Filter::about(&pattern)])
         } else {
-            let (lines, filter) = (entries_text(&entries), shown(&pattern));
+            let (lines, filter) = (entries_text(&entries), format_pattern(&pattern));
             let question =
                 format!("Are you sure you want to remove ACLs: \n {lines} from resource filter `{filter}`? (y/n)");
             (question, entries.iter().map(|entry| Filter::exactly(&pattern, entry)).collect())
         };
         if !options.has("force") {
             writeln!(out, "{question}")?;
-            if !ask(out)?.is_some_and(|answer| answer.eq_ignore_ascii_case("y")) {
+            if !read_reply(out)?.is_some_and(|answer| answer.eq_ignore_ascii_case("y")) {
                 continue;
             }
         }
         for result in acls::remove(cluster, side, &filters).await.map_err(|e| failed(&e, "deleteAcls"))? {
             for acl in result.iter().flatten() {
-                answer::did("remove", "acl", format!("{} {}", shown(&acl.pattern), entry(&acl.entry)));
+                report::action_done("remove", "acl", format!("{} {}", format_pattern(&acl.pattern), entry(&acl.entry)));
             }
             result.map_err(|refusal| AclsError::Failed { failure: refusal.into(), wrapped: true })?;
         }
@@ -309,25 +315,26 @@ async fn list(cluster: &Cluster, side: Side, options: &Options, out: &mut dyn Wr
     let principals = principals(options, "principal")?;
     let filters: Vec<Filter> =
         if patterns.is_empty() { vec![Filter::default()] } else { patterns.iter().map(Filter::about).collect() };
-    let mut found = Wanted::new();
+    let mut found = AclsByResource::new();
     for filter in filters {
         for acl in acls::list(cluster, side, &filter).await.map_err(|e| failed(&e, "describeAcls"))? {
             found.entry(acl.pattern).or_default().insert(acl.entry);
         }
     }
-    let is_meant = |acl: &Acl| principals.is_empty() || principals.contains(&acl.entry.principal);
+    let is_selected = |acl: &Acl| principals.is_empty() || principals.contains(&acl.entry.principal);
     let all = found.iter().flat_map(|(pattern, entries)| {
         entries.iter().map(|entry| Acl { pattern: pattern.clone(), entry: entry.clone() })
     });
-    answer::rows("acls", all.filter(is_meant));
-    let mut blocks = |of: Option<&String>| -> std::io::Result<()> {
-        if let Some(principal) = of {
+    report::rows("acls", all.filter(is_selected));
+    let mut blocks = |only_principal: Option<&String>| -> std::io::Result<()> {
+        if let Some(principal) = only_principal {
             writeln!(out, "ACLs for principal `{principal}`")?;
         }
         for (pattern, entries) in &found {
-            let own = || entries.iter().filter(|entry| of.is_none_or(|principal| entry.principal == *principal));
+            let own =
+                || entries.iter().filter(|entry| only_principal.is_none_or(|principal| entry.principal == *principal));
             if own().next().is_some() {
-                writeln!(out, "Current ACLs for resource `{}`:\n{}", shown(pattern), entries_text(own()))?;
+                writeln!(out, "Current ACLs for resource `{}`:\n{}", format_pattern(pattern), entries_text(own()))?;
             }
         }
         Ok(())
@@ -339,7 +346,7 @@ async fn list(cluster: &Cluster, side: Side, options: &Options, out: &mut dyn Wr
 }
 
 /// Formats like `toString` of `ResourcePattern` and its filter.
-fn shown(pattern: &Pattern) -> String {
+fn format_pattern(pattern: &Pattern) -> String {
     let Pattern { kind, name, pattern } = pattern;
     format!("ResourcePattern(resourceType={kind}, name={name}, patternType={pattern})")
 }
@@ -358,12 +365,12 @@ fn pattern_type(options: &Options) -> Result<PatternType, AclsError> {
     let text = options.value("resource-pattern-type")?.unwrap_or("LITERAL");
     PatternType::from_word(text).ok_or_else(|| {
         let error = OptionError::Conversion { value: text.to_owned(), option: "resource-pattern-type".to_owned() };
-        let failure = Failure::of(&format!("joptsimple.{}", error.exception()), error.to_string());
+        let failure = Failure::new(&format!("joptsimple.{}", error.exception()), error.to_string());
         let cause = match text.eq_ignore_ascii_case("unknown") {
             true => format!("Unknown resource-pattern-type: {text}"),
             false => format!("Value [{text}] is not one of [ANY|MATCH|LITERAL|PREFIXED]"),
         };
-        AclsError::Caused { failure, cause: Failure::of("joptsimple.ValueConversionException", cause) }
+        AclsError::Caused { failure, cause: Failure::new("joptsimple.ValueConversionException", cause) }
     })
 }
 
@@ -392,7 +399,7 @@ fn principals(options: &Options, option: &str) -> Result<Vec<String>, AclsError>
     let mut found = Vec::new();
     for text in options.values(option) {
         let (kind, name) = acls::parse_principal(text.trim())
-            .map_err(|message| Failure::of("java.lang.IllegalArgumentException", message))?;
+            .map_err(|message| Failure::new("java.lang.IllegalArgumentException", message))?;
         let principal = format!("{kind}:{name}");
         if !found.contains(&principal) {
             found.push(principal);
@@ -408,33 +415,33 @@ fn hosts(options: &Options, option: &str) -> Vec<String> {
     }
 }
 
-fn wanted(options: &Options, pattern: PatternType) -> Result<Wanted, AclsError> {
+fn requested_acls(options: &Options, pattern: PatternType) -> Result<AclsByResource, AclsError> {
     let allowed = principals(options, "allow-principal");
     let allow_hosts = hosts(options, "allow-host");
-    let things = patterns(options, pattern)?;
-    let mut all = Wanted::new();
+    let resources = patterns(options, pattern)?;
+    let mut all = AclsByResource::new();
     if !options.has("producer") && !options.has("consumer") {
         let word = |word: &str| Operation::from_word(word.trim()).unwrap_or(Operation::Unknown);
         let operations: Vec<Operation> = options.values("operation").into_iter().map(word).collect();
         let mut entries = Entry::of(&allowed?, &allow_hosts, &operations, Permission::Allow);
         let denied = principals(options, "deny-principal")?;
         entries.extend(Entry::of(&denied, &hosts(options, "deny-host"), &operations, Permission::Deny));
-        all.extend(things.iter().map(|thing| (thing.clone(), entries.iter().cloned().collect())));
-        if things.is_empty() {
+        all.extend(resources.iter().map(|resource| (resource.clone(), entries.iter().cloned().collect())));
+        if resources.is_empty() {
             return Err(usage(NO_RESOURCE));
         }
     } else {
-        let (things, allowed): (Vec<Pattern>, _) = (things.into_iter().collect(), allowed?);
+        let (resources, allowed): (Vec<Pattern>, _) = (resources.into_iter().collect(), allowed?);
         let mut merge = |needed: Vec<(Pattern, Vec<Entry>)>| {
             for (pattern, entries) in needed {
                 all.entry(pattern).or_default().extend(entries);
             }
         };
         if options.has("producer") {
-            merge(acls::producer(&things, options.has("idempotent"), &allowed, &allow_hosts));
+            merge(acls::producer(&resources, options.has("idempotent"), &allowed, &allow_hosts));
         }
         if options.has("consumer") {
-            merge(acls::consumer(&things, &allowed, &allow_hosts));
+            merge(acls::consumer(&resources, &allowed, &allow_hosts));
         }
     }
     for (pattern, entries) in &all {

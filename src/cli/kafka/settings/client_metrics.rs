@@ -5,11 +5,11 @@ use std::io::Write;
 
 use serde_json::json;
 
-use crate::answer;
 use crate::cluster::{Failure, block_on, connect};
 use crate::grammar::jopt::{Opt, OptionError, Options, Type, parse};
 use crate::grammar::options;
 use crate::grammar::usage::{HELP, Stop, Streams, VERSION, forbid, help_or_version, log4j};
+use crate::report;
 use crate::tool::{Grammar, Tool};
 use logbus_client::Cluster;
 use logbus_model::{ErrorCode, Uuid};
@@ -64,15 +64,15 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let about = "This tool helps to manipulate and describe client metrics configurations.";
     let options = parse(OPTIONS, args).map_err(Stop::usage_option)?;
     help_or_version(&options, args.is_empty(), about, streams)?;
-    check(&options)?;
+    validate_options(&options)?;
     let failed = match connect(&options) {
         Err(failure) if failure.exception.starts_with("java.") => return Err(Stop::Failure(failure.message)),
         // Kafka's tool creates the client inside the handler that catches request errors.
         Err(failure) => failure,
-        Ok(cluster) => match block_on(async { Ok(act(&cluster, &options, streams.out).await) })? {
+        Ok(cluster) => match block_on(async { Ok(run_action(&cluster, &options, streams.out).await) })? {
             Ok(()) => return Ok(()),
             Err(ClientMetricsError::Stop(stop)) => return Err(stop),
-            Err(ClientMetricsError::Ops(error, call)) => Failure::of_error(&error, call),
+            Err(ClientMetricsError::Ops(error, call)) => Failure::from_ops_error(&error, call),
         },
     };
     writeln!(streams.out, "Error while executing client metrics command : {}", failed.message)?;
@@ -81,12 +81,12 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     Err(Stop::Exit(1))
 }
 
-fn said(error: OptionError) -> Stop {
+fn option_error(error: OptionError) -> Stop {
     Stop::Failure(error.to_string())
 }
 
 /// Validates option combinations.
-fn check(options: &Options) -> Result<(), Stop> {
+fn validate_options(options: &Options) -> Result<(), Stop> {
     let refused = |text: &str| Err(Stop::Failure(text.to_owned()));
     let actions = ["alter", "delete", "describe", "list"];
     if actions.iter().filter(|action| options.has(action)).count() != 1 {
@@ -106,7 +106,10 @@ fn check(options: &Options) -> Result<(), Stop> {
         return refused("One of --name or --generate-name must be specified with --alter.");
     }
     if options.has("alter")
-        && options.value("interval").map_err(said)?.is_some_and(|text| !text.is_empty() && text.parse::<i32>().is_err())
+        && options
+            .value("interval")
+            .map_err(option_error)?
+            .is_some_and(|text| !text.is_empty() && text.parse::<i32>().is_err())
     {
         return refused("Invalid interval value. Enter an integer, or leave empty to reset.");
     }
@@ -130,30 +133,30 @@ impl From<std::io::Error> for ClientMetricsError {
     }
 }
 
-async fn act(cluster: &Cluster, options: &Options, out: &mut dyn Write) -> Result<(), ClientMetricsError> {
-    let value = |name: &'static str| options.value(name).map_err(|error| ClientMetricsError::Stop(said(error)));
+async fn run_action(cluster: &Cluster, options: &Options, out: &mut dyn Write) -> Result<(), ClientMetricsError> {
+    let value = |name: &'static str| options.value(name).map_err(|error| ClientMetricsError::Stop(option_error(error)));
     let altering = |error| ClientMetricsError::Ops(error, "incrementalAlterConfigs");
     let describing = |error| ClientMetricsError::Ops(error, "describeConfigs");
     let name = value("name")?.map(str::to_owned);
     if options.has("list") {
         let names = list(cluster).await?;
-        answer::rows("client-metrics", names.iter().map(|name| json!({"name": name})));
+        report::rows("client-metrics", names.iter().map(|name| json!({"name": name})));
         writeln!(out, "{}", names.join("\n"))?;
     } else if options.has("describe") {
         let (names, by_name) = match name {
             Some(name) => (vec![name], true),
             None => (list(cluster).await?, false),
         };
-        answer::of("resource-configs");
+        report::set_kind("resource-configs");
         for name in names {
             if by_name && !list(cluster).await?.contains(&name) {
-                answer::missing(format!("there is no client metrics resource {name}"));
+                report::missing(format!("there is no client metrics resource {name}"));
                 writeln!(out, "The client metric resource {name} doesn't exist and doesn't have dynamic config.")?;
                 return Ok(());
             }
             writeln!(out, "Client metrics configs for {name} are:")?;
             let entries = entries(cluster, &name).await.map_err(describing)?;
-            answer::row("resource-configs", || json!({"type": "client-metrics", "name": name, "configs": entries}));
+            report::row("resource-configs", || json!({"type": "client-metrics", "name": name, "configs": entries}));
             for entry in entries {
                 writeln!(out, "  {}={}", entry.name, entry.value.as_deref().unwrap_or("null"))?;
             }
@@ -164,7 +167,7 @@ async fn act(cluster: &Cluster, options: &Options, out: &mut dyn Write) -> Resul
         let changes: Vec<_> = old.into_iter().map(|entry| (entry.name, Change::Unset)).collect();
         let resource = Resource::client_metrics(&name);
         configs::alter(cluster, &resource, &changes, false).await.map_err(altering)?;
-        answer::did("delete", "client-metrics", &name);
+        report::action_done("delete", "client-metrics", &name);
         writeln!(out, "Deleted client metrics config for {name}.")?;
     } else {
         let name = name.unwrap_or_else(|| Uuid::random().to_string());
@@ -177,7 +180,7 @@ async fn act(cluster: &Cluster, options: &Options, out: &mut dyn Write) -> Resul
         }
         let resource = Resource::client_metrics(&name);
         configs::alter(cluster, &resource, &changes, false).await.map_err(altering)?;
-        answer::did("alter", "client-metrics", &name);
+        report::action_done("alter", "client-metrics", &name);
         writeln!(out, "Altered client metrics config for {name}.")?;
     }
     Ok(())
@@ -205,7 +208,7 @@ mod tests {
     fn option_validation_matches_kafka() {
         let refusal = |line: &str| {
             let words: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-            match check(&parse(OPTIONS, &words).unwrap()) {
+            match validate_options(&parse(OPTIONS, &words).unwrap()) {
                 Err(Stop::Failure(text) | Stop::Usage(text)) => text,
                 other => panic!("{line}: {other:?}"),
             }

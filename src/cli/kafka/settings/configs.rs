@@ -69,10 +69,11 @@ pub const OPTIONS: &[Opt] = &[
 ];
 
 /// The entity types, in the order of the error message that lists them.
-const TYPES: &[&str] = &["broker-loggers", "topics", "clients", "users", "brokers", "ips", "client-metrics", "groups"];
+const ENTITY_TYPES: &[&str] =
+    &["broker-loggers", "topics", "clients", "users", "brokers", "ips", "client-metrics", "groups"];
 
 /// Options that name both a type and an entity.
-const FLAGS: &[(&str, &str)] = &[
+const ENTITY_FLAGS: &[(&str, &str)] = &[
     ("topic", "topics"),
     ("client", "clients"),
     ("user", "users"),
@@ -116,33 +117,33 @@ pub(crate) struct Changes {
 /// Runs the tool.
 pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let about = "This tool helps to manipulate and describe entity config for a topic, client, user, broker, ip, client-metrics or group";
-    let options = parse(OPTIONS, args).map_err(said)?;
+    let options = parse(OPTIONS, args).map_err(option_error)?;
     help_or_version(&options, args.is_empty(), about, streams)?;
-    check(&options)?;
-    let failed = |thrown: String| {
-        Stop::Failure(format!("Error while executing config command with args '{}'\n{thrown}", args.join(" ")))
+    validate_options(&options)?;
+    let failed = |exception: String| {
+        Stop::Failure(format!("Error while executing config command with args '{}'\n{exception}", args.join(" ")))
     };
     configs_run::run(&options, &failed, streams)
 }
 
 /// Converts an option error. Only its message is printed.
-pub(crate) fn said(error: OptionError) -> Stop {
+pub(crate) fn option_error(error: OptionError) -> Stop {
     Stop::Failure(error.to_string())
 }
 
-pub(crate) fn refused<T>(text: impl Into<String>) -> Result<T, Stop> {
+pub(crate) fn fail<T>(text: impl Into<String>) -> Result<T, Stop> {
     Err(Stop::Failure(text.into()))
 }
 
 /// Returns the entity types on the command line, in Java's order.
-fn types_of(options: &Options) -> Vec<String> {
+fn entity_types(options: &Options) -> Vec<String> {
     let named = options.values("entity-type").into_iter();
-    let by_flag = FLAGS.iter().chain(DEFAULT_FLAGS).filter(|(flag, _)| options.has(flag)).map(|(_, kind)| *kind);
+    let by_flag = ENTITY_FLAGS.iter().chain(DEFAULT_FLAGS).filter(|(flag, _)| options.has(flag)).map(|(_, kind)| *kind);
     named.chain(by_flag).map(str::to_owned).collect()
 }
 
 /// Returns the entity names, in the same order as their types.
-fn names_of(options: &Options) -> Result<Vec<String>, Stop> {
+fn entity_names(options: &Options) -> Result<Vec<String>, Stop> {
     let mut given = options.values("entity-name").into_iter();
     let mut names: Vec<String> = Vec::new();
     for name in options.given_names() {
@@ -152,69 +153,67 @@ fn names_of(options: &Options) -> Result<Vec<String>, Stop> {
             _ => {}
         }
     }
-    for (flag, _) in FLAGS.iter().filter(|(flag, _)| options.has(flag)) {
-        names.push(options.value(flag).map_err(said)?.unwrap_or_default().to_owned());
+    for (flag, _) in ENTITY_FLAGS.iter().filter(|(flag, _)| options.has(flag)) {
+        names.push(options.value(flag).map_err(option_error)?.unwrap_or_default().to_owned());
     }
     names.extend(DEFAULT_FLAGS.iter().filter(|(flag, _)| options.has(flag)).map(|_| String::new()));
     Ok(names)
 }
 
 /// Validates option combinations, in the same order as Kafka's tool.
-fn check(options: &Options) -> Result<(), Stop> {
+fn validate_options(options: &Options) -> Result<(), Stop> {
     if options.has("alter") == options.has("describe") {
         return Err(Stop::Usage("Command must include exactly one action: --describe, --alter".to_owned()));
     }
     forbid(options, "alter", &["describe"])?;
     forbid(options, "describe", &["alter", "add-config", "delete-config"])?;
-    let types = types_of(options);
-    let twice: Vec<&str> = types
+    let types = entity_types(options);
+    let duplicates: Vec<&str> = types
         .iter()
         .enumerate()
         .filter(|(at, kind)| types[..*at].contains(kind))
         .map(|(_, kind)| kind.as_str())
         .collect();
-    if !twice.is_empty() {
-        return refused(format!("Duplicate entity type(s) specified: {}", twice.join(",")));
+    if !duplicates.is_empty() {
+        return fail(format!("Duplicate entity type(s) specified: {}", duplicates.join(",")));
     }
     if !options.has("bootstrap-server") && !options.has("bootstrap-controller") {
-        return refused("Either --bootstrap-server or --bootstrap-controller must be specified.");
+        return fail("Either --bootstrap-server or --bootstrap-controller must be specified.");
     }
-    if let Some(strange) = types.iter().find(|kind| !TYPES.contains(&kind.as_str())) {
-        return refused(format!(
-            "Invalid entity type {strange}, the entity type must be one of {} with a --bootstrap-server or --bootstrap-controller argument",
-            TYPES.join(", ")
+    if let Some(unknown) = types.iter().find(|kind| !ENTITY_TYPES.contains(&kind.as_str())) {
+        return fail(format!(
+            "Invalid entity type {unknown}, the entity type must be one of {} with a --bootstrap-server or --bootstrap-controller argument",
+            ENTITY_TYPES.join(", ")
         ));
     }
     let is = |kind: &str| types.iter().any(|named| named == kind);
     if types.is_empty() {
-        return refused("At least one entity type must be specified");
+        return fail("At least one entity type must be specified");
     }
     if types.len() > 1 && !(types.len() == 2 && is("users") && is("clients")) {
-        return refused("Only 'users' and 'clients' entity types may be specified together");
+        return fail("Only 'users' and 'clients' entity types may be specified together");
     }
     let by_type = ["entity-name", "entity-type", "entity-default"].iter().any(|name| options.has(name));
-    if by_type && FLAGS.iter().chain(DEFAULT_FLAGS).any(|(flag, _)| options.has(flag)) {
-        return refused("--entity-{type,name,default} should not be used in conjunction with specific entity flags");
+    if by_type && ENTITY_FLAGS.iter().chain(DEFAULT_FLAGS).any(|(flag, _)| options.has(flag)) {
+        return fail("--entity-{type,name,default} should not be used in conjunction with specific entity flags");
     }
-    let names = names_of(options)?;
+    let names = entity_names(options)?;
     let (has_name, has_default) = (names.iter().any(|n| !n.is_empty()), names.iter().any(String::is_empty));
     if options.has("bootstrap-server") && options.has("bootstrap-controller") {
-        return refused("Only one of --bootstrap-server or --bootstrap-controller can be specified");
+        return fail("Only one of --bootstrap-server or --bootstrap-controller can be specified");
     }
     let head = &types[0];
     if has_name && (is("brokers") || is("broker-loggers")) {
         for name in ["entity-name", "broker", "broker-logger"] {
-            if let Some(id) = options.value(name).map_err(said)?.filter(|id| id.parse::<i32>().is_err()) {
-                return refused(format!(
-                    "The entity name for {head} must be a valid integer broker id, but it is: {id}"
-                ));
+            if let Some(id) = options.value(name).map_err(option_error)?.filter(|id| id.parse::<i32>().is_err()) {
+                return fail(format!("The entity name for {head} must be a valid integer broker id, but it is: {id}"));
             }
         }
     }
     if has_name && is("ips") {
         for name in ["entity-name", "ip"] {
-            if let Some(ip) = options.value(name).map_err(said)?.filter(|ip| !is_address(ip)) {
-                return refused(format!(
+            if let Some(ip) = options.value(name).map_err(option_error)?.filter(|ip| !is_address(ip)) {
+                return fail(format!(
                     "The entity name for {head} must be a valid IP or resolvable host, but it is: {ip}"
                 ));
             }
@@ -224,26 +223,26 @@ fn check(options: &Options) -> Result<(), Stop> {
     let has_defaults = is("users") || is("clients") || is("brokers") || is("ips");
     if options.has("describe") {
         if !has_defaults && options.has("entity-default") {
-            return refused(format!("--entity-default must not be specified with --describe of {all}"));
+            return fail(format!("--entity-default must not be specified with --describe of {all}"));
         }
         if is("broker-loggers") && !has_name {
-            return refused(format!("An entity name must be specified with --describe of {all}"));
+            return fail(format!("An entity name must be specified with --describe of {all}"));
         }
         return Ok(());
     }
     if has_defaults && !has_name && !has_default {
-        return refused(
+        return fail(
             "An entity-name or default entity must be specified with --alter of users, clients, brokers or ips",
         );
     }
     if !has_defaults && !has_name {
-        return refused(format!("An entity name must be specified with --alter of {all}"));
+        return fail(format!("An entity name must be specified with --alter of {all}"));
     }
     match (options.has("add-config"), options.has("add-config-file"), options.has("delete-config")) {
-        (true, true, _) => refused("Only one of --add-config or --add-config-file must be specified"),
-        (false, false, false) => refused(
-            "At least one of --add-config, --add-config-file, or --delete-config must be specified with --alter",
-        ),
+        (true, true, _) => fail("Only one of --add-config or --add-config-file must be specified"),
+        (false, false, false) => {
+            fail("At least one of --add-config, --add-config-file, or --delete-config must be specified with --alter")
+        }
         _ => Ok(()),
     }
 }
@@ -254,18 +253,18 @@ fn is_address(name: &str) -> bool {
 
 /// Builds the plan. Called after the client config has been validated.
 pub(crate) fn plan(options: &Options, load: impl FnOnce(&str) -> Result<Properties, Stop>) -> Result<Plan, Stop> {
-    let (types, names, all) = (types_of(options), names_of(options)?, options.has("all"));
+    let (types, names, all) = (entity_types(options), entity_names(options)?, options.has("all"));
     if options.has("describe") {
         return Ok(Plan { types, names, all, changes: None });
     }
     if types.len() != names.len() {
-        return refused("An entity name must be specified for every entity type");
+        return fail("An entity name must be specified for every entity type");
     }
-    let mut set = match options.value("add-config-file").map_err(said)? {
+    let mut set = match options.value("add-config-file").map_err(option_error)? {
         Some(file) => load(file)?.iter().map(|(k, v)| (k.to_owned(), v.to_owned())).collect(),
         None => Vec::new(),
     };
-    if let Some(text) = options.value("add-config").map_err(said)? {
+    if let Some(text) = options.value("add-config").map_err(option_error)? {
         for (key, value) in pairs(text).map_err(Stop::Failure)? {
             set.retain(|(known, _)| *known != key);
             set.push((key, value));
@@ -273,7 +272,7 @@ pub(crate) fn plan(options: &Options, load: impl FnOnce(&str) -> Result<Properti
     }
     let is_plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-' | '$');
     if let Some((key, _)) = set.iter().find(|(key, _)| !key.chars().all(is_plain)) {
-        return refused(format!("Invalid character found for config key: {key}"));
+        return fail(format!("Invalid character found for config key: {key}"));
     }
     hash_map_order(&mut set, |(key, _)| key);
     let words = options.values("delete-config");
@@ -300,14 +299,14 @@ fn pairs(text: &str) -> Result<Vec<(String, String)>, String> {
 }
 
 /// Splits at each `separator` that is outside brackets, which means that the next bracket after it is not `]`.
-fn split(text: &str, mark: char) -> Vec<&str> {
+fn split(text: &str, separator: char) -> Vec<&str> {
     let mut parts = Vec::new();
     let mut from = 0;
-    for (at, _) in text.match_indices(mark) {
-        let rest = &text[at + mark.len_utf8()..];
+    for (at, _) in text.match_indices(separator) {
+        let rest = &text[at + separator.len_utf8()..];
         if !matches!(rest.find(['[', ']']).map(|next| rest.as_bytes()[next]), Some(b']')) {
             parts.push(&text[from..at]);
-            from = at + mark.len_utf8();
+            from = at + separator.len_utf8();
         }
     }
     parts.push(&text[from..]);
@@ -323,8 +322,8 @@ mod tests {
         parse(OPTIONS, &words).unwrap()
     }
 
-    fn refusal(line: &str) -> String {
-        match check(&options(line)) {
+    fn error_message(line: &str) -> String {
+        match validate_options(&options(line)) {
             Err(Stop::Failure(text) | Stop::Usage(text)) => text,
             other => panic!("{line}: {other:?}"),
         }
@@ -361,7 +360,7 @@ mod tests {
                 "At least one of --add-config, --add-config-file, or --delete-config must be specified with --alter",
             ),
         ] {
-            assert_eq!(refusal(line), text, "{line}");
+            assert_eq!(error_message(line), text, "{line}");
         }
     }
 
@@ -370,11 +369,11 @@ mod tests {
         let given = options(
             "--describe --bootstrap-server a:1 --entity-type users --entity-name u --entity-type clients --entity-default",
         );
-        assert_eq!(types_of(&given), ["users", "clients"]);
-        assert_eq!(names_of(&given).unwrap(), ["u", ""]);
+        assert_eq!(entity_types(&given), ["users", "clients"]);
+        assert_eq!(entity_names(&given).unwrap(), ["u", ""]);
         let shortcuts = options("--describe --bootstrap-server a:1 --user-defaults --client c");
         assert_eq!(
-            (types_of(&shortcuts), names_of(&shortcuts).unwrap()),
+            (entity_types(&shortcuts), entity_names(&shortcuts).unwrap()),
             (vec!["clients".to_owned(), "users".to_owned()], vec!["c".to_owned(), String::new()])
         );
     }

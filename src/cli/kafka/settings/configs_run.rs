@@ -5,12 +5,12 @@ use std::io::Write;
 
 use serde_json::json;
 
-use crate::answer;
 use crate::cluster::{Failure, block_on, client_config, load, properties_of};
 use crate::grammar::jopt::Options;
 use crate::grammar::usage::{Stop, Streams};
 use crate::java;
-use crate::settings::configs::{Changes, Plan, plan, refused, said};
+use crate::report;
+use crate::settings::configs::{Changes, Plan, fail, option_error, plan};
 use logbus_client::{ClientError, Cluster, Properties, Topics};
 use logbus_model::{ErrorCode, ScramMechanism, SortRows as _, TopicName};
 use logbus_ops::cluster::{Side, nodes};
@@ -19,28 +19,28 @@ use logbus_ops::quotas::{self, EntityType, Filter, Part, Quotas};
 use logbus_ops::{OpsError, groups, scram};
 
 /// A function that converts an exception's text to the tool's error.
-type Failed<'a> = &'a dyn Fn(String) -> Stop;
+type ErrorFormatter<'a> = &'a dyn Fn(String) -> Stop;
 
 /// The cluster handle, its endpoint type, and the conversion of request errors.
-struct Tool<'a> {
+struct ConfigsClient<'a> {
     cluster: Cluster,
     side: Side,
-    failed: Failed<'a>,
+    failed: ErrorFormatter<'a>,
 }
 
-pub(crate) fn run(options: &Options, failed: Failed<'_>, streams: &mut Streams<'_>) -> Result<(), Stop> {
-    let thrown = |failure: Failure| failed(failure.to_string());
-    let properties = match options.value("command-config").map_err(said)? {
-        Some(file) => load(file).map_err(thrown)?,
+pub(crate) fn run(options: &Options, failed: ErrorFormatter<'_>, streams: &mut Streams<'_>) -> Result<(), Stop> {
+    let to_stop = |failure: Failure| failed(failure.to_string());
+    let properties = match options.value("command-config").map_err(option_error)? {
+        Some(file) => load(file).map_err(to_stop)?,
         None => Properties::default(),
     };
-    let (side, list) = match options.value("bootstrap-controller").map_err(said)? {
+    let (side, list) = match options.value("bootstrap-controller").map_err(option_error)? {
         Some(list) => (Side::Controllers, Some(list)),
-        None => (Side::Brokers, options.value("bootstrap-server").map_err(said)?),
+        None => (Side::Brokers, options.value("bootstrap-server").map_err(option_error)?),
     };
-    let config = client_config(list, &properties).map_err(thrown)?;
-    let tool = Tool { cluster: Cluster::new(config), side, failed };
-    let plan = plan(options, |file| properties_of(file).map_err(thrown))?;
+    let config = client_config(list, &properties).map_err(to_stop)?;
+    let tool = ConfigsClient { cluster: Cluster::new(config), side, failed };
+    let plan = plan(options, |file| properties_of(file).map_err(to_stop))?;
     block_on(async {
         match &plan.changes {
             Some(changes) => tool.alter(&plan, changes, streams.out).await,
@@ -77,28 +77,28 @@ fn resource(kind: &str, name: &str) -> Resource {
     Resource { kind, name: name.to_owned() }
 }
 
-impl Tool<'_> {
+impl ConfigsClient<'_> {
     /// Converts a request error to the `ExecutionException` that a Java future would throw.
-    fn thrown(&self, error: &OpsError, call: &str) -> Stop {
-        self.held(match error {
+    fn request_error(&self, error: &OpsError, call: &str) -> Stop {
+        self.execution_error(match error {
             // Java waits a minute for a broker with that ID to appear, and then times out.
-            OpsError::Client(ClientError::Refused { code: ErrorCode::BrokerIdNotRegistered, .. }) => Failure::of(
+            OpsError::Client(ClientError::Refused { code: ErrorCode::BrokerIdNotRegistered, .. }) => Failure::new(
                 "org.apache.kafka.common.errors.TimeoutException",
                 format!("Timed out waiting for a node assignment. Call: {call}"),
             ),
-            error => Failure::of_error(error, call),
+            error => Failure::from_ops_error(error, call),
         })
     }
 
-    fn held(&self, failure: Failure) -> Stop {
+    fn execution_error(&self, failure: Failure) -> Stop {
         (self.failed)(format!("java.util.concurrent.ExecutionException: {failure}"))
     }
 
     /// Fails when connected to controllers, which serve only config and node requests (KIP-919).
-    fn brokers_only(&self) -> Result<(), Stop> {
+    fn require_brokers(&self) -> Result<(), Stop> {
         match self.side {
             Side::Brokers => Ok(()),
-            Side::Controllers => Err(self.held(Failure::of(
+            Side::Controllers => Err(self.execution_error(Failure::new(
                 "org.apache.kafka.common.errors.UnsupportedEndpointTypeException",
                 "This Admin API is not yet supported when communicating directly with the controller quorum.",
             ))),
@@ -111,19 +111,19 @@ impl Tool<'_> {
             "users" | "clients" => self.alter_client(plan, changes).await?,
             "ips" => {
                 let names = changes.set.iter().map(|(key, _)| key).chain(&changes.unset);
-                let strange: Vec<&str> =
+                let unknown: Vec<&str> =
                     names.map(String::as_str).filter(|key| *key != "connection_creation_rate").collect();
-                if !strange.is_empty() {
-                    return refused(format!(
+                if !unknown.is_empty() {
+                    return fail(format!(
                         "Only connection quota configs can be added for 'ips' using --bootstrap-server. Unexpected config names: {}",
-                        strange.join(", ")
+                        unknown.join(", ")
                     ));
                 }
                 self.alter_quotas(plan, changes).await?;
             }
             _ => self.alter_resource(kind, name, changes).await?,
         }
-        answer::did("alter", singular(kind), if name.is_empty() { "(default)" } else { name });
+        report::action_done("alter", singular(kind), if name.is_empty() { "(default)" } else { name });
         if name.is_empty() {
             writeln!(out, "Completed updating default config for {kind} in the cluster.")?;
         } else {
@@ -137,9 +137,9 @@ impl Tool<'_> {
             let known: BTreeSet<String> =
                 self.entries(kind, name, true).await?.into_iter().map(|entry| entry.name).collect();
             let names = changes.unset.iter().chain(changes.set.iter().map(|(key, _)| key));
-            let strange: Vec<&str> = names.filter(|name| !known.contains(*name)).map(String::as_str).collect();
-            if !strange.is_empty() {
-                return refused(format!("Invalid broker logger(s): {}", strange.join(",")));
+            let unknown: Vec<&str> = names.filter(|name| !known.contains(*name)).map(String::as_str).collect();
+            if !unknown.is_empty() {
+                return fail(format!("Invalid broker logger(s): {}", unknown.join(",")));
             }
         }
         let set = changes.set.iter().map(|(key, value)| (key.clone(), Change::Set(value.clone())));
@@ -147,10 +147,10 @@ impl Tool<'_> {
         let all: Vec<(String, Change)> = set.chain(unset).collect();
         match configs::alter_at(&self.cluster, self.side, &resource(kind, name), &all, false).await {
             Ok(()) => Ok(()),
-            Err(OpsError::Client(ClientError::Unsupported { .. })) => refused(
+            Err(OpsError::Client(ClientError::Unsupported { .. })) => fail(
                 "The INCREMENTAL_ALTER_CONFIGS API is not supported by the cluster. The API is supported starting from version 2.3.0. You may want to use an older version of this tool to interact with your cluster, or upgrade your brokers to version 2.3.0 or newer to avoid this error.",
             ),
-            Err(error) => Err(self.thrown(&error, "incrementalAlterConfigs")),
+            Err(error) => Err(self.request_error(&error, "incrementalAlterConfigs")),
         }
     }
 
@@ -163,34 +163,34 @@ impl Tool<'_> {
         let deleted = |wanted: &dyn Fn(&str) -> bool| {
             changes.unset.iter().map(String::as_str).filter(|key| wanted(key)).collect::<Vec<_>>()
         };
-        let strange = |key: &str| !is_quota(key) && !is_scram(key);
-        let of_client = plan.types[0] == "clients" || plan.types.len() == 2;
-        let (kind, and_scram) = if of_client { ("clients", "") } else { ("users", " and SCRAM credential") };
-        let (mut bad_add, mut bad_delete) = (added(&strange), deleted(&strange));
-        if of_client {
+        let unknown = |key: &str| !is_quota(key) && !is_scram(key);
+        let is_client = plan.types[0] == "clients" || plan.types.len() == 2;
+        let (kind, and_scram) = if is_client { ("clients", "") } else { ("users", " and SCRAM credential") };
+        let (mut bad_add, mut bad_delete) = (added(&unknown), deleted(&unknown));
+        if is_client {
             bad_add.extend(added(&is_scram));
             bad_delete.extend(deleted(&is_scram));
         }
         let (bad_add, bad_delete) = (bad_add.join(","), bad_delete.join(","));
         if !bad_add.is_empty() {
-            return refused(format!(
+            return fail(format!(
                 "Only quota{and_scram} configs can be added for '{kind}' using --bootstrap-server. Unexpected config names: {bad_add}"
             ));
         }
         if !bad_delete.is_empty() {
-            return refused(format!(
+            return fail(format!(
                 "Only quota{and_scram} configs can be deleted for '{kind}' using --bootstrap-server. Unexpected config names: {bad_delete}"
             ));
         }
         let has_quota = !added(&is_quota).is_empty() || !deleted(&is_quota).is_empty();
-        if !of_client && (!added(&is_scram).is_empty() || !deleted(&is_scram).is_empty()) {
+        if !is_client && (!added(&is_scram).is_empty() || !deleted(&is_scram).is_empty()) {
             if plan.names.iter().any(String::is_empty) {
-                return refused(
+                return fail(
                     "The use of --entity-default or --user-defaults is not allowed with User SCRAM Credentials using --bootstrap-server.",
                 );
             }
             if has_quota {
-                return refused(
+                return fail(
                     "Cannot alter both quota and SCRAM credential configs simultaneously for 'users' using --bootstrap-server.",
                 );
             }
@@ -204,12 +204,12 @@ impl Tool<'_> {
         let known = |key: &String| old.first().is_some_and(|q| q.values.iter().any(|v| v.name == **key));
         let invalid: Vec<&str> = changes.unset.iter().filter(|key| !known(key)).map(String::as_str).collect();
         if !invalid.is_empty() {
-            return refused(format!("Invalid config(s): {}", invalid.join(",")));
+            return fail(format!("Invalid config(s): {}", invalid.join(",")));
         }
         let mut all = Vec::new();
         for (key, text) in &changes.set {
             let Some(value) = java::parse_double(text) else {
-                return refused(format!("Cannot parse quota configuration value for {key}: {text}"));
+                return fail(format!("Cannot parse quota configuration value for {key}: {text}"));
             };
             all.push((key.clone(), Some(value)));
         }
@@ -224,7 +224,7 @@ impl Tool<'_> {
         let entity: Vec<Part> = filters.iter().map(part).collect();
         quotas::alter(&self.cluster, &entity, &all, false)
             .await
-            .map_err(|error| self.thrown(&error, "alterClientQuotas"))
+            .map_err(|error| self.request_error(&error, "alterClientQuotas"))
     }
 
     async fn alter_scram(&self, user: &str, changes: &Changes) -> Result<(), Stop> {
@@ -237,8 +237,10 @@ impl Tool<'_> {
                 all.push(scram::Change::Set { mechanism, iterations, password: password.as_bytes().to_vec() });
             }
         }
-        self.brokers_only()?;
-        scram::alter(&self.cluster, user, &all).await.map_err(|error| self.thrown(&error, "alterUserScramCredentials"))
+        self.require_brokers()?;
+        scram::alter(&self.cluster, user, &all)
+            .await
+            .map_err(|error| self.request_error(&error, "alterUserScramCredentials"))
     }
 
     async fn describe(&self, plan: &Plan, out: &mut dyn Write) -> Result<(), Stop> {
@@ -249,18 +251,18 @@ impl Tool<'_> {
     }
 
     async fn describe_resources(&self, kind: &str, plan: &Plan, out: &mut dyn Write) -> Result<(), Stop> {
-        answer::of(RESOURCES);
+        report::set_kind(RESOURCES);
         let names = match plan.names.first() {
             Some(name) => {
                 if kind == "topics"
                     && let Err(problem) = TopicName::new(name)
                 {
-                    return refused(format!("Topic name is invalid: {problem}"));
+                    return fail(format!("Topic name is invalid: {problem}"));
                 }
                 let is_default = kind.starts_with("broker") && name.is_empty();
                 let known = self.names(kind, Some(name)).await?;
                 if !is_default && !known.contains(name) {
-                    answer::missing(format!("there is no {} {name}", singular(kind)));
+                    report::missing(format!("there is no {} {name}", singular(kind)));
                     writeln!(out, "The {} '{name}' doesn't exist and doesn't have dynamic config.", singular(kind))?;
                     return Ok(());
                 }
@@ -282,7 +284,7 @@ impl Tool<'_> {
                 writeln!(out, "{which} configs for {} {name} are:", singular(kind))?;
             }
             let entries = self.entries(kind, &name, plan.all).await?;
-            answer::row(RESOURCES, || Configured { resource: resource(kind, &name), configs: &entries });
+            report::row(RESOURCES, || Configured { resource: resource(kind, &name), configs: &entries });
             for entry in &entries {
                 let shown = |value: &Option<String>| value.clone().unwrap_or_else(|| "null".to_owned());
                 let synonym =
@@ -306,31 +308,31 @@ impl Tool<'_> {
     async fn names(&self, kind: &str, wanted: Option<&String>) -> Result<Vec<String>, Stop> {
         match kind {
             "topics" => {
-                self.brokers_only()?;
+                self.require_brokers()?;
                 let metadata = self.cluster.metadata(Topics::All).await;
-                let metadata = metadata.map_err(|error| self.thrown(&error.into(), "listTopics"))?;
+                let metadata = metadata.map_err(|error| self.request_error(&error.into(), "listTopics"))?;
                 let mut names: Vec<String> = metadata.topics.into_keys().collect();
                 java::hash_map_order(&mut names, |name| name);
                 Ok(names)
             }
             "brokers" | "broker-loggers" => {
                 let found = nodes(&self.cluster, self.side, false).await;
-                let found = found.map_err(|error| self.thrown(&error, "listNodes"))?;
+                let found = found.map_err(|error| self.request_error(&error, "listNodes"))?;
                 let mut ids: Vec<i32> = found.nodes.iter().map(|node| node.id).collect();
                 java::number_set_order(&mut ids);
                 Ok(ids.iter().map(i32::to_string).collect())
             }
             "client-metrics" => {
-                self.brokers_only()?;
+                self.require_brokers()?;
                 let listed = configs::list(&self.cluster, ResourceType::ClientMetrics).await;
-                listed.map_err(|error| self.thrown(&error, "listConfigResources"))
+                listed.map_err(|error| self.request_error(&error, "listConfigResources"))
             }
             _ => {
-                self.brokers_only()?;
+                self.require_brokers()?;
                 let listed = groups::list(&self.cluster, &[], &[]).await;
-                let (listed, silent) = listed.map_err(|error| self.thrown(&error, "listGroups"))?;
-                if let Some((_, refusal)) = silent.into_iter().next() {
-                    return Err(self.held(refusal.into()));
+                let (listed, broker_errors) = listed.map_err(|error| self.request_error(&error, "listGroups"))?;
+                if let Some((_, refusal)) = broker_errors.into_iter().next() {
+                    return Err(self.execution_error(refusal.into()));
                 }
                 let mut names: Vec<String> = listed.into_iter().map(|group| group.group).collect();
                 if wanted.is_some_and(|wanted| names.contains(wanted)) {
@@ -343,7 +345,7 @@ impl Tool<'_> {
                     }
                     // Brokers before 4.1 list only client metrics resources.
                     Err(OpsError::Client(ClientError::Unsupported { .. })) => {}
-                    Err(error) => return Err(self.thrown(&error, "listConfigResources")),
+                    Err(error) => return Err(self.request_error(&error, "listConfigResources")),
                 }
                 Ok(names)
             }
@@ -352,7 +354,7 @@ impl Tool<'_> {
 
     /// Returns the sorted configs of an entity. Without `all`, returns only those set on the entity itself.
     async fn entries(&self, kind: &str, name: &str, all: bool) -> Result<Vec<ConfigEntry>, Stop> {
-        let own = match (kind, name) {
+        let own_source = match (kind, name) {
             ("topics", _) => Some(Source::Topic),
             ("brokers", "") => Some(Source::DynamicBrokerDefault),
             ("brokers", _) => Some(Source::DynamicBroker),
@@ -361,20 +363,24 @@ impl Tool<'_> {
             _ => None,
         };
         let described = configs::describe_at(&self.cluster, self.side, &[resource(kind, name)], true).await;
-        let described = described.map_err(|error| self.thrown(&error, "describeConfigs"))?;
+        let described = described.map_err(|error| self.request_error(&error, "describeConfigs"))?;
         let mut entries = Vec::new();
         for one in described {
-            let listed = one.result.map_err(|refusal| self.thrown(&refusal.about(name), "describeConfigs"))?;
-            entries.extend(listed.into_iter().filter(|entry| all || own.is_none_or(|own| entry.source == own)));
+            let listed = one.result.map_err(|refusal| self.request_error(&refusal.about(name), "describeConfigs"))?;
+            entries.extend(
+                listed
+                    .into_iter()
+                    .filter(|entry| all || own_source.is_none_or(|own_source| entry.source == own_source)),
+            );
         }
         entries.sort_rows_by(|a, b| a.name.cmp(&b.name));
         Ok(entries)
     }
 
     async fn quotas(&self, filters: &[(EntityType, Filter)]) -> Result<Vec<Quotas>, Stop> {
-        self.brokers_only()?;
+        self.require_brokers()?;
         let found = quotas::describe(&self.cluster, filters, true).await;
-        let mut found = found.map_err(|error| self.thrown(&error, "describeClientQuotas"))?;
+        let mut found = found.map_err(|error| self.request_error(&error, "describeClientQuotas"))?;
         java::quota_map_order(&mut found);
         for quotas in &mut found {
             java::hash_map_order_sized(&mut quotas.values, |quota| &quota.name);
@@ -383,9 +389,9 @@ impl Tool<'_> {
     }
 
     async fn describe_client(&self, plan: &Plan, out: &mut dyn Write) -> Result<(), Stop> {
-        answer::of(CLIENTS);
+        report::set_kind(CLIENTS);
         for quotas in self.quotas(&filters(plan)?).await? {
-            answer::row(CLIENTS, || &quotas);
+            report::row(CLIENTS, || &quotas);
             let part = |part: &Part| {
                 let kind = match part.kind {
                     EntityType::User => "user-principal",
@@ -407,10 +413,10 @@ impl Tool<'_> {
             return Ok(());
         }
         let users = scram::describe(&self.cluster, &plan.names).await;
-        for user in users.map_err(|error| self.thrown(&error, "describeUserScramCredentials"))? {
+        for user in users.map_err(|error| self.request_error(&error, "describeUserScramCredentials"))? {
             match user.credentials {
                 Ok(credentials) => {
-                    answer::row(CLIENTS, || json!({"user": user.name, "credentials": credentials}));
+                    report::row(CLIENTS, || json!({"user": user.name, "credentials": credentials}));
                     let shown = |c: &scram::Credential| format!("{}=iterations={}", c.mechanism, c.iterations);
                     let all: Vec<String> = credentials.iter().map(shown).collect();
                     writeln!(
@@ -439,7 +445,7 @@ fn is_quota(key: &str) -> bool {
 /// Returns the filter for each entity type. A type without a name matches all entities.
 fn filters(plan: &Plan) -> Result<Vec<(EntityType, Filter)>, Stop> {
     if plan.names.len() > plan.types.len() {
-        return refused("More entity names specified than entity types");
+        return fail("More entity names specified than entity types");
     }
     let filter = |(at, kind): (usize, &String)| {
         let kind = match kind.as_str() {
@@ -471,14 +477,14 @@ fn credential(mechanism: ScramMechanism, text: &str) -> Result<(i32, &str), Stri
         None => (None, text),
     };
     let password = password.strip_prefix("password=").ok_or_else(invalid)?;
-    let least = ScramMechanism::MIN_ITERATIONS;
+    let min = ScramMechanism::MIN_ITERATIONS;
     let iterations = match iterations {
-        None | Some("-1") => least,
+        None | Some("-1") => min,
         Some(number) => number.parse().map_err(|_| format!("For input string: \"{number}\""))?,
     };
-    if iterations < least {
+    if iterations < min {
         return Err(format!(
-            "Iterations {iterations} is less than the minimum {least} required for {}",
+            "Iterations {iterations} is less than the minimum {min} required for {}",
             mechanism.name()
         ));
     }

@@ -4,10 +4,10 @@ use std::io::{self, Write};
 
 use jiff::tz::TimeZone;
 
-use crate::answer;
 use crate::cluster::{Failure, block_on, connect};
 use crate::grammar::jopt::{Opt, OptionError, Options, Type, parse};
 use crate::grammar::usage::{HELP, Stop, Streams, VERSION, forbid, help_or_version, require};
+use crate::report;
 use crate::tool::{Grammar, Tool};
 use logbus_client::Cluster;
 use logbus_model::base64_decode;
@@ -69,18 +69,18 @@ const ACTIONS: &str = "Command must include exactly one action: --create, --rene
 
 /// Runs the tool.
 pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
-    let options = parse(OPTIONS, args).map_err(plain)?;
+    let options = parse(OPTIONS, args).map_err(option_error)?;
     help_or_version(&options, args.is_empty(), ABOUT, streams)?;
     if ["create", "renew", "expire", "describe"].iter().filter(|action| options.has(action)).count() != 1 {
         return Err(Stop::Usage(ACTIONS.to_owned()));
     }
-    check(&options)?;
+    validate_options(&options)?;
     let cluster = connect(&options).map_err(|failure| Stop::Failure(failure.message))?;
-    block_on(act(&cluster, &options, streams.out))
+    block_on(run_action(&cluster, &options, streams.out))
 }
 
 /// Validates option combinations.
-fn check(options: &Options) -> Result<(), Stop> {
+fn validate_options(options: &Options) -> Result<(), Stop> {
     require(options, &["bootstrap-server", "command-config"])?;
     for (action, needed) in [
         ("create", &["max-life-time-period"][..]),
@@ -97,13 +97,13 @@ fn check(options: &Options) -> Result<(), Stop> {
     forbid(options, "describe", &["renew-time-period", "max-life-time-period", "hmac", "expiry-time-period"])
 }
 
-fn plain(error: OptionError) -> Stop {
+fn option_error(error: OptionError) -> Stop {
     Stop::Failure(error.to_string())
 }
 
 /// Formats a request error like a future's exception: the class and message of its cause.
 fn failed(error: &OpsError, call: &str) -> Stop {
-    Stop::Failure(Failure::of_error(error, call).to_string())
+    Stop::Failure(Failure::from_ops_error(error, call).to_string())
 }
 
 fn principals(options: &Options, option: &str) -> Result<Vec<Principal>, Stop> {
@@ -117,23 +117,23 @@ fn list(principals: &[Principal]) -> String {
 
 fn millis(options: &Options, option: &str) -> Result<i64, Stop> {
     let missing = || Stop::Failure(format!("Option {option} requires an argument"));
-    options.number(option).map_err(plain)?.ok_or_else(missing)
+    options.number(option).map_err(option_error)?.ok_or_else(missing)
 }
 
-async fn act(cluster: &Cluster, options: &Options, out: &mut dyn Write) -> Result<(), Stop> {
+async fn run_action(cluster: &Cluster, options: &Options, out: &mut dyn Write) -> Result<(), Stop> {
     if options.has("create") {
         let renewers = principals(options, "renewer-principal")?;
-        let life = millis(options, "max-life-time-period")?;
+        let max_lifetime = millis(options, "max-life-time-period")?;
         writeln!(
             out,
-            "Calling create token operation with renewers :{} , max-life-time-period :{life}",
+            "Calling create token operation with renewers :{} , max-life-time-period :{max_lifetime}",
             list(&renewers)
         )?;
         let owners = principals(options, "owner-principal")?;
-        let token = tokens::create(cluster, owners.first(), &renewers, life)
+        let token = tokens::create(cluster, owners.first(), &renewers, max_lifetime)
             .await
             .map_err(|error| failed(&error, "createDelegationToken"))?;
-        answer::row("tokens", || &token);
+        report::row("tokens", || &token);
         writeln!(out, "Created delegation token with tokenId : {}", token.token_id)?;
         return Ok(print(&[token], out)?);
     }
@@ -145,17 +145,17 @@ async fn act(cluster: &Cluster, options: &Options, out: &mut dyn Write) -> Resul
         }
         let found =
             tokens::describe(cluster, &owners).await.map_err(|error| failed(&error, "describeDelegationToken"))?;
-        answer::rows("tokens", &found);
+        report::rows("tokens", &found);
         write!(out, "Total number of tokens : {}", found.len())?;
         return Ok(print(&found, out)?);
     }
-    let text = options.value("hmac").map_err(plain)?.unwrap_or_default();
+    let text = options.value("hmac").map_err(option_error)?.unwrap_or_default();
     let (renews, period) = match options.has("renew") {
         true => (true, millis(options, "renew-time-period")?),
         false => (false, millis(options, "expiry-time-period")?),
     };
-    let (verb, of) = if renews { ("renew", "renew-time-period") } else { ("expire", "expire-time-period") };
-    writeln!(out, "Calling {verb} token operation with hmac :{text} , {of} :{period}")?;
+    let (verb, period_option) = if renews { ("renew", "renew-time-period") } else { ("expire", "expire-time-period") };
+    writeln!(out, "Calling {verb} token operation with hmac :{text} , {period_option} :{period}")?;
     out.flush()?;
     let hmac = base64_decode(text).ok_or_else(|| Stop::Failure(format!("{text} is no HMAC in base64")))?;
     let expires = match renews {
@@ -163,7 +163,7 @@ async fn act(cluster: &Cluster, options: &Options, out: &mut dyn Write) -> Resul
         false => tokens::expire(cluster, &hmac, period).await.map_err(|e| failed(&e, "expireDelegationToken"))?,
     };
     let more = serde_json::Map::from_iter([("expires_ms".to_owned(), expires.into())]);
-    answer::did_with(verb, "token", text, more);
+    report::action_done_with(verb, "token", text, more);
     Ok(write!(out, "Completed {verb} operation. New expiry date : {}", date(expires, &TimeZone::system()))?)
 }
 
@@ -199,17 +199,20 @@ mod tests {
     fn option_validation_matches_kafka() {
         let refusal = |line: &str| {
             let options = parse(OPTIONS, &line.split_whitespace().map(str::to_owned).collect::<Vec<_>>()).unwrap();
-            match check(&options) {
+            match validate_options(&options) {
                 Err(Stop::Usage(message)) => message,
                 other => panic!("{line}: {other:?}"),
             }
         };
-        let near = "--bootstrap-server a:1 --command-config f";
+        let base_args = "--bootstrap-server a:1 --command-config f";
         assert_eq!(refusal("--create"), "Missing required argument \"[bootstrap-server]\"");
-        assert_eq!(refusal(&format!("{near} --create")), "Missing required argument \"[max-life-time-period]\"");
-        assert_eq!(refusal(&format!("{near} --renew --hmac x")), "Missing required argument \"[renew-time-period]\"");
+        assert_eq!(refusal(&format!("{base_args} --create")), "Missing required argument \"[max-life-time-period]\"");
         assert_eq!(
-            refusal(&format!("{near} --describe --hmac x")),
+            refusal(&format!("{base_args} --renew --hmac x")),
+            "Missing required argument \"[renew-time-period]\""
+        );
+        assert_eq!(
+            refusal(&format!("{base_args} --describe --hmac x")),
             "Option \"[describe]\" can't be used with option \"[hmac]\""
         );
     }

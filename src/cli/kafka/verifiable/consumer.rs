@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use crate::answer;
 use crate::cluster::{Failure, block_on};
 use crate::grammar::argparse::{Argument, Group, Namespace, Parser, Type};
 use crate::grammar::usage::{Stop, Streams, log4j};
 use crate::java::{millis, parse_duration};
+use crate::report;
 use crate::tool::{Grammar, Tool};
-use crate::verifiable::{Object, Told, event, file_settings, parse};
+use crate::verifiable::{Object, ShutdownSignals, event, load_command_config, parse};
 use logbus_client::assignor::Assignor;
 use logbus_client::{
     At, ClientConfig, ClientError, Cluster, Consumer, ConsumerConfig, PartitionRecords, Properties, Rebalance, StartAt,
@@ -120,16 +120,16 @@ const ARGUMENTS: &[Argument] = &[
 /// Runs the tool.
 pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let options = parse(&PARSER, args, streams)?;
-    let properties = file_settings(&PARSER, &options, "--consumer.config", streams)?;
+    let properties = load_command_config(&PARSER, &options, "--consumer.config", streams)?;
     let plan = Plan::read(&options, properties)?;
-    let client = ClientConfig::from_properties(None, &plan.properties).map_err(|_| construct())?.patient();
+    let client = ClientConfig::from_properties(None, &plan.properties).map_err(|_| construct_error())?.patient();
     let cluster = Cluster::new(client);
     let consumer = Consumer::subscribe(cluster, plan.config.clone(), vec![plan.topic.clone()]);
-    let consumer = consumer.map_err(|_| construct())?;
-    block_on(async { Run { plan, consumer, consumed: 0 }.go(streams).await })
+    let consumer = consumer.map_err(|_| construct_error())?;
+    block_on(async { Run { plan, consumer, consumed: 0 }.run(streams).await })
 }
 
-fn construct() -> Stop {
+fn construct_error() -> Stop {
     Stop::uncaught("org.apache.kafka.common.KafkaException", "Failed to construct kafka consumer")
 }
 
@@ -143,7 +143,7 @@ struct Plan {
     /// Maximum number of records to consume. Negative means no limit.
     limit: i64,
     /// `max.poll.records`, which limits the records in one event.
-    at_once: usize,
+    max_poll_records: usize,
     /// Maximum time to wait for the consumer to close.
     close_timeout: Duration,
 }
@@ -177,10 +177,10 @@ impl Plan {
             }
         }
         let invalid = |error: ClientError| Stop::uncaught("org.apache.kafka.common.config.ConfigException", error);
-        let at_once = properties.number("max.poll.records").map_err(invalid)?.unwrap_or(500usize).max(1);
+        let max_poll_records = properties.number("max.poll.records").map_err(invalid)?.unwrap_or(500usize).max(1);
         let mut config = ConsumerConfig::from_properties(&properties).map_err(invalid)?;
         config.report_rebalances = true;
-        config.reset = reset(value("--reset-policy"))?;
+        config.reset = parse_reset_policy(value("--reset-policy"))?;
         if is_classic {
             config.assignors = vec![assignor(value("--assignment-strategy"))?];
         }
@@ -191,22 +191,22 @@ impl Plan {
             auto_commit,
             verbose: options.has("--verbose"),
             limit: options.number("--max-messages").unwrap_or(-1),
-            at_once,
+            max_poll_records,
             close_timeout: Duration::from_millis(options.number("--close-timeout").unwrap_or(30_000)),
         })
     }
 }
 
 /// Parses `auto.offset.reset`, including `by_duration` (KIP-1106).
-fn reset(policy: &str) -> Result<Option<StartAt>, Stop> {
+fn parse_reset_policy(policy: &str) -> Result<Option<StartAt>, Stop> {
     match policy {
         "earliest" => return Ok(Some(StartAt::Earliest)),
         "latest" => return Ok(Some(StartAt::Latest)),
         "none" => return Ok(None),
         _ => {}
     }
-    match policy.strip_prefix("by_duration:").and_then(parse_duration).filter(|&back| back >= 0) {
-        Some(back) => Ok(Some(StartAt::Time(TimestampMs(millis() - back)))),
+    match policy.strip_prefix("by_duration:").and_then(parse_duration).filter(|&duration_ms| duration_ms >= 0) {
+        Some(duration_ms) => Ok(Some(StartAt::Time(TimestampMs(millis() - duration_ms)))),
         None => {
             let text = format!(
                 "Invalid value {policy} for configuration auto.offset.reset: Invalid value `{policy}` for configuration auto.offset.reset. The value must be either 'earliest', 'latest', 'none' or of the format 'by_duration:<PnDTnHnMn.nS.>'."
@@ -224,7 +224,7 @@ fn assignor(class: &str) -> Result<Assignor, Stop> {
         other @ ("StickyAssignor" | "CooperativeStickyAssignor") => Err(Stop::Failure(format!(
             "the consumers here share out partitions by RangeAssignor or RoundRobinAssignor, not by {other}"
         ))),
-        _ => Err(construct()),
+        _ => Err(construct_error()),
     }
 }
 
@@ -235,41 +235,41 @@ struct Run {
 }
 
 /// A record, as it appears in events.
-struct Seen {
+struct ConsumedRecord {
     key: Option<String>,
     value: Option<String>,
     offset: i64,
 }
 
 impl Run {
-    async fn go(mut self, streams: &mut Streams<'_>) -> Result<(), Stop> {
-        let mut told = Told::listen()?;
+    async fn run(mut self, streams: &mut Streams<'_>) -> Result<(), Stop> {
+        let mut signals = ShutdownSignals::listen()?;
         event(streams.out, "startup_complete", Object::default())?;
         let mut stopped = None;
         while !self.is_finished() {
             let polled = tokio::select! {
                 polled = self.consumer.poll(Duration::from_millis(100)) => polled,
-                code = told.stopped() => {
+                code = signals.recv() => {
                     event(streams.out, "shutdown_requested", Object::default())?;
                     stopped = Some(code);
                     break;
                 }
             };
-            self.tell_rebalances(streams)?;
+            self.report_rebalances(streams)?;
             let done = match polled {
-                Ok(records) => self.take(records, streams).await,
+                Ok(records) => self.process_records(records, streams).await,
                 Err(error) => Ok(Some(error)),
             };
             if let Some(error) = done? {
-                let failure = Failure::of_error(&OpsError::Client(error), "consumer");
+                let failure = Failure::from_ops_error(&OpsError::Client(error), "consumer");
                 let text = "Error during processing, terminating consumer process:  (org.apache.kafka.tools.VerifiableConsumer)";
                 log4j("ERROR", format!("{text}\n{failure}"), streams.err)?;
                 break;
             }
         }
-        let share: Vec<At> = self.consumer.positions().map(|(at, _)| at.clone()).collect();
-        if !share.is_empty() {
-            partitions_event(streams, "partitions_revoked", &share)?;
+        let assignment: Vec<At> = self.consumer.positions().map(|(at, _)| at.clone()).collect();
+        if !assignment.is_empty() {
+            partitions_event(streams, "partitions_revoked", &assignment)?;
         }
         // The coordinator may be unreachable. The group then detects on its own that the member has left.
         let _ = tokio::time::timeout(self.plan.close_timeout, self.consumer.close()).await;
@@ -285,11 +285,11 @@ impl Run {
         self.plan.limit >= 0 && self.consumed >= self.plan.limit
     }
 
-    fn tell_rebalances(&mut self, streams: &mut Streams<'_>) -> Result<(), Stop> {
+    fn report_rebalances(&mut self, streams: &mut Streams<'_>) -> Result<(), Stop> {
         for change in self.consumer.take_rebalances() {
             match change {
-                Rebalance::Revoked(gone) => partitions_event(streams, "partitions_revoked", &gone)?,
-                Rebalance::Assigned(come) => partitions_event(streams, "partitions_assigned", &come)?,
+                Rebalance::Revoked(revoked) => partitions_event(streams, "partitions_revoked", &revoked)?,
+                Rebalance::Assigned(assigned) => partitions_event(streams, "partitions_assigned", &assigned)?,
             }
         }
         Ok(())
@@ -297,17 +297,17 @@ impl Run {
 
     /// Reports and commits records in chunks the size of a Java consumer's poll. The inner error is fatal for the
     /// consumer.
-    async fn take(
+    async fn process_records(
         &mut self,
         fetched: Vec<PartitionRecords>,
         streams: &mut Streams<'_>,
     ) -> Result<Option<ClientError>, Stop> {
-        let mut all: Vec<(At, Seen)> = Vec::new();
+        let mut all: Vec<(At, ConsumedRecord)> = Vec::new();
         for records in fetched {
             let at = (records.topic.clone(), records.partition);
             let read = records.for_each(|record| {
                 let text = |bytes: Option<&[u8]>| bytes.map(|bytes| String::from_utf8_lossy(bytes).into_owned());
-                let seen = Seen { key: text(record.key), value: text(record.value), offset: record.offset.0 };
+                let seen = ConsumedRecord { key: text(record.key), value: text(record.value), offset: record.offset.0 };
                 all.push((at.clone(), seen));
                 true
             });
@@ -319,11 +319,11 @@ impl Run {
         }
         let mut all = all.into_iter();
         while !self.is_finished() {
-            let some: Vec<(At, Seen)> = all.by_ref().take(self.plan.at_once).collect();
-            if some.is_empty() {
+            let chunk: Vec<(At, ConsumedRecord)> = all.by_ref().take(self.plan.max_poll_records).collect();
+            if chunk.is_empty() {
                 return Ok(None);
             }
-            let offsets = self.tell_records(&some, streams)?;
+            let offsets = self.report_records(&chunk, streams)?;
             for ((topic, partition), next) in &offsets {
                 self.consumer.used_until(topic, *partition, *next);
             }
@@ -332,22 +332,26 @@ impl Run {
             }
             match self.consumer.commit_at(&offsets).await {
                 Err(error) if error.code() == Some(ErrorCode::FencedInstanceId) => return Ok(Some(error)),
-                done => tell_commit(&offsets, done.err(), streams)?,
+                done => report_commit(&offsets, done.err(), streams)?,
             }
         }
         Ok(None)
     }
 
     /// Prints the events for some records, and returns the offsets to commit.
-    fn tell_records(&mut self, some: &[(At, Seen)], streams: &mut Streams<'_>) -> Result<Vec<(At, i64)>, Stop> {
+    fn report_records(
+        &mut self,
+        chunk: &[(At, ConsumedRecord)],
+        streams: &mut Streams<'_>,
+    ) -> Result<Vec<(At, i64)>, Stop> {
         let mut summaries = Vec::new();
         let mut offsets = Vec::new();
-        for part in some.chunk_by(|a, b| a.0 == b.0) {
-            let room = match self.plan.limit {
+        for part in chunk.chunk_by(|a, b| a.0 == b.0) {
+            let remaining = match self.plan.limit {
                 limit if limit >= 0 => usize::try_from(limit - self.consumed).unwrap_or(0),
                 _ => part.len(),
             };
-            let part = &part[..part.len().min(room)];
+            let part = &part[..part.len().min(remaining)];
             let ([(at, first), ..], Some((_, last))) = (part, part.last()) else { continue };
             let (topic, partition) = at;
             if self.plan.verbose {
@@ -372,8 +376,8 @@ impl Run {
                 break;
             }
         }
-        answer::good();
-        let data = Object::default().with("count", some.len()).with_all("partitions", summaries);
+        report::count_success();
+        let data = Object::default().with("count", chunk.len()).with_all("partitions", summaries);
         event(streams.out, "records_consumed", data)?;
         Ok(offsets)
     }
@@ -388,12 +392,12 @@ fn partitions_event(streams: &mut Streams<'_>, name: &str, partitions: &[At]) ->
     Ok(event(streams.out, name, data)?)
 }
 
-fn tell_commit(offsets: &[(At, i64)], error: Option<ClientError>, streams: &mut Streams<'_>) -> Result<(), Stop> {
+fn report_commit(offsets: &[(At, i64)], error: Option<ClientError>, streams: &mut Streams<'_>) -> Result<(), Stop> {
     let committed = offsets.iter().map(|(at, next)| partition_object(at).with("offset", *next));
     let mut data = Object::default().with_all("offsets", committed);
     let success = error.is_none();
     if let Some(error) = error {
-        data = data.with("error", Failure::of_error(&OpsError::Client(error), "offsetCommit").message);
+        data = data.with("error", Failure::from_ops_error(&OpsError::Client(error), "offsetCommit").message);
     }
     Ok(event(streams.out, "offsets_committed", data.with("success", success))?)
 }
@@ -417,7 +421,7 @@ mod tests {
     #[test]
     fn defaults_match_kafka() {
         let plan = plan("").unwrap();
-        assert_eq!((plan.limit, plan.auto_commit, plan.at_once), (-1, false, 500));
+        assert_eq!((plan.limit, plan.auto_commit, plan.max_poll_records), (-1, false, 500));
         assert_eq!(plan.config.reset, Some(StartAt::Earliest));
         assert_eq!(plan.config.assignors, [Assignor::Range]);
         assert!(plan.config.auto_commit.is_none() && plan.config.report_rebalances);

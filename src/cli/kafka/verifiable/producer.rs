@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::answer;
 use crate::cluster::{Failure, block_on};
 use crate::grammar::argparse::{Argument, Group, Namespace, Parser, Type};
 use crate::grammar::usage::{Stop, Streams};
 use crate::java::{double, millis};
 use crate::perf::producer::Throttle;
+use crate::report;
 use crate::tool::{Grammar, Tool};
-use crate::verifiable::{Object, Told, event, file_settings, parse};
+use crate::verifiable::{Object, ShutdownSignals, event, load_command_config, parse};
 use logbus_client::{ClientConfig, ClientError, Cluster, Delivery, Producer, ProducerConfig, ProducerRecord};
 use logbus_model::{ErrorCode, TimestampMs};
 use logbus_ops::OpsError;
@@ -105,7 +105,7 @@ const ARGUMENTS: &[Argument] = &[
 /// Runs the tool.
 pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let options = parse(&PARSER, args, streams)?;
-    let mut properties = file_settings(&PARSER, &options, "--producer.config", streams)?;
+    let mut properties = load_command_config(&PARSER, &options, "--producer.config", streams)?;
     for (key, value) in [
         ("bootstrap.servers", options.value("--bootstrap-server").unwrap_or_default()),
         ("acks", options.value("--acks").unwrap_or("-1")),
@@ -127,7 +127,7 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     };
     let client = ClientConfig::from_properties(None, &properties).map_err(construct)?.patient();
     let cluster = Cluster::new(client);
-    block_on(async { Run::new(Plan::read(&options), Producer::new(cluster, config)).go(streams).await })
+    block_on(async { Run::new(Plan::read(&options), Producer::new(cluster, config)).run(streams).await })
 }
 
 /// The parsed command line.
@@ -169,7 +169,7 @@ impl Plan {
 }
 
 /// A record in flight.
-struct Sent {
+struct InFlightRecord {
     key: Option<String>,
     value: String,
 }
@@ -178,7 +178,7 @@ struct Run {
     plan: Plan,
     producer: Producer,
     /// In-flight records by partition, in send order, which is also the order of the responses.
-    under_way: HashMap<i32, VecDeque<Sent>>,
+    in_flight: HashMap<i32, VecDeque<InFlightRecord>>,
     sent: i64,
     acked: i64,
     start: i64,
@@ -186,17 +186,17 @@ struct Run {
 
 impl Run {
     fn new(plan: Plan, producer: Producer) -> Run {
-        Run { plan, producer, under_way: HashMap::new(), sent: 0, acked: 0, start: millis() }
+        Run { plan, producer, in_flight: HashMap::new(), sent: 0, acked: 0, start: millis() }
     }
 
-    async fn go(mut self, streams: &mut Streams<'_>) -> Result<(), Stop> {
-        let mut told = Told::listen()?;
+    async fn run(mut self, streams: &mut Streams<'_>) -> Result<(), Stop> {
+        let mut signals = ShutdownSignals::listen()?;
         event(streams.out, "startup_complete", Object::default())?;
-        let stopped = self.send_all(&mut told, streams).await?;
+        let stopped = self.send_all(&mut signals, streams).await?;
         while self.producer.drain().await.unwrap_or(false) {
-            self.tell(streams)?;
+            self.report_deliveries(streams)?;
         }
-        self.tell(streams)?;
+        self.report_deliveries(streams)?;
         event(streams.out, "shutdown_complete", Object::default())?;
         // Count at least 1 ms to avoid dividing by zero. The Java tool is never that fast.
         let seconds = (millis() - self.start).max(1) as f64 / 1000.0;
@@ -211,7 +211,7 @@ impl Run {
     }
 
     /// Sends all records. Returns an exit code if a signal stops it early.
-    async fn send_all(&mut self, told: &mut Told, streams: &mut Streams<'_>) -> Result<Option<u8>, Stop> {
+    async fn send_all(&mut self, signals: &mut ShutdownSignals, streams: &mut Streams<'_>) -> Result<Option<u8>, Stop> {
         let topic = self.plan.topic.clone();
         let mut throttle = Throttle::new(self.plan.throughput.into());
         let mut create_time = self.plan.create_time;
@@ -230,23 +230,23 @@ impl Run {
             // The metadata lookup can be slow and is safe to cancel. Sending a record is not safe to cancel.
             let ready = tokio::select! {
                 biased;
-                code = told.stopped() => return Ok(Some(code)),
+                code = signals.recv() => return Ok(Some(code)),
                 ready = self.producer.prepare(&topic) => ready,
             };
             self.sent += 1;
-            let taken = match ready {
+            let queued = match ready {
                 Ok(()) => self.producer.send(&record).await,
                 Err(error) => Err(error),
             };
-            match taken {
-                Ok(partition) => self.under_way.entry(partition).or_default().push_back(Sent { key, value }),
-                Err(error) => self.failed(&Sent { key, value }, &error, streams)?,
+            match queued {
+                Ok(partition) => self.in_flight.entry(partition).or_default().push_back(InFlightRecord { key, value }),
+                Err(error) => self.report_send_error(&InFlightRecord { key, value }, &error, streams)?,
             }
-            self.tell(streams)?;
+            self.report_deliveries(streams)?;
             if let Some(pause) = throttle.pause(n, at) {
                 tokio::select! {
                     waited = self.wait(pause, streams) => waited?,
-                    code = told.stopped() => return Ok(Some(code)),
+                    code = signals.recv() => return Ok(Some(code)),
                 }
             }
         }
@@ -266,21 +266,21 @@ impl Run {
                     }
                 }
             }
-            self.tell(streams)?;
+            self.report_deliveries(streams)?;
         }
     }
 
     /// Reports the deliveries since the last call.
-    fn tell(&mut self, streams: &mut Streams<'_>) -> Result<(), Stop> {
+    fn report_deliveries(&mut self, streams: &mut Streams<'_>) -> Result<(), Stop> {
         for Delivery { topic, partition, count, result } in self.producer.take_deliveries() {
             let count = usize::try_from(count).unwrap_or(0);
-            let queue = self.under_way.entry(partition).or_default();
-            let done: Vec<Sent> = queue.drain(..queue.len().min(count)).collect();
+            let queue = self.in_flight.entry(partition).or_default();
+            let done: Vec<InFlightRecord> = queue.drain(..queue.len().min(count)).collect();
             for (n, sent) in (0..).zip(done) {
                 match &result {
                     Ok(first) => {
                         self.acked += 1;
-                        answer::good();
+                        report::count_success();
                         // With acks=0, the offsets are unknown.
                         let offset = if *first < 0 { -1 } else { first + n };
                         let data = Object::default()
@@ -291,21 +291,26 @@ impl Run {
                             .with("partition", partition);
                         event(streams.out, "producer_send_success", data)?;
                     }
-                    Err(error) => self.failed(&sent, error, streams)?,
+                    Err(error) => self.report_send_error(&sent, error, streams)?,
                 }
             }
         }
         Ok(())
     }
 
-    fn failed(&self, sent: &Sent, error: &ClientError, streams: &mut Streams<'_>) -> Result<(), Stop> {
+    fn report_send_error(
+        &self,
+        sent: &InFlightRecord,
+        error: &ClientError,
+        streams: &mut Streams<'_>,
+    ) -> Result<(), Stop> {
         let failure = match error.code() {
             // The Java client retries for 60 seconds and then fails with this message.
-            Some(ErrorCode::UnknownTopicOrPartition) => Failure::of(
+            Some(ErrorCode::UnknownTopicOrPartition) => Failure::new(
                 "org.apache.kafka.common.errors.TimeoutException",
                 format!("Topic {} not present in metadata after 60000 ms.", self.plan.topic),
             ),
-            _ => Failure::of_error(&OpsError::Client(error.clone()), "produce"),
+            _ => Failure::from_ops_error(&OpsError::Client(error.clone()), "produce"),
         };
         let data = Object::default()
             .with("topic", self.plan.topic.as_str())
@@ -341,7 +346,7 @@ mod tests {
         let refused = |line: &str| {
             let words: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
             match PARSER.parse(&words) {
-                Err(crate::grammar::argparse::Refused::Error(text, _)) => text,
+                Err(crate::grammar::argparse::ParseError::Error(text, _)) => text,
                 other => panic!("{other:?}"),
             }
         };

@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use crate::answer;
 use crate::cluster::{Failure, block_on, load};
-use crate::grammar::argparse::{Argument, Group, Namespace, Parser, Refused, Type};
+use crate::grammar::argparse::{Argument, Group, Namespace, ParseError, Parser, Type};
 use crate::grammar::usage::{Stop, Streams, log4j};
 use crate::java::{hash_map_order, millis};
+use crate::report;
 use crate::tool::{Grammar, Tool};
-use crate::verifiable::{Told, print};
+use crate::verifiable::{ShutdownSignals, print};
 use logbus_client::{
     Acknowledge, Acknowledged, ClientConfig, ClientError, Cluster, Properties, ShareConfig, ShareConsumer,
 };
@@ -91,17 +91,17 @@ const ARGUMENTS: &[Argument] = &[
 
 const CLASS: &str = "org.apache.kafka.tools.VerifiableShareConsumer";
 /// The timeout of one poll.
-const POLL: Duration = Duration::from_secs(5);
+const POLL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The acknowledgement mode, which determines when acknowledgements are sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Mode {
+enum AckMode {
     /// With the next poll.
     Auto,
     /// Before the next poll. The result is reported later.
-    Commits,
+    Async,
     /// Before the next poll. The result is reported immediately.
-    CommitsAndTells,
+    Sync,
 }
 
 /// Runs the tool.
@@ -113,22 +113,22 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let options = match PARSER.parse(args) {
         Ok(options) => options,
         // Kafka's tool exits with 1 after printing its help.
-        Err(Refused::Help) => {
+        Err(ParseError::Help) => {
             streams.out.write_all(PARSER.help().as_bytes())?;
             return Err(Stop::Exit(1));
         }
-        Err(Refused::Error(message, unknown)) => return Err(refused(&message, unknown.as_deref())),
+        Err(ParseError::Error(message, unknown)) => return Err(parse_failure(&message, unknown.as_deref())),
     };
     let plan = Plan::read(&options)?;
     block_on(async { plan.run(streams).await })
 }
 
-fn refused(message: &str, unknown: Option<&str>) -> Stop {
+fn parse_failure(message: &str, unknown: Option<&str>) -> Stop {
     Stop::Failure(PARSER.error(message, unknown).trim_end().to_owned())
 }
 
 /// Parses `--ack-pattern`.
-fn pattern(text: &str, mode: Mode) -> Result<Vec<Acknowledge>, Stop> {
+fn pattern(text: &str, mode: AckMode) -> Result<Vec<Acknowledge>, Stop> {
     let words: Vec<String> =
         text.split(',').filter(|_| !text.is_empty()).map(|word| word.trim().to_uppercase()).collect();
     let known = |word: &String| match word.as_str() {
@@ -145,22 +145,22 @@ fn pattern(text: &str, mode: Mode) -> Result<Vec<Acknowledge>, Stop> {
     if pattern.is_empty() {
         return Ok(Vec::new());
     }
-    if mode == Mode::Auto {
+    if mode == AckMode::Auto {
         let text = "--ack-pattern requires --acknowledgement-mode to be 'sync' or 'async', not 'auto'";
-        return Err(refused(text, None));
+        return Err(parse_failure(text, None));
     }
     if pattern.iter().all(Option::is_none) {
         let text = "--ack-pattern must contain at least one non-RENEW type; a pattern of only 'renew' would re-deliver every record indefinitely without ever resolving it";
-        return Err(refused(text, None));
+        return Err(parse_failure(text, None));
     }
     let all: Option<Vec<Acknowledge>> = pattern.into_iter().collect();
     all.ok_or_else(|| {
-        refused("--ack-pattern: this consumer cannot renew its hold on a record; leave 'renew' out", None)
+        parse_failure("--ack-pattern: this consumer cannot renew its hold on a record; leave 'renew' out", None)
     })
 }
 
 /// Returns the acknowledgement type for the record at `offset`.
-fn verdict(pattern: &[Acknowledge], offset: i64) -> Option<Acknowledge> {
+fn ack_type_for(pattern: &[Acknowledge], offset: i64) -> Option<Acknowledge> {
     let turn = usize::try_from(offset).ok()?.checked_rem(pattern.len())?;
     pattern.get(turn).copied()
 }
@@ -169,7 +169,7 @@ struct Plan {
     client: ClientConfig,
     share: ShareConfig,
     topic: String,
-    mode: Mode,
+    mode: AckMode,
     /// The cycle of acknowledgement types, indexed by offset. Empty means that all records are accepted.
     pattern: Vec<Acknowledge>,
     strategy: String,
@@ -182,9 +182,9 @@ impl Plan {
     fn read(options: &Namespace) -> Result<Plan, Stop> {
         let value = |flag: &str| options.value(flag).unwrap_or_default();
         let mode = match value("--acknowledgement-mode").to_uppercase().as_str() {
-            "AUTO" => Mode::Auto,
-            "ASYNC" => Mode::Commits,
-            "SYNC" => Mode::CommitsAndTells,
+            "AUTO" => AckMode::Auto,
+            "ASYNC" => AckMode::Async,
+            "SYNC" => AckMode::Sync,
             other => {
                 let text = format!("No enum constant {CLASS}.AcknowledgementMode.{other}");
                 return Err(Stop::uncaught("java.lang.IllegalArgumentException", text));
@@ -192,7 +192,7 @@ impl Plan {
         };
         let pattern = pattern(value("--ack-pattern"), mode)?;
         let mut properties = match options.value("--command-config") {
-            Some(file) => load(file).map_err(|failure| refused(&failure.message, None))?,
+            Some(file) => load(file).map_err(|failure| parse_failure(&failure.message, None))?,
             None => Properties::default(),
         };
         properties.set("group.id", value("--group-id"));
@@ -215,22 +215,22 @@ impl Plan {
     }
 
     async fn run(self, streams: &mut Streams<'_>) -> Result<(), Stop> {
-        let mut told = Told::listen()?;
+        let mut signals = ShutdownSignals::listen()?;
         let cluster = Cluster::new(self.client.clone());
         let mut consumer = ShareConsumer::subscribe(cluster.clone(), self.share.clone(), vec![self.topic.clone()]);
         let mut acknowledged = 0;
         emit(streams, "startup_complete", ())?;
         let ended = tokio::select! {
             ended = self.consume(&cluster, &mut consumer, &mut acknowledged, streams) => ended.map(|()| None),
-            code = told.stopped() => Ok(Some(code)),
+            code = signals.recv() => Ok(Some(code)),
         };
         if matches!(ended, Ok(Some(_))) {
             emit(streams, "shutdown_requested", ())?;
         }
         let code = match ended {
             Ok(code) => code,
-            Err(End::Io(error)) => return Err(Stop::Io(error)),
-            Err(End::Failed(failure)) => {
+            Err(ConsumeError::Io(error)) => return Err(Stop::Io(error)),
+            Err(ConsumeError::Failed(failure)) => {
                 let text =
                     format!("Error during processing, terminating share consumer process:  ({CLASS})\n{failure}");
                 log4j("ERROR", text, streams.err)?;
@@ -239,7 +239,7 @@ impl Plan {
         };
         // The leaders may be unreachable. They then release the acquired records to other consumers on their own.
         let (last, _) = consumer.close().await;
-        tell(&last, &self.pattern, &mut acknowledged, streams)?;
+        report_acknowledgements(&last, &self.pattern, &mut acknowledged, streams)?;
         emit(streams, "shutdown_complete", ())?;
         match code {
             Some(code) => Err(Stop::Exit(code)),
@@ -254,14 +254,14 @@ impl Plan {
         consumer: &mut ShareConsumer,
         acknowledged: &mut i64,
         streams: &mut Streams<'_>,
-    ) -> Result<(), End> {
+    ) -> Result<(), ConsumeError> {
         if !self.strategy.is_empty() {
             self.set_strategy(cluster).await?;
             emit(streams, "offset_reset_strategy_set", StrategySet { offset_reset_strategy: &self.strategy })?;
         }
         while self.limit < 0 || *acknowledged < self.limit {
-            let polled = consumer.poll(POLL).await?;
-            tell(&consumer.take_acknowledged(), &self.pattern, acknowledged, streams)?;
+            let polled = consumer.poll(POLL_TIMEOUT).await?;
+            report_acknowledgements(&consumer.take_acknowledged(), &self.pattern, acknowledged, streams)?;
             if polled.is_empty() {
                 continue;
             }
@@ -269,8 +269,8 @@ impl Plan {
             for records in &polled {
                 let (topic, partition) = (records.topic.as_str(), records.partition);
                 let mut printed = Ok(());
-                records.for_each(|shown| {
-                    let record = shown.record;
+                records.for_each(|delivery| {
+                    let record = delivery.record;
                     summaries.entry((topic, partition)).or_default().push(record.offset.0);
                     if self.verbose {
                         let text = |bytes: Option<&[u8]>| bytes.map(|b| String::from_utf8_lossy(b).into_owned());
@@ -284,57 +284,57 @@ impl Plan {
             }
             for ((topic, partition), offsets) in &summaries {
                 for &offset in offsets {
-                    if let Some(verdict) = verdict(&self.pattern, offset) {
+                    if let Some(verdict) = ack_type_for(&self.pattern, offset) {
                         consumer.acknowledge(topic, *partition, offset, verdict);
                     }
                 }
             }
             let partitions: Vec<Offsets<'_>> =
-                summaries.iter().map(|((t, p), offsets)| Offsets::of(t, *p, offsets)).collect();
+                summaries.iter().map(|((t, p), offsets)| Offsets::new(t, *p, offsets)).collect();
             let count = partitions.iter().map(|part| part.count).sum();
             emit(streams, "records_consumed", Consumed { count, partitions })?;
-            if self.mode != Mode::Auto {
+            if self.mode != AckMode::Auto {
                 consumer.commit().await?;
             }
-            if self.mode == Mode::CommitsAndTells {
-                tell(&consumer.take_acknowledged(), &self.pattern, acknowledged, streams)?;
+            if self.mode == AckMode::Sync {
+                report_acknowledgements(&consumer.take_acknowledged(), &self.pattern, acknowledged, streams)?;
             }
         }
         Ok(())
     }
 
     /// Sets the group's offset reset strategy, which applies to partitions that it has never read.
-    async fn set_strategy(&self, cluster: &Cluster) -> Result<(), End> {
+    async fn set_strategy(&self, cluster: &Cluster) -> Result<(), ConsumeError> {
         if !matches!(self.strategy.as_str(), "earliest" | "latest") {
             let text = format!("Unknown share group auto offset reset strategy: {}", self.strategy);
-            return Err(End::Failed(Failure::of("java.lang.IllegalArgumentException", text)));
+            return Err(ConsumeError::Failed(Failure::new("java.lang.IllegalArgumentException", text)));
         }
         set_group(cluster, &self.share.group, &self.strategy).await
     }
 }
 
-async fn set_group(cluster: &Cluster, group: &str, strategy: &str) -> Result<(), End> {
+async fn set_group(cluster: &Cluster, group: &str, strategy: &str) -> Result<(), ConsumeError> {
     let change = ("share.auto.offset.reset".to_owned(), Change::Set(strategy.to_owned()));
     let resource = Resource { kind: ResourceType::Group, name: group.to_owned() };
     let altered = configs::alter(cluster, &resource, &[change], false).await;
-    altered.map_err(|error| End::Failed(Failure::of_error(&error, "incrementalAlterConfigs")))
+    altered.map_err(|error| ConsumeError::Failed(Failure::from_ops_error(&error, "incrementalAlterConfigs")))
 }
 
 /// The reason why consuming stopped early.
-enum End {
+enum ConsumeError {
     Failed(Failure),
     Io(io::Error),
 }
 
-impl From<io::Error> for End {
-    fn from(error: io::Error) -> End {
-        End::Io(error)
+impl From<io::Error> for ConsumeError {
+    fn from(error: io::Error) -> ConsumeError {
+        ConsumeError::Io(error)
     }
 }
 
-impl From<ClientError> for End {
-    fn from(error: ClientError) -> End {
-        End::Failed(Failure::of_error(&OpsError::Client(error), "share consumer"))
+impl From<ClientError> for ConsumeError {
+    fn from(error: ClientError) -> ConsumeError {
+        ConsumeError::Failed(Failure::from_ops_error(&OpsError::Client(error), "share consumer"))
     }
 }
 
@@ -376,13 +376,13 @@ struct Offsets<'a> {
 }
 
 impl<'a> Offsets<'a> {
-    const fn of(topic: &'a str, partition: i32, offsets: &'a [i64]) -> Offsets<'a> {
+    const fn new(topic: &'a str, partition: i32, offsets: &'a [i64]) -> Offsets<'a> {
         Offsets { topic, partition, count: offsets.len(), offsets }
     }
 }
 
 #[derive(Serialize)]
-struct Answered<'a> {
+struct OffsetsAcknowledged<'a> {
     count: usize,
     partitions: [Offsets<'a>; 1],
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -399,23 +399,24 @@ fn emit(streams: &mut Streams<'_>, name: &'static str, rest: impl Serialize) -> 
 }
 
 /// Prints one event per partition for the acknowledgement results, and adds the successful ones to `total`.
-fn tell(
-    answers: &[Acknowledged],
+fn report_acknowledgements(
+    results: &[Acknowledged],
     pattern: &[Acknowledge],
     total: &mut i64,
     streams: &mut Streams<'_>,
 ) -> io::Result<()> {
-    for said in answers {
-        let partitions = [Offsets::of(&said.topic, said.partition, &said.offsets)];
-        let count = said.offsets.len();
-        let error = said.error.as_ref().map(|(code, words)| words.clone().unwrap_or_else(|| code.message().to_owned()));
+    for result in results {
+        let partitions = [Offsets::new(&result.topic, result.partition, &result.offsets)];
+        let count = result.offsets.len();
+        let error =
+            result.error.as_ref().map(|(code, message)| message.clone().unwrap_or_else(|| code.message().to_owned()));
         let success = error.is_none();
         match &error {
-            Some(why) => answer::missing(format!("{}-{}: {why}", said.topic, said.partition)),
-            None => answer::good(),
+            Some(why) => report::missing(format!("{}-{}: {why}", result.topic, result.partition)),
+            None => report::count_success(),
         }
-        let verdicts = (success && !pattern.is_empty()).then(|| counted(pattern, &said.offsets));
-        emit(streams, "offsets_acknowledged", Answered { count, partitions, error, success, verdicts })?;
+        let verdicts = (success && !pattern.is_empty()).then(|| count_ack_types(pattern, &result.offsets));
+        emit(streams, "offsets_acknowledged", OffsetsAcknowledged { count, partitions, error, success, verdicts })?;
         if success {
             *total += i64::try_from(count).unwrap_or(i64::MAX);
         }
@@ -423,16 +424,16 @@ fn tell(
     Ok(())
 }
 
-fn counted(pattern: &[Acknowledge], offsets: &[i64]) -> serde_json::Map<String, serde_json::Value> {
+fn count_ack_types(pattern: &[Acknowledge], offsets: &[i64]) -> serde_json::Map<String, serde_json::Value> {
     let mut counts: Vec<(&str, usize)> = Vec::new();
-    for (name, of) in
+    for (name, ack_type) in
         [("ACCEPT", Acknowledge::Accept), ("RELEASE", Acknowledge::Release), ("REJECT", Acknowledge::Reject)]
     {
-        let told = offsets.iter().filter(|offset| verdict(pattern, **offset) == Some(of)).count();
-        counts.extend((told > 0).then_some((name, told)));
+        let occurrences = offsets.iter().filter(|offset| ack_type_for(pattern, **offset) == Some(ack_type)).count();
+        counts.extend((occurrences > 0).then_some((name, occurrences)));
     }
     hash_map_order(&mut counts, |(name, _)| name);
-    counts.into_iter().map(|(name, told)| (name.to_owned(), told.into())).collect()
+    counts.into_iter().map(|(name, occurrences)| (name.to_owned(), occurrences.into())).collect()
 }
 
 #[cfg(test)]

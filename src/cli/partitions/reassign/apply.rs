@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use crate::connect::Connect;
 use crate::error::{CliError, Exit};
 use crate::output::{Output, say};
-use crate::partitions::carry_out::{self, Carrying};
+use crate::partitions::execute::{self, ExecuteArgs};
 use logbus_ops::reassign::apply;
 
 /// Execute a reassignment plan
@@ -19,7 +19,7 @@ pub struct Args {
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
-    carrying: Carrying,
+    carrying: ExecuteArgs,
     #[command(flatten)]
     connect: Connect,
     #[command(flatten)]
@@ -28,11 +28,11 @@ pub struct Args {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        let wanted = carry_out::read(&self.plan)?;
+        let wanted = execute::read(&self.plan)?;
         let plan = self.connect.run(|cluster| async move { apply::plan_of(&cluster, &wanted).await })?;
-        carry_out::warn_min_isr(&self.connect, &plan)?;
+        execute::warn_min_isr(&self.connect, &plan)?;
         if self.dry_run {
-            carry_out::show(&plan, &self.output)?;
+            execute::show(&plan, &self.output)?;
             if !plan.moves.is_empty() && self.output.is_table() {
                 say("Nothing was changed: leave out --dry-run to start the reassignment.\n")?;
             }
@@ -40,6 +40,6 @@ impl Args {
         }
         let mut undo = self.plan.clone().into_os_string();
         undo.push(".undo.json");
-        self.carrying.carry_out(&self.connect, &self.output, &plan, &PathBuf::from(undo))
+        self.carrying.execute(&self.connect, &self.output, &plan, &PathBuf::from(undo))
     }
 }

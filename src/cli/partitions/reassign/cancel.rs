@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use crate::connect::Connect;
 use crate::error::{CliError, Exit};
 use crate::output::say;
-use crate::partitions::carry_out;
+use crate::partitions::execute;
 use logbus_client::At;
 use logbus_ops::reassign::{apply, name, requests};
 
@@ -37,8 +37,8 @@ fn parse_partition(text: &str) -> Result<At, String> {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        let plan = self.plan.as_deref().map(carry_out::read).transpose()?;
-        let standing = self.plan.as_deref().map(carry_out::standing).transpose()?.flatten();
+        let plan = self.plan.as_deref().map(execute::read).transpose()?;
+        let prior_throttles = self.plan.as_deref().map(execute::read_prior_throttles).transpose()?.flatten();
         let named = (!self.partitions.is_empty()).then(|| self.partitions.into_iter().collect());
         let only: Option<BTreeSet<At>> = named.or(plan.map(|plan| plan.into_keys().collect()));
         if !self.yes {
@@ -54,16 +54,16 @@ impl Args {
             say(rest)?;
             return Ok(Exit::Done);
         }
-        let (stopped, cleared) = self
+        let (cancelled, cleared) = self
             .connect
-            .run(|cluster| async move { apply::cancel(&cluster, only.as_ref(), standing.as_ref()).await })?;
-        for at in &stopped {
+            .run(|cluster| async move { apply::cancel(&cluster, only.as_ref(), prior_throttles.as_ref()).await })?;
+        for at in &cancelled {
             say(&format!("cancelled the reassignment of {}\n", name(at)))?;
         }
-        if stopped.is_empty() {
+        if cancelled.is_empty() {
             say("No reassignment is in progress.\n")?;
         }
-        carry_out::say_cleared(&cleared);
+        execute::print_cleared(&cleared);
         Ok(Exit::Done)
     }
 }

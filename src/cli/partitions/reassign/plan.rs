@@ -7,7 +7,7 @@ use clap::ArgGroup;
 use crate::connect::Connect;
 use crate::error::{CliError, Exit};
 use crate::output::{Output, say};
-use crate::partitions::carry_out;
+use crate::partitions::execute;
 use logbus_client::Cluster;
 use logbus_model::SuggestedCommand;
 use logbus_ops::reassign::leaders::even_leaders;
@@ -23,7 +23,7 @@ pub struct Args {
     #[arg(long, value_name = "ID", group = "goal")]
     drain: Option<i32>,
     /// Move all replicas of broker OLD to broker NEW
-    #[arg(long, value_name = "OLD:NEW", value_parser = pair, group = "goal")]
+    #[arg(long, value_name = "OLD:NEW", value_parser = parse_broker_pair, group = "goal")]
     replace: Option<(i32, i32)>,
     /// Balance replicas and disk usage across brokers
     #[arg(long, group = "goal")]
@@ -56,39 +56,39 @@ pub struct Args {
 /// Allowed deviation of a broker's disk usage from the mean: 10%.
 const TOLERANCE: f64 = 0.1;
 
-fn pair(text: &str) -> Result<(i32, i32), String> {
+fn parse_broker_pair(text: &str) -> Result<(i32, i32), String> {
     let ids = text.split_once(':').and_then(|(old, new)| Some((old.parse().ok()?, new.parse().ok()?)));
     ids.ok_or_else(|| format!("expected two broker IDs as OLD:NEW, got `{text}`"))
 }
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        let from = self.from.as_deref().map(carry_out::read).transpose()?;
+        let from = self.from.as_deref().map(execute::read).transpose()?;
         let this = &self;
         let plan = self.connect.run(|cluster| async move {
             match from {
                 Some(wanted) => apply::plan_of(&cluster, &wanted).await,
-                None => this.planned(&cluster).await,
+                None => this.generate(&cluster).await,
             }
         })?;
-        carry_out::warn_min_isr(&self.connect, &plan)?;
+        execute::warn_min_isr(&self.connect, &plan)?;
         let text = format!("{}\n", file::format(&plan.target(), &LogDirs::new()));
         match self.out.as_deref() {
             Some(path) if path == Path::new("-") => say(&text)?,
             Some(path) => {
-                carry_out::show(&plan, &self.output)?;
+                execute::show(&plan, &self.output)?;
                 std::fs::write(path, text).map_err(|e| CliError::file("write", path, &e))?;
                 if !plan.moves.is_empty() {
                     let apply = SuggestedCommand::new("partitions reassign apply").arg(path.display());
                     note!("next: {}", apply.flag("--throttle 50MB"));
                 }
             }
-            None => carry_out::show(&plan, &self.output)?,
+            None => execute::show(&plan, &self.output)?,
         }
         Ok(if plan.moves.is_empty() { Exit::Done } else { Exit::ConditionFails })
     }
 
-    async fn planned(&self, cluster: &Cluster) -> OpsResult<Plan> {
+    async fn generate(&self, cluster: &Cluster) -> OpsResult<Plan> {
         apply::nothing_moves(cluster).await?;
         let layout = gather(cluster, (!self.topics.is_empty()).then_some(self.topics.as_slice())).await?;
         self.goal(&layout)

@@ -9,7 +9,7 @@ use crate::connect::Connect;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::{Listing, say};
-use crate::partitions::carry_out;
+use crate::partitions::execute;
 use crate::style::Style;
 use crate::table::Table;
 use logbus_client::Cluster;
@@ -38,7 +38,7 @@ pub struct Args {
 }
 
 #[derive(Serialize)]
-struct Shown<'a> {
+struct StatusOutput<'a> {
     partitions: &'a [PartitionProgress],
     done_bytes: u64,
     total_bytes: u64,
@@ -52,19 +52,20 @@ impl Args {
     }
 
     fn report(self) -> Result<Exit, CliError> {
-        let standing = self.undo.as_deref().map(carry_out::standing).transpose()?.flatten();
+        let prior_throttles = self.undo.as_deref().map(execute::read_prior_throttles).transpose()?.flatten();
         let (sample, keep) = (self.sample, self.keep_throttle);
-        let (progress, rate, cleared) =
-            self.connect.run(|cluster| async move { look(&cluster, sample, keep, standing.as_ref()).await })?;
+        let (progress, rate, cleared) = self
+            .connect
+            .run(|cluster| async move { measure_progress(&cluster, sample, keep, prior_throttles.as_ref()).await })?;
         let left = progress.time_left(rate);
-        let shown = Shown {
+        let shown = StatusOutput {
             partitions: &progress.partitions,
             done_bytes: progress.done_bytes(),
             total_bytes: progress.total_bytes(),
             bytes_per_second: rate,
             seconds_left: left.map(|left| left.as_secs()),
         };
-        carry_out::say_cleared(&cleared);
+        execute::print_cleared(&cleared);
         if progress.partitions.is_empty() && self.output.is_table() {
             say("No reassignment is in progress.\n")?;
             return Ok(Exit::Done);
@@ -82,21 +83,21 @@ impl Args {
     }
 }
 
-async fn look(
+async fn measure_progress(
     cluster: &Cluster,
     sample: Duration,
     keep_throttle: bool,
-    standing: Option<&PriorThrottles>,
+    prior_throttles: Option<&PriorThrottles>,
 ) -> OpsResult<(Progress, f64, Limits)> {
-    let (begun, first) = (Instant::now(), progress::look(cluster, None).await?);
+    let (start, first) = (Instant::now(), progress::poll(cluster, None).await?);
     if first.partitions.is_empty() {
-        let cleared = if keep_throttle { Limits::default() } else { apply::settle(cluster, standing).await? };
+        let cleared = if keep_throttle { Limits::default() } else { apply::settle(cluster, prior_throttles).await? };
         return Ok((first, 0.0, cleared));
     }
     tokio::time::sleep(sample).await;
-    let second = progress::look(cluster, None).await?;
-    let rate = second.rate_since(&first, begun.elapsed());
-    let cleared = if keep_throttle { Limits::default() } else { apply::settle(cluster, standing).await? };
+    let second = progress::poll(cluster, None).await?;
+    let rate = second.rate_since(&first, start.elapsed());
+    let cleared = if keep_throttle { Limits::default() } else { apply::settle(cluster, prior_throttles).await? };
     Ok((second, rate, cleared))
 }
 

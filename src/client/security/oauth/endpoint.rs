@@ -15,10 +15,10 @@ use super::http::Http;
 use super::settings::{Settings, TOKEN_URL, check_url};
 
 /// Maximum number of cached endpoints, for a process that authenticates with many identities.
-const REMEMBERED: usize = 32;
+const MAX_CACHED_ENDPOINTS: usize = 32;
 
 /// Time for which a failure is cached, and the minimum time between refresh attempts.
-const REST: Duration = Duration::from_secs(10);
+const COOLDOWN: Duration = Duration::from_secs(10);
 
 /// The cached endpoints. Clients with the same authentication config share one.
 static ENDPOINTS: Mutex<Vec<Arc<Endpoint>>> = Mutex::new(Vec::new());
@@ -26,7 +26,7 @@ static ENDPOINTS: Mutex<Vec<Arc<Endpoint>>> = Mutex::new(Vec::new());
 /// A token endpoint and its cached token.
 pub struct Endpoint {
     /// The config that the endpoint was created from.
-    made_of: (Properties, LoginModule),
+    config: (Properties, LoginModule),
     http: Http,
     grant: Grant,
     backoff: i64,
@@ -34,7 +34,7 @@ pub struct Endpoint {
     renewal: Renewal,
     scope_claim: String,
     subject_claim: String,
-    held: tokio::sync::Mutex<Option<std::result::Result<Token, Failure>>>,
+    cached: tokio::sync::Mutex<Option<std::result::Result<Token, Failure>>>,
 }
 
 struct Token {
@@ -44,7 +44,7 @@ struct Token {
 }
 
 struct Failure {
-    why: String,
+    message: String,
     until: Instant,
 }
 
@@ -53,36 +53,40 @@ impl Endpoint {
     ///
     /// # Errors
     /// [`ClientError`](crate::ClientError) for an invalid config.
-    pub fn of(properties: &Properties, module: &LoginModule, is_assertion: bool) -> Result<Arc<Endpoint>> {
+    pub fn get_or_create(properties: &Properties, module: &LoginModule, is_assertion: bool) -> Result<Arc<Endpoint>> {
         let mut own = Properties::default();
         let names = ["sasl.", "ssl.", "oauthbearer."];
         for (name, value) in properties.iter().filter(|(name, _)| names.iter().any(|prefix| name.starts_with(prefix))) {
             own.set(name, value);
         }
-        let made_of = (own, module.clone());
-        let settings = Settings(&made_of.0);
+        let config = (own, module.clone());
+        let settings = Settings(&config.0);
         check_url(TOKEN_URL, settings.required(TOKEN_URL)?)?;
-        if let Some(known) = ENDPOINTS.lock().iter().find(|known| known.made_of == made_of) {
+        if let Some(known) = ENDPOINTS.lock().iter().find(|known| known.config == config) {
             return Ok(Arc::clone(known));
         }
-        let endpoint = Arc::new(Endpoint::new(made_of, is_assertion)?);
+        let endpoint = Arc::new(Endpoint::new(config, is_assertion)?);
         let mut endpoints = ENDPOINTS.lock();
-        if endpoints.len() == REMEMBERED {
+        if endpoints.len() == MAX_CACHED_ENDPOINTS {
             endpoints.remove(0);
         }
         endpoints.push(Arc::clone(&endpoint));
         Ok(endpoint)
     }
 
-    pub(super) fn new(made_of: (Properties, LoginModule), is_assertion: bool) -> Result<Endpoint> {
-        let (settings, module) = (Settings(&made_of.0), &made_of.1);
+    pub(super) fn new(config: (Properties, LoginModule), is_assertion: bool) -> Result<Endpoint> {
+        let (settings, module) = (Settings(&config.0), &config.1);
         let url = settings.required(TOKEN_URL)?;
         let get = |name: &str| settings.get(name).map(str::to_owned);
         let default = Renewal::default();
         let claim = |name: &str, default: &str| settings.get(name).unwrap_or(default).to_owned();
         Ok(Endpoint {
             http: Http::new(TOKEN_URL, url, &get, &module.options)?,
-            grant: if is_assertion { Grant::of_assertion(settings)? } else { Grant::of_client(settings, module)? },
+            grant: if is_assertion {
+                Grant::jwt_bearer(settings)?
+            } else {
+                Grant::client_credentials(settings, module)?
+            },
             backoff: settings.number("sasl.login.retry.backoff.ms", 100)?,
             backoff_max: settings.number("sasl.login.retry.backoff.max.ms", 10_000)?,
             renewal: Renewal {
@@ -93,8 +97,8 @@ impl Endpoint {
             },
             scope_claim: claim("sasl.oauthbearer.scope.claim.name", "scope"),
             subject_claim: claim("sasl.oauthbearer.sub.claim.name", "sub"),
-            held: tokio::sync::Mutex::default(),
-            made_of,
+            cached: tokio::sync::Mutex::default(),
+            config,
         })
     }
 
@@ -106,23 +110,23 @@ impl Endpoint {
     pub async fn token(self: &Arc<Endpoint>, timeout: Duration) -> std::result::Result<String, String> {
         let started = Instant::now();
         let failed = |why: String| format!("cannot get a token from {}: {why}", self.http);
-        let held = tokio::time::timeout(timeout, self.held.lock()).await;
-        let mut held = held.map_err(|_| failed(timed_out(None, timeout)))?;
+        let cached = tokio::time::timeout(timeout, self.cached.lock()).await;
+        let mut cached = cached.map_err(|_| failed(timed_out(None, timeout)))?;
         let now = TimestampMs::now();
-        match &mut *held {
+        match &mut *cached {
             Some(Ok(token)) if now < token.expires => {
                 if now >= token.renew {
-                    token.renew = now + REST.as_millis() as i64;
-                    let own = Arc::clone(self);
+                    token.renew = now + COOLDOWN.as_millis() as i64;
+                    let endpoint = Arc::clone(self);
                     tokio::spawn(async move {
-                        if let Ok(next) = own.fetch(&mut None).await {
-                            *own.held.lock().await = Some(Ok(next));
+                        if let Ok(next) = endpoint.fetch(&mut None).await {
+                            *endpoint.cached.lock().await = Some(Ok(next));
                         }
                     });
                 }
                 return Ok(token.text.clone());
             }
-            Some(Err(failure)) if Instant::now() < failure.until => return Err(failure.why.clone()),
+            Some(Err(failure)) if Instant::now() < failure.until => return Err(failure.message.clone()),
             _ => {}
         }
         let mut first_error = None;
@@ -130,26 +134,28 @@ impl Endpoint {
             tokio::time::timeout(timeout.saturating_sub(started.elapsed()), self.fetch(&mut first_error)).await;
         let fetched = fetched.unwrap_or_else(|_| Err(timed_out(first_error, timeout)));
         // Cache timeouts too. Otherwise each further connection of a command would wait just as long.
-        let fetched = fetched.map_err(|why| Failure { why: failed(why), until: Instant::now() + REST });
-        let answer = fetched.as_ref().map(|token| token.text.clone()).map_err(|failure| failure.why.clone());
-        *held = Some(fetched);
-        answer
+        let fetched = fetched.map_err(|why| Failure { message: failed(why), until: Instant::now() + COOLDOWN });
+        let result = fetched.as_ref().map(|token| token.text.clone()).map_err(|failure| failure.message.clone());
+        *cached = Some(fetched);
+        result
     }
 
     /// Requests a token with retries. `first` keeps the first error for a caller that stops waiting.
     async fn fetch(&self, first: &mut Option<String>) -> std::result::Result<Token, String> {
         let form = self.grant.form(TimestampMs::now())?;
         let mut retries = Retries::new(self.backoff, self.backoff_max, TimestampMs::steady().0);
-        let answer = loop {
+        let response = loop {
             let (why, is_final) = match self.http.request(Some(&form)).await {
-                Ok(answer) if matches!(answer.status, 200 | 201) && !answer.body.is_empty() => break answer.body,
-                Ok(answer) => {
-                    let mut why = format!("HTTP status {}", answer.status);
-                    let reason = request::reason(&answer.body);
+                Ok(response) if matches!(response.status, 200 | 201) && !response.body.is_empty() => {
+                    break response.body;
+                }
+                Ok(response) => {
+                    let mut why = format!("HTTP status {}", response.status);
+                    let reason = request::reason(&response.body);
                     if !reason.is_empty() {
                         why.push_str(&format!(": {reason}"));
                     }
-                    (why, request::is_final(answer.status))
+                    (why, request::is_final(response.status))
                 }
                 Err(error) => (error.message, error.is_permanent),
             };
@@ -163,10 +169,10 @@ impl Endpoint {
                 None => return Err(first.clone()),
             }
         };
-        let text = request::token_of(&answer)?;
+        let text = request::token_of(&response)?;
         let bearer = Bearer::of_own_token(&text, &self.scope_claim, &self.subject_claim)
             .map_err(|why| format!("the returned token is invalid: {why}"))?;
-        let renew = self.renewal.at(&bearer, TimestampMs::now(), chance());
+        let renew = self.renewal.at(&bearer, TimestampMs::now(), random_fraction());
         Ok(Token { text, renew, expires: bearer.expires })
     }
 }
@@ -180,7 +186,7 @@ fn timed_out(first_error: Option<String>, timeout: Duration) -> String {
 }
 
 /// Returns a random number between 0 and 1, so that clients that start together do not refresh together.
-fn chance() -> f64 {
+fn random_fraction() -> f64 {
     let mut byte = [0; 1];
     let random = ring::rand::SecureRandom::fill(&ring::rand::SystemRandom::new(), &mut byte);
     if random.is_ok() { f64::from(byte[0]) / 255.0 } else { 0.0 }

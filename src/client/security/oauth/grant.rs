@@ -12,20 +12,20 @@ use super::settings::Settings;
 
 /// The credentials and scope of a token request.
 pub struct Grant {
-    by: By,
+    kind: GrantKind,
     scope: Option<String>,
 }
 
-enum By {
+enum GrantKind {
     /// Client credentials, with id and secret.
     Secret { id: String, secret: String, encode: bool },
     /// Client credentials, with an assertion instead of the secret.
-    Client { id: Option<String>, assertion: Source },
+    Client { id: Option<String>, assertion: AssertionSource },
     /// An assertion alone (RFC 7523, 2.1).
-    Assertion(Source),
+    Assertion(AssertionSource),
 }
 
-enum Source {
+enum AssertionSource {
     /// An assertion that is read from a file.
     File(String),
     /// An assertion that is signed for each request with the key in a file. The template can add headers and claims.
@@ -36,7 +36,7 @@ const FILE: &str = "sasl.oauthbearer.assertion.file";
 
 impl Grant {
     /// Creates a client credentials grant. It uses an assertion if one is configured, and the secret otherwise.
-    pub fn of_client(settings: Settings<'_>, module: &LoginModule) -> Result<Grant> {
+    pub fn client_credentials(settings: Settings<'_>, module: &LoginModule) -> Result<Grant> {
         let either = |name: &str, option: &str| {
             let option = module.option(option).map(str::trim).filter(|text| !text.is_empty());
             settings.get(name).or(option).map(str::to_owned)
@@ -47,14 +47,17 @@ impl Grant {
         let is_asserted =
             [FILE, "sasl.oauthbearer.assertion.claim.iss"].into_iter().any(|name| settings.get(name).is_some());
         if is_asserted {
-            return Ok(Grant { by: By::Client { id: client, assertion: Source::of(settings)? }, scope });
+            return Ok(Grant {
+                kind: GrantKind::Client { id: client, assertion: AssertionSource::from_settings(settings)? },
+                scope,
+            });
         }
         let missing = |name: &str, option: &str| {
             ClientError::Security(format!("{name} is not set, and the login module has no {option}"))
         };
         let secret = "sasl.oauthbearer.client.credentials.client.secret";
         Ok(Grant {
-            by: By::Secret {
+            kind: GrantKind::Secret {
                 id: client.ok_or_else(|| missing(id, "clientId"))?,
                 secret: either(secret, "clientSecret").ok_or_else(|| missing(secret, "clientSecret"))?,
                 encode: settings
@@ -66,9 +69,9 @@ impl Grant {
     }
 
     /// Creates a JWT bearer grant, as `JwtBearerJwtRetriever` does.
-    pub fn of_assertion(settings: Settings<'_>) -> Result<Grant> {
+    pub fn jwt_bearer(settings: Settings<'_>) -> Result<Grant> {
         let scope = settings.get("sasl.oauthbearer.scope").map(str::to_owned);
-        Ok(Grant { by: By::Assertion(Source::of(settings)?), scope })
+        Ok(Grant { kind: GrantKind::Assertion(AssertionSource::from_settings(settings)?), scope })
     }
 
     /// Builds the form for a token request.
@@ -77,18 +80,20 @@ impl Grant {
     /// A message if the assertion cannot be read or signed.
     pub fn form(&self, now: TimestampMs) -> std::result::Result<Form, String> {
         let scope = self.scope.as_deref();
-        Ok(match &self.by {
-            By::Secret { id, secret, encode } => request::by_secret(id, secret, scope, *encode),
-            By::Client { id, assertion } => request::by_client_assertion(id.as_deref(), &assertion.get(now)?, scope),
-            By::Assertion(assertion) => request::by_assertion(&assertion.get(now)?, scope),
+        Ok(match &self.kind {
+            GrantKind::Secret { id, secret, encode } => request::by_secret(id, secret, scope, *encode),
+            GrantKind::Client { id, assertion } => {
+                request::by_client_assertion(id.as_deref(), &assertion.get(now)?, scope)
+            }
+            GrantKind::Assertion(assertion) => request::by_assertion(&assertion.get(now)?, scope),
         })
     }
 }
 
-impl Source {
-    fn of(settings: Settings<'_>) -> Result<Source> {
+impl AssertionSource {
+    fn from_settings(settings: Settings<'_>) -> Result<AssertionSource> {
         if settings.get(FILE).is_some() {
-            return Ok(Source::File(settings.file(FILE)?.to_owned()));
+            return Ok(AssertionSource::File(settings.file(FILE)?.to_owned()));
         }
         let algorithm = settings.get("sasl.oauthbearer.assertion.algorithm").unwrap_or("RS256");
         let signing = Signing::named(algorithm).ok_or_else(|| {
@@ -104,7 +109,7 @@ impl Source {
         }
         let template = "sasl.oauthbearer.assertion.template.file";
         let template = settings.get(template).map(|_| settings.file(template)).transpose()?;
-        Ok(Source::Key {
+        Ok(AssertionSource::Key {
             file: settings.file("sasl.oauthbearer.assertion.private.key.file")?.to_owned(),
             passphrase: settings.get("sasl.oauthbearer.assertion.private.key.passphrase").map(str::to_owned),
             template: template.map(str::to_owned),
@@ -124,21 +129,21 @@ impl Source {
     fn get(&self, now: TimestampMs) -> std::result::Result<String, String> {
         let read = |path: &str| read_text(path).map_err(|error| format!("cannot read {path}: {}", reason(&error)));
         match self {
-            Source::File(path) => {
+            AssertionSource::File(path) => {
                 let text = read(path)?;
                 Jwt::parse(&text).map_err(|error| format!("{path} does not contain a valid assertion: {error}"))?;
                 Ok(text.trim().to_owned())
             }
-            Source::Key { file, passphrase, template, assertion } => {
+            AssertionSource::Key { file, passphrase, template, assertion } => {
                 let mut assertion = Assertion::clone(assertion);
                 if let Some(path) = template {
-                    let wrong = |error: String| format!("cannot read the template {path}: {error}");
-                    let mut parts = object(read(path)?.as_bytes()).map_err(wrong)?;
+                    let invalid = |error: String| format!("cannot read the template {path}: {error}");
+                    let mut parts = object(read(path)?.as_bytes()).map_err(invalid)?;
                     for (name, into) in [("header", &mut assertion.header), ("payload", &mut assertion.claims)] {
                         match parts.remove(name) {
                             None => {}
                             Some(serde_json::Value::Object(members)) => into.extend(members),
-                            Some(_) => return Err(wrong(format!("{name} is not a JSON object"))),
+                            Some(_) => return Err(invalid(format!("{name} is not a JSON object"))),
                         }
                     }
                 }

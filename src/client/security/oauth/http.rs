@@ -20,7 +20,7 @@ const MAX_RESPONSE_BYTES: usize = 1 << 20;
 const MAX_REDIRECTS: usize = 5;
 
 /// The configs for trusted certificates and TLS versions.
-const TRUST: &[&str] = &[
+const TRUST_CONFIGS: &[&str] = &[
     "ssl.truststore.location",
     "ssl.truststore.type",
     "ssl.truststore.password",
@@ -81,12 +81,12 @@ impl Http {
         get: &dyn Fn(&str) -> Option<String>,
         options: &BTreeMap<String, String>,
     ) -> Result<Http> {
-        let wrong = |why: &str| ClientError::Security(format!("{name}={url} is not a valid URL: {why}"));
-        let url = Url::parse(url).map_err(|error| wrong(&error.to_string()))?;
+        let invalid = |why: &str| ClientError::Security(format!("{name}={url} is not a valid URL: {why}"));
+        let url = Url::parse(url).map_err(|error| invalid(&error.to_string()))?;
         let tls = match url.scheme() {
-            "https" => Ok(trust(get, options)?),
-            "http" => trust(get, options).map_err(|error| error.to_string()),
-            _ => return Err(wrong("only http, https and file are supported")),
+            "https" => Ok(tls_config(get, options)?),
+            "http" => tls_config(get, options).map_err(|error| error.to_string()),
+            _ => return Err(invalid("only http, https and file are supported")),
         };
         let time = |name: &str, default: Duration| match get(name) {
             None => Ok(default),
@@ -244,21 +244,24 @@ fn redirect_target(from: &Url, location: &str, has_credentials: bool) -> std::re
     Ok(to)
 }
 
-fn trust(get: &dyn Fn(&str) -> Option<String>, options: &BTreeMap<String, String>) -> Result<rustls::ClientConfig> {
-    let mut own = Properties::default();
+fn tls_config(
+    get: &dyn Fn(&str) -> Option<String>,
+    options: &BTreeMap<String, String>,
+) -> Result<rustls::ClientConfig> {
+    let mut properties = Properties::default();
     // The provider's host name is always verified, as `https` requires.
-    let of_module =
+    let module_options =
         options.iter().filter(|(name, _)| name.starts_with("ssl.") && *name != "ssl.endpoint.identification.algorithm");
-    of_module.for_each(|(name, value)| own.set(name, value));
-    if own.iter().next().is_some() {
-        return tls::client_config(&own, Roots::TrustStore);
+    module_options.for_each(|(name, value)| properties.set(name, value));
+    if properties.iter().next().is_some() {
+        return tls::client_config(&properties, Roots::TrustStore);
     }
-    for name in TRUST {
+    for name in TRUST_CONFIGS {
         if let Some(value) = get(name).filter(|value| !value.is_empty()) {
-            own.set(name, value);
+            properties.set(name, value);
         }
     }
-    tls::client_config(&own, Roots::TrustStoreAndSystem)
+    tls::client_config(&properties, Roots::TrustStoreAndSystem)
 }
 
 /// `reqwest` needs a TLS configuration even if it never uses it.

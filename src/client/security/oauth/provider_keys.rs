@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 
 use crate::{ClientError, Result};
-use logbus_credentials::oauth::{KeyKeeper, TokenChecker, TokenRules};
+use logbus_credentials::oauth::{KeyRefreshSchedule, TokenChecker, TokenRules};
 
 use super::http::Http;
 use super::settings::check_url;
@@ -15,15 +15,15 @@ use super::settings::check_url;
 const KEYS_URL: &str = "sasl.oauthbearer.jwks.endpoint.url";
 
 /// Number of fetch attempts at startup. `MAX_BACKOFF` limits the delay between them.
-const TRIES: u32 = 4;
-const LONGEST_PAUSE: Duration = Duration::from_secs(1);
+const STARTUP_ATTEMPTS: u32 = 4;
+const MAX_BACKOFF: Duration = Duration::from_secs(1);
 
 const REQUIRES_KEYS: &str = "The OAuth validator for the broker requires \"sasl.oauthbearer.jwks.endpoint.url\" to be \
     configured so that JWT signatures can be verified, but it was not set. Set \"sasl.oauthbearer.jwks.endpoint.url\" to the \
     OAuth/OIDC provider's JWKS endpoint URL for this listener.";
 
 /// Creates a listener's token validator, and refreshes its keys until it is dropped.
-pub async fn checker(
+pub async fn create_validator(
     get: impl Fn(&str) -> Option<String>,
     options: &BTreeMap<String, String>,
     log: impl Fn(&str) + Send + 'static,
@@ -31,11 +31,11 @@ pub async fn checker(
     let get = |name: &str| get(name).map(|text| text.trim().to_owned()).filter(|text| !text.is_empty());
     let url = get(KEYS_URL).ok_or_else(|| ClientError::Security(REQUIRES_KEYS.into()))?;
     check_url(KEYS_URL, &url)?;
-    checker_at(url, &get, options, log).await
+    create_validator_for_url(url, &get, options, log).await
 }
 
 /// Like [`create_validator`], for a URL that is already known to be allowed.
-pub(super) async fn checker_at(
+pub(super) async fn create_validator_for_url(
     url: String,
     get: &dyn Fn(&str) -> Option<String>,
     options: &BTreeMap<String, String>,
@@ -46,7 +46,7 @@ pub(super) async fn checker_at(
         let path = format!("/{}", path.trim_start_matches('/'));
         return TokenChecker::of_file(rules, path).map(Arc::new).map_err(ClientError::Security);
     }
-    let keeper = KeyKeeper::from_settings(get).map_err(ClientError::Config)?;
+    let keeper = KeyRefreshSchedule::from_settings(get).map_err(ClientError::Config)?;
     let http = Http::new(KEYS_URL, &url, get, options)?;
     // A pending wakeup absorbs all later ones.
     let (wake, woken) = mpsc::channel(1);
@@ -56,18 +56,18 @@ pub(super) async fn checker_at(
     // Without keys the listener would reject every client, so startup fails, as in Kafka.
     let mut tries = 1;
     while let Err(why) = fetch(&http, &checker).await {
-        if tries == TRIES {
+        if tries == STARTUP_ATTEMPTS {
             return Err(ClientError::Security(format!("cannot fetch the JWKS keys from {http}: {why}")));
         }
         tries += 1;
         let pause = checker.wait().unwrap_or_default().unsigned_abs();
-        tokio::time::sleep(Duration::from_millis(pause).min(LONGEST_PAUSE)).await;
+        tokio::time::sleep(Duration::from_millis(pause).min(MAX_BACKOFF)).await;
     }
-    tokio::spawn(keep(http, Arc::downgrade(&checker), woken, log));
+    tokio::spawn(refresh_keys(http, Arc::downgrade(&checker), woken, log));
     Ok(checker)
 }
 
-async fn keep(
+async fn refresh_keys(
     http: Http,
     checker: std::sync::Weak<TokenChecker>,
     mut woken: mpsc::Receiver<()>,
@@ -100,9 +100,9 @@ async fn keep(
 }
 
 async fn fetch(http: &Http, checker: &TokenChecker) -> std::result::Result<(), String> {
-    let answer = http.request(None).await.map_err(|error| error.message).and_then(|answer| match answer.status {
-        200 => Ok(answer.body),
+    let response = http.request(None).await.map_err(|error| error.message).and_then(|response| match response.status {
+        200 => Ok(response.body),
         status => Err(format!("HTTP status {status}")),
     });
-    checker.fetched(answer)
+    checker.fetched(response)
 }

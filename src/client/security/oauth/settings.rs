@@ -16,8 +16,8 @@ pub struct Settings<'a>(pub &'a Properties);
 impl<'a> Settings<'a> {
     /// Returns a config value, unless it is empty.
     pub fn get(self, name: &str) -> Option<&'a str> {
-        let own = self.0.get(&format!("oauthbearer.{name}"));
-        own.or_else(|| self.0.get(name)).filter(|text| !text.is_empty())
+        let prefixed = self.0.get(&format!("oauthbearer.{name}"));
+        prefixed.or_else(|| self.0.get(name)).filter(|text| !text.is_empty())
     }
 
     /// Returns a required config value.
@@ -28,8 +28,8 @@ impl<'a> Settings<'a> {
 
     /// Parses a config value as a number, or returns the default.
     pub fn number<T: std::str::FromStr>(self, name: &str, default: T) -> Result<T> {
-        let wrong = |text: &str| ClientError::Config(format!("{name}={text} is not a number or is out of range"));
-        self.get(name).map_or(Ok(default), |text| text.parse().map_err(|_| wrong(text)))
+        let invalid = |text: &str| ClientError::Config(format!("{name}={text} is not a number or is out of range"));
+        self.get(name).map_or(Ok(default), |text| text.parse().map_err(|_| invalid(text)))
     }
 
     /// Returns the path in a config, if Kafka's file allowlist permits it.

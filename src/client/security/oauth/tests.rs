@@ -25,13 +25,13 @@ fn token(name: &str, seconds: i64) -> String {
 }
 
 /// Starts a mock provider that sends these responses in order, one per connection, and records the requests.
-fn provider(answers: Vec<(u16, String)>) -> (u16, Arc<Mutex<Vec<String>>>) {
+fn provider(responses: Vec<(u16, String)>) -> (u16, Arc<Mutex<Vec<String>>>) {
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let port = listener.local_addr().unwrap().port();
-    let asked = Arc::new(Mutex::new(Vec::new()));
-    let seen = Arc::clone(&asked);
+    let requests = Arc::new(Mutex::new(Vec::new()));
+    let seen = Arc::clone(&requests);
     std::thread::spawn(move || {
-        for (status, body) in answers {
+        for (status, body) in responses {
             let Ok((mut socket, _)) = listener.accept() else { return };
             let (mut request, mut bytes) = (String::new(), [0; 4096]);
             loop {
@@ -54,7 +54,7 @@ fn provider(answers: Vec<(u16, String)>) -> (u16, Arc<Mutex<Vec<String>>>) {
             let _ = write!(socket, "HTTP/1.1 {status} X\r\nContent-Length: {length}\r\nLocation: {to}\r\n\r\n{body}");
         }
     });
-    (port, asked)
+    (port, requests)
 }
 
 fn endpoint(port: u16, more: &[(&str, &str)]) -> Arc<Endpoint> {
@@ -65,7 +65,7 @@ fn endpoint(port: u16, more: &[(&str, &str)]) -> Arc<Endpoint> {
     Arc::new(Endpoint::new((properties(&pairs), login), false).unwrap())
 }
 
-fn answer(token: &str) -> (u16, String) {
+fn token_response(token: &str) -> (u16, String) {
     (200, format!(r#"{{"access_token":"{token}","token_type":"bearer"}}"#))
 }
 
@@ -77,25 +77,28 @@ async fn an_unsecured_token_holds_the_claims_of_the_module() {
     let payload = token.split('.').nth(1).unwrap();
     let json = String::from_utf8(logbus_model::base64_decode(payload).unwrap()).unwrap();
     assert_eq!(json, r#"{"scope":["a","b"],"sub":"alice","iat":1000.5,"exp":4600.5}"#);
-    let message =
-        Tokens::from_properties(&Properties::default(), module(text)).unwrap().message(Duration::MAX).await.unwrap();
+    let message = TokenProvider::from_properties(&Properties::default(), module(text))
+        .unwrap()
+        .message(Duration::MAX)
+        .await
+        .unwrap();
     assert!(message.starts_with(b"n,,\x01auth=Bearer eyJhbGciOiJub25lIn0.") && message.ends_with(b"\x01k=v\x01\x01"));
-    let nobody = Tokens::from_properties(&Properties::default(), module("O required;")).unwrap();
+    let nobody = TokenProvider::from_properties(&Properties::default(), module("O required;")).unwrap();
     assert!(nobody.message(Duration::MAX).await.unwrap_err().contains("unsecuredLoginStringClaim_sub"));
 }
 
 #[tokio::test]
 async fn concurrent_callers_share_one_token_request() {
     let first = token("a", 3600);
-    let (port, asked) = provider(vec![answer(&first), answer("e30.e30.AA")]);
+    let (port, requests) = provider(vec![token_response(&first), token_response("e30.e30.AA")]);
     let endpoint = endpoint(port, &[]);
     let (one, other) = tokio::join!(endpoint.token(Duration::MAX), endpoint.token(Duration::MAX));
     assert_eq!(
         (one.unwrap(), other.unwrap(), endpoint.token(Duration::MAX).await.unwrap()),
         (first.clone(), first.clone(), first)
     );
-    let asked = asked.lock();
-    let [request] = asked.as_slice() else { panic!("{} requests", asked.len()) };
+    let requests = requests.lock();
+    let [request] = requests.as_slice() else { panic!("{} requests", requests.len()) };
     assert!(request.starts_with("POST /token?tenant=1 HTTP/1.1\r\n"), "{request}");
     let lower = request.to_lowercase();
     for header in
@@ -110,7 +113,7 @@ async fn concurrent_callers_share_one_token_request() {
 #[tokio::test]
 async fn refreshes_a_token_before_it_expires() {
     let (old, new) = (token("a", 3600), token("b", 3600));
-    let (port, asked) = provider(vec![answer(&old), answer(&new)]);
+    let (port, requests) = provider(vec![token_response(&old), token_response(&new)]);
     // Make the token due for refresh immediately.
     let at_once = [
         ("sasl.login.refresh.window.factor", "0"),
@@ -126,38 +129,38 @@ async fn refreshes_a_token_before_it_expires() {
     }
     // The provider is down, so the cached token stays in use.
     assert_eq!(endpoint.token(Duration::MAX).await.unwrap(), new);
-    assert_eq!(asked.lock().len(), 2);
+    assert_eq!(requests.lock().len(), 2);
 }
 
 #[tokio::test]
 async fn retries_only_transient_errors() {
     let good = token("a", 3600);
-    let (port, asked) = provider(vec![(503, "busy".into()), (500, String::new()), answer(&good)]);
+    let (port, requests) = provider(vec![(503, "busy".into()), (500, String::new()), token_response(&good)]);
     assert_eq!(endpoint(port, &[]).token(Duration::MAX).await.unwrap(), good);
-    assert_eq!(asked.lock().len(), 3);
+    assert_eq!(requests.lock().len(), 3);
 
     let refusal = r#"{"error":"invalid_client","error_description":"no such client"}"#;
-    let (port, asked) = provider(vec![(401, refusal.into()), answer(&good)]);
+    let (port, requests) = provider(vec![(401, refusal.into()), token_response(&good)]);
     let endpoint = endpoint(port, &[]);
     for _ in 0..2 {
         let why = endpoint.token(Duration::MAX).await.unwrap_err();
         assert!(why.ends_with("/token: HTTP status 401: invalid_client - no such client"), "{why}");
     }
     // The failure is cached.
-    assert_eq!(asked.lock().len(), 1);
+    assert_eq!(requests.lock().len(), 1);
 }
 
 #[tokio::test]
 async fn reports_invalid_responses_and_connection_errors() {
-    for (answer, said) in [
+    for (answer, message) in [
         ((200, "<html>".to_owned()), "did not contain a valid JWT: invalid JSON"),
-        (answer("opaque"), "the returned token is invalid: Malformed JWT provided"),
-        (answer(&format!("e30.{}.AA", base64_url(br#"{"sub":"a"}"#))), "exp value must be non-null"),
+        (token_response("opaque"), "the returned token is invalid: Malformed JWT provided"),
+        (token_response(&format!("e30.{}.AA", base64_url(br#"{"sub":"a"}"#))), "exp value must be non-null"),
         ((200, format!("{{\"x\":\"{}\"}}", "x".repeat(2 << 20))), "length limit exceeded"),
     ] {
         let (port, _) = provider(vec![answer]);
         let why = endpoint(port, &[("sasl.login.retry.backoff.max.ms", "1")]).token(Duration::MAX).await.unwrap_err();
-        assert!(why.contains(said), "{why}");
+        assert!(why.contains(message), "{why}");
     }
     let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let port = silent.local_addr().unwrap().port();
@@ -171,30 +174,30 @@ async fn reports_invalid_responses_and_connection_errors() {
 async fn a_token_request_follows_redirects_within_the_origin() {
     let good = token("a", 3600);
     for status in [301, 302, 303, 307, 308] {
-        let (port, asked) = provider(vec![(status, "/moved".into()), answer(&good)]);
+        let (port, requests) = provider(vec![(status, "/moved".into()), token_response(&good)]);
         assert_eq!(endpoint(port, &[]).token(Duration::MAX).await.unwrap(), good);
-        let second = asked.lock()[1].clone();
+        let second = requests.lock()[1].clone();
         let is_repeated = status != 303;
         assert!(second.starts_with(if is_repeated { "POST /moved " } else { "GET /moved " }), "{second}");
         assert_eq!((second.contains("Basic "), second.contains("grant_type")), (is_repeated, is_repeated), "{second}");
     }
-    let (port, asked) = provider(vec![(307, "/again".into()); 10]);
+    let (port, requests) = provider(vec![(307, "/again".into()); 10]);
     assert!(endpoint(port, &[]).token(Duration::MAX).await.unwrap_err().contains("redirects more than 5 times"));
-    assert_eq!(asked.lock().len(), 6);
+    assert_eq!(requests.lock().len(), 6);
 }
 
 #[tokio::test]
 async fn only_requests_without_credentials_are_redirected_to_another_origin() {
-    let (other, asked) = provider(vec![(200, "keys".into())]);
+    let (other, requests) = provider(vec![(200, "keys".into())]);
     let (port, _) = provider(vec![(307, format!("http://127.0.0.1:{other}/moved?secret=1")); 2]);
     let error = endpoint(port, &[]).token(Duration::MAX).await.unwrap_err();
     assert!(error.contains("/moved, and credentials are not sent to another origin"), "{error}");
-    assert!(asked.lock().is_empty());
+    assert!(requests.lock().is_empty());
 
     let url = format!("http://user:password@127.0.0.1:{port}/keys");
     let keys = http::Http::new("url", &url, &|_| None, &Default::default()).unwrap();
     assert_eq!(keys.request(None).await.ok().map(|response| response.body), Some(b"keys".to_vec()));
-    assert!(!asked.lock()[0].to_lowercase().contains("authorization"));
+    assert!(!requests.lock()[0].to_lowercase().contains("authorization"));
 }
 
 #[tokio::test]
@@ -214,22 +217,24 @@ async fn the_callers_timeout_covers_retries_and_is_not_spent_twice() {
 
 #[test]
 fn reports_missing_and_invalid_configs() {
-    let handler = ("sasl.login.callback.handler.class", SECURED[0]);
-    let said = |more: &[(&str, &str)], login: &str| {
+    let handler = ("sasl.login.callback.handler.class", SECURED_HANDLERS[0]);
+    let message = |more: &[(&str, &str)], login: &str| {
         let mut pairs = vec![handler, ("sasl.mechanism", "OAUTHBEARER"), ("sasl.jaas.config", login)];
         pairs.extend(more);
         Sasl::from_properties(&properties(&pairs)).unwrap_err().to_string()
     };
     let bare = "O required;";
-    assert!(said(&[], bare).contains("sasl.oauthbearer.token.endpoint.url value is required"));
+    assert!(message(&[], bare).contains("sasl.oauthbearer.token.endpoint.url value is required"));
     // Tests do not set the system property that would allow this URL.
-    assert!(said(&[(TOKEN_URL, "https://idp.example/token")], bare).contains("due to restrictions"));
-    assert!(said(&[(TOKEN_URL, "file:/t"), (RETRIEVER, "my.Retriever")], bare).contains("cannot load Java classes"));
+    assert!(message(&[(TOKEN_URL, "https://idp.example/token")], bare).contains("due to restrictions"));
+    assert!(message(&[(TOKEN_URL, "file:/t"), (RETRIEVER, "my.Retriever")], bare).contains("cannot load Java classes"));
     assert!(
-        said(&[(TOKEN_URL, "file:/t"), (RETRIEVER, "JwtBearerJwtRetriever")], bare).contains("cannot be used with")
+        message(&[(TOKEN_URL, "file:/t"), (RETRIEVER, "JwtBearerJwtRetriever")], bare).contains("cannot be used with")
     );
-    assert!(said(&[(TOKEN_URL, "file:/t")], "O required extension_a1=x;").contains("Extension name a1 is invalid"));
-    assert!(said(&[(TOKEN_URL, "file:/t")], "O required extension_auth=x;").contains("Extension name auth is invalid"));
+    assert!(message(&[(TOKEN_URL, "file:/t")], "O required extension_a1=x;").contains("Extension name a1 is invalid"));
+    assert!(
+        message(&[(TOKEN_URL, "file:/t")], "O required extension_auth=x;").contains("Extension name auth is invalid")
+    );
 
     let made = |url: &str, login: &str| {
         Endpoint::new((properties(&[(TOKEN_URL, url)]), module(login)), false).err().unwrap().to_string()
@@ -245,9 +250,10 @@ async fn reads_the_token_from_a_file_and_extensions_from_the_module() {
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(file.path(), "a.b.c\n").unwrap();
     let url = format!("file://{}", file.path().display());
-    let pairs = [("sasl.login.callback.handler.class", SECURED[1]), (TOKEN_URL, url.as_str())];
+    let pairs = [("sasl.login.callback.handler.class", SECURED_HANDLERS[1]), (TOKEN_URL, url.as_str())];
     let login = module("O required extension_logicalCluster=\"lkc-1\";");
-    let message = Tokens::from_properties(&properties(&pairs), login).unwrap().message(Duration::MAX).await.unwrap();
+    let message =
+        TokenProvider::from_properties(&properties(&pairs), login).unwrap().message(Duration::MAX).await.unwrap();
     assert_eq!(message, b"n,,\x01auth=Bearer a.b.c\x01logicalCluster=lkc-1\x01\x01");
 }
 
@@ -257,14 +263,14 @@ async fn a_listener_fetches_keys_at_startup_and_for_unknown_key_ids() {
         (200, format!(r#"{{"keys":[{{"kty":"oct","kid":"{id}","k":"{}"}}]}}"#, base64_url(secret.as_bytes())))
     };
     let (old, new) = ("thirty-two letters are a secret!", "and so are these thirty-two ones");
-    let (port, asked) = provider(vec![(503, String::new()), set(old, "1"), set(new, "2")]);
+    let (port, requests) = provider(vec![(503, String::new()), set(old, "1"), set(new, "2")]);
     let get = |name: &str| match name {
         "sasl.oauthbearer.expected.audience" => Some("kafka".to_owned()),
         "sasl.oauthbearer.allow.unverified.issuer" => Some("true".to_owned()),
         _ => None,
     };
     let url = format!("http://127.0.0.1:{port}/keys");
-    let checker = provider_keys::checker_at(url, &get, &Default::default(), |_| {}).await.unwrap();
+    let checker = provider_keys::create_validator_for_url(url, &get, &Default::default(), |_| {}).await.unwrap();
     let now = TimestampMs::now().0 / 1000;
     let signed = |secret: &str, id: &str| {
         let header = format!(r#"{{"alg":"HS256","kid":"{id}"}}"#);
@@ -282,6 +288,6 @@ async fn a_listener_fetches_keys_at_startup_and_for_unknown_key_ids() {
     };
     tokio::time::timeout(std::time::Duration::from_secs(60), later).await.unwrap();
     assert!(checker.check(&signed(old, "1"), TimestampMs::now()).is_err());
-    let asked = asked.lock();
-    assert!(asked.len() == 3 && asked[2].starts_with("GET /keys HTTP/1.1\r\n"), "{asked:?}");
+    let requests = requests.lock();
+    assert!(requests.len() == 3 && requests[2].starts_with("GET /keys HTTP/1.1\r\n"), "{requests:?}");
 }

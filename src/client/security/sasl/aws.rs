@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use crate::read_text;
 use crate::security::jaas::LoginModule;
-use logbus_credentials::aws::{AwsKey, Found, Profiles, Sources, bearer_token, of_process, payload};
+use logbus_credentials::aws::{
+    AwsKey, CredentialSource, Profiles, Sources, bearer_token, parse_process_output, payload,
+};
 use logbus_model::TimestampMs;
 
 use super::java_property;
@@ -13,18 +15,18 @@ use super::java_property;
 const USER_AGENT: &str = concat!("logbus/", env!("CARGO_PKG_VERSION"));
 
 /// How long before expiry the key from `credential_process` is refreshed, in milliseconds.
-const EARLY: i64 = 60_000;
+const REFRESH_MARGIN_MS: i64 = 60_000;
 
 /// The options of a login module, and the cached key from `credential_process`.
-pub struct AwsLogin {
+pub struct AwsAuthenticator {
     options: BTreeMap<String, String>,
     cached_key: tokio::sync::Mutex<Option<(AwsKey, TimestampMs)>>,
 }
 
-impl AwsLogin {
+impl AwsAuthenticator {
     /// Takes the options of `IAMLoginModule`, or of the module that is used with Amazon's token handler.
-    pub fn of(module: &LoginModule) -> AwsLogin {
-        AwsLogin { options: module.options.clone(), cached_key: tokio::sync::Mutex::default() }
+    pub fn from_module(module: &LoginModule) -> AwsAuthenticator {
+        AwsAuthenticator { options: module.options.clone(), cached_key: tokio::sync::Mutex::default() }
     }
 
     /// Builds the `AWS_MSK_IAM` message for the broker with this host name.
@@ -54,16 +56,16 @@ impl AwsLogin {
             format!("{host}set AWS_REGION to the cluster's region")
         })?;
         match found {
-            Found::Key(key) => Ok((key, region)),
-            Found::Command(command) => Ok((self.printed(command).await?, region)),
+            CredentialSource::Key(key) => Ok((key, region)),
+            CredentialSource::Command(command) => Ok((self.key_from_process(command).await?, region)),
         }
     }
 
     /// Runs a profile's `credential_process`, and caches its key until shortly before it expires.
-    async fn printed(&self, command: String) -> Result<AwsKey, String> {
-        let mut printed = self.cached_key.lock().await;
-        if let Some((key, end)) = &*printed
-            && TimestampMs::now() + EARLY < *end
+    async fn key_from_process(&self, command: String) -> Result<AwsKey, String> {
+        let mut cached = self.cached_key.lock().await;
+        if let Some((key, end)) = &*cached
+            && TimestampMs::now() + REFRESH_MARGIN_MS < *end
         {
             return Ok(key.clone());
         }
@@ -75,11 +77,11 @@ impl AwsLogin {
         let failed = |why: String| format!("credential_process={command} returned no AWS credentials: {why}");
         let output = output.map_err(|error| failed(error.to_string()))?;
         if !output.status.success() {
-            let said = String::from_utf8_lossy(&output.stderr);
-            return Err(failed(format!("{}: {}", output.status, said.lines().next().unwrap_or_default())));
+            let stderr = String::from_utf8_lossy(&output.stderr);
+            return Err(failed(format!("{}: {}", output.status, stderr.lines().next().unwrap_or_default())));
         }
-        let (key, end) = of_process(&output.stdout).map_err(failed)?;
-        *printed = Some((key.clone(), end.unwrap_or(TimestampMs(i64::MAX))));
+        let (key, end) = parse_process_output(&output.stdout).map_err(failed)?;
+        *cached = Some((key.clone(), end.unwrap_or(TimestampMs(i64::MAX))));
         Ok(key)
     }
 }

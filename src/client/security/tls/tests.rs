@@ -25,7 +25,7 @@ fn settings(key_store: &str, trust_store: &str) -> Properties {
 fn connect(server: &Properties, client: &Properties) -> Result<(), String> {
     let listener = ListenerTls::new(server.raw()).map_err(|error| error.to_string())?;
     let client = Tls::from_properties(client).map_err(|error| error.to_string())?;
-    client.rehearse(&listener.config).map_err(|failure| failure.to_string())
+    client.test_handshake(&listener.config).map_err(|failure| failure.to_string())
 }
 
 fn handshake(server: &str, client: &str, version: &str) -> Result<(), String> {
@@ -159,7 +159,7 @@ fn a_certificate_without_its_private_key_fails_the_handshake() {
         wrong_server.cert_resolver = mismatched.clone();
         wrong_client.client_auth_cert_resolver = mismatched.clone();
         for (server, client) in [(Arc::new(wrong_server), client), (server, wrong_client)] {
-            let outcome = Tls { config: Mutex::new(Arc::new(client)) }.rehearse(&server);
+            let outcome = Tls { config: Mutex::new(Arc::new(client)) }.test_handshake(&server);
             assert_rejected(outcome.map_err(|failure| failure.to_string()), "was not signed with the key", version);
         }
     }

@@ -36,34 +36,34 @@ fn answer() -> ShareFetchResponse {
 #[test]
 fn implicit_mode_accepts_remaining_records_and_acknowledges_gaps() {
     let mut consumer = consumer(true);
-    consumer.take_answer((1, BTreeMap::new(), Ok(answer()))).unwrap();
+    consumer.handle_fetch_response((1, BTreeMap::new(), Ok(answer()))).unwrap();
     assert_eq!(consumer.take_ready().unwrap().len(), 1);
     assert!(consumer.acknowledge("t", 0, 1, Acknowledge::Reject));
     assert!(!consumer.acknowledge("t", 0, 1, Acknowledge::Accept), "the record is already acknowledged");
-    consumer.accept_what_is_left();
-    let verdicts = &consumer.sessions[&1].verdicts[&(T, 0)];
+    consumer.accept_implicitly();
+    let verdicts = &consumer.sessions[&1].pending_acks[&(T, 0)];
     let expected = [(0, Acknowledge::Accept), (1, Acknowledge::Reject), (2, Acknowledge::Gap)];
-    assert_eq!(*verdicts, Verdicts::from(expected));
+    assert_eq!(*verdicts, Acknowledgements::from(expected));
 }
 
 #[test]
 fn explicit_mode_accepts_nothing_automatically() {
     let mut consumer = consumer(false);
-    consumer.take_answer((1, BTreeMap::new(), Ok(answer()))).unwrap();
+    consumer.handle_fetch_response((1, BTreeMap::new(), Ok(answer()))).unwrap();
     consumer.take_ready().unwrap();
-    consumer.accept_what_is_left();
-    assert_eq!(consumer.sessions[&1].verdicts[&(T, 0)], Verdicts::from([(2, Acknowledge::Gap)]));
+    consumer.accept_implicitly();
+    assert_eq!(consumer.sessions[&1].pending_acks[&(T, 0)], Acknowledgements::from([(2, Acknowledge::Gap)]));
 }
 
 #[test]
 fn a_lost_session_fails_its_acknowledgements() {
     let mut consumer = consumer(true);
-    let told = BTreeMap::from([((T, 0), Verdicts::from([(4, Acknowledge::Accept)]))]);
+    let acknowledgements = BTreeMap::from([((T, 0), Acknowledgements::from([(4, Acknowledge::Accept)]))]);
     let lost = ShareFetchResponse { error_code: ErrorCode::ShareSessionNotFound.code(), ..Default::default() };
-    consumer.take_answer((1, told, Ok(lost))).unwrap();
-    let told = consumer.take_acknowledged();
-    assert_eq!((told[0].topic.as_str(), told[0].offsets.as_slice()), ("t", &[4][..]));
-    assert_eq!(told[0].error.as_ref().unwrap().0, ErrorCode::ShareSessionNotFound);
+    consumer.handle_fetch_response((1, acknowledgements, Ok(lost))).unwrap();
+    let acknowledgements = consumer.take_acknowledged();
+    assert_eq!((acknowledgements[0].topic.as_str(), acknowledgements[0].offsets.as_slice()), ("t", &[4][..]));
+    assert_eq!(acknowledgements[0].error.as_ref().unwrap().0, ErrorCode::ShareSessionNotFound);
 }
 
 #[tokio::test]

@@ -1,5 +1,5 @@
 use super::super::json::base64_url;
-use super::super::{Assertion, KeyKeeper, Signing, TokenChecker};
+use super::super::{Assertion, KeyRefreshSchedule, Signing, TokenChecker};
 use super::*;
 use ring::{hmac, rand, signature};
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -47,7 +47,7 @@ fn a_valid_token_yields_its_principal_and_expiry() {
 #[test]
 fn reports_all_invalid_claims_at_once() {
     let good = r#""sub":"a","aud":"kafka","iss":"https://idp""#;
-    for (claims, said) in [
+    for (claims, expected) in [
         (
             r#"{"sub":"a","iat":1,"exp":2000000}"#.to_owned(),
             "[[7] No Audience (aud) claim present., [11] No Issuer (iss) claim present.]",
@@ -78,7 +78,7 @@ fn reports_all_invalid_claims_at_once() {
         (format!("{{{good},\"iat\":1,\"exp\":2000000,\"jti\":7}}"), "[[18] The value of the 'jti' claim"),
     ] {
         let text = refused(&claims);
-        assert!(text.contains(said), "{claims}: {text}");
+        assert!(text.contains(expected), "{claims}: {text}");
     }
     // The last second within the clock skew, on both sides.
     let edge = format!("{{{good},\"iat\":1,\"nbf\":1000030,\"exp\":1000031}}");
@@ -90,7 +90,7 @@ fn reports_all_invalid_claims_at_once() {
 #[test]
 fn rejects_tokens_without_a_valid_signature() {
     let claims = r#"{"sub":"a","aud":"kafka","iss":"https://idp","iat":1,"exp":2000000}"#;
-    let said = |token: &str| strict().check(token, &keys(), NOW).unwrap_err();
+    let expected = |token: &str| strict().check(token, &keys(), NOW).unwrap_err();
     for (header, words) in [
         (r#"{"alg":"none"}"#, "'none' is a blocked algorithm."),
         (r#"{"alg":"NONE"}"#, "NONE is an unknown, unsupported or unavailable alg algorithm"),
@@ -102,16 +102,16 @@ fn rejects_tokens_without_a_valid_signature() {
         // The algorithm must match the key type, or a public key could be used as an HMAC secret.
         (r#"{"alg":"RS256","kid":"k"}"#, "Unable to find a suitable verification key"),
     ] {
-        let text = said(&signed(header, claims)).text;
+        let text = expected(&signed(header, claims)).text;
         assert!(text.starts_with("Could not validate the access token: ") && text.contains(words), "{header}: {text}");
     }
     let good = signed(r#"{"alg":"HS256","kid":"k"}"#, claims);
     let other = signed(r#"{"alg":"HS256","kid":"k"}"#, &claims.replace("\"a\"", "\"root\""));
     let forged = format!("{}.{}", other.rsplit_once('.').unwrap().0, good.rsplit_once('.').unwrap().1);
-    let refusal = said(&forged);
+    let refusal = expected(&forged);
     assert!(refusal.text.contains("invalid signature") && !refusal.text.contains("root"), "{refusal}");
     let long = format!(r#"{{"alg":"HS256","kid":"{}\u001b[2J"}}"#, "x".repeat(100_000));
-    let refusal = said(&signed(&long, claims));
+    let refusal = expected(&signed(&long, claims));
     assert!(refusal.text.len() < 600 && !refusal.text.contains('\u{1b}'), "{refusal}");
     assert_eq!(refusal.missing_key.map(|id| id.len()), Some(100_004));
 }
@@ -208,7 +208,7 @@ fn an_assertion_verifies_with_its_public_key() {
         has_id: false,
     };
     let encrypted = include_str!("../../../../tests/fixtures/tls/client.pem");
-    for (key, passphrase, said) in [
+    for (key, passphrase, expected) in [
         ("no key", None, "no private key in PEM"),
         (ec.as_str(), None, "not a usable RSA key"),
         (encrypted, None, "no passphrase is set"),
@@ -216,7 +216,7 @@ fn an_assertion_verifies_with_its_public_key() {
         (encrypted, Some("keypass"), "not a usable RSA key"),
     ] {
         let text = assertion.sign(key, passphrase, NOW).unwrap_err();
-        assert!(text.contains(said), "{said}: {text}");
+        assert!(text.contains(expected), "{expected}: {text}");
     }
 }
 
@@ -224,7 +224,7 @@ fn an_assertion_verifies_with_its_public_key() {
 fn requests_missing_keys_without_blocking() {
     let woken = std::sync::Arc::new(AtomicU32::new(0));
     let seen = std::sync::Arc::clone(&woken);
-    let keeper = KeyKeeper::from_settings(|_| None).unwrap();
+    let keeper = KeyRefreshSchedule::from_settings(|_| None).unwrap();
     let checker = TokenChecker::of_endpoint(strict(), keeper, move || {
         seen.fetch_add(1, Ordering::Relaxed);
     });

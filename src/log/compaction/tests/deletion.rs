@@ -46,10 +46,10 @@ fn a_pass_that_starts_after_an_abort_marker_in_the_same_segment_removes_deleted_
         if is_log_start {
             log.delete_records(Offset(2)).unwrap();
         }
-        let done = compact(&mut log, if is_log_start { Offset::ZERO } else { Offset(2) }, MEMORY, NOW);
+        let checkpoint = compact(&mut log, if is_log_start { Offset::ZERO } else { Offset(2) }, MEMORY, NOW);
         assert_eq!(values_of_ann(&log), [None]);
         fill(&mut log);
-        compact(&mut log, done, MEMORY, NOW + LATER);
+        compact(&mut log, checkpoint, MEMORY, NOW + LATER);
         assert_eq!(values_of_ann(&log), []);
     }
 }
@@ -59,9 +59,9 @@ fn a_tombstone_beyond_a_full_offset_map_gets_its_whole_retention_later() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path(), config());
     abort_write_and_delete(&mut log);
-    let done = compact(&mut log, Offset::ZERO, 0, NOW);
-    assert_eq!(done, Offset(2), "the first committed key does not fit");
-    compact(&mut log, done, MEMORY, NOW + LATER);
+    let checkpoint = compact(&mut log, Offset::ZERO, 0, NOW);
+    assert_eq!(checkpoint, Offset(2), "the first committed key does not fit");
+    compact(&mut log, checkpoint, MEMORY, NOW + LATER);
     assert_eq!(values_of_ann(&log), [None]);
 }
 
@@ -72,8 +72,8 @@ fn tombstones_wait_for_replicas_for_a_limited_time() {
     abort_write_and_delete(&mut log);
     for (elapsed, left) in [(0, 1), (LATER + MAX_REPLICA_WAIT_MS - 1, 1), (LATER + MAX_REPLICA_WAIT_MS, 0)] {
         let now = NOW + elapsed;
-        let what = log.compactable(Offset::ZERO, log.end_offset(), 0, now).unwrap();
-        let mut compaction = log.compaction(&what).unwrap();
+        let range = log.compactable(Offset::ZERO, log.end_offset(), 0, now).unwrap();
+        let mut compaction = log.compaction(&range).unwrap();
         compaction.wait_for_replicas();
         let mut keys = KeyOffsets::new(MEMORY);
         compaction.run(&mut keys, &RULES, now, &mut |_| true, &mut |new| log.replace(&new, now)).unwrap();
@@ -91,10 +91,10 @@ fn a_transaction_whose_marker_was_removed_is_not_open_after_recovery() {
     let second = log.segments().nth(1).unwrap().0;
     log.delete_records(second).unwrap();
     log.delete_old_segments(log.end_offset(), NOW).unwrap();
-    let mut done = Offset::ZERO;
+    let mut checkpoint = Offset::ZERO;
     for pass in 0..3 {
         fill(&mut log);
-        done = compact(&mut log, done, MEMORY, NOW + pass * LATER);
+        checkpoint = compact(&mut log, checkpoint, MEMORY, NOW + pass * LATER);
     }
     drop(log);
     let log = open(dir.path(), config());

@@ -1,6 +1,6 @@
 use super::super::history::GroupHistory;
-use super::super::tests::{group, standing};
-use super::super::{GroupPosition, Watched, judge_with};
+use super::super::tests::{group, partition_lag};
+use super::super::{GroupPosition, Watched, evaluate_with};
 use super::*;
 use crate::groups::DescribedGroup;
 
@@ -42,10 +42,10 @@ fn verdict_at_average(group: &DescribedGroup, history: &GroupHistory, age: i64, 
         in_rate,
         watched: Some(Watched { seconds: 1.0, moved: 0, lag_before: lag - 100 }),
     };
-    let activity = history.activities(group, &[standing(0, 100_000)], 0)[0];
+    let activity = history.activities(group, &[partition_lag(0, 100_000)], 0)[0];
     let mut reader = Reader::default();
     reader.add_with(&facts, &activity);
-    judge_with(&facts, &reader, &activity).0
+    evaluate_with(&facts, &reader, &activity).0
 }
 
 const UNKNOWN: Verdict = Verdict::NoCommitSeen { seconds: 1 };

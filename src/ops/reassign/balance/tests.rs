@@ -15,7 +15,7 @@ fn counts(layout: &Layout, now: &BTreeMap<At, Vec<i32>>) -> BTreeMap<i32, i64> {
     counts
 }
 
-fn unevenness(counts: &BTreeMap<i32, i64>) -> i64 {
+fn imbalance(counts: &BTreeMap<i32, i64>) -> i64 {
     let total: i64 = counts.values().sum();
     let (floor, rest) = (total / counts.len() as i64, total % counts.len() as i64);
     let ceiling = floor + i64::from(rest > 0);
@@ -25,20 +25,20 @@ fn unevenness(counts: &BTreeMap<i32, i64>) -> i64 {
 /// Returns the lowest imbalance over all placements, and the fewest bytes that reach it.
 fn cheapest(layout: &Layout) -> (i64, u64) {
     let brokers: Vec<i32> = layout.brokers.keys().copied().collect();
-    let mut ways: Vec<(BTreeMap<At, Vec<i32>>, u64)> = vec![(BTreeMap::new(), 0)];
+    let mut placements: Vec<(BTreeMap<At, Vec<i32>>, u64)> = vec![(BTreeMap::new(), 0)];
     for (at, placed) in &layout.partitions {
         let sets = subsets(&brokers, placed.replicas.len());
-        let longer = ways.iter().flat_map(|(way, bytes)| {
+        let longer = placements.iter().flat_map(|(placement, bytes)| {
             sets.iter().map(move |set| {
                 let new = set.iter().filter(|id| !placed.replicas.contains(id)).count() as u64;
-                let mut way = way.clone();
-                way.insert(at.clone(), set.clone());
-                (way, bytes + new * placed.bytes)
+                let mut placement = placement.clone();
+                placement.insert(at.clone(), set.clone());
+                (placement, bytes + new * placed.bytes)
             })
         });
-        ways = longer.collect();
+        placements = longer.collect();
     }
-    ways.iter().map(|(way, bytes)| (unevenness(&counts(layout, way)), *bytes)).min().unwrap()
+    placements.iter().map(|(placement, bytes)| (imbalance(&counts(layout, placement)), *bytes)).min().unwrap()
 }
 
 /// Generates layouts without racks, which could rule out the cheapest plan.
@@ -60,7 +60,7 @@ proptest! {
         let plan = onto(&layout, &all).unwrap();
         check_valid(&layout, &plan, &all);
         let (uneven, bytes) = cheapest(&layout);
-        prop_assert_eq!(unevenness(&counts(&layout, &after(&layout, &plan))), uneven);
+        prop_assert_eq!(imbalance(&counts(&layout, &after(&layout, &plan))), uneven);
         prop_assert_eq!(plan.bytes(), bytes);
     }
 
@@ -88,7 +88,7 @@ proptest! {
             }
             bytes.values().map(|bytes| bytes * bytes).sum::<u128>()
         };
-        prop_assert_eq!(unevenness(&counts(&layout, &now)), unevenness(&counts(&layout, &even)));
+        prop_assert_eq!(imbalance(&counts(&layout, &now)), imbalance(&counts(&layout, &even)));
         prop_assert!(squares(&now) <= squares(&even));
     }
 

@@ -5,10 +5,10 @@ use std::process::{Command, Stdio};
 
 use serde_json::{Value, json};
 
-use crate::support::harness::{Ran, ran, repository, skip};
+use crate::support::harness::{CommandResult, command_result, repository, skip};
 
 /// Runs a script with `--dry-run`. Each response is (the start of a command line, its data, its exit code).
-fn dry_run(script: &str, words: &[&str], responses: &[(&str, Value, i32)]) -> Option<Ran> {
+fn dry_run(script: &str, words: &[&str], responses: &[(&str, Value, i32)]) -> Option<CommandResult> {
     if Command::new("jq").arg("--version").stdout(Stdio::null()).status().is_err() {
         skip("runbook advice", "no jq");
         return None;
@@ -23,7 +23,7 @@ fn dry_run(script: &str, words: &[&str], responses: &[(&str, Value, i32)]) -> Op
         .unwrap();
     std::fs::set_permissions(&stand_in, std::fs::Permissions::from_mode(0o755)).unwrap();
     let mut command = Command::new(repository().join(format!("docs/runbooks/{script}.sh")));
-    Some(ran(command.arg("--dry-run").args(words).env("LOGBUS", stand_in).output().unwrap()))
+    Some(command_result(command.arg("--dry-run").args(words).env("LOGBUS", stand_in).output().unwrap()))
 }
 
 /// Returns a row of `logbus lag` for a group with one member. Each partition is (its lag, its verdict).

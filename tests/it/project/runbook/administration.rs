@@ -6,9 +6,9 @@ use super::*;
 pub(super) fn kafka_configs(site: &Site) {
     let configs = "kafka-configs.sh --bootstrap-server localhost:9092";
     let topic = format!("{configs} --alter --entity-type topics --entity-name clicks");
-    let set = site.done(&format!("{topic} --add-config min.insync.replicas=2")).out;
+    let set = site.run_ok(&format!("{topic} --add-config min.insync.replicas=2")).out;
     assert_eq!(set, "Completed updating config for topic clicks.\n");
-    let described = site.done(&format!("{configs} --describe --entity-type topics --entity-name clicks")).out;
+    let described = site.run_ok(&format!("{configs} --describe --entity-type topics --entity-name clicks")).out;
     assert!(described.starts_with("Dynamic configs for topic clicks are:\n"), "{described}");
     assert!(
         described.contains(
@@ -16,22 +16,22 @@ pub(super) fn kafka_configs(site: &Site) {
         ),
         "{described}"
     );
-    site.done(&format!("{topic} --delete-config min.insync.replicas"));
+    site.run_ok(&format!("{topic} --delete-config min.insync.replicas"));
 
     let alone = site.run("kafka-configs --alter --add-config replica.throttle.rate=50000000");
     assert_eq!(alone.code, 1, "the shorthand from the docs has no bootstrap server");
     let broker = format!("{configs} --alter --entity-type brokers --entity-name 1");
     let rates = "leader.replication.throttled.rate=50000000,follower.replication.throttled.rate=50000000";
-    assert_eq!(site.done(&format!("{broker} --add-config {rates}")).out, "Completed updating config for broker 1.\n");
+    assert_eq!(site.run_ok(&format!("{broker} --add-config {rates}")).out, "Completed updating config for broker 1.\n");
     let replicas = "leader.replication.throttled.replicas=*,follower.replication.throttled.replicas=*";
-    site.done(&format!("{topic} --add-config '{replicas}'"));
+    site.run_ok(&format!("{topic} --add-config '{replicas}'"));
     let limits = site.json("logbus brokers throttle");
     assert_eq!(limits["brokers"]["1"], 50_000_000);
     assert!(limits["whole_topics"].as_array().unwrap().contains(&Value::from("clicks")), "{limits}");
-    site.done(&format!(
+    site.run_ok(&format!(
         "{broker} --delete-config leader.replication.throttled.rate,follower.replication.throttled.rate"
     ));
-    site.done(&format!(
+    site.run_ok(&format!(
         "{topic} --delete-config leader.replication.throttled.replicas,follower.replication.throttled.replicas"
     ));
     let cleared = site.json("logbus brokers throttle");
@@ -40,7 +40,7 @@ pub(super) fn kafka_configs(site: &Site) {
 
 /// Row 19, with the Kafka-named tool.
 pub(super) fn kafka_broker_api_versions(site: &Site) {
-    let versions = site.done("kafka-broker-api-versions.sh --bootstrap-server localhost:9092").out;
+    let versions = site.run_ok("kafka-broker-api-versions.sh --bootstrap-server localhost:9092").out;
     let head = format!("{} (id: 1 rack: null isFenced: false) -> (\n", site.bootstrap);
     assert!(versions.starts_with(&head), "{versions}");
     assert!(versions.contains("\n\tProduce(0): 0 to 13 [usable: 13],\n") && versions.ends_with("\n)\n"), "{versions}");
@@ -48,7 +48,7 @@ pub(super) fn kafka_broker_api_versions(site: &Site) {
 
 /// Row 17, with the Kafka-named tool.
 pub(super) fn kafka_storage(site: &Site) {
-    let id = site.done("kafka-storage.sh random-uuid").out;
+    let id = site.run_ok("kafka-storage.sh random-uuid").out;
     assert_eq!(id.trim().len(), 22, "{id}");
     let data = site.directory.path().join("formatted-by-kafka-storage");
     let text = format!(
@@ -58,9 +58,9 @@ pub(super) fn kafka_storage(site: &Site) {
     );
     fs::write(site.directory.path().join("kafka-storage.properties"), text).unwrap();
     let line = format!("kafka-storage.sh format --config kafka-storage.properties --cluster-id {id}");
-    let formatted = site.done(&line).out;
-    let told = format!("\nFormatting metadata directory {} with metadata.version 4.4-IV2.\n", data.display());
-    assert!(formatted.ends_with(&told), "{formatted}");
+    let formatted = site.run_ok(&line).out;
+    let last_line = format!("\nFormatting metadata directory {} with metadata.version 4.4-IV2.\n", data.display());
+    assert!(formatted.ends_with(&last_line), "{formatted}");
     let again = site.run(&line);
     assert_eq!(again.code, 1);
     assert!(
@@ -74,27 +74,27 @@ pub(super) fn kafka_storage(site: &Site) {
 pub(super) fn kafka_metadata(site: &Site) {
     let file = "--snapshot …/__cluster_metadata-0/00000000000000000000.log";
     for tool in ["kafka-metadata.sh", "kafka-metadata-shell"] {
-        assert_eq!(site.done(&format!("{tool} {file} ls /")).out, "image\nlocal\n");
-        let names = site.done(&format!("{tool} {file} ls /image/topics/byName")).out;
+        assert_eq!(site.run_ok(&format!("{tool} {file} ls /")).out, "image\nlocal\n");
+        let names = site.run_ok(&format!("{tool} {file} ls /image/topics/byName")).out;
         assert!(names.lines().any(|name| name == "clicks"), "{names}");
-        let partition = site.done(&format!("{tool} {file} cat /image/topics/byName/clicks/5")).out;
+        let partition = site.run_ok(&format!("{tool} {file} cat /image/topics/byName/clicks/5")).out;
         assert!(partition.starts_with("PartitionRegistration(replicas=[1], directories=["), "{partition}");
-        let found = site.done(&format!("{tool} {file} find /image/cluster")).out;
+        let found = site.run_ok(&format!("{tool} {file} find /image/cluster")).out;
         assert!(found.starts_with("/image/cluster\n/image/cluster/brokers\n/image/cluster/brokers/1\n"), "{found}");
-        let tree = site.done(&format!("{tool} {file} tree /image/topics/byName")).out;
+        let tree = site.run_ok(&format!("{tool} {file} tree /image/topics/byName")).out;
         assert!(tree.contains("clicks:\n  0:\n    PartitionRegistration("), "{tree}");
     }
-    let talk = site.feed(&format!("kafka-metadata-shell.sh {file}"), "cd /image/topics\npwd\nls\nexit\n");
+    let session = site.feed(&format!("kafka-metadata-shell.sh {file}"), "cd /image/topics\npwd\nls\nexit\n");
     let expected = "Loading...\nStarting...\n[ Kafka Metadata Shell ]\n>> >> /image/topics\n>> byId\nbyName\n>> ";
-    assert_eq!((talk.code, talk.out.as_str()), (0, expected), "{}", talk.err);
+    assert_eq!((session.code, session.out.as_str()), (0, expected), "{}", session.err);
 }
 
 /// Row 20: the JSON that Kafka used to store in ZooKeeper.
 pub(super) fn zookeeper_shell(site: &Site) {
     let shell = |words: &str| {
-        let said = site.done(&format!("zookeeper-shell.sh localhost:9092 {words}")).out;
-        assert!(said.starts_with("Connecting to "), "{said}");
-        said.lines().last().unwrap_or_default().to_owned()
+        let printed = site.run_ok(&format!("zookeeper-shell.sh localhost:9092 {words}")).out;
+        assert!(printed.starts_with("Connecting to "), "{printed}");
+        printed.lines().last().unwrap_or_default().to_owned()
     };
     assert_eq!(shell("ls /brokers/ids"), "[1]");
     let broker: Value = serde_json::from_str(&shell("get /brokers/ids/1")).unwrap();
@@ -112,7 +112,7 @@ pub(super) fn zookeeper_shell(site: &Site) {
 
 /// Row 17, with the `server.properties` that Apache Kafka 4.4 ships.
 pub(super) fn format_storage(site: &Site) {
-    let id = site.done("logbus storage random-uuid").out;
+    let id = site.run_ok("logbus storage random-uuid").out;
     assert_eq!(id.trim().len(), 22, "{id}");
     let data = site.directory.path().join("kraft-combined-logs");
     let text = format!(
@@ -131,7 +131,7 @@ pub(super) fn format_storage(site: &Site) {
         data.display()
     );
     fs::write(site.directory.path().join("server.properties"), text).unwrap();
-    let formatted = site.done(&format!("logbus storage format --config server.properties --cluster-id {id}"));
+    let formatted = site.run_ok(&format!("logbus storage format --config server.properties --cluster-id {id}"));
     assert!(formatted.out.starts_with(&format!("formatted {} for node 1", data.display())), "{}", formatted.out);
     let meta = fs::read_to_string(data.join("meta.properties")).unwrap();
     assert!(meta.contains(&format!("cluster.id={id}")) && meta.contains("node.id=1\n"), "{meta}");

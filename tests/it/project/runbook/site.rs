@@ -35,32 +35,32 @@ impl Site {
         command
     }
 
-    pub(super) fn run(&self, line: &str) -> Ran {
-        ran(self.shell(line).stdin(Stdio::null()).output().unwrap())
+    pub(super) fn run(&self, line: &str) -> CommandResult {
+        command_result(self.shell(line).stdin(Stdio::null()).output().unwrap())
     }
 
     /// Runs a line, asserts that it succeeds, and returns its output.
-    pub(super) fn done(&self, line: &str) -> Ran {
-        let ran = self.run(line);
-        assert_eq!(ran.code, 0, "{line}\n{}{}", ran.out, ran.err);
+    pub(super) fn run_ok(&self, line: &str) -> CommandResult {
+        let result = self.run(line);
+        assert_eq!(result.code, 0, "{line}\n{}{}", result.out, result.err);
         if ["--create", "--alter", "--delete"].iter().any(|change| line.contains(change)) {
             apache_kafka::wait_until_caught_up(&self.bootstrap);
         }
-        ran
+        result
     }
 
-    pub(super) fn feed(&self, line: &str, input: &str) -> Ran {
-        feed(&mut self.shell(line), input)
+    pub(super) fn feed(&self, line: &str, input: &str) -> CommandResult {
+        run_with_stdin(&mut self.shell(line), input)
     }
 
     pub(super) fn json(&self, line: &str) -> Value {
-        let document: Value = serde_json::from_str(&self.done(&format!("{line} -o json")).out).unwrap();
+        let document: Value = serde_json::from_str(&self.run_ok(&format!("{line} -o json")).out).unwrap();
         document["data"].clone()
     }
 
     /// Returns every record of a topic, as the JSON that `logbus consume` prints.
     pub(super) fn records(&self, topic: &str) -> Vec<Value> {
-        let read = self.done(&format!("logbus consume {topic} --from-beginning --until end -f json --quiet"));
+        let read = self.run_ok(&format!("logbus consume {topic} --from-beginning --until end -f json --quiet"));
         read.out.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
     }
 
@@ -92,8 +92,8 @@ impl Running {
     }
 
     pub(super) fn wait_for_lines(&self, count: usize) -> Vec<String> {
-        let came = wait_until(|| self.lines().len() >= count);
-        assert!(came, "expected {count} lines, got:\n{}{}", self.out.lock().unwrap(), self.err.lock().unwrap());
+        let arrived = wait_until(|| self.lines().len() >= count);
+        assert!(arrived, "expected {count} lines, got:\n{}{}", self.out.lock().unwrap(), self.err.lock().unwrap());
         self.lines()
     }
 
@@ -102,7 +102,7 @@ impl Running {
         let pid = rustix::process::Pid::from_raw(self.child.id().cast_signed()).unwrap();
         rustix::process::kill_process(pid, rustix::process::Signal::INT).unwrap();
         let status = wait_for_exit(&mut self.child).expect("the tool exits on SIGINT");
-        (status.code(), whole(&self.err))
+        (status.code(), wait_for_output(&self.err))
     }
 }
 

@@ -10,17 +10,17 @@ use logbus::wire::messages::metadata::MetadataRequest;
 use serde_json::Value;
 
 use super::AUTHORIZER;
-use super::line::Line;
+use super::host_client::HostClient;
 use crate::support::apache_kafka::{ApacheKafka, class_path, java};
-use crate::support::harness::{Broker, Ran, feed, logbus, ran, wait_until};
+use crate::support::harness::{Broker, CommandResult, command_result, logbus, run_with_stdin, wait_until};
 use crate::support::local_cluster::LocalCluster;
 
 /// Runs a logbus command against `broker`.
-fn run(broker: &Broker, words: &str) -> Ran {
-    ran(logbus(words.split(' ')).env("LOGBUS_BOOTSTRAP_SERVER", broker.bootstrap()).output().unwrap())
+fn run(broker: &Broker, words: &str) -> CommandResult {
+    command_result(logbus(words.split(' ')).env("LOGBUS_BOOTSTRAP_SERVER", broker.bootstrap()).output().unwrap())
 }
 
-fn done(broker: &Broker, words: &str) -> String {
+fn run_ok(broker: &Broker, words: &str) -> String {
     let ran = run(broker, words);
     assert_eq!(ran.code, 0, "{words}\n{}{}", ran.out, ran.err);
     ran.out
@@ -29,18 +29,23 @@ fn done(broker: &Broker, words: &str) -> String {
 #[test]
 fn acls_are_added_listed_explained_and_removed_with_native_and_kafka_named_tools() {
     let broker = Broker::with(&[AUTHORIZER, "super.users=User:ANONYMOUS"]);
-    done(&broker, "acls add --topic clicks --allow User:alice --operation read,describe");
-    done(&broker, "acls add --topic cl --prefixed --deny User:eve --host 10.0.0.0/8");
+    run_ok(&broker, "acls add --topic clicks --allow User:alice --operation read,describe");
+    run_ok(&broker, "acls add --topic cl --prefixed --deny User:eve --host 10.0.0.0/8");
     let server = format!("--bootstrap-server {}", broker.bootstrap());
-    let listed = done(&broker, &format!("kafka-acls {server} --list --topic clicks --principal User:alice"));
+    let listed = run_ok(&broker, &format!("kafka-acls {server} --list --topic clicks --principal User:alice"));
     assert!(listed.contains("(principal=User:alice, host=*, operation=READ, permissionType=ALLOW)"), "{listed}");
-    done(&broker, &format!("kafka-acls {server} --add --topic clicks --producer --allow-principal User:bob"));
-    let all: Value = serde_json::from_str(&done(&broker, "acls list --topic clicks --applying -o json")).unwrap();
+    run_ok(&broker, &format!("kafka-acls {server} --add --topic clicks --producer --allow-principal User:bob"));
+    let all: Value = serde_json::from_str(&run_ok(&broker, "acls list --topic clicks --applying -o json")).unwrap();
     assert_eq!(all["data"].as_array().unwrap().len(), 6, "{all}");
 
     let explain = |words: &str| run(&broker, &format!("acls explain {words}"));
-    let may = explain("--principal User:alice --operation read --topic clicks");
-    assert_eq!((may.code, &*may.out), (0, "allowed: allow User:alice Read on topic clicks\n"), "{}", may.err);
+    let allowed = explain("--principal User:alice --operation read --topic clicks");
+    assert_eq!(
+        (allowed.code, &*allowed.out),
+        (0, "allowed: allow User:alice Read on topic clicks\n"),
+        "{}",
+        allowed.err
+    );
     let denied = explain("--principal User:eve --operation read --topic clicks --host 10.0.0.7");
     assert_eq!(denied.code, 5);
     assert!(denied.out.starts_with("not allowed: deny User:eve All on topic cl* from 10.0.0.0/8\n"), "{}", denied.out);
@@ -52,14 +57,17 @@ fn acls_are_added_listed_explained_and_removed_with_native_and_kafka_named_tools
         "error: User:alice is not authorized to write topic clicks\n\
          hint: `logbus acls add --topic clicks --allow User:alice --operation write` allows the operation\n"
     );
-    let told = explain("--principal User:alice --operation write --topic clicks -o json");
-    let told: Value = serde_json::from_str(&told.out).unwrap();
-    assert_eq!((&told["data"]["allowed"], &told["data"]["because"]), (&false.into(), &"nothing-allows".into()));
+    let explanation = explain("--principal User:alice --operation write --topic clicks -o json");
+    let explanation: Value = serde_json::from_str(&explanation.out).unwrap();
+    assert_eq!(
+        (&explanation["data"]["allowed"], &explanation["data"]["because"]),
+        (&false.into(), &"nothing-allows".into())
+    );
 
     let remove = format!("kafka-acls {server} --remove --topic clicks --allow-principal User:alice --operation read");
-    assert_eq!(feed(&mut logbus(remove.split(' ')), "y\n").code, 0);
-    done(&broker, "acls remove --topic clicks --principal User:bob --yes");
-    assert_eq!(done(&broker, "acls list --topic clicks -o name").lines().count(), 1);
+    assert_eq!(run_with_stdin(&mut logbus(remove.split(' ')), "y\n").code, 0);
+    run_ok(&broker, "acls remove --topic clicks --principal User:bob --yes");
+    assert_eq!(run_ok(&broker, "acls list --topic clicks -o name").lines().count(), 1);
 }
 
 #[test]
@@ -67,7 +75,7 @@ fn acls_explain_works_against_apache_kafka() {
     let settings = [AUTHORIZER, "super.users=User:ANONYMOUS"];
     let test = "acls_explain_works_against_apache_kafka";
     let Some(kafka) = ApacheKafka::start_in(test, tempfile::tempdir().unwrap(), &settings) else { return };
-    let run = |words: &str| ran(logbus(words.split(' ')).args(["-b", &kafka.bootstrap()]).output().unwrap());
+    let run = |words: &str| command_result(logbus(words.split(' ')).args(["-b", &kafka.bootstrap()]).output().unwrap());
     assert_eq!(run("acls add --topic cl --prefixed --allow User:alice --operation read").code, 0);
     let explain =
         |operation: &str| run(&format!("acls explain --principal User:alice --topic clicks --operation {operation}"));
@@ -93,19 +101,19 @@ fn acls_cannot_be_added_without_an_authorizer() {
 }
 
 /// A broker whose clients at 127.0.0.1 have only the ACLs that the test grants. The admin client uses another address.
-struct Guarded {
+struct AclBroker {
     broker: Broker,
-    admin: Line,
+    admin: HostClient,
 }
 
-impl Guarded {
-    fn start() -> Guarded {
+impl AclBroker {
+    fn start() -> AclBroker {
         let settings = [AUTHORIZER, "allow.everyone.if.no.acl.found=true", "group.initial.rebalance.delay.ms=0"];
         let broker = Broker::with(&settings);
         let port = broker.bootstrap().rsplit_once(':').unwrap().1.parse().unwrap();
-        let mut guarded = Guarded { broker, admin: Line::new([127, 0, 0, 2].into(), port) };
+        let mut fixture = AclBroker { broker, admin: HostClient::new([127, 0, 0, 2].into(), port) };
         let kinds = [ResourceType::Topic, ResourceType::Group, ResourceType::TransactionalId, ResourceType::Cluster];
-        let own = kinds.map(|kind| AclCreation {
+        let admin_acls = kinds.map(|kind| AclCreation {
             resource_type: kind.code(),
             resource_name: if kind == ResourceType::Cluster { "kafka-cluster" } else { "*" }.to_owned(),
             resource_pattern_type: PatternType::Literal.code(),
@@ -114,7 +122,7 @@ impl Guarded {
             operation: Operation::All.code(),
             permission_type: Permission::Allow.code(),
         });
-        guarded.create(own.into());
+        fixture.create(admin_acls.into());
         let topic = CreatableTopic {
             name: "orders".into(),
             num_partitions: 1,
@@ -122,13 +130,13 @@ impl Guarded {
             ..CreatableTopic::default()
         };
         let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: 30_000, validate_only: false };
-        assert_eq!(guarded.admin.ask(&request, 7).unwrap().topics[0].error_code, 0);
-        guarded
+        assert_eq!(fixture.admin.send(&request, 7).unwrap().topics[0].error_code, 0);
+        fixture
     }
 
     fn create(&mut self, creations: Vec<AclCreation>) {
-        let made = self.admin.ask(&CreateAclsRequest { creations }, 3).unwrap();
-        assert!(made.results.iter().all(|result| result.error_code == 0), "{made:?}");
+        let response = self.admin.send(&CreateAclsRequest { creations }, 3).unwrap();
+        assert!(response.results.iter().all(|result| result.error_code == 0), "{response:?}");
     }
 
     /// Replaces the ACLs of the clients with `acls`.
@@ -142,7 +150,7 @@ impl Guarded {
             operation: Operation::Any.code(),
             permission_type: Permission::Any.code(),
         };
-        self.admin.ask(&DeleteAclsRequest { filters: vec![all] }, 3).unwrap();
+        self.admin.send(&DeleteAclsRequest { filters: vec![all] }, 3).unwrap();
         let creation = |acl: &Acl| AclCreation {
             resource_type: acl.pattern.kind.code(),
             resource_name: acl.pattern.name.clone(),
@@ -157,11 +165,12 @@ impl Guarded {
 }
 
 /// Returns the ACLs that Kafka's documentation requires for a producer of the topic and for a consumer in a group.
-fn rights() -> Vec<Acl> {
+fn documented_acls() -> Vec<Acl> {
     let named = |kind, name: &str| Pattern { kind, name: name.to_owned(), pattern: PatternType::Literal };
-    let things = [named(ResourceType::Topic, "orders"), named(ResourceType::Group, "billing")];
-    let (who, host) = (["User:ANONYMOUS".to_owned()], ["127.0.0.1".to_owned()]);
-    let needed = producer(&things, false, &who, &host).into_iter().chain(consumer(&things, &who, &host));
+    let resources = [named(ResourceType::Topic, "orders"), named(ResourceType::Group, "billing")];
+    let (principals, host) = (["User:ANONYMOUS".to_owned()], ["127.0.0.1".to_owned()]);
+    let needed =
+        producer(&resources, false, &principals, &host).into_iter().chain(consumer(&resources, &principals, &host));
     let acls = needed
         .flat_map(|(pattern, entries)| entries.into_iter().map(move |entry| Acl { pattern: pattern.clone(), entry }));
     let mut acls: Vec<Acl> = acls.collect();
@@ -176,7 +185,7 @@ struct Client {
 }
 
 impl Client {
-    fn produce(&self, bootstrap: &str) -> Ran {
+    fn produce(&self, bootstrap: &str) -> CommandResult {
         let mut command = match &self.kafka {
             None => logbus(["produce", "orders", "-b", bootstrap, "--timeout", "20s"]),
             Some(class_path) => {
@@ -186,10 +195,10 @@ impl Client {
                 tool
             }
         };
-        feed(&mut command, "one\ntwo\n")
+        run_with_stdin(&mut command, "one\ntwo\n")
     }
 
-    fn consume(&self, bootstrap: &str) -> Ran {
+    fn consume(&self, bootstrap: &str) -> CommandResult {
         let mut command: Command = match &self.kafka {
             None => {
                 let mut tool = logbus(["consume", "orders", "-b", bootstrap, "--group", "billing", "--from-beginning"]);
@@ -204,16 +213,16 @@ impl Client {
                 tool
             }
         };
-        ran(command.stdin(Stdio::null()).output().unwrap())
+        command_result(command.stdin(Stdio::null()).output().unwrap())
     }
 }
 
 /// Checks that both clients work with the documented ACLs, and that each missing ACL causes the matching error.
 fn check(client: &Client) {
-    let mut guarded = Guarded::start();
-    let bootstrap = guarded.broker.bootstrap();
-    let all = rights();
-    guarded.allow(&all);
+    let mut fixture = AclBroker::start();
+    let bootstrap = fixture.broker.bootstrap();
+    let all = documented_acls();
+    fixture.allow(&all);
     let sent = client.produce(&bootstrap);
     assert!(sent.code == 0 && !sent.err.contains("ERROR"), "{sent:?}");
     let read = client.consume(&bootstrap);
@@ -223,23 +232,23 @@ fn check(client: &Client) {
         let is_kept = |acl: &&Acl| acl.pattern.kind != kind || acl.entry.operation != operation;
         all.iter().filter(is_kept).cloned().collect::<Vec<Acl>>()
     };
-    let is_refused = |ran: &Ran, words: [&str; 2]| {
-        let said = format!("{}{}", ran.out, ran.err).to_lowercase();
-        assert!(words.iter().any(|word| said.contains(word)), "{ran:?}");
+    let is_refused = |ran: &CommandResult, words: [&str; 2]| {
+        let output = format!("{}{}", ran.out, ran.err).to_lowercase();
+        assert!(words.iter().any(|word| output.contains(word)), "{ran:?}");
     };
     let topic = ["not authorized to access topic", "topic authorization failed"];
     let mut rest = without(ResourceType::Topic, Operation::Write);
-    guarded.allow(&rest);
+    fixture.allow(&rest);
     // A principal that cannot write to any topic gets no producer id.
     is_refused(&client.produce(&bootstrap), ["clusterauthorizationexception", "cluster authorization failed"]);
     let write = all.iter().find(|acl| acl.entry.operation == Operation::Write).unwrap();
     let pattern = Pattern { name: "invoices".to_owned(), ..write.pattern.clone() };
     rest.push(Acl { pattern, entry: write.entry.clone() });
-    guarded.allow(&rest);
+    fixture.allow(&rest);
     is_refused(&client.produce(&bootstrap), topic);
-    guarded.allow(&without(ResourceType::Topic, Operation::Read));
+    fixture.allow(&without(ResourceType::Topic, Operation::Read));
     is_refused(&client.consume(&bootstrap), topic);
-    guarded.allow(&without(ResourceType::Group, Operation::Read));
+    fixture.allow(&without(ResourceType::Group, Operation::Read));
     is_refused(&client.consume(&bootstrap), ["not authorized to access group", "group authorization failed"]);
 }
 
@@ -256,13 +265,13 @@ fn apache_kafka_clients_need_exactly_the_documented_acls() {
 
 #[test]
 fn a_metadata_response_is_not_reused_for_another_client() {
-    let mut guarded = Guarded::start();
-    let port = guarded.broker.bootstrap().rsplit_once(':').unwrap().1.parse().unwrap();
-    let mut stranger = Line::new([127, 0, 0, 1].into(), port);
+    let mut fixture = AclBroker::start();
+    let port = fixture.broker.bootstrap().rsplit_once(':').unwrap().1.parse().unwrap();
+    let mut unauthorized = HostClient::new([127, 0, 0, 1].into(), port);
     let all = MetadataRequest { topics: None, ..MetadataRequest::default() };
-    let seen = |line: &mut Line| line.ask(&all, 12).unwrap().topics.len();
+    let seen = |line: &mut HostClient| line.send(&all, 12).unwrap().topics.len();
     for _ in 0..2 {
-        assert_eq!((seen(&mut guarded.admin), seen(&mut stranger)), (1, 0));
+        assert_eq!((seen(&mut fixture.admin), seen(&mut unauthorized)), (1, 0));
     }
 }
 
@@ -272,7 +281,7 @@ fn acls_propagate_to_all_nodes_of_a_cluster() {
     cluster.tool("topics create clicks --partitions 3 --replication-factor 3");
     cluster.wait_until_in_sync();
     for (at, server) in cluster.bootstrap().split(',').enumerate() {
-        let run = |words: &str| ran(logbus(words.split(' ')).args(["-b", server]).output().unwrap());
+        let run = |words: &str| command_result(logbus(words.split(' ')).args(["-b", server]).output().unwrap());
         // Two of the three nodes forward the request to the active controller.
         let added = run(&format!("acls add --topic clicks --allow User:user-{at} --operation read"));
         assert_eq!(added.code, 0, "{added:?}");

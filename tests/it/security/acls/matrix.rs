@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use logbus::broker::api::table::TABLE;
-use logbus::broker::runtime::origin::Face;
+use logbus::broker::runtime::origin::ListenerRole;
 use logbus::model::Uuid;
 use logbus::wire::api::ApiKey;
 use logbus::wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
@@ -19,8 +19,8 @@ use logbus::wire::messages::list_transactions::ListTransactionsRequest;
 use logbus::wire::messages::metadata::{MetadataRequest, MetadataRequestTopic};
 
 use super::AUTHORIZER;
-use super::line::Line;
-use super::probes::{self, Probe, World};
+use super::host_client::HostClient;
+use super::probes::{self, ClusterIds, Probe};
 use super::rules::{self, CLIENT};
 use crate::support::apache_kafka::{ApacheKafka, class_path};
 use crate::support::harness::{Broker, free_port, repository, wait_until};
@@ -43,24 +43,24 @@ fn file() -> PathBuf {
 }
 
 /// Waits until every partition of a topic has a leader, and returns the topic id.
-fn id_of(admin: &mut Line, name: &str) -> Uuid {
+fn wait_for_topic(admin: &mut HostClient, name: &str) -> Uuid {
     let mut id = Uuid::ZERO;
     let topics = vec![MetadataRequestTopic { name: Some(name.to_owned()), topic_id: Uuid::ZERO }];
     let request =
         MetadataRequest { topics: Some(topics), allow_auto_topic_creation: false, ..MetadataRequest::default() };
-    let has_come = wait_until(|| {
-        let answer = admin.ask(&request, 12).unwrap();
-        id = answer.topics[0].topic_id;
-        answer.topics[0].error_code == 0 && answer.topics[0].partitions.iter().all(|p| p.leader_id >= 0)
+    let is_available = wait_until(|| {
+        let response = admin.send(&request, 12).unwrap();
+        id = response.topics[0].topic_id;
+        response.topics[0].error_code == 0 && response.topics[0].partitions.iter().all(|p| p.leader_id >= 0)
     });
-    assert!(has_come, "topic {name} did not become available");
+    assert!(is_available, "topic {name} did not become available");
     id
 }
 
 /// Creates the topics that the probes may have deleted, and deletes the one that they may have created.
-pub(super) fn prepare(admin: &mut Line, cluster_id: &str) -> World {
-    let gone = DeleteTopicsRequest { topic_names: vec!["m-auto".into()], timeout_ms: 30_000, ..Default::default() };
-    admin.ask(&gone, 5).unwrap();
+pub(super) fn prepare(admin: &mut HostClient, cluster_id: &str) -> ClusterIds {
+    let delete = DeleteTopicsRequest { topic_names: vec!["m-auto".into()], timeout_ms: 30_000, ..Default::default() };
+    admin.send(&delete, 5).unwrap();
     let topics = ["m-topic", "m-gone", "m-doomed"].map(|name| CreatableTopic {
         name: name.into(),
         num_partitions: 1,
@@ -68,66 +68,70 @@ pub(super) fn prepare(admin: &mut Line, cluster_id: &str) -> World {
         ..CreatableTopic::default()
     });
     let request = CreateTopicsRequest { topics: topics.into(), timeout_ms: 30_000, validate_only: false };
-    let made = admin.ask(&request, 7).unwrap();
-    assert!(made.topics.iter().all(|topic| [0, 36].contains(&topic.error_code)), "{made:?}");
-    id_of(admin, "m-gone");
-    World { cluster_id: cluster_id.to_owned(), topic: id_of(admin, "m-topic"), doomed: id_of(admin, "m-doomed") }
+    let created = admin.send(&request, 7).unwrap();
+    assert!(created.topics.iter().all(|topic| [0, 36].contains(&topic.error_code)), "{created:?}");
+    wait_for_topic(admin, "m-gone");
+    ClusterIds {
+        cluster_id: cluster_id.to_owned(),
+        topic: wait_for_topic(admin, "m-topic"),
+        doomed: wait_for_topic(admin, "m-doomed"),
+    }
 }
 
 /// Creates the group and the transactional id that the probes use, and waits for their coordinators.
-pub(super) fn begin(admin: &mut Line) {
-    id_of(admin, "m-topic");
-    let commit = probes::commit_of_group();
+pub(super) fn create_group_and_transaction(admin: &mut HostClient) {
+    wait_for_topic(admin, "m-topic");
+    let commit = probes::group_commit();
     let has_group = wait_until(|| {
         probes::find_coordinators(admin);
-        admin.ask(&commit, 9).unwrap().topics.iter().all(|t| t.partitions.iter().all(|p| p.error_code == 0))
+        admin.send(&commit, 9).unwrap().topics.iter().all(|t| t.partitions.iter().all(|p| p.error_code == 0))
     });
     assert!(has_group, "the group was not created");
     assert!(
-        wait_until(|| admin.ask(&probes::begin_transactions(), 4).unwrap().error_code == 0),
+        wait_until(|| admin.send(&probes::begin_transactions(), 4).unwrap().error_code == 0),
         "the transactional id was not created"
     );
     // List requests and requests for unknown names also need the other partitions of the internal topics.
     let has_loaded = wait_until(|| {
-        admin.ask(&ListGroupsRequest::default(), 4).unwrap().error_code == 0
-            && admin.ask(&ListTransactionsRequest::default(), 0).unwrap().error_code == 0
+        admin.send(&ListGroupsRequest::default(), 4).unwrap().error_code == 0
+            && admin.send(&ListTransactionsRequest::default(), 0).unwrap().error_code == 0
     });
     assert!(has_loaded, "the coordinators are still loading");
 }
 
 /// Sends every probe under the current ACLs.
-fn column(all: &[Probe], ports: Ports, world: &World) -> BTreeMap<String, String> {
-    let line = |port| Line::new(CLIENT.into(), port);
-    let (mut broker, mut controller) = (line(ports.broker), line(ports.controller));
-    let ask = |probe: &Probe| {
-        let line = if probe.face == Face::Broker { &mut broker } else { &mut controller };
-        (probe.name.clone(), probe.ask(line, world))
+fn column(all: &[Probe], ports: Ports, world: &ClusterIds) -> BTreeMap<String, String> {
+    let client = |port| HostClient::new(CLIENT.into(), port);
+    let (mut broker, mut controller) = (client(ports.broker), client(ports.controller));
+    let send = |probe: &Probe| {
+        let client = if probe.face == ListenerRole::Broker { &mut broker } else { &mut controller };
+        (probe.name.clone(), probe.ask(client, world))
     };
-    all.iter().map(ask).collect()
+    all.iter().map(send).collect()
 }
 
 /// Builds the whole matrix for a server. `start` starts a node with extra configs and returns it with its ports.
 fn matrix<N>(start: impl Fn(&[&str]) -> (N, Ports)) -> Matrix {
     let all = probes::all();
-    let cluster_id = |admin: &mut Line| admin.ask(&DescribeClusterRequest::default(), 1).unwrap().cluster_id;
+    let cluster_id = |admin: &mut HostClient| admin.send(&DescribeClusterRequest::default(), 1).unwrap().cluster_id;
     let mut columns = Matrix::new();
     let (node, ports) = start(&[AUTHORIZER, "allow.everyone.if.no.acl.found=true"]);
-    let mut admin = Line::new([127, 0, 0, 1].into(), ports.broker);
+    let mut admin = HostClient::new([127, 0, 0, 1].into(), ports.broker);
     let cluster = cluster_id(&mut admin);
-    rules::let_the_nodes(&mut admin);
+    rules::allow_localhost(&mut admin);
     prepare(&mut admin, &cluster);
-    begin(&mut admin);
+    create_group_and_transaction(&mut admin);
     for set in rules::all() {
         let world = prepare(&mut admin, &cluster);
-        set.set(&mut admin);
+        set.apply(&mut admin);
         columns.insert(set.name.clone(), column(&all, ports, &world));
     }
     drop(node);
     let (_node, ports) = start(&[AUTHORIZER, "super.users=User:admin;User:ANONYMOUS"]);
-    let mut admin = Line::new([127, 0, 0, 1].into(), ports.broker);
+    let mut admin = HostClient::new([127, 0, 0, 1].into(), ports.broker);
     let cluster = cluster_id(&mut admin);
     prepare(&mut admin, &cluster);
-    begin(&mut admin);
+    create_group_and_transaction(&mut admin);
     let world = prepare(&mut admin, &cluster);
     columns.insert(SUPER_USER.to_owned(), column(&all, ports, &world));
     columns
@@ -189,7 +193,7 @@ fn read(text: &str) -> Matrix {
 #[test]
 fn every_api_has_its_row_in_the_authorization_matrix() {
     let probes = probes::all();
-    let has_row = |key: ApiKey, face: Face| probes.iter().any(|probe| probe.key == key && probe.face == face);
+    let has_row = |key: ApiKey, face: ListenerRole| probes.iter().any(|probe| probe.key == key && probe.face == face);
     let missing: Vec<String> = TABLE
         .iter()
         .flat_map(|api| api.faces.iter().map(move |face| (api.key, *face)))
@@ -209,21 +213,21 @@ fn the_authorization_matrix_matches_apache_kafka() {
     if std::env::var_os("LOGBUS_RECORD_MATRIX").is_some() {
         std::fs::write(file(), write(&apache().expect("Apache Kafka's jars and java"))).unwrap();
     }
-    let (kafka, own) = (read(&std::fs::read_to_string(file()).unwrap()), matrix(start_logbus));
+    let (kafka, actual) = (read(&std::fs::read_to_string(file()).unwrap()), matrix(start_logbus));
     let mut wrong: BTreeMap<(&str, &str, &str), Vec<&str>> = BTreeMap::new();
     for (set, column) in &kafka {
         for (probe, expected) in column {
-            let got = own.get(set).and_then(|column| column.get(probe)).map_or("nothing", String::as_str);
+            let got = actual.get(set).and_then(|column| column.get(probe)).map_or("nothing", String::as_str);
             if got != expected {
                 wrong.entry((probe, expected, got)).or_default().push(set);
             }
         }
     }
-    let told: Vec<String> = wrong
+    let differences: Vec<String> = wrong
         .iter()
         .map(|((probe, expected, got), sets)| {
             format!("{probe}: Kafka {expected}, logbus {got} under {}", sets.join(" "))
         })
         .collect();
-    assert!(told.is_empty(), "{} responses differ:\n{}", told.len(), told.join("\n"));
+    assert!(differences.is_empty(), "{} responses differ:\n{}", differences.len(), differences.join("\n"));
 }

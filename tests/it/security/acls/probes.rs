@@ -6,7 +6,7 @@ mod groups;
 mod topics;
 mod transactions;
 
-use logbus::broker::runtime::origin::Face;
+use logbus::broker::runtime::origin::ListenerRole;
 use logbus::model::Uuid;
 use logbus::wire::api::ApiKey;
 use logbus::wire::messages::find_coordinator::FindCoordinatorRequest;
@@ -14,11 +14,11 @@ use logbus::wire::messages::init_producer_id::InitProducerIdRequest;
 use logbus::wire::messages::offset_commit::OffsetCommitRequest;
 use logbus::wire::schema::{Request, Wire};
 
-use super::line::Line;
+use super::host_client::HostClient;
 
 /// The server-assigned ids that the requests need.
 #[derive(Clone)]
-pub struct World {
+pub struct ClusterIds {
     /// The cluster id.
     pub cluster_id: String,
     /// The id of `m-topic`.
@@ -30,55 +30,60 @@ pub struct World {
 /// A request, and a function that summarizes its response.
 pub struct Probe {
     /// The role of the listener that receives the request.
-    pub face: Face,
+    pub face: ListenerRole,
     /// The API.
     pub key: ApiKey,
     /// The unique name of the probe.
     pub name: String,
-    ask: Box<dyn Fn(&mut Line, &World) -> String>,
+    ask: Box<dyn Fn(&mut HostClient, &ClusterIds) -> String>,
 }
 
 impl Probe {
     /// Sends the request and returns the summary of the response.
-    pub fn ask(&self, line: &mut Line, world: &World) -> String {
-        (self.ask)(line, world)
+    pub fn ask(&self, client: &mut HostClient, ids: &ClusterIds) -> String {
+        (self.ask)(client, ids)
     }
 }
 
 /// Creates a probe that summarizes the response by its error codes.
-fn probe<R: Request + 'static>(face: Face, version: i16, what: &str, request: impl Fn(&World) -> R + 'static) -> Probe {
-    seen(face, version, what, request, codes)
+fn probe<R: Request + 'static>(
+    face: ListenerRole,
+    version: i16,
+    label: &str,
+    request: impl Fn(&ClusterIds) -> R + 'static,
+) -> Probe {
+    probe_with(face, version, label, request, codes)
 }
 
 /// Creates a probe with a custom summary of the response.
-fn seen<R: Request + 'static>(
-    face: Face,
+fn probe_with<R: Request + 'static>(
+    face: ListenerRole,
     version: i16,
-    what: &str,
-    request: impl Fn(&World) -> R + 'static,
-    see: impl Fn(&R::Response) -> String + 'static,
+    label: &str,
+    request: impl Fn(&ClusterIds) -> R + 'static,
+    summarize: impl Fn(&R::Response) -> String + 'static,
 ) -> Probe {
-    let side = if face == Face::Broker { "broker" } else { "controller" };
-    let ask = move |line: &mut Line, world: &World| {
-        line.ask(&request(world), version).map_or_else(|| "closed".to_owned(), |answer| see(&answer))
+    let side = if face == ListenerRole::Broker { "broker" } else { "controller" };
+    let ask = move |client: &mut HostClient, ids: &ClusterIds| {
+        client.send(&request(ids), version).map_or_else(|| "closed".to_owned(), |response| summarize(&response))
     };
-    let name = format!("{side}/{}/{version}/{what}", R::KEY.name());
+    let name = format!("{side}/{}/{version}/{label}", R::KEY.name());
     Probe { face, key: R::KEY, name, ask: Box::new(ask) }
 }
 
 /// Returns the error codes in a response. They are sorted, because some servers return results in arbitrary order.
-fn codes<M: Wire>(answer: &M) -> String {
+fn codes<M: Wire>(response: &M) -> String {
     let mut codes = Vec::new();
-    answer.error_codes(false, &mut |code| codes.push(code));
+    response.error_codes(false, &mut |code| codes.push(code));
     codes.sort_unstable();
     codes.dedup();
     if codes.is_empty() { "0".to_owned() } else { join(codes.iter().map(i16::to_string)) }
 }
 
 /// Returns the authorization error in a response, or "served" if there is none. Other tests compare the other outcomes.
-fn by_right<M: Wire>(answer: &M) -> String {
+fn authorization_outcome<M: Wire>(response: &M) -> String {
     const REFUSALS: [&str; 5] = ["29", "30", "31", "53", "65"];
-    let codes = codes(answer);
+    let codes = codes(response);
     if REFUSALS.contains(&&*codes) { codes } else { "served".to_owned() }
 }
 
@@ -95,7 +100,7 @@ pub fn all() -> Vec<Probe> {
 }
 
 /// Returns the request that creates the group that the probes use.
-pub fn commit_of_group() -> OffsetCommitRequest {
+pub fn group_commit() -> OffsetCommitRequest {
     groups::commit(&["m-topic"], Uuid::ZERO)
 }
 
@@ -105,10 +110,10 @@ pub fn begin_transactions() -> InitProducerIdRequest {
 }
 
 /// Sends FindCoordinator requests, which create the coordinators' internal topics on first use.
-pub fn find_coordinators(admin: &mut Line) {
+pub fn find_coordinators(admin: &mut HostClient) {
     for key_type in [0, 1] {
         let request =
             FindCoordinatorRequest { key_type, coordinator_keys: vec!["m-group".into()], ..Default::default() };
-        admin.ask(&request, 4).unwrap();
+        admin.send(&request, 4).unwrap();
     }
 }

@@ -5,7 +5,7 @@ use logbus::wire::messages::create_acls::{AclCreation, CreateAclsRequest};
 use logbus::wire::messages::delete_acls::{DeleteAclsFilter, DeleteAclsRequest};
 use logbus::wire::messages::describe_acls::DescribeAclsRequest;
 
-use super::line::Line;
+use super::host_client::HostClient;
 use crate::support::harness::wait_until;
 
 /// The address of the client that the ACLs apply to. The admin client and the nodes use 127.0.0.1.
@@ -73,11 +73,11 @@ fn denied(entries: Vec<AclCreation>) -> Vec<AclCreation> {
     entries.into_iter().map(deny).collect()
 }
 
-fn at(host: &str, entries: Vec<AclCreation>) -> Vec<AclCreation> {
+fn with_host(host: &str, entries: Vec<AclCreation>) -> Vec<AclCreation> {
     entries.into_iter().map(|entry| AclCreation { host: host.to_owned(), ..entry }).collect()
 }
 
-fn about(principal: &str, entries: Vec<AclCreation>) -> Vec<AclCreation> {
+fn with_principal(principal: &str, entries: Vec<AclCreation>) -> Vec<AclCreation> {
     entries.into_iter().map(|entry| AclCreation { principal: principal.to_owned(), ..entry }).collect()
 }
 
@@ -92,12 +92,12 @@ pub fn all() -> Vec<RuleSet> {
         set("wildcard-deny-literal", &[everything(wildcard), denied(everything(literal))]),
         set("literal-deny-prefixed", &[everything(literal), denied(everything(prefixed))]),
         set("prefixed-deny-wildcard", &[everything(prefixed), denied(everything(wildcard))]),
-        set("network", &[at(HOSTS[1], everything(wildcard))]),
-        set("network-denied", &[everything(wildcard), denied(at(HOSTS[1], everything(prefixed)))]),
-        set("other-host", &[at(HOSTS[2], everything(wildcard))]),
-        set("everybody", &[about("User:*", everything(literal))]),
-        set("other-user", &[about("User:alice", everything(wildcard))]),
-        set("everybody-deny-own", &[about("User:*", everything(literal)), denied(everything(literal))]),
+        set("network", &[with_host(HOSTS[1], everything(wildcard))]),
+        set("network-denied", &[everything(wildcard), denied(with_host(HOSTS[1], everything(prefixed)))]),
+        set("other-host", &[with_host(HOSTS[2], everything(wildcard))]),
+        set("everybody", &[with_principal("User:*", everything(literal))]),
+        set("other-user", &[with_principal("User:alice", everything(wildcard))]),
+        set("everybody-deny-own", &[with_principal("User:*", everything(literal)), denied(everything(literal))]),
     ];
     for kind in KINDS {
         for operation in kind.operations() {
@@ -110,16 +110,16 @@ pub fn all() -> Vec<RuleSet> {
 }
 
 /// Allows all operations from 127.0.0.1, the address of the nodes and of the admin client.
-pub fn let_the_nodes(admin: &mut Line) {
+pub fn allow_localhost(admin: &mut HostClient) {
     let all = KINDS.iter().chain(&[ResourceType::DelegationToken]).map(|kind| wildcard(*kind, Operation::All));
-    let creations = at("127.0.0.1", all.collect::<Vec<_>>().concat());
-    let answer = admin.ask(&CreateAclsRequest { creations }, 3).unwrap();
-    assert!(answer.results.iter().all(|result| result.error_code == 0), "{answer:?}");
+    let creations = with_host("127.0.0.1", all.collect::<Vec<_>>().concat());
+    let response = admin.send(&CreateAclsRequest { creations }, 3).unwrap();
+    assert!(response.results.iter().all(|result| result.error_code == 0), "{response:?}");
 }
 
 impl RuleSet {
     /// Replaces the previous ACLs with this set, and waits until the broker has applied the change.
-    pub fn set(&self, admin: &mut Line) {
+    pub fn apply(&self, admin: &mut HostClient) {
         let filter = |host: &&str| DeleteAclsFilter {
             resource_type_filter: ResourceType::Any.code(),
             resource_name_filter: None,
@@ -129,11 +129,11 @@ impl RuleSet {
             operation: Operation::Any.code(),
             permission_type: Permission::Any.code(),
         };
-        let gone = admin.ask(&DeleteAclsRequest { filters: HOSTS.iter().map(filter).collect() }, 3).unwrap();
-        assert!(gone.filter_results.iter().all(|result| result.error_code == 0), "{gone:?}");
+        let deleted = admin.send(&DeleteAclsRequest { filters: HOSTS.iter().map(filter).collect() }, 3).unwrap();
+        assert!(deleted.filter_results.iter().all(|result| result.error_code == 0), "{deleted:?}");
         if !self.entries.is_empty() {
-            let made = admin.ask(&CreateAclsRequest { creations: self.entries.clone() }, 3).unwrap();
-            assert!(made.results.iter().all(|result| result.error_code == 0), "{}: {made:?}", self.name);
+            let created = admin.send(&CreateAclsRequest { creations: self.entries.clone() }, 3).unwrap();
+            assert!(created.results.iter().all(|result| result.error_code == 0), "{}: {created:?}", self.name);
         }
         let mut known = |host: &str| {
             let request = DescribeAclsRequest {
@@ -145,7 +145,7 @@ impl RuleSet {
                 operation: Operation::Any.code(),
                 permission_type: Permission::Any.code(),
             };
-            admin.ask(&request, 3).unwrap().resources.iter().map(|resource| resource.acls.len()).sum::<usize>()
+            admin.send(&request, 3).unwrap().resources.iter().map(|resource| resource.acls.len()).sum::<usize>()
         };
         let count = |host: &str| self.entries.iter().filter(|entry| entry.host == host).count();
         assert!(

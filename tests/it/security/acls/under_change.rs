@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::thread;
 
-use logbus::broker::runtime::origin::Face;
+use logbus::broker::runtime::origin::ListenerRole;
 use logbus::model::acl::{Operation, PatternType, Permission, ResourceType};
 use logbus::model::{TimestampMs, Uuid};
 use logbus::wire::messages::api_versions::ApiVersionsRequest;
@@ -21,12 +21,12 @@ use logbus::wire::messages::describe_cluster::DescribeClusterRequest;
 use logbus::wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
 
 use super::AUTHORIZER;
-use super::line::Line;
-use super::matrix::{Ports, begin, prepare, recorded, start_logbus};
-use super::probes::{self, Probe, World};
+use super::host_client::HostClient;
+use super::matrix::{Ports, create_group_and_transaction, prepare, recorded, start_logbus};
+use super::probes::{self, ClusterIds, Probe};
 use super::rules::{self, CLIENT};
 use crate::support::harness::{Broker, free_port, wait_until};
-use crate::support::talk::{Talk, batch_of};
+use crate::support::test_client::{TestClient, batch_of};
 
 /// How often the topics are deleted and created again under each set of ACLs.
 const ROUNDS: usize = 20;
@@ -37,15 +37,15 @@ const TOPICS: [&str; 3] = ["m-gone", "m-doomed", "m-topic"];
 const CLIENTS: [&str; 4] = ["", "broker/DeleteTopics/5/known", "broker/Fetch/17/consumer-id", "broker/Produce/13/id"];
 
 /// Starts a node on which 127.0.0.1 may do everything. Returns it with an admin client and the cluster id.
-fn start() -> (Broker, Ports, Line, String) {
+fn start() -> (Broker, Ports, HostClient, String) {
     let (node, ports) = start_logbus(&[AUTHORIZER, "allow.everyone.if.no.acl.found=true"]);
-    let mut admin = Line::new([127, 0, 0, 1].into(), ports.broker);
-    rules::let_the_nodes(&mut admin);
-    let cluster_id = admin.ask(&DescribeClusterRequest::default(), 1).unwrap().cluster_id;
+    let mut admin = HostClient::new([127, 0, 0, 1].into(), ports.broker);
+    rules::allow_localhost(&mut admin);
+    let cluster_id = admin.send(&DescribeClusterRequest::default(), 1).unwrap().cluster_id;
     (node, ports, admin, cluster_id)
 }
 
-fn allow(admin: &mut Line, operation: Operation, kind: ResourceType, name: &str) {
+fn allow(admin: &mut HostClient, operation: Operation, kind: ResourceType, name: &str) {
     let acl = AclCreation {
         resource_type: kind.code(),
         resource_name: name.into(),
@@ -55,11 +55,11 @@ fn allow(admin: &mut Line, operation: Operation, kind: ResourceType, name: &str)
         operation: operation.code(),
         permission_type: Permission::Allow.code(),
     };
-    assert_eq!(admin.ask(&CreateAclsRequest { creations: vec![acl] }, 3).unwrap().results[0].error_code, 0);
+    assert_eq!(admin.send(&CreateAclsRequest { creations: vec![acl] }, 3).unwrap().results[0].error_code, 0);
 }
 
 /// Deletes the ACLs that [`allow`] created.
-fn revoke(admin: &mut Line) {
+fn revoke(admin: &mut HostClient) {
     let filter = DeleteAclsFilter {
         resource_type_filter: ResourceType::Any.code(),
         resource_name_filter: None,
@@ -69,14 +69,14 @@ fn revoke(admin: &mut Line) {
         operation: Operation::Any.code(),
         permission_type: Permission::Any.code(),
     };
-    let response = admin.ask(&DeleteAclsRequest { filters: vec![filter] }, 3).unwrap();
+    let response = admin.send(&DeleteAclsRequest { filters: vec![filter] }, 3).unwrap();
     assert_eq!(response.filter_results[0].matching_acls.len(), 1);
 }
 
 /// Deletes and creates the topics and the group that the probes name, and an unrelated ACL. Returns the topics that another
 /// client deleted in the meantime.
-fn churn(port: u16, world: &Mutex<World>) -> BTreeSet<String> {
-    let mut admin = Line::new([127, 0, 0, 1].into(), port);
+fn churn(port: u16, world: &Mutex<ClusterIds>) -> BTreeSet<String> {
+    let mut admin = HostClient::new([127, 0, 0, 1].into(), port);
     let topic = |name: &str| CreatableTopic {
         name: name.into(),
         num_partitions: 8,
@@ -89,18 +89,18 @@ fn churn(port: u16, world: &Mutex<World>) -> BTreeSet<String> {
     let mut lost = BTreeSet::new();
     for _ in 0..ROUNDS {
         allow(&mut admin, Operation::Read, ResourceType::Topic, "unrelated");
-        admin.ask(&DeleteGroupsRequest { groups_names: vec!["m-group".into()] }, 2).unwrap();
-        let deleted = admin.ask(&delete, 5).unwrap().responses;
+        admin.send(&DeleteGroupsRequest { groups_names: vec!["m-group".into()] }, 2).unwrap();
+        let deleted = admin.send(&delete, 5).unwrap().responses;
         lost.extend(deleted.into_iter().filter(|topic| topic.error_code != 0).filter_map(|topic| topic.name));
         revoke(&mut admin);
-        let created = admin.ask(&create, 7).unwrap().topics;
+        let created = admin.send(&create, 7).unwrap().topics;
         assert!(created.iter().all(|topic| topic.error_code == 0), "{created:?}");
         let id = |name: &str| created.iter().find(|topic| topic.name == name).unwrap().topic_id;
         {
             let mut world = world.lock().unwrap();
             (world.topic, world.doomed) = (id("m-topic"), id("m-doomed"));
         }
-        admin.ask(&probes::commit_of_group(), 9).unwrap();
+        admin.send(&probes::group_commit(), 9).unwrap();
     }
     lost
 }
@@ -125,18 +125,19 @@ fn agrees(kafka: &str, got: &str) -> bool {
 fn disagreements(
     prefix: &str,
     ports: Ports,
-    world: &Mutex<World>,
+    world: &Mutex<ClusterIds>,
     kafka: &BTreeMap<String, String>,
     is_done: impl Fn() -> bool,
 ) -> BTreeSet<String> {
     let probes: Vec<Probe> = probes::all().into_iter().filter(|probe| probe.name.starts_with(prefix)).collect();
     assert!(!probes.is_empty(), "no probe starts with {prefix}");
-    let [mut broker, mut controller] = [ports.broker, ports.controller].map(|port| Line::new(CLIENT.into(), port));
+    let [mut broker, mut controller] =
+        [ports.broker, ports.controller].map(|port| HostClient::new(CLIENT.into(), port));
     let mut wrong = BTreeSet::new();
     loop {
         for probe in &probes {
             let world = world.lock().unwrap().clone();
-            let got = probe.ask(if probe.face == Face::Broker { &mut broker } else { &mut controller }, &world);
+            let got = probe.ask(if probe.face == ListenerRole::Broker { &mut broker } else { &mut controller }, &world);
             if !agrees(&kafka[&probe.name], &got) {
                 wrong.insert(format!("{}: Kafka {}, logbus {got}", probe.name, kafka[&probe.name]));
             }
@@ -151,10 +152,10 @@ fn disagreements(
 fn the_authorization_matrix_holds_while_topics_groups_and_acls_change() {
     let (_node, ports, mut admin, cluster_id) = start();
     let world = Arc::new(Mutex::new(prepare(&mut admin, &cluster_id)));
-    begin(&mut admin);
+    create_group_and_transaction(&mut admin);
     let mut wrong = Vec::new();
     for name in ["+topic:describe", "+group:read", "none"] {
-        rules::all().iter().find(|set| set.name == name).unwrap().set(&mut admin);
+        rules::all().iter().find(|set| set.name == name).unwrap().apply(&mut admin);
         let (kafka, shared) = (recorded(name), Arc::clone(&world));
         let churning = thread::spawn(move || churn(ports.broker, &shared));
         thread::scope(|scope| {
@@ -170,13 +171,13 @@ fn the_authorization_matrix_holds_while_topics_groups_and_acls_change() {
 }
 
 /// Registers broker 2, which never starts, and creates the topic `replicated` on brokers 1 and 2.
-fn create_topic_with_absent_follower(admin: &mut Line, ports: Ports, cluster_id: String) {
+fn create_topic_with_absent_follower(admin: &mut HostClient, ports: Ports, cluster_id: String) {
     let versions = ApiVersionsRequest {
         client_software_name: "test".into(),
         client_software_version: "1".into(),
         ..Default::default()
     };
-    let features = admin.ask(&versions, 4).unwrap().supported_features.into_iter().map(|feature| Feature {
+    let features = admin.send(&versions, 4).unwrap().supported_features.into_iter().map(|feature| Feature {
         name: feature.name,
         min_supported_version: feature.min_version,
         max_supported_version: feature.max_version,
@@ -192,7 +193,7 @@ fn create_topic_with_absent_follower(admin: &mut Line, ports: Ports, cluster_id:
         log_dirs: vec![Uuid(2001)],
         ..Default::default()
     };
-    assert_eq!(Line::new([127, 0, 0, 1].into(), ports.controller).ask(&registration, 4).unwrap().error_code, 0);
+    assert_eq!(HostClient::new([127, 0, 0, 1].into(), ports.controller).send(&registration, 4).unwrap().error_code, 0);
     let topic = CreatableTopic {
         name: "replicated".into(),
         num_partitions: -1,
@@ -200,7 +201,7 @@ fn create_topic_with_absent_follower(admin: &mut Line, ports: Ports, cluster_id:
         assignments: vec![CreatableReplicaAssignment { partition_index: 0, broker_ids: vec![1, 2] }],
         ..Default::default()
     };
-    let created = admin.ask(&CreateTopicsRequest { topics: vec![topic], timeout_ms: 30_000, validate_only: false }, 7);
+    let created = admin.send(&CreateTopicsRequest { topics: vec![topic], timeout_ms: 30_000, validate_only: false }, 7);
     assert_eq!(created.unwrap().topics[0].error_code, 0);
 }
 
@@ -209,13 +210,13 @@ fn a_waiting_follower_fetch_gets_no_records_after_cluster_action_is_revoked() {
     let (node, ports, mut admin, cluster_id) = start();
     create_topic_with_absent_follower(&mut admin, ports, cluster_id);
     allow(&mut admin, Operation::ClusterAction, ResourceType::Cluster, "kafka-cluster");
-    let mut follower = Line::new(CLIENT.into(), ports.broker);
+    let mut follower = HostClient::new(CLIENT.into(), ports.broker);
     let partitions = vec![FetchPartition { partition_max_bytes: 1 << 20, ..Default::default() }];
     let topics = vec![FetchTopic { topic: "replicated".into(), partitions, ..Default::default() }];
     let full = FetchRequest { replica_id: 2, session_epoch: 0, topics, ..Default::default() };
     let mut session_id = 0;
     assert!(wait_until(|| {
-        let response = follower.ask(&full, 12).unwrap();
+        let response = follower.send(&full, 12).unwrap();
         session_id = response.session_id;
         response.responses[0].partitions[0].error_code == 0
     }));
@@ -223,7 +224,7 @@ fn a_waiting_follower_fetch_gets_no_records_after_cluster_action_is_revoked() {
         let mut next = FetchRequest { session_id, topics: Vec::new(), max_wait_ms: 30_000, min_bytes: 1, ..full };
         loop {
             next.session_epoch += 1;
-            let response = follower.ask(&next, 12).unwrap();
+            let response = follower.send(&next, 12).unwrap();
             assert_eq!(response.error_code, 0);
             for partition in response.responses.into_iter().flat_map(|topic| topic.partitions) {
                 let bytes = partition.records.map_or(0, |records| records.len());
@@ -233,7 +234,7 @@ fn a_waiting_follower_fetch_gets_no_records_after_cluster_action_is_revoked() {
             }
         }
     });
-    let producer = Talk::with(&format!("127.0.0.1:{}", ports.broker));
+    let producer = TestClient::connect(&format!("127.0.0.1:{}", ports.broker));
     revoke(&mut admin);
     assert_eq!(producer.produce("replicated", 0, batch_of(b"secret", TimestampMs::now())).error_code, 0);
     assert_eq!(fetching.join().unwrap(), (29, 0), "{}", node.log());

@@ -4,19 +4,19 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use logbus::credentials::moment;
+use logbus::credentials::format_time;
 use logbus::model::TimestampMs;
 
-use crate::support::harness::{Ran, free_port, logbus, ran, skip, wait_until};
+use crate::support::harness::{CommandResult, command_result, free_port, logbus, skip, wait_until};
 use crate::support::node::Node;
-use crate::support::tls_front::fixture;
+use crate::support::tls_proxy::fixture;
 
 /// Returns the client config that trusts the fixtures' CA.
-fn trusting() -> String {
+fn truststore_config() -> String {
     format!("ssl.truststore.type=PEM\nssl.truststore.location={}\n", fixture("ca.pem"))
 }
 
-fn login(mechanism: &str, user: &str, password: &str) -> String {
+fn sasl_config(mechanism: &str, user: &str, password: &str) -> String {
     let module = if mechanism == "PLAIN" { "plain.PlainLoginModule" } else { "scram.ScramLoginModule" };
     format!(
         "security.protocol=SASL_PLAINTEXT\nsasl.mechanism={mechanism}\nsasl.jaas.config=\
@@ -25,7 +25,7 @@ fn login(mechanism: &str, user: &str, password: &str) -> String {
 }
 
 /// A node whose listeners each have different security requirements, and their ports.
-struct Scene {
+struct Fixture {
     _node: Node,
     files: tempfile::TempDir,
     plain: u16,
@@ -36,8 +36,8 @@ struct Scene {
     elsewhere: u16,
 }
 
-impl Scene {
-    fn start() -> Scene {
+impl Fixture {
+    fn start() -> Fixture {
         let files = tempfile::tempdir().unwrap();
         let [plain, ssl, mutual, sasl, old, elsewhere, controller] = [(); 7].map(|()| free_port());
         // Two listeners have their own keystores, with invalid certificates.
@@ -67,43 +67,43 @@ impl Scene {
              authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\n\
              super.users=User:ANONYMOUS\noffsets.topic.replication.factor=1\nauto.create.topics.enable=false\n{}{}",
             fixture("broker.pem"),
-            trusting(),
+            truststore_config(),
             own("old"),
             own("elsewhere"),
         );
-        let scene = Scene { _node: Node::start(&settings), files, plain, ssl, mutual, sasl, old, elsewhere };
-        assert!(wait_until(|| scene.doctor(plain, "", "").code == 0), "{:?}", scene.doctor(plain, "", ""));
-        scene
+        let setup = Fixture { _node: Node::start(&settings), files, plain, ssl, mutual, sasl, old, elsewhere };
+        assert!(wait_until(|| setup.doctor(plain, "", "").code == 0), "{:?}", setup.doctor(plain, "", ""));
+        setup
     }
 
-    fn doctor(&self, port: u16, properties: &str, words: &str) -> Ran {
+    fn doctor(&self, port: u16, properties: &str, words: &str) -> CommandResult {
         let file = self.files.path().join("client.properties");
         fs::write(&file, properties).unwrap();
         let mut command = logbus(["doctor", "-b", &format!("localhost:{port}"), "--command-config"]);
-        ran(command.arg(file).args(words.split_whitespace()).output().unwrap())
+        command_result(command.arg(file).args(words.split_whitespace()).output().unwrap())
     }
 
     /// Asserts that doctor reports the error and the hint for the `wrong` config, and passes with the `right` one.
     #[track_caller]
-    fn names(&self, port: u16, wrong: &str, said: &str, hint: &str, right: (u16, &str)) {
+    fn assert_diagnoses(&self, port: u16, wrong: &str, expected: &str, hint: &str, right: (u16, &str)) {
         let found = self.doctor(port, wrong, "");
-        assert_named(&found, said, hint);
-        let mended = self.doctor(right.0, right.1, "");
-        assert_eq!((mended.code, mended.err.as_str()), (0, ""), "{}", mended.out);
+        assert_reported(&found, expected, hint);
+        let fixed = self.doctor(right.0, right.1, "");
+        assert_eq!((fixed.code, fixed.err.as_str()), (0, ""), "{}", fixed.out);
     }
 }
 
 /// Asserts that stderr has exactly one error line and one hint line, and that the exit code is 5 (condition failed).
 #[track_caller]
-pub fn assert_named(found: &Ran, said: &str, hint: &str) {
+pub fn assert_reported(found: &CommandResult, expected: &str, hint: &str) {
     let mut lines = found.err.lines();
     let (first, second) = (lines.next().unwrap_or_default(), lines.next().unwrap_or_default());
     assert!(
         found.code == 5
-            && first.strip_prefix("error: ").is_some_and(|error| error.contains(said))
+            && first.strip_prefix("error: ").is_some_and(|error| error.contains(expected))
             && second.strip_prefix("hint: ").is_some_and(|text| text.contains(hint))
             && lines.next().is_none(),
-        "exit {}: `{said}` with `{hint}` is not in\n{}{}",
+        "exit {}: `{expected}` with `{hint}` is not in\n{}{}",
         found.code,
         found.out,
         found.err
@@ -112,41 +112,41 @@ pub fn assert_named(found: &Ran, said: &str, hint: &str) {
 
 #[test]
 fn client_config_errors_are_reported_with_the_setting_to_fix() {
-    let scene = Scene::start();
-    let ssl = format!("security.protocol=SSL\n{}", trusting());
+    let setup = Fixture::start();
+    let ssl = format!("security.protocol=SSL\n{}", truststore_config());
     let own = fixture("client.pem");
     let with_key = format!("{ssl}ssl.keystore.type=PEM\nssl.keystore.location={own}\nssl.key.password=keypass\n");
-    let strange = ssl.replace(&fixture("ca.pem"), &own);
+    let untrusting = ssl.replace(&fixture("ca.pem"), &own);
 
-    scene.names(scene.ssl, "", "the listener requires TLS", "security.protocol=SSL", (scene.ssl, &ssl));
-    scene.names(scene.plain, &ssl, "does not use TLS", "security.protocol=PLAINTEXT", (scene.plain, ""));
-    if let Some(strange) = only_certificate(&scene, &strange, &own) {
-        let said = "is not signed by a trusted CA";
-        scene.names(scene.ssl, &strange, said, "ssl.truststore.location", (scene.ssl, &ssl));
+    setup.assert_diagnoses(setup.ssl, "", "the listener requires TLS", "security.protocol=SSL", (setup.ssl, &ssl));
+    setup.assert_diagnoses(setup.plain, &ssl, "does not use TLS", "security.protocol=PLAINTEXT", (setup.plain, ""));
+    if let Some(untrusting) = only_certificate(&setup, &untrusting, &own) {
+        let expected = "is not signed by a trusted CA";
+        setup.assert_diagnoses(setup.ssl, &untrusting, expected, "ssl.truststore.location", (setup.ssl, &ssl));
     }
-    let said = "the broker sent the TLS alert \"certificate required\"";
-    scene.names(scene.mutual, &ssl, said, "ssl.keystore.location", (scene.mutual, &with_key));
+    let expected = "the broker sent the TLS alert \"certificate required\"";
+    setup.assert_diagnoses(setup.mutual, &ssl, expected, "ssl.keystore.location", (setup.mutual, &with_key));
 
-    let good = login("PLAIN", "alice", "alice-secret");
-    let said = "the listener requires SASL authentication (PLAIN, OAUTHBEARER), but this client has no credentials";
-    scene.names(scene.sasl, "", said, "security.protocol=SASL_PLAINTEXT", (scene.sasl, &good));
-    let scram = login("SCRAM-SHA-512", "alice", "alice-secret");
-    scene.names(
-        scene.sasl,
+    let good = sasl_config("PLAIN", "alice", "alice-secret");
+    let expected = "the listener requires SASL authentication (PLAIN, OAUTHBEARER), but this client has no credentials";
+    setup.assert_diagnoses(setup.sasl, "", expected, "security.protocol=SASL_PLAINTEXT", (setup.sasl, &good));
+    let scram = sasl_config("SCRAM-SHA-512", "alice", "alice-secret");
+    setup.assert_diagnoses(
+        setup.sasl,
         &scram,
         "does not support this mechanism; it supports PLAIN",
         "sasl.mechanism",
-        (scene.sasl, &good),
+        (setup.sasl, &good),
     );
-    let mistyped = login("PLAIN", "alice", "alice-sceret");
-    scene.names(
-        scene.sasl,
+    let mistyped = sasl_config("PLAIN", "alice", "alice-sceret");
+    setup.assert_diagnoses(
+        setup.sasl,
         &mistyped,
         "Invalid username or password",
         "the username and password",
-        (scene.sasl, &good),
+        (setup.sasl, &good),
     );
-    scene.names(scene.plain, &good, "does not use SASL", "security.protocol=PLAINTEXT", (scene.plain, ""));
+    setup.assert_diagnoses(setup.plain, &good, "does not use SASL", "security.protocol=PLAINTEXT", (setup.plain, ""));
 
     let token = |seconds: i64| {
         format!(
@@ -155,89 +155,92 @@ fn client_config_errors_are_reported_with_the_setting_to_fix() {
              unsecuredLoginLifetimeSeconds=\"{seconds}\";\n"
         )
     };
-    let said = "the token expired 10m";
-    scene.names(scene.sasl, &token(-600), said, "get a new token", (scene.sasl, &token(600)));
+    let expected = "the token expired 10m";
+    setup.assert_diagnoses(setup.sasl, &token(-600), expected, "get a new token", (setup.sasl, &token(600)));
 }
 
 /// Returns the config of a client that trusts only its own certificate and no CA.
-fn only_certificate(scene: &Scene, properties: &str, pem: &str) -> Option<String> {
+fn only_certificate(setup: &Fixture, properties: &str, pem: &str) -> Option<String> {
     let text = fs::read_to_string(pem).ok()?;
     let own = text.split_inclusive("-----END CERTIFICATE-----").next()?;
-    let file = scene.files.path().join("strange.pem");
+    let file = setup.files.path().join("strange.pem");
     fs::write(&file, &own[own.find("-----BEGIN CERTIFICATE")?..]).ok()?;
     Some(properties.replace(pem, &file.display().to_string()))
 }
 
 #[test]
 fn an_expired_or_mismatched_certificate_is_reported_until_it_is_replaced() {
-    let scene = Scene::start();
-    let ssl = format!("security.protocol=SSL\n{}", trusting());
+    let setup = Fixture::start();
+    let ssl = format!("security.protocol=SSL\n{}", truststore_config());
     let replace = |name: &str| {
-        fs::copy(fixture("broker.pem"), scene.files.path().join("new")).unwrap();
-        fs::rename(scene.files.path().join("new"), scene.files.path().join(name)).unwrap();
+        fs::copy(fixture("broker.pem"), setup.files.path().join("new")).unwrap();
+        fs::rename(setup.files.path().join("new"), setup.files.path().join(name)).unwrap();
     };
-    for (port, name, said, hint) in [
-        (scene.old, "old", "CN=expired, O=Test expired at 2020-01-", "renew the broker's certificate"),
+    for (port, name, expected, hint) in [
+        (setup.old, "old", "CN=expired, O=Test expired at 2020-01-", "renew the broker's certificate"),
         (
-            scene.elsewhere,
+            setup.elsewhere,
             "elsewhere",
             "is for kafka.example.org, not for localhost",
             "a host name that is in the certificate",
         ),
     ] {
-        assert_named(&scene.doctor(port, &ssl, ""), said, hint);
+        assert_reported(&setup.doctor(port, &ssl, ""), expected, hint);
         replace(name);
-        assert!(wait_until(|| scene.doctor(port, &ssl, "").code == 0), "{:?}", scene.doctor(port, &ssl, ""));
+        assert!(wait_until(|| setup.doctor(port, &ssl, "").code == 0), "{:?}", setup.doctor(port, &ssl, ""));
     }
 }
 
 #[test]
 fn a_missing_acl_is_reported_with_the_command_that_adds_it() {
-    let scene = Scene::start();
-    let alice = login("PLAIN", "alice", "alice-secret");
+    let setup = Fixture::start();
+    let alice = sasl_config("PLAIN", "alice", "alice-secret");
     let admin = |words: &str| {
-        let server = format!("localhost:{}", scene.plain);
-        let done = ran(logbus(words.split(' ')).env("LOGBUS_BOOTSTRAP_SERVER", server).output().unwrap());
+        let server = format!("localhost:{}", setup.plain);
+        let done = command_result(logbus(words.split(' ')).env("LOGBUS_BOOTSTRAP_SERVER", server).output().unwrap());
         assert_eq!(done.code, 0, "{words}\n{}{}", done.out, done.err);
     };
     admin("topics create clicks");
-    for (words, said) in [
+    for (words, expected) in [
         ("--topic clicks", "this principal lacks Describe, Read on topic clicks"),
         ("--topic clicks --write", "this principal lacks Write on topic clicks"),
         ("--group billing", "this principal lacks Describe, Read on group billing"),
     ] {
-        let found = scene.doctor(scene.sasl, &alice, words);
-        assert_named(&found, said, "logbus acls add ");
+        let found = setup.doctor(setup.sasl, &alice, words);
+        assert_reported(&found, expected, "logbus acls add ");
         // Run the command exactly as the hint prints it.
         let command = found.err.split('`').find_map(|text| text.strip_prefix("logbus acls add ")).unwrap();
         assert!(command.contains("--allow User:alice "), "{command}");
         admin(&format!("acls add {command}"));
-        let ask = || scene.doctor(scene.sasl, &alice, words);
-        assert!(wait_until(|| ask().code == 0), "{words}: {:?}", ask());
+        let run_doctor = || setup.doctor(setup.sasl, &alice, words);
+        assert!(wait_until(|| run_doctor().code == 0), "{words}: {:?}", run_doctor());
     }
 }
 
 #[test]
 fn health_warns_about_a_certificate_that_expires_soon() {
-    let scene = Scene::start();
-    let Some(short) = certificate(scene.files.path(), 5) else {
+    let setup = Fixture::start();
+    let Some(short) = certificate(setup.files.path(), 5) else {
         return skip("health_warns_about_a_certificate_that_expires_soon", "no openssl");
     };
     let ssl = "security.protocol=SSL\nssl.truststore.type=PEM\nssl.truststore.location=";
-    let ssl = format!("{ssl}{}\n", scene.files.path().join("short.crt").display());
-    fs::rename(short, scene.files.path().join("old")).unwrap();
-    let doctor = || scene.doctor(scene.old, &ssl, "");
+    let ssl = format!("{ssl}{}\n", setup.files.path().join("short.crt").display());
+    fs::rename(short, setup.files.path().join("old")).unwrap();
+    let doctor = || setup.doctor(setup.old, &ssl, "");
     assert!(wait_until(|| doctor().code == 0), "{:?}", doctor());
-    let told = doctor().out;
-    assert!(told.lines().any(|line| line.starts_with("WARN  tls ") && line.contains("CN=short expires in ")), "{told}");
+    let output = doctor().out;
+    assert!(
+        output.lines().any(|line| line.starts_with("WARN  tls ") && line.contains("CN=short expires in ")),
+        "{output}"
+    );
 
     let health = |words: &str| {
-        let file = scene.files.path().join("client.properties");
+        let file = setup.files.path().join("client.properties");
         let mut command = logbus(["health", "--sample", "0", "--disk", "100", "--p99", "10s", "-o", "json"]);
-        command.args(words.split_whitespace()).args(["-b", &format!("localhost:{}", scene.old), "--command-config"]);
-        let ran = ran(command.arg(file).output().unwrap());
-        let told: serde_json::Value = serde_json::from_str(&ran.out).unwrap();
-        let checks = told["data"].as_array().unwrap();
+        command.args(words.split_whitespace()).args(["-b", &format!("localhost:{}", setup.old), "--command-config"]);
+        let ran = command_result(command.arg(file).output().unwrap());
+        let output: serde_json::Value = serde_json::from_str(&ran.out).unwrap();
+        let checks = output["data"].as_array().unwrap();
         let check = checks.iter().find(|check| check["check"] == "certificates to replace").unwrap().clone();
         (ran.code, check)
     };
@@ -249,23 +252,23 @@ fn health_warns_about_a_certificate_that_expires_soon() {
 }
 
 /// The config file for `openssl ca`.
-const AUTHORITY: &str = "[ca]\ndefault_ca=own\n[own]\ndatabase=index.txt\nserial=serial\nnew_certs_dir=.\ndefault_md=sha256\n\
+const CA_CONFIG: &str = "[ca]\ndefault_ca=own\n[own]\ndatabase=index.txt\nserial=serial\nnew_certs_dir=.\ndefault_md=sha256\n\
                          policy=any\nx509_extensions=names\n[any]\ncommonName=supplied\n[names]\n\
                          subjectAltName=DNS:localhost\n[req]\ndistinguished_name=dn\n[dn]\n";
 
 /// Creates a keystore with a self-signed certificate for `localhost` that is 100 days old and expires in `days` days.
-fn certificate(at: &Path, days: i64) -> Option<PathBuf> {
+fn certificate(directory: &Path, days: i64) -> Option<PathBuf> {
     let run = |words: &str| {
-        let made = Command::new("openssl").args(words.split(' ')).current_dir(at).output().ok()?;
+        let made = Command::new("openssl").args(words.split(' ')).current_dir(directory).output().ok()?;
         assert!(made.status.success(), "{words}\n{}", String::from_utf8_lossy(&made.stderr));
         Some(())
     };
     let day = |days: i64| {
         let seconds = TimestampMs::now().0 / 1000 + days * 24 * 3600;
-        moment(seconds).replace(['-', ' ', ':'], "")
+        format_time(seconds).replace(['-', ' ', ':'], "")
     };
-    fs::write(at.join("ca.cnf"), AUTHORITY).unwrap();
-    fs::write(at.join("index.txt"), "").unwrap();
+    fs::write(directory.join("ca.cnf"), CA_CONFIG).unwrap();
+    fs::write(directory.join("index.txt"), "").unwrap();
     let key = "-newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -keyout short.key";
     run(&format!("req -config ca.cnf -new {key} -subj /CN=short -out short.csr"))?;
     let (from, to) = (day(-100), day(days));
@@ -273,7 +276,7 @@ fn certificate(at: &Path, days: i64) -> Option<PathBuf> {
         "ca -batch -config ca.cnf -selfsign -keyfile short.key -in short.csr -out short.crt -notext -create_serial \
          -startdate {from} -enddate {to}"
     ))?;
-    let text = ["short.key", "short.crt"].map(|name| fs::read_to_string(at.join(name)).unwrap()).concat();
-    fs::write(at.join("short.pem"), text).unwrap();
-    Some(at.join("short.pem"))
+    let text = ["short.key", "short.crt"].map(|name| fs::read_to_string(directory.join(name)).unwrap()).concat();
+    fs::write(directory.join("short.pem"), text).unwrap();
+    Some(directory.join("short.pem"))
 }

@@ -1,9 +1,9 @@
 //! Problems of nodes: a node that cannot join, a wrong advertised address, and configs that cause failures later.
 
-use super::clients::assert_named;
-use crate::support::harness::{Ran, free_port, logbus, ran, wait_until};
+use super::clients::assert_reported;
+use crate::support::harness::{CommandResult, command_result, free_port, logbus, wait_until};
 use crate::support::node::Node;
-use crate::support::tls_front::fixture;
+use crate::support::tls_proxy::fixture;
 
 /// The ports of a two-node cluster whose first node is the controller. Clients use plaintext, and the nodes use SASL.
 struct Ports {
@@ -39,29 +39,29 @@ impl Ports {
         )
     }
 
-    fn doctor(&self, id: usize) -> Ran {
-        ran(logbus(["doctor", "--timeout", "3s", "-b", &self.at(id)]).output().unwrap())
+    fn doctor(&self, id: usize) -> CommandResult {
+        command_result(logbus(["doctor", "--timeout", "3s", "-b", &self.address(id)]).output().unwrap())
     }
 
-    fn at(&self, id: usize) -> String {
+    fn address(&self, id: usize) -> String {
         format!("127.0.0.1:{}", self.clients[id - 1])
     }
 
     /// Waits until doctor passes against a node.
-    fn wait_until_well(&self, id: usize) {
+    fn wait_until_healthy(&self, id: usize) {
         assert!(wait_until(|| self.doctor(id).code == 0), "{:?}", self.doctor(id));
     }
 }
 
-fn of_node(node: &Node) -> Ran {
-    ran(logbus(["doctor", "--timeout", "3s", "--node"]).arg(node.config()).output().unwrap())
+fn doctor_node(node: &Node) -> CommandResult {
+    command_result(logbus(["doctor", "--timeout", "3s", "--node"]).arg(node.config()).output().unwrap())
 }
 
 #[test]
 fn doctor_node_explains_why_a_node_cannot_authenticate() {
     let ports = Ports::new();
     let _first = Node::start(&ports.settings(1, "secret", ""));
-    ports.wait_until_well(1);
+    ports.wait_until_healthy(1);
     let mut second = Node::start(&ports.settings(2, "scret", ""));
 
     // A client sees only that the node does not respond, so the hint suggests checking the node's own config.
@@ -69,17 +69,17 @@ fn doctor_node_explains_why_a_node_cannot_authenticate() {
     assert!(wait_until(is_silent), "{:?}", ports.doctor(2));
     assert_eq!(ports.doctor(2).code, 3);
     let setting = "listener.name.controller.plain.sasl.jaas.config";
-    assert_named(&of_node(&second), "Authentication failed: Invalid username or password", setting);
+    assert_reported(&doctor_node(&second), "Authentication failed: Invalid username or password", setting);
 
-    second.stop_hard();
-    second.set(&ports.settings(2, "secret", ""));
-    second.start_again();
-    ports.wait_until_well(2);
-    let well = of_node(&second);
-    assert_eq!((well.code, well.err.as_str()), (0, ""), "{}", well.out);
-    assert!(well.out.contains("ClusterAction allowed"), "{}", well.out);
-    let brokers = well.out.lines().filter(|line| line.contains("sasl") && line.contains("broker 127.0.0.1:"));
-    assert_eq!(brokers.count(), 2, "{}", well.out);
+    second.kill();
+    second.set_config(&ports.settings(2, "secret", ""));
+    second.restart();
+    ports.wait_until_healthy(2);
+    let healthy = doctor_node(&second);
+    assert_eq!((healthy.code, healthy.err.as_str()), (0, ""), "{}", healthy.out);
+    assert!(healthy.out.contains("ClusterAction allowed"), "{}", healthy.out);
+    let brokers = healthy.out.lines().filter(|line| line.contains("sasl") && line.contains("broker 127.0.0.1:"));
+    assert_eq!(brokers.count(), 2, "{}", healthy.out);
 }
 
 #[test]
@@ -92,49 +92,49 @@ fn a_missing_client_certificate_for_the_controller_listener_is_reported() {
     };
     let own = format!("ssl.keystore.type=PEM\nssl.keystore.location={}\n", fixture("broker.pem"));
     let _first = Node::start(&tls(1, &format!("{own}listener.name.controller.ssl.client.auth=required\n")));
-    ports.wait_until_well(1);
+    ports.wait_until_healthy(1);
     let mut second = Node::start(&tls(2, ""));
     let hint = "listener.name.controller.ssl.keystore.location";
-    assert_named(&of_node(&second), "the broker sent the TLS alert \"certificate required\"", hint);
-    second.stop_hard();
-    second.set(&tls(2, &own.replace("ssl.", "listener.name.controller.ssl.")));
-    second.start_again();
-    ports.wait_until_well(2);
-    assert_eq!(of_node(&second).code, 0, "{:?}", of_node(&second));
+    assert_reported(&doctor_node(&second), "the broker sent the TLS alert \"certificate required\"", hint);
+    second.kill();
+    second.set_config(&tls(2, &own.replace("ssl.", "listener.name.controller.ssl.")));
+    second.restart();
+    ports.wait_until_healthy(2);
+    assert_eq!(doctor_node(&second).code, 0, "{:?}", doctor_node(&second));
 }
 
 #[test]
 fn a_wrong_advertised_address_and_risky_topic_configs_are_reported() {
     let ports = Ports::new();
     let _first = Node::start(&ports.settings(1, "secret", "auto.create.topics.enable=false"));
-    ports.wait_until_well(1);
+    ports.wait_until_healthy(1);
     let advertised = |clients: u16| {
         format!("advertised.listeners=CLIENTS://127.0.0.1:{clients},NODES://127.0.0.1:{}", ports.nodes[1])
     };
     // This happens when the config file is copied from the other node.
     let mut second = Node::start(&ports.settings(2, "secret", &advertised(ports.clients[0])));
-    let said = format!("broker 2 at {} is unreachable: broker 1 responds at this address", ports.at(1));
+    let expected = format!("broker 2 at {} is unreachable: broker 1 responds at this address", ports.address(1));
     assert!(wait_until(|| ports.doctor(1).code == 5), "{:?}", ports.doctor(1));
-    assert_named(&ports.doctor(1), &said, "set advertised.listeners of broker 2 to its own address");
+    assert_reported(&ports.doctor(1), &expected, "set advertised.listeners of broker 2 to its own address");
     second.stop();
-    second.set(&ports.settings(2, "secret", &advertised(ports.clients[1])));
-    second.start_again();
-    ports.wait_until_well(2);
+    second.set_config(&ports.settings(2, "secret", &advertised(ports.clients[1])));
+    second.restart();
+    ports.wait_until_healthy(2);
 
     let done = |words: &str| {
-        let done = ran(logbus(words.split(' ')).args(["-b", &ports.at(1)]).output().unwrap());
+        let done = command_result(logbus(words.split(' ')).args(["-b", &ports.address(1)]).output().unwrap());
         assert_eq!(done.code, 0, "{words}\n{}{}", done.out, done.err);
     };
     let line = |begins: &str| {
-        let told = ports.doctor(1);
-        assert_eq!((told.code, told.err.as_str()), (0, ""), "a warning must not fail the check: {}", told.out);
-        told.out.split_once(begins).map(|(_, rest)| rest.lines().take(2).collect::<Vec<_>>().join("\n"))
+        let output = ports.doctor(1);
+        assert_eq!((output.code, output.err.as_str()), (0, ""), "a warning must not fail the check: {}", output.out);
+        output.out.split_once(begins).map(|(_, rest)| rest.lines().take(2).collect::<Vec<_>>().join("\n"))
     };
     done("topics create orders -r 2 -c min.insync.replicas=3");
     assert!(wait_until(|| line("WARN  settings").is_some()));
-    let told = line("WARN  settings").unwrap();
-    assert!(told.contains("orders has min.insync.replicas=3 and 2 replicas"), "{told}");
-    let command = told.split('`').nth(1).and_then(|command| command.strip_prefix("logbus ")).unwrap();
+    let output = line("WARN  settings").unwrap();
+    assert!(output.contains("orders has min.insync.replicas=3 and 2 replicas"), "{output}");
+    let command = output.split('`').nth(1).and_then(|command| command.strip_prefix("logbus ")).unwrap();
     done(command);
     assert!(wait_until(|| line("WARN  settings").is_none()), "{:?}", line("WARN  settings"));
 }
@@ -142,16 +142,16 @@ fn a_wrong_advertised_address_and_risky_topic_configs_are_reported() {
 #[test]
 fn too_few_brokers_for_the_offsets_topic_are_reported() {
     let ports = Ports::new();
-    let of = |replicas: usize| {
+    let with_replicas = |replicas: usize| {
         let settings = ports.settings(1, "secret", "");
         settings.replace("offsets.topic.replication.factor=1", &format!("offsets.topic.replication.factor={replicas}"))
     };
-    let mut node = Node::start(&of(3));
+    let mut node = Node::start(&with_replicas(3));
     assert!(wait_until(|| ports.doctor(1).code == 5), "{:?}", ports.doctor(1));
-    let said = "no consumer can join a group: offsets.topic.replication.factor=3, but only 1 broker is available";
-    assert_named(&ports.doctor(1), said, "set offsets.topic.replication.factor=1");
+    let expected = "no consumer can join a group: offsets.topic.replication.factor=3, but only 1 broker is available";
+    assert_reported(&ports.doctor(1), expected, "set offsets.topic.replication.factor=1");
     node.stop();
-    node.set(&of(1));
-    node.start_again();
-    ports.wait_until_well(1);
+    node.set_config(&with_replicas(1));
+    node.restart();
+    ports.wait_until_healthy(1);
 }

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use crate::support::apache_kafka::ApacheKafka;
-use crate::support::harness::{Broker, Ran, feed, free_port, logbus, ran};
+use crate::support::harness::{Broker, CommandResult, command_result, free_port, logbus, run_with_stdin};
 
 enum Process {
     Logbus(Broker),
@@ -26,7 +26,7 @@ const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule req
                      password=\"alice-secret\" user_alice=\"alice-secret\" user_bob=\"bob-secret\";";
 
 /// Configs that require authentication for all connections between nodes.
-const AMONG_NODES: &[&str] = &[
+const INTER_NODE_CONFIG: &[&str] = &[
     "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT,SHORT:SASL_PLAINTEXT,\
      CONTROLLER:SASL_PLAINTEXT",
     "inter.broker.listener.name=SASL_PLAINTEXT",
@@ -36,7 +36,7 @@ const AMONG_NODES: &[&str] = &[
 ];
 
 /// Returns the properties of a SASL client.
-pub fn login(mechanism: &str, user: &str, password: &str) -> String {
+pub fn sasl_config(mechanism: &str, user: &str, password: &str) -> String {
     let module = if mechanism == "PLAIN" { "plain.PlainLoginModule" } else { "scram.ScramLoginModule" };
     format!(
         "security.protocol=SASL_PLAINTEXT\nsasl.mechanism={mechanism}\n\
@@ -91,7 +91,7 @@ impl Server {
         let node = |id: i32, roles: &str, listener: &str| {
             let voter = controller.replace("CONTROLLER://", "controller.quorum.voters=1@");
             let mut own = vec![format!("node.id={id}"), format!("process.roles={roles}"), voter];
-            own.extend(AMONG_NODES.iter().map(|&line| line.to_owned()));
+            own.extend(INTER_NODE_CONFIG.iter().map(|&line| line.to_owned()));
             own.push(format!("listener.name.controller.plain.sasl.jaas.config={PLAIN}"));
             Server::node(listener, &own, Some(Vec::new()))
         };
@@ -109,11 +109,11 @@ impl Server {
             let own = format!("log.dirs={}\n{}\n", directory.path().join("data").display(), lines.join("\n"));
             std::fs::write(&file, own).unwrap();
             let mut format = logbus(["kafka-storage", "format", "-t", "5L6g3nShT-eMCtK--X86sw", "-c"]);
-            let done = ran(format.arg(&file).args(words).output().unwrap());
+            let done = command_result(format.arg(&file).args(words).output().unwrap());
             assert_eq!(done.code, 0, "{}{}", done.out, done.err);
         }
         let lines: Vec<&str> = lines.iter().map(String::as_str).collect();
-        Server::of(Process::Logbus(Broker::in_directory(directory, &lines)), [plain, sasl, short])
+        Server::new(Process::Logbus(Broker::in_directory(directory, &lines)), [plain, sasl, short])
     }
 
     /// Starts Apache Kafka with the same config and users. If it is not installed, prints a line on stderr and returns
@@ -128,10 +128,10 @@ impl Server {
         let directory = tempfile::tempdir().unwrap();
         let kafka = ApacheKafka::start_with(test, directory, &lines, &["-S", carol])?;
         let plain = kafka.bootstrap().rsplit(':').next().unwrap().parse().unwrap();
-        Some(Server::of(Process::Apache(kafka), [plain, sasl, short]))
+        Some(Server::new(Process::Apache(kafka), [plain, sasl, short]))
     }
 
-    fn of(process: Process, [plain_port, sasl_port, short_port]: [u16; 3]) -> Server {
+    fn new(process: Process, [plain_port, sasl_port, short_port]: [u16; 3]) -> Server {
         Server { process, plain_port, sasl_port, short_port, files: tempfile::tempdir().unwrap() }
     }
 
@@ -148,16 +148,18 @@ impl Server {
     }
 
     /// Runs a native command against the SASL listener.
-    pub fn as_user(&self, words: &[&str], properties: &str) -> Ran {
+    pub fn as_user(&self, words: &[&str], properties: &str) -> CommandResult {
         let mut command = logbus(words);
-        ran(command.args(["-b", &self.sasl(), "--command-config"]).arg(self.file(properties)).output().unwrap())
+        command_result(
+            command.args(["-b", &self.sasl(), "--command-config"]).arg(self.file(properties)).output().unwrap(),
+        )
     }
 
     /// Runs a Kafka-named tool against the SASL listener.
-    pub fn tool_as(&self, words: &[&str], properties: &str) -> Ran {
+    pub fn tool_as(&self, words: &[&str], properties: &str) -> CommandResult {
         let mut command = logbus(words);
         let server = ["--bootstrap-server", &self.sasl(), "--command-config"];
-        ran(command.args(server).arg(self.file(properties)).output().unwrap())
+        command_result(command.args(server).arg(self.file(properties)).output().unwrap())
     }
 
     /// Runs a command against the listener without authentication.
@@ -167,7 +169,7 @@ impl Server {
         if words.starts_with("kafka-") {
             command.args(["--bootstrap-server", &server]);
         }
-        let done = ran(command.env("LOGBUS_BOOTSTRAP_SERVER", server).output().unwrap());
+        let done = command_result(command.env("LOGBUS_BOOTSTRAP_SERVER", server).output().unwrap());
         assert_eq!(done.code, 0, "{words}\n{}{}", done.out, done.err);
     }
 
@@ -175,7 +177,7 @@ impl Server {
     pub fn set_password(&self, mechanism: &str, user: &str, password: &str) {
         let server = format!("127.0.0.1:{}", self.plain_port);
         let short = mechanism.trim_start_matches("SCRAM-").to_ascii_lowercase();
-        let done = feed(&mut logbus(["users", "set-scram", user, "-m", &short, "-b", &server]), password);
+        let done = run_with_stdin(&mut logbus(["users", "set-scram", user, "-m", &short, "-b", &server]), password);
         assert_eq!(done.code, 0, "{}{}", done.out, done.err);
     }
 
@@ -190,7 +192,7 @@ impl Server {
     /// Returns the server's log. For logbus, first waits until it contains `text`.
     pub fn log_with(&self, text: &str) -> String {
         match &self.process {
-            Process::Logbus(broker) => broker.log_with(text),
+            Process::Logbus(broker) => broker.wait_for_log(text),
             Process::Apache(kafka) => kafka.output(),
         }
     }

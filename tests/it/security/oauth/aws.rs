@@ -4,46 +4,47 @@ use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 
-use logbus::client::scripted::{self, Asked};
+use logbus::client::scripted::{self, MockRequest};
 use logbus::credentials::aws::{AwsKey, bearer_token, payload};
 use logbus::model::TimestampMs;
 use logbus::wire::api::ApiKey;
 use logbus::wire::messages::sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse};
 use logbus::wire::messages::sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
 
-use crate::support::harness::{Ran, logbus, ran};
+use crate::support::harness::{CommandResult, command_result, logbus};
 
 /// A mock broker that accepts every authentication with a fixed response, and records the SASL messages.
-pub(super) struct Listener {
+pub(super) struct MockBroker {
     pub(super) address: String,
-    shown: Arc<Mutex<Vec<(String, Bytes)>>>,
+    received: Arc<Mutex<Vec<(String, Bytes)>>>,
     _runtime: tokio::runtime::Runtime,
 }
 
-impl Listener {
-    pub(super) fn start(answer: &'static str) -> Listener {
+impl MockBroker {
+    pub(super) fn start(response: &'static str) -> MockBroker {
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
-        let shown = Arc::new(Mutex::new(Vec::new()));
-        let (seen, mut mechanism) = (Arc::clone(&shown), String::new());
-        let script = move |asked: &Asked| match asked.key {
+        let messages = Arc::new(Mutex::new(Vec::new()));
+        let (seen, mut mechanism) = (Arc::clone(&messages), String::new());
+        let script = move |request: &MockRequest| match request.key {
             ApiKey::SaslHandshake => {
-                mechanism = asked.read::<SaslHandshakeRequest>().mechanism;
-                asked.answer(&SaslHandshakeResponse { error_code: 0, mechanisms: vec![mechanism.clone()] })
+                mechanism = request.read::<SaslHandshakeRequest>().mechanism;
+                request.answer(&SaslHandshakeResponse { error_code: 0, mechanisms: vec![mechanism.clone()] })
             }
             ApiKey::SaslAuthenticate => {
-                let shown = asked.read::<SaslAuthenticateRequest>().auth_bytes;
-                seen.lock().unwrap().push((mechanism.clone(), shown));
-                asked.answer(&SaslAuthenticateResponse { auth_bytes: answer.as_bytes().into(), ..Default::default() })
+                let messages = request.read::<SaslAuthenticateRequest>().auth_bytes;
+                seen.lock().unwrap().push((mechanism.clone(), messages));
+                request
+                    .answer(&SaslAuthenticateResponse { auth_bytes: response.as_bytes().into(), ..Default::default() })
             }
             _ => None,
         };
         let cluster = runtime.block_on(scripted::cluster(script));
         let address = cluster.config().bootstrap[0].replace("127.0.0.1", "localhost");
-        Listener { address, shown, _runtime: runtime }
+        MockBroker { address, received: messages, _runtime: runtime }
     }
 
     /// Runs `brokers api-versions` with the given config and environment. `home` contains the `.aws` directory.
-    fn run(&self, settings: &str, environment: &[(&str, &str)], home: &std::path::Path) -> Ran {
+    fn run(&self, settings: &str, environment: &[(&str, &str)], home: &std::path::Path) -> CommandResult {
         let file = home.join("client.properties");
         std::fs::write(&file, settings).unwrap();
         let mut command = logbus(["brokers", "api-versions", "--timeout", "10s", "-b"]);
@@ -51,18 +52,20 @@ impl Listener {
         for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("AWS_")) {
             command.env_remove(name);
         }
-        ran(command.envs(environment.iter().copied()).output().unwrap())
+        command_result(command.envs(environment.iter().copied()).output().unwrap())
     }
 
     /// Returns whether every recorded message is one that `expected` produces for a time in the last 15 minutes.
-    fn was_shown(&self, mechanism: &str, made: impl Fn(&str, TimestampMs) -> Vec<u8>) -> bool {
-        let shown = std::mem::take(&mut *self.shown.lock().unwrap());
+    fn received_only(&self, mechanism: &str, expected: impl Fn(&str, TimestampMs) -> Vec<u8>) -> bool {
+        let messages = std::mem::take(&mut *self.received.lock().unwrap());
         let now = TimestampMs::now();
         // The client signs for the bootstrap host name and for the host in the metadata.
-        let is_made = |message: &Bytes| {
-            ["localhost", "127.0.0.1"].iter().any(|host| (0..900).any(|ago| made(host, now + -1000 * ago) == *message))
+        let is_expected = |message: &Bytes| {
+            ["localhost", "127.0.0.1"]
+                .iter()
+                .any(|host| (0..900).any(|ago| expected(host, now + -1000 * ago) == *message))
         };
-        !shown.is_empty() && shown.iter().all(|(by, message)| by == mechanism && is_made(message))
+        !messages.is_empty() && messages.iter().all(|(by, message)| by == mechanism && is_expected(message))
     }
 }
 
@@ -83,7 +86,7 @@ fn key(id: &str, session: Option<&str>) -> AwsKey {
 
 #[test]
 fn tools_authenticate_to_amazon_msk_with_the_available_credentials() {
-    let listener = Listener::start(ACKNOWLEDGED);
+    let listener = MockBroker::start(ACKNOWLEDGED);
     let home = tempfile::tempdir().unwrap();
     let own = home.path().join(".aws");
     std::fs::create_dir(&own).unwrap();
@@ -107,24 +110,24 @@ fn tools_authenticate_to_amazon_msk_with_the_available_credentials() {
     ] {
         let done = listener.run(&iam(options), environment, home.path());
         assert!(done.out.contains("SaslHandshake"), "{}{}", done.out, done.err);
-        assert!(listener.was_shown("AWS_MSK_IAM", |host, at| payload(&key, region, host, AGENT, at)), "{options}");
+        assert!(listener.received_only("AWS_MSK_IAM", |host, at| payload(&key, region, host, AGENT, at)), "{options}");
     }
 
-    for (options, environment, said) in [
+    for (options, environment, expected_error) in [
         ("", &[][..], "there is no profile default in ~/.aws"),
         ("awsRoleArn=\"arn:aws:iam::1:role/x\"", &environment[..], "awsRoleArn requires a call to AWS STS"),
         ("awsProfileName=\"assumed\"", &environment[..], "cannot use awsProfileName=assumed: role_arn"),
         ("", &environment[..3], "the host name localhost contains no region: set AWS_REGION"),
     ] {
         let done = listener.run(&iam(options), environment, home.path());
-        assert!(done.code != 0 && done.err.contains(said), "{options}: {}{}", done.out, done.err);
-        assert!(listener.shown.lock().unwrap().is_empty());
+        assert!(done.code != 0 && done.err.contains(expected_error), "{options}: {}{}", done.out, done.err);
+        assert!(listener.received.lock().unwrap().is_empty());
     }
 }
 
 #[test]
 fn a_response_that_is_not_from_amazon_msk_is_rejected() {
-    let listener = Listener::start("welcome");
+    let listener = MockBroker::start("welcome");
     let home = tempfile::tempdir().unwrap();
     let environment = [("AWS_ACCESS_KEY_ID", "ENV"), ("AWS_SECRET_ACCESS_KEY", "secret"), ("AWS_REGION", "us-east-1")];
     let done = listener.run(&iam(""), &environment, home.path());
@@ -133,7 +136,7 @@ fn a_response_that_is_not_from_amazon_msk_is_rejected() {
 
 #[test]
 fn the_same_keys_sign_a_token_for_oauthbearer() {
-    let listener = Listener::start("");
+    let listener = MockBroker::start("");
     let home = tempfile::tempdir().unwrap();
     let settings = "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=OAUTHBEARER\n\
                     sasl.jaas.config=org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required;\n\
@@ -145,5 +148,5 @@ fn the_same_keys_sign_a_token_for_oauthbearer() {
     let message = |_: &str, at| {
         format!("n,,\u{1}auth=Bearer {}\u{1}\u{1}", bearer_token(&key, "us-east-1", AGENT, at)).into_bytes()
     };
-    assert!(listener.was_shown("OAUTHBEARER", message));
+    assert!(listener.received_only("OAUTHBEARER", message));
 }

@@ -17,7 +17,7 @@ pub struct Kafka {
 }
 
 /// Returns the Java system properties that allow these URLs and files.
-pub fn allowing(urls: &[&str], files: &[&str]) -> String {
+pub fn allow_options(urls: &[&str], files: &[&str]) -> String {
     let prefix = "-Dorg.apache.kafka.sasl.oauthbearer.allowed";
     format!("{prefix}.urls={} {prefix}.files={}", urls.join(","), files.join(","))
 }
@@ -62,7 +62,7 @@ impl Kafka {
             .unwrap();
         assert!(format.status.success(), "{}", String::from_utf8_lossy(&format.stderr));
         let mut child = java(&libs)
-            .args(allowing(&[keys], &[]).split(' '))
+            .args(allow_options(&[keys], &[]).split(' '))
             .arg("kafka.Kafka")
             .arg(&properties)
             .stdin(Stdio::null())

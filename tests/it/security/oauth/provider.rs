@@ -11,24 +11,24 @@ use logbus::credentials::oauth::{Assertion, KeySet, Object, Signing, TokenRules,
 use logbus::credentials::pem;
 use logbus::model::{TimestampMs, base64_encode};
 
-use crate::support::tls_front::fixture;
+use crate::support::tls_proxy::fixture;
 
 /// The id of the signing key.
 const KEY: &str = "first";
 
 /// A request that the provider received.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Asked {
+pub struct HttpRequest {
     pub path: String,
     pub authorization: Option<String>,
-    pub kind: Option<String>,
+    pub content_type: Option<String>,
     pub body: String,
 }
 
 /// A running provider. It stops when the test process exits.
 pub struct Provider {
     port: u16,
-    asked: Arc<Mutex<Vec<Asked>>>,
+    asked: Arc<Mutex<Vec<HttpRequest>>>,
 }
 
 /// Returns the private key that the provider and its clients share, as a PEM with no other blocks.
@@ -71,15 +71,15 @@ impl Provider {
     pub fn start() -> Provider {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let port = listener.local_addr().unwrap().port();
-        let asked = Arc::new(Mutex::new(Vec::new()));
-        let seen = Arc::clone(&asked);
+        let requests = Arc::new(Mutex::new(Vec::new()));
+        let seen = Arc::clone(&requests);
         std::thread::spawn(move || {
             for socket in listener.incoming().flatten() {
                 let seen = Arc::clone(&seen);
                 std::thread::spawn(move || serve(socket, &seen));
             }
         });
-        Provider { port, asked }
+        Provider { port, asked: requests }
     }
 
     /// Returns `host:port`.
@@ -93,51 +93,51 @@ impl Provider {
     }
 
     /// Returns the requests since the last call, except those for `/keys`.
-    pub fn asked(&self) -> Vec<Asked> {
+    pub fn asked(&self) -> Vec<HttpRequest> {
         let all = std::mem::take(&mut *self.asked.lock().unwrap());
-        all.into_iter().filter(|asked| asked.path != "/keys").collect()
+        all.into_iter().filter(|request| request.path != "/keys").collect()
     }
 }
 
-fn serve(socket: TcpStream, seen: &Mutex<Vec<Asked>>) -> Option<()> {
+fn serve(socket: TcpStream, seen: &Mutex<Vec<HttpRequest>>) -> Option<()> {
     let mut input = BufReader::new(socket.try_clone().ok()?);
     let mut line = String::new();
     input.read_line(&mut line).ok()?;
     let path = line.split(' ').nth(1)?.to_owned();
-    let (mut authorization, mut kind, mut length) = (None, None, 0);
+    let (mut authorization, mut content_type, mut length) = (None, None, 0);
     loop {
         line.clear();
         input.read_line(&mut line).ok()?;
         let Some((name, value)) = line.trim_end().split_once(": ") else { break };
         match name.to_ascii_lowercase().as_str() {
             "authorization" => authorization = Some(value.to_owned()),
-            "content-type" => kind = Some(value.to_owned()),
+            "content-type" => content_type = Some(value.to_owned()),
             "content-length" => length = value.parse().ok()?,
             _ => {}
         }
     }
     let mut body = vec![0; length];
     input.read_exact(&mut body).ok()?;
-    let asked = Asked { path, authorization, kind, body: String::from_utf8(body).ok()? };
-    let (status, answer) = answer(&asked);
-    seen.lock().unwrap().push(asked);
-    let head = format!("HTTP/1.1 {status} X\r\nContent-Type: application/json\r\nContent-Length: {}", answer.len());
-    write!(&socket, "{head}\r\nConnection: close\r\n\r\n{answer}").ok()
+    let request = HttpRequest { path, authorization, content_type, body: String::from_utf8(body).ok()? };
+    let (status, response) = respond(&request);
+    seen.lock().unwrap().push(request);
+    let head = format!("HTTP/1.1 {status} X\r\nContent-Type: application/json\r\nContent-Length: {}", response.len());
+    write!(&socket, "{head}\r\nConnection: close\r\n\r\n{response}").ok()
 }
 
-fn answer(asked: &Asked) -> (u16, String) {
-    let audience = match asked.path.as_str() {
+fn respond(request: &HttpRequest) -> (u16, String) {
+    let audience = match request.path.as_str() {
         "/keys" => return (200, keys()),
         "/token" => "kafka",
         "/other" => "another audience",
         _ => return (404, String::new()),
     };
     let basic = format!("Basic {}", base64_encode(b"id:a/secret"));
-    let assertion = asked
+    let assertion = request
         .body
         .split('&')
         .find_map(|pair| pair.strip_prefix("client_assertion=").or_else(|| pair.strip_prefix("assertion=")));
-    let is_known = asked.authorization.as_deref() == Some(&basic) || assertion.is_some_and(is_signed_by_client);
+    let is_known = request.authorization.as_deref() == Some(&basic) || assertion.is_some_and(is_signed_by_client);
     if !is_known {
         return (401, json!({"error": "invalid_client", "error_description": "unknown client"}).to_string());
     }

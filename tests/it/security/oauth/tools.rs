@@ -4,16 +4,16 @@
 use std::io::Write as _;
 
 use crate::support::apache_kafka::java;
-use crate::support::harness::{Ran, free_port, logbus, ran};
-use crate::support::tls_front::{TlsFront, fixture};
+use crate::support::harness::{CommandResult, command_result, free_port, logbus};
+use crate::support::tls_proxy::{TlsProxy, fixture};
 
-use super::kafka::{Kafka, allowing};
-use super::provider::{Asked, Provider, private_key, token};
+use super::kafka::{Kafka, allow_options};
+use super::provider::{HttpRequest, Provider, private_key, token};
 
 const MODULE: &str = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required";
 
 /// Returns the config of a client that requests its tokens from `url`.
-pub(super) fn asking(url: &str, module: &str, more: &str) -> String {
+pub(super) fn oauth_config(url: &str, module: &str, more: &str) -> String {
     format!(
         "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=OAUTHBEARER\nsasl.jaas.config={MODULE} {module};\n\
          sasl.login.callback.handler.class=org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginCallbackHandler\n\
@@ -28,11 +28,11 @@ pub(super) fn file(text: &str) -> tempfile::NamedTempFile {
 }
 
 /// Runs a logbus command.
-fn run(words: &[&str], port: u16, properties: &str, options: &str) -> Ran {
+fn run(words: &[&str], port: u16, properties: &str, options: &str) -> CommandResult {
     let properties = file(properties);
     let mut command = logbus(words);
     command.arg(format!("localhost:{port}")).arg("--command-config").arg(properties.path());
-    ran(command.env("KAFKA_OPTS", options).output().unwrap())
+    command_result(command.env("KAFKA_OPTS", options).output().unwrap())
 }
 
 const LIST: &[&str] = &["topics", "list", "--timeout", "20s", "-b"];
@@ -47,13 +47,13 @@ fn tools_get_tokens_from_a_provider_like_apache_kafka_tools() {
     let Some(kafka) = Kafka::start("tokens from a provider", &keys) else { return };
     let (good, other, gone) = (provider.url("/token"), provider.url("/other"), provider.url("/gone"));
     let secure = free_port();
-    let _front = TlsFront::start(secure, "broker.pem", provider.address());
+    let _front = TlsProxy::start(secure, "broker.pem", provider.address());
     let over_tls = format!("https://localhost:{secure}/token");
     let key = file(&private_key());
     let key = key.path().to_str().unwrap();
     let template = file(r#"{"header":{"x":"y"},"payload":{"sub":"service"}}"#);
     let template = template.path().to_str().unwrap();
-    let options = allowing(&[&good, &other, &gone, &over_tls], &[key, template]);
+    let options = allow_options(&[&good, &other, &gone, &over_tls], &[key, template]);
 
     let signed = format!(
         "sasl.oauthbearer.assertion.private.key.file={key}\nsasl.oauthbearer.assertion.claim.iss=client\n\
@@ -65,19 +65,19 @@ fn tools_get_tokens_from_a_provider_like_apache_kafka_tools() {
                   org.apache.kafka.common.security.oauthbearer.JwtBearerJwtRetriever\n";
     // With each method, logbus sends the provider the same request as Kafka's client, and the broker accepts the token.
     for (name, properties) in [
-        ("a secret", asking(&good, "", &format!("{SECRET}sasl.oauthbearer.scope=kafka\n"))),
+        ("a secret", oauth_config(&good, "", &format!("{SECRET}sasl.oauthbearer.scope=kafka\n"))),
         (
             "a secret in the login module",
-            asking(&good, "clientId=\"id\" clientSecret=\"a/secret\" scope=\"kafka\"", ""),
+            oauth_config(&good, "clientId=\"id\" clientSecret=\"a/secret\" scope=\"kafka\"", ""),
         ),
-        ("a client assertion", asking(&good, "", &format!("{signed}{subject}"))),
-        ("a JWT bearer grant", asking(&good, "", &format!("{signed}{templated}{bearer}"))),
+        ("a client assertion", oauth_config(&good, "", &format!("{signed}{subject}"))),
+        ("a JWT bearer grant", oauth_config(&good, "", &format!("{signed}{templated}{bearer}"))),
     ] {
-        let own = run(LIST, kafka.port, &properties, &options);
-        assert_eq!(own.code, 0, "{name}: {}{}", own.out, own.err);
-        let own = provider.asked();
+        let from_logbus = run(LIST, kafka.port, &properties, &options);
+        assert_eq!(from_logbus.code, 0, "{name}: {}{}", from_logbus.out, from_logbus.err);
+        let from_logbus = provider.asked();
         let properties = file(&properties);
-        let theirs = java(&kafka.libs)
+        let from_kafka = java(&kafka.libs)
             .args(options.split(' '))
             .args(["org.apache.kafka.tools.TopicCommand", "--list", "--bootstrap-server"])
             .arg(format!("localhost:{}", kafka.port))
@@ -85,9 +85,9 @@ fn tools_get_tokens_from_a_provider_like_apache_kafka_tools() {
             .arg(properties.path())
             .output()
             .unwrap();
-        assert!(theirs.status.success(), "{name}: {}", String::from_utf8_lossy(&theirs.stdout));
-        let theirs: Vec<Asked> = provider.asked().into_iter().map(without_assertion).collect();
-        assert_eq!(own.into_iter().map(without_assertion).collect::<Vec<_>>(), theirs, "{name}");
+        assert!(from_kafka.status.success(), "{name}: {}", String::from_utf8_lossy(&from_kafka.stdout));
+        let from_kafka: Vec<HttpRequest> = provider.asked().into_iter().map(without_assertion).collect();
+        assert_eq!(from_logbus.into_iter().map(without_assertion).collect::<Vec<_>>(), from_kafka, "{name}");
     }
 
     // The truststore for the brokers also applies to the provider, unless the login module has its own.
@@ -95,33 +95,33 @@ fn tools_get_tokens_from_a_provider_like_apache_kafka_tools() {
     let of_module =
         format!("ssl.truststore.location=\"{}\" ssl.truststore.password=\"changeit\"", fixture("trust.p12"));
     for (module, more) in [("", format!("{SECRET}{trusting}")), (of_module.as_str(), SECRET.to_owned())] {
-        let done = run(LIST, kafka.port, &asking(&over_tls, module, &more), &options);
+        let done = run(LIST, kafka.port, &oauth_config(&over_tls, module, &more), &options);
         assert_eq!(done.code, 0, "{}{}", done.out, done.err);
     }
 
-    for (name, properties, options, said) in [
-        ("an untrusted CA", asking(&over_tls, "", SECRET), &options, "is not signed by a trusted CA"),
+    for (name, properties, options, expected) in [
+        ("an untrusted CA", oauth_config(&over_tls, "", SECRET), &options, "is not signed by a trusted CA"),
         (
             "a wrong secret",
-            asking(&good, "clientId=id clientSecret=wrong", ""),
+            oauth_config(&good, "clientId=id clientSecret=wrong", ""),
             &options,
             "HTTP status 401: invalid_client - unknown client",
         ),
-        ("a wrong URL", asking(&gone, "", SECRET), &options, "HTTP status 404"),
-        ("a token for another audience", asking(&other, "", SECRET), &options, "{\"status\":\"invalid_token\"}"),
+        ("a wrong URL", oauth_config(&gone, "", SECRET), &options, "HTTP status 404"),
+        ("a token for another audience", oauth_config(&other, "", SECRET), &options, "{\"status\":\"invalid_token\"}"),
         (
             "a URL that is not allowed",
-            asking(&good, "", SECRET),
+            oauth_config(&good, "", SECRET),
             &String::new(),
             "cannot be accessed due to restrictions",
         ),
     ] {
         let done = run(LIST, kafka.port, &properties, options);
-        assert!(done.code != 0 && done.err.contains(said), "{name}: {}{}", done.out, done.err);
+        assert!(done.code != 0 && done.err.contains(expected), "{name}: {}{}", done.out, done.err);
     }
 
     // All connections of a process share one token.
-    let properties = asking(&good, "", SECRET);
+    let properties = oauth_config(&good, "", SECRET);
     assert_eq!(run(&["topics", "create", "clicks", "-b"], kafka.port, &properties, &options).code, 0);
     provider.asked();
     let written = run(&["doctor", "--topic", "clicks", "--write", "-b"], kafka.port, &properties, &options);
@@ -131,16 +131,16 @@ fn tools_get_tokens_from_a_provider_like_apache_kafka_tools() {
     // The token can also come from a file.
     let stored = file(&token("alice", "kafka", 600));
     let url = format!("file://{}", stored.path().display());
-    assert_eq!(run(LIST, kafka.port, &asking(&url, "", ""), "").code, 0);
+    assert_eq!(run(LIST, kafka.port, &oauth_config(&url, "", ""), "").code, 0);
 }
 
 /// Removes the value of the assertion from a request, because its timestamps and signature differ every time.
-fn without_assertion(asked: Asked) -> Asked {
-    let pairs = asked.body.split('&').map(|pair| match pair.split_once("assertion=") {
+fn without_assertion(request: HttpRequest) -> HttpRequest {
+    let pairs = request.body.split('&').map(|pair| match pair.split_once("assertion=") {
         Some((before, _)) => format!("{before}assertion="),
         None => pair.to_owned(),
     });
     let mut pairs: Vec<_> = pairs.collect();
     pairs.sort();
-    Asked { body: pairs.join("&"), ..asked }
+    HttpRequest { body: pairs.join("&"), ..request }
 }

@@ -4,11 +4,11 @@ use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
 
-use super::aws::Listener;
+use super::aws::MockBroker;
 use super::provider::Provider;
-use super::tools::{SECRET, asking, file};
-use crate::support::harness::{Ran, free_port, logbus, ran};
-use crate::support::tls_front::{TlsFront, fixture};
+use super::tools::{SECRET, file, oauth_config};
+use crate::support::harness::{CommandResult, command_result, free_port, logbus};
+use crate::support::tls_proxy::{TlsProxy, fixture};
 
 /// An HTTP proxy that forwards everything to one loopback address and records the request heads.
 struct Proxy {
@@ -48,13 +48,13 @@ impl Proxy {
 }
 
 /// Runs a tool that gets its token from `url`, against a broker that accepts any token.
-fn run(words: &str, url: &str, settings: &str, options: &str, environment: &[(&str, &str)]) -> Ran {
-    let broker = Listener::start("");
-    let properties = file(&asking(url, "", &format!("{SECRET}{settings}")));
+fn run(words: &str, url: &str, settings: &str, options: &str, environment: &[(&str, &str)]) -> CommandResult {
+    let broker = MockBroker::start("");
+    let properties = file(&oauth_config(url, "", &format!("{SECRET}{settings}")));
     let mut command = logbus(words.split(' '));
     command.args(["-b", &broker.address, "--command-config"]).arg(properties.path());
     command.env("KAFKA_OPTS", format!("-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls={url} {options}"));
-    ran(command.envs(environment.iter().copied()).output().unwrap())
+    command_result(command.envs(environment.iter().copied()).output().unwrap())
 }
 
 #[test]
@@ -74,7 +74,7 @@ fn token_requests_use_the_configured_proxy() {
     assert_eq!(proxy.take_requests(), "");
 
     let port = free_port();
-    let _front = TlsFront::start(port, "broker.pem", provider.address());
+    let _front = TlsProxy::start(port, "broker.pem", provider.address());
     let (proxy, url) = (Proxy::start(format!("127.0.0.1:{port}")), format!("https://localhost:{port}/token"));
     authenticate(&url, "", &[("HTTPS_PROXY", &format!("http://user:secret@127.0.0.1:{}", proxy.port))]);
     let head = proxy.take_requests();
@@ -92,7 +92,7 @@ fn a_provider_behind_tls_must_have_a_trusted_certificate_for_its_name() {
         ("broker.pem", "compat/roots.pem", "is not signed by a trusted CA"),
     ] {
         let port = free_port();
-        let _front = TlsFront::start(port, certificate, provider.address());
+        let _front = TlsProxy::start(port, certificate, provider.address());
         let trust = format!("ssl.truststore.location={}\nssl.truststore.type=PEM\n", fixture(root));
         let url = format!("https://localhost:{port}/token");
         let outcome = run("brokers api-versions --timeout 120s", &url, &trust, "", &[]);

@@ -4,10 +4,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use super::{CLUSTER, Node, consume, done, lone, produce, store, tool, wait_for};
+use super::{CLUSTER, Node, consume, produce, run_ok, single_node_config, store, tool, wait_for};
 use crate::support::apache_kafka::{class_path, program};
-use crate::support::harness::{collect, feed, free_port, logbus, ran, skip, wait_until};
-use crate::support::tls_front::fixture;
+use crate::support::harness::{collect, command_result, free_port, logbus, run_with_stdin, skip, wait_until};
+use crate::support::tls_proxy::fixture;
 
 fn compat(name: &str) -> String {
     fixture(&format!("compat/{name}"))
@@ -29,23 +29,23 @@ fn listeners_and_the_admin_daemon_accept_v1_and_p521_and_explain_sha1() {
         stores("rc2-40.p12"),
         store("listener.name.p521.", "keystore", &compat("p521.pem"))
     );
-    let node = Node::start(&lone(&[("V1", "SSL", v1), ("P521", "SSL", p521)], &settings));
+    let node = Node::start(&single_node_config(&[("V1", "SSL", v1), ("P521", "SSL", p521)], &settings));
     wait_for(v1, &client("v1-client.pem"));
-    node.says("listener=V1 principal=User:CN=localhost,O=v1-client");
-    done("topics list", p521, &client("ca-true.pem"));
+    node.wait_for_log("listener=V1 principal=User:CN=localhost,O=v1-client");
+    run_ok("topics list", p521, &client("ca-true.pem"));
 
     assert_ne!(tool("topics list --timeout 10s", v1, &client("sha1.pem")).code, 0);
-    node.says("O=sha1 is signed with SHA-1, which is insecure; reissue it with SHA-256");
+    node.wait_for_log("O=sha1 is signed with SHA-1, which is insecure; reissue it with SHA-256");
 
     let properties = node.home.path().join("client.properties");
     let metrics = |key_store: &str| {
         fs::write(&properties, client(key_store)).unwrap();
         let mut command = logbus(["metrics", "list", "-a", &format!("https://localhost:{admin}"), "--command-config"]);
-        ran(command.arg(&properties).output().unwrap())
+        command_result(command.arg(&properties).output().unwrap())
     };
     assert!(wait_until(|| metrics("v1-client.pem").code == 0), "{:?}", metrics("v1-client.pem"));
     assert_ne!(metrics("v1-untrusted.pem").code, 0);
-    node.says("no CA in the truststore issued the certificate");
+    node.wait_for_log("no CA in the truststore issued the certificate");
 
     if Command::new("openssl").arg("version").output().is_err() {
         return skip("listeners_and_the_admin_daemon_accept_v1_and_p521_and_explain_sha1", "no openssl");
@@ -54,7 +54,7 @@ fn listeners_and_the_admin_daemon_accept_v1_and_p521_and_explain_sha1() {
         let mut openssl = Command::new("openssl");
         openssl.args(["s_client", version, "-groups", "P-521", "-verify_return_error", "-connect"]);
         openssl.args([&format!("localhost:{p521}"), "-CAfile", &compat("roots.pem"), "-cert", &compat("p521.pem")]);
-        let outcome = feed(&mut openssl, "");
+        let outcome = run_with_stdin(&mut openssl, "");
         assert!(outcome.code == 0 && outcome.out.contains("secp521r1"), "{version}: {outcome:?}");
     }
 }
@@ -136,7 +136,7 @@ impl Files {
         produce("t", "a\nb\nc\n", self.ports[0], &properties);
         assert_eq!(consume("t", 3, self.ports[1], &properties), "a\nb\nc\n");
 
-        done("topics describe t", self.p521, &client("v1-client.pem"));
+        run_ok("topics describe t", self.p521, &client("v1-client.pem"));
         for rejected in ["v1-expired.pem", "v1-forged.pem", "below-v1.pem"] {
             assert_ne!(tool("topics list --timeout 10s", self.ports[0], &client(rejected)).code, 0, "{rejected}");
         }
@@ -153,7 +153,7 @@ fn a_mutual_tls_cluster_with_v1_certificates_and_config_providers_runs_under_kaf
     files.assert_cluster_works(|properties| {
         let mut storage = logbus(["kafka-storage"]);
         let formatted =
-            ran(storage.args(format).arg(properties).env("KEYSTORE_PASSWORD", "changeit").output().unwrap());
+            command_result(storage.args(format).arg(properties).env("KEYSTORE_PASSWORD", "changeit").output().unwrap());
         assert_eq!(formatted.code, 0, "{formatted:?}");
         let mut broker = logbus(["broker", "--config"]);
         broker.arg(properties);

@@ -27,7 +27,7 @@ impl Authority {
         let key = "-newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes";
         let words = if words.starts_with("req") { format!("{words} {key}") } else { words.to_owned() };
         let mut command = Command::new("openssl");
-        let ran = ran(command.args(words.split(' ')).current_dir(self.directory.path()).output().unwrap());
+        let ran = command_result(command.args(words.split(' ')).current_dir(self.directory.path()).output().unwrap());
         assert_eq!(ran.code, 0, "{words}\n{}", ran.err);
     }
 
@@ -54,8 +54,9 @@ fn certificate_in(file: &str) -> String {
 }
 
 /// Returns whether the broker presents the first certificate in `file` to new connections.
-fn shows(port: u16, file: &str) -> bool {
-    let shown = feed(Command::new("openssl").args(["s_client", "-connect", &format!("localhost:{port}")]), "");
+fn presents(port: u16, file: &str) -> bool {
+    let shown =
+        run_with_stdin(Command::new("openssl").args(["s_client", "-connect", &format!("localhost:{port}")]), "");
     shown.out.contains(&certificate_in(file))
 }
 
@@ -73,28 +74,29 @@ fn certificates_are_replaced_while_clients_stay_connected() {
     put(&first);
     let port = free_port();
     let roots = store("", "truststore", &authority.path("ca.pem"));
-    let node = Node::start(&lone(&[("SSL", "SSL", port)], &(store("", "keystore", &store_file) + &roots)));
+    let node =
+        Node::start(&single_node_config(&[("SSL", "SSL", port)], &(store("", "keystore", &store_file) + &roots)));
     let properties = format!("security.protocol=SSL\n{roots}");
     wait_for(port, &properties);
-    assert!(shows(port, &first));
+    assert!(presents(port, &first));
 
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
     let config = Properties::parse(properties.as_bytes()).unwrap();
     let config = ClientConfig::from_properties(Some(&format!("localhost:{port}")), &config).unwrap();
     let open = runtime.block_on(Connection::open(&config.bootstrap[0], &config)).unwrap();
-    let still_answers = || runtime.block_on(open.send(&MetadataRequest::default())).is_ok();
+    let still_responds = || runtime.block_on(open.send(&MetadataRequest::default())).is_ok();
 
     put(&second);
-    assert!(wait_until(|| shows(port, &second)), "{}", node.log());
-    assert!(still_answers());
+    assert!(wait_until(|| presents(port, &second)), "{}", node.log());
+    assert!(still_responds());
 
     // After an unreadable file or a certificate with another subject, the previous certificate stays in use.
     fs::write(&store_file, "nothing").unwrap();
-    node.says("keeping the previous one");
-    assert!(shows(port, &second) && still_answers());
+    node.wait_for_log("keeping the previous one");
+    assert!(presents(port, &second) && still_responds());
     put(&other);
-    node.says("set ssl.allow.dn.changes=true to allow this");
-    assert!(shows(port, &second));
+    node.wait_for_log("set ssl.allow.dn.changes=true to allow this");
+    assert!(presents(port, &second));
     assert_eq!(node.log().matches("keeping the previous one").count(), 2, "each failure must be logged once");
 
     let setting = format!("listener.name.ssl.ssl.keystore.location={third}");
@@ -103,8 +105,8 @@ fn certificates_are_replaced_while_clients_stay_connected() {
     fs::write(file.path(), &properties).unwrap();
     let mut alter = logbus(["kafka-configs", "--bootstrap-server", &address, "--alter", "--entity-type", "brokers"]);
     alter.args(["--entity-name", "1", "--add-config", &setting, "--command-config"]).arg(file.path());
-    let altered = ran(alter.output().unwrap());
+    let altered = command_result(alter.output().unwrap());
     assert_eq!(altered.code, 0, "{altered:?}");
-    assert!(wait_until(|| shows(port, &third)), "{}", node.log());
-    assert!(still_answers());
+    assert!(wait_until(|| presents(port, &third)), "{}", node.log());
+    assert!(still_responds());
 }

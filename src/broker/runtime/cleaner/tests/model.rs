@@ -41,7 +41,7 @@ enum Step {
         key_table_bytes: usize,
         at: usize,
         meanwhile: Vec<Step>,
-        goes_on: bool,
+        continues: bool,
     },
     BeginMove,
     ContinueMove(usize),
@@ -89,7 +89,7 @@ fn step() -> impl Strategy<Value = Step> {
         136 => concurrent_step(),
         6 => Just(Step::Expire),
         14 => (100usize..400).prop_map(Step::CleanInParts),
-        30 => pass.prop_map(|(key_table_bytes, at, meanwhile, goes_on)| Step::Clean { key_table_bytes, at, meanwhile, goes_on }),
+        30 => pass.prop_map(|(key_table_bytes, at, meanwhile, goes_on)| Step::Clean { key_table_bytes, at, meanwhile, continues: goes_on }),
         10 => prop::bool::weighted(0.3).prop_map(|is_clean| Step::Restart { is_clean }),
         1 => prop_oneof![Just(Recreated::InMetadataLog), Just(Recreated::InSnapshot)].prop_map(Step::Recreate),
     ]
@@ -155,9 +155,9 @@ impl World {
     /// As in Kafka, producer snapshots do not list unreplicated markers. The model has no exact last stable offset
     /// until they are replicated.
     fn after_reload(&mut self) {
-        let answer = self.node.read(Offset(self.start), Isolation::ReadCommitted, None);
-        assert!(answer.log_start <= answer.last_stable && answer.last_stable <= answer.high_watermark);
-        assert!(answer.high_watermark.0 <= self.high_watermark, "the high watermark covers unreplicated records");
+        let result = self.node.read(Offset(self.start), Isolation::ReadCommitted, None);
+        assert!(result.log_start <= result.last_stable && result.last_stable <= result.high_watermark);
+        assert!(result.high_watermark.0 <= self.high_watermark, "the high watermark covers unreplicated records");
         self.replicate(self.batches.iter().rfind(|batch| batch.records.is_empty()).map_or(0, Batch::end));
     }
 
@@ -203,7 +203,7 @@ impl World {
                 let deleted = self.node.partition().retain(self.now).unwrap();
                 self.start = deleted.iter().map(|deleted| deleted.segment.end.0).fold(self.start, i64::max);
             }
-            Step::Clean { key_table_bytes, at, mut meanwhile, goes_on } => {
+            Step::Clean { key_table_bytes, at, mut meanwhile, continues } => {
                 self.now = self.now + DELETE_RETENTION_MS;
                 let (replicas, partition) = (Arc::clone(self.node.replicas()), Arc::clone(self.node.partition()));
                 let mut calls = 0..;
@@ -212,7 +212,7 @@ impl World {
                         return true;
                     }
                     meanwhile.drain(..).for_each(|step| self.apply(step));
-                    goes_on
+                    continues
                 });
             }
             // A failed directory takes no new copy before a restart.
@@ -246,8 +246,8 @@ impl World {
     }
 
     fn check(&self) {
-        let answer = self.node.read(Offset(self.start), Isolation::ReadCommitted, None);
-        let (start, stable, high_watermark) = (answer.log_start.0, answer.last_stable.0, answer.high_watermark.0);
+        let result = self.node.read(Offset(self.start), Isolation::ReadCommitted, None);
+        let (start, stable, high_watermark) = (result.log_start.0, result.last_stable.0, result.high_watermark.0);
         assert_eq!((start, high_watermark, self.node.end().0), (self.start, self.high_watermark, self.end()));
         assert!(start <= stable && stable <= high_watermark, "{start} <= {stable} <= {high_watermark}");
 

@@ -9,7 +9,7 @@ use crate::runtime::log_dirs::LogDirs;
 use crate::runtime::metadata::MetadataCache;
 use crate::runtime::moves::mover::Mover;
 use crate::runtime::partition::{
-    Followed, FollowerRead, LeaderAnswer, Partition, PartitionConfig, ReadAnswer, ReadRequest,
+    FollowerOutcome, FollowerRead, LeaderResponse, Partition, PartitionConfig, ReadRequest, ReadResult,
 };
 use crate::runtime::replicas::{Placement, Replicas};
 use logbus_config::{BrokerConfig, TopicConfig};
@@ -173,7 +173,7 @@ impl Node {
         if let Some(id) = producer.map(ProducerId) {
             let (producer_epoch, base_sequence) = (ProducerEpoch(0), Sequence(0));
             options = BuilderOptions { transactional: true, producer_id: id, producer_epoch, base_sequence, ..options };
-            terms.ticket = self.partition().needs_word_for(id, producer_epoch).unwrap();
+            terms.ticket = self.partition().start_txn_verification(id, producer_epoch).unwrap();
         }
         let mut batch = BatchBuilder::new(options);
         for (key, has_value) in records {
@@ -212,7 +212,7 @@ impl Node {
             self.partition().sync(NOW, Log::prepare_checkpoint).unwrap();
         }
         self.partition().mark().unwrap();
-        housekeeping::note(self.replicas(), self.partition());
+        housekeeping::update_checkpoints(self.replicas(), self.partition());
         for dir in self.replicas().dirs().iter() {
             let mut checkpoints = dir.checkpoints().lock();
             checkpoints.write_recovery_points(dir.path()).unwrap();
@@ -260,23 +260,34 @@ impl Node {
         self.assign(&in_epoch(BrokerId(2), epoch + 1));
         let diverging = Some((LeaderEpoch::NONE, offset));
         let outcome = FetchAnswer { error: ErrorCode::None, diverging };
-        self.take(&LeaderAnswer { outcome, high_watermark: offset, log_start: Offset::ZERO, records: vec![].into() });
+        self.apply_response(&LeaderResponse {
+            outcome,
+            high_watermark: offset,
+            log_start: Offset::ZERO,
+            records: vec![].into(),
+        });
         self.assign(&in_epoch(self.id, epoch + 2));
     }
 
-    fn take(&self, answer: &LeaderAnswer) {
+    fn apply_response(&self, result: &LeaderResponse) {
         let mut state = self.partition().follow(self.assignment.leader_epoch).unwrap();
         let position = state.position();
-        match self.partition().take_answer(&mut state, &position, answer, NOW, 0) {
-            Followed::Cut => self.replicas().note_cut(self.partition()),
-            followed => assert!(matches!(followed, Followed::Appended(_)), "{followed:?}"),
+        match self.partition().apply_fetch_response(&mut state, &position, result, NOW, 0) {
+            FollowerOutcome::Cut => self.replicas().note_cut(self.partition()),
+            followed => assert!(matches!(followed, FollowerOutcome::Appended(_)), "{followed:?}"),
         }
     }
 
     /// Serves a fetch of the follower `id`.
-    pub(super) fn serve(&self, id: i32, offset: Offset) -> ReadAnswer {
-        let standing = ReplicaEligibility::default();
-        let follower = FollowerRead { id: BrokerId(id), broker_epoch: -1, log_start: Offset::ZERO, standing, now: NOW };
+    pub(super) fn serve(&self, id: i32, offset: Offset) -> ReadResult {
+        let eligibility = ReplicaEligibility::default();
+        let follower = FollowerRead {
+            id: BrokerId(id),
+            broker_epoch: -1,
+            log_start: Offset::ZERO,
+            standing: eligibility,
+            now: NOW,
+        };
         self.read(offset, Isolation::Replica, Some(follower))
     }
 
@@ -284,7 +295,7 @@ impl Node {
         let read = leader.serve(self.id.0, self.end());
         let outcome = FetchAnswer { error: ErrorCode::None, diverging: None };
         let (high_watermark, log_start) = (read.high_watermark, read.log_start);
-        self.take(&LeaderAnswer { outcome, high_watermark, log_start, records: bytes_of(&read).into() });
+        self.apply_response(&LeaderResponse { outcome, high_watermark, log_start, records: bytes_of(&read).into() });
     }
 
     pub(super) fn catch_up_with(&self, leader: &Node) {
@@ -298,7 +309,7 @@ impl Node {
         panic!("the follower is stuck at offset {} of {}", self.end(), leader.end());
     }
 
-    pub(super) fn read(&self, offset: Offset, isolation: Isolation, follower: Option<FollowerRead>) -> ReadAnswer {
+    pub(super) fn read(&self, offset: Offset, isolation: Isolation, follower: Option<FollowerRead>) -> ReadResult {
         let request = ReadRequest {
             offset,
             max_bytes: 400,
@@ -316,8 +327,8 @@ impl Node {
     pub(super) fn consume(&self) -> Vec<Record> {
         let (mut seen, mut position) = (Vec::new(), self.partition().log_start());
         loop {
-            let answer = self.read(position, Isolation::ReadCommitted, None);
-            let (bytes, mut listed, mut aborted) = (bytes_of(&answer), answer.aborted.unwrap(), Vec::new());
+            let result = self.read(position, Isolation::ReadCommitted, None);
+            let (bytes, mut listed, mut aborted) = (bytes_of(&result), result.aborted.unwrap(), Vec::new());
             if bytes.is_empty() {
                 return seen;
             }
@@ -350,10 +361,10 @@ pub(super) fn clean(
     partition: &Arc<Partition>,
     now: TimestampMs,
     key_table_bytes: usize,
-    goes_on: &mut dyn FnMut() -> bool,
+    should_continue: &mut dyn FnMut() -> bool,
 ) {
     let pass = Pass { replicas, partition, rules: &RULES, now };
-    if let Err(error) = pass.run(&mut KeyOffsets::new(key_table_bytes), &mut |_| goes_on()) {
+    if let Err(error) = pass.run(&mut KeyOffsets::new(key_table_bytes), &mut |_| should_continue()) {
         assert!(error.is_not_found(), "{error}");
     }
 }
@@ -371,8 +382,8 @@ pub(super) fn latest_values(records: &[Record]) -> std::collections::BTreeMap<u8
     table
 }
 
-fn bytes_of(answer: &ReadAnswer) -> Vec<u8> {
-    let Some(slice) = &answer.records else { return Vec::new() };
+fn bytes_of(result: &ReadResult) -> Vec<u8> {
+    let Some(slice) = &result.records else { return Vec::new() };
     let mut bytes = vec![0; slice.len];
     slice.read_exact_at(&mut bytes, 0).unwrap();
     bytes

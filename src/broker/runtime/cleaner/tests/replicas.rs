@@ -31,7 +31,7 @@ fn has_tombstone(node: &Node) -> bool {
 }
 
 /// Returns three replicas. The third left the ISR after [`begin`] and missed [`cancel`].
-fn with_one_away() -> [Node; 3] {
+fn with_one_out_of_sync() -> [Node; 3] {
     let mut nodes = [1, 2, 3].map(|id| Node::new(id, assignment(1, 0, ALL, ALL)));
     begin(&nodes[0]);
     nodes[1..].iter().for_each(|follower| follower.catch_up_with(&nodes[0]));
@@ -43,7 +43,7 @@ fn with_one_away() -> [Node; 3] {
 #[test]
 fn returning_replica_gets_tombstones_from_any_leader() {
     for leader in [1, 2] {
-        let mut nodes = with_one_away();
+        let mut nodes = with_one_out_of_sync();
         for pass in 0..4 {
             nodes[0].fill_segment();
             nodes[1].catch_up_with(&nodes[0]);
@@ -62,7 +62,7 @@ fn returning_replica_gets_tombstones_from_any_leader() {
 
 #[test]
 fn tombstones_expire_once_all_replicas_are_in_sync_again() {
-    let mut nodes = with_one_away();
+    let mut nodes = with_one_out_of_sync();
     nodes.iter_mut().for_each(|node| node.assign(&assignment(1, 0, ALL, ALL)));
     nodes[0].clean_until_expired(|| {
         nodes[0].fill_segment();
@@ -73,7 +73,7 @@ fn tombstones_expire_once_all_replicas_are_in_sync_again() {
 
 #[test]
 fn replica_that_missed_expired_tombstones_copies_the_log_again() {
-    let [leader, follower, mut away] = with_one_away();
+    let [leader, follower, mut away] = with_one_out_of_sync();
     for pass in 0..4 {
         leader.fill_segment();
         follower.catch_up_with(&leader);

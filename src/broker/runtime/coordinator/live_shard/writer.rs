@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::super::Persisted;
-use super::super::pack::{Batch, Then, Transaction, Write, pack};
+use super::super::pack::{Batch, Completion, Transaction, Write, pack};
 use super::LiveShard;
 use logbus_model::ErrorCode;
 use logbus_state::coordinator::Replies;
@@ -43,8 +43,8 @@ impl<M: Persisted> LiveShard<M> {
                     let (topic, partition, error) = (M::TOPIC, self.partition, error.name());
                     tracing::warn!(topic, partition, error, "coordinator failed to write to its partition");
                 }
-                self.finish(batch.then, result);
-                self.finished.send_modify(|done| *done += batch.ends);
+                self.finish(batch.completion, result);
+                self.finished.send_modify(|done| *done += batch.write_count);
             }
         }
     }
@@ -70,48 +70,52 @@ impl<M: Persisted> LiveShard<M> {
                      until it is; check the ISR and min.insync.replicas of the partition",
                     timeout.as_millis()
                 );
-                self.fail_requests(&mut batch.then);
+                self.fail_requests(&mut batch.completion);
             }
             // `finished` counts writes in order, so these count only once the batch before them has its result.
-            batch.ends += self.fail_unwritten(mem::take(later));
+            batch.write_count += self.fail_unwritten(mem::take(later));
         }
     }
 
     /// Fails the requests that wait for a batch. Its records are kept, to be applied if it is committed.
-    fn fail_requests(self: &Arc<Self>, then: &mut Then<M>) {
-        let Then::Apply(records, replies, _) = then else { return };
+    fn fail_requests(self: &Arc<Self>, completion: &mut Completion<M>) {
+        let Completion::Apply(records, replies, _) = completion else { return };
         let mut state = self.state.lock();
         let now = self.clock.now();
         let Some(machine) = &mut state.machine else { return };
         let failed = machine.write_failed(Vec::new(), mem::take(replies), ErrorCode::RequestTimedOut, now);
         let parked = machine.write_timed_out(records, now);
         machine.log_events();
-        self.take(&mut state, failed, None);
-        self.take(&mut state, parked, None);
+        self.process_outcome(&mut state, failed, None);
+        self.process_outcome(&mut state, parked, None);
     }
 
     /// Fails `batches` and the queue, none of which is in the log. Returns the number of writes.
     fn fail_unwritten(self: &Arc<Self>, batches: VecDeque<Batch<M>>) -> u64 {
         let queue = mem::take(&mut self.state.lock().queue);
         let queued = queue.into_iter().map(|write| match write {
-            Write::Outcome(outcome, transaction) => (Then::Apply(outcome.records, outcome.replies, transaction), 1),
-            Write::End(transaction, marker, done) => (Then::End(transaction, marker, done), 1),
+            Write::Outcome(outcome, transaction) => {
+                (Completion::Apply(outcome.records, outcome.replies, transaction), 1)
+            }
+            Write::End(transaction, marker, done) => (Completion::End(transaction, marker, done), 1),
         });
         let mut writes = 0;
-        for (then, ends) in batches.into_iter().map(|batch| (batch.then, batch.ends)).chain(queued) {
-            self.finish(then, Err(ErrorCode::RequestTimedOut));
-            writes += ends;
+        for (completion, write_count) in
+            batches.into_iter().map(|batch| (batch.completion, batch.write_count)).chain(queued)
+        {
+            self.finish(completion, Err(ErrorCode::RequestTimedOut));
+            writes += write_count;
         }
         writes
     }
 
     /// Applies a batch that was committed, or fails one that is not in the log.
-    fn finish(self: &Arc<Self>, then: Then<M>, result: Result<(), ErrorCode>) {
+    fn finish(self: &Arc<Self>, completion: Completion<M>, result: Result<(), ErrorCode>) {
         let mut state = self.state.lock();
         let now = self.clock.now();
         let Some(machine) = &mut state.machine else { return };
-        match (then, result) {
-            (Then::Apply(records, replies, transaction), Ok(())) => {
+        match (completion, result) {
+            (Completion::Apply(records, replies, transaction), Ok(())) => {
                 let mut released = Replies::new();
                 for record in records {
                     released.extend(match transaction {
@@ -120,18 +124,18 @@ impl<M: Persisted> LiveShard<M> {
                     });
                 }
                 released.extend(replies);
-                state.release(released);
+                state.send_replies(released);
                 self.wake_timer(&state);
             }
-            (Then::Apply(records, replies, _), Err(error)) => {
+            (Completion::Apply(records, replies, _), Err(error)) => {
                 let outcome = machine.write_failed(records, replies, error, now);
                 machine.log_events();
-                self.take(&mut state, outcome, None);
+                self.process_outcome(&mut state, outcome, None);
             }
-            (Then::End(Transaction { producer, .. }, marker, done), result) => {
+            (Completion::End(Transaction { producer, .. }, marker, done), result) => {
                 if result.is_ok() {
                     let replies = machine.end_transaction(producer, marker.committed, now);
-                    state.release(replies);
+                    state.send_replies(replies);
                 }
                 // The caller may be gone, in which case it retries.
                 let _ = done.send(result);

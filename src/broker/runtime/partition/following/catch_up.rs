@@ -3,7 +3,7 @@
 use tracing::warn;
 
 use super::super::{Inner, Partition};
-use super::LeaderAnswer;
+use super::LeaderResponse;
 use logbus_log::{BatchToAppend, CatchUp, LogError};
 use logbus_model::{Offset, TimestampMs};
 
@@ -13,23 +13,23 @@ impl Partition {
     pub(super) fn clear_if_stale(
         &self,
         inner: &mut Inner,
-        answer: &LeaderAnswer,
+        response: &LeaderResponse,
         batches: &[BatchToAppend<'_>],
     ) -> Result<bool, LogError> {
         let Some(last) = batches.last() else { return Ok(false) };
         let end = inner.log.end_offset();
         let skips = skips_offsets(end, batches);
-        if !skips && last.header.next_offset() >= answer.high_watermark {
+        if !skips && last.header.next_offset() >= response.high_watermark {
             return Ok(false);
         }
-        self.ensure_identity(inner)?;
+        self.ensure_topic_id(inner)?;
         let (now, epoch) = (TimestampMs::now(), inner.state.assignment().leader_epoch);
         let state = inner.log.catch_up()?.map_or(CatchUp::Copying(now, epoch), |state| state.fetching_in(epoch));
         if !skips || state.may_skip_offsets(now) {
             return inner.log.set_catch_up(Some(state)).map(|()| false);
         }
         warn!(partition = %self.name(), log_end_offset = %end, "copying the log again from the leader, which may have removed tombstones or transaction markers that this replica never received");
-        inner.log.clear_for_copy(answer.log_start, now)?;
+        inner.log.clear_for_copy(response.log_start, now)?;
         Ok(true)
     }
 }

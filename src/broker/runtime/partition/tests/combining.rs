@@ -5,31 +5,31 @@ use std::thread;
 use std::time::Duration;
 
 use super::*;
-use crate::runtime::partition::batched_append::{MOST_TOGETHER, TIMES_FOR_OTHERS};
-use crate::runtime::partition::combine::Turn;
+use crate::runtime::partition::batched_append::{MAX_COMBINE_ROUNDS, MAX_COMBINED_BATCHES};
+use crate::runtime::partition::combine::CombinerGuard;
 use logbus_wire::batch::batches;
 
 /// The combiner guard, held by a test so that produced batches are queued.
-type Held<'a> = Turn<LeftBatch, &'a Combiner<LeftBatch>>;
+type HeldGuard<'a> = CombinerGuard<QueuedBatch, &'a Combiner<QueuedBatch>>;
 
-impl Bench {
-    fn hold(&self) -> Held<'_> {
-        self.partition.combiner.try_take().expect("no task is appending")
+impl Fixture {
+    fn hold(&self) -> HeldGuard<'_> {
+        self.partition.combiner.try_acquire().expect("no task is appending")
     }
 
-    fn leave(&self, batch: Bytes, acks: Acks) -> Appending {
+    fn produce_queued(&self, batch: Bytes, acks: Acks) -> Appending {
         match self.partition.produce(batch, acks, 9, NOW) {
             Ok(Produced::Soon(appending)) => appending,
             other => panic!("expected the batch to be queued: {other:?}"),
         }
     }
 
-    fn leave_each(&self, batches: impl IntoIterator<Item = Bytes>) -> Vec<Appending> {
-        batches.into_iter().map(|batch| self.leave(batch, Acks::Leader)).collect()
+    fn produce_all_queued(&self, batches: impl IntoIterator<Item = Bytes>) -> Vec<Appending> {
+        batches.into_iter().map(|batch| self.produce_queued(batch, Acks::Leader)).collect()
     }
 
-    fn end(&self, turn: Held<'_>) {
-        self.partition.append_for_others(turn);
+    fn drain_queue(&self, guard: HeldGuard<'_>) {
+        self.partition.append_queued(guard);
     }
 
     fn end_offset(&self) -> i64 {
@@ -43,8 +43,8 @@ impl Bench {
     }
 }
 
-fn bench_without_syncs() -> Bench {
-    bench(u64::MAX, &[1])
+fn fixture_without_syncs() -> Fixture {
+    fixture(u64::MAX, &[1])
 }
 
 fn outcome(appending: &mut Appending) -> Result<Appended, ErrorCode> {
@@ -55,7 +55,7 @@ fn base_offsets(appending: &mut [Appending]) -> Vec<Result<i64, ErrorCode>> {
     appending.iter_mut().map(|one| outcome(one).map(|appended| appended.base_offset.get())).collect()
 }
 
-fn of_producer(id: i64, sequence: i32, value: &[u8]) -> Bytes {
+fn idempotent_batch(id: i64, sequence: i32, value: &[u8]) -> Bytes {
     let mut builder = BatchBuilder::new(BuilderOptions {
         producer_id: ProducerId(id),
         producer_epoch: ProducerEpoch(0),
@@ -68,28 +68,28 @@ fn of_producer(id: i64, sequence: i32, value: &[u8]) -> Bytes {
 
 #[test]
 fn queued_batches_get_their_offsets() {
-    let t = bench_without_syncs();
-    let turn = t.hold();
-    let mut left = t.leave_each((0..5).map(|_| batch(None)));
-    assert!(matches!(left[0].try_recv(), Err(TryRecvError::Empty)));
+    let t = fixture_without_syncs();
+    let guard = t.hold();
+    let mut queued = t.produce_all_queued((0..5).map(|_| batch(None)));
+    assert!(matches!(queued[0].try_recv(), Err(TryRecvError::Empty)));
     assert_eq!(t.end_offset(), 0);
-    t.end(turn);
-    assert_eq!(base_offsets(&mut left), [0, 1, 2, 3, 4].map(Ok));
+    t.drain_queue(guard);
+    assert_eq!(base_offsets(&mut queued), [0, 1, 2, 3, 4].map(Ok));
     assert_eq!((t.end_offset(), t.visible()), (5, 5));
     assert_eq!(t.produce(Acks::Leader).unwrap().base_offset, Offset(5), "the combiner is free again");
 }
 
 #[test]
 fn reader_holding_the_lock_does_not_block_queueing() {
-    let t = bench_without_syncs();
+    let t = fixture_without_syncs();
     thread::scope(|scope| {
         let reading = t.partition.lock();
         let first = scope.spawn(|| t.produce(Acks::Leader).unwrap().base_offset);
-        while t.partition.combiner.try_take().map(Turn::end).is_some() {
+        while t.partition.combiner.try_acquire().map(CombinerGuard::release).is_some() {
             thread::yield_now();
         }
         // The first append blocks on the reader. The second is queued without blocking.
-        let mut second = t.leave(batch(None), Acks::Leader);
+        let mut second = t.produce_queued(batch(None), Acks::Leader);
         drop(reading);
         assert_eq!(first.join().unwrap(), Offset(0));
         assert_eq!(outcome(&mut second).unwrap().base_offset, Offset(1));
@@ -98,72 +98,72 @@ fn reader_holding_the_lock_does_not_block_queueing() {
 
 #[test]
 fn rejecting_one_batch_does_not_affect_the_others() {
-    let t = bench(u64::MAX, &[1, 2]);
+    let t = fixture(u64::MAX, &[1, 2]);
     t.configure(|config| config.min_insync = 2);
     let assignment = t.partition.lock().state.assignment().clone();
     let alone = std::iter::once(ME).collect();
     t.partition.assign(Assignment { isr: alone, partition_epoch: 2, ..assignment }).unwrap();
-    t.send(of_producer(7, 0, b"v"), Acks::Leader).unwrap();
-    let turn = t.hold();
-    let mut left = [
-        t.leave(batch(None), Acks::All), // not enough in-sync replicas
-        t.leave(batch(None), Acks::Leader),
-        t.leave(of_producer(7, 9, b"v"), Acks::Leader), // out of order
-        t.leave(of_producer(7, 1, b"v"), Acks::Leader),
-        t.leave(batch(None), Acks::All),
+    t.send(idempotent_batch(7, 0, b"v"), Acks::Leader).unwrap();
+    let guard = t.hold();
+    let mut queued = [
+        t.produce_queued(batch(None), Acks::All), // not enough in-sync replicas
+        t.produce_queued(batch(None), Acks::Leader),
+        t.produce_queued(idempotent_batch(7, 9, b"v"), Acks::Leader), // out of order
+        t.produce_queued(idempotent_batch(7, 1, b"v"), Acks::Leader),
+        t.produce_queued(batch(None), Acks::All),
     ];
-    t.end(turn);
+    t.drain_queue(guard);
     let few = Err(ErrorCode::NotEnoughReplicas);
-    assert_eq!(base_offsets(&mut left), [few, Ok(1), Err(ErrorCode::OutOfOrderSequenceNumber), Ok(2), few]);
-    let turn = t.hold();
-    let mut left = [t.leave(batch(None), Acks::All), t.leave(batch(None), Acks::All)];
-    t.end(turn);
-    assert_eq!(base_offsets(&mut left), [few, few]);
+    assert_eq!(base_offsets(&mut queued), [few, Ok(1), Err(ErrorCode::OutOfOrderSequenceNumber), Ok(2), few]);
+    let guard = t.hold();
+    let mut queued = [t.produce_queued(batch(None), Acks::All), t.produce_queued(batch(None), Acks::All)];
+    t.drain_queue(guard);
+    assert_eq!(base_offsets(&mut queued), [few, few]);
     assert_eq!(t.end_offset(), 3);
 }
 
 #[test]
 fn corrupt_batch_is_rejected_before_it_is_queued() {
-    let t = bench_without_syncs();
-    let turn = t.hold();
+    let t = fixture_without_syncs();
+    let guard = t.hold();
     let mut broken = batch(None).to_vec();
     *broken.last_mut().unwrap() ^= 1;
     let refusal = t.partition.produce(broken.into(), Acks::Leader, 9, NOW).unwrap_err();
     assert_eq!(refusal.code, ErrorCode::CorruptMessage);
-    assert!(turn.end().is_none(), "nothing was queued");
+    assert!(guard.release().is_none(), "nothing was queued");
 }
 
 #[test]
 fn sequences_are_validated_against_earlier_queued_batches() {
-    let t = bench_without_syncs();
-    t.send(of_producer(1, 0, b"v"), Acks::Leader).unwrap();
-    let turn = t.hold();
-    let mut left = t.leave_each([
-        of_producer(1, 0, b"v"), // duplicate of a batch in the log
-        of_producer(2, 0, b"v"),
-        of_producer(2, 0, b"v"), // duplicate of a queued batch
-        of_producer(2, 1, b"v"),
-        of_producer(2, 3, b"v"), // sequence gap
-        of_producer(1, 1, b"v"),
-        of_producer(2, 2, b"v"),
+    let t = fixture_without_syncs();
+    t.send(idempotent_batch(1, 0, b"v"), Acks::Leader).unwrap();
+    let guard = t.hold();
+    let mut queued = t.produce_all_queued([
+        idempotent_batch(1, 0, b"v"), // duplicate of a batch in the log
+        idempotent_batch(2, 0, b"v"),
+        idempotent_batch(2, 0, b"v"), // duplicate of a queued batch
+        idempotent_batch(2, 1, b"v"),
+        idempotent_batch(2, 3, b"v"), // sequence gap
+        idempotent_batch(1, 1, b"v"),
+        idempotent_batch(2, 2, b"v"),
     ]);
-    t.end(turn);
+    t.drain_queue(guard);
     let gap = Err(ErrorCode::OutOfOrderSequenceNumber);
-    assert_eq!(base_offsets(&mut left), [Ok(0), Ok(1), Ok(1), Ok(2), gap, Ok(3), Ok(4)]);
+    assert_eq!(base_offsets(&mut queued), [Ok(0), Ok(1), Ok(1), Ok(2), gap, Ok(3), Ok(4)]);
     assert_eq!(t.end_offset(), 5);
 }
 
 #[test]
 fn disk_failure_fails_all_queued_batches() {
-    let t = bench_without_syncs();
+    let t = fixture_without_syncs();
     t.produce(Acks::Leader).unwrap();
     // The next write must roll a segment, and its directory no longer exists.
     t.configure(|config| config.log = Arc::new(LogConfig { segment_bytes: 100, ..LogConfig::default() }));
     std::fs::remove_dir_all(t.partition.lock().log.dir()).unwrap();
-    let turn = t.hold();
-    let mut left = t.leave_each((0..70).map(|_| batch(None)));
-    t.end(turn);
-    assert_eq!(base_offsets(&mut left), [Err(ErrorCode::KafkaStorageError); 70]);
+    let guard = t.hold();
+    let mut queued = t.produce_all_queued((0..70).map(|_| batch(None)));
+    t.drain_queue(guard);
+    assert_eq!(base_offsets(&mut queued), [Err(ErrorCode::KafkaStorageError); 70]);
     assert!(t.partition.is_offline() && !t.partition.is_gone());
     assert_eq!(t.visible(), 1);
     assert_eq!(t.produce(Acks::Leader).unwrap_err(), ErrorCode::KafkaStorageError);
@@ -171,73 +171,73 @@ fn disk_failure_fails_all_queued_batches() {
 
 #[test]
 fn disk_failure_before_the_first_append_fails_all_batches() {
-    let t = bench_without_syncs();
+    let t = fixture_without_syncs();
     let log_dir = t.partition.log_dir();
     std::fs::remove_dir_all(&log_dir).unwrap();
     std::fs::write(&log_dir, b"no directory").unwrap();
-    let turn = t.hold();
-    let mut left = t.leave_each([batch(None), batch(None)]);
-    t.end(turn);
-    assert_eq!(base_offsets(&mut left), [Err(ErrorCode::KafkaStorageError); 2]);
+    let guard = t.hold();
+    let mut queued = t.produce_all_queued([batch(None), batch(None)]);
+    t.drain_queue(guard);
+    assert_eq!(base_offsets(&mut queued), [Err(ErrorCode::KafkaStorageError); 2]);
 }
 
 #[test]
 fn rejects_queued_batches_after_losing_leadership() {
-    let t = bench_without_syncs();
-    let turn = t.hold();
-    let mut left = t.leave_each([batch(None), batch(None)]);
+    let t = fixture_without_syncs();
+    let guard = t.hold();
+    let mut queued = t.produce_all_queued([batch(None), batch(None)]);
     let assignment = t.partition.lock().state.assignment().clone();
     let next = Assignment { leader: BrokerId(2), leader_epoch: LeaderEpoch(4), partition_epoch: 2, ..assignment };
     t.partition.assign(next).unwrap();
-    t.end(turn);
-    assert_eq!(base_offsets(&mut left), [Err(ErrorCode::NotLeaderOrFollower); 2]);
+    t.drain_queue(guard);
+    assert_eq!(base_offsets(&mut queued), [Err(ErrorCode::NotLeaderOrFollower); 2]);
     assert_eq!(t.end_offset(), 0);
 }
 
 #[test]
 fn deleting_the_partition_fails_queued_batches() {
-    let t = bench_without_syncs();
-    let turn = t.hold();
-    let mut left = t.leave_each([batch(None), batch(None)]);
+    let t = fixture_without_syncs();
+    let guard = t.hold();
+    let mut queued = t.produce_all_queued([batch(None), batch(None)]);
     t.partition.go_offline_with(ErrorCode::UnknownTopicOrPartition);
-    t.end(turn);
-    assert_eq!(base_offsets(&mut left), [Err(ErrorCode::UnknownTopicOrPartition); 2]);
+    t.drain_queue(guard);
+    assert_eq!(base_offsets(&mut queued), [Err(ErrorCode::UnknownTopicOrPartition); 2]);
     assert!(t.partition.is_gone());
 }
 
 #[test]
 fn appends_the_queued_batch_of_a_disconnected_client() {
-    let t = bench_without_syncs();
-    let turn = t.hold();
-    drop(t.leave(batch(None), Acks::All));
-    let mut stays = t.leave(batch(None), Acks::All);
-    t.end(turn);
+    let t = fixture_without_syncs();
+    let guard = t.hold();
+    drop(t.produce_queued(batch(None), Acks::All));
+    let mut stays = t.produce_queued(batch(None), Acks::All);
+    t.drain_queue(guard);
     assert_eq!(outcome(&mut stays).unwrap().base_offset, Offset(1));
 }
 
 #[test]
 fn small_queued_batch_releases_its_receive_buffer() {
-    let t = bench_without_syncs();
-    let turn = t.hold();
+    let t = fixture_without_syncs();
+    let guard = t.hold();
     let frame = batch(None);
-    let mut left = t.leave(frame.clone(), Acks::Leader);
+    let mut queued = t.produce_queued(frame.clone(), Acks::Leader);
     assert!(frame.is_unique());
-    t.end(turn);
-    assert!(outcome(&mut left).is_ok());
+    t.drain_queue(guard);
+    assert!(outcome(&mut queued).is_ok());
 }
 
 #[test]
 fn one_sync_covers_all_combined_batches() {
-    let t = bench(1, &[1]);
-    let turn = t.hold();
-    let mut left = [
-        t.leave(batch(None), Acks::Leader),
-        t.leave(of_producer(7, 0, b"v"), Acks::All),
-        t.leave(batch(None), Acks::None),
-        t.leave(of_producer(7, 0, b"v"), Acks::Leader), // duplicate: waits with the original
+    let t = fixture(1, &[1]);
+    let guard = t.hold();
+    let mut queued = [
+        t.produce_queued(batch(None), Acks::Leader),
+        t.produce_queued(idempotent_batch(7, 0, b"v"), Acks::All),
+        t.produce_queued(batch(None), Acks::None),
+        t.produce_queued(idempotent_batch(7, 0, b"v"), Acks::Leader), // duplicate: waits with the original
     ];
-    t.end(turn);
-    let [mut one, mut all, none, mut again] = left.each_mut().map(|one| outcome(one).unwrap());
+    t.drain_queue(guard);
+    let [mut one, mut all, none, mut again] = queued.each_mut().map(|one| outcome(one).unwrap());
     assert_eq!([one.base_offset, all.base_offset, again.base_offset].map(Offset::get), [0, 1, 1]);
     assert!(none.durable.is_none() && none.commit.is_none());
     assert_eq!(state(&mut one.durable), Err(TryRecvError::Empty));
@@ -254,7 +254,7 @@ fn one_sync_covers_all_combined_batches() {
 
 #[test]
 fn with_flush_messages_of_three_the_third_combined_batch_waits() {
-    let t = bench(3, &[1]);
+    let t = fixture(3, &[1]);
     let size = batch(None).len() as i64;
     let two = FetchWaiter::new(2 * size);
     let more = FetchWaiter::new(2 * size + 1);
@@ -263,10 +263,10 @@ fn with_flush_messages_of_three_the_third_combined_batch_waits() {
     for waiter in [&two, &more] {
         t.partition.wait_for_bytes(waiter, &wait);
     }
-    let turn = t.hold();
-    let mut left = t.leave_each((0..4).map(|_| batch(None)));
-    t.end(turn);
-    let mut durable: Vec<_> = left.iter_mut().map(|one| outcome(one).unwrap().durable).collect();
+    let guard = t.hold();
+    let mut queued = t.produce_all_queued((0..4).map(|_| batch(None)));
+    t.drain_queue(guard);
+    let mut durable: Vec<_> = queued.iter_mut().map(|one| outcome(one).unwrap().durable).collect();
     let waits: Vec<_> = durable.iter().map(Option::is_some).collect();
     assert_eq!(waits, [false, false, true, false]);
     assert_eq!(t.visible(), 2);
@@ -286,12 +286,15 @@ fn is_woken(waiter: &FetchWaiter) -> bool {
 
 #[test]
 fn acks_all_waits_for_the_followers_of_each() {
-    let t = bench(u64::MAX, &[1, 2]);
-    let turn = t.hold();
-    let mut left =
-        [t.leave(batch(None), Acks::All), t.leave(batch(None), Acks::Leader), t.leave(batch(None), Acks::All)];
-    t.end(turn);
-    let [mut first, one, mut second] = left.each_mut().map(|one| outcome(one).unwrap());
+    let t = fixture(u64::MAX, &[1, 2]);
+    let guard = t.hold();
+    let mut queued = [
+        t.produce_queued(batch(None), Acks::All),
+        t.produce_queued(batch(None), Acks::Leader),
+        t.produce_queued(batch(None), Acks::All),
+    ];
+    t.drain_queue(guard);
+    let [mut first, one, mut second] = queued.each_mut().map(|one| outcome(one).unwrap());
     assert!(one.commit.is_none());
     {
         let mut inner = t.partition.lock();
@@ -312,37 +315,39 @@ fn acks_all_waits_for_the_followers_of_each() {
 
 #[test]
 fn many_and_large_batches_take_several_writes_and_keep_their_order() {
-    let t = bench_without_syncs();
-    let turn = t.hold();
+    let t = fixture_without_syncs();
+    let guard = t.hold();
     let sizes = (0..200).map(|n| if n % 7 == 0 { 400_000 } else { n });
-    let mut left = t.leave_each(sizes.map(|bytes| of_producer(1, 0, &vec![b'x'; bytes])).zip(0..).map(|(batch, n)| {
-        // Each batch has its own producer, so that only the size and count limits split the writes.
-        let mut batch = batch.to_vec();
-        batch[43..51].copy_from_slice(&i64::from(n).to_be_bytes());
-        let crc = logbus_wire::batch::compute_crc(&batch);
-        batch[17..21].copy_from_slice(&crc.to_be_bytes());
-        batch.into()
-    }));
-    t.end(turn);
-    assert_eq!(base_offsets(&mut left), (0..200).map(Ok).collect::<Vec<_>>());
+    let mut queued = t.produce_all_queued(sizes.map(|bytes| idempotent_batch(1, 0, &vec![b'x'; bytes])).zip(0..).map(
+        |(batch, n)| {
+            // Each batch has its own producer, so that only the size and count limits split the writes.
+            let mut batch = batch.to_vec();
+            batch[43..51].copy_from_slice(&i64::from(n).to_be_bytes());
+            let crc = logbus_wire::batch::compute_crc(&batch);
+            batch[17..21].copy_from_slice(&crc.to_be_bytes());
+            batch.into()
+        },
+    ));
+    t.drain_queue(guard);
+    assert_eq!(base_offsets(&mut queued), (0..200).map(Ok).collect::<Vec<_>>());
 }
 
 #[test]
 fn combiner_hands_off_to_a_task_after_its_rounds() {
-    let t = bench_without_syncs();
+    let t = fixture_without_syncs();
     let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
     runtime.block_on(async {
-        let turn = t.hold();
-        let share = MOST_TOGETHER * TIMES_FOR_OTHERS;
-        let mut left = t.leave_each((0..share + 10).map(|_| batch(None)));
-        t.end(turn);
-        assert!(left[share - 1].try_recv().is_ok());
+        let guard = t.hold();
+        let share = MAX_COMBINED_BATCHES * MAX_COMBINE_ROUNDS;
+        let mut queued = t.produce_all_queued((0..share + 10).map(|_| batch(None)));
+        t.drain_queue(guard);
+        assert!(queued[share - 1].try_recv().is_ok());
         assert!(
-            matches!(left[share].try_recv(), Err(TryRecvError::Empty)),
+            matches!(queued[share].try_recv(), Err(TryRecvError::Empty)),
             "the combiner's own response is sent first"
         );
-        let mut late = t.leave(batch(None), Acks::Leader);
-        for (n, one) in (share..).zip(&mut left[share..]) {
+        let mut late = t.produce_queued(batch(None), Acks::Leader);
+        for (n, one) in (share..).zip(&mut queued[share..]) {
             assert_eq!(one.await.unwrap().unwrap().base_offset, Offset(n as i64));
         }
         tokio::task::yield_now().await;
@@ -357,17 +362,17 @@ fn combiner_hands_off_to_a_task_after_its_rounds() {
 
 #[test]
 fn runtime_shutdown_closes_the_channels_of_queued_batches() {
-    let t = bench_without_syncs();
+    let t = fixture_without_syncs();
     let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
-    let mut left = {
+    let mut queued = {
         let _inside = runtime.enter();
-        let turn = t.hold();
-        let left = t.leave_each((0..=MOST_TOGETHER * TIMES_FOR_OTHERS).map(|_| batch(None)));
-        t.end(turn);
-        left
+        let guard = t.hold();
+        let queued = t.produce_all_queued((0..=MAX_COMBINED_BATCHES * MAX_COMBINE_ROUNDS).map(|_| batch(None)));
+        t.drain_queue(guard);
+        queued
     };
     drop(runtime);
-    assert!(matches!(left.last_mut().unwrap().try_recv(), Err(TryRecvError::Closed)));
+    assert!(matches!(queued.last_mut().unwrap().try_recv(), Err(TryRecvError::Closed)));
     assert!(t.produce(Acks::Leader).is_ok(), "the combiner is free again");
 }
 
@@ -375,7 +380,7 @@ fn runtime_shutdown_closes_the_channels_of_queued_batches() {
 type Written = Vec<(i64, i32)>;
 
 /// Asserts that the log holds exactly the acknowledged batches, in the order in which each producer sent them.
-fn check(t: &Bench, written: &[Written]) {
+fn check(t: &Fixture, written: &[Written]) {
     let mut expected = vec![None; written.iter().map(Vec::len).sum()];
     for (producer, batches) in written.iter().enumerate() {
         assert!(batches.is_sorted(), "producer {producer}: its order is kept");
@@ -399,7 +404,7 @@ fn check(t: &Bench, written: &[Written]) {
 }
 
 /// Runs `work` with a timeout, so that a lost response fails the test instead of hanging it.
-fn in_time<R: Send + 'static>(work: impl FnOnce() -> R + Send + 'static) -> R {
+fn with_timeout<R: Send + 'static>(work: impl FnOnce() -> R + Send + 'static) -> R {
     let (done, wait) = std::sync::mpsc::channel();
     thread::spawn(move || done.send(work()));
     wait.recv_timeout(Duration::from_secs(120)).expect("every append completes")
@@ -410,8 +415,8 @@ fn pipelined_appends_from_many_threads_complete_in_order() {
     const THREADS: i64 = 8;
     const EACH: i32 = 1500;
     const IN_FLIGHT: usize = 5;
-    in_time(|| {
-        let t = bench_without_syncs();
+    with_timeout(|| {
+        let t = fixture_without_syncs();
         let written: Vec<Written> = thread::scope(|scope| {
             let produce = |producer: i64| {
                 let mut waiting = std::collections::VecDeque::new();
@@ -423,7 +428,7 @@ fn pipelined_appends_from_many_threads_complete_in_order() {
                     }
                 };
                 for sequence in 0..EACH {
-                    let batch = of_producer(producer, sequence, &[b'v'; 100]);
+                    let batch = idempotent_batch(producer, sequence, &[b'v'; 100]);
                     waiting.push_back((sequence, t.partition.produce(batch, Acks::Leader, 9, NOW).unwrap()));
                     if waiting.len() == IN_FLIGHT {
                         written.extend(waiting.pop_front().map(answer));
@@ -443,9 +448,9 @@ fn pipelined_appends_from_many_threads_complete_in_order() {
 fn concurrent_appends_reads_and_syncs_lose_nothing() {
     const TASKS: i64 = 50;
     const EACH: i32 = 100;
-    in_time(|| {
+    with_timeout(|| {
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(4).build().unwrap();
-        let t = Arc::new(bench(10, &[1]));
+        let t = Arc::new(fixture(10, &[1]));
         let written = runtime.block_on(async {
             let done = Arc::new(AtomicBool::new(false));
             let (reading, until) = (Arc::clone(&t), Arc::clone(&done));
@@ -463,7 +468,7 @@ fn concurrent_appends_reads_and_syncs_lose_nothing() {
                     tokio::spawn(async move {
                         let mut written = Written::new();
                         for sequence in 0..EACH {
-                            let batch = of_producer(producer, sequence, &[b'v'; 100]);
+                            let batch = idempotent_batch(producer, sequence, &[b'v'; 100]);
                             let appended = match t.partition.produce(batch, Acks::All, 9, NOW).unwrap() {
                                 Produced::Now(appended) => appended,
                                 Produced::Soon(appending) => appending.await.unwrap().unwrap(),

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::super::{Leadership, QuorumError, QuorumSettings};
-use super::copy::Copy;
+use super::local_log::LocalLog;
 use crate::runtime::peers::security::Outbound;
 use logbus_client::{ClientConfig, ClientError, Connection};
 use logbus_log::LogError;
@@ -31,20 +31,20 @@ const MAX_WAIT: Duration = Duration::from_millis(500);
 /// Maximum bytes per fetch. KRaft's `MAX_FETCH_SIZE` is 1 MiB, but batches here are read whole.
 const FETCH_BYTES: i32 = 8 << 20;
 /// Maximum bytes per FetchSnapshot request.
-const PIECE_BYTES: i32 = 1 << 20;
+const CHUNK_BYTES: i32 = 1 << 20;
 /// Backoff when no controller or leader is available.
-const PAUSE: Duration = Duration::from_millis(100);
+const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 
 /// The observer's view of the controllers.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Known {
+pub(super) struct KnownControllers {
     leader: Option<BrokerId>,
     epoch: LeaderEpoch,
     /// The addresses of the controllers.
     addresses: BTreeMap<BrokerId, String>,
 }
 
-impl Known {
+impl KnownControllers {
     pub(super) fn leader_endpoint(&self) -> Option<(BrokerId, String)> {
         let leader = self.leader?;
         Some((leader, self.addresses.get(&leader)?.clone()))
@@ -53,7 +53,7 @@ impl Known {
 
 /// Receivers for the fetcher's state.
 pub(super) struct Channels {
-    pub(super) known: watch::Receiver<Known>,
+    pub(super) controllers: watch::Receiver<KnownControllers>,
     pub(super) leadership: watch::Receiver<Leadership>,
     pub(super) failure: watch::Receiver<Option<String>>,
     pub(super) high_watermark: watch::Receiver<Offset>,
@@ -66,10 +66,10 @@ pub(super) struct Follower {
     cluster_id: String,
     bootstrap: Vec<String>,
     next_bootstrap: usize,
-    copy: Arc<Mutex<Copy>>,
+    local_log: Arc<Mutex<LocalLog>>,
     client: ClientConfig,
     connection: Option<Connection>,
-    known: watch::Sender<Known>,
+    controllers: watch::Sender<KnownControllers>,
     leadership: watch::Sender<Leadership>,
     failure: watch::Sender<Option<String>>,
     high_watermark: watch::Sender<Offset>,
@@ -80,12 +80,12 @@ enum FollowError {
     /// A controller or network error. A retry or another controller may succeed.
     Remote(String),
     /// A local disk failure or corrupt data, which is fatal.
-    Own(LogError),
+    Local(LogError),
 }
 
 impl From<LogError> for FollowError {
     fn from(fault: LogError) -> FollowError {
-        FollowError::Own(fault)
+        FollowError::Local(fault)
     }
 }
 
@@ -100,7 +100,7 @@ impl Follower {
         settings: &QuorumSettings,
         outbound: &Outbound,
         bootstrap: Vec<String>,
-        copy: Arc<Mutex<Copy>>,
+        local_log: Arc<Mutex<LocalLog>>,
     ) -> Result<(Follower, Channels), QuorumError> {
         let endpoint = |voter: &super::super::Voter| {
             let at = voter.endpoints.first()?;
@@ -118,26 +118,27 @@ impl Follower {
             security: outbound.security.clone(),
             ..ClientConfig::new(Vec::new())
         };
-        let (known, known_seen) = watch::channel(Known { epoch: LeaderEpoch::NONE, addresses, ..Known::default() });
+        let (known, known_seen) =
+            watch::channel(KnownControllers { epoch: LeaderEpoch::NONE, addresses, ..KnownControllers::default() });
         let (leadership, leadership_seen) = watch::channel(Leadership::default());
         let (failure, failure_seen) = watch::channel(None);
-        let (high_watermark, high_watermark_seen) = watch::channel(copy.lock().high_watermark());
+        let (high_watermark, high_watermark_seen) = watch::channel(local_log.lock().high_watermark());
         let follower = Follower {
             node_id: settings.node_id,
             directory_id: settings.directory_id,
             cluster_id: settings.cluster_id.clone(),
             bootstrap,
             next_bootstrap: 0,
-            copy,
+            local_log,
             client,
             connection: None,
-            known,
+            controllers: known,
             leadership,
             failure,
             high_watermark,
         };
         let channels = Channels {
-            known: known_seen,
+            controllers: known_seen,
             leadership: leadership_seen,
             failure: failure_seen,
             high_watermark: high_watermark_seen,
@@ -147,20 +148,20 @@ impl Follower {
 
     /// Fetches until the disk fails or the task is aborted.
     pub(super) async fn run(mut self) {
-        let mut complained = String::new();
+        let mut last_error = String::new();
         loop {
-            match self.round().await {
-                Ok(()) => complained.clear(),
+            match self.fetch_once().await {
+                Ok(()) => last_error.clear(),
                 Err(FollowError::Remote(why)) => {
-                    if why != complained {
+                    if why != last_error {
                         tracing::warn!("failed to fetch the metadata log: {why}");
-                        complained = why;
+                        last_error = why;
                     }
                     self.connection = None;
                     self.forget_leader();
-                    tokio::time::sleep(PAUSE).await;
+                    tokio::time::sleep(RETRY_BACKOFF).await;
                 }
-                Err(FollowError::Own(fault)) => {
+                Err(FollowError::Local(fault)) => {
                     self.failure.send_replace(Some(format!("the local metadata log failed: {fault}")));
                     return;
                 }
@@ -169,46 +170,46 @@ impl Follower {
     }
 
     /// Runs disk work on a blocking thread, so that a slow sync does not delay this broker's heartbeats.
-    async fn with_copy<T: Send + 'static>(
+    async fn with_local_log<T: Send + 'static>(
         &self,
-        work: impl FnOnce(&mut Copy) -> Result<T, LogError> + Send + 'static,
+        work: impl FnOnce(&mut LocalLog) -> Result<T, LogError> + Send + 'static,
     ) -> Result<T, FollowError> {
-        let (copy, high_watermark) = (Arc::clone(&self.copy), self.high_watermark.clone());
+        let (local_log, high_watermark) = (Arc::clone(&self.local_log), self.high_watermark.clone());
         let done = tokio::task::spawn_blocking(move || {
-            let mut copy = copy.lock();
-            if copy.is_closed() {
+            let mut local_log = local_log.lock();
+            if local_log.is_closed() {
                 return Err(FollowError::Remote("the node is shutting down".to_owned()));
             }
-            let result = work(&mut copy)?;
-            high_watermark.send_replace(copy.high_watermark());
+            let result = work(&mut local_log)?;
+            high_watermark.send_replace(local_log.high_watermark());
             Ok(result)
         });
         done.await.map_err(|e| FollowError::Remote(e.to_string()))?
     }
 
     fn forget_leader(&self) {
-        self.known.send_modify(|known| known.leader = None);
+        self.controllers.send_modify(|known| known.leader = None);
         self.leadership.send_if_modified(|now| now.leader.take().is_some());
     }
 
     /// Updates the known leader from a response, unless the response has an older epoch.
-    fn learn(&self, response: &FetchResponse, data: &PartitionData) {
-        let told = &data.current_leader;
-        self.known.send_if_modified(|known| {
+    fn update_leader(&self, response: &FetchResponse, data: &PartitionData) {
+        let current_leader = &data.current_leader;
+        self.controllers.send_if_modified(|known| {
             for node in &response.node_endpoints {
                 known.addresses.insert(BrokerId(node.node_id), logbus_model::address(&node.host, node.port));
             }
-            let epoch = LeaderEpoch(told.leader_epoch);
-            if epoch < known.epoch || told.leader_epoch < 0 {
+            let epoch = LeaderEpoch(current_leader.leader_epoch);
+            if epoch < known.epoch || current_leader.leader_epoch < 0 {
                 return false;
             }
-            let leader = (told.leader_id >= 0).then_some(BrokerId(told.leader_id));
+            let leader = (current_leader.leader_id >= 0).then_some(BrokerId(current_leader.leader_id));
             let changed = epoch > known.epoch || known.leader != leader;
             (known.epoch, known.leader) = (epoch, leader);
             changed
         });
         let (leader, epoch) = {
-            let known = self.known.borrow();
+            let known = self.controllers.borrow();
             (known.leader, known.epoch)
         };
         let now = Leadership { leader, epoch, active: false };
@@ -216,7 +217,7 @@ impl Follower {
     }
 
     async fn connection(&mut self) -> Result<Connection, FollowError> {
-        let leader = self.known.borrow().leader_endpoint().map(|(_, address)| address);
+        let leader = self.controllers.borrow().leader_endpoint().map(|(_, address)| address);
         if let Some(connection) = self.connection.as_ref().filter(|c| !c.is_closed())
             && leader.as_deref().is_none_or(|address| address == connection.address())
         {
@@ -231,7 +232,7 @@ impl Follower {
         Ok(connection)
     }
 
-    async fn round(&mut self) -> Result<(), FollowError> {
+    async fn fetch_once(&mut self) -> Result<(), FollowError> {
         let connection = self.connection().await?;
         let version = connection.versions().pick::<FetchRequest>(17).ok_or_else(|| {
             FollowError::Remote(format!(
@@ -239,8 +240,8 @@ impl Follower {
                 connection.address()
             ))
         })?;
-        let (end, last_epoch) = self.copy.lock().end();
-        let request = self.fetch(end, last_epoch);
+        let (end, last_epoch) = self.local_log.lock().end();
+        let request = self.fetch_request(end, last_epoch);
         let response = connection.send_in(&request, version, self.client.request_timeout).await?;
         let refused = |what: &str, code: i16| {
             FollowError::Remote(format!(
@@ -258,21 +259,21 @@ impl Follower {
                 connection.address()
             )));
         };
-        self.learn(&response, data);
+        self.update_leader(&response, data);
         match ErrorCode::from_code(data.error_code) {
             ErrorCode::None => {}
             // The response named the current leader, if there is one.
             ErrorCode::NotLeaderOrFollower | ErrorCode::FencedLeaderEpoch | ErrorCode::UnknownLeaderEpoch => {
                 self.connection = None;
-                if self.known.borrow().leader.is_none() {
-                    tokio::time::sleep(PAUSE).await;
+                if self.controllers.borrow().leader.is_none() {
+                    tokio::time::sleep(RETRY_BACKOFF).await;
                 }
                 return Ok(());
             }
             code => return Err(refused("Fetch of the metadata log", code.code())),
         }
         let Leadership { leader, epoch, .. } = *self.leadership.borrow();
-        self.with_copy(move |copy| copy.follow(leader, epoch)).await?;
+        self.with_local_log(move |local_log| local_log.record_leader(leader, epoch)).await?;
         if data.snapshot_id.end_offset >= 0 {
             let name =
                 CheckpointName { end: Offset(data.snapshot_id.end_offset), epoch: LeaderEpoch(data.snapshot_id.epoch) };
@@ -280,22 +281,22 @@ impl Follower {
         }
         if data.diverging_epoch.epoch >= 0 || data.diverging_epoch.end_offset >= 0 {
             let (epoch, end) = (LeaderEpoch(data.diverging_epoch.epoch), Offset(data.diverging_epoch.end_offset));
-            return self.with_copy(move |copy| copy.truncate(epoch, end)).await;
+            return self.with_local_log(move |local_log| local_log.truncate(epoch, end)).await;
         }
         let (records, high_watermark) = (data.records.clone(), Offset(data.high_watermark));
-        self.with_copy(move |copy| {
+        self.with_local_log(move |local_log| {
             if let Some(records) = &records {
-                copy.append(records)?;
+                local_log.append(records)?;
             }
-            copy.commit(high_watermark)
+            local_log.commit(high_watermark)
         })
         .await
     }
 
-    fn fetch(&self, end: Offset, last_epoch: LeaderEpoch) -> FetchRequest {
+    fn fetch_request(&self, end: Offset, last_epoch: LeaderEpoch) -> FetchRequest {
         let partition = FetchPartition {
             partition: 0,
-            current_leader_epoch: self.known.borrow().epoch.get(),
+            current_leader_epoch: self.controllers.borrow().epoch.get(),
             fetch_offset: end.get(),
             last_fetched_epoch: last_epoch.get(),
             log_start_offset: -1,
@@ -319,12 +320,12 @@ impl Follower {
 
     async fn fetch_snapshot(&self, connection: &Connection, name: CheckpointName) -> Result<(), FollowError> {
         tracing::info!(end = name.end.get(), "fetching a metadata snapshot");
-        let (path, file) = self.with_copy(move |copy| copy.incoming(name)).await?;
+        let (path, file) = self.with_local_log(move |local_log| local_log.create_incoming_snapshot(name)).await?;
         let mut position: i64 = 0;
         loop {
             let partition = FetchSnapshotRequestPartitionSnapshot {
                 partition: 0,
-                current_leader_epoch: self.known.borrow().epoch.get(),
+                current_leader_epoch: self.controllers.borrow().epoch.get(),
                 snapshot_id: FetchSnapshotRequestSnapshotId { end_offset: name.end.get(), epoch: name.epoch.get() },
                 position,
                 replica_directory_id: self.directory_id,
@@ -332,35 +333,35 @@ impl Follower {
             let request = FetchSnapshotRequest {
                 cluster_id: Some(self.cluster_id.clone()),
                 replica_id: self.node_id.get(),
-                max_bytes: PIECE_BYTES,
+                max_bytes: CHUNK_BYTES,
                 topics: vec![FetchSnapshotRequestTopicSnapshot {
                     name: METADATA_TOPIC.to_owned(),
                     partitions: vec![partition],
                 }],
             };
             let response = connection.send(&request).await?;
-            let piece = response.topics.first().and_then(|topic| topic.partitions.first());
-            let code = piece.map_or(response.error_code, |p| p.error_code.max(response.error_code));
-            let Some(piece) = piece.filter(|_| code == 0) else {
+            let chunk = response.topics.first().and_then(|topic| topic.partitions.first());
+            let code = chunk.map_or(response.error_code, |p| p.error_code.max(response.error_code));
+            let Some(chunk) = chunk.filter(|_| code == 0) else {
                 let code = ErrorCode::from_code(code).name();
                 return Err(FollowError::Remote(format!("{} rejected FetchSnapshot: {code}", connection.address())));
             };
-            if piece.position != position || piece.unaligned_records.is_empty() {
+            if chunk.position != position || chunk.unaligned_records.is_empty() {
                 return Err(FollowError::Remote(format!(
                     "{} sent an empty snapshot chunk or one at the wrong position",
                     connection.address()
                 )));
             }
             let io = |action, source| LogError::Io { action, path: path.clone(), source };
-            file.write_all_at(&piece.unaligned_records, position as u64).map_err(|e| io("write to", e))?;
-            position += piece.unaligned_records.len() as i64;
-            if position >= piece.size {
+            file.write_all_at(&chunk.unaligned_records, position as u64).map_err(|e| io("write to", e))?;
+            position += chunk.unaligned_records.len() as i64;
+            if position >= chunk.size {
                 break;
             }
         }
-        self.with_copy(move |copy| {
+        self.with_local_log(move |local_log| {
             file.sync_all().map_err(|source| LogError::Io { action: "sync", path: path.clone(), source })?;
-            copy.install(name, &path)
+            local_log.install(name, &path)
         })
         .await
     }

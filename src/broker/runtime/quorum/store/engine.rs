@@ -10,7 +10,7 @@ use openraft::OptionalSend;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use tokio::sync::oneshot;
 
-use super::{Job, LogStore, READ_BYTES, Reader, STREAM_BYTES, note_members};
+use super::{Job, LogStore, READ_BYTES, Reader, STREAM_BYTES, track_membership};
 use crate::runtime::quorum::entries::to_batches;
 use crate::runtime::quorum::types::{Entry, LogId, Types, Vote, log_id, offset_of};
 use logbus_model::{Offset, TimestampMs};
@@ -51,15 +51,15 @@ impl RaftLogReader<Types> for Reader {
         // Stream in chunks. Holding a whole command, or the whole log at startup, would leave the heap at that size.
         let (from, to) = bounds(&range);
         let shared = Arc::clone(&self.shared);
-        let pieces = stream::try_unfold(from, move |from| {
+        let chunks = stream::try_unfold(from, move |from| {
             let shared = Arc::clone(&shared);
             async move {
-                let piece = shared.read(from, to, Some(STREAM_BYTES)).await?;
-                let next = piece.last().map(|entry| offset_of(&entry.log_id).next());
-                io::Result::Ok(next.map(|next| (stream::iter(piece.into_iter().map(Ok)), next)))
+                let chunk = shared.read(from, to, Some(STREAM_BYTES)).await?;
+                let next = chunk.last().map(|entry| offset_of(&entry.log_id).next());
+                io::Result::Ok(next.map(|next| (stream::iter(chunk.into_iter().map(Ok)), next)))
             }
         });
-        Box::pin(pieces.try_flatten())
+        Box::pin(chunks.try_flatten())
     }
 
     async fn read_vote(&mut self) -> Result<Option<Vote>, io::Error> {
@@ -108,7 +108,7 @@ impl RaftLogStorage<Types> for LogStore {
     {
         let entries: Vec<Entry> = entries.into_iter().collect();
         for entry in &entries {
-            note_members(&mut self.members, entry);
+            track_membership(&mut self.members, entry);
         }
         let leader = self.shared.tail.lock().vote.map_or(self.shared.node_id, |vote| vote.leader_id.voted_for);
         let batches = to_batches(&entries, leader, &self.members, TimestampMs::now())?;

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use super::TAIL;
+use super::MAX_TAIL_ENTRIES;
 use crate::runtime::quorum::types::{Entry, LogId, Vote, offset_of};
 use logbus_model::Offset;
 
@@ -49,10 +49,10 @@ impl Tail {
     /// Evicts old entries once the log is written up to `end`.
     pub(super) fn on_written(&mut self, end: Offset) {
         let evictable = self.entries.partition_point(|entry| offset_of(&entry.log_id) < end);
-        let surplus = self.entries.len().saturating_sub(TAIL);
+        let surplus = self.entries.len().saturating_sub(MAX_TAIL_ENTRIES);
         self.entries.drain(..surplus.min(evictable));
         // A command with many records may have grown the buffer.
-        self.entries.shrink_to(2 * TAIL);
+        self.entries.shrink_to(2 * MAX_TAIL_ENTRIES);
     }
 
     pub(super) fn truncate(&mut self, from: Offset) {

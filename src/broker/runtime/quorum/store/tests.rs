@@ -73,7 +73,7 @@ async fn truncating_inside_a_batch_keeps_its_first_records() {
 async fn a_range_may_begin_and_end_inside_batches() {
     let dir = tempfile::tempdir().unwrap();
     let (mut store, closer) = open(dir.path());
-    let written = entries(1, 0..2 * TAIL as i64 + 300);
+    let written = entries(1, 0..2 * MAX_TAIL_ENTRIES as i64 + 300);
     for command in written.chunks(100) {
         append_synced(&mut store, command.to_vec()).await.unwrap();
     }
@@ -91,12 +91,17 @@ async fn a_range_may_begin_and_end_inside_batches() {
 async fn entries_are_streamed_whole_and_in_order_from_disk_and_from_memory() {
     let dir = tempfile::tempdir().unwrap();
     let (mut store, closer) = open(dir.path());
-    let written = entries(1, 0..3 * TAIL as i64);
-    for command in written.chunks(2 * TAIL) {
+    let written = entries(1, 0..3 * MAX_TAIL_ENTRIES as i64);
+    for command in written.chunks(2 * MAX_TAIL_ENTRIES) {
         append_synced(&mut store, command.to_vec()).await.unwrap();
-        assert_eq!(store.shared.tail.lock().entries.len(), TAIL);
+        assert_eq!(store.shared.tail.lock().entries.len(), MAX_TAIL_ENTRIES);
     }
-    for (from, to) in [(0, 3 * TAIL), (5, 2 * TAIL + 9), (TAIL, TAIL + 1), (3 * TAIL - 2, 3 * TAIL)] {
+    for (from, to) in [
+        (0, 3 * MAX_TAIL_ENTRIES),
+        (5, 2 * MAX_TAIL_ENTRIES + 9),
+        (MAX_TAIL_ENTRIES, MAX_TAIL_ENTRIES + 1),
+        (3 * MAX_TAIL_ENTRIES - 2, 3 * MAX_TAIL_ENTRIES),
+    ] {
         let mut reader = store.get_log_reader().await;
         let streamed = reader.entries_stream(from as u64..to as u64).await;
         let streamed: Vec<Entry> = std::pin::pin!(streamed).try_collect().await.unwrap();
@@ -200,7 +205,7 @@ fn appends_reads_and_observer_fetches_do_not_wait_for_a_blocked_disk() {
         let fetch =
             FollowerFetch { id: BrokerId(4), directory_id: Uuid(4), from: Offset(5), last_epoch, most: 1 << 20 };
         match shared.read_committed(&fetch, Offset(8)).unwrap() {
-            Stretch::Batches { bytes, high_watermark, .. } => (bytes.to_vec(), high_watermark),
+            MetadataFetchResult::Batches { bytes, high_watermark, .. } => (bytes.to_vec(), high_watermark),
             other => panic!("{other:?}"),
         }
     };

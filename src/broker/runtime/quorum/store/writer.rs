@@ -87,7 +87,7 @@ impl Writer {
     }
 
     /// Retries a write while the disk is full. The reserve file is released first.
-    fn until_it_fits<T>(
+    fn retry_while_disk_full<T>(
         &mut self,
         max_attempts: u32,
         mut write: impl FnMut(&mut Writer) -> Result<T, LogError>,
@@ -125,7 +125,7 @@ impl Writer {
             let header = BatchHeader::parse(bytes).map_err(|e| corrupt(e.to_string()))?;
             parsed.push(BatchToAppend { header, bytes });
         }
-        self.until_it_fits(u32::MAX, |_| {
+        self.retry_while_disk_full(u32::MAX, |_| {
             let mut inner = shared.inner.lock();
             // A failed append that rolled a segment may have written its first batches.
             let rest = &parsed[parsed.partition_point(|batch| batch.header.next_offset() <= inner.end())..];
@@ -137,9 +137,9 @@ impl Writer {
         })?;
         let end = {
             let mut inner = shared.inner.lock();
-            let room = inner.room;
-            inner.log.keep_room(room)?;
-            inner.batch = Vec::new();
+            let reserved_bytes = inner.reserved_bytes;
+            inner.log.preallocate(reserved_bytes)?;
+            inner.cached_batch = Vec::new();
             inner.end()
         };
         shared.tail.lock().on_written(end);
@@ -164,14 +164,14 @@ impl Writer {
 
     fn truncate(&mut self, from: Offset) -> Result<(), LogError> {
         let boundary =
-            self.until_it_fits(u32::MAX, |writer| truncation::prepare(&writer.shared.inner.lock().log, from))?;
+            self.retry_while_disk_full(u32::MAX, |writer| truncation::prepare(&writer.shared.inner.lock().log, from))?;
         let mut inner = self.shared.inner.lock();
-        inner.batch = Vec::new();
+        inner.cached_batch = Vec::new();
         truncation::complete(&mut inner.log, boundary)
     }
 
     fn save_vote(&mut self, vote: &Vote) -> Result<(), LogError> {
-        self.until_it_fits(MAX_VOTE_ATTEMPTS, |writer| writer.vote.save(vote))?;
+        self.retry_while_disk_full(MAX_VOTE_ATTEMPTS, |writer| writer.vote.save(vote))?;
         self.shared.tail.lock().vote = Some(*vote);
         Ok(())
     }

@@ -30,17 +30,17 @@ const POLLS: i32 = 20_000;
 
 /// How the mock leader handles requests.
 #[derive(Clone, Copy, PartialEq)]
-enum Mood {
+enum Behavior {
     Serves,
     /// Closes each connection at its first fetch.
-    HangsUp,
+    Disconnects,
     /// Delays each fetch response, as a slow link does.
-    TakesItsTime,
+    Slow,
 }
 
 struct Leader {
     partition: Arc<Partition>,
-    mood: Arc<Mutex<Mood>>,
+    behavior: Arc<Mutex<Behavior>>,
 }
 
 impl Leader {
@@ -63,10 +63,10 @@ impl Leader {
             write_response_header(&mut out, key, version, header.correlation_id);
             match key {
                 ApiKey::ApiVersions => Self::versions().write(&mut out, version),
-                ApiKey::Fetch if *self.mood.lock() == Mood::HangsUp => return,
+                ApiKey::Fetch if *self.behavior.lock() == Behavior::Disconnects => return,
                 ApiKey::Fetch => {
-                    let takes_its_time = *self.mood.lock() == Mood::TakesItsTime;
-                    if takes_its_time {
+                    let is_slow = *self.behavior.lock() == Behavior::Slow;
+                    if is_slow {
                         tokio::time::sleep(Duration::from_millis(250)).await;
                     }
                     let request = FetchRequest::read(&mut input, version).unwrap();
@@ -117,19 +117,19 @@ impl Leader {
 
     fn read(&self, request: &FetchRequest) -> Vec<FetchableTopicResponse> {
         let topics = request.topics.iter().map(|topic| {
-            let partitions = topic.partitions.iter().map(|asked| {
+            let partitions = topic.partitions.iter().map(|requested| {
                 let read = self.partition.read(&ReadRequest {
-                    offset: Offset(asked.fetch_offset),
-                    max_bytes: asked.partition_max_bytes as usize,
+                    offset: Offset(requested.fetch_offset),
+                    max_bytes: requested.partition_max_bytes as usize,
                     at_least_one: true,
                     isolation: Isolation::Replica,
-                    current_epoch: LeaderEpoch(asked.current_leader_epoch),
-                    last_fetched_epoch: LeaderEpoch(asked.last_fetched_epoch),
+                    current_epoch: LeaderEpoch(requested.current_leader_epoch),
+                    last_fetched_epoch: LeaderEpoch(requested.last_fetched_epoch),
                     leader_only: true,
                     follower: Some(FollowerRead {
                         id: BrokerId(request.replica_state.replica_id),
                         broker_epoch: request.replica_state.replica_epoch,
-                        log_start: Offset(asked.log_start_offset),
+                        log_start: Offset(requested.log_start_offset),
                         standing: ReplicaEligibility { epoch: Some(1), active: true },
                         now: NOW,
                     }),
@@ -161,9 +161,9 @@ impl Leader {
     }
 
     fn list_offsets(&self, request: &ListOffsetsRequest) -> ListOffsetsResponse {
-        let asked = &request.topics[0].partitions[0];
+        let requested = &request.topics[0].partitions[0];
         let inner = self.partition.lock();
-        let offset = if asked.timestamp == -1 { inner.log.end_offset() } else { inner.log.start_offset() };
+        let offset = if requested.timestamp == -1 { inner.log.end_offset() } else { inner.log.start_offset() };
         let partition = ListOffsetsPartitionResponse { offset: offset.get(), ..Default::default() };
         let topic = ListOffsetsTopicResponse { name: request.topics[0].name.clone(), partitions: vec![partition] };
         ListOffsetsResponse { topics: vec![topic], ..Default::default() }
@@ -183,7 +183,8 @@ struct Pair {
 async fn pair_over_a_socket() -> Pair {
     let first = assignment(1, 0, 0, &[1, 2]);
     let node = Node::new(1, first.clone(), config(1, None));
-    let leader = Arc::new(Leader { partition: Arc::clone(&node.partition), mood: Arc::new(Mutex::new(Mood::Serves)) });
+    let leader =
+        Arc::new(Leader { partition: Arc::clone(&node.partition), behavior: Arc::new(Mutex::new(Behavior::Serves)) });
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let port = listener.local_addr().unwrap().port();
     tokio::spawn(Arc::clone(&leader).serve(listener));
@@ -236,7 +237,7 @@ async fn pair_over_a_socket() -> Pair {
 
 impl Pair {
     /// Waits until the follower has the leader's log, and both know that it is committed.
-    async fn in_step(&self) {
+    async fn wait_in_sync(&self) {
         let ends = |partition: &Partition| {
             let inner = partition.lock();
             (inner.log.end_offset(), inner.state.high_watermark())
@@ -257,11 +258,11 @@ async fn fetcher_keeps_the_follower_in_sync_until_stopped() {
     let pair = pair_over_a_socket().await;
     pair.node.produce(b"before it begins", Acks::All).unwrap();
     pair.replication.start();
-    pair.in_step().await;
+    pair.wait_in_sync().await;
     for n in 0..50u8 {
         pair.node.produce(&[n; 100], Acks::All).unwrap();
     }
-    pair.in_step().await;
+    pair.wait_in_sync().await;
     pair.replication.leave((Uuid(7), 0));
     assert_eq!(pair.replication.followed(), 0);
     pair.replication.shutdown().await;
@@ -273,20 +274,20 @@ async fn fetcher_keeps_the_follower_in_sync_until_stopped() {
 #[tokio::test]
 async fn fetcher_reconnects_after_a_disconnect() {
     let pair = pair_over_a_socket().await;
-    *pair.leader.mood.lock() = Mood::HangsUp;
+    *pair.leader.behavior.lock() = Behavior::Disconnects;
     pair.node.produce(b"a", Acks::All).unwrap();
     pair.replication.start();
     tokio::time::sleep(Duration::from_millis(30)).await;
     assert_eq!(pair.follower.lock().log.end_offset(), Offset(0));
-    *pair.leader.mood.lock() = Mood::Serves;
-    pair.in_step().await;
+    *pair.leader.behavior.lock() = Behavior::Serves;
+    pair.wait_in_sync().await;
     pair.replication.shutdown().await;
 }
 
 #[tokio::test]
 async fn new_partitions_do_not_starve_a_slow_response() {
     let pair = pair_over_a_socket().await;
-    *pair.leader.mood.lock() = Mood::TakesItsTime;
+    *pair.leader.behavior.lock() = Behavior::Slow;
     pair.node.produce(b"a", Acks::Leader).unwrap();
     pair.replication.start();
     pair.replicas.place(Placement {
@@ -321,7 +322,7 @@ async fn fetcher_finds_the_leaders_log_start_offset() {
         inner.log.delete_records(Offset(2)).unwrap();
     }
     pair.replication.start();
-    pair.in_step().await;
+    pair.wait_in_sync().await;
     assert_eq!(pair.follower.log_start(), Offset(2));
     pair.replication.shutdown().await;
 }
@@ -330,7 +331,7 @@ async fn fetcher_finds_the_leaders_log_start_offset() {
 async fn response_for_an_old_leader_epoch_does_not_end_the_next_one() {
     let pair = pair_over_a_socket().await;
     pair.replication.start();
-    pair.in_step().await;
+    pair.wait_in_sync().await;
     for epoch in 1..=12 {
         // Change the epoch at varying points of the waiting fetch. The leader stays the same, and responds once it has
         // the new epoch.
@@ -341,7 +342,7 @@ async fn response_for_an_old_leader_epoch_does_not_end_the_next_one() {
         pair.replication.follow(&pair.follower, BrokerId(1), LeaderEpoch(epoch));
         pair.node.partition.assign(next).unwrap();
         pair.node.produce(b"of this term", Acks::Leader).unwrap();
-        pair.in_step().await;
+        pair.wait_in_sync().await;
     }
     pair.replication.shutdown().await;
 }

@@ -30,11 +30,11 @@ fn entry(text: &str) -> AccessControlEntryRecord {
 }
 
 /// Returns the verdict for alice at 10.0.0.7.
-fn judged(entries: &[&str], operation: Operation, kind: ResourceType, name: &str) -> &'static str {
+fn verdict(entries: &[&str], operation: Operation, kind: ResourceType, name: &str) -> &'static str {
     let entries: Vec<_> = entries.iter().map(|text| entry(text)).collect();
     let rules = AccessRules::new(&entries);
-    let whose = rules.whose(&principal("alice"), "10.0.0.7".parse().unwrap());
-    match rules.judge(whose, operation, kind, name) {
+    let resolved = rules.resolve(&principal("alice"), "10.0.0.7".parse().unwrap());
+    match rules.authorize(resolved, operation, kind, name) {
         Verdict::Denied(_) => "denied",
         Verdict::Allowed(_) => "allowed",
         Verdict::NotAllowed => "not allowed",
@@ -44,7 +44,7 @@ fn judged(entries: &[&str], operation: Operation, kind: ResourceType, name: &str
 
 #[test]
 fn deny_wins_over_allow_for_any_pattern() {
-    let read = |entries: &[&str]| judged(entries, Operation::Read, ResourceType::Topic, "orders");
+    let read = |entries: &[&str]| verdict(entries, Operation::Read, ResourceType::Topic, "orders");
     assert_eq!(read(&[]), "no entry");
     assert_eq!(read(&["allow User:bob read topic orders *"]), "not allowed");
     assert_eq!(read(&["allow User:bob read topic payments *", "allow User:bob read group orders *"]), "no entry");
@@ -61,36 +61,36 @@ fn deny_wins_over_allow_for_any_pattern() {
 
 #[test]
 fn allow_implies_describe_but_deny_does_not() {
-    let describe = |entries: &[&str]| judged(entries, Operation::Describe, ResourceType::Topic, "t");
+    let describe = |entries: &[&str]| verdict(entries, Operation::Describe, ResourceType::Topic, "t");
     for right in ["read", "write", "delete", "alter", "describe", "all"] {
         assert_eq!(describe(&[&format!("allow User:alice {right} topic t *")]), "allowed", "{right}");
     }
     assert_eq!(describe(&["allow User:alice create topic t *"]), "not allowed");
     assert_eq!(describe(&["deny User:alice read topic t *", "allow User:alice write topic t *"]), "allowed");
-    let configs = |entries: &[&str]| judged(entries, Operation::DescribeConfigs, ResourceType::Topic, "t");
+    let configs = |entries: &[&str]| verdict(entries, Operation::DescribeConfigs, ResourceType::Topic, "t");
     assert_eq!(configs(&["allow User:alice alterConfigs topic t *"]), "allowed");
     assert_eq!(configs(&["allow User:alice alter topic t *"]), "not allowed");
 }
 
-fn somewhere(entries: &[&str]) -> bool {
+fn can_write_any_topic(entries: &[&str]) -> bool {
     let entries: Vec<_> = entries.iter().map(|text| entry(text)).collect();
     let rules = AccessRules::new(&entries);
-    let whose = rules.whose(&principal("alice"), "10.0.0.7".parse().unwrap());
-    rules.allows_somewhere(whose, Operation::Write, ResourceType::Topic, false)
+    let resolved = rules.resolve(&principal("alice"), "10.0.0.7".parse().unwrap());
+    rules.allows_somewhere(resolved, Operation::Write, ResourceType::Topic, false)
 }
 
 #[test]
 fn authorizes_by_resource_type_unless_fully_denied() {
-    assert!(!somewhere(&[]));
-    assert!(somewhere(&["allow User:alice write topic t *"]));
-    assert!(somewhere(&["allow User:alice write topic t* *"]));
-    assert!(!somewhere(&["allow User:alice read topic t *", "allow User:bob write topic t *"]));
-    assert!(!somewhere(&["allow User:alice write topic t *", "deny User:* write topic * *"]));
-    assert!(!somewhere(&["allow User:alice write topic t *", "deny User:alice write topic t *"]));
-    assert!(!somewhere(&["allow User:alice write topic test *", "deny User:alice all topic te* *"]));
-    assert!(somewhere(&["allow User:alice write topic t* *", "deny User:alice write topic t *"]));
-    assert!(somewhere(&["allow User:alice write topic t* *", "deny User:alice write topic te* *"]));
-    assert!(!somewhere(&["allow User:alice write topic t* *", "deny User:alice write topic t* *"]));
+    assert!(!can_write_any_topic(&[]));
+    assert!(can_write_any_topic(&["allow User:alice write topic t *"]));
+    assert!(can_write_any_topic(&["allow User:alice write topic t* *"]));
+    assert!(!can_write_any_topic(&["allow User:alice read topic t *", "allow User:bob write topic t *"]));
+    assert!(!can_write_any_topic(&["allow User:alice write topic t *", "deny User:* write topic * *"]));
+    assert!(!can_write_any_topic(&["allow User:alice write topic t *", "deny User:alice write topic t *"]));
+    assert!(!can_write_any_topic(&["allow User:alice write topic test *", "deny User:alice all topic te* *"]));
+    assert!(can_write_any_topic(&["allow User:alice write topic t* *", "deny User:alice write topic t *"]));
+    assert!(can_write_any_topic(&["allow User:alice write topic t* *", "deny User:alice write topic te* *"]));
+    assert!(!can_write_any_topic(&["allow User:alice write topic t* *", "deny User:alice write topic t* *"]));
 }
 
 /// Reference implementation that scans every ACL.
@@ -103,7 +103,7 @@ fn naive(
     name: &str,
 ) -> &'static str {
     let here = address_text(host);
-    let about = |e: &&AccessControlEntryRecord| {
+    let matches_resource = |e: &&AccessControlEntryRecord| {
         e.resource_type == kind.code()
             && match PatternType::from_code(e.pattern_type) {
                 PatternType::Literal => e.resource_name == name || e.resource_name == "*",
@@ -122,10 +122,10 @@ fn naive(
             && (e.host == "*" || e.host == here || (e.host == "10.0.0.0/24" && here.starts_with("10.0.0.")))
             && (has == Operation::All || has == operation || is_allow && implied.contains(&has))
     };
-    let all: Vec<_> = entries.iter().filter(about).collect();
-    let mut said: Vec<i8> = all.iter().copied().filter(applies).map(|e| e.permission_type).collect();
-    said.sort_unstable();
-    match said.first() {
+    let all: Vec<_> = entries.iter().filter(matches_resource).collect();
+    let mut permissions: Vec<i8> = all.iter().copied().filter(applies).map(|e| e.permission_type).collect();
+    permissions.sort_unstable();
+    match permissions.first() {
         Some(2) => "denied",
         Some(_) => "allowed",
         None if all.is_empty() => "no entry",
@@ -179,7 +179,7 @@ proptest! {
     ) {
         let (who, host): (Principal, IpAddr) = (principal(who), host.parse().unwrap());
         let rules = AccessRules::new(&entries);
-        let said = match rules.judge(rules.whose(&who, host), operation, ResourceType::Topic, name) {
+        let said = match rules.authorize(rules.resolve(&who, host), operation, ResourceType::Topic, name) {
             Verdict::Denied(entry) => {
                 prop_assert_eq!(entry.permission_type, Permission::Deny.code());
                 "denied"
@@ -200,8 +200,8 @@ proptest! {
         name in select(&NAMES[1..]),
     ) {
         let rules = AccessRules::new(&entries);
-        let whose = rules.whose(&principal("alice"), "10.0.0.7".parse().unwrap());
-        if rules.judge(whose, Operation::Write, ResourceType::Topic, name).allows(false) {
+        let whose = rules.resolve(&principal("alice"), "10.0.0.7".parse().unwrap());
+        if rules.authorize(whose, Operation::Write, ResourceType::Topic, name).allows(false) {
             prop_assert!(rules.allows_somewhere(whose, Operation::Write, ResourceType::Topic, false));
         }
     }

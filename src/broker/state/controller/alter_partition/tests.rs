@@ -13,7 +13,7 @@ fn epoch_of(cluster: &Cluster, id: i32) -> i64 {
 }
 
 /// Builds a request from `sender` for partition 0 of `orders`, with the current epochs.
-fn wish(cluster: &Cluster, sender: i32, isr: &[i32]) -> AlterPartitionRequest {
+fn isr_request(cluster: &Cluster, sender: i32, isr: &[i32]) -> AlterPartitionRequest {
     let topic = cluster.image.topic("orders").unwrap();
     let partition = topic.partition(0).unwrap();
     let data = AlterPartitionRequestPartitionData {
@@ -34,7 +34,7 @@ fn wish(cluster: &Cluster, sender: i32, isr: &[i32]) -> AlterPartitionRequest {
     }
 }
 
-fn ask(cluster: &mut Cluster, request: &AlterPartitionRequest) -> AlterPartitionResponsePartitionData {
+fn send(cluster: &mut Cluster, request: &AlterPartitionRequest) -> AlterPartitionResponsePartitionData {
     let decision = alter_partition(&cluster.ctx(), request).unwrap();
     cluster.apply(&decision.records);
     decision.answer.topics[0].partitions[0].clone()
@@ -49,7 +49,7 @@ fn change(cluster: &mut Cluster, edit: impl FnOnce(&mut PartitionChangeRecord)) 
 
 /// Creates three brokers and topic `orders` with one partition: replicas and ISR 1,2,3, leader 1.
 fn orders() -> Cluster {
-    let mut cluster = Cluster::of(3);
+    let mut cluster = Cluster::with_brokers(3);
     cluster.create("orders", 1, 3);
     change(&mut cluster, |record| {
         record.replicas = Some(vec![1, 2, 3]);
@@ -64,29 +64,29 @@ fn orders() -> Cluster {
 fn isr_shrink_and_expand_keep_the_leader_epoch() {
     let mut cluster = orders();
     let before = cluster.image.partition("orders", 0).unwrap().clone();
-    let request = wish(&cluster, 1, &[1, 3]);
-    let answer = ask(&mut cluster, &request);
-    assert_eq!((answer.error_code, answer.leader_id, answer.isr.as_slice()), (0, 1, &[1, 3][..]));
-    assert_eq!(answer.leader_epoch, before.leader_epoch.get());
-    assert_eq!(answer.partition_epoch, before.partition_epoch + 1);
-    let request = wish(&cluster, 1, &[1, 3, 2]);
-    let answer = ask(&mut cluster, &request);
-    assert_eq!((answer.error_code, answer.partition_epoch), (0, before.partition_epoch + 2));
+    let request = isr_request(&cluster, 1, &[1, 3]);
+    let response = send(&mut cluster, &request);
+    assert_eq!((response.error_code, response.leader_id, response.isr.as_slice()), (0, 1, &[1, 3][..]));
+    assert_eq!(response.leader_epoch, before.leader_epoch.get());
+    assert_eq!(response.partition_epoch, before.partition_epoch + 1);
+    let request = isr_request(&cluster, 1, &[1, 3, 2]);
+    let response = send(&mut cluster, &request);
+    assert_eq!((response.error_code, response.partition_epoch), (0, before.partition_epoch + 2));
     assert_eq!(cluster.image.partition("orders", 0).unwrap().isr.len(), 3);
 }
 
 #[test]
 fn accepts_version_2_without_broker_epochs() {
     let mut cluster = orders();
-    let mut request = wish(&cluster, 1, &[]);
+    let mut request = isr_request(&cluster, 1, &[]);
     request.topics[0].partitions[0].new_isr = vec![1, 2];
-    assert_eq!(ask(&mut cluster, &request).isr, [1, 2]);
+    assert_eq!(send(&mut cluster, &request).isr, [1, 2]);
 }
 
 #[test]
 fn unchanged_isr_writes_no_record() {
     let cluster = orders();
-    let decision = alter_partition(&cluster.ctx(), &wish(&cluster, 1, &[1, 2, 3])).unwrap();
+    let decision = alter_partition(&cluster.ctx(), &isr_request(&cluster, 1, &[1, 2, 3])).unwrap();
     assert!(decision.records.is_empty());
     assert_eq!(decision.answer.topics[0].partitions[0].error_code, 0);
 }
@@ -94,9 +94,9 @@ fn unchanged_isr_writes_no_record() {
 #[test]
 fn rejects_request_from_stale_or_unknown_broker() {
     let cluster = orders();
-    let stale = AlterPartitionRequest { broker_epoch: 0, ..wish(&cluster, 1, &[1]) };
+    let stale = AlterPartitionRequest { broker_epoch: 0, ..isr_request(&cluster, 1, &[1]) };
     assert_eq!(alter_partition(&cluster.ctx(), &stale).unwrap_err().code, ErrorCode::StaleBrokerEpoch);
-    let unknown = AlterPartitionRequest { broker_id: 9, ..wish(&cluster, 1, &[1]) };
+    let unknown = AlterPartitionRequest { broker_id: 9, ..isr_request(&cluster, 1, &[1]) };
     assert_eq!(alter_partition(&cluster.ctx(), &unknown).unwrap_err().code, ErrorCode::StaleBrokerEpoch);
 }
 
@@ -131,18 +131,18 @@ fn returns_errors_in_kafkas_validation_order() {
         ("unknown recovery state", 1, &[1], |p| p.leader_recovery_state = 7, ErrorCode::InvalidRequest),
         ("stale broker epoch", 1, &[1, 2], |p| p.new_isr_with_epochs[1].broker_epoch = 0, ErrorCode::IneligibleReplica),
     ];
-    for (what, sender, isr, edit, code) in cases {
-        let mut request = wish(&cluster, sender, isr);
+    for (case, sender, isr, edit, code) in cases {
+        let mut request = isr_request(&cluster, sender, isr);
         edit(&mut request.topics[0].partitions[0]);
         let before = cluster.image.clone();
-        assert_eq!(ask(&mut cluster, &request).error_code, code.code(), "{what}");
-        assert_eq!(cluster.image, before, "{what} changes nothing");
+        assert_eq!(send(&mut cluster, &request).error_code, code.code(), "{case}");
+        assert_eq!(cluster.image, before, "{case} changes nothing");
     }
-    let mut request = wish(&cluster, 1, &[1]);
+    let mut request = isr_request(&cluster, 1, &[1]);
     request.topics[0].partitions[0].partition_index = 5;
-    assert_eq!(ask(&mut cluster, &request).error_code, ErrorCode::UnknownTopicOrPartition.code());
+    assert_eq!(send(&mut cluster, &request).error_code, ErrorCode::UnknownTopicOrPartition.code());
     request.topics[0].topic_id = Uuid(404);
-    assert_eq!(ask(&mut cluster, &request).error_code, ErrorCode::UnknownTopicId.code());
+    assert_eq!(send(&mut cluster, &request).error_code, ErrorCode::UnknownTopicId.code());
 }
 
 #[test]
@@ -157,10 +157,10 @@ fn fenced_or_shutting_down_broker_cannot_join_isr() {
             ..BrokerRegistrationChangeRecord::default()
         };
         cluster.apply(&[MetadataRecord::BrokerRegistrationChangeRecord(record)]);
-        let request = wish(&cluster, 1, &[1, 2, 3]);
-        assert_eq!(ask(&mut cluster, &request).error_code, ErrorCode::IneligibleReplica.code());
-        let request = wish(&cluster, 1, &[1, 2]);
-        assert_eq!(ask(&mut cluster, &request).error_code, 0);
+        let request = isr_request(&cluster, 1, &[1, 2, 3]);
+        assert_eq!(send(&mut cluster, &request).error_code, ErrorCode::IneligibleReplica.code());
+        let request = isr_request(&cluster, 1, &[1, 2]);
+        assert_eq!(send(&mut cluster, &request).error_code, 0);
     }
 }
 
@@ -168,16 +168,16 @@ fn fenced_or_shutting_down_broker_cannot_join_isr() {
 fn leader_reports_recovery_complete() {
     let mut cluster = orders();
     change(&mut cluster, |record| (record.isr, record.leader_recovery_state) = (Some(vec![1]), 1));
-    let request = wish(&cluster, 1, &[1, 2]);
+    let request = isr_request(&cluster, 1, &[1, 2]);
     assert_eq!(
-        ask(&mut cluster, &request).error_code,
+        send(&mut cluster, &request).error_code,
         ErrorCode::InvalidRequest.code(),
         "a recovering leader must be the only ISR member"
     );
-    let mut request = wish(&cluster, 1, &[1]);
+    let mut request = isr_request(&cluster, 1, &[1]);
     request.topics[0].partitions[0].leader_recovery_state = 0;
-    let answer = ask(&mut cluster, &request);
-    assert_eq!((answer.error_code, answer.leader_recovery_state), (0, 0));
+    let response = send(&mut cluster, &request);
+    assert_eq!((response.error_code, response.leader_recovery_state), (0, 0));
     assert_eq!(cluster.image.partition("orders", 0).unwrap().recovery, RecoveryState::Recovered);
 }
 
@@ -185,11 +185,11 @@ fn leader_reports_recovery_complete() {
 fn replicas_removed_below_min_isr_join_the_elr() {
     let mut cluster = orders();
     cluster.set_topic_config("orders", "min.insync.replicas", "2");
-    let request = wish(&cluster, 1, &[1]);
-    assert_eq!(ask(&mut cluster, &request).error_code, 0);
+    let request = isr_request(&cluster, 1, &[1]);
+    assert_eq!(send(&mut cluster, &request).error_code, 0);
     assert_eq!(cluster.image.partition("orders", 0).unwrap().elr(), [BrokerId(2), BrokerId(3)]);
-    let request = wish(&cluster, 1, &[1, 3]);
-    ask(&mut cluster, &request);
+    let request = isr_request(&cluster, 1, &[1, 3]);
+    send(&mut cluster, &request);
     assert!(cluster.image.partition("orders", 0).unwrap().elr().is_empty(), "the ISR is back at min.insync.replicas");
 }
 
@@ -205,10 +205,10 @@ fn last_adding_replica_completes_the_reassignment() {
         record.removing_replicas = Some(vec![2]);
     });
     let before = cluster.image.partition("orders", 0).unwrap().clone();
-    let request = wish(&cluster, 1, &[1, 2, 3]);
-    let answer = ask(&mut cluster, &request);
-    assert_eq!((answer.error_code, answer.isr.as_slice()), (0, &[1, 3][..]));
-    assert_eq!(answer.leader_epoch, before.leader_epoch.get() + 1, "the removed replica must be fenced");
+    let request = isr_request(&cluster, 1, &[1, 2, 3]);
+    let response = send(&mut cluster, &request);
+    assert_eq!((response.error_code, response.isr.as_slice()), (0, &[1, 3][..]));
+    assert_eq!(response.leader_epoch, before.leader_epoch.get() + 1, "the removed replica must be fenced");
     let after = cluster.image.partition("orders", 0).unwrap();
     assert_eq!(after.replicas.as_slice(), [BrokerId(1), BrokerId(3)]);
     assert_eq!(after.directories.as_slice(), [Uuid(801), Uuid(803)]);
@@ -226,8 +226,8 @@ fn removed_leader_gets_new_leader_elected() {
         record.adding_replicas = Some(vec![2, 3]);
         record.removing_replicas = Some(vec![1]);
     });
-    let request = wish(&cluster, 1, &[1, 2, 3]);
-    assert_eq!(ask(&mut cluster, &request).error_code, ErrorCode::NewLeaderElected.code());
+    let request = isr_request(&cluster, 1, &[1, 2, 3]);
+    assert_eq!(send(&mut cluster, &request).error_code, ErrorCode::NewLeaderElected.code());
     let after = cluster.image.partition("orders", 0).unwrap();
     assert_eq!((after.leader, after.replicas.as_slice()), (BrokerId(2), &[BrokerId(2), BrokerId(3)][..]));
     assert!(!after.is_reassigning());
@@ -246,7 +246,7 @@ proptest! {
         removing in prop::option::of(0usize..5),
         proposals in prop::collection::vec((0usize..5, prop::sample::subsequence(vec![0usize, 1, 2, 3, 4], 0..=5)), 1..6),
     ) {
-        let mut cluster = Cluster::of(5);
+        let mut cluster = Cluster::with_brokers(5);
         cluster.create("orders", 1, 1);
         cluster.set_topic_config("orders", "min.insync.replicas", &min_isr.to_string());
         let isr: Vec<i32> = replicas.iter().copied().take(isr_size).collect();
@@ -267,8 +267,8 @@ proptest! {
             let before = cluster.image.partition("orders", 0).unwrap().clone();
             let Some(sender) = before.replicas.get(sender).copied() else { continue };
             let members: Vec<i32> = members.iter().filter_map(|at| before.replicas.get(*at)).map(|id| id.get()).collect();
-            let request = wish(&cluster, sender.get(), &members);
-            let answer = ask(&mut cluster, &request);
+            let request = isr_request(&cluster, sender.get(), &members);
+            let answer = send(&mut cluster, &request);
             let after = cluster.image.partition("orders", 0).unwrap();
             let made = [0, ErrorCode::NewLeaderElected.code()].contains(&answer.error_code);
             prop_assert!(made || **after == *before);

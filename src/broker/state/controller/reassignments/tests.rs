@@ -21,7 +21,7 @@ fn request(replicas: Option<&[i32]>, allow: bool) -> AlterPartitionReassignments
     }
 }
 
-fn ask(cluster: &mut Cluster, request: &AlterPartitionReassignmentsRequest) -> (i16, Option<String>) {
+fn send(cluster: &mut Cluster, request: &AlterPartitionReassignmentsRequest) -> (i16, Option<String>) {
     let decision = alter_partition_reassignments(&cluster.ctx(), request);
     cluster.apply(&decision.records);
     let result = &decision.answer.responses[0].partitions[0];
@@ -29,16 +29,16 @@ fn ask(cluster: &mut Cluster, request: &AlterPartitionReassignmentsRequest) -> (
 }
 
 fn reassign(cluster: &mut Cluster, replicas: &[i32]) -> (i16, Option<String>) {
-    ask(cluster, &request(Some(replicas), true))
+    send(cluster, &request(Some(replicas), true))
 }
 
-fn cancel_it(cluster: &mut Cluster) -> (i16, Option<String>) {
-    ask(cluster, &request(None, true))
+fn cancel_reassignment(cluster: &mut Cluster) -> (i16, Option<String>) {
+    send(cluster, &request(None, true))
 }
 
 /// Creates `orders` with one partition on `replicas`, all in the ISR and led by the first.
 fn orders(brokers: i32, replicas: &[i32]) -> Cluster {
-    let mut cluster = Cluster::of(brokers);
+    let mut cluster = Cluster::with_brokers(brokers);
     cluster.create("orders", 1, 1);
     let topic_id = cluster.image.topic_id("orders").unwrap();
     cluster.apply(&[MetadataRecord::PartitionChangeRecord(PartitionChangeRecord {
@@ -62,7 +62,7 @@ fn raw(ids: &[BrokerId]) -> Vec<i32> {
 }
 
 /// Sends an AlterPartition request from the leader with this ISR.
-fn in_sync(cluster: &mut Cluster, isr: &[i32]) -> i16 {
+fn set_isr(cluster: &mut Cluster, isr: &[i32]) -> i16 {
     let partition = state(cluster);
     let epoch = |id: i32| cluster.image.broker(BrokerId(id)).map_or(-1, |broker| broker.epoch);
     let data = AlterPartitionRequestPartitionData {
@@ -106,9 +106,9 @@ fn adds_replicas_waits_for_isr_then_removes() {
     assert_eq!((moving.leader, moving.leader_epoch.get()), (BrokerId(1), 1), "the leader is unchanged");
     assert_eq!(listed(&cluster), [("orders".into(), vec![3, 4, 1, 2], vec![3, 4], vec![1, 2])]);
 
-    assert_eq!(in_sync(&mut cluster, &[1, 2, 3]), 0);
+    assert_eq!(set_isr(&mut cluster, &[1, 2, 3]), 0);
     assert!(state(&cluster).is_reassigning(), "only one of two new replicas is in the ISR");
-    assert_eq!(in_sync(&mut cluster, &[1, 2, 3, 4]), ErrorCode::NewLeaderElected.code());
+    assert_eq!(set_isr(&mut cluster, &[1, 2, 3, 4]), ErrorCode::NewLeaderElected.code());
     let moved = state(&cluster);
     assert_eq!((raw(&moved.replicas), raw(&moved.isr), moved.leader), (vec![3, 4], vec![3, 4], BrokerId(3)));
     assert_eq!(moved.directories.as_slice(), [Uuid(803), Uuid(804)]);
@@ -150,8 +150,8 @@ fn repeated_request_writes_no_record() {
 fn cancellation_restores_the_old_replicas() {
     let mut cluster = orders(5, &[1, 2]);
     reassign(&mut cluster, &[3, 4]);
-    in_sync(&mut cluster, &[1, 2, 3]);
-    assert_eq!(cancel_it(&mut cluster), (0, None));
+    set_isr(&mut cluster, &[1, 2, 3]);
+    assert_eq!(cancel_reassignment(&mut cluster), (0, None));
     let partition = state(&cluster);
     assert_eq!(
         (raw(&partition.replicas), raw(&partition.isr), partition.leader),
@@ -159,26 +159,26 @@ fn cancellation_restores_the_old_replicas() {
     );
     assert!(!partition.is_reassigning());
     assert_eq!(partition.leader_epoch.get(), 2, "the adding replicas must be fenced");
-    assert_eq!(cancel_it(&mut cluster), (ErrorCode::NoReassignmentInProgress.code(), None));
+    assert_eq!(cancel_reassignment(&mut cluster), (ErrorCode::NoReassignmentInProgress.code(), None));
 }
 
 #[test]
 fn unclean_cancellation_requires_topic_config() {
     let mut cluster = orders(4, &[1, 2]);
     reassign(&mut cluster, &[3, 4]);
-    in_sync(&mut cluster, &[1, 2, 3]);
+    set_isr(&mut cluster, &[1, 2, 3]);
     for id in [1, 2] {
         fence(&mut cluster, id);
     }
     assert_eq!(state(&cluster).leader, BrokerId(3));
-    let (code, text) = cancel_it(&mut cluster);
+    let (code, text) = cancel_reassignment(&mut cluster);
     assert_eq!(code, ErrorCode::InvalidReplicaAssignment.code());
     assert_eq!(
         text.as_deref(),
         Some("Unable to revert partition assignment for orders:0 because it would require an unclean leader election.")
     );
     cluster.set_topic_config("orders", "unclean.leader.election.enable", "true");
-    assert_eq!(cancel_it(&mut cluster), (0, None));
+    assert_eq!(cancel_reassignment(&mut cluster), (0, None));
     assert_eq!(raw(&state(&cluster).replicas), [1, 2]);
 }
 
@@ -186,11 +186,11 @@ fn unclean_cancellation_requires_topic_config() {
 fn completes_after_a_removing_replica_is_fenced() {
     let mut cluster = orders(3, &[1, 2]);
     reassign(&mut cluster, &[1, 3]);
-    in_sync(&mut cluster, &[1, 2]);
+    set_isr(&mut cluster, &[1, 2]);
     let decision = fence_broker(&cluster.ctx(), BrokerId(2));
     cluster.apply(&decision.records);
     assert!(state(&cluster).is_reassigning(), "broker 3 is not in the ISR yet");
-    assert_eq!(in_sync(&mut cluster, &[1, 3]), 0);
+    assert_eq!(set_isr(&mut cluster, &[1, 3]), 0);
     assert_eq!(raw(&state(&cluster).replicas), [1, 3]);
 }
 
@@ -206,7 +206,7 @@ fn a_reassignment_does_not_wait_for_an_offline_replica_that_stays() {
         fence(&mut cluster, 2);
         reassign(&mut cluster, target);
         assert!(state(&cluster).is_reassigning());
-        assert_eq!(in_sync(&mut cluster, &[1, 3, 4]), 0);
+        assert_eq!(set_isr(&mut cluster, &[1, 3, 4]), 0);
         let partition = state(&cluster);
         assert!(!partition.is_reassigning(), "{target:?}");
         assert_eq!(raw(&partition.replicas), target);
@@ -220,10 +220,10 @@ fn lowering_the_replication_factor_waits_for_every_replica_that_stays() {
         let mut cluster = orders(4, &[1, 2, 3]);
         fence(&mut cluster, 2);
         reassign(&mut cluster, &target);
-        in_sync(&mut cluster, isr);
+        set_isr(&mut cluster, isr);
         assert!(state(&cluster).is_reassigning(), "{target:?}");
         cluster.unfence(2);
-        in_sync(&mut cluster, &[isr, &[2]].concat());
+        set_isr(&mut cluster, &[isr, &[2]].concat());
         assert_eq!(raw(&state(&cluster).replicas), target);
     }
 }
@@ -234,7 +234,7 @@ fn a_new_plan_can_undo_either_half_of_the_previous_one() {
         let mut cluster = orders(3, &[1, 2]);
         reassign(&mut cluster, &[1, 3]);
         reassign(&mut cluster, target);
-        in_sync(&mut cluster, target);
+        set_isr(&mut cluster, target);
         let partition = state(&cluster);
         assert_eq!((raw(&partition.replicas), partition.is_reassigning()), (target.to_vec(), false));
     }
@@ -248,21 +248,21 @@ fn new_plan_replaces_the_ongoing_one() {
     let partition = state(&cluster);
     assert_eq!(raw(&partition.replicas), [1, 4, 2, 3]);
     assert_eq!((raw(partition.adding()), raw(partition.removing())), (vec![4], vec![2, 3]));
-    in_sync(&mut cluster, &[1, 2, 4]);
+    set_isr(&mut cluster, &[1, 2, 4]);
     assert_eq!(raw(&state(&cluster).replicas), [1, 4]);
 }
 
 #[test]
 fn rejects_replication_factor_change_if_disallowed() {
     let mut cluster = orders(4, &[1, 2]);
-    let refused = ask(&mut cluster, &request(Some(&[1, 2, 3]), false));
+    let refused = send(&mut cluster, &request(Some(&[1, 2, 3]), false));
     assert_eq!(
         refused,
         (ErrorCode::InvalidReplicationFactor.code(), Some("The replication factor is changed from 2 to 3".into()))
     );
-    assert_eq!(ask(&mut cluster, &request(Some(&[3, 4]), false)), (0, None));
-    assert_eq!(ask(&mut cluster, &request(Some(&[3]), false)).0, ErrorCode::InvalidReplicationFactor.code());
-    assert_eq!(ask(&mut cluster, &request(Some(&[4, 1]), false)), (0, None), "the ongoing plan also has two replicas");
+    assert_eq!(send(&mut cluster, &request(Some(&[3, 4]), false)), (0, None));
+    assert_eq!(send(&mut cluster, &request(Some(&[3]), false)).0, ErrorCode::InvalidReplicationFactor.code());
+    assert_eq!(send(&mut cluster, &request(Some(&[4, 1]), false)), (0, None), "the ongoing plan also has two replicas");
 }
 
 #[test]
@@ -281,12 +281,12 @@ fn rejects_invalid_requests_with_kafkas_messages() {
     let mut elsewhere = request(Some(&[1]), true);
     elsewhere.topics[0].partitions[0].partition_index = 7;
     assert_eq!(
-        text(ask(&mut cluster, &elsewhere)),
+        text(send(&mut cluster, &elsewhere)),
         (ErrorCode::UnknownTopicOrPartition, "Unable to find partition orders:7.".into())
     );
     elsewhere.topics[0].name = "nowhere".into();
     assert_eq!(
-        text(ask(&mut cluster, &elsewhere)),
+        text(send(&mut cluster, &elsewhere)),
         (ErrorCode::UnknownTopicOrPartition, "Unable to find a topic named nowhere.".into())
     );
 }
@@ -296,7 +296,7 @@ fn lists_only_requested_ongoing_reassignments() {
     let mut cluster = orders(3, &[1, 2]);
     cluster.create("idle", 1, 1);
     reassign(&mut cluster, &[1, 3]);
-    let asked = |name: &str, indexes: &[i32]| {
+    let list = |name: &str, indexes: &[i32]| {
         let topic = ListPartitionReassignmentsTopics { name: name.into(), partition_indexes: indexes.to_vec() };
         let request = ListPartitionReassignmentsRequest {
             topics: Some(vec![topic]),
@@ -304,10 +304,10 @@ fn lists_only_requested_ongoing_reassignments() {
         };
         list_partition_reassignments(&cluster.image, &request)
     };
-    assert_eq!(asked("orders", &[0, 1]).topics[0].partitions.len(), 1);
-    assert!(asked("idle", &[0]).topics.is_empty());
-    assert!(asked("nowhere", &[0]).topics.is_empty());
-    assert_eq!(asked("idle", &[0]).error_message, None);
+    assert_eq!(list("orders", &[0, 1]).topics[0].partitions.len(), 1);
+    assert!(list("idle", &[0]).topics.is_empty());
+    assert!(list("nowhere", &[0]).topics.is_empty());
+    assert_eq!(list("idle", &[0]).error_message, None);
 }
 
 #[derive(Clone, Debug)]
@@ -333,8 +333,8 @@ proptest! {
             let before = state(&cluster);
             match step {
                 Step::Reassign(replicas) => { reassign(&mut cluster, &replicas); }
-                Step::Cancel => { cancel_it(&mut cluster); }
-                Step::InSync(ids) => { in_sync(&mut cluster, &ids); }
+                Step::Cancel => { cancel_reassignment(&mut cluster); }
+                Step::InSync(ids) => { set_isr(&mut cluster, &ids); }
             }
             let after = state(&cluster);
             prop_assert!(after.adding().iter().chain(after.removing()).all(|id| after.has_replica(*id)));
@@ -347,7 +347,7 @@ proptest! {
             }
         }
         let everyone = raw(&state(&cluster).replicas);
-        in_sync(&mut cluster, &everyone);
+        set_isr(&mut cluster, &everyone);
         let end = state(&cluster);
         prop_assert!(!end.is_reassigning());
         prop_assert_eq!(end.replicas.len(), end.isr.len());

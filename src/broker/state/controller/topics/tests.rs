@@ -29,7 +29,7 @@ fn refusal(result: &CreatableTopicResult) -> (i16, &str) {
 
 #[test]
 fn creates_partitions_led_by_active_brokers() {
-    let mut cluster = Cluster::of(3);
+    let mut cluster = Cluster::with_brokers(3);
     let results = create(&mut cluster, vec![topic("orders", 6, 2)]);
     assert_eq!((results[0].error_code, results[0].num_partitions, results[0].replication_factor), (0, 6, 2));
     let created = cluster.image.topic("orders").unwrap();
@@ -43,14 +43,14 @@ fn creates_partitions_led_by_active_brokers() {
 
 #[test]
 fn minus_one_selects_the_defaults() {
-    let mut cluster = Cluster::of(1);
+    let mut cluster = Cluster::with_brokers(1);
     let results = create(&mut cluster, vec![topic("orders", -1, -1)]);
     assert_eq!((results[0].num_partitions, results[0].replication_factor), (1, 1));
 }
 
 #[test]
 fn errors_use_kafkas_codes_and_messages() {
-    let mut cluster = Cluster::of(1);
+    let mut cluster = Cluster::with_brokers(1);
     create(&mut cluster, vec![topic("a.b", 1, 1)]);
     let cases = [
         (topic("a.b", 1, 1), 36, "Topic 'a.b' already exists."),
@@ -78,22 +78,22 @@ fn errors_use_kafkas_codes_and_messages() {
 
 #[test]
 fn oversized_request_creates_no_topics() {
-    let mut cluster = Cluster::of(1);
-    let mut said = |topics: Vec<CreatableTopic>| -> Vec<(i16, String)> {
+    let mut cluster = Cluster::with_brokers(1);
+    let mut errors = |topics: Vec<CreatableTopic>| -> Vec<(i16, String)> {
         let results = create(&mut cluster, topics);
         results.iter().map(refusal).map(|(code, text)| (code, text.to_owned())).collect()
     };
     let excessive = (44, "Excessively large number of partitions per request.".to_owned());
-    assert_eq!(said(vec![topic("a", 6_000, 1), topic("b", 4_000, 1), topic("c", -1, -1)]), vec![excessive; 3]);
+    assert_eq!(errors(vec![topic("a", 6_000, 1), topic("b", 4_000, 1), topic("c", -1, -1)]), vec![excessive; 3]);
     // The topic itself is a record too.
     let large = (44, "Unable to perform excessively large batch operation.".to_owned());
-    assert_eq!(said(vec![topic("a", 10_000, 1)]), vec![large]);
-    assert_eq!(said(vec![topic("a", 9_999, 1)])[0].0, 0);
+    assert_eq!(errors(vec![topic("a", 10_000, 1)]), vec![large]);
+    assert_eq!(errors(vec![topic("a", 9_999, 1)])[0].0, 0);
 }
 
 #[test]
 fn detects_name_collisions_within_a_request() {
-    let mut cluster = Cluster::of(1);
+    let mut cluster = Cluster::with_brokers(1);
     let results = create(&mut cluster, vec![topic("a.b", 1, 1), topic("a_b", 1, 1), topic("a_c", 1, 1)]);
     let outcomes: Vec<(i16, &str)> = results.iter().map(refusal).collect();
     assert_eq!(outcomes, [(0, ""), (17, "Topic 'a_b' collides with existing topic: a.b"), (0, "")]);
@@ -101,7 +101,7 @@ fn detects_name_collisions_within_a_request() {
 
 #[test]
 fn validates_manual_assignments() {
-    let mut cluster = Cluster::of(3);
+    let mut cluster = Cluster::with_brokers(3);
     let assigned = |partitions: &[(i32, &[i32])]| CreatableTopic {
         assignments: partitions
             .iter()
@@ -138,7 +138,7 @@ fn validates_manual_assignments() {
 
 #[test]
 fn validates_and_stores_topic_configs() {
-    let mut cluster = Cluster::of(1);
+    let mut cluster = Cluster::with_brokers(1);
     let with = |name: &str, value: Option<&str>| CreatableTopic {
         configs: vec![CreatableTopicConfig { name: name.into(), value: value.map(str::to_owned) }],
         ..topic("c", 1, 1)
@@ -154,7 +154,7 @@ fn validates_and_stores_topic_configs() {
 
 #[test]
 fn validate_only_writes_no_records() {
-    let cluster = Cluster::of(1);
+    let cluster = Cluster::with_brokers(1);
     let request = CreateTopicsRequest { topics: vec![topic("dry", 2, 1)], validate_only: true, ..Default::default() };
     let decision = create_topics(&cluster.ctx(), &request, &mut || Uuid(6_000), 1);
     assert_eq!((decision.records.len(), decision.answer.topics[0].error_code), (0, 0));
@@ -162,7 +162,7 @@ fn validate_only_writes_no_records() {
 
 #[test]
 fn topics_are_deleted_by_name_or_id_and_never_by_both() {
-    let mut cluster = Cluster::of(1);
+    let mut cluster = Cluster::with_brokers(1);
     create(&mut cluster, vec![topic("a", 1, 1), topic("b", 1, 1), topic("c", 1, 1)]);
     let id = |name: &str| cluster.image.topic_id(name).unwrap();
     let state = |name: Option<&str>, topic_id| DeleteTopicState { name: name.map(str::to_owned), topic_id };

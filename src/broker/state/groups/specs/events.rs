@@ -2,15 +2,15 @@
 
 use super::*;
 
-fn messages(w: &mut World) -> Vec<String> {
+fn messages(w: &mut Harness) -> Vec<String> {
     w.shard.take_events().into_iter().map(|event| event.message).collect()
 }
 
-fn rebalances(w: &World) -> Vec<(String, u64)> {
+fn rebalances(w: &Harness) -> Vec<(String, u64)> {
     w.shard.rebalance_counts().map(|(group, count)| (group.to_string(), count)).collect()
 }
 
-fn leave_because(w: &mut World, member: &str, reason: &str) {
+fn leave_because(w: &mut Harness, member: &str, reason: &str) {
     let leave = Leave { group: GROUP.into(), members: vec![Leaving { member_id: member.into(), instance_id: None }] };
     let outcome = w.shard.leave(Token(9_000), &leave, &[Some(reason.into())], w.now);
     w.take(outcome);
@@ -18,7 +18,7 @@ fn leave_because(w: &mut World, member: &str, reason: &str) {
 
 #[test]
 fn a_rebalance_is_logged_with_group_generation_member_and_reason() {
-    let mut w = world();
+    let mut w = harness();
     let member = w.stable("a");
     assert_eq!(
         messages(&mut w),
@@ -45,12 +45,12 @@ fn a_rebalance_is_logged_with_group_generation_member_and_reason() {
 
 #[test]
 fn a_session_timeout_is_logged_and_a_heartbeat_is_not() {
-    let mut w = world();
+    let mut w = harness();
     let member = w.stable("a");
     messages(&mut w);
-    w.beat(&member, 1);
+    w.heartbeat(&member, 1);
     assert!(messages(&mut w).is_empty());
-    w.pass(10_000);
+    w.advance(10_000);
     let logged = messages(&mut w);
     assert_eq!(logged[0], "Member a-uuid in group g has failed, removing it from the group.");
     assert!(logged[1].ends_with("(reason: removing member a-uuid on heartbeat expiration)."), "{logged:?}");
@@ -58,7 +58,7 @@ fn a_session_timeout_is_logged_and_a_heartbeat_is_not() {
 
 #[test]
 fn a_client_reason_is_truncated_and_stays_on_one_line() {
-    let mut w = world();
+    let mut w = harness();
     let member = w.stable("a");
     messages(&mut w);
     leave_because(&mut w, &member, &format!("two\nlines{}", "é".repeat(1_000)));
@@ -67,7 +67,7 @@ fn a_client_reason_is_truncated_and_stays_on_one_line() {
 
 #[test]
 fn rebalances_are_counted_until_the_group_is_deleted() {
-    let mut w = world();
+    let mut w = harness();
     w.commit("", -1, "t", 1);
     assert!(rebalances(&w).is_empty(), "a group without members never rebalances");
     let member = w.stable("a");

@@ -22,7 +22,7 @@ impl MemLog {
     }
 
     /// Mirrors `LeaderEpochFileCache.assign`.
-    fn note(&mut self, epoch: i32, start: i64) {
+    fn assign_epoch(&mut self, epoch: i32, start: i64) {
         if self.epochs.last().is_none_or(|(latest, _)| *latest != epoch) {
             self.epochs.retain(|(e, s)| *e < epoch && *s < start);
             self.epochs.push((epoch, start));
@@ -30,11 +30,11 @@ impl MemLog {
     }
 
     fn append(&mut self, epoch: i32, name: u32) {
-        self.note(epoch, self.end_offset());
+        self.assign_epoch(epoch, self.end_offset());
         self.records.push((epoch, name));
     }
 
-    fn of(records: &[(i32, u32)]) -> MemLog {
+    fn from_records(records: &[(i32, u32)]) -> MemLog {
         let mut log = MemLog::default();
         records.iter().for_each(|&(epoch, name)| log.append(epoch, name));
         log
@@ -63,20 +63,20 @@ impl MemLog {
 
     /// Serves a fetch as a leader, returning records, an error or a diverging epoch.
     fn serve(&self, position: &Position) -> (FetchAnswer, &[(i32, u32)]) {
-        let answer = |error, diverging| FetchAnswer { error, diverging };
+        let response = |error, diverging| FetchAnswer { error, diverging };
         if position.last_epoch != LeaderEpoch::NONE {
             let (epoch, end) = self.end_offset_for_epoch(position.last_epoch);
             if epoch == LeaderEpoch::NONE {
-                return (answer(ErrorCode::OffsetOutOfRange, None), &[]);
+                return (response(ErrorCode::OffsetOutOfRange, None), &[]);
             }
             if epoch < position.last_epoch || end < position.offset {
-                return (answer(ErrorCode::None, Some((epoch, end))), &[]);
+                return (response(ErrorCode::None, Some((epoch, end))), &[]);
             }
         }
         if position.offset.0 < self.start || position.offset.0 > self.end_offset() {
-            return (answer(ErrorCode::OffsetOutOfRange, None), &[]);
+            return (response(ErrorCode::OffsetOutOfRange, None), &[]);
         }
-        (answer(ErrorCode::None, None), &self.records[(position.offset.0 - self.start) as usize..])
+        (response(ErrorCode::None, None), &self.records[(position.offset.0 - self.start) as usize..])
     }
 }
 
@@ -103,19 +103,19 @@ impl ReplicaLog for MemLog {
 }
 
 /// A follower with its log.
-struct Follows {
+struct TestFollower {
     log: MemLog,
     state: FollowerState,
-    cuts: Vec<i64>,
+    truncations: Vec<i64>,
 }
 
-impl Follows {
-    fn new(epoch: i32, log: MemLog) -> Follows {
+impl TestFollower {
+    fn new(epoch: i32, log: MemLog) -> TestFollower {
         let state = FollowerState::new(LeaderEpoch(epoch), &log);
-        Follows { log, state, cuts: Vec::new() }
+        TestFollower { log, state, truncations: Vec::new() }
     }
 
-    fn carry_out(&mut self, action: Action, records: &[(i32, u32)]) {
+    fn apply(&mut self, action: Action, records: &[(i32, u32)]) {
         match action {
             Action::Nothing => return,
             Action::Append => {
@@ -123,11 +123,11 @@ impl Follows {
                 return self.state.appended(&self.log);
             }
             Action::Truncate(to) => {
-                self.cuts.push(to.0);
+                self.truncations.push(to.0);
                 self.log.truncate(to.0);
             }
             Action::StartOver(at) => {
-                self.cuts.push(at.0);
+                self.truncations.push(at.0);
                 self.log.start_over(at.0);
             }
         }
@@ -135,12 +135,12 @@ impl Follows {
     }
 
     /// Sends one request to the leader. Returns `false` if none was due.
-    fn ask(&mut self, leader: &MemLog, now: TimestampMs) -> bool {
+    fn poll(&mut self, leader: &MemLog, now: TimestampMs) -> bool {
         let (action, records) = match self.state.wants(now) {
             None => return false,
             Some(Want::Records(position)) => {
-                let (answer, records) = leader.serve(&position);
-                (self.state.answered(&position, &answer, &self.log, now, BACKOFF), records)
+                let (response, records) = leader.serve(&position);
+                (self.state.answered(&position, &response, &self.log, now, BACKOFF), records)
             }
             Some(Want::LeaderEnd(epoch)) => {
                 (self.state.located(epoch, Ok(leader.end()), &self.log, now, BACKOFF), &[][..])
@@ -149,14 +149,14 @@ impl Follows {
                 (self.state.located(epoch, Ok(Offset(leader.start)), &self.log, now, BACKOFF), &[][..])
             }
         };
-        self.carry_out(action, records);
+        self.apply(action, records);
         true
     }
 
     /// Fetches until the follower has caught up.
     fn catch_up(&mut self, leader: &MemLog) {
         for round in 0.. {
-            self.ask(leader, NOW + round * BACKOFF);
+            self.poll(leader, NOW + round * BACKOFF);
             if self.log.end() == leader.end() && self.log.latest_epoch() == leader.latest_epoch() {
                 return;
             }
@@ -173,48 +173,48 @@ impl Follows {
 /// KIP-101, scenario 1: truncating to the high watermark would lose a record that the next leader has acknowledged.
 #[test]
 fn restarted_follower_does_not_truncate_to_high_watermark() {
-    let mut b = Follows::new(0, MemLog::of(&[(0, 1), (0, 2)]));
+    let mut b = TestFollower::new(0, MemLog::from_records(&[(0, 1), (0, 2)]));
     assert_eq!(b.position(), (0, 2, 0));
-    b.catch_up(&MemLog::of(&[(0, 1), (0, 2)]));
-    assert!(b.cuts.is_empty());
+    b.catch_up(&MemLog::from_records(&[(0, 1), (0, 2)]));
+    assert!(b.truncations.is_empty());
 }
 
 /// KIP-101, scenario 2: two brokers lost power, and each wrote a different record as leader.
 #[test]
 fn reconciles_equal_length_logs_with_different_epochs() {
-    let leader = MemLog::of(&[(0, 1), (1, 3)]);
-    let mut a = Follows::new(1, MemLog::of(&[(0, 1), (0, 2)]));
+    let leader = MemLog::from_records(&[(0, 1), (1, 3)]);
+    let mut a = TestFollower::new(1, MemLog::from_records(&[(0, 1), (0, 2)]));
     a.catch_up(&leader);
-    assert_eq!((&a.log, a.cuts), (&leader, vec![1]));
+    assert_eq!((&a.log, a.truncations), (&leader, vec![1]));
 }
 
 /// KIP-279: the leader returns an epoch that the follower never had.
 #[test]
 fn each_unknown_epoch_takes_another_fetch() {
-    let leader = MemLog::of(&[(0, 0), (0, 1), (2, 2), (2, 3), (4, 4)]);
-    let mut follower = Follows::new(4, MemLog::of(&[(0, 0), (1, 11), (1, 12), (3, 13)]));
+    let leader = MemLog::from_records(&[(0, 0), (0, 1), (2, 2), (2, 3), (4, 4)]);
+    let mut follower = TestFollower::new(4, MemLog::from_records(&[(0, 0), (1, 11), (1, 12), (3, 13)]));
     follower.catch_up(&leader);
     assert_eq!(follower.log, leader);
-    assert_eq!(follower.cuts, [3, 1], "truncates epoch 3, then epoch 1");
+    assert_eq!(follower.truncations, [3, 1], "truncates epoch 3, then epoch 1");
 }
 
 #[test]
 fn drops_an_empty_leader_epoch() {
-    let mut log = MemLog::of(&[(0, 1), (0, 2)]);
-    log.note(1, 2);
-    let leader = MemLog::of(&[(0, 1), (0, 2), (2, 3)]);
-    let mut follower = Follows::new(2, log);
+    let mut log = MemLog::from_records(&[(0, 1), (0, 2)]);
+    log.assign_epoch(1, 2);
+    let leader = MemLog::from_records(&[(0, 1), (0, 2), (2, 3)]);
+    let mut follower = TestFollower::new(2, log);
     assert_eq!(follower.position(), (2, 2, 1));
     follower.catch_up(&leader);
-    assert_eq!((&follower.log, follower.cuts), (&leader, vec![2]), "no record was truncated");
+    assert_eq!((&follower.log, follower.truncations), (&leader, vec![2]), "no record was truncated");
 }
 
 #[test]
 fn follower_behind_the_log_start_restarts_there() {
-    let mut leader = MemLog::of(&[(0, 0), (0, 1), (1, 2), (1, 3)]);
+    let mut leader = MemLog::from_records(&[(0, 0), (0, 1), (1, 2), (1, 3)]);
     leader.delete_below(3);
     for records in [&[][..], &[(0, 0)]] {
-        let mut follower = Follows::new(1, MemLog::of(records));
+        let mut follower = TestFollower::new(1, MemLog::from_records(records));
         follower.catch_up(&leader);
         assert_eq!(follower.log, leader);
     }
@@ -222,9 +222,9 @@ fn follower_behind_the_log_start_restarts_there() {
 
 #[test]
 fn follower_ahead_after_unclean_election_truncates() {
-    let mut leader = MemLog::of(&[(0, 0), (0, 1)]);
-    let mut follower = Follows::new(3, MemLog::of(&[(0, 0), (0, 1), (0, 2), (0, 3)]));
-    follower.ask(&leader, NOW);
+    let mut leader = MemLog::from_records(&[(0, 0), (0, 1)]);
+    let mut follower = TestFollower::new(3, MemLog::from_records(&[(0, 0), (0, 1), (0, 2), (0, 3)]));
+    follower.poll(&leader, NOW);
     assert_eq!(follower.log.records.len(), 2);
     leader.append(3, 9);
     follower.catch_up(&leader);
@@ -233,17 +233,17 @@ fn follower_ahead_after_unclean_election_truncates() {
 
 #[test]
 fn lists_offsets_if_the_leader_knows_no_epoch() {
-    let mut follower = Follows::new(5, MemLog::of(&[(4, 0), (4, 1)]));
-    let leader = MemLog::of(&[(1, 7)]);
-    follower.ask(&leader, NOW);
+    let mut follower = TestFollower::new(5, MemLog::from_records(&[(4, 0), (4, 1)]));
+    let leader = MemLog::from_records(&[(1, 7)]);
+    follower.poll(&leader, NOW);
     assert_eq!(follower.state.wants(NOW), Some(Want::LeaderEnd(LeaderEpoch(5))));
-    follower.ask(&leader, NOW);
-    assert_eq!(follower.cuts, [1]);
+    follower.poll(&leader, NOW);
+    assert_eq!(follower.truncations, [1]);
 }
 
 #[test]
 fn ignores_response_for_a_stale_position() {
-    let log = MemLog::of(&[(0, 0)]);
+    let log = MemLog::from_records(&[(0, 0)]);
     let mut state = FollowerState::new(LeaderEpoch(2), &log);
     let good = FetchAnswer { error: ErrorCode::None, diverging: None };
     let here = state.position();
@@ -263,22 +263,22 @@ fn ignores_response_for_a_stale_position() {
     );
 }
 
-fn refuse(state: &mut FollowerState, error: ErrorCode, now: TimestampMs) {
+fn respond_with_error(state: &mut FollowerState, error: ErrorCode, now: TimestampMs) {
     let here = state.position();
-    let answer = FetchAnswer { error, diverging: None };
-    assert_eq!(state.answered(&here, &answer, &MemLog::default(), now, BACKOFF), Action::Nothing);
+    let response = FetchAnswer { error, diverging: None };
+    assert_eq!(state.answered(&here, &response, &MemLog::default(), now, BACKOFF), Action::Nothing);
 }
 
 #[test]
 fn backs_off_on_errors_and_stops_when_fenced() {
     for error in [ErrorCode::KafkaStorageError, ErrorCode::UnknownServerError, ErrorCode::InconsistentTopicId] {
         let mut state = FollowerState::new(LeaderEpoch(2), &MemLog::default());
-        refuse(&mut state, error, NOW);
+        respond_with_error(&mut state, error, NOW);
         assert_eq!((state.wants(NOW), state.next_deadline()), (None, Some(NOW + BACKOFF)), "{error:?}");
         assert!(state.wants(NOW + BACKOFF).is_some());
     }
     let mut state = FollowerState::new(LeaderEpoch(2), &MemLog::default());
-    refuse(&mut state, ErrorCode::FencedLeaderEpoch, NOW);
+    respond_with_error(&mut state, ErrorCode::FencedLeaderEpoch, NOW);
     assert_eq!((state.wants(NOW + BACKOFF), state.next_deadline()), (None, None));
 }
 
@@ -289,14 +289,14 @@ fn backs_off_exponentially_until_the_leader_is_ready() {
         let mut now = NOW;
         let mut pauses = Vec::new();
         for _ in 0..9 {
-            refuse(&mut state, error, now);
+            respond_with_error(&mut state, error, now);
             let next = state.next_deadline().unwrap();
             pauses.push(next - now);
             now = next;
         }
         assert_eq!(pauses, [15, 31, 62, 125, 250, 500, 1000, 1000, 1000]);
         state.appended(&MemLog::default());
-        refuse(&mut state, error, now);
+        respond_with_error(&mut state, error, now);
         assert_eq!(state.next_deadline(), Some(now + 15));
     }
 }
@@ -314,18 +314,18 @@ fn refetches_corrupt_records_and_stops_on_storage_error() {
 /// KAFKA-18723: broker a lost leadership of epoch 1 while responding to b, and replicated what c wrote in epoch 2.
 #[test]
 fn batches_from_a_later_epoch_do_not_hide_divergence() {
-    let mut b = Follows::new(1, MemLog::of(&[(0, 0), (1, 1)]));
-    let c = MemLog::of(&[(0, 0), (2, 12), (2, 13), (2, 14)]);
+    let mut b = TestFollower::new(1, MemLog::from_records(&[(0, 0), (1, 1)]));
+    let c = MemLog::from_records(&[(0, 0), (2, 12), (2, 13), (2, 14)]);
     let Some(Want::Records(position)) = b.state.wants(NOW) else { panic!("expected a fetch") };
     let good = FetchAnswer { error: ErrorCode::None, diverging: None };
     let action = b.state.answered(&position, &good, &b.log, NOW, BACKOFF);
     let read_late = &c.records[2..];
-    let taken = b.state.of_this_term(read_late.iter().map(|(epoch, _)| LeaderEpoch(*epoch)));
-    b.carry_out(action, &read_late[..taken]);
+    let taken = b.state.appendable_batches(read_late.iter().map(|(epoch, _)| LeaderEpoch(*epoch)));
+    b.apply(action, &read_late[..taken]);
     assert_eq!(b.log.end(), Offset(2), "nothing was appended");
-    let taken = |epochs: &[i32]| b.state.of_this_term(epochs.iter().map(|epoch| LeaderEpoch(*epoch)));
+    let taken = |epochs: &[i32]| b.state.appendable_batches(epochs.iter().map(|epoch| LeaderEpoch(*epoch)));
     assert_eq!((taken(&[1, 1, 2]), taken(&[0, 1]), taken(&[1, 0])), (2, 0, 1), "c may have had older records, too");
-    let mut b = Follows::new(2, b.log);
+    let mut b = TestFollower::new(2, b.log);
     b.catch_up(&c);
     assert_eq!(b.log, c);
 }
@@ -339,7 +339,7 @@ fn history() -> impl Strategy<Value = (MemLog, MemLog)> {
         for (epoch, (leader, records, silent)) in turns.into_iter().enumerate() {
             let (epoch, log) = (epoch as i32, &mut logs[leader]);
             if silent {
-                log.note(epoch, log.end_offset());
+                log.assign_epoch(epoch, log.end_offset());
             }
             for _ in 0..records {
                 name += 1;
@@ -352,7 +352,7 @@ fn history() -> impl Strategy<Value = (MemLog, MemLog)> {
         let [a, b] = logs;
         // The new leader starts its epoch.
         let mut leader = a;
-        leader.note(100, leader.end_offset());
+        leader.assign_epoch(100, leader.end_offset());
         leader.append(100, 1_000);
         (leader, b)
     })
@@ -365,9 +365,9 @@ proptest! {
     #[test]
     fn a_follower_always_ends_with_its_leaders_log((leader, log) in history()) {
         let common = leader.records.iter().zip(&log.records).take_while(|(a, b)| a == b).count();
-        let mut follower = Follows::new(100, log);
+        let mut follower = TestFollower::new(100, log);
         follower.catch_up(&leader);
         prop_assert_eq!(&follower.log.records, &leader.records);
-        prop_assert!(follower.cuts.iter().all(|to| *to >= common as i64), "truncated to {:?}, but the common prefix has length {}", follower.cuts, common);
+        prop_assert!(follower.truncations.iter().all(|to| *to >= common as i64), "truncated to {:?}, but the common prefix has length {}", follower.truncations, common);
     }
 }

@@ -3,8 +3,8 @@
 use std::fmt::Write as _;
 
 use super::{Argument, Group, Parser, Takes};
-use crate::answer;
-use crate::grammar::usage::pieces;
+use crate::grammar::usage::line_break_segments;
+use crate::report;
 
 /// The line width that argparse4j uses when it cannot query a terminal.
 const WIDTH: usize = 75;
@@ -63,8 +63,8 @@ impl Parser {
         } else {
             syntaxes.extend(group);
         }
-        let apart = |words: &[&str]| words.iter().map(|&word| word.to_owned()).collect::<Vec<_>>();
-        let syntaxes: Vec<String> = [apart(self.before), syntaxes, apart(self.after)].concat();
+        let to_strings = |words: &[&str]| words.iter().map(|&word| word.to_owned()).collect::<Vec<_>>();
+        let syntaxes: Vec<String> = [to_strings(self.before), syntaxes, to_strings(self.after)].concat();
         let mut out = format!("usage: {}", self.prog);
         let (mut column, indent) = if out.len() > 30 { (6, 6) } else { (out.len(), out.len()) };
         if column == 6 {
@@ -91,7 +91,7 @@ impl Parser {
 
     /// Returns the full help text, with `commands` between the description and the options.
     pub(crate) fn help_with(&self, commands: &str) -> String {
-        answer::helped();
+        report::help_shown();
         let mut out = self.usage();
         if !self.description.is_empty() {
             let _ = writeln!(out, "\n{}", wrap(self.description, 0, 0));
@@ -126,7 +126,7 @@ impl Parser {
 
     /// Returns the text to print on stderr for an invalid command line.
     pub fn error(&self, message: &str, unknown: Option<&str>) -> String {
-        answer::usage();
+        report::usage_error();
         let mut out = self.usage();
         out.push_str(&wrap(&format!("{}: error: {message}\n", self.prog), 0, 0));
         let body = unknown.map(|word| word.trim_start_matches('-')).filter(|body| body.chars().count() >= 2);
@@ -178,7 +178,7 @@ pub(crate) fn wrap(text: &str, offset: usize, indent: usize) -> String {
     let mut out = String::new();
     let mut line = String::new();
     let mut column = offset;
-    for piece in pieces(text) {
+    for piece in line_break_segments(text) {
         let width = piece.chars().count();
         if column + width > WIDTH {
             let _ = write!(out, "{}\n{:indent$}", justified(&line, column), "");

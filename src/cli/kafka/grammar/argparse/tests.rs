@@ -19,14 +19,14 @@ const PARSER: Parser = Parser {
     after: &[],
 };
 
-fn parsed(line: &str) -> Result<Namespace, Refused> {
+fn parsed(line: &str) -> Result<Namespace, ParseError> {
     let words: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
     PARSER.parse(&words)
 }
 
 fn message(line: &str) -> String {
     match parsed(line) {
-        Err(Refused::Error(message, _)) => message,
+        Err(ParseError::Error(message, _)) => message,
         other => panic!("{line}: {other:?}"),
     }
 }
@@ -57,7 +57,7 @@ fn errors_match_argparse4j() {
     ] {
         assert_eq!(message(line), expected, "{line}");
     }
-    assert_eq!(parsed("--topic t -h --foo").unwrap_err(), Refused::Help);
+    assert_eq!(parsed("--topic t -h --foo").unwrap_err(), ParseError::Help);
 }
 
 #[test]

@@ -23,16 +23,16 @@ fn usage_errors_match_kafka() {
             "Command must include exactly one action: --list, --describe, --delete, --reset-offsets, --delete-offsets.",
         ),
     ] {
-        assert_eq!(TOOL.said(&line.replace("{b}", b)), (1, String::new(), expected.to_owned()), "{line}");
+        assert_eq!(TOOL.run_captured(&line.replace("{b}", b)), (1, String::new(), expected.to_owned()), "{line}");
     }
-    let bad = TOOL.said("--foo");
+    let bad = TOOL.run_captured("--foo");
     let thrown = "Exception in thread \"main\" joptsimple.UnrecognizedOptionException: foo is not a recognized option";
     assert_eq!((bad.0, bad.2.as_str()), (1, thrown));
 }
 
 #[test]
 fn invalid_timeout_exits_with_0() {
-    let (code, out, err) = TOOL.said("--bootstrap-server 127.0.0.1:1 --list --timeout x");
+    let (code, out, err) = TOOL.run_captured("--bootstrap-server 127.0.0.1:1 --list --timeout x");
     let why = "Cannot parse argument 'x' of option timeout";
     assert_eq!((code, out), (0, format!("\nError: Executing share group command failed due to {why}\n")));
     assert_eq!(err, format!("joptsimple.OptionArgumentConversionException: {why}"));
@@ -47,7 +47,7 @@ fn only_empty_share_groups_can_be_deleted() {
         state: state.into(),
         coordinator: 1,
     };
-    let why = |listed: Option<&ListedGroup>| undeletable("g", listed).map(|failure| failure.to_string());
+    let why = |listed: Option<&ListedGroup>| deletion_error("g", listed).map(|failure| failure.to_string());
     assert_eq!(why(Some(&group("Empty"))), None);
     assert_eq!(
         why(None).unwrap(),

@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Map, json};
 
-use super::{NULL, Reset, failed, plain};
+use super::{NULL_OFFSET_MESSAGE, Reset, consumer_error, failed};
 use crate::action_error::ActionError;
-use crate::answer;
 use crate::grammar::usage::Streams;
 use crate::groups::resets::last_offsets;
 use crate::java::datetime::parse_datetime;
 use crate::java::{parse_duration, partition_map_order, partition_map_order_sized};
+use crate::report;
 use logbus_client::text_file::{how_to_save, reason};
 use logbus_client::{At, read_text};
 use logbus_model::TimestampMs;
@@ -19,7 +19,7 @@ use logbus_ops::groups::OffsetRows;
 use logbus_ops::groups::streams_reset::{self, Ends};
 
 impl Reset<'_> {
-    pub(super) async fn move_positions(&self, all: &[String], streams: &mut Streams<'_>) -> Result<bool, ActionError> {
+    pub(super) async fn reset_offsets(&self, all: &[String], streams: &mut Streams<'_>) -> Result<bool, ActionError> {
         let input = self.list("input-topics");
         if self.options.has("intermediate-topics") {
             writeln!(
@@ -45,7 +45,7 @@ impl Reset<'_> {
                 writeln!(streams.out, "Following {kind} topics are not found, skipping them")?;
             }
             for topic in topics {
-                answer::refused(&self.action("reset"), "topic", topic, format!("there is no such {kind} topic"));
+                report::refused(&self.action("reset"), "topic", topic, format!("there is no such {kind} topic"));
                 writeln!(streams.out, "Topic:{blank}{topic}")?;
             }
         }
@@ -56,7 +56,7 @@ impl Reset<'_> {
         }
         let (mut from_input, mut to_end): (Vec<At>, Vec<At>) = (Vec::new(), Vec::new());
         for name in wanted {
-            let topic = self.cluster.topic(name, true).await.map_err(|e| plain(&e.into()))?;
+            let topic = self.cluster.topic(name, true).await.map_err(|e| consumer_error(&e.into()))?;
             let kind = if input.contains(name) { &mut from_input } else { &mut to_end };
             kind.extend(topic.partitions.iter().map(|partition| (name.clone(), partition.index)));
         }
@@ -66,11 +66,11 @@ impl Reset<'_> {
         positions.extend(self.end_positions(&to_end, streams).await?);
         if !self.options.has("dry-run") {
             let done = streams_reset::commit(&self.cluster, self.application, &positions).await;
-            done.map_err(|error| plain(&error))?;
+            done.map_err(|error| consumer_error(&error))?;
         }
         for ((topic, partition), offset) in &positions {
             let more = Map::from_iter([("offset".to_owned(), json!(offset))]);
-            answer::did_with(&self.action("reset"), "offset", format!("{topic}-{partition}"), more);
+            report::action_done_with(&self.action("reset"), "offset", format!("{topic}-{partition}"), more);
         }
         writeln!(streams.out, "Done.")?;
         Ok(found)
@@ -113,23 +113,28 @@ impl Reset<'_> {
     /// Returns the target offset of each partition.
     async fn targets(&self, partitions: &[At], streams: &mut Streams<'_>) -> Result<BTreeMap<At, i64>, ActionError> {
         let options = self.options;
-        let ends = streams_reset::ends(&self.cluster, partitions).await.map_err(|e| plain(&e))?;
+        let ends = streams_reset::ends(&self.cluster, partitions).await.map_err(|e| consumer_error(&e))?;
         let all = |to: fn(&(i64, i64)) -> i64| ends.iter().map(|(at, ends)| (at.clone(), to(ends))).collect();
         if options.has("to-offset") {
             let offset: i64 = options.number("to-offset")?.unwrap_or_default();
-            return within(partitions.iter().map(|at| (at.clone(), offset)).collect(), partitions, &ends, streams);
+            return clamp_offsets(
+                partitions.iter().map(|at| (at.clone(), offset)).collect(),
+                partitions,
+                &ends,
+                streams,
+            );
         }
         if options.has("to-latest") {
             return Ok(all(|(_, end)| *end));
         }
         if options.has("shift-by") {
             let by: i64 = options.number("shift-by")?.unwrap_or_default();
-            let stands = streams_reset::positions(&self.cluster, self.application, partitions).await;
-            let stands = stands.map_err(|e| plain(&e))?;
-            let mut wishes = Vec::new();
+            let current = streams_reset::positions(&self.cluster, self.application, partitions).await;
+            let current = current.map_err(|e| consumer_error(&e))?;
+            let mut requested = Vec::new();
             for at in partitions {
                 let (start, end) = ends.get(at).copied().unwrap_or_default();
-                let position = match (stands.get(at).copied().flatten(), self.properties.get("auto.offset.reset")) {
+                let position = match (current.get(at).copied().flatten(), self.properties.get("auto.offset.reset")) {
                     (Some(position), _) => position,
                     (None, Some("earliest")) => start,
                     (None, Some("none")) => {
@@ -138,9 +143,9 @@ impl Reset<'_> {
                     }
                     (None, _) => end,
                 };
-                wishes.push((at.clone(), position.saturating_add(by)));
+                requested.push((at.clone(), position.saturating_add(by)));
             }
-            return within(wishes, partitions, &ends, streams);
+            return clamp_offsets(requested, partitions, &ends, streams);
         }
         let time = if let Some(text) = options.value("to-datetime")? {
             let time = parse_datetime(text).map_err(|message| {
@@ -149,16 +154,16 @@ impl Reset<'_> {
             })?;
             Some(time)
         } else if let Some(text) = options.value("by-duration")? {
-            let back = parse_duration(text).ok_or_else(|| {
+            let duration_ms = parse_duration(text).ok_or_else(|| {
                 failed("java.time.format.DateTimeParseException", "Text cannot be parsed to a Duration")
             })?;
-            Some(TimestampMs::now().0 - back)
+            Some(TimestampMs::now().0 - duration_ms)
         } else {
             None
         };
         if let Some(time) = time {
             let found = streams_reset::at_time(&self.cluster, partitions, TimestampMs(time)).await;
-            let found = found.map_err(|e| plain(&e))?;
+            let found = found.map_err(|e| consumer_error(&e))?;
             let mut positions = BTreeMap::new();
             for at in partitions {
                 let offset = match found.get(at).copied().flatten() {
@@ -177,7 +182,7 @@ impl Reset<'_> {
             return Ok(positions);
         }
         if let Some(file) = options.value("from-file")? {
-            return within(plan(file)?, partitions, &ends, streams);
+            return clamp_offsets(read_reset_plan(file)?, partitions, &ends, streams);
         }
         Ok(all(|(start, _)| *start))
     }
@@ -198,33 +203,33 @@ impl Reset<'_> {
         for (topic, _) in partitions {
             writeln!(streams.out, "Topic: {topic}")?;
         }
-        let ends = streams_reset::ends(&self.cluster, partitions).await.map_err(|e| plain(&e))?;
+        let ends = streams_reset::ends(&self.cluster, partitions).await.map_err(|e| consumer_error(&e))?;
         Ok(ends.into_iter().map(|(at, (_, end))| (at, end)).collect())
     }
 }
 
 /// Clamps the requested offsets to the range of each log. As in Kafka's tool, an offset equal to the log start offset
 /// is reported as lower than it.
-fn within(
-    mut wishes: Vec<(At, i64)>,
+fn clamp_offsets(
+    mut requested: Vec<(At, i64)>,
     partitions: &[At],
     ends: &Ends,
     streams: &mut Streams<'_>,
 ) -> Result<BTreeMap<At, i64>, ActionError> {
-    let null = || failed("java.lang.NullPointerException", NULL);
-    partition_map_order_sized(&mut wishes, |(at, _)| at);
+    let null = || failed("java.lang.NullPointerException", NULL_OFFSET_MESSAGE);
+    partition_map_order_sized(&mut requested, |(at, _)| at);
     let mut positions = BTreeMap::new();
-    for (at, wish) in wishes {
+    for (at, target) in requested {
         let (start, end) = ends.get(&at).copied().ok_or_else(null)?;
-        let (how, which, new) = if wish >= end {
+        let (how, which, new) = if target >= end {
             ("higher", "latest", end)
-        } else if wish <= start {
+        } else if target <= start {
             ("lower", "earliest", start)
         } else {
-            positions.insert(at, wish);
+            positions.insert(at, target);
             continue;
         };
-        writeln!(streams.out, "New offset ({wish}) is {how} than {which} offset. Value will be set to {new}")?;
+        writeln!(streams.out, "New offset ({target}) is {how} than {which} offset. Value will be set to {new}")?;
         positions.insert(at, new);
     }
     match partitions.iter().all(|at| positions.contains_key(at)) {
@@ -234,7 +239,7 @@ fn within(
 }
 
 /// Parses a file of `topic,partition,offset` lines.
-fn plan(file: &str) -> Result<Vec<(At, i64)>, ActionError> {
+fn read_reset_plan(file: &str) -> Result<Vec<(At, i64)>, ActionError> {
     let text = read_text(file).map_err(|error| match how_to_save(&error) {
         Some(_) => failed("java.io.IOException", format!("{file}: {}", reason(&error))),
         None => failed("java.nio.file.NoSuchFileException", file),
@@ -259,12 +264,12 @@ fn plan(file: &str) -> Result<Vec<(At, i64)>, ActionError> {
 mod tests {
     use super::*;
 
-    fn bent(wishes: &[(i32, i64)]) -> Result<(Vec<i64>, String), String> {
+    fn clamped(requested: &[(i32, i64)]) -> Result<(Vec<i64>, String), String> {
         let at = |partition| ("t".to_owned(), partition);
         let ends: Ends = [(at(0), (2, 9)), (at(1), (0, 4))].into();
         let (mut out, mut err) = (Vec::new(), Vec::new());
-        let wishes = wishes.iter().map(|(partition, offset)| (at(*partition), *offset)).collect();
-        let done = within(wishes, &[at(0), at(1)], &ends, &mut Streams { out: &mut out, err: &mut err });
+        let requested = requested.iter().map(|(partition, offset)| (at(*partition), *offset)).collect();
+        let done = clamp_offsets(requested, &[at(0), at(1)], &ends, &mut Streams { out: &mut out, err: &mut err });
         match done {
             Ok(positions) => Ok((positions.into_values().collect(), String::from_utf8(out).unwrap())),
             Err(ActionError::Failed(failure)) => Err(failure.to_string()),
@@ -274,17 +279,17 @@ mod tests {
 
     #[test]
     fn clamps_offsets_and_prints_warnings() {
-        assert_eq!(bent(&[(0, 5), (1, 3)]).unwrap(), (vec![5, 3], String::new()));
-        let (positions, told) = bent(&[(0, 2), (1, 7)]).unwrap();
+        assert_eq!(clamped(&[(0, 5), (1, 3)]).unwrap(), (vec![5, 3], String::new()));
+        let (positions, output) = clamped(&[(0, 2), (1, 7)]).unwrap();
         assert_eq!(positions, [2, 4]);
-        assert!(told.contains("New offset (2) is lower than earliest offset. Value will be set to 2\n"));
-        assert!(told.contains("New offset (7) is higher than latest offset. Value will be set to 4\n"));
+        assert!(output.contains("New offset (2) is lower than earliest offset. Value will be set to 2\n"));
+        assert!(output.contains("New offset (7) is higher than latest offset. Value will be set to 4\n"));
         assert!(
-            bent(&[(0, 5)]).unwrap_err().starts_with("java.lang.NullPointerException"),
+            clamped(&[(0, 5)]).unwrap_err().starts_with("java.lang.NullPointerException"),
             "missing offset for a partition"
         );
         assert!(
-            bent(&[(0, 5), (1, 1), (7, 1)]).unwrap_err().starts_with("java.lang.NullPointerException"),
+            clamped(&[(0, 5), (1, 1), (7, 1)]).unwrap_err().starts_with("java.lang.NullPointerException"),
             "unknown partition"
         );
     }
@@ -295,7 +300,7 @@ mod tests {
         let read = |text: &str| {
             let mut file = tempfile::NamedTempFile::new().unwrap();
             file.write_all(text.as_bytes()).unwrap();
-            plan(&file.path().display().to_string()).map_err(|trouble| match trouble {
+            read_reset_plan(&file.path().display().to_string()).map_err(|error| match error {
                 ActionError::Failed(failure) => failure.to_string(),
                 ActionError::Stop(stop) => panic!("{stop:?}"),
             })

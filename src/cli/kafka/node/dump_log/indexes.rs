@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::io::Write;
 use std::path::Path;
 
-use super::{absolute, base_offset, beside, optional_long, uncaught};
-use crate::answer;
+use super::{absolute, base_offset, optional_long, sibling_path, uncaught};
 use crate::grammar::jopt::Options;
 use crate::grammar::usage::{Stop, Streams};
 use crate::java::hash_map_order;
+use crate::report;
 use logbus_offline::dump::{
     Batch, DECOMPRESSED_LIMIT, DumpError, Entries, OffsetIndexFile, TimeIndexFile, read_producer_snapshot,
     read_transaction_index,
@@ -23,7 +23,7 @@ pub(super) fn dump_index(
 ) -> Result<(), Stop> {
     let max_message_size: i32 = options.number("max-message-size").map_err(Stop::uncaught_option)?.unwrap_or(5 << 20);
     let base = base_offset(name)?;
-    let mut log = Entries::open(&beside(file, name, "log")).map_err(uncaught)?;
+    let mut log = Entries::open(&sibling_path(file, name, "log")).map_err(uncaught)?;
     let index = OffsetIndexFile::open(Path::new(file), base).map_err(uncaught)?;
     if index.entries.is_empty() {
         writeln!(out, "{file} is empty.")?;
@@ -70,8 +70,8 @@ pub(super) fn dump_time_index(
     out: &mut dyn Write,
 ) -> Result<(), Stop> {
     let base = base_offset(name)?;
-    let mut log = Entries::open(&beside(file, name, "log")).map_err(uncaught)?;
-    let index = OffsetIndexFile::open(&beside(file, name, "index"), base).map_err(uncaught)?;
+    let mut log = Entries::open(&sibling_path(file, name, "log")).map_err(uncaught)?;
+    let index = OffsetIndexFile::open(&sibling_path(file, name, "index"), base).map_err(uncaught)?;
     let times = TimeIndexFile::open(Path::new(file), base).map_err(uncaught)?;
     if options.has("index-sanity-check") {
         times.sanity_check().map_err(uncaught)?;
@@ -86,27 +86,27 @@ pub(super) fn dump_time_index(
             break;
         }
         log.window(index.lookup(entry.offset), u64::MAX).map_err(uncaught)?;
-        let mut holder = None;
+        let mut containing_batch = None;
         while let Some((position, bytes)) = log.next_entry().map_err(uncaught)? {
-            let broken = |source| uncaught(DumpError::Batch { position, source });
-            let batch = Batch::parse(bytes).map_err(broken)?;
+            let batch_error = |source| uncaught(DumpError::Batch { position, source });
+            let batch = Batch::parse(bytes).map_err(batch_error)?;
             if batch.last_offset().0 < entry.offset {
                 continue;
             }
-            let mut newest = -1;
+            let mut max_timestamp = -1;
             if batch.last_offset().0 == entry.offset {
-                batch.each_record(&mut scratch, DECOMPRESSED_LIMIT, broken, |record| {
-                    newest = newest.max(record.timestamp.0);
+                batch.each_record(&mut scratch, DECOMPRESSED_LIMIT, batch_error, |record| {
+                    max_timestamp = max_timestamp.max(record.timestamp.0);
                     Ok::<(), Stop>(())
                 })?;
             }
-            holder = Some((batch.last_offset().0, newest));
+            containing_batch = Some((batch.last_offset().0, max_timestamp));
             break;
         }
-        match holder {
-            Some((offset, newest)) if offset == entry.offset => {
-                if newest != entry.timestamp {
-                    found.mismatches.push((entry.timestamp, newest));
+        match containing_batch {
+            Some((offset, max_timestamp)) if offset == entry.offset => {
+                if max_timestamp != entry.timestamp {
+                    found.mismatches.push((entry.timestamp, max_timestamp));
                 }
                 if previous >= entry.timestamp {
                     found.out_of_order.push((entry.timestamp, previous));
@@ -200,7 +200,7 @@ impl Findings {
         hash_map_order(&mut self.gaps, |(file, _)| file);
         let index = self.index_mismatches.first().map(|(file, _)| file);
         if let Some(file) = index.or(self.times.iter().find(|(_, found)| !found.is_empty()).map(|(file, _)| file)) {
-            answer::fails(format!("{file} does not agree with its log"));
+            report::condition_failed(format!("{file} does not agree with its log"));
         }
         for (file, mismatches) in &self.index_mismatches {
             writeln!(err, "Mismatches in :{file}")?;

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
-use super::{ReassignError, assignments, future, log_dirs, read, refuse};
-use crate::answer;
+use super::{ReassignError, assignments, command_failed, execution_error, log_dirs, read};
 use crate::cluster::Failure;
 use crate::grammar::jopt::Options;
 use crate::grammar::usage::Streams;
+use crate::report;
 use logbus_client::{At, Cluster};
 use logbus_ops::reassign::file;
 use logbus_ops::reassign::requests::LogDirs;
@@ -21,17 +21,17 @@ pub(super) async fn generate(
 ) -> Result<(), ReassignError> {
     let topics_file = read(options.value("topics-to-move-json-file")?.unwrap_or_default())?;
     let brokers = broker_list(options.value("broker-list")?.unwrap_or_default())?;
-    let topics = topics_of(&topics_file)?;
+    let topics = parse_topics(&topics_file)?;
     let current = assignments(cluster, &topics).await?;
     let dirs = log_dirs(cluster, &current).await?;
-    let mut layout = gather(cluster, Some(&topics)).await.map_err(future("describeCluster"))?;
+    let mut layout = gather(cluster, Some(&topics)).await.map_err(execution_error("describeCluster"))?;
     layout.brokers.retain(|id, _| brokers.contains(id));
     if options.has("disable-rack-aware") {
         layout.brokers.values_mut().for_each(|rack| *rack = None);
     }
     let rackless = layout.brokers.values().filter(|rack| rack.is_none()).count();
     if rackless != 0 && rackless != layout.brokers.len() {
-        return Err(Failure::of(
+        return Err(Failure::new(
             "org.apache.kafka.tools.AdminOperationException",
             "Not all brokers have rack information. Add --disable-rack-aware in command line to make replica assignment without rack information.",
         )
@@ -41,7 +41,7 @@ pub(super) async fn generate(
     let current = file::format(&current, &dirs);
     writeln!(streams.out, "Current partition replica assignment\n{current}\n")?;
     let proposed = file::format(&proposed, &LogDirs::new());
-    answer::whole("reassignment-plan", || {
+    report::document("reassignment-plan", || {
         let document = |text: &str| serde_json::from_str::<Value>(text).unwrap_or_default();
         json!({"current": document(&current), "proposed": document(&proposed)})
     });
@@ -60,7 +60,7 @@ fn propose(layout: &Layout) -> Result<BTreeMap<At, Vec<i32>>, Failure> {
             ),
             other @ PlanError::NoSuchBroker(_) => other.to_string(),
         };
-        Failure::of("org.apache.kafka.common.errors.InvalidReplicationFactorException", message)
+        Failure::new("org.apache.kafka.common.errors.InvalidReplicationFactorException", message)
     })?;
     replicas.extend(plan.target());
     Ok(replicas)
@@ -73,35 +73,35 @@ fn broker_list(list: &str) -> Result<BTreeSet<i32>, Failure> {
     }
     for word in &words {
         if word.parse::<i32>().is_err() {
-            return Err(Failure::of("java.lang.NumberFormatException", format!("For input string: \"{word}\"")));
+            return Err(Failure::new("java.lang.NumberFormatException", format!("For input string: \"{word}\"")));
         }
     }
     let names: Vec<String> = words.iter().map(|word| word.trim_start_matches('+').to_owned()).collect();
-    let twice = file::repeated(&names);
-    if !twice.is_empty() {
-        return Err(refuse(format!("Broker list contains duplicate entries: [{}]", twice.join(", "))));
+    let duplicates = file::repeated(&names);
+    if !duplicates.is_empty() {
+        return Err(command_failed(format!("Broker list contains duplicate entries: [{}]", duplicates.join(", "))));
     }
     Ok(names.iter().filter_map(|name| name.parse().ok()).collect())
 }
 
-fn topics_of(json: &str) -> Result<Vec<String>, Failure> {
+fn parse_topics(json: &str) -> Result<Vec<String>, Failure> {
     const OPERATION: &str = "org.apache.kafka.tools.AdminOperationException";
-    let mapping = |text: &str| Failure::of("com.fasterxml.jackson.databind.JsonMappingException", text);
+    let mapping = |text: &str| Failure::new("com.fasterxml.jackson.databind.JsonMappingException", text);
     let document: Value =
-        serde_json::from_str(json).map_err(|_| Failure::of(OPERATION, "The input string is not a valid JSON"))?;
+        serde_json::from_str(json).map_err(|_| Failure::new(OPERATION, "The input string is not a valid JSON"))?;
     let version = document.get("version").map_or(Some(1), Value::as_i64);
     if version != Some(1) {
         let version = version.map_or_else(|| "null".to_owned(), |version| version.to_string());
-        return Err(Failure::of(OPERATION, format!("Not supported version field value {version}")));
+        return Err(Failure::new(OPERATION, format!("Not supported version field value {version}")));
     }
     let mut topics = Vec::new();
     for topic in document.get("topics").and_then(Value::as_array).into_iter().flatten() {
         let name = topic.get("topic").and_then(Value::as_str);
         topics.push(name.ok_or_else(|| mapping("No such field exists: \"topic\""))?.to_owned());
     }
-    let twice = file::repeated(&topics);
-    if twice.is_empty() {
+    let duplicates = file::repeated(&topics);
+    if duplicates.is_empty() {
         return Ok(topics);
     }
-    Err(refuse(format!("List of topics to reassign contains duplicate entries: [{}]", twice.join(", "))))
+    Err(command_failed(format!("List of topics to reassign contains duplicate entries: [{}]", duplicates.join(", "))))
 }

@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 use std::io::{self, Write};
 
-use super::{REPORTS, existing, illegal};
+use super::{PROBLEM_FILTERS, existing_topics, illegal_argument};
 use crate::action_error::ActionError;
-use crate::answer;
 use crate::cluster::Failure;
 use crate::grammar::jopt::Options;
 use crate::java::hash_map_order_sized;
+use crate::report;
 use logbus_client::{Cluster, Topics};
 use logbus_model::Uuid;
 use logbus_ops::configs::Source;
@@ -18,22 +18,22 @@ pub(super) async fn describe(cluster: &Cluster, options: &Options, out: &mut dyn
     let page = options.number::<i32>("partition-size-limit-per-response")?.unwrap_or(2000);
     let mut names = match options.value("topic-id")? {
         Some(text) => {
-            let id: Uuid = text.parse().map_err(|_| illegal(bad_uuid(text)))?;
-            if id.is_zero() { existing(cluster, options).await? } else { by_id(cluster, options, id).await? }
+            let id: Uuid = text.parse().map_err(|_| illegal_argument(bad_uuid(text)))?;
+            if id.is_zero() { existing_topics(cluster, options).await? } else { by_id(cluster, options, id).await? }
         }
-        None => existing(cluster, options).await?,
+        None => existing_topics(cluster, options).await?,
     };
     hash_map_order_sized(&mut names, |name| name);
-    let metadata = cluster.metadata(Topics::None).await.map_err(|e| Failure::of_error(&e.into(), "listNodes"))?;
+    let metadata = cluster.metadata(Topics::None).await.map_err(|e| Failure::from_ops_error(&e.into(), "listNodes"))?;
     let live: BTreeSet<i32> = metadata.brokers.into_keys().collect();
     let found = topics::describe(cluster, Some(&names), page).await;
-    let mut found = found.map_err(|e| Failure::of_error(&e, "describeTopics"))?;
-    let view = View::of(options, live);
-    answer::of(view.kind());
+    let mut found = found.map_err(|e| Failure::from_ops_error(&e, "describeTopics"))?;
+    let view = DescribeFilter::from_options(options, live);
+    report::set_kind(view.kind());
     for name in names {
         let Some(at) = found.iter().position(|(found, _)| *found == name) else { continue };
         let topic = found.swap_remove(at).1.map_err(Failure::from)?;
-        view.tell(&topic);
+        view.report_rows(&topic);
         view.print(&topic, out)?;
     }
     Ok(())
@@ -52,44 +52,46 @@ fn bad_uuid(text: &str) -> String {
 }
 
 async fn by_id(cluster: &Cluster, options: &Options, id: Uuid) -> Result<Vec<String>, ActionError> {
-    let metadata = cluster.metadata(Topics::All).await.map_err(|e| Failure::of_error(&e.into(), "listTopics"))?;
+    let metadata = cluster.metadata(Topics::All).await.map_err(|e| Failure::from_ops_error(&e.into(), "listTopics"))?;
     let hidden = |internal: bool| internal && options.has("exclude-internal");
     match metadata.topics.into_values().find(|topic| topic.id == id && !hidden(topic.internal)) {
         Some(topic) => Ok(vec![topic.name]),
         None if options.has("if-exists") => Ok(Vec::new()),
-        None => Err(illegal(format!("TopicId '{id}' does not exist as expected")).into()),
+        None => Err(illegal_argument(format!("TopicId '{id}' does not exist as expected")).into()),
     }
 }
 
 /// The filter that selects which lines `--describe` prints.
-struct View {
+struct DescribeFilter {
     problems: Vec<PartitionProblem>,
     overrides_only: bool,
     live: BTreeSet<i32>,
 }
 
-impl View {
-    fn of(options: &Options, live: BTreeSet<i32>) -> View {
-        let problems = REPORTS.into_iter().filter(|(name, _)| options.has(name)).map(|(_, problem)| problem).collect();
-        View { problems, overrides_only: options.has("topics-with-overrides"), live }
+impl DescribeFilter {
+    fn from_options(options: &Options, live: BTreeSet<i32>) -> DescribeFilter {
+        let problems =
+            PROBLEM_FILTERS.into_iter().filter(|(name, _)| options.has(name)).map(|(_, problem)| problem).collect();
+        DescribeFilter { problems, overrides_only: options.has("topics-with-overrides"), live }
     }
 
     fn kind(&self) -> &'static str {
         if self.problems.is_empty() { "described-topics" } else { "partition-problems" }
     }
 
-    fn tell(&self, topic: &DescribedTopic) {
+    fn report_rows(&self, topic: &DescribedTopic) {
         let min_isr = topic.min_isr();
         if self.problems.is_empty() {
-            let has_own = topic.configs.iter().any(|entry| entry.source != Source::Default);
-            if has_own || !self.overrides_only {
-                answer::row(self.kind(), || topic);
+            let has_overrides = topic.configs.iter().any(|entry| entry.source != Source::Default);
+            if has_overrides || !self.overrides_only {
+                report::row(self.kind(), || topic);
             }
             return;
         }
-        let troubled = |p: &&DescribedPartition| self.problems.iter().any(|which| p.has(*which, min_isr, &self.live));
-        for partition in topic.partitions.iter().filter(troubled) {
-            answer::row(self.kind(), || Problem { topic: topic.name.clone(), partition: partition.clone(), min_isr });
+        let has_problem =
+            |p: &&DescribedPartition| self.problems.iter().any(|which| p.has(*which, min_isr, &self.live));
+        for partition in topic.partitions.iter().filter(has_problem) {
+            report::row(self.kind(), || Problem { topic: topic.name.clone(), partition: partition.clone(), min_isr });
         }
     }
 
@@ -97,14 +99,15 @@ impl View {
         // The Java client stores all configs in a hash map, and the tool filters them in that order.
         let mut configs: Vec<_> = topic.configs.iter().collect();
         hash_map_order_sized(&mut configs, |entry| &entry.name);
-        let own = || configs.iter().filter(|entry| entry.source != Source::Default);
-        if self.problems.is_empty() && !(self.overrides_only && own().next().is_none()) {
+        let overrides = || configs.iter().filter(|entry| entry.source != Source::Default);
+        if self.problems.is_empty() && !(self.overrides_only && overrides().next().is_none()) {
             write!(out, "Topic: {}", topic.name)?;
             if !topic.id.is_zero() {
                 write!(out, "\tTopicId: {}", topic.id)?;
             }
-            let configs: Vec<String> =
-                own().map(|entry| format!("{}={}", entry.name, entry.value.as_deref().unwrap_or("null"))).collect();
+            let configs: Vec<String> = overrides()
+                .map(|entry| format!("{}={}", entry.name, entry.value.as_deref().unwrap_or("null")))
+                .collect();
             writeln!(
                 out,
                 "\tPartitionCount: {}\tReplicationFactor: {}\tConfigs: {}",

@@ -3,10 +3,10 @@ use super::*;
 fn checked(line: &str) -> Result<(), Stop> {
     let args: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
     let (mut out, mut err) = (Vec::new(), Vec::new());
-    check(&parse(OPTIONS, &args).unwrap(), &mut Streams { out: &mut out, err: &mut err })
+    validate_options(&parse(OPTIONS, &args).unwrap(), &mut Streams { out: &mut out, err: &mut err })
 }
 
-fn refused(line: &str) -> String {
+fn error_message(line: &str) -> String {
     match checked(line) {
         Err(Stop::Usage(message) | Stop::Failure(message)) => message,
         other => panic!("{line}: {other:?}"),
@@ -15,18 +15,18 @@ fn refused(line: &str) -> String {
 
 #[test]
 fn option_validation_matches_kafka() {
-    assert_eq!(refused("--list"), "--bootstrap-server must be specified");
-    assert_eq!(refused("--bootstrap-server b:1 --create"), "Missing required argument \"[topic]\"");
-    assert_eq!(refused("--bootstrap-server b:1 --alter --topic t"), "Missing required argument \"[partitions]\"");
+    assert_eq!(error_message("--list"), "--bootstrap-server must be specified");
+    assert_eq!(error_message("--bootstrap-server b:1 --create"), "Missing required argument \"[topic]\"");
+    assert_eq!(error_message("--bootstrap-server b:1 --alter --topic t"), "Missing required argument \"[partitions]\"");
     assert_eq!(
-        refused("--bootstrap-server b:1 --list --partitions 3"),
+        error_message("--bootstrap-server b:1 --list --partitions 3"),
         "Option \"[partitions]\" can't be used with option \"[list]\""
     );
     assert_eq!(
-        refused("--bootstrap-server b:1 --describe --if-exists"),
+        error_message("--bootstrap-server b:1 --describe --if-exists"),
         "--topic or --topic-id is required to describe a topic"
     );
-    assert!(refused("--list --describe").starts_with("Command must include exactly one action"));
+    assert!(error_message("--list --describe").starts_with("Command must include exactly one action"));
     for good in ["--create --topic t", "--describe --under-replicated", "--delete --topic t --if-exists"] {
         assert!(checked(&format!("--bootstrap-server b:1 {good}")).is_ok(), "{good}");
     }

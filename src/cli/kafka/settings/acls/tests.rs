@@ -4,8 +4,8 @@ fn options(line: &str) -> Options {
     parse(OPTIONS, &line.split_whitespace().map(str::to_owned).collect::<Vec<_>>()).unwrap()
 }
 
-fn refusal(line: &str) -> String {
-    match check(&options(line)) {
+fn error_message(line: &str) -> String {
+    match validate_options(&options(line)) {
         Err(Stop::Usage(message)) => message,
         other => panic!("{line}: {other:?}"),
     }
@@ -13,7 +13,7 @@ fn refusal(line: &str) -> String {
 
 fn lines(line: &str) -> Vec<String> {
     let options = options(line);
-    let Ok(wanted) = wanted(&options, PatternType::Literal) else { panic!("{line}") };
+    let Ok(wanted) = requested_acls(&options, PatternType::Literal) else { panic!("{line}") };
     wanted
         .iter()
         .flat_map(|(p, entries)| entries.iter().map(move |e| format!("{} {} {}", p.kind, e.operation, e.permission)))
@@ -29,7 +29,7 @@ fn conflicting_option_errors_match_kafka() {
         ("--bootstrap-server a:1 --add --consumer --topic t", CONSUMER),
         ("--bootstrap-server a:1 --list --producer", "Option \"[list]\" can't be used with option \"[producer]\""),
     ] {
-        assert_eq!(refusal(line), message, "{line}");
+        assert_eq!(error_message(line), message, "{line}");
     }
 }
 
@@ -48,6 +48,6 @@ fn merges_producer_and_consumer_acls_on_the_same_topic() {
 #[test]
 fn rejects_operation_that_the_resource_type_does_not_support() {
     let options = options("--topic t --operation idempotentwrite --allow-principal User:a");
-    let Err(AclsError::Stop(Stop::Usage(message))) = wanted(&options, PatternType::Literal) else { panic!() };
+    let Err(AclsError::Stop(Stop::Usage(message))) = requested_acls(&options, PatternType::Literal) else { panic!() };
     assert!(message.starts_with("ResourceType TOPIC only supports operations [Read, Write, "), "{message}");
 }

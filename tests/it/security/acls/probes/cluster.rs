@@ -1,6 +1,6 @@
 //! Cluster-level requests to a broker: ACLs, users, log directories and reassignments.
 
-use logbus::broker::runtime::origin::Face::Broker;
+use logbus::broker::runtime::origin::ListenerRole::Broker;
 use logbus::model::acl::{Operation, PatternType, Permission, ResourceType};
 use logbus::wire::messages::add_raft_voter::AddRaftVoterRequest;
 use logbus::wire::messages::alter_client_quotas::{
@@ -38,13 +38,13 @@ use logbus::wire::messages::unregister_broker::UnregisterBrokerRequest;
 use logbus::wire::messages::unregister_controller::UnregisterControllerRequest;
 use logbus::wire::messages::update_features::UpdateFeaturesRequest;
 
-use super::{Probe, by_right, codes, probe, seen};
+use super::{Probe, authorization_outcome, codes, probe, probe_with};
 
 /// The id of another cluster, so that requests that would change the quorum are rejected.
-pub const ELSEWHERE: &str = "AAAAAAAAAAAAAAAAAAAAAA";
+pub const OTHER_CLUSTER_ID: &str = "AAAAAAAAAAAAAAAAAAAAAA";
 
 /// Returns a filter for the ACLs of an unknown user.
-pub fn entries_of_nobody() -> DeleteAclsFilter {
+pub fn unknown_user_acls() -> DeleteAclsFilter {
     DeleteAclsFilter {
         resource_type_filter: ResourceType::Any.code(),
         resource_name_filter: None,
@@ -57,7 +57,7 @@ pub fn entries_of_nobody() -> DeleteAclsFilter {
 }
 
 /// Returns a request that creates an ACL with no effect on the test.
-pub fn harmless_entry() -> CreateAclsRequest {
+pub fn harmless_acl() -> CreateAclsRequest {
     let creation = AclCreation {
         resource_type: ResourceType::Group.code(),
         resource_name: "nothing".into(),
@@ -127,17 +127,17 @@ pub fn probes() -> Vec<Probe> {
             ..ApiVersionsRequest::default()
         }),
         probe(Broker, 3, "all", |_| describe_acls()),
-        probe(Broker, 3, "harmless", |_| harmless_entry()),
-        probe(Broker, 3, "nobody", |_| DeleteAclsRequest { filters: vec![entries_of_nobody()] }),
+        probe(Broker, 3, "harmless", |_| harmless_acl()),
+        probe(Broker, 3, "nobody", |_| DeleteAclsRequest { filters: vec![unknown_user_acls()] }),
         probe(Broker, 2, "nowhere", |_| {
             let topics = vec![AlterReplicaLogDirTopic { name: "m-topic".into(), partitions: vec![0] }];
             AlterReplicaLogDirsRequest { dirs: vec![AlterReplicaLogDir { path: "/nowhere".into(), topics }] }
         }),
         probe(Broker, 4, "all", |_| DescribeLogDirsRequest { topics: None }),
-        seen(Broker, 3, "own", |_| CreateDelegationTokenRequest::default(), by_right),
-        seen(Broker, 2, "none", |_| RenewDelegationTokenRequest::default(), by_right),
-        seen(Broker, 2, "none", |_| ExpireDelegationTokenRequest::default(), by_right),
-        seen(Broker, 3, "all", |_| DescribeDelegationTokenRequest { owners: None }, by_right),
+        probe_with(Broker, 3, "own", |_| CreateDelegationTokenRequest::default(), authorization_outcome),
+        probe_with(Broker, 2, "none", |_| RenewDelegationTokenRequest::default(), authorization_outcome),
+        probe_with(Broker, 2, "none", |_| ExpireDelegationTokenRequest::default(), authorization_outcome),
+        probe_with(Broker, 3, "all", |_| DescribeDelegationTokenRequest { owners: None }, authorization_outcome),
         probe(Broker, 2, "not-needed", |_| elect()),
         probe(Broker, 1, "none", |_| cancel()),
         probe(Broker, 0, "all", |_| ListPartitionReassignmentsRequest::default()),
@@ -149,7 +149,7 @@ pub fn probes() -> Vec<Probe> {
         probe(Broker, 0, "unknown", |_| unknown_user()),
         probe(Broker, 2, "own", |_| quorum()),
         probe(Broker, 1, "none", |_| UpdateFeaturesRequest { validate_only: true, ..UpdateFeaturesRequest::default() }),
-        seen(
+        probe_with(
             Broker,
             2,
             "rights",
@@ -160,13 +160,13 @@ pub fn probes() -> Vec<Probe> {
         probe(Broker, 0, "unknown", |_| UnregisterControllerRequest { controller_id: 99 }),
         probe(Broker, 1, "topics", |_| ListConfigResourcesRequest { resource_types: vec![2] }),
         probe(Broker, 1, "elsewhere", |_| AddRaftVoterRequest {
-            cluster_id: Some(ELSEWHERE.into()),
+            cluster_id: Some(OTHER_CLUSTER_ID.into()),
             timeout_ms: 1000,
             voter_id: 99,
             ..AddRaftVoterRequest::default()
         }),
         probe(Broker, 0, "elsewhere", |_| RemoveRaftVoterRequest {
-            cluster_id: Some(ELSEWHERE.into()),
+            cluster_id: Some(OTHER_CLUSTER_ID.into()),
             voter_id: 99,
             ..RemoveRaftVoterRequest::default()
         }),

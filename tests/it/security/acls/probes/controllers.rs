@@ -1,7 +1,7 @@
 //! Requests to a controller, from other nodes and from clients that connect to it directly.
 
 use bytes::Bytes;
-use logbus::broker::runtime::origin::Face::Controller;
+use logbus::broker::runtime::origin::ListenerRole::Controller;
 use logbus::model::Uuid;
 use logbus::wire::codec::{Put as _, Reader, Writer};
 use logbus::wire::header::{RequestHeader, read_response_header};
@@ -36,9 +36,9 @@ use logbus::wire::messages::{alter_configs, incremental_alter_configs};
 use logbus::wire::schema::{Message as _, Request};
 
 use super::cluster::{
-    ELSEWHERE, cancel, describe_acls, elect, entries_of_nobody, harmless_entry, quorum, try_quota, unknown_user,
+    OTHER_CLUSTER_ID, cancel, describe_acls, elect, harmless_acl, quorum, try_quota, unknown_user, unknown_user_acls,
 };
-use super::{Probe, by_right, codes, probe, seen};
+use super::{Probe, authorization_outcome, codes, probe, probe_with};
 use crate::security::acls::rules::CLIENT;
 
 /// Wraps a request in an envelope, as a broker does when it forwards the request for `user`.
@@ -61,9 +61,9 @@ fn envelope<R: Request>(request: &R, version: i16, user: &str) -> EnvelopeReques
 }
 
 /// Returns a function that reports the envelope's error, or the errors of the enclosed response.
-fn inside<R: Request>(version: i16) -> impl Fn(&EnvelopeResponse) -> String {
-    move |answer| match &answer.response_data {
-        None => format!("envelope:{}", answer.error_code),
+fn enclosed_codes<R: Request>(version: i16) -> impl Fn(&EnvelopeResponse) -> String {
+    move |response| match &response.response_data {
+        None => format!("envelope:{}", response.error_code),
         Some(data) => {
             let mut input = Reader::new(data.clone());
             read_response_header(&mut input, R::KEY, version).unwrap();
@@ -86,7 +86,12 @@ pub fn probes() -> Vec<Probe> {
                 partitions: vec![FetchPartition::default()],
                 ..FetchTopic::default()
             }];
-            FetchRequest { cluster_id: Some(ELSEWHERE.into()), replica_id: 99, topics, ..FetchRequest::default() }
+            FetchRequest {
+                cluster_id: Some(OTHER_CLUSTER_ID.into()),
+                replica_id: 99,
+                topics,
+                ..FetchRequest::default()
+            }
         }),
         probe(Controller, 1, "plain", |_| SaslHandshakeRequest { mechanism: "PLAIN".into() }),
         probe(Controller, 2, "plain", |_| SaslAuthenticateRequest::default()),
@@ -101,8 +106,8 @@ pub fn probes() -> Vec<Probe> {
             DeleteTopicsRequest { topics, timeout_ms: 30_000, ..DeleteTopicsRequest::default() }
         }),
         probe(Controller, 3, "all", |_| describe_acls()),
-        probe(Controller, 3, "harmless", |_| harmless_entry()),
-        probe(Controller, 3, "nobody", |_| DeleteAclsRequest { filters: vec![entries_of_nobody()] }),
+        probe(Controller, 3, "harmless", |_| harmless_acl()),
+        probe(Controller, 3, "nobody", |_| DeleteAclsRequest { filters: vec![unknown_user_acls()] }),
         probe(Controller, 2, "topic", |_| alter_configs::AlterConfigsRequest {
             resources: vec![alter_configs::AlterConfigsResource {
                 resource_type: 2,
@@ -123,34 +128,52 @@ pub fn probes() -> Vec<Probe> {
             let topics = vec![CreatePartitionsTopic { name: "m-topic".into(), count: 9, assignments: None }];
             CreatePartitionsRequest { topics, timeout_ms: 30_000, validate_only: true }
         }),
-        seen(Controller, 3, "own", |_| CreateDelegationTokenRequest::default(), by_right),
-        seen(Controller, 2, "none", |_| RenewDelegationTokenRequest::default(), by_right),
-        seen(Controller, 2, "none", |_| ExpireDelegationTokenRequest::default(), by_right),
+        probe_with(Controller, 3, "own", |_| CreateDelegationTokenRequest::default(), authorization_outcome),
+        probe_with(Controller, 2, "none", |_| RenewDelegationTokenRequest::default(), authorization_outcome),
+        probe_with(Controller, 2, "none", |_| ExpireDelegationTokenRequest::default(), authorization_outcome),
         probe(Controller, 2, "not-needed", |_| elect()),
         probe(Controller, 1, "none", |_| cancel()),
         probe(Controller, 0, "all", |_| ListPartitionReassignmentsRequest::default()),
         probe(Controller, 1, "try", |_| try_quota()),
         probe(Controller, 0, "unknown", |_| unknown_user()),
         probe(Controller, 2, "own", |_| quorum()),
-        seen(Controller, 3, "stranger", |_| AlterPartitionRequest { broker_id: 99, ..Default::default() }, by_right),
+        probe_with(
+            Controller,
+            3,
+            "stranger",
+            |_| AlterPartitionRequest { broker_id: 99, ..Default::default() },
+            authorization_outcome,
+        ),
         probe(Controller, 1, "none", |_| UpdateFeaturesRequest {
             validate_only: true,
             ..UpdateFeaturesRequest::default()
         }),
-        seen(Controller, 0, "own", |_| envelope(&create("m-new"), 7, "ANONYMOUS"), inside::<CreateTopicsRequest>(7)),
-        seen(Controller, 0, "another", |_| envelope(&create("m-new"), 7, "alice"), inside::<CreateTopicsRequest>(7)),
-        seen(
+        probe_with(
+            Controller,
+            0,
+            "own",
+            |_| envelope(&create("m-new"), 7, "ANONYMOUS"),
+            enclosed_codes::<CreateTopicsRequest>(7),
+        ),
+        probe_with(
+            Controller,
+            0,
+            "another",
+            |_| envelope(&create("m-new"), 7, "alice"),
+            enclosed_codes::<CreateTopicsRequest>(7),
+        ),
+        probe_with(
             Controller,
             0,
             "cluster",
             |_| envelope(&ListPartitionReassignmentsRequest::default(), 0, "ANONYMOUS"),
-            inside::<ListPartitionReassignmentsRequest>(0),
+            enclosed_codes::<ListPartitionReassignmentsRequest>(0),
         ),
         probe(Controller, 1, "elsewhere", |_| FetchSnapshotRequest {
-            cluster_id: Some(ELSEWHERE.into()),
+            cluster_id: Some(OTHER_CLUSTER_ID.into()),
             ..FetchSnapshotRequest::default()
         }),
-        seen(
+        probe_with(
             Controller,
             2,
             "rights",
@@ -163,38 +186,50 @@ pub fn probes() -> Vec<Probe> {
         ),
         probe(Controller, 4, "elsewhere", |_| BrokerRegistrationRequest {
             broker_id: 99,
-            cluster_id: ELSEWHERE.into(),
+            cluster_id: OTHER_CLUSTER_ID.into(),
             rack: None,
             ..BrokerRegistrationRequest::default()
         }),
-        seen(Controller, 1, "stranger", |_| BrokerHeartbeatRequest { broker_id: 99, ..Default::default() }, by_right),
+        probe_with(
+            Controller,
+            1,
+            "stranger",
+            |_| BrokerHeartbeatRequest { broker_id: 99, ..Default::default() },
+            authorization_outcome,
+        ),
         probe(Controller, 0, "unknown", |_| UnregisterBrokerRequest { broker_id: 99 }),
-        seen(Controller, 0, "stranger", |_| AllocateProducerIdsRequest { broker_id: 99, broker_epoch: 0 }, by_right),
+        probe_with(
+            Controller,
+            0,
+            "stranger",
+            |_| AllocateProducerIdsRequest { broker_id: 99, broker_epoch: 0 },
+            authorization_outcome,
+        ),
         probe(Controller, 0, "without-features", |_| ControllerRegistrationRequest {
             controller_id: 99,
             incarnation_id: Uuid(5),
             ..ControllerRegistrationRequest::default()
         }),
-        seen(
+        probe_with(
             Controller,
             0,
             "stranger",
             |_| AssignReplicasToDirsRequest { broker_id: 99, ..Default::default() },
-            by_right,
+            authorization_outcome,
         ),
         probe(Controller, 1, "elsewhere", |_| AddRaftVoterRequest {
-            cluster_id: Some(ELSEWHERE.into()),
+            cluster_id: Some(OTHER_CLUSTER_ID.into()),
             timeout_ms: 1000,
             voter_id: 99,
             ..AddRaftVoterRequest::default()
         }),
         probe(Controller, 0, "elsewhere", |_| RemoveRaftVoterRequest {
-            cluster_id: Some(ELSEWHERE.into()),
+            cluster_id: Some(OTHER_CLUSTER_ID.into()),
             voter_id: 99,
             ..RemoveRaftVoterRequest::default()
         }),
         probe(Controller, 0, "elsewhere", |_| UpdateRaftVoterRequest {
-            cluster_id: Some(ELSEWHERE.into()),
+            cluster_id: Some(OTHER_CLUSTER_ID.into()),
             voter_id: 99,
             ..UpdateRaftVoterRequest::default()
         }),

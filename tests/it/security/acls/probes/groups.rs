@@ -1,6 +1,6 @@
 //! Groups and their offsets.
 
-use logbus::broker::runtime::origin::Face::Broker;
+use logbus::broker::runtime::origin::ListenerRole::Broker;
 use logbus::model::Uuid;
 use logbus::wire::messages::delete_groups::DeleteGroupsRequest;
 use logbus::wire::messages::describe_groups::DescribeGroupsRequest;
@@ -20,7 +20,7 @@ use logbus::wire::messages::offset_fetch::{
 };
 use logbus::wire::messages::sync_group::SyncGroupRequest;
 
-use super::{Probe, codes, join, probe, seen};
+use super::{Probe, codes, join, probe, probe_with};
 
 /// Returns an offset commit from a non-member. The group and the topics need not exist.
 pub fn commit(names: &[&str], topic_id: Uuid) -> OffsetCommitRequest {
@@ -45,7 +45,7 @@ fn offsets_of(topics: Option<Vec<OffsetFetchRequestTopics>>) -> OffsetFetchReque
 
 pub fn probes() -> Vec<Probe> {
     let group_id = || "m-group".to_owned();
-    let asked =
+    let requested =
         |name: &str, topic_id| OffsetFetchRequestTopics { name: name.into(), topic_id, partition_indexes: vec![0] };
     vec![
         probe(Broker, 9, "both", |_| commit(&["m-topic", "m-none"], Uuid::ZERO)),
@@ -57,10 +57,10 @@ pub fn probes() -> Vec<Probe> {
             ..OffsetFetchRequest::default()
         }),
         probe(Broker, 8, "both", move |_| {
-            offsets_of(Some(vec![asked("m-topic", Uuid::ZERO), asked("m-none", Uuid::ZERO)]))
+            offsets_of(Some(vec![requested("m-topic", Uuid::ZERO), requested("m-none", Uuid::ZERO)]))
         }),
-        probe(Broker, 10, "id", move |w| offsets_of(Some(vec![asked("", w.topic), asked("", Uuid(77))]))),
-        seen(
+        probe(Broker, 10, "id", move |w| offsets_of(Some(vec![requested("", w.topic), requested("", Uuid(77))]))),
+        probe_with(
             Broker,
             8,
             "all",
@@ -97,7 +97,7 @@ pub fn probes() -> Vec<Probe> {
             protocol_name: Some("range".into()),
             ..SyncGroupRequest::default()
         }),
-        seen(
+        probe_with(
             Broker,
             5,
             "both",
@@ -112,7 +112,7 @@ pub fn probes() -> Vec<Probe> {
                 join(response.groups.iter().map(group))
             },
         ),
-        seen(
+        probe_with(
             Broker,
             4,
             "all",

@@ -1,6 +1,6 @@
 //! Topics, their records and their configs.
 
-use logbus::broker::runtime::origin::Face::Broker;
+use logbus::broker::runtime::origin::ListenerRole::Broker;
 use logbus::model::{TimestampMs, Uuid};
 use logbus::wire::messages::create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic};
 use logbus::wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest, CreateTopicsResponse};
@@ -18,8 +18,8 @@ use logbus::wire::messages::offset_for_leader_epoch::{
 use logbus::wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use logbus::wire::messages::{alter_configs, incremental_alter_configs};
 
-use super::{Probe, by_right, codes, join, probe, seen};
-use crate::support::talk::batch_of;
+use super::{Probe, authorization_outcome, codes, join, probe, probe_with};
+use crate::support::test_client::batch_of;
 
 const UNKNOWN: Uuid = Uuid(77);
 
@@ -58,8 +58,8 @@ fn metadata(topics: Option<&[(Option<&str>, Uuid)]>, creates: bool) -> MetadataR
 }
 
 /// Summarizes the test's topics with their errors and authorized operations, and the cluster's authorized operations.
-fn see_metadata(answer: &MetadataResponse) -> String {
-    let mut topics: Vec<String> = answer
+fn summarize_metadata(response: &MetadataResponse) -> String {
+    let mut topics: Vec<String> = response
         .topics
         .iter()
         .filter(|topic| topic.name.as_deref().is_none_or(|name| name.starts_with("m-")))
@@ -69,7 +69,7 @@ fn see_metadata(answer: &MetadataResponse) -> String {
         })
         .collect();
     topics.sort();
-    join(topics.into_iter().chain([answer.cluster_authorized_operations.to_string()]))
+    join(topics.into_iter().chain([response.cluster_authorized_operations.to_string()]))
 }
 
 fn create(name: &str) -> CreateTopicsRequest {
@@ -78,18 +78,18 @@ fn create(name: &str) -> CreateTopicsRequest {
     CreateTopicsRequest { topics: vec![topic], timeout_ms: 30_000, validate_only: true }
 }
 
-fn see_created(answer: &CreateTopicsResponse) -> String {
+fn summarize_created(response: &CreateTopicsResponse) -> String {
     let topic = |topic: &logbus::wire::messages::create_topics::CreatableTopicResult| {
         format!("{}:{}:{}", topic.error_code, topic.topic_config_error_code, topic.num_partitions)
     };
-    join(answer.topics.iter().map(topic))
+    join(response.topics.iter().map(topic))
 }
 
-fn see_deleted(answer: &DeleteTopicsResponse) -> String {
+fn summarize_deleted(response: &DeleteTopicsResponse) -> String {
     let topic = |topic: &logbus::wire::messages::delete_topics::DeletableTopicResult| {
         format!("{}:{}", topic.error_code, topic.name.as_deref().unwrap_or("null"))
     };
-    join(answer.responses.iter().map(topic))
+    join(response.responses.iter().map(topic))
 }
 
 /// Config resources: type, name and label.
@@ -120,18 +120,24 @@ pub fn probes() -> Vec<Probe> {
                 ..ListOffsetsRequest::default()
             }
         }),
-        seen(Broker, 9, "all", |_| metadata(None, false), see_metadata),
-        seen(
+        probe_with(Broker, 9, "all", |_| metadata(None, false), summarize_metadata),
+        probe_with(
             Broker,
             9,
             "named",
             |_| metadata(Some(&[(Some("m-topic"), Uuid::ZERO), (Some("m-none"), Uuid::ZERO)]), false),
-            see_metadata,
+            summarize_metadata,
         ),
-        seen(Broker, 13, "id", |w| metadata(Some(&[(None, w.topic)]), false), see_metadata),
-        seen(Broker, 13, "unknown-id", |_| metadata(Some(&[(None, UNKNOWN)]), false), see_metadata),
-        seen(Broker, 9, "created", |_| metadata(Some(&[(Some("m-auto"), Uuid::ZERO)]), true), by_right),
-        seen(
+        probe_with(Broker, 13, "id", |w| metadata(Some(&[(None, w.topic)]), false), summarize_metadata),
+        probe_with(Broker, 13, "unknown-id", |_| metadata(Some(&[(None, UNKNOWN)]), false), summarize_metadata),
+        probe_with(
+            Broker,
+            9,
+            "created",
+            |_| metadata(Some(&[(Some("m-auto"), Uuid::ZERO)]), true),
+            authorization_outcome,
+        ),
+        probe_with(
             Broker,
             0,
             "some",
@@ -151,12 +157,12 @@ pub fn probes() -> Vec<Probe> {
                 join(topics)
             },
         ),
-        seen(Broker, 7, "new", |_| create("m-new"), see_created),
-        seen(Broker, 7, "known", |_| create("m-topic"), see_created),
-        seen(Broker, 5, "known", |_| delete(&["m-gone"]), see_deleted),
-        seen(Broker, 5, "unknown", |_| delete(&["m-none"]), see_deleted),
-        seen(Broker, 6, "id", |w| delete_id(w.doomed), see_deleted),
-        seen(Broker, 6, "unknown-id", |_| delete_id(UNKNOWN), see_deleted),
+        probe_with(Broker, 7, "new", |_| create("m-new"), summarize_created),
+        probe_with(Broker, 7, "known", |_| create("m-topic"), summarize_created),
+        probe_with(Broker, 5, "known", |_| delete(&["m-gone"]), summarize_deleted),
+        probe_with(Broker, 5, "unknown", |_| delete(&["m-none"]), summarize_deleted),
+        probe_with(Broker, 6, "id", |w| delete_id(w.doomed), summarize_deleted),
+        probe_with(Broker, 6, "unknown-id", |_| delete_id(UNKNOWN), summarize_deleted),
         probe(Broker, 2, "known", |_| {
             let partitions = vec![DeleteRecordsPartition { partition_index: 0, offset: 0 }];
             let topics = vec![DeleteRecordsTopic { name: "m-topic".into(), partitions }];
@@ -176,12 +182,12 @@ pub fn probes() -> Vec<Probe> {
             CreatePartitionsRequest { topics, timeout_ms: 30_000, validate_only: true }
         }),
     ];
-    for (kind, name, what) in RESOURCES {
+    for (kind, name, label) in RESOURCES {
         let resource_name = || name.to_owned();
-        probes.push(seen(
+        probes.push(probe_with(
             Broker,
             4,
-            what,
+            label,
             move |_| {
                 let resource = DescribeConfigsResource {
                     resource_type: kind,
@@ -192,7 +198,7 @@ pub fn probes() -> Vec<Probe> {
             },
             codes,
         ));
-        probes.push(probe(Broker, 2, what, move |_| alter_configs::AlterConfigsRequest {
+        probes.push(probe(Broker, 2, label, move |_| alter_configs::AlterConfigsRequest {
             resources: vec![alter_configs::AlterConfigsResource {
                 resource_type: kind,
                 resource_name: resource_name(),
@@ -200,7 +206,7 @@ pub fn probes() -> Vec<Probe> {
             }],
             validate_only: true,
         }));
-        probes.push(probe(Broker, 1, what, move |_| incremental_alter_configs::IncrementalAlterConfigsRequest {
+        probes.push(probe(Broker, 1, label, move |_| incremental_alter_configs::IncrementalAlterConfigsRequest {
             resources: vec![incremental_alter_configs::AlterConfigsResource {
                 resource_type: kind,
                 resource_name: resource_name(),

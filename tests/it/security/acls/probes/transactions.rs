@@ -1,6 +1,6 @@
 //! Producer ids and transactions.
 
-use logbus::broker::runtime::origin::Face::Broker;
+use logbus::broker::runtime::origin::ListenerRole::Broker;
 use logbus::model::{ProducerEpoch, ProducerId, Sequence, TimestampMs, Uuid};
 use logbus::wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite};
 use logbus::wire::messages::add_offsets_to_txn::AddOffsetsToTxnRequest;
@@ -16,10 +16,10 @@ use logbus::wire::messages::txn_offset_commit::{
 };
 use logbus::wire::messages::write_txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest};
 
-use super::{Probe, codes, join, probe, seen};
+use super::{Probe, codes, join, probe, probe_with};
 
 /// A producer id that was never assigned.
-const NOBODY: i64 = 987_654;
+const UNKNOWN_PRODUCER: i64 = 987_654;
 
 /// Returns a request for a producer id.
 pub fn init(transactional_id: Option<&str>) -> InitProducerIdRequest {
@@ -36,14 +36,14 @@ fn add(topics: &[&str], version: i16) -> AddPartitionsToTxnRequest {
     if version < 4 {
         return AddPartitionsToTxnRequest {
             v3_and_below_transactional_id: "m-txn".into(),
-            v3_and_below_producer_id: NOBODY,
+            v3_and_below_producer_id: UNKNOWN_PRODUCER,
             v3_and_below_topics: topics,
             ..AddPartitionsToTxnRequest::default()
         };
     }
     let transaction = AddPartitionsToTxnTransaction {
         transactional_id: "m-txn".into(),
-        producer_id: NOBODY,
+        producer_id: UNKNOWN_PRODUCER,
         verify_only: true,
         topics,
         ..AddPartitionsToTxnTransaction::default()
@@ -54,7 +54,7 @@ fn add(topics: &[&str], version: i16) -> AddPartitionsToTxnRequest {
 /// Returns a batch from a transaction that was never started.
 fn batch() -> Vec<u8> {
     let mut builder = BatchBuilder::new(BuilderOptions {
-        producer_id: ProducerId(NOBODY),
+        producer_id: ProducerId(UNKNOWN_PRODUCER),
         producer_epoch: ProducerEpoch(0),
         base_sequence: Sequence(0),
         transactional: true,
@@ -75,19 +75,19 @@ pub fn probes() -> Vec<Probe> {
         probe(Broker, 5, "leader", |_| add(&["m-topic"], 5)),
         probe(Broker, 4, "nobody", |_| AddOffsetsToTxnRequest {
             transactional_id: "m-txn".into(),
-            producer_id: NOBODY,
+            producer_id: UNKNOWN_PRODUCER,
             producer_epoch: 0,
             group_id: "m-group".into(),
         }),
         probe(Broker, 4, "nobody", |_| EndTxnRequest {
             transactional_id: "m-txn".into(),
-            producer_id: NOBODY,
+            producer_id: UNKNOWN_PRODUCER,
             producer_epoch: 0,
             committed: false,
         }),
         probe(Broker, 1, "unknown", |_| {
             let topics = vec![WritableTxnMarkerTopic { name: "m-none".into(), partition_indexes: vec![0] }];
-            let marker = WritableTxnMarker { producer_id: NOBODY, topics, ..WritableTxnMarker::default() };
+            let marker = WritableTxnMarker { producer_id: UNKNOWN_PRODUCER, topics, ..WritableTxnMarker::default() };
             WriteTxnMarkersRequest { markers: vec![marker] }
         }),
         probe(Broker, 3, "unknown", |_| {
@@ -100,19 +100,19 @@ pub fn probes() -> Vec<Probe> {
             TxnOffsetCommitRequest {
                 transactional_id: "m-txn".into(),
                 group_id: "m-group".into(),
-                producer_id: NOBODY,
+                producer_id: UNKNOWN_PRODUCER,
                 topics: vec![topic("m-none")],
                 ..TxnOffsetCommitRequest::default()
             }
         }),
-        seen(
+        probe_with(
             Broker,
             0,
             "both",
             |_| DescribeTransactionsRequest { transactional_ids: vec!["m-txn".into(), "m-none".into()] },
             |response| join(response.transaction_states.iter().map(|state| state.error_code.to_string())),
         ),
-        seen(
+        probe_with(
             Broker,
             0,
             "all",

@@ -1,0 +1,57 @@
+//! The sliding window of one to two minutes over which quantiles and ratios are computed.
+
+use std::time::{Duration, Instant};
+
+use logbus_broker::runtime::durations::DurationsSnapshot;
+use logbus_broker::runtime::request_times::RequestTimesSnapshot;
+use logbus_wire::api::ApiKey;
+
+/// Minimum time between two stored readings.
+const WINDOW_STEP: Duration = Duration::from_secs(60);
+
+/// A snapshot of cumulative values, which are only useful as differences.
+#[derive(Clone, Debug)]
+pub(super) struct Reading {
+    pub(super) at: Instant,
+    pub(super) times: Vec<(ApiKey, RequestTimesSnapshot)>,
+    pub(super) syncs: DurationsSnapshot,
+    /// Controller event times: in the queue, processing, and waiting for the commit.
+    pub(super) controller: [DurationsSnapshot; 3],
+    /// Total busy time of the worker threads.
+    pub(super) busy: Duration,
+}
+
+/// The two most recently stored readings.
+#[derive(Debug)]
+pub(super) struct Window {
+    earlier: Reading,
+    later: Reading,
+}
+
+impl Window {
+    pub(super) fn new() -> Window {
+        let start = Reading {
+            at: Instant::now(),
+            times: Vec::new(),
+            syncs: DurationsSnapshot::default(),
+            controller: Default::default(),
+            busy: Duration::ZERO,
+        };
+        Window { earlier: start.clone(), later: start }
+    }
+
+    /// Returns the baseline to compare `now` with, and stores `now` if the window is due to advance.
+    pub(super) fn advance(&mut self, now: &Reading) -> Reading {
+        let baseline = self.earlier.clone();
+        if now.at - self.later.at >= WINDOW_STEP {
+            self.earlier = std::mem::replace(&mut self.later, now.clone());
+        }
+        baseline
+    }
+}
+
+impl Reading {
+    pub(super) fn request_times(&self, key: ApiKey) -> RequestTimesSnapshot {
+        self.times.iter().find(|(api, _)| *api == key).map(|(_, times)| times.clone()).unwrap_or_default()
+    }
+}

@@ -1,0 +1,93 @@
+//! Builds the Fetch response, limited by the client's quota and omitting what its session has already received.
+
+use super::{Fetch, PartitionRead, Target};
+use crate::api::call::Reply;
+use crate::api::fetch_encoder::FetchEncoder;
+use crate::api::response::Response;
+use crate::runtime::quotas::Share;
+use logbus_model::{ErrorCode, TimestampMs};
+use logbus_state::fetch_session::{FetchMode, PartitionFetchStatus};
+use logbus_wire::messages::fetch::NodeEndpoint;
+
+impl Fetch {
+    /// Builds the response. A client that has exceeded its quota gets no records.
+    pub(super) fn respond(&self, reads: Vec<PartitionRead>) -> Reply {
+        if self.follower.is_some() {
+            return Reply::Exempt(self.encode(reads));
+        }
+        match self.broker.quotas.fetched(&self.call.origin, || reads.iter().map(PartitionRead::bytes).sum()) {
+            Share::Whole(0) => Reply::Send(self.encode(reads)),
+            Share::Whole(throttle_ms) => Reply::Held(Some(self.encode(reads)), throttle_ms),
+            Share::Nothing(throttle_ms) => Reply::Held(Some(self.empty_response()), throttle_ms),
+        }
+    }
+
+    /// Builds a response without partitions; the data is sent with the next fetch. A session that this request would
+    /// have opened is closed, because clients assume that after an empty full response.
+    fn empty_response(&self) -> Response {
+        let session_id = match self.mode {
+            FetchMode::Full(id) => {
+                self.broker.fetch_sessions.lock().end(id);
+                0
+            }
+            mode => mode.session_id(),
+        };
+        let mut encoder = FetchEncoder::new(self.call.version, self.call.correlation_id, session_id);
+        encoder.topic_count(0);
+        encoder.finish(Vec::new())
+    }
+
+    /// Encodes the response, omitting partitions that are unchanged in an incremental session.
+    fn encode(&self, reads: Vec<PartitionRead>) -> Response {
+        let version = self.call.version;
+        let mut kept: Vec<(&Target, PartitionRead)> = Vec::with_capacity(reads.len());
+        {
+            let mut sessions = self.broker.fetch_sessions.lock();
+            let outcomes = self.targets.iter().zip(&reads).map(|(target, read)| (target.slot, read.outcome(target)));
+            sessions.settle(self.mode, outcomes);
+            for (target, read) in self.targets.iter().zip(reads) {
+                let must_send = read.records.is_some() || read.has_urgent_fields();
+                let code = ErrorCode::from_code(read.data.error_code);
+                let (hw, start) = (read.data.high_watermark, read.data.log_start_offset);
+                if let (true, Some(slice)) = (target.throttled, &read.records) {
+                    let throttle = &self.broker.replication.throttles().leader;
+                    throttle.lock().record(slice.len as u64, TimestampMs::steady());
+                }
+                let state = PartitionFetchStatus { error: code, high_watermark: hw, log_start: start };
+                if sessions.must_respond(self.mode, (target.slot, &target.key), must_send, state) {
+                    kept.push((target, read));
+                }
+            }
+        }
+        let mut encoder = FetchEncoder::new(version, self.call.correlation_id, self.mode.session_id());
+        let nodes = self.endpoints(&kept);
+        let same = |a: &(&Target, PartitionRead), b: &(&Target, PartitionRead)| {
+            a.0.key.topic_id == b.0.key.topic_id && a.0.key.topic == b.0.key.topic
+        };
+        encoder.topic_count(kept.chunk_by(same).count());
+        for topic in kept.chunk_by(same) {
+            let key = &topic[0].0.key;
+            encoder.begin_topic(&key.topic, key.topic_id, topic.len());
+            topic.iter().for_each(|(_, read)| encoder.partition(&read.data, read.records.as_ref()));
+            encoder.end_topic();
+        }
+        if self.follower.is_none() {
+            self.broker.metrics.fetched(encoder.record_bytes());
+        }
+        encoder.finish(nodes)
+    }
+
+    fn endpoints(&self, kept: &[(&Target, PartitionRead)]) -> Vec<NodeEndpoint> {
+        let mut nodes: Vec<NodeEndpoint> = Vec::new();
+        for (_, read) in kept {
+            let node_id = read.data.current_leader.leader_id;
+            if node_id >= 0
+                && nodes.iter().all(|n| n.node_id != node_id)
+                && let Some((host, port, rack)) = self.broker.endpoint_of(node_id, &self.call.origin.listener)
+            {
+                nodes.push(NodeEndpoint { node_id, host, port, rack });
+            }
+        }
+        nodes
+    }
+}

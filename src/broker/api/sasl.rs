@@ -1,0 +1,414 @@
+//! SaslHandshake (17) and SaslAuthenticate (36): SASL authentication of a connection (`SaslServerAuthenticator`).
+//!
+//! Each connection to a SASL listener has an [`Authenticator`], which sees every frame before the API table does. Until
+//! the client has authenticated, it lets only ApiVersions through. `exchange` implements the mechanisms.
+//!
+//! # Security overview
+//!
+//! 1. `net/listener` runs the TLS handshake in the connection's own task (`net/tls`, with the keystores that
+//!    `credentials/store` reads). `net/connection` then uses a `net/transport`, which is plaintext or TLS.
+//! 2. On a SASL listener, this module consumes frames until it has verified the credentials against `runtime/logins`,
+//!    and stores the principal in the request's `Origin`.
+//! 3. `runtime/access` derives the principal's `Rights` from the ACLs in the metadata image (`state/access`), once per
+//!    request.
+//! 4. The pipeline authorizes the cluster operation listed in the API table. Handlers authorize topics and groups, and
+//!    `api/screening` authorizes requests for the controller.
+//! 5. `admin/auth` authenticates HTTP clients by the same rules. Their requests then pass through the pipeline under
+//!    their principal: locally through `net/in_process`, and on other brokers in an Envelope that `api/on_behalf`
+//!    unwraps.
+
+mod bearer_message;
+mod exchange;
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use smallvec::smallvec;
+use tokio::time::Instant;
+
+use self::exchange::{AuthFailure, Exchange, Identity, Step};
+use super::call::{Call, Dispatched, Reply, Service, close, now, unsupported_version};
+use super::response::{Chunk, Response};
+use crate::runtime::audit;
+use crate::runtime::authentication::{Outcome, Refused, Rules};
+use crate::runtime::broker::Broker;
+use crate::runtime::origin::{ListenerRole, Origin};
+use logbus_model::{ErrorCode, Principal, TimestampMs};
+use logbus_wire::api::ApiKey;
+use logbus_wire::codec::Reader;
+use logbus_wire::header::HeaderView;
+use logbus_wire::messages::api_versions::ApiVersionsResponse;
+use logbus_wire::messages::sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse};
+use logbus_wire::messages::sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
+use logbus_wire::schema::Message;
+
+/// Time allowed for authentication, measured from when the connection was accepted.
+const AUTHENTICATION_TIMEOUT: Duration = Duration::from_secs(10);
+/// Minimum time between re-authentications on a connection (`KafkaChannel.MIN_REAUTH_INTERVAL_ONE_SECOND_NANOS`).
+const MIN_REAUTH_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The SASL state of one connection.
+pub struct Authenticator {
+    rules: Arc<Rules>,
+    stage: Stage,
+    /// Whether SASL messages are wrapped in SaslAuthenticate requests. After a version 0 handshake they are sent raw.
+    is_wrapped: bool,
+    /// Start time of the connection, or of the current re-authentication.
+    pub(super) started_at: Instant,
+    session: Option<Session>,
+}
+
+/// The message that is expected next.
+enum Stage {
+    /// ApiVersions or SaslHandshake.
+    Initial,
+    /// SaslHandshake.
+    Handshake,
+    /// The messages of the chosen mechanism.
+    Exchange(&'static str, Exchange),
+    /// The client started to re-authenticate with a different mechanism, so its next message fails.
+    MechanismChanged(&'static str),
+    /// Any request: the client is authenticated.
+    Authenticated,
+    /// Nothing: the connection is closing.
+    Closed,
+}
+
+/// An authenticated session.
+struct Session {
+    principal: Principal,
+    mechanism: &'static str,
+    is_token: bool,
+    expires_at: Option<Instant>,
+    reauthenticated_at: Option<Instant>,
+}
+
+impl std::fmt::Debug for Authenticator {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Login").field("is_in", &matches!(self.stage, Stage::Authenticated)).finish_non_exhaustive()
+    }
+}
+
+/// Creates the authenticator for a new connection, or returns `None` if the listener does not use SASL.
+pub fn begin(broker: &Broker, origin: &Origin) -> Option<Box<Authenticator>> {
+    let rules = broker.logins.of(&broker.in_force.load_full(), &origin.listener)?;
+    let (stage, began) = (Stage::Initial, Instant::now());
+    Some(Box::new(Authenticator { rules, stage, is_wrapped: false, started_at: began, session: None }))
+}
+
+/// Writes a successful or failed certificate authentication to the audit log.
+pub fn audit_certificate_authentication(
+    broker: &Broker,
+    listener: &Arc<str>,
+    peer: SocketAddr,
+    outcome: Result<&Principal, &str>,
+) {
+    if !broker.audit.wants(audit::Kind::Logins) {
+        return;
+    }
+    let principal = outcome.map_or_else(|_| Principal::anonymous(), Principal::clone);
+    let (listener, face) = (Arc::clone(listener), ListenerRole::Broker);
+    let origin = Origin { principal, client_id: None, peer, listener, face, is_own: false, api: None };
+    let refusal = outcome.err().map(str::to_owned);
+    broker.audit.login(&Arc::new(origin), audit::Login { mechanism: "SSL", refusal, user: None });
+}
+
+/// Sends a final response, if any, and closes the connection. Later requests get no response.
+const fn close_after(response: Option<Response>) -> Reply {
+    Reply::Last(response)
+}
+
+impl Authenticator {
+    /// Returns the time at which the connection is closed if it has not authenticated.
+    pub fn deadline(&self) -> Option<Instant> {
+        (!matches!(self.stage, Stage::Authenticated)).then(|| self.started_at + AUTHENTICATION_TIMEOUT)
+    }
+
+    /// Returns the maximum frame size during authentication (`sasl.server.max.receive.size`), or `None` afterwards.
+    pub fn max_frame_bytes(&self) -> Option<usize> {
+        (!matches!(self.stage, Stage::Authenticated)).then_some(self.rules.most_bytes)
+    }
+
+    /// Returns whether the client authenticated with a delegation token.
+    pub(super) fn is_by_token(&self) -> bool {
+        self.session.as_ref().is_some_and(|session| session.is_token)
+    }
+
+    /// Handles a frame that is part of authentication. Returns `None` for a frame that should be dispatched normally.
+    pub fn intercept(&mut self, service: &Service, origin: &mut Arc<Origin>, frame: &Bytes) -> Option<Dispatched> {
+        if matches!(self.stage, Stage::Authenticated) {
+            return self.check_session(service, origin, frame);
+        }
+        if matches!(self.stage, Stage::Closed) {
+            return Some(Dispatched::Now(close_after(None)));
+        }
+        if self.deadline().is_some_and(|deadline| Instant::now() > deadline) {
+            return Some(self.fail(service, origin, &AuthFailure::new("authentication timed out"), None));
+        }
+        if self.max_frame_bytes().is_some_and(|max| frame.len() > max) {
+            let reason = AuthFailure::new("the message is larger than sasl.server.max.receive.size");
+            return Some(self.fail(service, origin, &reason, None));
+        }
+        if let Stage::MechanismChanged(other) = self.stage {
+            let original = self.session.as_ref().map_or("", |session| session.mechanism);
+            let reason = format!("the client tried to re-authenticate with {other}, but originally used {original}");
+            return Some(self.fail(service, origin, &AuthFailure::new(reason), None));
+        }
+        if matches!(self.stage, Stage::Exchange(..)) && !self.is_wrapped {
+            return Some(match self.step(service, origin, frame) {
+                Ok((message, _)) => Dispatched::Now(Reply::Send(raw_frame(message))),
+                Err(refusal) => self.fail(service, origin, &refusal, None),
+            });
+        }
+        self.handle_unauthenticated(service, origin, frame)
+    }
+
+    /// Checks a frame from an authenticated client for re-authentication and session expiry.
+    fn check_session(&mut self, service: &Service, origin: &mut Arc<Origin>, frame: &Bytes) -> Option<Dispatched> {
+        let session = self.session.as_mut()?;
+        let key = frame.first_chunk().map(|key| i16::from_be_bytes(*key));
+        if let Some(ends) = session.expires_at {
+            let now = Instant::now();
+            let may_renew =
+                session.reauthenticated_at.is_none_or(|last| now.duration_since(last) >= MIN_REAUTH_INTERVAL);
+            if key == Some(ApiKey::SaslHandshake.code()) && may_renew {
+                session.reauthenticated_at = Some(now);
+                (self.stage, self.is_wrapped, self.started_at) = (Stage::Handshake, false, now);
+                if let Some(rules) = service.broker.logins.of(&service.broker.in_force.load_full(), &origin.listener) {
+                    self.rules = rules;
+                }
+                return self.handle_unauthenticated(service, origin, frame);
+            }
+            if now > ends {
+                self.stage = Stage::Closed;
+                service.broker.logins.tally.count(&origin.listener, Outcome::Expired);
+                return Some(Dispatched::Now(close_after(None)));
+            }
+        }
+        None
+    }
+
+    /// Handles a request from a client that is not yet authenticated.
+    fn handle_unauthenticated(
+        &mut self,
+        service: &Service,
+        origin: &mut Arc<Origin>,
+        frame: &Bytes,
+    ) -> Option<Dispatched> {
+        let mut input = Reader::new(frame.clone());
+        let header = match HeaderView::read(&mut input) {
+            Ok(header) => header,
+            Err(e) => return Some(close(format!("invalid request header: {e}"))),
+        };
+        // Record the client id, so that the log line for the closed connection includes it.
+        let mut reject = |closed: Dispatched| {
+            let client_id = header.client_id.as_deref().map(|id| String::from_utf8_lossy(id).into_owned());
+            Arc::make_mut(origin).client_id = client_id;
+            Some(closed)
+        };
+        let Some(key) = ApiKey::from_code(header.api_key) else {
+            return reject(close(format!("unexpected API key {} before SASL authentication", header.api_key)));
+        };
+        let version = header.api_version;
+        let is_supported = key.versions().contains(&version);
+        match (key, &self.stage) {
+            (ApiKey::ApiVersions, Stage::Initial) => {
+                if is_supported {
+                    self.stage = Stage::Handshake;
+                }
+                return None;
+            }
+            (ApiKey::SaslHandshake, Stage::Initial | Stage::Handshake) => {}
+            (ApiKey::SaslAuthenticate | ApiKey::SaslHandshake | ApiKey::ApiVersions, Stage::Exchange(..)) => {}
+            _ => return reject(close(format!("unexpected {key} request before SASL authentication"))),
+        }
+        if !is_supported {
+            return reject(unsupported_version(key, version));
+        }
+        service.broker.metrics.request(key);
+        let call = Call { key, version, correlation_id: header.correlation_id, origin: Arc::clone(origin) };
+        let is_exchange = matches!(self.stage, Stage::Exchange(..));
+        Some(match key {
+            ApiKey::SaslHandshake if !is_exchange => match SaslHandshakeRequest::read(&mut input, version) {
+                Ok(request) => self.handshake(service, origin, &call, &request),
+                Err(e) => close(format!("{key} version {version}: {e}")),
+            },
+            ApiKey::SaslAuthenticate => match SaslAuthenticateRequest::read(&mut input, version) {
+                Ok(request) => self.authenticate(service, origin, &call, &request),
+                Err(e) => close(format!("{key} version {version}: {e}")),
+            },
+            _ => {
+                let error_code = ErrorCode::IllegalSaslState.code();
+                let response = if key == ApiKey::SaslHandshake {
+                    encode(&call, &SaslHandshakeResponse { error_code, ..Default::default() })
+                } else {
+                    encode(&call, &ApiVersionsResponse { error_code, ..Default::default() })
+                };
+                let reason = AuthFailure::new(format!("unexpected {key} request during the SASL exchange"));
+                self.fail(service, origin, &reason, Some(response))
+            }
+        })
+    }
+
+    fn handshake(
+        &mut self,
+        service: &Service,
+        origin: &mut Arc<Origin>,
+        call: &Call,
+        request: &SaslHandshakeRequest,
+    ) -> Dispatched {
+        let mechanisms = self.rules.mechanisms.iter().map(|mechanism| mechanism.name.to_owned()).collect();
+        let Some(name) = self.rules.mechanism(&request.mechanism).map(|mechanism| mechanism.name) else {
+            let error_code = ErrorCode::UnsupportedSaslMechanism.code();
+            let response = encode(call, &SaslHandshakeResponse { error_code, mechanisms });
+            let requested: String = request.mechanism.chars().take(32).collect();
+            let reason = AuthFailure::new(format!("mechanism {requested:?} is not in sasl.enabled.mechanisms"));
+            return self.fail(service, origin, &reason, Some(response));
+        };
+        self.is_wrapped = call.version >= 1;
+        self.stage = match &self.session {
+            Some(session) if session.mechanism != name => Stage::MechanismChanged(name),
+            _ => Stage::Exchange(name, Exchange::Start),
+        };
+        now(call, &SaslHandshakeResponse { error_code: 0, mechanisms })
+    }
+
+    fn authenticate(
+        &mut self,
+        service: &Service,
+        origin: &mut Arc<Origin>,
+        call: &Call,
+        request: &SaslAuthenticateRequest,
+    ) -> Dispatched {
+        match self.step(service, origin, &request.auth_bytes) {
+            Ok((message, session_lifetime_ms)) => {
+                let auth_bytes = message.into();
+                now(call, &SaslAuthenticateResponse { auth_bytes, session_lifetime_ms, ..Default::default() })
+            }
+            Err(refusal) => {
+                let client_message = refusal.client_message.clone().unwrap_or_else(|| {
+                    let again = if self.session.is_some() { "re-" } else { "" };
+                    let mechanism = self.mechanism();
+                    format!(
+                        "Authentication failed during {again}authentication due to invalid credentials with SASL mechanism \
+                         {mechanism}"
+                    )
+                });
+                let error_code = ErrorCode::SaslAuthenticationFailed.code();
+                let response =
+                    SaslAuthenticateResponse { error_code, error_message: Some(client_message), ..Default::default() };
+                self.fail(service, origin, &refusal, Some(encode(call, &response)))
+            }
+        }
+    }
+
+    /// Returns the mechanism of the current exchange.
+    fn mechanism(&self) -> &'static str {
+        match self.stage {
+            Stage::Exchange(name, _) | Stage::MechanismChanged(name) => name,
+            _ => "none",
+        }
+    }
+
+    /// Processes one SASL message. Returns the server's message and, on success, the session lifetime in milliseconds.
+    fn step(
+        &mut self,
+        service: &Service,
+        origin: &mut Arc<Origin>,
+        message: &[u8],
+    ) -> Result<(Vec<u8>, i64), AuthFailure> {
+        let Stage::Exchange(name, exchange) = &mut self.stage else {
+            return Err(AuthFailure::new("no SASL exchange is in progress"));
+        };
+        let name = *name;
+        let mechanism = self.rules.mechanism(name).ok_or_else(|| AuthFailure::new("the mechanism is not enabled"))?;
+        let (proof, message) = match exchange.step(mechanism, &service.broker, message)? {
+            Step::Challenge(message) => return Ok((message, 0)),
+            Step::Success(proof, message) => (proof, message),
+        };
+        let Identity { user, is_token, expires_at: ends } = proof;
+        let principal = Principal { kind: "User".to_owned(), name: user };
+        if let Some(Session { principal: before, .. }) = &self.session
+            && *before != principal
+        {
+            let client_message = format!(
+                "Cannot change principals during re-authentication from {}.{}: {}.{}",
+                before.kind, before.name, principal.kind, principal.name
+            );
+            return Err(AuthFailure {
+                client_message: Some(client_message),
+                ..AuthFailure::new("the principal changed during re-authentication")
+            });
+        }
+        let left = ends.map(|ends| (ends - TimestampMs::now()).max(0));
+        let lifetime = [left, mechanism.longest_session_ms].into_iter().flatten().min();
+        let ends = lifetime.map(|ms| Instant::now() + Duration::from_millis(u64::try_from(ms).unwrap_or(0)));
+        let before = self.session.take();
+        let outcome = if before.is_some() { Outcome::Renewed } else { Outcome::In };
+        service.broker.logins.tally.count(&origin.listener, outcome);
+        *origin = Arc::new(Origin { principal: principal.clone(), ..(**origin).clone() });
+        if before.is_none() {
+            service.broker.audit.login(origin, audit::Login { mechanism: name, refusal: None, user: None });
+        }
+        let renewed = before.and_then(|before| before.reauthenticated_at);
+        self.session =
+            Some(Session { principal, mechanism: name, is_token, expires_at: ends, reauthenticated_at: renewed });
+        self.stage = Stage::Authenticated;
+        Ok((message, lifetime.unwrap_or(0)))
+    }
+
+    /// Fails authentication and closes the connection, after a delay that slows down password guessing.
+    fn fail(
+        &mut self,
+        service: &Service,
+        origin: &Arc<Origin>,
+        refusal: &AuthFailure,
+        response: Option<Response>,
+    ) -> Dispatched {
+        let tally = &service.broker.logins.tally;
+        tally.count(&origin.listener, if self.session.is_some() { Outcome::RefusedAgain } else { Outcome::Refused });
+        tally.log(&Refused {
+            peer: origin.peer,
+            listener: &origin.listener,
+            mechanism: self.mechanism(),
+            user: refusal.user.as_deref(),
+            why: &refusal.reason,
+        });
+        let (mechanism, reason) = (self.mechanism(), refusal.reason.clone());
+        let login = audit::Login { mechanism, refusal: Some(reason), user: refusal.user.clone() };
+        service.broker.audit.login(origin, login);
+        self.stage = Stage::Closed;
+        let delay = self.rules.refusal_delay;
+        Dispatched::Later(Box::pin(async move {
+            tokio::time::sleep(delay).await;
+            close_after(response)
+        }))
+    }
+}
+
+fn encode<M: Message>(call: &Call, message: &M) -> Response {
+    Response::encode(message, call.key, call.version, call.correlation_id)
+}
+
+/// Frames a raw SASL message with a length prefix.
+fn raw_frame(message: Vec<u8>) -> Response {
+    // The cast is safe: a server message is shorter than the frame that it responds to.
+    let len = (message.len() as u32).to_be_bytes();
+    Response { chunks: smallvec![Chunk::Bytes([&len[..], &message].concat().into())], errors: None }
+}
+
+/// Handles SaslHandshake on a connection that does not use SASL or is not due to re-authenticate.
+pub async fn no_handshake(_: Arc<Broker>, _: Call, _: SaslHandshakeRequest) -> SaslHandshakeResponse {
+    SaslHandshakeResponse { error_code: ErrorCode::IllegalSaslState.code(), mechanisms: Vec::new() }
+}
+
+/// Handles SaslAuthenticate on a connection that does not use SASL or is already authenticated.
+pub async fn no_authentication(_: Arc<Broker>, _: Call, _: SaslAuthenticateRequest) -> SaslAuthenticateResponse {
+    SaslAuthenticateResponse {
+        error_code: ErrorCode::IllegalSaslState.code(),
+        error_message: Some("SaslAuthenticate request received after successful authentication".to_owned()),
+        ..SaslAuthenticateResponse::default()
+    }
+}

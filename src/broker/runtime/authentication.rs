@@ -1,0 +1,152 @@
+//! Authentication config and credentials for each listener.
+//!
+//! `rules` reads the config, `bearer` validates OAUTHBEARER tokens, `passwords` verifies plaintext passwords, and
+//! `stats` counts authentications and logs failures. The SASL exchange with a client is in the `api` layer.
+
+mod bearer;
+mod passwords;
+mod rules;
+mod stats;
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+
+use arc_swap::ArcSwap;
+use parking_lot::Mutex;
+
+pub use self::bearer::{Bearer, BearerRefusal, BearerRules};
+pub use self::passwords::Passwords;
+use self::rules::token_checker;
+pub use self::rules::{CredentialSource, Mechanism, Rules};
+pub use self::stats::{AuthenticationStats, LoginCounts, Outcome, Refused};
+use logbus_config::{BrokerConfig, SecurityProtocol};
+use logbus_credentials::ScramCredential;
+use logbus_credentials::oauth::TokenChecker;
+use logbus_model::{ScramMechanism, Uuid};
+
+/// Maximum number of cached delegation token credentials. Each takes a few milliseconds to derive.
+const MAX_CACHED_TOKENS: usize = 1024;
+
+/// The config and credentials used to authenticate clients.
+pub struct Authenticator {
+    cached: ArcSwap<CachedRules>,
+    /// Token validators with the identity providers' keys, by listener.
+    checkers: BTreeMap<String, Arc<TokenChecker>>,
+    /// Authentication counters and failure logging.
+    pub tally: AuthenticationStats,
+    /// `delegation.token.secret.key`. Delegation tokens are disabled without it.
+    token_secret: Option<String>,
+    token_credentials: Mutex<BTreeMap<(String, i8), ScramCredential>>,
+}
+
+/// The rules of each listener, and the config that they were built from.
+struct CachedRules {
+    config: Option<Arc<BrokerConfig>>,
+    rules: BTreeMap<String, Arc<Rules>>,
+}
+
+impl fmt::Debug for Authenticator {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Logins").field("tally", &self.tally).finish_non_exhaustive()
+    }
+}
+
+impl Authenticator {
+    /// Builds the authenticator from the broker config, and fetches the keys of identity providers.
+    ///
+    /// # Errors
+    /// Returns a message that describes the invalid config or the provider's failure.
+    pub async fn begin(config: &BrokerConfig) -> Result<Authenticator, String> {
+        let uses_sasl = |protocol| matches!(protocol, SecurityProtocol::SaslPlaintext | SecurityProtocol::SaslSsl);
+        let (mut checkers, mut rules) = (BTreeMap::new(), BTreeMap::new());
+        let listeners = config.listeners().iter().chain(config.admin_own_listener());
+        for name in listeners.filter(|listener| uses_sasl(listener.protocol)).map(|listener| &listener.name) {
+            let checker = token_checker(config, name).await?;
+            let listener_rules = Rules::of(config, name, checker.as_ref())?;
+            if listener_rules.accepts_unsigned_tokens() {
+                warn_of_unsigned_tokens(name);
+            }
+            rules.insert(name.clone(), Arc::new(listener_rules));
+            checkers.extend(checker.map(|checker| (name.clone(), checker)));
+        }
+        Ok(Authenticator {
+            cached: ArcSwap::from_pointee(CachedRules { config: None, rules }),
+            checkers,
+            tally: AuthenticationStats::default(),
+            token_secret: config.raw("delegation.token.secret.key").filter(|key| !key.is_empty()).map(str::to_owned),
+            token_credentials: Mutex::default(),
+        })
+    }
+
+    /// Returns the rules of a listener, including dynamic configs, or `None` if it does not use SASL.
+    pub fn of(&self, config: &Arc<BrokerConfig>, listener: &str) -> Option<Arc<Rules>> {
+        let cached = self.cached.load();
+        let known = cached.rules.get(listener)?;
+        if cached.config.as_ref().is_some_and(|from| Arc::ptr_eq(from, config)) {
+            return Some(Arc::clone(known));
+        }
+        let rebuild = |(listener, old): (&String, &Arc<Rules>)| {
+            let rules = Rules::of(config, listener, self.checkers.get(listener)).map(Arc::new).unwrap_or_else(|why| {
+                tracing::warn!("{}; the previous settings stay in effect", config.redact("sasl.", why));
+                Arc::clone(old)
+            });
+            if rules.accepts_unsigned_tokens() && !old.accepts_unsigned_tokens() {
+                warn_of_unsigned_tokens(listener);
+            }
+            (listener.clone(), rules)
+        };
+        let rules: BTreeMap<String, Arc<Rules>> = cached.rules.iter().map(rebuild).collect();
+        let found = rules.get(listener).cloned();
+        self.cached.store(Arc::new(CachedRules { config: Some(Arc::clone(config)), rules }));
+        found
+    }
+
+    /// Returns whether delegation tokens are enabled.
+    pub const fn has_tokens(&self) -> bool {
+        self.token_secret.is_some()
+    }
+
+    /// Returns the HMAC of a delegation token, which its owner and renewers use to identify it. Returns `None` if no
+    /// secret key is set.
+    pub fn token_hmac(&self, id: &str) -> Option<Vec<u8>> {
+        let secret = self.token_secret.as_ref()?;
+        Some(ScramMechanism::Sha512.hmac(secret.as_bytes(), &[id.as_bytes()]))
+    }
+
+    /// Returns the SCRAM credential of a delegation token. Its password is the base64 text of its HMAC.
+    pub fn token_credential(&self, mechanism: ScramMechanism, id: &str) -> Option<ScramCredential> {
+        let key = (id.to_owned(), mechanism.code());
+        if let Some(known) = self.token_credentials.lock().get(&key) {
+            return Some(known.clone());
+        }
+        let password = logbus_model::base64_encode(&self.token_hmac(id)?);
+        let salt = [Uuid::random(), Uuid::random()].iter().flat_map(|id| id.0.to_be_bytes()).collect();
+        let credential = ScramCredential::of(mechanism, password.as_bytes(), salt, ScramMechanism::MIN_ITERATIONS);
+        let mut cache = self.token_credentials.lock();
+        if cache.len() >= MAX_CACHED_TOKENS {
+            cache.clear();
+        }
+        cache.insert(key, credential.clone());
+        Some(credential)
+    }
+
+    /// Returns a decoy credential for a user that does not exist. It is the same on all nodes and across restarts.
+    pub fn decoy_credential(
+        &self,
+        cluster_id: &str,
+        mechanism: ScramMechanism,
+        name: &str,
+        template: Option<(&[u8], i32)>,
+    ) -> ScramCredential {
+        let secret = [cluster_id, self.token_secret.as_deref().unwrap_or_default()].concat();
+        ScramCredential::for_unknown_user(mechanism, secret.as_bytes(), name, template)
+    }
+}
+
+fn warn_of_unsigned_tokens(listener: &str) {
+    tracing::warn!(
+        "INSECURE: listener {listener} accepts unsigned OAUTHBEARER tokens, so any client can authenticate as any user, \
+         including super users; set sasl.oauthbearer.jwks.endpoint.url to verify signatures"
+    );
+}

@@ -1,0 +1,326 @@
+//! The SASL configuration of a listener.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::bearer::BearerRules;
+use logbus_client::security::{JaasFile, Sasl};
+use logbus_config::BrokerConfig;
+use logbus_credentials::PlainUsers;
+use logbus_credentials::jaas::{self, LoginModule};
+use logbus_credentials::oauth::TokenChecker;
+use logbus_model::ScramMechanism;
+
+/// Kafka's default for `sasl.server.max.receive.size`.
+const KAFKA_DEFAULT_MAX_RECEIVE_SIZE: i64 = 524_288;
+/// Maximum size of a SASL message, unless configured otherwise. It limits the memory that an unauthenticated connection
+/// can use.
+const DEFAULT_MAX_RECEIVE_SIZE: usize = 64 * 1024;
+
+/// The SASL settings of a listener.
+pub struct Rules {
+    /// The enabled mechanisms, in the order of `sasl.enabled.mechanisms`.
+    pub mechanisms: Vec<Mechanism>,
+    /// `sasl.server.max.receive.size`.
+    pub most_bytes: usize,
+    /// `connection.failed.authentication.delay.ms`, which slows down password guessing.
+    pub refusal_delay: Duration,
+}
+
+/// An enabled SASL mechanism.
+pub struct Mechanism {
+    /// The SASL mechanism name.
+    pub name: &'static str,
+    /// The source of credentials.
+    pub way: CredentialSource,
+    /// `connections.max.reauth.ms`: the time after which a client must re-authenticate (KIP-368).
+    pub longest_session_ms: Option<i64>,
+}
+
+/// The source that a mechanism verifies credentials against.
+pub enum CredentialSource {
+    /// Passwords in the JAAS config.
+    Plain(PlainUsers),
+    /// SCRAM credentials in the cluster metadata.
+    Scram(ScramMechanism),
+    /// OAUTHBEARER tokens.
+    Bearer(BearerRules),
+}
+
+impl Rules {
+    /// Reads the SASL settings of a listener. `checker` has the keys of its identity provider, if it has one.
+    ///
+    /// # Errors
+    /// Returns a message that describes the invalid setting.
+    pub fn of(config: &BrokerConfig, listener: &str, checker: Option<&Arc<TokenChecker>>) -> Result<Rules, String> {
+        let number =
+            |name: &str| config.listener_value(listener, name).and_then(|text| text.trim().parse::<i64>().ok());
+        let names = config.listener_value(listener, "sasl.enabled.mechanisms").unwrap_or_default();
+        let names = names.split(',').map(str::trim).filter(|name| !name.is_empty());
+        let mechanisms: Vec<Mechanism> = names
+            .map(|name| mechanism(config, listener, name, checker).map_err(|why| format!("listener {listener}: {why}")))
+            .collect::<Result<_, _>>()?;
+        if mechanisms.is_empty() {
+            return Err(format!(
+                "listener {listener}: sasl.enabled.mechanisms is empty, so no client could authenticate"
+            ));
+        }
+        // Kafka's default is sized for Kerberos, which is not supported here.
+        let configured_size =
+            number("sasl.server.max.receive.size").filter(|max_size| *max_size != KAFKA_DEFAULT_MAX_RECEIVE_SIZE);
+        let delay = number("connection.failed.authentication.delay.ms").and_then(|delay| u64::try_from(delay).ok());
+        Ok(Rules {
+            mechanisms,
+            most_bytes: configured_size
+                .and_then(|max_size| usize::try_from(max_size).ok())
+                .unwrap_or(DEFAULT_MAX_RECEIVE_SIZE),
+            refusal_delay: Duration::from_millis(delay.unwrap_or(100)),
+        })
+    }
+
+    /// Returns whether OAUTHBEARER is enabled without signature verification.
+    pub(super) fn accepts_unsigned_tokens(&self) -> bool {
+        self.mechanisms
+            .iter()
+            .any(|mechanism| matches!(mechanism.way, CredentialSource::Bearer(BearerRules::Unsecured(_))))
+    }
+
+    /// Returns the enabled mechanism with this name.
+    pub fn mechanism(&self, name: &str) -> Option<&Mechanism> {
+        self.mechanisms.iter().find(|mechanism| mechanism.name == name)
+    }
+}
+
+/// The current and former names of the handler class that verifies tokens with the provider's keys.
+const JWKS_HANDLER_CLASSES: &[&str] = &[
+    "org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler",
+    "org.apache.kafka.common.security.oauthbearer.secured.OAuthBearerValidatorCallbackHandler",
+];
+
+fn mechanism(
+    config: &BrokerConfig,
+    listener: &str,
+    name: &str,
+    checker: Option<&Arc<TokenChecker>>,
+) -> Result<Mechanism, String> {
+    let prefix = name.to_ascii_lowercase();
+    let mechanism_setting = |setting: &str| config.listener_value(listener, &format!("{prefix}.{setting}"));
+    let handler =
+        mechanism_setting("sasl.server.callback.handler.class").map(str::trim).filter(|class| !class.is_empty());
+    let (name, way) = match name {
+        "GSSAPI" => {
+            return Err(
+                "sasl.enabled.mechanisms includes GSSAPI, which needs Kerberos and is not supported: use PLAIN, \
+                 SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER"
+                    .to_owned(),
+            );
+        }
+        "OAUTHBEARER" => ("OAUTHBEARER", CredentialSource::Bearer(bearer_rules(config, listener, handler, checker)?)),
+        _ if handler.is_some() => {
+            let class = handler.unwrap_or_default();
+            return Err(format!(
+                "{prefix}.sasl.server.callback.handler.class={class} is a Java class, which is not supported"
+            ));
+        }
+        "PLAIN" => ("PLAIN", CredentialSource::Plain(plain_users(config, listener)?)),
+        _ => match ScramMechanism::from_name(name) {
+            Some(mechanism) => (mechanism.name(), CredentialSource::Scram(mechanism)),
+            None => {
+                return Err(format!(
+                    "sasl.enabled.mechanisms includes the unknown mechanism {name}: use PLAIN, SCRAM-SHA-256, \
+                     SCRAM-SHA-512 or OAUTHBEARER"
+                ));
+            }
+        },
+    };
+    let max_reauth = mechanism_setting("connections.max.reauth.ms")
+        .or_else(|| config.listener_value(listener, "connections.max.reauth.ms"));
+    let longest_session_ms = max_reauth.and_then(|text| text.trim().parse().ok()).filter(|ms| *ms > 0);
+    Ok(Mechanism { name, way, longest_session_ms })
+}
+
+fn plain_users(config: &BrokerConfig, listener: &str) -> Result<PlainUsers, String> {
+    let modules = login_modules(config, listener, "PLAIN", "PlainLoginModule")?;
+    if modules.is_empty() {
+        return Err(format!(
+            "PLAIN has no users: set {}=org.apache.kafka.common.security.plain.PlainLoginModule required \
+             user_NAME=\"PASSWORD\";",
+            jaas_config_name(listener, "PLAIN")
+        ));
+    }
+    let options = modules.iter().flat_map(|module| &module.options);
+    let users = options.filter_map(|(name, password)| Some((name.strip_prefix("user_")?, password.as_str())));
+    PlainUsers::new(users)
+        .ok_or_else(|| "cannot get random bytes from the operating system, which authentication requires".to_owned())
+}
+
+/// Chooses how a listener validates tokens. This is the only place that makes that choice.
+fn bearer_rules(
+    config: &BrokerConfig,
+    listener: &str,
+    handler: Option<&str>,
+    checker: Option<&Arc<TokenChecker>>,
+) -> Result<BearerRules, String> {
+    match handler {
+        Some(class) if !JWKS_HANDLER_CLASSES.contains(&class) => Err(format!(
+            "oauthbearer.sasl.server.callback.handler.class={class} is a Java class, which is not supported"
+        )),
+        // A listener that has keys keeps verifying, whatever is changed dynamically.
+        _ if checker.is_some() || verifies_signatures(config, listener) => checker
+            .map(|checker| BearerRules::Signed(Arc::clone(checker)))
+            .ok_or_else(|| "enabling OAUTHBEARER signature verification requires a restart".to_owned()),
+        _ => {
+            let modules = login_modules(config, listener, "OAUTHBEARER", "OAuthBearerLoginModule")?;
+            let module = modules.first().ok_or_else(|| {
+                format!(
+                    "OAUTHBEARER has no JWKS endpoint: set sasl.oauthbearer.jwks.endpoint.url or, to accept unsigned \
+                     tokens for testing only, set \
+                     {}=org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required;",
+                    jaas_config_name(listener, "OAUTHBEARER")
+                )
+            })?;
+            BearerRules::unsecured(module)
+        }
+    }
+}
+
+fn oauth_setting<'a>(config: &'a BrokerConfig, listener: &str, name: &str) -> Option<&'a str> {
+    config.listener_value(listener, &format!("oauthbearer.{name}")).or_else(|| config.listener_value(listener, name))
+}
+
+/// Returns whether the tokens of a listener must be signed. Kafka ignores a JWKS URL unless the handler class is set too, and
+/// then accepts forged tokens; here either setting is enough.
+fn verifies_signatures(config: &BrokerConfig, listener: &str) -> bool {
+    let setting = |name| oauth_setting(config, listener, name).map(str::trim).filter(|text| !text.is_empty());
+    setting("sasl.oauthbearer.jwks.endpoint.url").is_some()
+        || setting("sasl.server.callback.handler.class").is_some_and(|class| JWKS_HANDLER_CLASSES.contains(&class))
+}
+
+/// Fetches the identity provider's keys and returns the listener's token validator, or `None` if it does not verify
+/// signatures.
+///
+/// # Errors
+/// Fails if the config is invalid or the keys cannot be fetched.
+pub async fn token_checker(config: &BrokerConfig, listener: &str) -> Result<Option<Arc<TokenChecker>>, String> {
+    let mechanisms = config.listener_value(listener, "sasl.enabled.mechanisms").unwrap_or_default();
+    if !mechanisms.split(',').any(|name| name.trim() == "OAUTHBEARER") || !verifies_signatures(config, listener) {
+        return Ok(None);
+    }
+    let modules = login_modules(config, listener, "OAUTHBEARER", "OAuthBearerLoginModule")?;
+    let options = modules.first().map(|module| module.options.clone()).unwrap_or_default();
+    let get = |name: &str| oauth_setting(config, listener, name).map(str::to_owned);
+    let checker = Sasl::token_checker(get, &options, |line| tracing::warn!("{line}")).await;
+    checker.map(Some).map_err(|why| format!("listener {listener}: {why}"))
+}
+
+fn jaas_config_name(listener: &str, mechanism: &str) -> String {
+    format!("listener.name.{listener}.{mechanism}.sasl.jaas.config").to_ascii_lowercase()
+}
+
+/// Returns the login modules of a mechanism (`JaasContext.loadServerContext`): the one in its `sasl.jaas.config`, or
+/// else those of `class` in the JAAS file that `KAFKA_OPTS` names.
+fn login_modules(
+    config: &BrokerConfig,
+    listener: &str,
+    mechanism: &str,
+    class: &str,
+) -> Result<Vec<LoginModule>, String> {
+    let setting = jaas_config_name(listener, mechanism);
+    if let Some(text) = config.raw(&setting) {
+        let modules = jaas::parse_setting(text).map_err(|why| format!("cannot parse {setting}: {why}"))?;
+        return match &modules[..] {
+            [module] if module.simple_name() == class => Ok(modules),
+            [module] => Err(format!("{setting} has login module {}, expected {class}", module.class)),
+            _ => Err(format!("{setting} has {} login modules, expected exactly one", modules.len())),
+        };
+    }
+    let Some(file) = JaasFile::load()? else { return Ok(Vec::new()) };
+    let section = file.modules(&[&format!("{}.KafkaServer", listener.to_ascii_lowercase()), "KafkaServer"])?;
+    Ok(section.into_iter().filter(|module| module.simple_name() == class).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const PLAIN: &str = "listener.name.sasl_plaintext.plain.sasl.jaas.config=\
+                         org.apache.kafka.common.security.plain.PlainLoginModule required user_alice=\"a\" username=x;";
+
+    fn rules(lines: &[&str]) -> Result<Rules, String> {
+        let properties = logbus_model::Properties::parse_str(&lines.join("\n"));
+        Rules::of(&BrokerConfig::from_properties(&properties).unwrap().0, "SASL_PLAINTEXT", None)
+    }
+
+    #[test]
+    fn listener_enables_its_configured_mechanisms() {
+        let own = "listener.name.sasl_plaintext.sasl.enabled.mechanisms=PLAIN, SCRAM-SHA-512";
+        let found = rules(&["sasl.enabled.mechanisms=GSSAPI", own, PLAIN]).unwrap();
+        assert_eq!(found.mechanisms.iter().map(|m| m.name).collect::<Vec<_>>(), ["PLAIN", "SCRAM-SHA-512"]);
+        let CredentialSource::Plain(users) = &found.mechanism("PLAIN").unwrap().way else { panic!() };
+        assert_eq!(users.check(b"\0alice\0a").as_deref(), Ok("alice"));
+        assert!(users.check(b"\0x\0a").is_err() && found.mechanism("OAUTHBEARER").is_none());
+        assert_eq!((found.most_bytes, found.refusal_delay.as_millis()), (65_536, 100));
+        let max_size = |text: &str| {
+            let size = format!("sasl.server.max.receive.size={text}");
+            rules(&["sasl.enabled.mechanisms=PLAIN", PLAIN, &size]).unwrap().most_bytes
+        };
+        assert_eq!([max_size("524288"), max_size("1000000"), max_size("1000")], [65_536, 1_000_000, 1_000]);
+    }
+
+    #[test]
+    fn max_reauth_ms_of_the_mechanism_overrides_that_of_the_listener() {
+        let on = "sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256";
+        let own = "listener.name.sasl_plaintext.plain.connections.max.reauth.ms=5";
+        let found = rules(&[on, PLAIN, own, "connections.max.reauth.ms=7"]).unwrap();
+        assert_eq!(found.mechanisms.iter().map(|m| m.longest_session_ms).collect::<Vec<_>>(), [Some(5), Some(7)]);
+        assert_eq!(rules(&[on, PLAIN]).unwrap().mechanisms[0].longest_session_ms, None);
+    }
+
+    #[test]
+    fn unsupported_configs_fail_with_a_clear_message() {
+        let jaas = "listener.name.sasl_plaintext.plain.sasl.jaas.config";
+        for (lines, expected) in [
+            (vec![], "GSSAPI, which needs Kerberos"),
+            (vec!["sasl.enabled.mechanisms=PLAIN"], "PLAIN has no users: set listener.name.sasl_plaintext.plain.sasl"),
+            (vec!["sasl.enabled.mechanisms=CRAM-MD5"], "includes the unknown mechanism CRAM-MD5"),
+            (vec!["sasl.enabled.mechanisms=OAUTHBEARER"], "to accept unsigned tokens for testing only"),
+            (
+                vec!["sasl.enabled.mechanisms=PLAIN", &format!("{jaas}=a.Other required user_a=secret;")],
+                "has login module a.Other, expected PlainLoginModule",
+            ),
+            (
+                vec!["sasl.enabled.mechanisms=PLAIN", &format!("{jaas}=a.PlainLoginModule required user_a=\"secret;")],
+                "plain.sasl.jaas.config: a quote is not closed",
+            ),
+            (
+                vec![
+                    "sasl.enabled.mechanisms=SCRAM-SHA-256",
+                    "listener.name.sasl_plaintext.scram-sha-256.sasl.server.callback.handler.class=a.B",
+                ],
+                "sasl.server.callback.handler.class=a.B is a Java class",
+            ),
+        ] {
+            let why = rules(&lines).err().unwrap();
+            assert!(why.starts_with("listener SASL_PLAINTEXT: ") && why.contains(expected), "{why}");
+            assert!(!why.contains("secret"), "{why}");
+        }
+    }
+
+    #[test]
+    fn a_jwks_url_never_leaves_a_listener_accepting_unsigned_tokens() {
+        let unsigned = [
+            "sasl.enabled.mechanisms=OAUTHBEARER",
+            "listener.name.sasl_plaintext.oauthbearer.sasl.jaas.config=a.OAuthBearerLoginModule required;",
+        ];
+        assert!(rules(&unsigned).unwrap().accepts_unsigned_tokens());
+        for prefix in ["", "listener.name.sasl_plaintext.", "listener.name.sasl_plaintext.oauthbearer."] {
+            for setting in [
+                format!("{prefix}sasl.oauthbearer.jwks.endpoint.url=https://idp.example/keys"),
+                format!("{prefix}sasl.server.callback.handler.class={} ", JWKS_HANDLER_CLASSES[0]),
+            ] {
+                let error = rules(&[unsigned[0], unsigned[1], &setting]).err().unwrap();
+                assert!(error.contains("signature verification requires a restart"), "{setting}: {error}");
+            }
+        }
+    }
+}

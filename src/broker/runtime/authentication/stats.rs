@@ -1,0 +1,132 @@
+//! Authentication counters for each listener, and logging of failed authentications.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::time::Instant;
+
+use crate::runtime::log_rate_limiter::LogRateLimiter;
+
+/// Maximum number of failed authentications logged per period, so that password guessing cannot flood the log.
+const MAX_LOG_LINES: u32 = 20;
+/// The period of the log rate limit.
+const LOG_PERIOD: Duration = Duration::from_secs(10);
+
+/// The result of an authentication.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Outcome {
+    /// Authentication succeeded.
+    In,
+    /// Re-authentication succeeded (KIP-368).
+    Renewed,
+    /// Authentication failed.
+    Refused,
+    /// Re-authentication failed.
+    RefusedAgain,
+    /// A connection was used after its session expired.
+    Expired,
+}
+
+/// Authentication counters of a listener since startup. They correspond to Kafka's metrics.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct LoginCounts {
+    /// `successful-authentication-total`.
+    pub successful: u64,
+    /// `failed-authentication-total`.
+    pub failed: u64,
+    /// `successful-reauthentication-total`.
+    pub successful_again: u64,
+    /// `failed-reauthentication-total`.
+    pub failed_again: u64,
+    /// `expired-connections-killed-count`.
+    pub expired: u64,
+}
+
+/// The details of a failed authentication, without secrets.
+#[derive(Clone, Debug)]
+pub struct Refused<'a> {
+    /// The client's address.
+    pub peer: SocketAddr,
+    /// The listener that the client connected to.
+    pub listener: &'a Arc<str>,
+    /// The mechanism that the client used.
+    pub mechanism: &'a str,
+    /// The user that the client claimed to be, if that user exists.
+    pub user: Option<&'a str>,
+    /// The reason for the failure.
+    pub why: &'a str,
+}
+
+/// Authentication counters, and the rate limiter for logging failures.
+#[derive(Debug)]
+pub struct AuthenticationStats {
+    counts: Mutex<BTreeMap<Arc<str>, LoginCounts>>,
+    log_limiter: Mutex<LogRateLimiter>,
+}
+
+impl Default for AuthenticationStats {
+    fn default() -> AuthenticationStats {
+        AuthenticationStats {
+            counts: Mutex::default(),
+            log_limiter: Mutex::new(LogRateLimiter::new(MAX_LOG_LINES, LOG_PERIOD)),
+        }
+    }
+}
+
+impl AuthenticationStats {
+    /// Counts an authentication result.
+    pub fn count(&self, listener: &Arc<str>, outcome: Outcome) {
+        let mut counts = self.counts.lock();
+        let listener_counts = counts.entry(Arc::clone(listener)).or_default();
+        *match outcome {
+            Outcome::In => &mut listener_counts.successful,
+            Outcome::Renewed => &mut listener_counts.successful_again,
+            Outcome::Refused => &mut listener_counts.failed,
+            Outcome::RefusedAgain => &mut listener_counts.failed_again,
+            Outcome::Expired => &mut listener_counts.expired,
+        } += 1;
+    }
+
+    /// Logs a failed authentication, subject to the rate limit.
+    pub fn log(&self, refused: &Refused<'_>) {
+        let Some(suppressed) = self.log_limiter.lock().try_log(Instant::now()) else { return };
+        let Refused { peer, listener, mechanism, user, why } = refused;
+        let suppressed = Suppressed(suppressed);
+        tracing::warn!(%peer, %listener, mechanism, user, "authentication failed: {why}{suppressed}");
+    }
+
+    /// Returns the counters by listener.
+    pub fn counts(&self) -> Vec<(Arc<str>, LoginCounts)> {
+        self.counts.lock().iter().map(|(listener, counts)| (Arc::clone(listener), *counts)).collect()
+    }
+}
+
+struct Suppressed(u64);
+
+impl fmt::Display for Suppressed {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.0 {
+            0 => Ok(()),
+            count => write!(f, " ({count} more failed since the previous message)"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn authentications_are_counted_by_listener() {
+        let (tally, listener) = (AuthenticationStats::default(), Arc::from("SASL_SSL"));
+        for outcome in [Outcome::In, Outcome::Refused, Outcome::Refused, Outcome::Renewed, Outcome::Expired] {
+            tally.count(&listener, outcome);
+        }
+        let counts = LoginCounts { successful: 1, failed: 2, successful_again: 1, failed_again: 0, expired: 1 };
+        assert_eq!(tally.counts(), [(listener, counts)]);
+    }
+}

@@ -1,0 +1,202 @@
+//! Maintenance of a partition's log: syncs, checkpoints, retention and releasing idle resources.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use super::super::waiters::Durable;
+use super::{Inner, MARK_EVERY, Partition};
+use logbus_log::{DeletedSegment, FlushTicket, Log, LogError};
+use logbus_model::{ErrorCode, LeaderEpoch, Offset, TimestampMs};
+
+impl Partition {
+    /// Reports the partition as active to maintenance, and requests a written-offset checkpoint if one is due.
+    pub(super) fn mark_active(&self, inner: &mut Inner) {
+        if !inner.is_active {
+            inner.is_active = true;
+            self.background.maintenance.stirred(self.key());
+        }
+        if !inner.mark_requested && inner.log.uncheckpointed_bytes() >= MARK_EVERY {
+            inner.mark_requested = true;
+            self.background.maintenance.unmarked(self.key());
+        }
+    }
+
+    /// Reports newly appended ranges to the page cache limit, once they total at least `min_bytes`.
+    pub fn tell_appended(&self, min_bytes: u64) -> Result<(), LogError> {
+        // This is called every second for each active partition, so avoid the lock if there is no limit.
+        if self.background.page_cache.is_none() {
+            return Ok(());
+        }
+        self.report_appended_locked(&mut self.inner.lock(), min_bytes)
+    }
+
+    pub(super) fn report_appended_locked(&self, inner: &mut Inner, min_bytes: u64) -> Result<(), LogError> {
+        if let Some(page_cache) = &self.background.page_cache {
+            page_cache.written(inner.log.take_appended(min_bytes)?);
+        }
+        Ok(())
+    }
+
+    /// Marks the log as written up to its end (`Log::mark`), and returns that offset.
+    pub fn mark(&self) -> Result<Offset, LogError> {
+        let mut inner = self.inner.lock();
+        inner.mark_requested = false;
+        if inner.unopened.is_none() {
+            inner.log.checkpoint_unsynced()?;
+        }
+        Ok(inner.log.marked())
+    }
+
+    /// Releases the files of closed segments. If the log end offset still equals `seen`, releases all files and
+    /// indexes.
+    ///
+    /// Returns `Ok(None)` if the partition is now idle: everything is on disk, and the next append or read reports it
+    /// as active again. Otherwise returns the log end offset.
+    pub fn rest(&self, seen: Option<Offset>) -> Result<Option<Offset>, LogError> {
+        let mut inner = self.inner.lock();
+        if inner.unopened.is_some() {
+            return Ok(None);
+        }
+        let end = inner.log.end_offset();
+        if seen != Some(end) {
+            inner.log.release_closed();
+            return Ok(Some(end));
+        }
+        self.report_appended_locked(&mut inner, 1)?;
+        inner.log.release_idle()?;
+        if inner.log.recovery_point() < end {
+            return Ok(Some(end));
+        }
+        inner.is_active = false;
+        self.combiner.release_idle();
+        Ok(None)
+    }
+
+    /// Waits briefly for more appends, so that the next sync covers them too.
+    pub fn gather(&self) {
+        let mut inner = self.inner.lock();
+        while let Some(until) = inner.commits.linger_until(Instant::now()) {
+            self.gathered.wait_until(&mut inner, until);
+        }
+    }
+
+    /// Calls `prepare`, and then syncs the log's current contents. The partition lock is not held during the sync, so
+    /// appends continue. Afterwards the appends that waited for it complete and become visible to readers.
+    ///
+    /// # Errors
+    /// Fails on an I/O error, after which the log is fenced. The caller must take the partition offline, which fails
+    /// all waiters.
+    pub fn sync(
+        self: &Arc<Self>,
+        now: TimestampMs,
+        prepare: impl FnOnce(&mut Log) -> Result<(), LogError>,
+    ) -> Result<(), LogError> {
+        self.sync_with(now, prepare, FlushTicket::sync)
+    }
+
+    pub(super) fn sync_with(
+        self: &Arc<Self>,
+        now: TimestampMs,
+        prepare: impl FnOnce(&mut Log) -> Result<(), LogError>,
+        write_out: impl FnOnce(&FlushTicket) -> Result<(), LogError>,
+    ) -> Result<(), LogError> {
+        let covered = {
+            let _guard = self.syncing.lock();
+            let ticket = {
+                let mut inner = self.inner.lock();
+                prepare(&mut inner.log)?;
+                let ticket = inner.log.flush_ticket()?;
+                inner.commits.sync_begins(Instant::now());
+                ticket
+            };
+            let begun = Instant::now();
+            let synced = ticket.as_ref().map(write_out);
+            if synced.is_some() {
+                self.home.load().syncs.add(begun.elapsed());
+            }
+            let mut inner = self.inner.lock();
+            if let (Some(ticket), Some(synced)) = (&ticket, synced) {
+                inner.log.flushed(ticket, synced, now)?;
+            }
+            inner.sync_succeeded()
+        };
+        self.complete_sync(covered);
+        Ok(())
+    }
+
+    /// Completes the waiters that a sync covered, and resubmits the partition to the flusher if later appends are
+    /// waiting.
+    pub(super) fn complete_sync(self: &Arc<Self>, (durable, again): (Durable, bool)) {
+        if again {
+            self.home.load().flusher.submit(Arc::clone(self));
+        }
+        durable.tell();
+    }
+
+    /// Closes the log cleanly.
+    ///
+    /// # Errors
+    /// Fails on an I/O error, in which case the directory must not be marked clean.
+    pub fn close_clean(self: &Arc<Self>, now: TimestampMs) -> Result<(), LogError> {
+        let covered = {
+            let _guard = self.syncing.lock();
+            let inner = &mut *self.inner.lock();
+            let Some(log) = inner.log.made_mut() else { return Ok(()) };
+            inner.commits.sync_begins(Instant::now());
+            log.close_clean(now)?;
+            inner.sync_succeeded()
+        };
+        self.complete_sync(covered);
+        Ok(())
+    }
+
+    /// Deletes the records below `offset` (DeleteRecords), where -1 means the high watermark. Returns the new log start
+    /// offset.
+    ///
+    /// # Errors
+    /// OFFSET_OUT_OF_RANGE above the high watermark, and POLICY_VIOLATION if the topic's `cleanup.policy` is only
+    /// `compact`.
+    pub fn delete_records(&self, offset: i64) -> Result<Offset, ErrorCode> {
+        self.check_online()?;
+        let mut inner = self.inner.lock();
+        inner.state.check_leader(LeaderEpoch::NONE)?;
+        if inner.config.produce.compacted && !inner.config.deletes {
+            return Err(ErrorCode::PolicyViolation);
+        }
+        let high_watermark = inner.state.high_watermark();
+        let target = if offset == -1 { high_watermark } else { Offset(offset) };
+        if target < Offset::ZERO || target > high_watermark {
+            return Err(ErrorCode::OffsetOutOfRange);
+        }
+        inner.log.delete_records(target).map_err(|fault| self.fault_locked(&mut inner, &fault))?;
+        inner.waiters.tell_watchers();
+        self.mark_active(&mut inner);
+        Ok(inner.log.start_offset())
+    }
+
+    /// Returns whether the leader has advanced the log start offset since the last call.
+    pub fn take_raised_start(&self) -> bool {
+        std::mem::take(&mut self.inner.lock().log_start_advanced)
+    }
+
+    /// Applies retention and returns the deleted segments, for logging.
+    pub fn retain(&self, now: TimestampMs) -> Result<Vec<DeletedSegment>, LogError> {
+        let mut inner = self.inner.lock();
+        if inner.log.made().is_none() {
+            return Ok(Vec::new());
+        }
+        let high_watermark = inner.state.high_watermark();
+        let deleted = inner.log.delete_old_segments(high_watermark, now)?;
+        let (start, end) = (inner.log.start_offset(), inner.log.end_offset());
+        inner.state.clamp(start, end);
+        if !deleted.is_empty() {
+            self.mark_active(&mut inner);
+        }
+        // On a full disk, do not wait for `file.delete.delay.ms`.
+        let is_urgent = self.home.load().room.is_full();
+        let retired = inner.log.take_retired(if is_urgent { TimestampMs(i64::MAX) } else { now });
+        drop(inner);
+        retired.remove()?;
+        Ok(deleted)
+    }
+}

@@ -1,0 +1,502 @@
+//! The structured result of a Kafka-named tool: rows for `LOGBUS_OUTPUT=json`, and an accurate exit code for
+//! `LOGBUS_STRICT=1`. Neither changes the command line. See `docs/kafka-tools.md`.
+//!
+//! A tool prints the same text as Kafka's, and also reports here what it found ([`row`]), changed ([`action_done`]) or
+//! could not find ([`missing`]). [`crate::cluster::Failure`] reports cluster errors, and the parsers report usage
+//! errors. The exit code also depends on how the tool stopped. Nothing is recorded unless a tool is running, so code
+//! that is shared with native commands can call these functions too.
+
+use std::cell::RefCell;
+use std::fmt::Display;
+use std::io::{self, BufWriter, Write};
+
+use serde::Serialize;
+use serde_json::{Map, Value, json};
+
+use crate::Tool;
+use crate::grammar::usage::Stop;
+use logbus_cli_common::Exit;
+
+/// Schema version of every document. Incremented when a field is removed or changes its meaning.
+const SCHEMA: u32 = 1;
+/// The document kind that lists successful and failed changes.
+pub const ACTIONS: &str = "actions";
+/// Exit code of a JVM on SIGINT.
+pub(super) const INTERRUPTED: u8 = 130;
+/// Exit code of a JVM on SIGTERM.
+pub(super) const TERMINATED: u8 = 143;
+/// The document kind that holds the lines of plain text output.
+pub const TEXT: &str = "text";
+
+/// Output format and exit code mode of a tool.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Mode {
+    /// Whether to print JSON.
+    pub(super) json: bool,
+    /// Whether to use the exit codes of native commands.
+    pub(super) strict: bool,
+}
+
+impl Mode {
+    /// Reads `LOGBUS_OUTPUT` and `LOGBUS_STRICT`.
+    pub(super) fn from_env() -> Result<Mode, String> {
+        let variable = |name: &str| std::env::var(name).unwrap_or_default();
+        Mode::parse(&variable("LOGBUS_OUTPUT"), &variable("LOGBUS_STRICT"))
+    }
+
+    fn parse(output: &str, strict: &str) -> Result<Mode, String> {
+        let json = match output {
+            "" | "text" => false,
+            "json" => true,
+            other => return Err(format!("LOGBUS_OUTPUT={other}: a Kafka-named tool answers as text or json")),
+        };
+        let strict = match strict {
+            "" | "0" | "false" => false,
+            "1" | "true" => true,
+            other => return Err(format!("LOGBUS_STRICT={other}: it is 1 or 0")),
+        };
+        Ok(Mode { json, strict })
+    }
+
+    /// Returns whether the output or exit code differs from that of Kafka's tool.
+    pub(super) const fn is_extended(self) -> bool {
+        self.json || self.strict
+    }
+}
+
+/// An error that occurred while the tool ran.
+#[derive(Clone, Debug, Serialize)]
+struct ReportedError {
+    /// The Java exception class, or empty if there is none.
+    exception: String,
+    message: String,
+}
+
+#[derive(Default)]
+struct ReportState {
+    mode: Mode,
+    tool: Option<&'static Tool>,
+    kind: Option<&'static str>,
+    rows: Vec<Value>,
+    document: Option<Value>,
+    /// Number of items found or changed successfully.
+    successes: usize,
+    errors: Vec<ReportedError>,
+    unreachable: bool,
+    usage: bool,
+    help_shown: bool,
+    output_closed: bool,
+    started: bool,
+    failed_condition: Option<String>,
+    lines: Option<BufWriter<io::Stdout>>,
+}
+
+thread_local! {
+    static TOLD: RefCell<ReportState> = RefCell::default();
+}
+
+/// Calls `with` on the state of the running tool. Does nothing unless JSON or strict mode is on.
+fn with_state<T: Default>(with: impl FnOnce(&mut ReportState) -> T) -> T {
+    TOLD.with_borrow_mut(|state| if state.mode.is_extended() { with(state) } else { T::default() })
+}
+
+/// Starts recording the results of `tool`.
+pub(super) fn begin(tool: &'static Tool, mode: Mode) {
+    TOLD.set(ReportState { mode, tool: Some(tool), ..ReportState::default() });
+}
+
+/// Returns whether the output format is JSON.
+pub fn is_json() -> bool {
+    with_state(|state| state.mode.json)
+}
+
+impl ReportState {
+    fn set_kind(&mut self, kind: &'static str) {
+        debug_assert!(
+            self.tool.is_some_and(|tool| tool.kinds.contains(&kind)),
+            "{kind} is not among the kinds of the tool"
+        );
+        self.kind.get_or_insert(kind);
+    }
+
+    fn add(&mut self, kind: &'static str, data: Value) {
+        self.set_kind(kind);
+        if self.tool.is_some_and(|tool| tool.lines) {
+            self.line(&json!({"schema": SCHEMA, "kind": kind, "data": data}));
+        } else {
+            self.rows.push(data);
+        }
+    }
+
+    /// Writes one line without waiting for the tool to end. A write error marks stdout as closed.
+    fn line(&mut self, value: &dyn Display) {
+        let out = self.lines.get_or_insert_with(|| BufWriter::with_capacity(64 << 10, io::stdout()));
+        if writeln!(out, "{value}").is_err() {
+            self.output_closed = true;
+        }
+    }
+
+    /// Returns the exit code that `docs/exit-codes.md` specifies for a tool that exited with `code`.
+    fn strict_exit(&self, code: u8, stop: Option<&Stop>) -> Exit {
+        let offline = self.tool.is_some_and(|tool| tool.offline);
+        let is_usage_error = match stop {
+            Some(Stop::Usage(_)) => true,
+            // A failure before the first request is a usage error.
+            Some(Stop::Failure(_)) => self.errors.is_empty() && !self.started && !offline,
+            _ => false,
+        };
+        if self.help_shown || self.output_closed {
+            return Exit::Done;
+        }
+        if self.usage || is_usage_error {
+            return Exit::Usage;
+        }
+        // A signal is the normal way to stop a long-running tool.
+        let succeeded = matches!(code, 0 | INTERRUPTED | TERMINATED);
+        match (self.errors.is_empty(), self.successes) {
+            (true, _) if self.failed_condition.is_some() => Exit::ConditionFails,
+            (true, _) if succeeded => Exit::Done,
+            (_, 0) if self.unreachable => Exit::Unreachable,
+            (_, 0) => Exit::Failed,
+            (_, _) => Exit::Partly,
+        }
+    }
+}
+
+/// Sets the document kind, so that a result with no rows is printed as an empty list.
+pub fn set_kind(kind: &'static str) {
+    with_state(|state| state.set_kind(kind));
+}
+
+/// Reports one row.
+pub fn row<T: Serialize>(kind: &'static str, data: impl FnOnce() -> T) {
+    with_state(|state| {
+        state.successes += 1;
+        if state.mode.json {
+            state.add(kind, serde_json::to_value(data()).unwrap_or_default());
+        }
+    });
+}
+
+/// Reports zero or more rows.
+pub fn rows<T: Serialize>(kind: &'static str, all: impl IntoIterator<Item = T>) {
+    set_kind(kind);
+    all.into_iter().for_each(|one| row(kind, || one));
+}
+
+/// Reports a row that counts as a success only if `good` is true.
+pub fn count<T: Serialize>(kind: &'static str, data: T, good: bool) {
+    row(kind, || data);
+    with_state(|state| state.successes -= usize::from(!good));
+}
+
+/// Reports a result that is a single value rather than a list of rows.
+pub fn document<T: Serialize>(kind: &'static str, data: impl FnOnce() -> T) {
+    with_state(|state| {
+        state.successes += 1;
+        if state.mode.json {
+            state.set_kind(kind);
+            state.document = serde_json::to_value(data()).ok();
+        }
+    });
+}
+
+/// Returns whether the reader has closed stdout.
+pub fn is_output_closed() -> bool {
+    with_state(|state| state.output_closed)
+}
+
+/// Reports one line of streaming output, without the usual envelope.
+pub fn line(data: impl FnOnce() -> Value) {
+    with_state(|state| {
+        state.successes += 1;
+        if state.mode.json {
+            state.line(&data());
+        }
+    });
+}
+
+/// Writes and flushes a line that is already JSON. Fails if the reader has closed stdout.
+pub(super) fn event(text: &str) -> io::Result<()> {
+    with_state(|state| {
+        if state.mode.json {
+            state.line(&text);
+            if let Some(lines) = &mut state.lines
+                && lines.flush().is_err()
+            {
+                state.output_closed = true;
+            }
+        }
+    });
+    if is_output_closed() { Err(io::ErrorKind::BrokenPipe.into()) } else { Ok(()) }
+}
+
+/// Counts a success whose output is written elsewhere.
+pub(super) fn count_success() {
+    with_state(|state| state.successes += 1);
+}
+
+/// Flushes the buffered lines.
+pub fn flush() {
+    with_state(|state| {
+        if let Some(lines) = &mut state.lines {
+            let _ = lines.flush();
+        }
+    });
+}
+
+/// Reports a successful action on a resource, such as `create` on a `topic`.
+pub fn action_done(action: &str, resource: &str, name: impl Display) {
+    action_done_with(action, resource, name, Map::new());
+}
+
+/// Like [`action_done`], with additional fields.
+pub fn action_done_with(action: &str, resource: &str, name: impl Display, more: Map<String, Value>) {
+    row(ACTIONS, || {
+        let mut data = json!({"action": action, "resource": resource, "name": name.to_string(), "done": true});
+        if let Some(fields) = data.as_object_mut() {
+            fields.extend(more);
+        }
+        data
+    });
+}
+
+/// Reports a failed action, and records it as an error.
+pub fn refused(action: &str, resource: &str, name: impl Display, why: impl Display) {
+    with_state(|state| {
+        let (name, why) = (name.to_string(), why.to_string());
+        state.errors.push(ReportedError { exception: String::new(), message: format!("{name}: {why}") });
+        if state.mode.json {
+            state.add(
+                ACTIONS,
+                json!({"action": action, "resource": resource, "name": name, "done": false, "error": why}),
+            );
+        }
+    });
+}
+
+/// Reports an action as successful or failed, depending on `result`.
+pub fn outcome<E: Display>(action: &str, resource: &str, name: impl Display, result: Result<(), E>) {
+    match result {
+        Ok(()) => action_done(action, resource, name),
+        Err(why) => refused(action, resource, name, why),
+    }
+}
+
+/// Records that a requested resource does not exist. Kafka's tools often ignore this.
+pub fn missing(what: impl Display) {
+    record_error("", &what.to_string());
+}
+
+/// Records an error.
+pub(super) fn record_error(exception: &str, message: &str) {
+    with_state(|state| {
+        state.errors.push(ReportedError { exception: exception.to_owned(), message: message.to_owned() })
+    });
+}
+
+/// Records that the cluster was unreachable or did not respond.
+pub(super) fn unreachable() {
+    with_state(|state| state.unreachable = true);
+}
+
+/// Records that the condition being checked is not met.
+pub fn condition_failed(why: impl Display) {
+    with_state(|state| {
+        state.failed_condition.get_or_insert_with(|| why.to_string());
+    });
+}
+
+/// Records a usage error.
+pub(super) fn usage_error() {
+    with_state(|state| state.usage = true);
+}
+
+/// Records that the help was requested and printed.
+pub(super) fn help_shown() {
+    with_state(|state| state.help_shown = true);
+}
+
+/// Records that the tool has started its work, so that later failures are not usage errors.
+pub(super) fn started() {
+    with_state(|state| state.started = true);
+}
+
+/// Returns Kafka's exit code, or the native exit code in strict mode.
+pub(super) fn exit_code(code: u8, stop: Option<&Stop>) -> u8 {
+    TOLD.with_borrow(|state| if state.mode.strict { state.strict_exit(code, stop) as u8 } else { code })
+}
+
+/// Returns whether the tool streams one document per line.
+pub(super) fn is_lines() -> bool {
+    with_state(|state| state.tool.is_some_and(|tool| tool.lines))
+}
+
+/// Returns whether the help was requested.
+pub(super) fn is_help() -> bool {
+    with_state(|state| state.help_shown)
+}
+
+/// The JSON output of a tool.
+#[derive(Debug, Default, PartialEq)]
+pub(super) struct JsonOutput {
+    /// The document for stdout, if there is a result.
+    pub(super) document: Option<Value>,
+    /// The error object for stderr, or `None` on success.
+    pub(super) error: Option<Value>,
+}
+
+/// Builds the JSON output of a tool that exited with `code` after printing `out` and `err`.
+pub(super) fn json_output(code: u8, stop: Option<&Stop>, out: &str, err: &str) -> JsonOutput {
+    TOLD.with_borrow_mut(|state| {
+        let exit = state.strict_exit(code, stop);
+        let document = if state.tool.is_some_and(|tool| tool.lines) {
+            None
+        } else {
+            let data = state.document.take().unwrap_or_else(|| Value::Array(std::mem::take(&mut state.rows)));
+            match state.kind {
+                Some(kind) => Some(json!({"schema": SCHEMA, "kind": kind, "data": data})),
+                None if exit == Exit::Done => {
+                    let lines: Vec<&str> = out.trim_end().lines().collect();
+                    Some(json!({"schema": SCHEMA, "kind": TEXT, "data": lines}))
+                }
+                None => None,
+            }
+        };
+        let error = (exit != Exit::Done).then(|| state.error(exit, stop, out, err));
+        JsonOutput { document, error }
+    })
+}
+
+impl ReportState {
+    fn error(&self, exit: Exit, stop: Option<&Stop>, out: &str, err: &str) -> Value {
+        let name = match exit {
+            Exit::Done | Exit::Failed => "failed",
+            Exit::Usage => "usage",
+            Exit::Unreachable => "unreachable",
+            Exit::Partly => "partly",
+            Exit::ConditionFails => "condition",
+        };
+        let first = |text: &str| text.lines().map(str::trim).find(|line| !line.is_empty()).map(str::to_owned);
+        let stopped = match stop {
+            Some(Stop::Usage(text) | Stop::Failure(text)) => first(text),
+            _ => None,
+        };
+        let first_error = || self.errors.first().map(|first_error| first_error.message.clone());
+        let last = || out.lines().rev().map(str::trim).find(|line| !line.is_empty()).map(str::to_owned);
+        let message = match exit {
+            Exit::ConditionFails => self.failed_condition.clone(),
+            Exit::Usage => stopped.or_else(|| first(err)),
+            _ => first_error().or(stopped).or_else(|| first(err)),
+        };
+        json!({"schema": SCHEMA, "kind": "error", "data": {
+            "error": name,
+            "exit": exit as u8,
+            "message": message.or_else(last).unwrap_or_default(),
+            "causes": self.errors,
+        }})
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const JSON: Mode = Mode { json: true, strict: true };
+
+    fn after(tool: &str, work: impl FnOnce()) {
+        begin(crate::find(tool).unwrap(), JSON);
+        work();
+    }
+
+    fn strict_code(code: u8, stop: Option<Stop>) -> u8 {
+        super::exit_code(code, stop.as_ref())
+    }
+
+    #[test]
+    fn rejects_invalid_environment_variables() {
+        assert_eq!(Mode::parse("", ""), Ok(Mode::default()));
+        assert_eq!(Mode::parse("json", "1"), Ok(JSON));
+        assert!(Mode::parse("xml", "").is_err() && Mode::parse("", "yes").is_err());
+    }
+
+    #[test]
+    fn reports_failures_that_kafka_tools_ignore() {
+        after("kafka-consumer-groups", || missing("Consumer group 'g' does not exist."));
+        assert_eq!(strict_code(0, None), 1);
+        after("kafka-consumer-groups", || {
+            row("described-groups", || json!({"group": "a"}));
+            missing("Consumer group 'g' does not exist.");
+        });
+        assert_eq!(strict_code(0, None), 4);
+        after("kafka-topics", || {
+            unreachable();
+            record_error("T", "Timed out");
+        });
+        assert_eq!(strict_code(1, Some(Stop::Exit(1))), 3);
+        after("kafka-reassign-partitions", || condition_failed("t-0 still moves"));
+        assert_eq!(strict_code(0, None), 5);
+        after("kafka-replica-verification", || condition_failed("replicas of t-0 differ"));
+        assert_eq!(strict_code(1, Some(Stop::Exit(1))), 5);
+    }
+
+    #[test]
+    fn signal_is_not_a_failure_but_earlier_errors_are() {
+        after("kafka-verifiable-producer", count_success);
+        assert_eq!(strict_code(TERMINATED, Some(Stop::Exit(TERMINATED))), 0);
+        after("kafka-verifiable-producer", || {
+            count_success();
+            missing("a record was refused");
+        });
+        assert_eq!(strict_code(INTERRUPTED, Some(Stop::Exit(INTERRUPTED))), 4);
+    }
+
+    #[test]
+    fn distinguishes_usage_errors_from_other_failures() {
+        after("kafka-topics", || ());
+        assert_eq!(strict_code(1, Some(Stop::Usage("two actions".into()))), 2);
+        after("kafka-topics", || ());
+        assert_eq!(strict_code(1, Some(Stop::Failure("--bootstrap-server must be specified".into()))), 2);
+        after("kafka-storage", || ());
+        assert_eq!(strict_code(1, Some(Stop::Failure("/x is formatted already".into()))), 1);
+        after("kafka-topics", started);
+        assert_eq!(strict_code(1, Some(Stop::Failure("no".into()))), 1);
+        after("kafka-topics", help_shown);
+        assert_eq!(strict_code(1, Some(Stop::Usage("about".into()))), 0);
+    }
+
+    #[test]
+    fn prints_one_document_and_one_error_object() {
+        after("kafka-topics", || {
+            action_done("create", "topic", "a");
+            refused("create", "topic", "b", "it exists");
+        });
+        let printed = json_output(1, Some(&Stop::Exit(1)), "Created topic a.\n", "");
+        assert_eq!(
+            printed.document,
+            Some(json!({"schema": 1, "kind": "actions", "data": [
+                {"action": "create", "resource": "topic", "name": "a", "done": true},
+                {"action": "create", "resource": "topic", "name": "b", "done": false, "error": "it exists"},
+            ]}))
+        );
+        let error = printed.error.unwrap();
+        assert_eq!((&error["kind"], &error["data"]["exit"]), (&json!("error"), &json!(4)));
+        assert_eq!(error["data"]["message"], "b: it exists");
+    }
+
+    #[test]
+    fn falls_back_to_text_lines_when_nothing_is_reported() {
+        after("zookeeper-shell", || ());
+        let printed = json_output(0, None, "Connecting\n[a, b]\n", "");
+        assert_eq!(printed.document, Some(json!({"schema": 1, "kind": "text", "data": ["Connecting", "[a, b]"]})));
+        assert_eq!(printed.error, None);
+    }
+
+    #[test]
+    fn records_nothing_in_default_mode() {
+        begin(crate::find("kafka-topics").unwrap(), Mode::default());
+        row("topics", || -> Value { unreachable!("rows must not be built in default mode") });
+        missing("x");
+        assert_eq!((super::exit_code(0, None), is_json()), (0, false));
+    }
+}

@@ -1,0 +1,113 @@
+//! The config names of the Java clients, used to distinguish a typo from a plugin's own config.
+
+use super::{Guard, Properties};
+use logbus_config::is_provider_setting;
+use logbus_config::table::nearest_of;
+
+/// All config names in `AdminClientConfig`, `ProducerConfig` and `ConsumerConfig` of Apache Kafka 4.4.
+#[rustfmt::skip] // as long as they fit
+const JAVA_CONFIGS: &[&str] = &[
+    "acks", "allow.auto.create.topics", "auto.commit.interval.ms", "auto.offset.reset", "batch.size",
+    "bootstrap.controllers", "bootstrap.resolve.timeout.ms", "bootstrap.servers", "buffer.memory", "check.crcs", "client.dns.lookup", "client.id",
+    "client.rack", "compression.gzip.level", "compression.lz4.level", "compression.type", "compression.zstd.level",
+    "config.providers", "connections.max.idle.ms", "default.api.timeout.ms", "delivery.timeout.ms",
+    "enable.auto.commit", "enable.idempotence", "enable.metrics.push", "exclude.internal.topics",
+    "fetch.max.bytes", "fetch.max.wait.ms", "fetch.min.bytes", "group.id", "group.instance.id", "group.protocol",
+    "group.remote.assignor", "heartbeat.interval.ms", "interceptor.classes",
+    "internal.throw.on.fetch.stable.offset.unsupported", "isolation.level", "key.deserializer", "key.serializer",
+    "linger.ms", "max.block.ms", "max.in.flight.requests.per.connection", "max.partition.fetch.bytes",
+    "max.poll.interval.ms", "max.poll.records", "max.request.size", "metadata.max.age.ms", "metadata.max.idle.ms",
+    "metadata.recovery.rebootstrap.trigger.ms", "metadata.recovery.strategy", "metric.reporters",
+    "metrics.num.samples", "metrics.recording.level", "metrics.sample.window.ms", "partition.assignment.strategy",
+    "partitioner.adaptive.partitioning.enable", "partitioner.availability.timeout.ms", "partitioner.class",
+    "partitioner.ignore.keys", "receive.buffer.bytes", "reconnect.backoff.max.ms", "reconnect.backoff.ms",
+    "request.timeout.ms", "retries", "retry.backoff.max.ms", "retry.backoff.ms",
+    "sasl.client.callback.handler.class", "sasl.jaas.config", "sasl.kerberos.kinit.cmd",
+    "sasl.kerberos.min.time.before.relogin", "sasl.kerberos.service.name", "sasl.kerberos.ticket.renew.jitter",
+    "sasl.kerberos.ticket.renew.window.factor", "sasl.login.callback.handler.class", "sasl.login.class",
+    "sasl.login.connect.timeout.ms", "sasl.login.read.timeout.ms", "sasl.login.refresh.buffer.seconds",
+    "sasl.login.refresh.min.period.seconds", "sasl.login.refresh.window.factor",
+    "sasl.login.refresh.window.jitter", "sasl.login.retry.backoff.max.ms", "sasl.login.retry.backoff.ms",
+    "sasl.mechanism", "sasl.oauthbearer.assertion.algorithm", "sasl.oauthbearer.assertion.claim.aud",
+    "sasl.oauthbearer.assertion.claim.exp.seconds", "sasl.oauthbearer.assertion.claim.iss",
+    "sasl.oauthbearer.assertion.claim.jti.include", "sasl.oauthbearer.assertion.claim.nbf.seconds",
+    "sasl.oauthbearer.assertion.claim.sub", "sasl.oauthbearer.assertion.file",
+    "sasl.oauthbearer.assertion.private.key.file", "sasl.oauthbearer.assertion.private.key.passphrase",
+    "sasl.oauthbearer.assertion.template.file", "sasl.oauthbearer.client.credentials.client.id",
+    "sasl.oauthbearer.client.credentials.client.secret", "sasl.oauthbearer.clock.skew.seconds",
+    "sasl.oauthbearer.expected.audience", "sasl.oauthbearer.expected.issuer", "sasl.oauthbearer.header.urlencode",
+    "sasl.oauthbearer.jwks.endpoint.refresh.ms", "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms",
+    "sasl.oauthbearer.jwks.endpoint.retry.backoff.ms", "sasl.oauthbearer.jwks.endpoint.url",
+    "sasl.oauthbearer.jwt.retriever.class", "sasl.oauthbearer.jwt.validator.class", "sasl.oauthbearer.scope",
+    "sasl.oauthbearer.scope.claim.name", "sasl.oauthbearer.sub.claim.name", "sasl.oauthbearer.token.endpoint.url",
+    "security.protocol", "security.providers", "send.buffer.bytes", "session.timeout.ms",
+    "share.acknowledgement.mode", "share.acquire.mode", "socket.connection.setup.timeout.max.ms",
+    "socket.connection.setup.timeout.ms", "ssl.cipher.suites", "ssl.enabled.protocols",
+    "ssl.endpoint.identification.algorithm", "ssl.engine.factory.class", "ssl.key.password",
+    "ssl.keymanager.algorithm", "ssl.keystore.certificate.chain", "ssl.keystore.key", "ssl.keystore.location",
+    "ssl.keystore.password", "ssl.keystore.type", "ssl.protocol", "ssl.provider",
+    "ssl.secure.random.implementation", "ssl.trustmanager.algorithm", "ssl.truststore.certificates",
+    "ssl.truststore.location", "ssl.truststore.password", "ssl.truststore.type", "transaction.timeout.ms",
+    "transaction.two.phase.commit.enable", "transactional.id", "value.deserializer", "value.serializer",
+];
+
+/// Configs that only logbus has.
+const LOGBUS_CONFIGS: [&str; 3] = [Guard::PROFILE, Guard::READ_ONLY, Guard::PROTECT];
+
+impl Properties {
+    /// Returns warnings about likely mistakes: one for each unknown config name, with the closest known name, and one
+    /// for each value that Java would decode incorrectly.
+    pub fn remarks(&self) -> Vec<String> {
+        let unknown = self.iter().filter(|(name, _)| {
+            !JAVA_CONFIGS.contains(name) && !LOGBUS_CONFIGS.contains(name) && !is_provider_setting(name)
+        });
+        let remark = |(name, _): (&str, &str)| match nearest_of(name, JAVA_CONFIGS.iter().copied()) {
+            Some(nearest) => format!("unknown setting {name}: did you mean {nearest}?"),
+            None => format!("unknown setting {name}: it has no effect"),
+        };
+        let misread = self.iter().filter(|(_, value)| is_misread(value)).map(|(name, _)| {
+            format!(
+                "{name} contains non-ASCII UTF-8 characters, which are read as ISO-8859-1, as in Java: write them as \
+                 \\uXXXX"
+            )
+        });
+        unknown.map(remark).chain(misread).collect()
+    }
+}
+
+/// Returns whether the value is UTF-8 that was decoded as one character per byte.
+fn is_misread(value: &str) -> bool {
+    let bytes: Option<Vec<u8>> = value.chars().map(|c| u8::try_from(u32::from(c)).ok()).collect();
+    !value.is_ascii() && bytes.is_some_and(|bytes| std::str::from_utf8(&bytes).is_ok())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn suggests_the_closest_name_for_a_misspelled_config() {
+        let properties = |text: &str| Properties::parse(text.as_bytes()).unwrap();
+        assert_eq!(
+            properties("securty.protocol=SASL_SSL\nclient.id=x\nlogbus.read.only=true\nmy.plugin.switch=1").remarks(),
+            [
+                "unknown setting securty.protocol: did you mean security.protocol?",
+                "unknown setting my.plugin.switch: it has no effect"
+            ]
+        );
+    }
+
+    #[test]
+    fn warns_about_a_misdecoded_password_without_showing_it() {
+        let remarks = |bytes: &[u8]| Properties::parse(bytes).unwrap().remarks();
+        let warnings = remarks("ssl.key.password=blå".as_bytes());
+        assert!(
+            warnings.len() == 1
+                && warnings[0].starts_with("ssl.key.password contains non-ASCII")
+                && !warnings[0].contains("bl")
+        );
+        assert!(
+            remarks(b"ssl.key.password=bl\xe5").is_empty() && remarks("\u{feff}client.id=blå".as_bytes()).is_empty()
+        );
+    }
+}

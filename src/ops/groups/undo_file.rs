@@ -1,0 +1,79 @@
+//! Undo files for offset resets. Each one holds a group's offsets from before a reset.
+
+use std::fs::File;
+use std::io::Write as _;
+use std::path::{Path, PathBuf};
+
+use super::saved::{self, SavedOffsets};
+use crate::{OpsError, Result, undo};
+use logbus_client::{At, Cluster, Topics, read_text};
+
+fn file_label(group: &str) -> String {
+    format!("reset-{group}")
+}
+
+/// Returns the offsets from before the last reset of this group and cluster that was made on this host.
+///
+/// # Errors
+/// Returns [`OpsError::Blocked`] if a file that may be the latest is unreadable. Falling back to an older one would
+/// undo too much.
+pub async fn last(cluster: &Cluster, group: &str) -> Result<Option<SavedOffsets>> {
+    let cluster_id = cluster.metadata(Topics::None).await?.cluster_id;
+    for file in undo::files(&file_label(group)) {
+        let saved = read(&file)?;
+        // File names allow fewer characters than group IDs, so different groups may map to the same name.
+        if saved.group == group && saved.cluster_id == cluster_id {
+            return Ok(Some(saved));
+        }
+    }
+    Ok(None)
+}
+
+fn read(file: &Path) -> Result<SavedOffsets> {
+    let unreadable = |reason: String| OpsError::Blocked {
+        message: format!("cannot read undo file {}: {reason}", file.display()),
+        details: Vec::new(),
+        hint: "the output of that reset shows the previous offsets; if you remove the file, the reset before it is \
+             undone instead"
+            .to_owned(),
+    };
+    let text = read_text(file).map_err(|e| unreadable(e.to_string()))?;
+    SavedOffsets::parse(&text).map_err(|e| unreadable(e.to_string()))
+}
+
+/// Writes a group's current offsets to `file`, or to a new file in the undo directory. A reset must not proceed without
+/// an undo file.
+///
+/// # Errors
+/// Returns [`OpsError`] if the offsets cannot be fetched, or if the file already exists or cannot be written.
+pub async fn write(cluster: &Cluster, group: &str, partitions: &[At], file: Option<&Path>) -> Result<PathBuf> {
+    let saved = save_existing(cluster, group, partitions).await?;
+    // Never overwrite: an existing undo file may be the only record of earlier offsets.
+    let created = match file {
+        Some(path) => File::create_new(path).map(|file| (path.to_owned(), file)).map_err(|e| (path.to_owned(), e)),
+        None => undo::create(&file_label(group)),
+    };
+    let written = created.and_then(|(path, mut file)| {
+        match file.write_all(saved.to_json().as_bytes()).and_then(|()| file.sync_all()) {
+            Ok(()) => Ok(path),
+            Err(e) => Err((path, e)),
+        }
+    });
+    written.map_err(|(path, e)| OpsError::Blocked {
+        message: format!("cannot write undo file {}, so nothing was changed: {e}", path.display()),
+        details: Vec::new(),
+        hint: "set LOGBUS_UNDO_DIR to use another directory, or use --backup to name the file".to_owned(),
+    })
+}
+
+async fn save_existing(cluster: &Cluster, group: &str, partitions: &[At]) -> Result<SavedOffsets> {
+    match saved::save(cluster, group, Some(partitions)).await {
+        // A request that names a deleted topic fails, but the topic may still have committed offsets.
+        Err(OpsError::Client(e)) if e.code().is_some() => {
+            let mut all = saved::save(cluster, group, None).await?;
+            all.offsets.retain(|s| partitions.iter().any(|at| at.0 == s.topic && at.1 == s.partition));
+            Ok(all)
+        }
+        other => other,
+    }
+}

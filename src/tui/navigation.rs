@@ -1,0 +1,287 @@
+//! Navigation into and out of detail views, and the requests for their data. Pure, like everything that `update` calls.
+
+use super::dialog::Dialog;
+use super::model::{Cursor, Details, Model, Open, Place, Screen, Sort};
+use super::text::split_by_width;
+use super::update::{Effect, move_cursor};
+use super::{replay, rows};
+use logbus_model::visible_line;
+use logbus_watch::details::{DetailsRequest, DetailsResponse, ReadRecord, Reading};
+use logbus_watch::format;
+
+/// Refresh interval of a detail view. Records are not refreshed.
+const REFRESH_MS: i64 = 10_000;
+/// Width of a line of a record, chosen to fit an 80-column screen.
+const RECORD_LINE_WIDTH: usize = 77;
+
+/// Returns the key of the selected row.
+fn selected_key(model: &mut Model) -> Option<String> {
+    move_cursor(model, |index, _| index);
+    model.ui.cursor[model.ui.screen.index()].key.clone()
+}
+
+/// Opens the selected row.
+pub(super) fn enter(model: &mut Model) {
+    let Some(key) = selected_key(model) else { return };
+    let next = match (&model.ui.open, model.ui.screen) {
+        (Some(Open::Records(reading)), screen) => Some((screen, Open::Record(reading.clone(), key))),
+        (Some(Open::Record(..) | Open::Broker(_) | Open::Group(_)), _) => None,
+        (_, Screen::Overview | Screen::Groups) => Some((Screen::Groups, Open::Group(key))),
+        (_, Screen::Topics) => Some((Screen::Partitions, Open::Topic(key))),
+        (_, Screen::Brokers) => key.parse().ok().map(|id| (Screen::Brokers, Open::Broker(id))),
+        (_, Screen::Partitions) => return records(model),
+        _ => None,
+    };
+    if let Some((screen, open)) = next {
+        navigate(model, screen, open);
+    }
+}
+
+/// Opens the records of the topic or partition under the cursor: the last ones, or for a group that lags, those from
+/// its committed offset on, because the first of them is the one that a stuck consumer cannot get past.
+pub(super) fn records(model: &mut Model) {
+    if model.replay.is_some() {
+        return replay::reject_live_action(model);
+    }
+    let Some(key) = selected_key(model) else { return };
+    let partition = || {
+        let (topic, partition) = key.rsplit_once('-')?;
+        Some(Reading { topic: topic.to_owned(), partition: Some(partition.parse().ok()?), from: None })
+    };
+    let reading = match (&model.ui.open, model.ui.screen) {
+        (Some(Open::Group(_)), _) => partition().map(|reading| Reading { from: first_unread(model, &key), ..reading }),
+        (Some(Open::Topic(_)), _) | (None, Screen::Partitions) => partition(),
+        (None, Screen::Topics) => Some(Reading { topic: key, partition: None, from: None }),
+        _ => None,
+    };
+    if let Some(reading) = reading {
+        navigate(model, model.ui.screen, Open::Records(reading.clone()));
+        read(model, reading);
+    }
+}
+
+/// Returns the offset that the open group reads next in the row with this key, unless it has read everything.
+fn first_unread(model: &Model, key: &str) -> Option<i64> {
+    let row = rows::offsets(model).into_iter().find(|row| rows::key_of(row) == key)?;
+    match row.lag {
+        Some(0) => None,
+        // Offsets below the log start are read from the log start.
+        Some(_) => Some(row.committed.unwrap_or(0)),
+        None => row.committed,
+    }
+}
+
+/// Prompts for the offset to read records from.
+pub(super) fn prompt_offset(model: &mut Model) {
+    if let Some(Open::Records(reading)) = &model.ui.open {
+        model.dialog = Some(Dialog::Offset { reading: reading.clone(), text: String::new() });
+    }
+}
+
+/// Reads records from another position in the same log.
+pub(super) fn read(model: &mut Model, reading: Reading) {
+    let at = model.ui.screen.index();
+    // Records read from an offset are shown in log order.
+    model.ui.sort[at] = Sort { column: usize::from(reading.from.is_some()), reversed: false };
+    model.ui.cursor[at] = Cursor::default();
+    model.ui.open = Some(Open::Records(reading));
+    request_details(model);
+}
+
+fn navigate(model: &mut Model, screen: Screen, open: Open) {
+    let ui = &mut model.ui;
+    let at = ui.screen.index();
+    // Other detail views have no rows with problems, so the filter would hide everything.
+    let keeps_faults = matches!(open, Open::Group(_) | Open::Topic(_));
+    let faults_only = ui.faults_only;
+    ui.faults_only &= keeps_faults;
+    let place = Place {
+        screen: ui.screen,
+        open: ui.open.replace(open),
+        filter: std::mem::take(&mut ui.filter),
+        faults_only,
+        cursor: ui.cursor[at].clone(),
+        sort: ui.sort[at],
+    };
+    ui.trail.push(place);
+    ui.screen = screen;
+    ui.cursor[screen.index()] = Cursor::default();
+    ui.sort[screen.index()] = Sort { column: 0, reversed: false };
+    request_details(model);
+}
+
+/// Clears the filter if there is one, and otherwise returns to the previous view.
+pub(super) fn back(model: &mut Model) {
+    let ui = &mut model.ui;
+    if !ui.filter.is_empty() {
+        ui.filter.clear();
+    } else if let Some(place) = ui.trail.pop() {
+        let at = place.screen.index();
+        (ui.cursor[at], ui.sort[at]) = (place.cursor, place.sort);
+        (ui.screen, ui.open, ui.filter, ui.faults_only) = (place.screen, place.open, place.filter, place.faults_only);
+        request_details(model);
+    } else {
+        ui.faults_only = false;
+    }
+}
+
+/// Requests the data of the open view, unless it is already requested.
+pub(super) fn request_details(model: &mut Model) {
+    let question = match &model.ui.open {
+        Some(Open::Broker(id)) => DetailsRequest::Broker(*id),
+        Some(Open::Topic(topic)) => DetailsRequest::Topic(topic.clone()),
+        Some(Open::Records(reading) | Open::Record(reading, _)) => DetailsRequest::Records(reading.clone()),
+        Some(Open::Group(_)) | None => return model.details = None,
+    };
+    if model.details.as_ref().is_none_or(|details| details.question != question) {
+        model.details = Some(Details { question: question.clone(), asked: model.picture.now, answer: None });
+        model.effects.push(Effect::Inquire(question));
+    }
+}
+
+/// Repeats the request once the last response is stale.
+pub(super) fn refresh(model: &mut Model) {
+    let now = model.picture.now;
+    let Some(details) = &mut model.details else { return };
+    let is_old = details.answer.is_some() && now - details.asked > REFRESH_MS;
+    if is_old && !matches!(details.question, DetailsRequest::Records(_)) {
+        details.asked = now;
+        model.effects.push(Effect::Inquire(details.question.clone()));
+    }
+}
+
+/// Stores a response if its view is still open.
+pub(super) fn on_details(model: &mut Model, question: &DetailsRequest, answer: Result<DetailsResponse, String>) {
+    if let Some(details) = model.details.as_mut().filter(|details| details.question == *question) {
+        details.answer = Some(answer);
+    }
+}
+
+/// Returns the lines of the open record: position, key, headers and value.
+pub(super) fn record_lines(model: &Model) -> Vec<String> {
+    let Some(Open::Record(_, key)) = &model.ui.open else { return Vec::new() };
+    let records = match model.details.as_ref().and_then(|details| details.answer.as_ref()) {
+        Some(Ok(DetailsResponse::Records(records))) => records,
+        _ => return Vec::new(),
+    };
+    let found = records.iter().find(|record| rows::key_of(*record) == *key);
+    found.map(format_record).unwrap_or_default()
+}
+
+fn format_record(record: &ReadRecord) -> Vec<String> {
+    let mut texts = vec![
+        format!("partition {}, offset {}, {}", record.partition, record.offset, format::time(record.time)),
+        format!("key: {}", record.key.as_deref().unwrap_or("none")),
+    ];
+    texts.extend(record.headers.iter().map(|(name, value)| format!("header {name}: {value}")));
+    let Some(value) = &record.value else {
+        texts.push("value: null (tombstone)".to_owned());
+        return texts.iter().flat_map(|text| wrap_line(text)).collect();
+    };
+    texts.push(format!("value ({}):", format::bytes(record.value_bytes as u64)));
+    texts.extend(value.lines().map(str::to_owned));
+    if value.len() < record.value_bytes {
+        texts.push(format!("… truncated to the first {}", format::bytes(value.len() as u64)));
+    }
+    texts.iter().flat_map(|text| wrap_line(text)).collect()
+}
+
+fn wrap_line(text: &str) -> Vec<String> {
+    let text = visible_line(text);
+    if text.is_empty() {
+        vec![String::new()]
+    } else {
+        split_by_width(&text, RECORD_LINE_WIDTH).into_iter().map(str::to_owned).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::update::{Event, Key, update};
+    use super::*;
+    use logbus_watch::parts::{Part, PartData, PollResult};
+    use logbus_watch::samples::{GroupOffset, GroupSample, PartitionSample, TopicSample};
+
+    fn press(model: Model, keys: &str) -> Model {
+        let key = |c| match c {
+            '\n' => Key::Enter,
+            '<' => Key::Esc,
+            c => Key::Char(c),
+        };
+        keys.chars().fold(model, |m, c| update(m, Event::Key(key(c))))
+    }
+
+    fn cluster() -> Model {
+        let partitions = (0..2).map(|index| PartitionSample { index, ..Default::default() }).collect();
+        let topic = TopicSample { name: "orders".into(), partitions, ..Default::default() };
+        let answer = Ok(PartData::Partitions(vec![topic]));
+        update(
+            Model::default(),
+            Event::Looked(Box::new(PollResult { part: Part::Partitions, begun: 1, at: 1, answer })),
+        )
+    }
+
+    fn reading(partition: Option<i32>, from: Option<i64>) -> Reading {
+        Reading { topic: "orders".into(), partition, from }
+    }
+
+    #[test]
+    fn escape_retraces_the_navigation_history() {
+        let model = press(cluster(), "2\nj\n");
+        assert_eq!(model.ui.open, Some(Open::Records(reading(Some(1), None))));
+        let record =
+            ReadRecord { partition: 1, offset: 7, value: Some("a\nb".into()), value_bytes: 3, ..Default::default() };
+        let question = DetailsRequest::Records(reading(Some(1), None));
+        let model = press(update(model, Event::Told(question, Ok(DetailsResponse::Records(vec![record])))), "\n");
+        assert_eq!(record_lines(&model)[3..], ["a", "b"]);
+        let model = press(model, "<");
+        assert_eq!((rows::keys(&model), model.effects.len()), (vec!["1/7".to_owned()], 2), "nothing is read again");
+        let model = press(model, "<");
+        assert_eq!(model.ui.open, Some(Open::Topic("orders".into())));
+        assert_eq!(model.ui.cursor[model.ui.screen.index()].key.as_deref(), Some("orders-1"));
+        let model = press(model, "<");
+        assert_eq!((model.ui.screen, model.ui.open), (Screen::Topics, None));
+    }
+
+    #[test]
+    fn messages_of_a_lagging_partition_start_at_the_committed_offset() {
+        let opened = |keys: &str| {
+            let offset = |partition, committed, lag| GroupOffset {
+                topic: "orders".into(),
+                partition,
+                committed: Some(committed),
+                end: Some(900),
+                lag: Some(lag),
+                ..Default::default()
+            };
+            let offsets = vec![offset(0, 17, 883), offset(1, 900, 0)];
+            let mut model = cluster();
+            model.picture.snapshot.groups = vec![GroupSample { id: "billing".into(), offsets, ..Default::default() }];
+            model.ui.screen = Screen::Groups;
+            model.ui.open = Some(Open::Group("billing".into()));
+            press(model, keys).ui
+        };
+        let stuck = opened("m");
+        assert_eq!(stuck.open, Some(Open::Records(reading(Some(0), Some(17)))));
+        assert_eq!(stuck.sort[stuck.screen.index()].column, 1, "the blocking record is the first row");
+        assert_eq!(opened("jm").open, Some(Open::Records(reading(Some(1), None))));
+    }
+
+    #[test]
+    fn reads_records_from_the_typed_offset() {
+        let model = press(cluster(), "2mo4x2\n");
+        assert_eq!(model.ui.open, Some(Open::Records(reading(None, Some(42)))));
+        let wanted = DetailsRequest::Records(reading(None, Some(42)));
+        assert!(matches!(model.effects.last(), Some(Effect::Inquire(question)) if *question == wanted));
+    }
+
+    #[test]
+    fn refreshes_configs_but_not_records() {
+        let asked = |keys: &str, question: DetailsRequest, answer: DetailsResponse| {
+            let model = update(press(cluster(), keys), Event::Told(question, Ok(answer)));
+            update(model, Event::Tick(60_000)).effects.len()
+        };
+        assert_eq!(asked("2\n", DetailsRequest::Topic("orders".into()), DetailsResponse::Topic(Vec::new())), 2);
+        assert_eq!(asked("2m", DetailsRequest::Records(reading(None, None)), DetailsResponse::Records(Vec::new())), 1);
+    }
+}

@@ -1,0 +1,113 @@
+//! Operations that `top` can run on a cluster. These are plain data: the caller's [`Operator`] previews and executes
+//! them.
+
+use std::future::Future;
+
+use logbus_ops::groups::reset::ResetPlan;
+use logbus_ops::reassign;
+
+/// An operation that changes the cluster.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Operation {
+    /// Elects the preferred leaders of a topic, or of one partition.
+    Elect(String, Option<i32>),
+    /// Deletes a topic and its records.
+    DeleteTopic(String),
+    /// Resets the committed offsets of a group.
+    ResetOffsets(String, ResetTo),
+    /// Deletes a group.
+    DeleteGroup(String),
+    /// Moves every replica off a broker.
+    Drain(i32),
+    /// Cancels the reassignment of one partition, or all reassignments.
+    CancelMoves(Option<(String, i32)>),
+    /// Removes the replication throttles.
+    ClearThrottles,
+}
+
+/// The target of an offset reset.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ResetTo {
+    /// The log start offset.
+    Earliest,
+    /// The log end offset.
+    Latest,
+    /// The first record at or after a time, given as the user typed it.
+    Time(String),
+}
+
+impl Operation {
+    /// Returns a short description.
+    pub fn text(&self) -> String {
+        match self {
+            Operation::Elect(topic, None) => format!("elect preferred leaders for {topic}"),
+            Operation::Elect(topic, Some(partition)) => format!("elect the preferred leader for {topic}-{partition}"),
+            Operation::DeleteTopic(topic) => format!("delete topic {topic} and its records"),
+            Operation::ResetOffsets(group, ResetTo::Earliest) => format!("reset group {group} to the earliest offsets"),
+            Operation::ResetOffsets(group, ResetTo::Latest) => format!("reset group {group} to the latest offsets"),
+            Operation::ResetOffsets(group, ResetTo::Time(time)) if time.is_empty() => {
+                format!("reset group {group} to a time")
+            }
+            Operation::ResetOffsets(group, ResetTo::Time(time)) => format!("reset group {group} to {time}"),
+            Operation::DeleteGroup(group) => format!("delete group {group} and its offsets"),
+            Operation::Drain(broker) => format!("drain broker {broker}: move all replicas to other brokers"),
+            Operation::CancelMoves(None) => "cancel all reassignments".to_owned(),
+            Operation::CancelMoves(Some((topic, partition))) => {
+                format!("cancel the reassignment of {topic}-{partition}")
+            }
+            Operation::ClearThrottles => "remove all replication throttles".to_owned(),
+        }
+    }
+
+    /// Returns the name that the user must type to confirm an irreversible operation.
+    pub fn name_to_type(&self) -> Option<&str> {
+        if let Operation::DeleteTopic(topic) = self { Some(topic) } else { None }
+    }
+}
+
+/// The result of a dry run of an operation.
+#[derive(Clone, Debug)]
+pub struct Preview {
+    /// The operation.
+    pub act: Operation,
+    /// Summary of the effects, one sentence per line.
+    pub says: Vec<String>,
+    /// The affected resources, one per row.
+    pub sheet: Sheet,
+    /// The equivalent command line.
+    pub command: String,
+    /// The plan to execute, exactly as shown. `None` if nothing can or needs to be done.
+    pub plan: Option<Plan>,
+}
+
+/// Rows of text under a header.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Sheet {
+    /// The name of each column, and whether it is numeric.
+    pub columns: Vec<(String, bool)>,
+    /// The rows.
+    pub rows: Vec<Vec<String>>,
+}
+
+/// Details that are needed to execute an operation.
+#[derive(Clone, Debug)]
+pub enum Plan {
+    /// The operation needs no further details.
+    AsOrdered,
+    /// The offsets to commit.
+    Offsets(ResetPlan),
+    /// The reassignment to start.
+    Replicas(reassign::Plan),
+}
+
+/// A value, or the lines of the error that the equivalent command would print.
+pub type OperationResult<T> = Result<T, Vec<String>>;
+
+/// Previews and executes the operations that the user requests in `top`.
+pub trait Operator: Send + Sync + 'static {
+    /// Previews an operation without changing anything.
+    fn foresee(&self, act: Operation) -> impl Future<Output = OperationResult<Preview>> + Send;
+
+    /// Executes a previewed operation. Returns lines that describe the outcome, the most important first.
+    fn carry_out(&self, foreseen: Preview) -> impl Future<Output = OperationResult<Vec<String>>> + Send;
+}

@@ -1,0 +1,100 @@
+//! The native commands on a degraded cluster. They do what they can, report what they cannot, and do not wait for
+//! responses that will never arrive.
+
+use std::time::{Duration, Instant};
+
+use serde_json::Value;
+
+use crate::support::local_cluster::LocalCluster;
+
+/// A `--timeout` far longer than any command here should take: a command must return as soon as it has its result.
+const LONG_TIMEOUT: Duration = Duration::from_secs(300);
+
+#[test]
+fn a_leaderless_quorum_is_reported_quickly_with_the_known_voters() {
+    let cluster = LocalCluster::start(3, &[]);
+    let led: Value = serde_json::from_str(&cluster.tool("quorum describe -o json").out).unwrap();
+    assert!(led["data"]["leader_id"].as_i64().unwrap() > 0);
+    let leader = cluster.controller();
+    let left = if leader == 1 { 2 } else { 1 };
+    let gone: Vec<String> = (1..=3).filter(|id| *id != left).map(|id| id.to_string()).collect();
+    cluster.run_ok(&format!("kill {}", gone.join(" ")));
+
+    let begun = Instant::now();
+    let described = cluster.try_tool(&format!("quorum describe --timeout {}s", LONG_TIMEOUT.as_secs()));
+    assert!(begun.elapsed() < LONG_TIMEOUT / 5, "{:?}", begun.elapsed());
+    assert_eq!(described.code, 3, "{}{}", described.out, described.err);
+    assert!(described.err.starts_with("error: cluster "), "{}", described.err);
+    assert!(described.err.contains(" has no active controller\n"), "{}", described.err);
+    assert!(described.err.contains("\nhint: at least 2 of controllers 1,2,3 must be running "), "{}", described.err);
+    assert_eq!(described.out.lines().count(), 4, "{}", described.out);
+}
+
+#[test]
+fn a_reset_waits_until_its_partitions_have_a_leader() {
+    let cluster = LocalCluster::start(3, &["broker.session.timeout.ms=3000", "broker.heartbeat.interval.ms=500"]);
+    cluster.tool("topics create any --partitions 1 --replication-factor 3");
+    cluster.tool("groups reset-offsets readers --topic any --to-earliest --execute");
+    // The group's coordinator is killed. It also holds the only replica of one partition.
+    let described: Value = serde_json::from_str(&cluster.tool("groups describe readers -o json").out).unwrap();
+    let down = described["data"][0]["coordinator"].as_i64().unwrap();
+    let other = (1..=3).find(|id| *id != down).unwrap();
+    cluster.tool(&format!("topics create clicks --assignment {other},{down}"));
+    cluster.wait_until_in_sync();
+    cluster.run_ok(&format!("kill {down}"));
+
+    // Another coordinator takes over.
+    cluster.tool("groups reset-offsets readers --topic clicks:0 --to-earliest --execute --timeout 300s");
+    let reset = "groups reset-offsets readers --topic clicks --to-earliest --execute";
+    let leaderless = cluster.try_tool(&format!("{reset} --timeout 2s"));
+    assert_eq!(leaderless.code, 3, "{}{}", leaderless.out, leaderless.err);
+    assert!(
+        leaderless.err.starts_with("error: The partitions \"clicks-1\" have no leader\nhint: "),
+        "{}",
+        leaderless.err
+    );
+
+    std::thread::scope(|scope| {
+        let waiting = scope.spawn(|| cluster.try_tool(&format!("{reset} --timeout {}s", LONG_TIMEOUT.as_secs())));
+        std::thread::sleep(Duration::from_secs(2));
+        assert!(!waiting.is_finished(), "the partition has no leader yet");
+        cluster.run_ok("start");
+        let moved = waiting.join().unwrap();
+        assert_eq!(moved.code, 0, "{}{}", moved.out, moved.err);
+    });
+}
+
+#[test]
+fn live_brokers_are_throttled_while_one_hangs() {
+    // The hanging broker stays unfenced for the whole test.
+    let cluster = LocalCluster::start(3, &["broker.session.timeout.ms=300000"]);
+    cluster.tool("topics create clicks --partitions 1 --replication-factor 3");
+    let down = (1..=3).find(|id| *id != cluster.controller()).unwrap();
+    let live: Vec<String> = (1..=3).filter(|id| *id != down).map(|id| id.to_string()).collect();
+    let live = live.join(",");
+    cluster.run_ok(&format!("pause {down}"));
+    let throttle = |words: &str| cluster.try_tool(&format!("brokers throttle --timeout 3s {words}"));
+
+    let throttled = throttle("--rate 50MB");
+    assert_eq!(throttled.code, 4, "{}{}", throttled.out, throttled.err);
+    assert!(throttled.out.starts_with("throttled replication of "), "{}", throttled.out);
+    assert!(throttled.out.ends_with(&format!(" to 50000000 B/s on brokers {live}\n")), "{}", throttled.out);
+    let expected = format!("error: broker {down} was not throttled: no response to ");
+    assert!(throttled.err.starts_with(&expected), "{}", throttled.err);
+    assert!(
+        throttled.err.ends_with(&format!("brokers throttle --rate 50000000 --broker {down}\n")),
+        "{}",
+        throttled.err
+    );
+    let one = throttle("--rate 50MB --topic clicks");
+    assert!(one.err.ends_with(&format!(" --rate 50000000 --topic clicks --broker {down}\n")), "{}", one.err);
+
+    let shown = throttle("");
+    assert_eq!((shown.code, shown.out.matches("50,000,000").count()), (4, 2), "{}{}", shown.out, shown.err);
+    let released = throttle("--clear");
+    assert_eq!(released.code, 4, "{}", released.err);
+    assert!(released.out.starts_with("removed throttles from "), "{}", released.out);
+    assert!(released.out.ends_with(&format!(" and brokers {live}\n")), "{}", released.out);
+    // If the only named broker is unreachable, nothing is changed.
+    assert_eq!(throttle(&format!("--rate 50MB --broker {down}")).code, 3);
+}

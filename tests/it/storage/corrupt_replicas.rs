@@ -1,0 +1,162 @@
+//! Corrupt logs on a real broker: clients never receive corrupt data. If other replicas have the records, they serve
+//! them and the broker fetches them again. Otherwise the broker serves the remaining records and logs the corrupt
+//! range.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use logbus::model::{ErrorCode, TimestampMs};
+use logbus::wire::batch::BatchHeader;
+
+use crate::support::harness::{Broker, wait_until};
+use crate::support::local_cluster::LocalCluster;
+use crate::support::test_client::{TestClient, batch_of, code};
+
+const SESSION: &[&str] = &["broker.session.timeout.ms=3000", "broker.heartbeat.interval.ms=500"];
+
+/// Returns a partition's `.log` files, sorted by offset.
+fn segments(partition: &Path) -> Vec<PathBuf> {
+    let entries = fs::read_dir(partition).unwrap().map(|entry| entry.unwrap().path());
+    let mut found: Vec<_> = entries.filter(|path| path.extension().is_some_and(|kind| kind == "log")).collect();
+    found.sort();
+    found
+}
+
+/// Returns the position of each batch in a segment.
+fn batch_positions(segment: &Path) -> Vec<usize> {
+    let bytes = fs::read(segment).unwrap();
+    let mut positions = Vec::new();
+    let mut at = 0;
+    while let Ok(header) = BatchHeader::parse(&bytes[at..]) {
+        positions.push(at);
+        at += header.size_in_bytes();
+    }
+    positions
+}
+
+fn flip(path: &Path, byte: usize, bit: u8) {
+    let mut bytes = fs::read(path).unwrap();
+    bytes[byte] ^= 1 << bit;
+    fs::write(path, bytes).unwrap();
+}
+
+#[test]
+fn single_broker_logs_corrupt_batches_and_serves_the_rest() {
+    let mut broker = Broker::start();
+    let client = TestClient::connect(&broker.bootstrap());
+    client.create("orders", 1, &["index.interval.bytes=250"]);
+    for n in 0..40 {
+        let batch = batch_of(format!("{n:0200}").as_bytes(), TimestampMs::now());
+        assert_eq!(code(&client.produce("orders", 0, batch)), ErrorCode::None);
+    }
+    broker.terminate();
+    let segment = segments(&broker.data().join("orders-0")).remove(0);
+    let positions = batch_positions(&segment);
+    // Corrupt the values of two batches and the base offset of a third, which the CRC does not cover.
+    flip(&segment, positions[7] + 100, 3);
+    flip(&segment, positions[20] + 130, 0);
+    flip(&segment, positions[30] + 7, 5);
+    broker.restart();
+
+    let client = TestClient::connect(&broker.bootstrap());
+    let refused: Vec<i64> = (0..40)
+        .filter(|n| match ErrorCode::from_code(client.fetch_at_most("orders", 0, *n, 1).error_code) {
+            ErrorCode::None => false,
+            ErrorCode::CorruptMessage => true,
+            other => panic!("offset {n}: {other:?}"),
+        })
+        .collect();
+    for damaged in [7, 20, 30] {
+        assert!(refused.contains(&damaged), "{refused:?}");
+    }
+    assert!(refused.len() <= 5, "the rest is served: {refused:?}");
+    let log = broker.wait_for_log("the log is corrupt");
+    for position in [positions[7], positions[20]] {
+        assert!(log.contains("orders-0/00000000000000000000.log"), "{log}");
+        assert!(log.contains(&format!("invalid batch at position {position}: ")), "position {position}:\n{log}");
+    }
+    assert_eq!(code(&client.produce("orders", 0, batch_of(b"more", TimestampMs::now()))), ErrorCode::None);
+}
+
+#[test]
+fn recovery_does_not_truncate_valid_batches_after_a_corrupt_one() {
+    let mut broker = Broker::start();
+    let client = TestClient::connect(&broker.bootstrap());
+    client.create("orders", 1, &[]);
+    for n in 0..20 {
+        let batch = batch_of(format!("{n:0200}").as_bytes(), TimestampMs::now());
+        assert_eq!(code(&client.produce("orders", 0, batch)), ErrorCode::None);
+    }
+    broker.kill();
+    let segment = segments(&broker.data().join("orders-0")).remove(0);
+    let positions = batch_positions(&segment);
+    let size = fs::metadata(&segment).unwrap().len();
+    flip(&segment, positions[7] + 100, 3);
+    broker.restart();
+    let log = broker.wait_for_log("valid batches follow");
+    assert!(log.contains(&format!("invalid batch at position {}, offset 7 (", positions[7])), "{log}");
+    assert_eq!(fs::metadata(&segment).unwrap().len(), size, "nothing is truncated");
+    // Once the bit is restored, all records are readable.
+    broker.kill();
+    flip(&segment, positions[7] + 100, 3);
+    broker.restart();
+    assert_eq!(TestClient::connect(&broker.bootstrap()).read("orders", 0, 20).len(), 20);
+}
+
+/// Starts three brokers, replicates some records to all of them, and then stops or kills broker 1.
+fn cluster_with_broker_1_down(action: &str) -> (LocalCluster, PathBuf, u64) {
+    let cluster = LocalCluster::start(3, SESSION);
+    cluster.tool("topics create clicks --assignment 1:2:3");
+    cluster.wait_until_in_sync();
+    let load = cluster.load("clicks", 0);
+    load.wait_for_more(60);
+    let records = load.stop().records;
+    cluster.run_ok(&format!("{action} 1"));
+    let partition = cluster.node(1).join("data/clicks-0");
+    (cluster, partition, records)
+}
+
+/// Returns whether broker 1 has the same bytes as broker 2.
+fn is_repaired(cluster: &LocalCluster) -> bool {
+    let contents =
+        |id: i32| segments(&cluster.node(id).join("data/clicks-0")).iter().flat_map(fs::read).collect::<Vec<_>>();
+    contents(1).concat() == contents(2).concat()
+}
+
+#[test]
+fn leader_with_a_corrupt_log_resigns_and_fetches_the_records_again() {
+    let (cluster, partition, records) = cluster_with_broker_1_down("stop");
+    let logs = segments(&partition);
+    let positions = batch_positions(&logs[0]);
+    flip(&logs[0], positions[positions.len() / 2] + 70, 2);
+    cluster.run_ok("start");
+    cluster.wait_until_in_sync();
+    cluster.tool("partitions elect clicks:0");
+    assert!(wait_until(|| cluster.leader("clicks", 0) == 1));
+    assert_eq!(cluster.read("clicks", 0), (0..records).collect::<Vec<_>>());
+    let log = || fs::read_to_string(cluster.node(1).join("broker.log")).unwrap();
+    assert!(wait_until(|| log().contains("they will be fetched from the leader again")), "{}", log());
+    cluster.wait_until_in_sync();
+    assert!(wait_until(|| is_repaired(&cluster)), "{}", log());
+    cluster.tool("partitions elect clicks:0");
+    assert!(wait_until(|| cluster.leader("clicks", 0) == 1));
+    assert_eq!(cluster.read("clicks", 0), (0..records).collect::<Vec<_>>());
+}
+
+#[test]
+fn replica_with_an_unreadable_log_or_an_impossible_leader_epoch_is_restored_from_the_others() {
+    // Corrupt either the length of a batch after the last index entry, so that a scan cannot find the log end, or the
+    // leader epoch of the last batch, so that the leader does not know that epoch.
+    for (action, from_the_end, byte) in [("stop", 2, 9), ("kill", 2, 9), ("kill", 1, 13)] {
+        let (cluster, partition, records) = cluster_with_broker_1_down(action);
+        let last = segments(&partition).pop().unwrap();
+        let positions = batch_positions(&last);
+        flip(&last, positions[positions.len() - from_the_end] + byte, 6);
+        cluster.run_ok("start");
+        cluster.wait_until_in_sync();
+        assert!(wait_until(|| is_repaired(&cluster)), "after {action}, byte {byte}");
+        cluster.tool("partitions elect clicks:0");
+        assert!(wait_until(|| cluster.leader("clicks", 0) == 1));
+        assert_eq!(cluster.read("clicks", 0), (0..records).collect::<Vec<_>>(), "after {action}");
+    }
+}
