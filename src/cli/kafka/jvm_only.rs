@@ -3,19 +3,17 @@
 
 /// Each program and the reason why it is not available.
 const TABLE: &[(&str, &str)] = &[
-    ("connect-distributed", "Kafka Connect runs Java connectors, and needs Apache Kafka's own program"),
-    ("connect-mirror-maker", "MirrorMaker runs on Kafka Connect, and needs Apache Kafka's own program"),
-    ("connect-plugin-path", "Kafka Connect's plugins are Java archives, and need Apache Kafka's own program"),
-    ("connect-standalone", "Kafka Connect runs Java connectors, and needs Apache Kafka's own program"),
+    ("connect-distributed", "Kafka Connect runs Java connectors, so use the script from Apache Kafka"),
+    ("connect-mirror-maker", "MirrorMaker runs on Kafka Connect, so use the script from Apache Kafka"),
+    ("connect-plugin-path", "Kafka Connect plugins are Java archives, so use the script from Apache Kafka"),
+    ("connect-standalone", "Kafka Connect runs Java connectors, so use the script from Apache Kafka"),
     (
         "kafka-jmx",
-        "JMX is spoken between JVMs only; the figures of a logbus broker are at /metrics of its admin daemon, as in `curl http://127.0.0.1:8082/metrics`",
+        "JMX requires a JVM; read a logbus broker's metrics from /metrics on its admin daemon, as in `curl \
+         http://127.0.0.1:8082/metrics`",
     ),
-    (
-        "kafka-run-class",
-        "Java classes run in a JVM only; the tools here go by their names, as in `logbus kafka-topics`",
-    ),
-    ("trogdor", "Trogdor plans faults and load in JVMs, and needs Apache Kafka's own program"),
+    ("kafka-run-class", "Java classes require a JVM; run a tool by its name instead, as in `logbus kafka-topics`"),
+    ("trogdor", "Trogdor runs fault injection and workloads in JVMs, so use the script from Apache Kafka"),
 ];
 
 /// Returns the program names.

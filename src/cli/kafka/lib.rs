@@ -127,7 +127,7 @@ pub fn run(tool_name: &str, args: Vec<OsString>) -> ExitCode {
             return ExitCode::from(1);
         }
         let known: Vec<&str> = names().collect();
-        note!("error: there is no tool {tool_name}\nhint: the Kafka tools here are {}", known.join(", "));
+        note!("error: unknown tool {tool_name}\nhint: the available Kafka tools are {}", known.join(", "));
         return ExitCode::from(2);
     };
     if let Err(error) = use_profile() {
@@ -137,7 +137,7 @@ pub fn run(tool_name: &str, args: Vec<OsString>) -> ExitCode {
     let mode = match report::Mode::from_env() {
         Ok(mode) => mode,
         Err(message) => {
-            note!("error: {message}\nhint: docs/kafka-tools.md has both variables");
+            note!("error: {message}\nhint: see docs/kafka-tools.md for LOGBUS_OUTPUT and LOGBUS_STRICT");
             return ExitCode::from(2);
         }
     };
@@ -236,7 +236,7 @@ fn run_by_class(args: Vec<OsString>) -> ExitCode {
         Some(tool) => run(tool, rest.iter().map(OsString::from).collect()),
         None => {
             note!("Error: Could not find or load main class {class}");
-            note!("hint: the classes of Kafka's own tools are known; those that need a JVM are not");
+            note!("hint: logbus recognizes the class names of Kafka's tools, but cannot run classes that need a JVM");
             ExitCode::FAILURE
         }
     }

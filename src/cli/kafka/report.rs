@@ -48,12 +48,14 @@ impl Mode {
         let json = match output {
             "" | "text" => false,
             "json" => true,
-            other => return Err(format!("LOGBUS_OUTPUT={other}: a Kafka-named tool answers as text or json")),
+            other => {
+                return Err(format!("LOGBUS_OUTPUT={other} is not valid: Kafka-named tools support only text or json"));
+            }
         };
         let strict = match strict {
             "" | "0" | "false" => false,
             "1" | "true" => true,
-            other => return Err(format!("LOGBUS_STRICT={other}: it is 1 or 0")),
+            other => return Err(format!("LOGBUS_STRICT={other} is not valid: use 1 or 0")),
         };
         Ok(Mode { json, strict })
     }
@@ -114,7 +116,7 @@ impl ReportState {
     fn set_kind(&mut self, kind: &'static str) {
         debug_assert!(
             self.tool.is_some_and(|tool| tool.kinds.contains(&kind)),
-            "{kind} is not among the kinds of the tool"
+            "{kind} is not one of the tool's declared kinds"
         );
         self.kind.get_or_insert(kind);
     }

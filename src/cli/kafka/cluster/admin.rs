@@ -13,7 +13,7 @@ pub const SERVER: Argument = Argument::one(
     &["--bootstrap-server"],
     Type::String,
     "BOOTSTRAP_SERVER",
-    "Brokers to connect to first, host:port, separated by commas.",
+    "Bootstrap brokers, as a comma-separated list of host:port.",
 )
 .exclusive();
 
@@ -22,7 +22,7 @@ pub const CONTROLLER: Argument = Argument::one(
     &["--bootstrap-controller"],
     Type::String,
     "BOOTSTRAP_CONTROLLER",
-    "Controllers to connect to first, host:port, separated by commas.",
+    "Bootstrap controllers, as a comma-separated list of host:port.",
 )
 .exclusive();
 

@@ -28,7 +28,8 @@ pub(crate) const TOOL: Tool = Tool {
 };
 
 /// Deprecation hint (KIP-1220). It follows Kafka's own deprecation line, if there is one.
-const DEPRECATED: &str = "hint: kafka-broker-api-versions is deprecated: `kafka-cluster api-versions` shows the same, and that of controllers";
+const DEPRECATED: &str =
+    "hint: kafka-broker-api-versions is deprecated: use `kafka-cluster api-versions`, which also supports controllers";
 
 /// The options, in the order of the help table.
 pub const OPTIONS: &[Opt] = &[

@@ -33,14 +33,14 @@ const SERVER: Argument = Argument::one(
     &["--bootstrap-server", "-b"],
     Type::String,
     "BOOTSTRAP_SERVER",
-    "Brokers to connect to first, host:port, separated by commas.",
+    "Bootstrap brokers, as a comma-separated list of host:port.",
 )
 .exclusive();
 const CONTROLLER: Argument = Argument::one(
     &["--bootstrap-controller", "-C"],
     Type::String,
     "BOOTSTRAP_CONTROLLER",
-    "Controllers to connect to first, host:port, separated by commas.",
+    "Bootstrap controllers, as a comma-separated list of host:port.",
 )
 .exclusive();
 const OLD_CONFIG: Argument =
@@ -66,7 +66,7 @@ pub(crate) const COMMANDS: Commands = Commands {
     commands: &[
         Command {
             name: "cluster-id",
-            help: "Show the id of a cluster.",
+            help: "Show the cluster ID.",
             parser: Parser {
                 arguments: &[Argument::HELP, SERVER, CONTROLLER, OLD_CONFIG, CONFIG],
                 before: &["cluster-id"],
@@ -75,7 +75,7 @@ pub(crate) const COMMANDS: Commands = Commands {
         },
         Command {
             name: "unregister",
-            help: "Take a broker off the list.",
+            help: "Remove a broker's registration from the cluster.",
             parser: Parser {
                 arguments: &[
                     Argument::HELP,
@@ -83,7 +83,7 @@ pub(crate) const COMMANDS: Commands = Commands {
                     CONTROLLER,
                     OLD_CONFIG,
                     CONFIG,
-                    Argument::one(&["--id", "-i"], Type::Integer, "ID", "The id of the broker.").required(),
+                    Argument::one(&["--id", "-i"], Type::Integer, "ID", "ID of the broker.").required(),
                 ],
                 before: &["unregister"],
                 ..COMMAND
@@ -91,7 +91,7 @@ pub(crate) const COMMANDS: Commands = Commands {
         },
         Command {
             name: "unregister-controller",
-            help: "Take a controller off the list.",
+            help: "Remove a controller's registration from the cluster.",
             parser: Parser {
                 arguments: &[
                     Argument::HELP,
@@ -99,7 +99,7 @@ pub(crate) const COMMANDS: Commands = Commands {
                     CONTROLLER,
                     OLD_CONFIG,
                     CONFIG,
-                    Argument::one(&["--id", "-i"], Type::Integer, "ID", "The id of the controller.").required(),
+                    Argument::one(&["--id", "-i"], Type::Integer, "ID", "ID of the controller.").required(),
                 ],
                 before: &["unregister-controller"],
                 ..COMMAND
@@ -115,7 +115,7 @@ pub(crate) const COMMANDS: Commands = Commands {
                     CONTROLLER,
                     OLD_CONFIG,
                     CONFIG,
-                    Argument::switch(&["--include-fenced-brokers"], "Fenced brokers too."),
+                    Argument::switch(&["--include-fenced-brokers"], "Include fenced brokers."),
                 ],
                 before: &["list-endpoints"],
                 ..COMMAND
@@ -123,7 +123,7 @@ pub(crate) const COMMANDS: Commands = Commands {
         },
         Command {
             name: "api-versions",
-            help: "Show the requests and versions that brokers or controllers speak.",
+            help: "Show the APIs and versions that brokers or controllers support.",
             parser: Parser {
                 arguments: &[Argument::HELP, SERVER, CONTROLLER, OLD_CONFIG, CONFIG],
                 before: &["api-versions"],
@@ -168,7 +168,7 @@ fn connect(line: &Line, out: &mut dyn Write) -> Result<AdminTarget, Stop> {
 fn cluster_id(target: &AdminTarget, out: &mut dyn Write) -> Result<(), Stop> {
     let nodes = describe_nodes(target, false)?;
     if nodes.cluster_id.is_empty() {
-        report::missing("the cluster tells no id");
+        report::missing("the cluster did not return a cluster ID");
         return Ok(writeln!(out, "No cluster ID found. The Kafka version is probably too old.")?);
     }
     report::document("cluster", || json!({"cluster_id": nodes.cluster_id}));

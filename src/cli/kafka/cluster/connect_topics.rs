@@ -35,7 +35,7 @@ pub(crate) const COMMANDS: Commands = Commands {
     },
     commands: &[Command {
         name: "create",
-        help: "Create the topics that a worker's file names.",
+        help: "Create the internal topics named in a worker's config file.",
         parser: Parser {
             prog: PROG,
             description: "",
@@ -45,7 +45,7 @@ pub(crate) const COMMANDS: Commands = Commands {
                     &["--worker-config"],
                     Type::String,
                     "WORKER_CONFIG",
-                    "The properties file of a Connect worker: the names of the topics, and how to reach the cluster.",
+                    "A Connect worker's properties file, with the topic names and the connection settings.",
                 ),
             ],
             group: Group::None,

@@ -30,21 +30,29 @@ pub(crate) const TOOL: Tool = Tool {
 const PROG: &str = "kafka-features";
 const COMMAND: Parser =
     Parser { prog: PROG, description: "", arguments: &[], group: Group::None, before: &[], after: &[] };
-const FEATURE: Argument =
-    Argument::one(&["--feature"], Type::String, "FEATURE", "A feature and its level: feature=level. May be repeated.");
+const FEATURE: Argument = Argument::one(
+    &["--feature"],
+    Type::String,
+    "FEATURE",
+    "A feature and its level, as feature=level. May be repeated.",
+);
 const RELEASE: Argument = Argument::one(
     &["--release-version"],
     Type::String,
     "RELEASE_VERSION",
-    "The release whose levels all features shall have; version-mapping shows them.",
+    "Set all features to the levels of this release; version-mapping shows those levels.",
 );
-const METADATA: Argument =
-    Argument::one(&["--metadata"], Type::String, "METADATA", "DEPRECATED: the level of metadata.version, 3.3-IV3.");
-const UNSAFE: Argument = Argument::switch(&["--unsafe"], "Also where metadata may be lost by it.");
-const DRY_RUN: Argument = Argument::switch(&["--dry-run"], "Check it, and do nothing.");
+const METADATA: Argument = Argument::one(
+    &["--metadata"],
+    Type::String,
+    "METADATA",
+    "DEPRECATED: the level of metadata.version, such as 3.3-IV3.",
+);
+const UNSAFE: Argument = Argument::switch(&["--unsafe"], "Allow a downgrade that may lose metadata.");
+const DRY_RUN: Argument = Argument::switch(&["--dry-run"], "Validate the change without applying it.");
 pub(crate) const VERSION_MAPPING_HELP: &str =
-    "Show the levels of all features that go with a release; with the newest stable one if none is named";
-pub(crate) const DEPENDENCIES_HELP: &str = "Show which features a level of a feature needs; may be given several";
+    "Show the feature levels of a release (by default, the latest stable release).";
+pub(crate) const DEPENDENCIES_HELP: &str = "Show the dependencies of one or more feature levels.";
 
 pub(crate) const COMMANDS: Commands = Commands {
     parser: Parser {
@@ -68,12 +76,12 @@ pub(crate) const COMMANDS: Commands = Commands {
     commands: &[
         Command {
             name: "describe",
-            help: "Show what is supported and what is switched on.",
+            help: "Show the supported and finalized level of each feature.",
             parser: Parser { arguments: &[Argument::HELP], before: &["describe"], ..COMMAND },
         },
         Command {
             name: "upgrade",
-            help: "Raise features.",
+            help: "Raise feature levels.",
             parser: Parser {
                 arguments: &[Argument::HELP, METADATA, RELEASE, FEATURE, DRY_RUN],
                 before: &["upgrade"],
@@ -82,7 +90,7 @@ pub(crate) const COMMANDS: Commands = Commands {
         },
         Command {
             name: "downgrade",
-            help: "Lower features.",
+            help: "Lower feature levels.",
             parser: Parser {
                 arguments: &[Argument::HELP, METADATA, RELEASE, FEATURE, UNSAFE, DRY_RUN],
                 before: &["downgrade"],
@@ -91,11 +99,11 @@ pub(crate) const COMMANDS: Commands = Commands {
         },
         Command {
             name: "disable",
-            help: "Lower features to zero.",
+            help: "Disable features by setting their level to 0.",
             parser: Parser {
                 arguments: &[
                     Argument::HELP,
-                    Argument::one(&["--feature"], Type::String, "FEATURE", "A feature to switch off. May be repeated."),
+                    Argument::one(&["--feature"], Type::String, "FEATURE", "A feature to disable. May be repeated."),
                     UNSAFE,
                     DRY_RUN,
                 ],
@@ -114,8 +122,13 @@ pub(crate) const COMMANDS: Commands = Commands {
             parser: Parser {
                 arguments: &[
                     Argument::HELP,
-                    Argument::one(&["--feature"], Type::String, "FEATURE", "A feature and its level: feature=level.")
-                        .required(),
+                    Argument::one(
+                        &["--feature"],
+                        Type::String,
+                        "FEATURE",
+                        "A feature and its level, as feature=level.",
+                    )
+                    .required(),
                 ],
                 before: &["feature-dependencies"],
                 ..COMMAND

@@ -29,7 +29,7 @@ pub(crate) const TOOL: Tool = Tool {
 };
 
 const PROG: &str = "kafka-metadata-quorum";
-const DRY_RUN: Argument = Argument::switch(&["--dry-run"], "Say what would be done, and do nothing.");
+const DRY_RUN: Argument = Argument::switch(&["--dry-run"], "Show the change without applying it.");
 
 pub(crate) const COMMANDS: Commands = Commands {
     parser: Parser {
@@ -43,7 +43,7 @@ pub(crate) const COMMANDS: Commands = Commands {
                 &["--command-config"],
                 Type::String,
                 "COMMAND_CONFIG",
-                "A properties file for the admin client. With add-controller it is the new controller's own file.",
+                "A properties file for the admin client. With add-controller, use the new controller's config file.",
             ),
         ],
         group: Group::Required,
@@ -57,9 +57,11 @@ pub(crate) const COMMANDS: Commands = Commands {
             parser: Parser {
                 arguments: &[
                     Argument::HELP,
-                    Argument::switch(&["--status"], "The quorum in a few lines.").under("Status"),
-                    Argument::switch(&["--replication"], "A line for every replica.").under("Replication"),
-                    Argument::switch(&["--human-readable"], "Times as how long ago.").under("Replication"),
+                    Argument::switch(&["--status"], "Show a summary of the quorum.").under("Status"),
+                    Argument::switch(&["--replication"], "Show the replication state of each replica.")
+                        .under("Replication"),
+                    Argument::switch(&["--human-readable"], "Show timestamps as the time elapsed since then.")
+                        .under("Replication"),
                 ],
                 before: &[
                     "(--bootstrap-server BOOTSTRAP_SERVER",
@@ -72,7 +74,7 @@ pub(crate) const COMMANDS: Commands = Commands {
         },
         Command {
             name: "add-controller",
-            help: "Give a controller a vote",
+            help: "Add a controller to the quorum's voters",
             parser: Parser {
                 arguments: &[Argument::HELP, DRY_RUN],
                 before: &[
@@ -86,7 +88,7 @@ pub(crate) const COMMANDS: Commands = Commands {
         },
         Command {
             name: "remove-controller",
-            help: "Take the vote from a controller",
+            help: "Remove a controller from the quorum's voters",
             parser: Parser {
                 arguments: &[
                     Argument::HELP,
@@ -94,18 +96,18 @@ pub(crate) const COMMANDS: Commands = Commands {
                         &["--controller-id", "-i"],
                         Type::Integer,
                         "CONTROLLER_ID",
-                        "The id of the controller to remove.",
+                        "ID of the controller to remove.",
                     )
                     .required(),
                     Argument::one(
                         &["--controller-directory-id", "-d"],
                         Type::String,
                         "CONTROLLER_DIRECTORY_ID",
-                        "The id of its metadata directory.",
+                        "ID of the controller's metadata directory.",
                     )
                     .required(),
                     DRY_RUN,
-                    Argument::switch(&["--unregister"], "Then take the controller off the list, too."),
+                    Argument::switch(&["--unregister"], "Also unregister the controller after removing it."),
                 ],
                 before: &[
                     "(--bootstrap-server BOOTSTRAP_SERVER",

@@ -32,7 +32,7 @@ pub const OPTIONS: &[Opt] = &[
         "batch-size",
         Type::Integer,
         "size",
-        "Bytes of a batch before it is sent (batch.size); yields to --max-partition-memory-bytes.",
+        "Batch size in bytes (batch.size); --max-partition-memory-bytes overrides it.",
     )
     .or("16384"),
     options::BOOTSTRAP_SERVER,
@@ -40,7 +40,7 @@ pub const OPTIONS: &[Opt] = &[
         "command-config",
         Type::String,
         "config file",
-        "A properties file for the producer; [command-property] goes before it.",
+        "A properties file for the producer; --command-property overrides it.",
     ),
     Opt::required("command-property", Type::String, "producer_prop", "A producer setting, key=value; may be repeated."),
     Opt::optional(
@@ -51,13 +51,18 @@ pub const OPTIONS: &[Opt] = &[
     ),
     HELP,
     Opt::required("line-reader", Type::String, "reader_class", "The class that reads lines.").or(READER),
-    Opt::required("max-block-ms", Type::Long, "max block on send", "How long sending may wait (max.block.ms).")
-        .or("60000"),
+    Opt::required(
+        "max-block-ms",
+        Type::Long,
+        "max block on send",
+        "Maximum time that a send may block (max.block.ms).",
+    )
+    .or("60000"),
     Opt::required(
         "max-memory-bytes",
         Type::Long,
         "total memory in bytes",
-        "Bytes that may wait to be sent (buffer.memory).",
+        "Size in bytes of the buffer for unsent records (buffer.memory).",
     )
     .or("33554432"),
     Opt::required(
@@ -67,13 +72,13 @@ pub const OPTIONS: &[Opt] = &[
         "(Deprecated) The old name of --batch-size.",
     )
     .or("16384"),
-    Opt::required("message-send-max-retries", Type::Integer, "", "How often a record is tried again (retries).")
+    Opt::required("message-send-max-retries", Type::Integer, "", "Maximum number of retries for a record (retries).")
         .or("3"),
     Opt::required(
         "metadata-expiry-ms",
         Type::Long,
         "metadata expiration interval",
-        "After how long leaders are looked up again (metadata.max.age.ms).",
+        "Interval between metadata refreshes (metadata.max.age.ms).",
     )
     .or("300000"),
     Opt::required(
@@ -88,31 +93,35 @@ pub const OPTIONS: &[Opt] = &[
         "reader-config",
         Type::String,
         "config file",
-        "A properties file for the line reader; [reader-property] goes before it.",
+        "A properties file for the line reader; --reader-property overrides it.",
     ),
     Opt::required(
         "reader-property",
         Type::String,
         "prop",
-        "A setting of the line reader, key=value; may be repeated. With their defaults:\n parse.key=false\n parse.headers=false\n ignore.error=false\n key.separator=\\t\n headers.delimiter=\\t\n headers.separator=,\n headers.key.separator=:\n null.marker=\nA whole line: \"h1:v1,h2:v2...\\tkey\\tvalue\"",
+        "A line reader setting, key=value; may be repeated. The defaults are:\n parse.key=false\n \
+         parse.headers=false\n ignore.error=false\n key.separator=\\t\n headers.delimiter=\\t\n \
+         headers.separator=,\n headers.key.separator=:\n null.marker=\n\
+         Full line format: \"h1:v1,h2:v2...\\tkey\\tvalue\"",
     ),
     Opt::required(
         "request-required-acks",
         Type::String,
         "request required acks",
-        "Who must have a record before it counts as sent (acks).",
+        "Acknowledgements needed before a record counts as sent (acks).",
     )
     .or("-1"),
     Opt::required(
         "request-timeout-ms",
         Type::Integer,
         "request timeout ms",
-        "How long an answer may take (request.timeout.ms).",
+        "Maximum time to wait for a response (request.timeout.ms).",
     )
     .or("1500"),
-    Opt::required("retry-backoff-ms", Type::Long, "", "The pause before trying again (retry.backoff.ms).").or("100"),
-    Opt::required("socket-buffer-size", Type::Integer, "size", "The socket's buffer (send.buffer.bytes).").or("102400"),
-    Opt::flag("sync", "Wait for each record's acknowledgement before the next."),
+    Opt::required("retry-backoff-ms", Type::Long, "", "Time to wait before a retry (retry.backoff.ms).").or("100"),
+    Opt::required("socket-buffer-size", Type::Integer, "size", "Size of the socket send buffer (send.buffer.bytes).")
+        .or("102400"),
+    Opt::flag("sync", "Wait for each record to be acknowledged before sending the next."),
     Opt::required("timeout", Type::Long, "timeout_ms", "How long a batch waits for more records (linger.ms).")
         .or("1000"),
     Opt::required("topic", Type::String, "topic", "REQUIRED: The topic to send to."),
@@ -236,7 +245,7 @@ async fn send(
 ) -> Result<(), Stop> {
     let prompt = std::io::stdin().is_terminal() && std::io::stdout().is_terminal();
     let mut input =
-        lines::read(None, max_request_size).map_err(|_| Stop::Failure("standard input cannot be read".to_owned()))?;
+        lines::read(None, max_request_size).map_err(|_| Stop::Failure("cannot read standard input".to_owned()))?;
     let mut number = 0;
     let mut stopped = Ok(());
     let mut sent_count: u64 = 0;
@@ -269,7 +278,7 @@ async fn send(
             if lines::is_truncated(line, None) {
                 log4j(
                     "WARN",
-                    format!("Line {number} may lack its end: {}", lines::TRUNCATED_BY_TERMINAL),
+                    format!("Line {number} may be incomplete: {}", lines::TRUNCATED_BY_TERMINAL),
                     streams.err,
                 )?;
             }

@@ -21,8 +21,8 @@ const fn removed(
     RemovedFlag { flag, tools, since, instead }
 }
 
-const USE_BOOTSTRAP_SERVER: &str = "write --bootstrap-server HOST:PORT, the address of a broker";
-const OMIT: &str = "leave it out";
+const USE_BOOTSTRAP_SERVER: &str = "use --bootstrap-server HOST:PORT with the address of a broker";
+const OMIT: &str = "omit it";
 
 const REMOVED: &[RemovedFlag] = &[
     removed(
@@ -46,10 +46,15 @@ const REMOVED: &[RemovedFlag] = &[
         "4.0",
         USE_BOOTSTRAP_SERVER,
     ),
-    removed("bootstrap-servers", &["kafka-streams-application-reset"], "4.0", "write --bootstrap-server"),
-    removed("whitelist", &["kafka-console-consumer"], "4.0", "write --include"),
-    removed("blacklist", &["kafka-console-consumer"], "2.0", "write --include with what is left, as in '(?!logs-).*'"),
-    removed("topic-white-list", &["kafka-replica-verification"], "4.0", "write --topics-include"),
+    removed("bootstrap-servers", &["kafka-streams-application-reset"], "4.0", "use --bootstrap-server"),
+    removed("whitelist", &["kafka-console-consumer"], "4.0", "use --include"),
+    removed(
+        "blacklist",
+        &["kafka-console-consumer"],
+        "2.0",
+        "use --include with a pattern for the topics to keep, such as '(?!logs-).*'",
+    ),
+    removed("topic-white-list", &["kafka-replica-verification"], "4.0", "use --topics-include"),
     removed(
         "new-consumer",
         &["kafka-console-consumer", "kafka-consumer-groups", "kafka-consumer-perf-test"],
@@ -59,20 +64,15 @@ const REMOVED: &[RemovedFlag] = &[
     removed("old-producer", &["kafka-console-producer"], "2.0", OMIT),
     removed("authorizer", &["kafka-acls"], "4.0", USE_BOOTSTRAP_SERVER),
     removed("authorizer-properties", &["kafka-acls"], "4.0", USE_BOOTSTRAP_SERVER),
-    removed("zk-tls-config-file", &["kafka-acls", "kafka-configs"], "4.0", "write --command-config FILE"),
+    removed("zk-tls-config-file", &["kafka-acls", "kafka-configs"], "4.0", "use --command-config FILE"),
     removed("force", &["kafka-topics"], "3.0", OMIT),
     removed("force", &["kafka-configs"], "4.1", OMIT),
-    removed("disable-rack-aware", &["kafka-topics"], "3.5", "write --replica-assignment to place replicas by hand"),
+    removed("disable-rack-aware", &["kafka-topics"], "3.5", "use --replica-assignment to place replicas manually"),
     removed("threads", &["kafka-consumer-perf-test"], "4.0", OMIT),
     removed("num-fetch-threads", &["kafka-consumer-perf-test"], "4.0", OMIT),
     removed("offsets", &["kafka-get-offsets"], "3.0", OMIT),
     removed("max-wait-ms", &["kafka-get-offsets"], "3.0", OMIT),
-    removed(
-        "execute",
-        &["kafka-streams-application-reset"],
-        "3.0",
-        "leave it out, or write --dry-run to change nothing",
-    ),
+    removed("execute", &["kafka-streams-application-reset"], "3.0", "omit it, or use --dry-run to preview the changes"),
 ];
 
 /// Appends a hint to an unknown-option error if the tool used to have that flag.
@@ -96,7 +96,7 @@ fn hint(tool: &str, args: &[String], message: &str) -> Option<String> {
     let mut names = flags.filter_map(|word| word.trim_start_matches('-').split('=').next());
     let entry =
         names.find_map(|name| REMOVED.iter().find(|entry| entry.flag == name && entry.tools.contains(&tool)))?;
-    Some(format!("hint: --{} went away in Kafka {}: {}", entry.flag, entry.since, entry.instead))
+    Some(format!("hint: --{} was removed in Kafka {}: {}", entry.flag, entry.since, entry.instead))
 }
 
 #[cfg(test)]
@@ -127,8 +127,8 @@ mod tests {
         assert_eq!(
             message_for("kafka-topics", "--list --zookeeper=zk:2181", unknown),
             format!(
-                "{unknown}\nhint: --zookeeper went away in Kafka 3.0: \
-                 write --bootstrap-server HOST:PORT, the address of a broker"
+                "{unknown}\nhint: --zookeeper was removed in Kafka 3.0: \
+                 use --bootstrap-server HOST:PORT with the address of a broker"
             )
         );
         assert_eq!(message_for("kafka-acls", "--list --zookeeper zk:2181", unknown), unknown);

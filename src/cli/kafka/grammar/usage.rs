@@ -8,9 +8,9 @@ use crate::report;
 use logbus_model::SortRows as _;
 
 /// `--help`, which every tool has (`CommandDefaultOptions`).
-pub const HELP: Opt = Opt::flag("help", "Show this table.");
+pub const HELP: Opt = Opt::flag("help", "Show this help.");
 /// `--version`, which every tool has.
-pub const VERSION: Opt = Opt::flag("version", "Show the version of Apache Kafka that the tool speaks for.");
+pub const VERSION: Opt = Opt::flag("version", "Show the Apache Kafka version that this tool is compatible with.");
 
 /// The Kafka release that these tools match. `--version` prints it, because runbooks check it.
 pub const KAFKA_VERSION: &str = "4.4.0";

@@ -41,8 +41,8 @@ pub(crate) const TOOL: Tool = Tool {
 
 /// The options, in the order of the help table.
 pub const OPTIONS: &[Opt] = &[
-    Opt::flag("all-groups", "Every consumer group."),
-    Opt::flag("all-topics", "With --reset-offsets: every topic that the group has committed."),
+    Opt::flag("all-groups", "Select all consumer groups."),
+    Opt::flag("all-topics", "With --reset-offsets: select all topics for which the group has committed offsets."),
     Opt::required(
         "bootstrap-server",
         Type::String,
@@ -65,14 +65,17 @@ pub const OPTIONS: &[Opt] = &[
     of_groups::OFFSETS,
     Opt::flag(
         "reset-offsets",
-        "Move where groups without active members stand. Needs a scope (--all-topics, --topic or --from-file) and a target (--to-datetime, --by-duration, --to-earliest, --to-latest, --shift-by, --from-file, --to-current or --to-offset).",
+        "Reset the committed offsets of groups that have no active members. Requires a scope (--all-topics, --topic \
+         or --from-file) and a target (--to-datetime, --by-duration, --to-earliest, --to-latest, --shift-by, \
+         --from-file, --to-current or --to-offset).",
     ),
     of_groups::SHIFT_BY,
     Opt::optional(
         "state",
         Type::String,
         "",
-        "With --describe: the state. With --list: show the states, or only groups in these: --state stable,empty",
+        "With --describe: show the group's state. With --list: show each group's state, or filter by state, as in \
+         --state stable,empty",
     )
     .only_with(&["describe", "list"]),
     of_groups::TIMEOUT,
@@ -85,16 +88,21 @@ pub const OPTIONS: &[Opt] = &[
         "topic",
         Type::String,
         "topic",
-        "A topic, or partitions of it as in `topic1:0,1,2`; may be repeated.",
+        "A topic, optionally with partitions, as in `topic1:0,1,2`; may be repeated.",
     ),
     Opt::optional(
         "type",
         Type::String,
         "",
-        "With --list: show the types, or only groups of these: --type classic,consumer",
+        "With --list: show each group's type, or filter by type, as in --type classic,consumer",
     )
     .only_with(&["list"]),
-    Opt::required("validate-regex", Type::String, "regex", "Check a regular expression of subscriptions (RE2)."),
+    Opt::required(
+        "validate-regex",
+        Type::String,
+        "regex",
+        "Check that a subscription pattern is a valid RE2 regular expression.",
+    ),
     of_groups::VERBOSE,
     VERSION,
 ];

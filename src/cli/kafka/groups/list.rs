@@ -26,13 +26,18 @@ pub(crate) const TOOL: Tool = Tool {
 pub const OPTIONS: &[Opt] = &[
     options::BOOTSTRAP_SERVER,
     options::COMMAND_CONFIG,
-    Opt::flag("consumer", "Only consumer groups: new ones, classic ones, and those that only hold offsets."),
-    Opt::required("group-type", Type::String, "type", "Only groups of this type: classic, consumer, share or streams."),
+    Opt::flag("consumer", "List only consumer groups, including classic groups and groups that only store offsets."),
+    Opt::required(
+        "group-type",
+        Type::String,
+        "type",
+        "List only groups of this type: classic, consumer, share or streams.",
+    ),
     HELP,
     Opt::flag("list", "List the groups."),
-    Opt::required("protocol", Type::String, "protocol", "Only groups of this protocol."),
-    Opt::flag("share", "Only share groups."),
-    Opt::flag("streams", "Only streams groups."),
+    Opt::required("protocol", Type::String, "protocol", "List only groups that use this protocol."),
+    Opt::flag("share", "List only share groups."),
+    Opt::flag("streams", "List only streams groups."),
     VERSION,
 ];
 

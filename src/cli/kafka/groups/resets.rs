@@ -168,7 +168,7 @@ pub(crate) fn export(options: &Options, moved: &NewOffsets, out: &mut dyn Write)
 /// Reports that the offsets of an active group cannot be reset.
 pub(crate) fn report_active_group(group: &str, state: &str, out: &mut dyn Write) -> io::Result<()> {
     report::missing(format!(
-        "group {group} has members: its state is {state}, and only the offsets of an inactive one are reset"
+        "cannot reset the offsets of group {group}: it must be inactive, but its state is {state}"
     ));
     writeln!(
         out,

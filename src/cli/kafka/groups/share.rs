@@ -38,13 +38,13 @@ pub(crate) const TOOL: Tool = Tool {
 
 /// The options, in the order of the help table.
 pub const OPTIONS: &[Opt] = &[
-    Opt::flag("all-groups", "Every share group."),
-    Opt::flag("all-topics", "With --reset-offsets: every topic that the group reads."),
+    Opt::flag("all-groups", "Select all share groups."),
+    Opt::flag("all-topics", "With --reset-offsets: select all topics that the group reads."),
     options::BOOTSTRAP_SERVER,
     options::COMMAND_CONFIG,
     Opt::flag("delete", "Delete share groups: --group g1 --group g2"),
-    Opt::flag("delete-offsets", "Make one share group forget topics."),
-    Opt::flag("describe", "Show where share groups stand, their members or their state."),
+    Opt::flag("delete-offsets", "Delete one share group's offsets for the given topics."),
+    Opt::flag("describe", "Show the offsets, members or state of share groups."),
     of_groups::DRY_RUN,
     of_groups::EXECUTE,
     Opt::flag("export", "With --reset-offsets: print the new offsets as CSV, for --from-file."),
@@ -52,23 +52,25 @@ pub const OPTIONS: &[Opt] = &[
         "from-file",
         Type::String,
         "path to CSV file",
-        "Reset to the offsets of a file, also of one that kafka-consumer-groups exported.",
+        "Reset to the offsets in a CSV file. Files exported by kafka-consumer-groups also work.",
     ),
     Opt::required("group", Type::String, "group id", "The share group; may be repeated."),
     HELP,
     Opt::flag("list", "Show the names of all share groups."),
     of_groups::MEMBERS,
-    Opt::flag("offsets", "With --describe: start offsets; what is shown if nothing else is asked for.")
-        .only_with(&["describe"]),
+    Opt::flag("offsets", "With --describe: show the start offsets. This is the default view.").only_with(&["describe"]),
     Opt::flag(
         "reset-offsets",
-        "Move where one share group without members stands. Needs --dry-run or --execute, a scope (--all-topics or --topic) and a target (--to-offset, --to-datetime, --to-earliest, --to-latest or --to-current), or --from-file in place of both.",
+        "Reset the start offsets of one share group that has no members. Requires --dry-run or --execute. Also \
+         requires either --from-file, or a scope (--all-topics or --topic) and a target (--to-offset, --to-datetime, \
+         --to-earliest, --to-latest or --to-current).",
     ),
     Opt::optional(
         "state",
         Type::String,
         "",
-        "With --describe: the state. With --list: show the states, or only groups in these: Empty, Stable and Dead.",
+        "With --describe: show the group's state. With --list: show each group's state, or filter by state (Empty, \
+         Stable or Dead).",
     )
     .only_with(&["describe", "list"]),
     of_groups::TIMEOUT,
@@ -81,7 +83,7 @@ pub const OPTIONS: &[Opt] = &[
         "topic",
         Type::String,
         "topic",
-        "A topic; with --reset-offsets also partitions of it as in `topic1:0,1,2`; may be repeated.",
+        "A topic; may be repeated. With --reset-offsets, it can include partitions, as in `topic1:0,1,2`.",
     ),
     of_groups::VERBOSE,
     VERSION,

@@ -25,21 +25,24 @@ pub(crate) const TOOL: Tool = Tool {
 
 /// The options, in the order of the help table.
 pub const OPTIONS: &[Opt] = &[
-    Opt::flag("all-groups", "Every streams group."),
-    Opt::flag("all-input-topics", "With --reset-offsets and --delete-offsets: every topic that the application reads."),
+    Opt::flag("all-groups", "Select all streams groups."),
+    Opt::flag(
+        "all-input-topics",
+        "With --reset-offsets or --delete-offsets: select all of the application's input topics.",
+    ),
     options::BOOTSTRAP_SERVER,
     of_groups::BY_DURATION,
     of_groups::COMMAND_CONFIG,
     of_groups::DELETE,
     Opt::flag(
         "delete-all-internal-topics",
-        "With --reset-offsets --execute and --delete: delete the topics of the application's own too.",
+        "With --delete, or --reset-offsets --execute: also delete the application's internal topics.",
     ),
     Opt::required(
         "delete-internal-topic",
         Type::String,
         "",
-        "With --reset-offsets --execute: delete this topic of the application's own; may be repeated.",
+        "With --reset-offsets --execute: delete this internal topic; may be repeated.",
     ),
     of_groups::DELETE_OFFSETS,
     of_groups::DESCRIBE,
@@ -53,21 +56,24 @@ pub const OPTIONS: &[Opt] = &[
         "input-topic",
         Type::String,
         "topic",
-        "A topic that the application reads, or partitions of it as in `topic1:0,1,2`; may be repeated.",
+        "An input topic, optionally with partitions, as in `topic1:0,1,2`; may be repeated.",
     ),
     Opt::flag("list", "Show the names of all streams groups."),
     of_groups::MEMBERS,
     of_groups::OFFSETS,
     Opt::flag(
         "reset-offsets",
-        "Move where groups without active members stand. Needs a scope (--all-input-topics, --input-topic or --from-file) and a target (--to-datetime, --by-duration, --to-earliest, --to-latest, --shift-by, --from-file, --to-current or --to-offset).",
+        "Reset the committed offsets of groups that have no active members. Requires a scope (--all-input-topics, \
+         --input-topic or --from-file) and a target (--to-datetime, --by-duration, --to-earliest, --to-latest, \
+         --shift-by, --from-file, --to-current or --to-offset).",
     ),
     of_groups::SHIFT_BY,
     Opt::optional(
         "state",
         Type::String,
         "",
-        "With --describe: the state. With --list: show the states, or only groups in these: --state stable,empty",
+        "With --describe: show the group's state. With --list: show each group's state, or filter by state, as in \
+         --state stable,empty",
     )
     .only_with(&["list", "describe"]),
     of_groups::TIMEOUT,
@@ -76,7 +82,7 @@ pub const OPTIONS: &[Opt] = &[
     of_groups::TO_EARLIEST,
     of_groups::TO_LATEST,
     of_groups::TO_OFFSET,
-    Opt::flag("topology", "With --describe: the whole topology, where the broker keeps it.").only_with(&["describe"]),
+    Opt::flag("topology", "With --describe: show the full topology, if the broker stores it.").only_with(&["describe"]),
     of_groups::VERBOSE,
     VERSION,
 ];

@@ -300,7 +300,9 @@ async fn scope(
 fn internal_topics(group: &StreamsGroup, out: &mut Streams<'_>) -> Result<Vec<String>, ActionError> {
     let (app_topics, others) = group.internal_topics();
     for topic in others {
-        report::missing(format!("{topic} is not named as a topic of the application's own, and is not deleted"));
+        report::missing(format!(
+            "topic {topic} was not deleted: its name does not match the application's internal topics"
+        ));
         writeln!(
             out.out,
             "\nError: The internal topic '{topic}' is not inferred as internal and thus will not be deleted with the group '{}'.",

@@ -39,30 +39,33 @@ pub const OPTIONS: &[Opt] = &[
         "server to connect to",
         "HOST:PORT of one or more brokers. (default: localhost:9092)",
     ),
-    Opt::required("by-duration", Type::String, "", "Reset to where the log was this long ago. Format: 'PnDTnHnMnS'"),
+    Opt::required("by-duration", Type::String, "", "Reset to the offset from this long ago. Format: 'PnDTnHnMnS'"),
     Opt::required("command-config", Type::String, "file name", "A properties file for the clients."),
     Opt::required("config-file", Type::String, "file name", "(DEPRECATED) The old name of --command-config."),
-    Opt::flag("dry-run", "Only show what would be done."),
-    Opt::flag("force", "Take the members out of the group that are still in it. Stop the application first."),
+    Opt::flag("dry-run", "Show the changes without applying them."),
+    Opt::flag("force", "Remove any remaining members from the group. Stop the application first."),
     Opt::required("from-file", Type::String, "", "Reset to the offsets in a CSV file."),
     HELP,
     Opt::required(
         "input-topics",
         Type::String,
         "list",
-        "Topics that the application reads, with commas between them: reset to the first record kept, or as another option says.",
+        "The application's input topics, separated by commas. They are reset to the log start offset unless another \
+         option sets the target.",
     ),
     Opt::required(
         "intermediate-topics",
         Type::String,
         "list",
-        "[deprecated] Topics that the application writes and reads, with commas between them: reset to their ends.",
+        "[deprecated] Topics that the application both writes and reads, separated by commas. They are reset to the \
+         log end offset.",
     ),
     Opt::required(
         "internal-topics",
         Type::String,
         "list",
-        "Topics of the application's own to delete, with commas between them, instead of all that are named like them.",
+        "The internal topics to delete, separated by commas. By default, all topics named like the application's \
+         internal topics are deleted.",
     ),
     of_groups::SHIFT_BY,
     Opt::required(

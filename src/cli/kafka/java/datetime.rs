@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use jiff::civil::DateTime;
 
 /// The hint that shows the format that every tool accepts.
-const FORMAT_HINT: &str = "write YYYY-MM-DDThh:mm:ss.sss, and Z or +hh:mm behind it for a zone";
+const FORMAT_HINT: &str = "use YYYY-MM-DDThh:mm:ss.sss, optionally followed by Z or +hh:mm for the time zone";
 
 /// Parses a timestamp to milliseconds since the Unix epoch. The default time zone is UTC.
 ///
@@ -27,7 +27,7 @@ pub fn parse_datetime(text: &str) -> Result<i64, String> {
     if parsed.is_intended {
         return Ok(parsed.at.as_millisecond());
     }
-    Err(format!("{}: Kafka would take it for {:.3}; {FORMAT_HINT}", refused(), parsed.at))
+    Err(format!("{}: Kafka would misread it as {:.3}; {FORMAT_HINT}", refused(), parsed.at))
 }
 
 /// The time that Java would parse, and whether it is what the user intended.
@@ -150,7 +150,7 @@ mod tests {
             ("2026-10-25T02:30:00.000Z+02:00", "2026-10-25T02:30:00.000Z"),
         ] {
             let message = parse_datetime(text).unwrap_err();
-            assert!(message.contains(&format!("take it for {taken_for}; write YYYY")), "{text}: {message}");
+            assert!(message.contains(&format!("misread it as {taken_for}; use YYYY")), "{text}: {message}");
         }
     }
 

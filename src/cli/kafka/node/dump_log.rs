@@ -32,7 +32,7 @@ const STRING_DECODER: &str = "org.apache.kafka.tools.api.StringDecoder";
 
 /// The options, in the order of the help table.
 pub const OPTIONS: &[Opt] = &[
-    Opt::flag("cluster-metadata-decoder", "Read values as records of the metadata log."),
+    Opt::flag("cluster-metadata-decoder", "Decode values as cluster metadata records."),
     Opt::flag("deep-iteration", "Show every record, not only the batches. Implied by --print-data-log."),
     Opt::required(
         "files",
@@ -43,32 +43,34 @@ pub const OPTIONS: &[Opt] = &[
     HELP,
     Opt::flag(
         "index-sanity-check",
-        "Only make the check on an index that the broker makes at start-up to decide whether to rebuild it.",
+        "Run only the index check that a broker runs at startup to decide whether to rebuild the index.",
     ),
     Opt::optional(
         "key-decoder-class",
         Type::String,
         "",
-        "How to read keys: the String-, Long-, Integer- or DefaultDecoder of org.apache.kafka.tools.api.",
+        "The class that decodes keys: StringDecoder, LongDecoder, IntegerDecoder or DefaultDecoder in \
+         org.apache.kafka.tools.api.",
     )
     .or(STRING_DECODER),
-    Opt::required("max-bytes", Type::Integer, "size", "Read no more than this much of each log.").or("2147483647"),
+    Opt::required("max-bytes", Type::Integer, "size", "Maximum number of bytes to read from each log file.")
+        .or("2147483647"),
     Opt::required(
         "max-message-size",
         Type::Integer,
         "size",
-        "The most to read when an index entry is checked against its log.",
+        "Maximum number of bytes to read when checking an index entry against the log.",
     )
     .or("5242880"),
-    Opt::flag("offsets-decoder", "Read records as those of the __consumer_offsets topic."),
+    Opt::flag("offsets-decoder", "Decode records from the __consumer_offsets topic."),
     Opt::flag("print-data-log", "Show keys and values. Implied by any decoder."),
-    Opt::flag("remote-log-metadata-decoder", "Read values as metadata of tiered storage."),
-    Opt::flag("share-group-state-decoder", "Read records as those of the __share_group_state topic."),
-    Opt::flag("skip-record-metadata", "Show only keys and values of records, and no control records."),
-    Opt::flag("transaction-log-decoder", "Read records as those of the __transaction_state topic."),
-    Opt::optional("value-decoder-class", Type::String, "", "How to read values; see --key-decoder-class.")
+    Opt::flag("remote-log-metadata-decoder", "Decode values as tiered storage metadata."),
+    Opt::flag("share-group-state-decoder", "Decode records from the __share_group_state topic."),
+    Opt::flag("skip-record-metadata", "Show only the keys and values of records, and skip control records."),
+    Opt::flag("transaction-log-decoder", "Decode records from the __transaction_state topic."),
+    Opt::optional("value-decoder-class", Type::String, "", "The class that decodes values; see --key-decoder-class.")
         .or(STRING_DECODER),
-    Opt::flag("verify-index-only", "Check an index against its log and show nothing but what is wrong."),
+    Opt::flag("verify-index-only", "Check an index against its log, and print only the errors."),
     VERSION,
 ];
 
@@ -108,7 +110,7 @@ pub fn dump_files<'a>(
             Some("txnindex") => dump_transaction_index(file, name, &mut text),
             _ => {
                 streams.out.flush()?;
-                report::missing(format!("{file} is no file of a partition"));
+                report::missing(format!("{file} is not a recognized log, index or snapshot file"));
                 writeln!(streams.err, "Ignoring unknown file {file}")?;
                 Ok(())
             }

@@ -25,8 +25,13 @@ pub(crate) const TOOL: Tool = Tool {
 
 /// The options, in the order of the help table.
 pub const OPTIONS: &[Opt] = &[
-    Opt::required("override", Type::String, "", "A setting that goes before the file's, key=value; may be repeated."),
-    Opt::flag("version", "Show the version and end."),
+    Opt::required(
+        "override",
+        Type::String,
+        "",
+        "Override a setting from the properties file, as key=value; may be repeated.",
+    ),
+    Opt::flag("version", "Show the version and exit."),
 ];
 
 /// The script name, which the usage message starts with.
@@ -54,7 +59,7 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
 }
 
 fn program() -> Result<PathBuf, Stop> {
-    std::env::current_exe().map_err(|error| Stop::Failure(format!("cannot tell where this program is: {error}")))
+    std::env::current_exe().map_err(|error| Stop::Failure(format!("cannot find the path of this executable: {error}")))
 }
 
 /// The arguments of `kafka.Kafka`.

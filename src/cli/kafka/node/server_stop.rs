@@ -30,7 +30,7 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     }
     let proc = Path::new(local_brokers::PROC);
     let running = local_brokers::find(proc)
-        .map_err(|error| Stop::Failure(format!("cannot tell which processes run, {}: {error}", proc.display())))?;
+        .map_err(|error| Stop::Failure(format!("cannot list the running processes in {}: {error}", proc.display())))?;
     report::set_kind(report::ACTIONS);
     if running.is_empty() {
         report::missing("No kafka server to stop");
@@ -71,7 +71,7 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     }
     if !matched {
         // Kafka's script ignores this and exits with 0.
-        report::missing("none of the brokers that run is the one that is meant");
+        report::missing("no running broker matches the given node ID or process role");
     }
     if failed { Err(Stop::Exit(1)) } else { Ok(()) }
 }

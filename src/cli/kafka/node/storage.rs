@@ -48,7 +48,7 @@ pub(crate) const COMMANDS: Commands = Commands {
     commands: &[
         Command {
             name: "info",
-            help: "Show what the node's log directories hold.",
+            help: "Show the status of the node's log directories.",
             parser: Parser { arguments: &[Argument::HELP, CONFIG], before: &["info"], ..COMMAND },
         },
         Command {
@@ -58,41 +58,47 @@ pub(crate) const COMMANDS: Commands = Commands {
                 arguments: &[
                     Argument::HELP,
                     CONFIG,
-                    Argument::one(&["--cluster-id", "-t"], Type::String, "CLUSTER_ID", "The cluster's id.").required(),
+                    Argument::one(&["--cluster-id", "-t"], Type::String, "CLUSTER_ID", "The cluster ID.").required(),
                     Argument::one(
                         &["--add-scram", "-S"],
                         Type::String,
                         "ADD_SCRAM",
-                        "A user who may log in from the start: SCRAM-SHA-256=[name=alice,password=secret], or with salt and saltedpassword in place of the password, and iterations. May be repeated.",
+                        "Create a user's SCRAM credential, as in SCRAM-SHA-256=[name=alice,password=secret]. You can \
+                         give salt and saltedpassword instead of password, and set iterations. May be repeated.",
                     ),
                     Argument::switch(
                         &["--ignore-formatted", "-g"],
-                        "Leave directories alone that are formatted already, instead of refusing.",
+                        "Skip directories that are already formatted instead of failing.",
                     ),
                     Argument::one(
                         &["--release-version", "-r"],
                         Type::String,
                         "RELEASE_VERSION",
-                        "The release whose feature levels the cluster begins with. The first is 3.3-IV3, the default is 4.4-IV2",
+                        "The release that sets the cluster's initial feature levels. The oldest is 3.3-IV3, and the \
+                         default is 4.4-IV2.",
                     ),
                     Argument::one(
                         &["--feature", "-f"],
                         Type::String,
                         "FEATURE",
-                        "Another level of one feature: feature=level. May be repeated.",
+                        "Override the level of one feature, as feature=level. May be repeated.",
                     ),
-                    Argument::switch(&["--standalone", "-s"], "The controller is a quorum of its own, which may grow.")
-                        .exclusive(),
+                    Argument::switch(
+                        &["--standalone", "-s"],
+                        "Format this controller as the only voter of a new quorum. You can add more voters later.",
+                    )
+                    .exclusive(),
                     Argument::switch(
                         &["--no-initial-controllers", "-N"],
-                        "The node joins a quorum that exists, or that others begin.",
+                        "Format this node to join a quorum that already exists or that other controllers will start.",
                     )
                     .exclusive(),
                     Argument::one(
                         &["--initial-controllers", "-I"],
                         Type::String,
                         "INITIAL_CONTROLLERS",
-                        "The first voters: id@hostname:port:directory, separated by commas; the same for every node.",
+                        "The initial voters, as a comma-separated list of id@hostname:port:directory. Use the same \
+                         list on every node.",
                     )
                     .exclusive(),
                 ],
@@ -107,7 +113,12 @@ pub(crate) const COMMANDS: Commands = Commands {
             parser: Parser {
                 arguments: &[
                     Argument::HELP,
-                    Argument::one(&["--release-version", "-r"], Type::String, "RELEASE_VERSION", "The release."),
+                    Argument::one(
+                        &["--release-version", "-r"],
+                        Type::String,
+                        "RELEASE_VERSION",
+                        "The release to look up.",
+                    ),
                 ],
                 before: &["version-mapping"],
                 ..COMMAND
@@ -123,7 +134,7 @@ pub(crate) const COMMANDS: Commands = Commands {
                         &["--feature", "-f"],
                         Type::String,
                         "FEATURE",
-                        "A feature and its level: feature=level.",
+                        "A feature and its level, as feature=level.",
                     )
                     .required(),
                 ],

@@ -102,7 +102,7 @@ fn run_command(cluster: &Cluster, words: &[String], streams: &mut Streams<'_>) -
         }
         ("ls" | "ls2" | "get" | "stat", None) => Err(Stop::Failure(format!("{} path", words[0]))),
         (other, _) => Err(Stop::Failure(format!(
-            "{other} is not supported: only ls, get and stat are, as nothing is stored in ZooKeeper any more"
+            "{other} is not supported: use ls, get or stat, because nothing is stored in ZooKeeper any more"
         ))),
     }
 }

@@ -34,22 +34,23 @@ pub const OPTIONS: &[Opt] = &[
         "REQUIRED. HOST:PORT of one or more brokers.",
     ),
     Opt::required("command-config", Type::String, "config file", "A properties file for the admin client."),
-    Opt::flag("exclude-internal-topics", "Leave out the cluster's own topics."),
+    Opt::flag("exclude-internal-topics", "Skip internal topics."),
     HELP,
-    Opt::required("partitions", Type::String, "partition ids", "Only these partitions, \"0,1\"."),
+    Opt::required("partitions", Type::String, "partition ids", "Show only these partitions, as in \"0,1\"."),
     Opt::required(
         "time",
         Type::String,
         "<timestamp> / -1 or latest / -2 or earliest / -3 or max-timestamp / -4 or earliest-local / -5 or latest-tiered / -6 or earliest-pending-upload",
-        "Which offset: one of the ends, or that of the first record at or after a time in milliseconds.",
+        "The offset to look up: a named position, or the first record at or after a timestamp in milliseconds.",
     )
     .or("latest"),
-    Opt::required("topic", Type::String, "topic", "The topic; a regular expression. All topics without it."),
+    Opt::required("topic", Type::String, "topic", "The topic, as a regular expression. Defaults to all topics."),
     Opt::required(
         "topic-partitions",
         Type::String,
         "topic1:1,topic2:0-3,topic3,topic4:5-,topic5:-3",
-        "Topics, each a regular expression, with their partitions: one, a range whose end does not count, all. In place of --topic and --partitions.",
+        "Topic patterns (regular expressions), each with one partition, a range with an exclusive end, or all \
+         partitions. Use instead of --topic and --partitions.",
     ),
     VERSION,
 ];

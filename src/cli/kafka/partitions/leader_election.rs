@@ -28,14 +28,15 @@ const TIMEOUT: std::time::Duration = std::time::Duration::from_secs(30);
 /// The options, in the order of the help table.
 pub const OPTIONS: &[Opt] = &[
     Opt::required("admin.config", Type::String, "config file", "The old name of --command-config."),
-    Opt::flag("all-topic-partitions", "Every partition that can have another leader by an election of that type."),
+    Opt::flag("all-topic-partitions", "Run the election for every partition that is eligible for this election type."),
     Opt::required("bootstrap-server", Type::String, "host:port", "REQUIRED: HOST:PORT of one or more brokers."),
     Opt::required("command-config", Type::String, "config file", "A properties file for the admin client."),
     Opt::required(
         "election-type",
         Type::String,
         "election type",
-        "REQUIRED: preferred: the first replica of the list, if it is in sync. unclean: any replica, where none in sync is left; records may be lost.",
+        "REQUIRED: preferred elects the first assigned replica if it is in the ISR. unclean elects any replica if no \
+         in-sync replica is left, which may lose records.",
     ),
     HELP,
     Opt::required("partition", Type::Integer, "partition id", "With --topic: the partition."),
@@ -43,7 +44,7 @@ pub const OPTIONS: &[Opt] = &[
         "path-to-json-file",
         Type::String,
         "Path to JSON file",
-        "A file with the partitions: {\"partitions\": [{\"topic\": \"foo\", \"partition\": 1}]}.",
+        "A JSON file that lists the partitions: {\"partitions\": [{\"topic\": \"foo\", \"partition\": 1}]}.",
     ),
     Opt::required("topic", Type::String, "topic name", "The topic; needs --partition."),
     VERSION,
@@ -51,7 +52,7 @@ pub const OPTIONS: &[Opt] = &[
 
 /// Runs the tool.
 pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
-    let about = "This tool asks the controller for new leaders of partitions: preferred replicas, or unclean ones.";
+    let about = "This tool triggers a preferred or unclean leader election for partitions.";
     let option_error = |error: OptionError| Stop::Failure(error.to_string());
     let options = parse(OPTIONS, args).map_err(option_error)?;
     if args.is_empty() || options.has("help") {

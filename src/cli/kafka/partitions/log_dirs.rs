@@ -32,7 +32,13 @@ pub const OPTIONS: &[Opt] = &[
         "The server (s) to use for bootstrapping",
         "REQUIRED: HOST:PORT of one or more brokers.",
     ),
-    Opt::required("broker-list", Type::String, "Broker list", "The brokers to ask, \"0,1,2\"; all without it.").or(""),
+    Opt::required(
+        "broker-list",
+        Type::String,
+        "Broker list",
+        "The brokers to query, as in \"0,1,2\". Defaults to all brokers.",
+    )
+    .or(""),
     Opt::required(
         "command-config",
         Type::String,
@@ -41,8 +47,13 @@ pub const OPTIONS: &[Opt] = &[
     ),
     Opt::flag("describe", "Show the log directories."),
     HELP,
-    Opt::required("topic-list", Type::String, "Topic list", "The topics to show, \"topic1,topic2\"; all without it.")
-        .or(""),
+    Opt::required(
+        "topic-list",
+        Type::String,
+        "Topic list",
+        "The topics to show, as in \"topic1,topic2\". Defaults to all topics.",
+    )
+    .or(""),
     VERSION,
 ];
 
@@ -110,7 +121,7 @@ fn report_log_dirs(brokers: &BTreeMap<i32, Vec<LogDirDescription>>, topics: &[St
     }
     let all = || brokers.values().flatten().flat_map(|dir| &dir.replicas);
     for topic in topics.iter().filter(|topic| !all().any(|replica| replica.topic == **topic)) {
-        report::missing(format!("no broker that was asked has a replica of {topic}"));
+        report::missing(format!("none of the queried brokers has a replica of topic {topic}"));
     }
 }
 

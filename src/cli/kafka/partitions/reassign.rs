@@ -39,7 +39,10 @@ pub(crate) const TOOL: Tool = Tool {
 
 /// The options, in the order of the help table.
 pub const OPTIONS: &[Opt] = &[
-    Opt::flag("additional", "With --execute: beside moves that are under way; also changes the throttle of those."),
+    Opt::flag(
+        "additional",
+        "With --execute: proceed even if other reassignments are in progress. Can also change their throttle.",
+    ),
     Opt::required(
         "bootstrap-controller",
         Type::String,
@@ -52,43 +55,49 @@ pub const OPTIONS: &[Opt] = &[
         "Server(s) to use for bootstrapping",
         "REQUIRED: HOST:PORT of one or more brokers.",
     ),
-    Opt::required(
-        "broker-list",
-        Type::String,
-        "brokerlist",
-        "With --generate: the brokers to move to, as in \"0,1,2\".",
-    ),
-    Opt::flag("cancel", "Stop moves that are under way."),
+    Opt::required("broker-list", Type::String, "brokerlist", "With --generate: the target brokers, as in \"0,1,2\"."),
+    Opt::flag("cancel", "Cancel reassignments that are in progress."),
     Opt::required(
         "command-config",
         Type::String,
         "Admin client property file",
         "A properties file for the admin client.",
     ),
-    Opt::flag("disable-rack-aware", "With --generate: do not look at racks."),
-    Opt::flag("disallow-replication-factor-change", "With --execute: refuse a plan that changes a replication factor."),
-    Opt::flag("execute", "Start the moves of --reassignment-json-file."),
-    Opt::flag("generate", "Propose a plan for the topics of --topics-to-move-json-file; nothing is moved."),
+    Opt::flag("disable-rack-aware", "With --generate: ignore racks when placing replicas."),
+    Opt::flag("disallow-replication-factor-change", "With --execute: reject a plan that changes a replication factor."),
+    Opt::flag("execute", "Start the reassignments in --reassignment-json-file."),
+    Opt::flag("generate", "Propose a plan for the topics in --topics-to-move-json-file, without executing it."),
     HELP,
-    Opt::flag("list", "Show what is being moved."),
-    Opt::flag("preserve-throttles", "Leave throttles as they are."),
+    Opt::flag("list", "Show the reassignments that are in progress."),
+    Opt::flag("preserve-throttles", "Leave throttles unchanged."),
     Opt::required(
         "reassignment-json-file",
         Type::String,
         "manual assignment json file path",
-        "The plan: {\"version\":1,\"partitions\":[{\"topic\":\"foo\",\"partition\":1,\"replicas\":[1,2],\"log_dirs\":[\"any\",\"/dir\"]}]}; log_dirs may be left out.",
+        "The plan: \
+         {\"version\":1,\"partitions\":[{\"topic\":\"foo\",\"partition\":1,\"replicas\":[1,2],\"log_dirs\":[\"any\",\"/dir\"]}]}; log_dirs is optional.",
     ),
     Opt::required(
         "replica-alter-log-dirs-throttle",
         Type::Long,
         "replicaAlterLogDirsThrottle",
-        "Bytes per second of moves between log directories of a broker; at least 1 KB/s.",
+        "Throttle for replica moves between a broker's log directories, in bytes per second. Use at least 1 KB/s.",
     )
     .or("-1"),
-    Opt::required("throttle", Type::Long, "throttle", "Bytes per second of moves between brokers; at least 1 KB/s.")
-        .or("-1"),
-    Opt::required("timeout", Type::Long, "timeout", "Milliseconds to wait until moves of log directories begin.")
-        .or("10000"),
+    Opt::required(
+        "throttle",
+        Type::Long,
+        "throttle",
+        "Throttle for replication between brokers, in bytes per second. Use at least 1 KB/s.",
+    )
+    .or("-1"),
+    Opt::required(
+        "timeout",
+        Type::Long,
+        "timeout",
+        "Maximum time to wait for log directory moves to start, in milliseconds.",
+    )
+    .or("10000"),
     Opt::required(
         "topics-to-move-json-file",
         Type::String,
@@ -97,7 +106,8 @@ pub const OPTIONS: &[Opt] = &[
     ),
     Opt::flag(
         "verify",
-        "Show how far the moves of --reassignment-json-file are; remove the throttle when they are done.",
+        "Show the status of the reassignments in --reassignment-json-file, and remove the throttles once they are \
+         complete.",
     ),
     VERSION,
 ];
@@ -370,7 +380,7 @@ async fn verify(
     for ((topic, partition), state) in &states {
         let reached = state.done && state.current == state.target;
         if !reached {
-            report::condition_failed(format!("{topic}-{partition} is not where it is to be"));
+            report::condition_failed(format!("{topic}-{partition} has not reached its target assignment"));
         }
         report::row("reassignment-states", || {
             json!({

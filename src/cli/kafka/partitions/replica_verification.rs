@@ -36,11 +36,23 @@ pub const OPTIONS: &[Opt] = &[
         "hostname:port,...,hostname:port",
         "REQUIRED: HOST:PORT of one or more brokers.",
     ),
-    Opt::required("fetch-size", Type::Integer, "bytes", "Bytes of a partition in one fetch.").or("1048576"),
+    Opt::required(
+        "fetch-size",
+        Type::Integer,
+        "bytes",
+        "Maximum number of bytes to fetch per partition in one request.",
+    )
+    .or("1048576"),
     HELP,
-    Opt::required("max-wait-ms", Type::Integer, "ms", "How long a fetch waits when there is nothing new.").or("1000"),
-    Opt::required("report-interval-ms", Type::Long, "ms", "How often the largest lag is told.").or("30000"),
-    Opt::required("time", Type::Long, "timestamp/-1(latest)/-2(earliest)", "Where to begin.").or("-1"),
+    Opt::required("max-wait-ms", Type::Integer, "ms", "Maximum time that a fetch waits for new records.").or("1000"),
+    Opt::required("report-interval-ms", Type::Long, "ms", "Interval between reports of the maximum lag.").or("30000"),
+    Opt::required(
+        "time",
+        Type::Long,
+        "timestamp/-1(latest)/-2(earliest)",
+        "The timestamp at which to start comparing.",
+    )
+    .or("-1"),
     Opt::required("topics-include", Type::String, "Java regex (String)", "The topics whose replicas are compared.")
         .or(".*"),
     VERSION,

@@ -36,9 +36,13 @@ pub const OPTIONS: &[Opt] = &[
     measuring::COMMAND_PROPERTY,
     reading::CONSUMER_CONFIG,
     measuring::DATE_FORMAT,
-    Opt::required("fetch-size", Type::Integer, "size", "Bytes of one partition in one answer, at most.").or("1048576"),
-    Opt::flag("from-latest", "Begin at the end where the group has committed nothing, not with the first record kept."),
-    Opt::required("group", Type::String, "gid", "The group to read in; one with a random name if not given."),
+    Opt::required("fetch-size", Type::Integer, "size", "Maximum number of bytes per partition in a fetch response.")
+        .or("1048576"),
+    Opt::flag(
+        "from-latest",
+        "If the group has no committed offset, start at the latest offset instead of the earliest.",
+    ),
+    Opt::required("group", Type::String, "gid", "The consumer group to join. Defaults to a random name."),
     HELP,
     measuring::HIDE_HEADER,
     reading::INCLUDE,
@@ -46,7 +50,7 @@ pub const OPTIONS: &[Opt] = &[
     measuring::NUM_RECORDS,
     measuring::PRINT_METRICS,
     measuring::REPORTING_INTERVAL,
-    Opt::flag("show-detailed-stats", "Print a line for every interval, not one in the end."),
+    Opt::flag("show-detailed-stats", "Print statistics for each reporting interval instead of a final summary."),
     measuring::SOCKET_BUFFER_SIZE,
     measuring::TIMEOUT,
     reading::TOPIC,
@@ -80,7 +84,7 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     block_on(plan.run(&options, streams))?;
     if options.has("print-metrics") {
         streams.out.flush()?;
-        writeln!(streams.err, "--print-metrics has nothing to print: the metrics are those of the Java client")?;
+        writeln!(streams.err, "--print-metrics has no effect: those metrics exist only in the Java client")?;
     }
     Ok(())
 }

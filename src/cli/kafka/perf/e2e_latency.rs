@@ -48,10 +48,16 @@ pub const OPTIONS: &[Opt] = &[
     Opt::optional("num-headers", Type::Integer, "count", "How many headers each record has.").or("0"),
     Opt::required("num-records", Type::Integer, "count", "REQUIRED: How many records to send."),
     Opt::required("producer-acks", Type::String, "producer-acks", "REQUIRED: '1' or 'all'."),
-    Opt::optional("record-header-key-size", Type::Integer, "bytes", "Bytes of a header's key.").or("0"),
-    Opt::optional("record-header-size", Type::Integer, "bytes", "Bytes of a header's value; -1 for none.").or("0"),
-    Opt::optional("record-key-size", Type::Integer, "bytes", "Bytes of the key.").or("0"),
-    Opt::required("record-size", Type::Integer, "bytes", "REQUIRED: Bytes of the value."),
+    Opt::optional("record-header-key-size", Type::Integer, "bytes", "Size of each header key in bytes.").or("0"),
+    Opt::optional(
+        "record-header-size",
+        Type::Integer,
+        "bytes",
+        "Size of each header value in bytes, or -1 for a null value.",
+    )
+    .or("0"),
+    Opt::optional("record-key-size", Type::Integer, "bytes", "Size of the record key in bytes.").or("0"),
+    Opt::required("record-size", Type::Integer, "bytes", "REQUIRED: Size of the record value in bytes."),
     Opt::required("topic", Type::String, "topic-name", "REQUIRED: The topic to send to and read from."),
     VERSION,
 ];

@@ -2,25 +2,32 @@
 
 use crate::grammar::jopt::{Opt, Type};
 
-pub(crate) const HIDE_HEADER: Opt = Opt::flag("hide-header", "Leave out the line that names the columns.");
-pub(crate) const PRINT_METRICS: Opt = Opt::flag("print-metrics", "Accepted; the metrics are those of the Java client.");
+pub(crate) const HIDE_HEADER: Opt = Opt::flag("hide-header", "Do not print the header line.");
+pub(crate) const PRINT_METRICS: Opt =
+    Opt::flag("print-metrics", "Accepted but has no effect, because those metrics exist only in the Java client.");
 pub(crate) const TIMEOUT: Opt =
-    Opt::optional("timeout", Type::Long, "milliseconds", "Stop when no record has come for so long.").or("10000");
+    Opt::optional("timeout", Type::Long, "milliseconds", "Exit if no record arrives for this many milliseconds.")
+        .or("10000");
 pub(crate) const COMMAND_PROPERTY: Opt =
     Opt::required("command-property", Type::String, "prop1=val1", "A consumer setting, key=value; may be repeated.");
 pub(crate) const DATE_FORMAT: Opt = Opt::required(
     "date-format",
     Type::String,
     "date format",
-    "How times are printed: a pattern of java.text.SimpleDateFormat.",
+    "Format of printed times, as a java.text.SimpleDateFormat pattern.",
 )
 .or("yyyy-MM-dd HH:mm:ss:SSS");
 pub(crate) const MESSAGES: Opt =
     Opt::required("messages", Type::Long, "count", "(DEPRECATED) The old name of --num-records.");
 pub(crate) const NUM_RECORDS: Opt =
-    Opt::required("num-records", Type::Long, "count", "REQUIRED: Stop after so many records.");
+    Opt::required("num-records", Type::Long, "count", "REQUIRED: Exit after this many records.");
 pub(crate) const REPORTING_INTERVAL: Opt =
-    Opt::required("reporting-interval", Type::Long, "interval_ms", "Milliseconds between two lines.").or("5000");
-pub(crate) const SOCKET_BUFFER_SIZE: Opt =
-    Opt::required("socket-buffer-size", Type::Integer, "size", "The socket's buffer (receive.buffer.bytes).")
-        .or("2097152");
+    Opt::required("reporting-interval", Type::Long, "interval_ms", "Time between progress reports, in milliseconds.")
+        .or("5000");
+pub(crate) const SOCKET_BUFFER_SIZE: Opt = Opt::required(
+    "socket-buffer-size",
+    Type::Integer,
+    "size",
+    "Size of the socket receive buffer (receive.buffer.bytes).",
+)
+.or("2097152");

@@ -267,7 +267,7 @@ impl Run {
         }
         if self.plan.print_metrics {
             streams.out.flush()?;
-            writeln!(streams.err, "--print-metrics has nothing to print: the metrics are those of the Java client")?;
+            writeln!(streams.err, "--print-metrics has no effect: those metrics exist only in the Java client")?;
         }
         if self.failed { Err(Stop::Exit(1)) } else { Ok(()) }
     }

@@ -46,18 +46,18 @@ pub const OPTIONS: &[Opt] = &[
     measuring::COMMAND_PROPERTY,
     reading::CONSUMER_CONFIG,
     measuring::DATE_FORMAT,
-    Opt::required("fetch-size", Type::Integer, "size", "Bytes of one answer, at most.").or("1048576"),
-    Opt::required("group", Type::String, "gid", "The share group to read in.").or("perf-share-consumer"),
+    Opt::required("fetch-size", Type::Integer, "size", "Maximum number of bytes in a fetch response.").or("1048576"),
+    Opt::required("group", Type::String, "gid", "The share group to join.").or("perf-share-consumer"),
     HELP,
     measuring::HIDE_HEADER,
     measuring::MESSAGES,
     measuring::NUM_RECORDS,
     measuring::PRINT_METRICS,
     measuring::REPORTING_INTERVAL,
-    Opt::flag("show-consumer-stats", "Print a line for every share consumer."),
-    Opt::flag("show-detailed-stats", "Print a line for every interval."),
+    Opt::flag("show-consumer-stats", "Print statistics for each share consumer."),
+    Opt::flag("show-detailed-stats", "Print statistics for each reporting interval."),
     measuring::SOCKET_BUFFER_SIZE,
-    Opt::required("threads", Type::Integer, "count", "How many share consumers read.").or("1"),
+    Opt::required("threads", Type::Integer, "count", "Number of share consumers to run.").or("1"),
     measuring::TIMEOUT,
     Opt::required("topic", Type::String, "topic", "REQUIRED: The topic to read."),
     VERSION,
@@ -94,7 +94,7 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     block_on(plan.run(streams))?;
     if options.has("print-metrics") {
         streams.out.flush()?;
-        writeln!(streams.err, "--print-metrics has nothing to print: the metrics are those of the Java client")?;
+        writeln!(streams.err, "--print-metrics has no effect: those metrics exist only in the Java client")?;
     }
     Ok(())
 }
@@ -210,7 +210,10 @@ impl Plan {
         }
         let records: i64 = done.iter().map(|reader| reader.records).sum();
         if records < self.records {
-            report::missing(format!("{records} of {} records came within {} ms", self.records, self.timeout));
+            report::missing(format!(
+                "received only {records} of {} records before the timeout of {} ms",
+                self.records, self.timeout
+            ));
             writeln!(
                 streams.out,
                 "WARNING: Exiting before consuming the expected number of records: timeout ({} ms) exceeded. You can use the --timeout option to increase the timeout.",

@@ -31,18 +31,18 @@ pub(crate) const TOOL: Tool = Tool {
 
 /// The options, in the order of the help table.
 pub const OPTIONS: &[Opt] = &[
-    Opt::flag("add", "Add entries."),
+    Opt::flag("add", "Add ACLs."),
     Opt::required(
         "allow-host",
         Type::String,
         "allow-host",
-        "An address from which those of --allow-principal may; all ('*') without it.",
+        "The IP address from which --allow-principal is allowed access. Defaults to all hosts ('*').",
     ),
     Opt::required(
         "allow-principal",
         Type::String,
         "allow-principal",
-        "Who may, as type:name; User:'*' is everybody. May be repeated.",
+        "The principal to allow, as type:name. User:'*' matches all users. May be repeated.",
     ),
     Opt::required(
         "bootstrap-controller",
@@ -56,51 +56,67 @@ pub const OPTIONS: &[Opt] = &[
         "server to connect to",
         "HOST:PORT of one or more brokers; this or --bootstrap-controller is REQUIRED.",
     ),
-    Opt::flag("cluster", "Entries about the cluster."),
+    Opt::flag("cluster", "Select the cluster resource."),
     Opt::optional("command-config", Type::String, "command-config", "A properties file for the admin client."),
-    Opt::flag("consumer", "What a consumer needs: READ and DESCRIBE on topics, READ on groups."),
-    Opt::required("delegation-token", Type::String, "delegation-token", "A delegation token; '*' is all of them."),
+    Opt::flag("consumer", "Shortcut for a consumer's ACLs: READ and DESCRIBE on topics, READ on groups."),
+    Opt::required("delegation-token", Type::String, "delegation-token", "A delegation token, or '*' for all tokens."),
     Opt::required(
         "deny-host",
         Type::String,
         "deny-host",
-        "An address from which those of --deny-principal may not; all ('*') without it.",
+        "The IP address from which --deny-principal is denied access. Defaults to all hosts ('*').",
     ),
     Opt::required(
         "deny-principal",
         Type::String,
         "deny-principal",
-        "Who may not, as type:name, whatever else allows it. Nobody may who is not allowed to, so this is for exceptions.",
+        "The principal to deny, as type:name. A deny ACL overrides any allow ACL. Access is denied unless it is \
+         allowed, so use this only for exceptions.",
     ),
-    Opt::flag("force", "Do not ask."),
-    Opt::required("group", Type::String, "group", "A group; '*' is all of them."),
+    Opt::flag("force", "Do not ask for confirmation."),
+    Opt::required("group", Type::String, "group", "A group, or '*' for all groups."),
     HELP,
-    Opt::flag("idempotent", "With --producer: allow idempotence, for producers without a transactional id."),
-    Opt::flag("list", "Show entries, of all resources or of those that --topic, --group, --cluster, ... name."),
+    Opt::flag("idempotent", "With --producer: allow idempotent writes, for producers without a transactional ID."),
+    Opt::flag(
+        "list",
+        "Show the ACLs of all resources, or of those selected with options such as --topic, --group and --cluster.",
+    ),
     Opt::required(
         "operation",
         Type::String,
         "",
-        "What is allowed or denied; may be repeated: All, Read, Write, Create, Delete, Alter, Describe, ClusterAction, DescribeConfigs, AlterConfigs, IdempotentWrite, CreateTokens, DescribeTokens, TwoPhaseCommit.",
+        "The operation to allow or deny; may be repeated. One of: All, Read, Write, Create, Delete, Alter, Describe, \
+         ClusterAction, DescribeConfigs, AlterConfigs, IdempotentWrite, CreateTokens, DescribeTokens, TwoPhaseCommit.",
     )
     .or("All"),
-    Opt::optional("principal", Type::String, "principal", "With --list: entries of a principal; may be repeated."),
-    Opt::flag("producer", "What a producer needs: WRITE, DESCRIBE and CREATE on topics."),
-    Opt::flag("remove", "Remove entries."),
+    Opt::optional(
+        "principal",
+        Type::String,
+        "principal",
+        "With --list: show only this principal's ACLs; may be repeated.",
+    ),
+    Opt::flag("producer", "Shortcut for a producer's ACLs: WRITE, DESCRIBE and CREATE on topics."),
+    Opt::flag("remove", "Remove ACLs."),
     Opt::required(
         "resource-pattern-type",
         Type::String,
         "ANY|MATCH|LITERAL|PREFIXED",
-        "How names are to be read: literal or prefixed. With --list and --remove also any (this very name, read either way) and match (whatever applies to the name).",
+        "How resource names are matched: literal or prefixed. With --list and --remove, you can also use any (this \
+         exact name, with either pattern type) or match (all patterns that apply to the name).",
     )
     .or("LITERAL"),
-    Opt::required("topic", Type::String, "topic", "A topic; '*' is all of them."),
-    Opt::required("transactional-id", Type::String, "transactional-id", "A transactional id; '*' is all of them."),
+    Opt::required("topic", Type::String, "topic", "A topic, or '*' for all topics."),
+    Opt::required(
+        "transactional-id",
+        Type::String,
+        "transactional-id",
+        "A transactional ID, or '*' for all transactional IDs.",
+    ),
     Opt::required(
         "user-principal",
         Type::String,
         "user-principal",
-        "A user as the thing protected: for CreateTokens and DescribeTokens.",
+        "A user as the ACL's resource, for the CreateTokens and DescribeTokens operations.",
     ),
     VERSION,
 ];

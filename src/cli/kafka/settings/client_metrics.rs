@@ -33,27 +33,29 @@ pub const OPTIONS: &[Opt] = &[
     options::BOOTSTRAP_SERVER,
     options::COMMAND_CONFIG,
     Opt::flag("delete", "Delete a subscription."),
-    Opt::flag("describe", "Show the settings of subscriptions."),
-    Opt::flag("generate-name", "With --alter: a random name."),
+    Opt::flag("describe", "Show the configs of subscriptions."),
+    Opt::flag("generate-name", "With --alter: give the subscription a random name."),
     HELP,
     Opt::required(
         "interval",
         Type::String,
         "push interval",
-        "Milliseconds between two pushes.\nEmpty to fall back to the default.",
+        "Time between metrics pushes, in milliseconds.\nAn empty value restores the default.",
     ),
     Opt::flag("list", "Show the names of all subscriptions."),
     Opt::required(
         "match",
         Type::String,
         "k1=v1,k2=v2",
-        "Which clients: client_id, client_instance_id, client_software_name, client_software_version, client_source_address, client_source_port, each with a regular expression.\nEmpty to fall back to the default.",
+        "Select clients by client_id, client_instance_id, client_software_name, client_software_version, \
+         client_source_address or client_source_port, each with a regular expression.\n\
+         An empty value restores the default.",
     ),
     Opt::required(
         "metrics",
         Type::String,
         "m1,m2",
-        "Prefixes of names of metrics.\nEmpty to fall back to the default.",
+        "Prefixes of the metric names to collect.\nAn empty value restores the default.",
     ),
     Opt::required("name", Type::String, "name", "The name of a subscription."),
     VERSION,
@@ -150,7 +152,7 @@ async fn run_action(cluster: &Cluster, options: &Options, out: &mut dyn Write) -
         report::set_kind("resource-configs");
         for name in names {
             if by_name && !list(cluster).await?.contains(&name) {
-                report::missing(format!("there is no client metrics resource {name}"));
+                report::missing(format!("client metrics resource {name} does not exist"));
                 writeln!(out, "The client metric resource {name} doesn't exist and doesn't have dynamic config.")?;
                 return Ok(());
             }

@@ -262,7 +262,7 @@ impl ConfigsClient<'_> {
                 let is_default = kind.starts_with("broker") && name.is_empty();
                 let known = self.names(kind, Some(name)).await?;
                 if !is_default && !known.contains(name) {
-                    report::missing(format!("there is no {} {name}", singular(kind)));
+                    report::missing(format!("{} {name} does not exist", singular(kind)));
                     writeln!(out, "The {} '{name}' doesn't exist and doesn't have dynamic config.", singular(kind))?;
                     return Ok(());
                 }

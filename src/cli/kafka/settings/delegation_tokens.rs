@@ -33,16 +33,16 @@ pub const OPTIONS: &[Opt] = &[
         "command-config",
         Type::String,
         "",
-        "REQUIRED: a properties file for the admin client; brokers make tokens for clients that authenticate.",
+        "REQUIRED: A properties file for the admin client. Brokers issue tokens only to authenticated clients.",
     ),
-    Opt::flag("create", "Make a token, which those of --renewer-principal may renew, too."),
-    Opt::flag("describe", "Show the tokens of --owner-principal, or all that one may see."),
-    Opt::flag("expire", "Let a token expire after --expiry-time-period."),
+    Opt::flag("create", "Create a token. Use --renewer-principal to let other principals renew it."),
+    Opt::flag("describe", "Show the tokens owned by --owner-principal, or all tokens that you are authorized to see."),
+    Opt::flag("expire", "Expire a token after --expiry-time-period."),
     Opt::optional(
         "expiry-time-period",
         Type::Long,
         "",
-        "Milliseconds after which the token expires; it does at once if they are -1.",
+        "Time until the token expires, in milliseconds. Use -1 to expire it immediately.",
     ),
     HELP,
     Opt::optional("hmac", Type::String, "", "The HMAC of the token."),
@@ -50,17 +50,22 @@ pub const OPTIONS: &[Opt] = &[
         "max-life-time-period",
         Type::Long,
         "",
-        "Milliseconds that the token lives at most; -1 for the brokers' delegation.token.max.lifetime.ms.",
+        "Maximum lifetime of the token, in milliseconds. Use -1 for the brokers' delegation.token.max.lifetime.ms.",
     ),
-    Opt::optional("owner-principal", Type::String, "", "Whose token, as type:name."),
+    Opt::optional("owner-principal", Type::String, "", "The token's owner, as type:name."),
     Opt::flag("renew", "Renew a token for --renew-time-period."),
     Opt::optional(
         "renew-time-period",
         Type::Long,
         "",
-        "Milliseconds for which the token is renewed; -1 for the brokers' delegation.token.expiry.time.ms.",
+        "Time to renew the token for, in milliseconds. Use -1 for the brokers' delegation.token.expiry.time.ms.",
     ),
-    Opt::optional("renewer-principal", Type::String, "", "Who may renew the token beside its owner, as type:name."),
+    Opt::optional(
+        "renewer-principal",
+        Type::String,
+        "",
+        "A principal that may renew the token in addition to its owner, as type:name.",
+    ),
     VERSION,
 ];
 
@@ -157,7 +162,8 @@ async fn run_action(cluster: &Cluster, options: &Options, out: &mut dyn Write) -
     let (verb, period_option) = if renews { ("renew", "renew-time-period") } else { ("expire", "expire-time-period") };
     writeln!(out, "Calling {verb} token operation with hmac :{text} , {period_option} :{period}")?;
     out.flush()?;
-    let hmac = base64_decode(text).ok_or_else(|| Stop::Failure(format!("{text} is no HMAC in base64")))?;
+    let hmac =
+        base64_decode(text).ok_or_else(|| Stop::Failure(format!("{text} is not a valid base64-encoded HMAC")))?;
     let expires = match renews {
         true => tokens::renew(cluster, &hmac, period).await.map_err(|e| failed(&e, "renewDelegationToken"))?,
         false => tokens::expire(cluster, &hmac, period).await.map_err(|e| failed(&e, "expireDelegationToken"))?,

@@ -221,9 +221,9 @@ fn assignor(class: &str) -> Result<Assignor, Stop> {
     match class.strip_prefix("org.apache.kafka.clients.consumer.").unwrap_or_default() {
         "RangeAssignor" => Ok(Assignor::Range),
         "RoundRobinAssignor" => Ok(Assignor::RoundRobin),
-        other @ ("StickyAssignor" | "CooperativeStickyAssignor") => Err(Stop::Failure(format!(
-            "the consumers here share out partitions by RangeAssignor or RoundRobinAssignor, not by {other}"
-        ))),
+        other @ ("StickyAssignor" | "CooperativeStickyAssignor") => {
+            Err(Stop::Failure(format!("{other} is not supported: use RangeAssignor or RoundRobinAssignor")))
+        }
         _ => Err(construct_error()),
     }
 }

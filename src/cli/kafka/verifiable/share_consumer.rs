@@ -155,7 +155,10 @@ fn pattern(text: &str, mode: AckMode) -> Result<Vec<Acknowledge>, Stop> {
     }
     let all: Option<Vec<Acknowledge>> = pattern.into_iter().collect();
     all.ok_or_else(|| {
-        parse_failure("--ack-pattern: this consumer cannot renew its hold on a record; leave 'renew' out", None)
+        parse_failure(
+            "--ack-pattern: this consumer cannot renew acquisition locks; remove 'renew' from the pattern",
+            None,
+        )
     })
 }
 

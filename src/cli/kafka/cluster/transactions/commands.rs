@@ -15,16 +15,16 @@ const OLDER: &str = "Brokers on versions older than 3.0";
 pub(crate) const COMMANDS: Commands = Commands {
     parser: Parser {
         prog: PROG,
-        description: "Shows the transactions of a cluster and their producers, finds those that hang and ends them.",
+        description: "Inspects transactions and producers, and finds and aborts hanging transactions.",
         arguments: &[
             Argument::HELP,
-            Argument::switch(&["-v", "--version"], "Show the version of Apache Kafka that the tool speaks for."),
+            Argument::switch(&["-v", "--version"], "Show the Apache Kafka version that this tool is compatible with."),
             Argument::one(&["--command-config"], Type::String, "FILE", "A properties file for the admin client."),
             Argument::one(
                 &["--bootstrap-server"],
                 Type::String,
                 "host:port",
-                "Brokers to connect to first, host:port, separated by commas.",
+                "Bootstrap brokers, as a comma-separated list of host:port.",
             )
             .required(),
         ],
@@ -35,7 +35,7 @@ pub(crate) const COMMANDS: Commands = Commands {
     commands: &[
         Command {
             name: "list",
-            help: "List transactional ids.",
+            help: "List transactional IDs.",
             parser: Parser {
                 arguments: &[
                     Argument::HELP,
@@ -43,13 +43,14 @@ pub(crate) const COMMANDS: Commands = Commands {
                         &["--duration-filter"],
                         Type::Long,
                         "DURATION_FILTER",
-                        "Only those whose transaction is open for longer than so many milliseconds; all if negative.",
+                        "List only transactions that have been open for more than this many milliseconds. A negative \
+                         value lists all.",
                     ),
                     Argument::one(
                         &["--transactional-id-pattern"],
                         Type::String,
                         "TRANSACTIONAL_ID_PATTERN",
-                        "Only those that match this regular expression.",
+                        "List only transactional IDs that match this regular expression.",
                     ),
                 ],
                 before: &[SERVER, "list"],
@@ -58,12 +59,12 @@ pub(crate) const COMMANDS: Commands = Commands {
         },
         Command {
             name: "describe",
-            help: "Show the state of a transactional id.",
+            help: "Show the state of a transactional ID.",
             parser: Parser {
-                description: "Shows the state of a transactional id.",
+                description: "Shows the state of a transactional ID.",
                 arguments: &[
                     Argument::HELP,
-                    Argument::one(&["--transactional-id"], Type::String, "TRANSACTIONAL_ID", "The transactional id.")
+                    Argument::one(&["--transactional-id"], Type::String, "TRANSACTIONAL_ID", "The transactional ID.")
                         .required(),
                 ],
                 before: &[SERVER, "describe"],
@@ -72,7 +73,7 @@ pub(crate) const COMMANDS: Commands = Commands {
         },
         Command {
             name: "describe-producers",
-            help: "Show the producers that a partition remembers.",
+            help: "Show the producer state of a partition.",
             parser: Parser {
                 arguments: &[
                     Argument::HELP,
@@ -80,7 +81,7 @@ pub(crate) const COMMANDS: Commands = Commands {
                         &["--broker-id"],
                         Type::Integer,
                         "BROKER_ID",
-                        "Ask the replica on this broker, not the leader.",
+                        "Query the replica on this broker instead of the leader.",
                     ),
                     TOPIC.required(),
                     PARTITION.required(),
@@ -91,7 +92,7 @@ pub(crate) const COMMANDS: Commands = Commands {
         },
         Command {
             name: "abort",
-            help: "Abort a transaction that hangs; needs the rights of an administrator.",
+            help: "Abort a hanging transaction. Requires admin permissions.",
             parser: Parser {
                 arguments: &[
                     Argument::HELP,
@@ -101,16 +102,17 @@ pub(crate) const COMMANDS: Commands = Commands {
                         &["--start-offset"],
                         Type::Long,
                         "START_OFFSET",
-                        "Where the transaction begins; brokers of 3.0 and above need no more.",
+                        "First offset of the transaction. Brokers on 3.0 or later need only this to identify it.",
                     )
                     .under(NEWER),
-                    Argument::one(&["--producer-id"], Type::Long, "PRODUCER_ID", "The producer.").under(OLDER),
-                    Argument::one(&["--producer-epoch"], Type::Short, "PRODUCER_EPOCH", "Its epoch.").under(OLDER),
+                    Argument::one(&["--producer-id"], Type::Long, "PRODUCER_ID", "The producer ID.").under(OLDER),
+                    Argument::one(&["--producer-epoch"], Type::Short, "PRODUCER_EPOCH", "The producer epoch.")
+                        .under(OLDER),
                     Argument::one(
                         &["--coordinator-epoch"],
                         Type::Integer,
                         "COORDINATOR_EPOCH",
-                        "Epoch of the coordinator.",
+                        "The epoch of the transaction coordinator.",
                     )
                     .under(OLDER),
                 ],
@@ -120,7 +122,7 @@ pub(crate) const COMMANDS: Commands = Commands {
         },
         Command {
             name: "find-hanging",
-            help: "Find transactions that hang.",
+            help: "Find hanging transactions.",
             parser: Parser {
                 arguments: &[
                     Argument::HELP,
@@ -129,7 +131,7 @@ pub(crate) const COMMANDS: Commands = Commands {
                         &["--max-transaction-timeout"],
                         Type::Integer,
                         "MAX_TRANSACTION_TIMEOUT",
-                        "Minutes up to which a transaction may be open.",
+                        "Number of minutes that a transaction may stay open before it can be reported as hanging.",
                     )
                     .or("15"),
                     TOPIC,
@@ -141,12 +143,12 @@ pub(crate) const COMMANDS: Commands = Commands {
         },
         Command {
             name: "forceTerminateTransaction",
-            help: "End the open transaction of a transactional id; needs the rights of an administrator.",
+            help: "Terminate the open transaction of a transactional ID. Requires admin permissions.",
             parser: Parser {
-                description: "Ends the open transaction of a transactional id.",
+                description: "Terminates the open transaction of a transactional ID.",
                 arguments: &[
                     Argument::HELP,
-                    Argument::one(&["--transactionalId"], Type::String, "TRANSACTIONALID", "The transactional id.")
+                    Argument::one(&["--transactionalId"], Type::String, "TRANSACTIONALID", "The transactional ID.")
                         .required(),
                 ],
                 before: &[SERVER, "forceTerminateTransaction"],

@@ -45,7 +45,7 @@ impl Reset<'_> {
                 writeln!(streams.out, "Following {kind} topics are not found, skipping them")?;
             }
             for topic in topics {
-                report::refused(&self.action("reset"), "topic", topic, format!("there is no such {kind} topic"));
+                report::refused(&self.action("reset"), "topic", topic, format!("the {kind} topic does not exist"));
                 writeln!(streams.out, "Topic:{blank}{topic}")?;
             }
         }

@@ -200,7 +200,7 @@ impl Findings {
         hash_map_order(&mut self.gaps, |(file, _)| file);
         let index = self.index_mismatches.first().map(|(file, _)| file);
         if let Some(file) = index.or(self.times.iter().find(|(_, found)| !found.is_empty()).map(|(file, _)| file)) {
-            report::condition_failed(format!("{file} does not agree with its log"));
+            report::condition_failed(format!("index {file} does not match its log"));
         }
         for (file, mismatches) in &self.index_mismatches {
             writeln!(err, "Mismatches in :{file}")?;
