@@ -262,8 +262,8 @@ impl Authenticator {
 
     /// Checks that the caller is authorized for an operation on the cluster resource.
     pub(super) fn authorize_cluster(&self, caller: &ClientIdentity, operation: Operation) -> ApiResult<()> {
-        let rights = self.broker.permissions(&request_origin(&self.broker, caller));
-        if rights.allow_cluster(operation) {
+        let permissions = self.broker.permissions(&request_origin(&self.broker, caller));
+        if permissions.allow_cluster(operation) {
             return Ok(());
         }
         let (principal, word) = (&caller.principal, operation.word().to_lowercase());

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use super::{AdminState, evidence, group_lag, picture};
+use super::{AdminState, evidence, group_lag, snapshot};
 use logbus_broker::Broker;
 use logbus_broker::net::{ClientIdentity, connect_for, connect_remote_for};
 use logbus_broker::runtime::authentication::Outcome;
@@ -24,11 +24,11 @@ const MAX_CALLERS: usize = 1_000;
 /// The state of one caller.
 #[derive(Clone)]
 struct CallerState {
-    asker: Arc<ClientIdentity>,
+    identity: Arc<ClientIdentity>,
     cluster: Cluster,
     evidence: Arc<evidence::EvidenceCache>,
     lag: Arc<group_lag::LagCache>,
-    watching: Arc<picture::ClusterWatcher>,
+    watching: Arc<snapshot::ClusterWatcher>,
     last_used: Instant,
 }
 
@@ -78,7 +78,7 @@ impl Callers {
     pub(super) fn state_for(&self, daemon: &AdminState, caller: ClientIdentity) -> AdminState {
         let is_unrestricted = !self.broker.permissions(&request_origin(&self.broker, &caller)).are_bounded();
         let known = self.get_or_create(daemon, caller);
-        let shared = AdminState { cluster: known.cluster, caller: Some(known.asker), ..daemon.clone() };
+        let shared = AdminState { cluster: known.cluster, caller: Some(known.identity), ..daemon.clone() };
         if is_unrestricted {
             return shared;
         }
@@ -102,7 +102,7 @@ impl Callers {
         let caller = Arc::new(caller);
         let cluster = cluster_for(&self.broker, &caller);
         let known = CallerState {
-            asker: caller,
+            identity: caller,
             evidence: Arc::default(),
             lag: Arc::default(),
             watching: Arc::new(daemon.watcher.with_cluster(cluster.clone())),

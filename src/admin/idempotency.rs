@@ -92,12 +92,12 @@ pub(super) async fn deduplicate(State(cache): State<Arc<IdempotencyCache>>, requ
         return Problem::bad_request(format!("the Idempotency-Key header must have 1 to {MAX_KEY_LEN} characters"))
             .into_response();
     };
-    let asker = request.extensions().get::<Caller>().and_then(|caller| caller.0.caller.as_ref());
+    let client = request.extensions().get::<Caller>().and_then(|caller| caller.0.caller.as_ref());
     // Quote the principal, so that no name can make its keys collide with another caller's.
-    let scope = asker.map(|asker| {
+    let scope = client.map(|client| {
         // Anonymous callers differ only by their address, and ACLs may depend on it.
-        let host = (asker.principal == Principal::anonymous()).then(|| asker.peer.ip().to_canonical());
-        format!("{:?} {host:?}", asker.principal.to_string())
+        let host = (client.principal == Principal::anonymous()).then(|| client.peer.ip().to_canonical());
+        format!("{:?} {host:?}", client.principal.to_string())
     });
     let scope = scope.unwrap_or_default();
     let place = cache.entry(&format!("{scope} {} {} {key}", request.method(), request.uri()), Instant::now());

@@ -24,7 +24,7 @@ const FETCH_TIMEOUT: Duration = Duration::from_secs(3);
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
 /// The data fetched from the cluster for one scrape.
-pub(super) struct ClusterSnapshot {
+pub(super) struct ScrapedCluster {
     broker_id: i32,
     metadata: Metadata,
     version: Option<String>,
@@ -33,7 +33,7 @@ pub(super) struct ClusterSnapshot {
 }
 
 /// Fetches the data, if kminion's metrics are enabled.
-pub(super) async fn fetch(state: &AdminState) -> Option<ClusterSnapshot> {
+pub(super) async fn fetch(state: &AdminState) -> Option<ScrapedCluster> {
     let local_id = state.metrics.broker_id().filter(|_| is_enabled(state.metrics.exporters(), KMINION))?;
     let metadata = timeout(FETCH_TIMEOUT, state.cluster.metadata(Topics::All)).await.ok()?.ok()?;
     let (version, size, ends) = tokio::join!(
@@ -42,10 +42,10 @@ pub(super) async fn fetch(state: &AdminState) -> Option<ClusterSnapshot> {
         timeout(FETCH_TIMEOUT, end_offset_sums(state, &metadata, local_id)),
     );
     let (version, size) = (version.ok().flatten(), size.ok().flatten());
-    Some(ClusterSnapshot { broker_id: local_id, metadata, version, size, end_offsets: ends.unwrap_or_default() })
+    Some(ScrapedCluster { broker_id: local_id, metadata, version, size, end_offsets: ends.unwrap_or_default() })
 }
 
-pub(super) fn collect(snapshot: &ClusterSnapshot, page: &mut Page) {
+pub(super) fn collect(snapshot: &ScrapedCluster, page: &mut Page) {
     let metadata = &snapshot.metadata;
     let labels = [
         ("cluster_id", metadata.cluster_id.as_deref().unwrap_or_default()),

@@ -35,7 +35,6 @@ mod log_dirs;
 pub mod metrics;
 mod middleware;
 mod openapi;
-mod picture;
 mod process;
 mod produce;
 mod prometheus;
@@ -46,6 +45,7 @@ mod resource;
 mod routes;
 mod scrape;
 mod server;
+mod snapshot;
 mod topics;
 mod transactions;
 mod users;
@@ -82,7 +82,7 @@ pub struct AdminState {
     metrics: Arc<dyn MetricsSource>,
     evidence: Arc<evidence::EvidenceCache>,
     lag: Arc<group_lag::LagCache>,
-    watcher: Arc<picture::ClusterWatcher>,
+    watcher: Arc<snapshot::ClusterWatcher>,
     allowed_hosts: AllowedHosts,
     access: Arc<AccessMode>,
     tls: Option<Arc<dyn listen::TlsProvider>>,
@@ -96,7 +96,7 @@ impl AdminState {
     /// Creates the state from a cluster client and a metrics source.
     pub fn new(cluster: Cluster, metrics: impl MetricsSource + 'static) -> AdminState {
         AdminState {
-            watcher: Arc::new(picture::ClusterWatcher::new(cluster.clone())),
+            watcher: Arc::new(snapshot::ClusterWatcher::new(cluster.clone())),
             cluster,
             metrics: Arc::new(metrics),
             evidence: Arc::default(),
@@ -119,14 +119,14 @@ impl AdminState {
     pub fn for_broker(broker: Arc<Broker>) -> AdminState {
         let listener = callers::inter_broker_listener(&broker);
         let address = callers::advertised_address(&broker, &listener);
-        let (door, keys) = (Arc::new(AccessMode::from_broker(&broker)), auth::ListenerTls::from_broker(&broker));
+        let (config, keys) = (Arc::new(AccessMode::from_broker(&broker)), auth::ListenerTls::from_broker(&broker));
         let connect = {
             let broker = Arc::clone(&broker);
             Arc::new(move || connect_in_process(&broker, &listener))
         };
         let client_config = ClientConfig::in_process(InProcess { address, connect, reach: None }).impatient();
         let cluster = Cluster::new(ClientConfig { security: broker.peers.security(), ..client_config });
-        AdminState { access: door, tls: keys, ..AdminState::new(cluster, BrokerMetrics::new(broker)) }
+        AdminState { access: config, tls: keys, ..AdminState::new(cluster, BrokerMetrics::new(broker)) }
     }
 
     /// Returns whether the daemon serves HTTPS.
@@ -137,7 +137,7 @@ impl AdminState {
     /// Checks that the caller is authorized for an operation on the cluster resource.
     fn authorize_cluster(&self, operation: Operation) -> error::ApiResult<()> {
         match (&*self.access, &self.caller) {
-            (AccessMode::Guarded(guard), Some(asker)) => guard.authorize_cluster(asker, operation),
+            (AccessMode::Guarded(guard), Some(caller)) => guard.authorize_cluster(caller, operation),
             _ => Ok(()),
         }
     }
@@ -146,7 +146,7 @@ impl AdminState {
     /// caller's own Kafka requests.
     fn authorize_describe(&self, kind: ResourceType, name: &str) -> error::ApiResult<()> {
         match (&*self.access, &self.caller) {
-            (AccessMode::Guarded(guard), Some(asker)) => guard.authorize_describe(asker, kind, name),
+            (AccessMode::Guarded(guard), Some(caller)) => guard.authorize_describe(caller, kind, name),
             _ => Ok(()),
         }
     }
@@ -180,8 +180,8 @@ pub fn router(state: AdminState) -> Router {
         .merge(routes::router())
         .layer(axum::middleware::from_fn(evidence::add_warnings))
         // These routes report unreachable nodes in their bodies, so they need no `Warning` header.
-        .route("/clusters/{cluster_id}/picture", get(picture::get_picture))
-        .route("/clusters/{cluster_id}/events", get(picture::follow_events))
+        .route("/clusters/{cluster_id}/picture", get(snapshot::get_picture))
+        .route("/clusters/{cluster_id}/events", get(snapshot::follow_events))
         .layer(axum::middleware::from_fn_with_state(
             Arc::<idempotency::IdempotencyCache>::default(),
             idempotency::deduplicate,

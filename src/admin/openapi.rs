@@ -8,7 +8,7 @@ use utoipa::openapi::{RefOr, Response};
 
 use super::error_statuses::{self, ErrorStatus};
 use super::routes::Routes;
-use super::{cluster, configs, consumers, groups, health, picture, scrape, topics};
+use super::{cluster, configs, consumers, groups, health, scrape, snapshot, topics};
 
 /// The documented routes. A test checks that the router has the same ones.
 #[derive(OpenApi)]

@@ -263,7 +263,7 @@ mod tests {
             validate_only: bool,
         }
         let read = async |body: &'static str| {
-            Body::<Options>::from_request(Request::new(body.into()), &()).await.map(|Body(wish)| wish.validate_only)
+            Body::<Options>::from_request(Request::new(body.into()), &()).await.map(|Body(target)| target.validate_only)
         };
         assert_eq!(read(r#"{"validate_only": true}"#).await.ok(), Some(true));
         assert_eq!((read("").await.ok(), read("null").await.ok()), (Some(false), Some(false)));

@@ -21,8 +21,8 @@ pub(super) async fn serve(State(state): State<AdminState>, Caller(caller): Calle
     caller.authorize_cluster(Operation::Describe)?;
     let mut page = Page::default();
     page.add(&metrics::BUILD_INFO, &[("version", env!("CARGO_PKG_VERSION"))], 1.0);
-    let (told, ()) = tokio::join!(kminion::fetch(&state), group_lag::collect(&state, &mut page));
-    told.iter().for_each(|told| kminion::collect(told, &mut page));
+    let (reported, ()) = tokio::join!(kminion::fetch(&state), group_lag::collect(&state, &mut page));
+    reported.iter().for_each(|reported| kminion::collect(reported, &mut page));
     // This is slow with tens of thousands of partitions, so run it on a blocking thread where it cannot delay requests.
     let rendered = tokio::task::spawn_blocking(move || {
         state.metrics.collect(&mut page);

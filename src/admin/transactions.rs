@@ -175,8 +175,8 @@ pub(super) async fn last_stable_offset(
     let (cluster, topic) = fetch_topic(&state, &base, &path.cluster_id, &path.topic_name).await?;
     find_partition(&topic, path.partition_id)?;
     let at = (path.topic_name.clone(), path.partition_id);
-    let answer = transactions::held_back(&state.cluster, std::slice::from_ref(&at)).await?;
-    if let Some(((topic, partition), refusal)) = answer.untold.into_iter().next() {
+    let response = transactions::held_back(&state.cluster, std::slice::from_ref(&at)).await?;
+    if let Some(((topic, partition), refusal)) = response.untold.into_iter().next() {
         return Err(refusal.about(format!("cannot get the last stable offset of {topic}-{partition}")).into());
     }
     let held = |held: HeldBack| HeldBackData {
@@ -191,7 +191,7 @@ pub(super) async fn last_stable_offset(
         cluster_id: path.cluster_id,
         topic_name: path.topic_name,
         partition_id: path.partition_id,
-        held_back: answer.held_back.into_iter().next().map(held),
+        held_back: response.held_back.into_iter().next().map(held),
     };
     let place = partition_place(&cluster, &at.0, at.1).join("last-stable-offset");
     Ok(Json(Resource::new("KafkaLastStableOffset", &place, data)))

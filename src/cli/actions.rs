@@ -4,7 +4,7 @@
 use serde::Serialize;
 
 use super::error::{CliError, Exit};
-use super::output::{Output, say};
+use super::output::{Output, print_out};
 use super::table::Table;
 use logbus_cli_common::terminal::cell;
 
@@ -68,14 +68,14 @@ impl<'a> Actions<'a> {
     }
 
     /// Prints a sentence, unless the output is meant for a program.
-    pub fn print(&self, sentence: &str) -> Result<(), CliError> {
-        if self.is_human_readable() { say(&format!("{}\n", cell(sentence))) } else { Ok(()) }
+    pub fn print(&self, message: &str) -> Result<(), CliError> {
+        if self.is_human_readable() { print_out(&format!("{}\n", cell(message))) } else { Ok(()) }
     }
 
     /// Records that the action succeeded (or would, in a dry run) and prints `sentence`.
-    pub fn succeeded(&mut self, name: &str, sentence: &str) -> Result<(), CliError> {
+    pub fn succeeded(&mut self, name: &str, message: &str) -> Result<(), CliError> {
         self.record(name, None, None);
-        self.print(sentence)
+        self.print(message)
     }
 
     /// Adds a field to the last action in the document.
@@ -86,9 +86,9 @@ impl<'a> Actions<'a> {
     }
 
     /// Like [`Self::succeeded`], for a result that expires at `expires_ms`.
-    pub fn succeeded_until(&mut self, name: &str, expires_ms: i64, sentence: &str) -> Result<(), CliError> {
+    pub fn succeeded_until(&mut self, name: &str, expires_ms: i64, message: &str) -> Result<(), CliError> {
         self.record(name, Some(expires_ms), None);
-        self.print(sentence)
+        self.print(message)
     }
 
     /// Records success for several resources without printing anything.
@@ -127,7 +127,7 @@ impl<'a> Actions<'a> {
                 |_, _| table(&self.actions),
             )?;
         } else if self.dry_run && exit != Exit::Failed {
-            say(&format!("Nothing was changed: {apply_hint}.\n"))?;
+            print_out(&format!("Nothing was changed: {apply_hint}.\n"))?;
         }
         Ok(exit)
     }

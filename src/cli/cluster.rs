@@ -91,7 +91,7 @@ fn summarize(results: Vec<(String, Result<(), LocalError>)>) -> Result<Exit, Cli
     let mut failed = 0;
     for (message, result) in results {
         match result {
-            Ok(()) => super::output::say(&format!("{message}\n"))?,
+            Ok(()) => super::output::print_out(&format!("{message}\n"))?,
             Err(e) => {
                 failed += 1;
                 CliError::from(e).print();

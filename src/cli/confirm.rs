@@ -12,11 +12,11 @@ pub fn is_interactive() -> bool {
 /// Asks a yes-or-no question on the terminal, and fails unless the answer is yes.
 pub fn ask(question: &str) -> Result<(), CliError> {
     write!(io::stderr(), "{question} [y/N] ")?;
-    let mut answer = String::new();
-    if io::stdin().read_line(&mut answer)? == 0 {
+    let mut response = String::new();
+    if io::stdin().read_line(&mut response)? == 0 {
         note!("");
     }
-    if matches!(answer.trim().to_ascii_lowercase().as_str(), "y" | "yes") {
+    if matches!(response.trim().to_ascii_lowercase().as_str(), "y" | "yes") {
         return Ok(());
     }
     Err(CliError::failed("cancelled; nothing was changed").with_hint("--yes makes the change without asking"))

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use super::app::command;
 use super::complete::scripts::{Shell, script};
 use super::error::{CliError, Exit};
-use super::output::say;
+use super::output::print_out;
 
 /// Print a shell completion script
 #[derive(Debug, clap::Args)]
@@ -30,7 +30,7 @@ pub struct ManArgs {
 impl CompletionsArgs {
     /// Runs the command.
     pub fn run(self) -> Result<Exit, CliError> {
-        say(&script(self.shell))?;
+        print_out(&script(self.shell))?;
         Ok(Exit::Done)
     }
 }
@@ -50,7 +50,7 @@ impl ManArgs {
         }
         let name = std::iter::once("logbus").chain(self.words.iter().map(String::as_str)).collect::<Vec<_>>().join("-");
         match pages.into_iter().find(|(file, _)| *file == format!("{name}.1")) {
-            Some((_, text)) => say(&text)?,
+            Some((_, text)) => print_out(&text)?,
             None => {
                 let words = self.words.join(" ");
                 return Err(CliError::usage(format!("unknown command `{words}`")).with_hint("logbus --help"));

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::connect::{Connect, block_on};
 use super::error::{CliError, Exit};
-use super::output::{Output, say};
+use super::output::{Output, print_out};
 use super::table::Table;
 use logbus_client::ClientConfig;
 use logbus_ops::doctor::{Checkup, Health, Report, Step, check, node as nodes};
@@ -49,7 +49,7 @@ impl Args {
         let (is_table, mut written) = (self.output.is_table() && !self.output.is_arranged(), Ok(()));
         let mut show = |step: &Step| {
             if is_table && written.is_ok() {
-                written = say(&line(step));
+                written = print_out(&line(step));
             }
         };
         let report = match &self.node {

@@ -139,7 +139,7 @@ impl Args {
 
     /// Returns whether the lag cannot be compared with the limits. Unavailable partitions are reported separately.
     fn is_indeterminate(&self, row: &TopicLag) -> bool {
-        let has_no_time = |p: &lag::JudgedPartition| p.lag_ms.is_none() && p.lag.is_some_and(|lag| lag > 0);
+        let has_no_time = |p: &lag::PartitionVerdict| p.lag_ms.is_none() && p.lag.is_some_and(|lag| lag > 0);
         row.is_past_end() || self.max_time.is_some() && row.partitions.iter().any(has_no_time)
     }
 }

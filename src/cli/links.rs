@@ -7,7 +7,7 @@ use clap::Subcommand;
 
 use super::error::{CliError, Exit};
 use super::kafka;
-use super::output::{Listing, say};
+use super::output::{Listing, print_out};
 use super::table::Table;
 use logbus_machine::links::{self, Link, LinkState};
 use logbus_model::plural;
@@ -79,7 +79,7 @@ impl ChangeArgs {
                     }
                     created += 1;
                     let verb = if self.dry_run { "would link" } else { "linked" };
-                    say(&format!("{verb} {}\n", link.path.display()))?;
+                    print_out(&format!("{verb} {}\n", link.path.display()))?;
                 }
                 LinkState::Ours => existing += 1,
                 LinkState::Foreign => {
@@ -109,7 +109,7 @@ impl ChangeArgs {
                 links::remove(link).map_err(|error| CliError::file("remove", &link.path, &error))?;
             }
             removed += 1;
-            say(&format!("{} {}\n", if self.dry_run { "would remove" } else { "removed" }, link.path.display()))?;
+            print_out(&format!("{} {}\n", if self.dry_run { "would remove" } else { "removed" }, link.path.display()))?;
         }
         note!("{} {}", plural(removed, "link"), if self.dry_run { "to remove" } else { "removed" });
         Ok(Exit::Done)

@@ -166,7 +166,7 @@ impl Output {
         names: impl FnOnce() -> Vec<String>,
         table: impl Fn(bool, Style) -> Table,
     ) -> Result<(), CliError> {
-        say(&self.render(kind, data, names, table)?)
+        print_out(&self.render(kind, data, names, table)?)
     }
 
     /// Returns the text that [`Output::show`] prints.
@@ -251,14 +251,14 @@ impl Output {
         table: impl Fn(bool, Style) -> Table,
     ) -> Result<(), CliError> {
         if self.is_table() && !self.is_arranged() {
-            return say(&page(self.is_wide()));
+            return print_out(&page(self.is_wide()));
         }
         self.show(kind, data, names, table)
     }
 
     /// Prints a document that has no rows.
     pub fn document<T: Serialize + ?Sized>(&self, kind: &'static str, data: &T) -> Result<(), CliError> {
-        say(&self.document_text(kind, data)?)
+        print_out(&self.document_text(kind, data)?)
     }
 
     fn document_text<T: Serialize + ?Sized>(&self, kind: &'static str, data: &T) -> Result<String, CliError> {
@@ -345,7 +345,7 @@ fn to_value<T: Serialize + ?Sized>(data: &T) -> Result<Value, CliError> {
 
 /// Prints one JSON document.
 pub fn print_json<T: Serialize + ?Sized>(kind: &'static str, data: &T) -> Result<(), CliError> {
-    say(&json_text(kind, data)?)
+    print_out(&json_text(kind, data)?)
 }
 
 fn json_text<T: Serialize + ?Sized>(kind: &'static str, data: &T) -> Result<String, CliError> {
@@ -366,7 +366,7 @@ fn escape_controls(json: &str) -> Cow<'_, str> {
 }
 
 /// Writes to stdout. Exits quietly if the reader has closed the pipe, as `head` does.
-pub fn say(text: &str) -> Result<(), CliError> {
+pub fn print_out(text: &str) -> Result<(), CliError> {
     let text = terminal::for_out(text);
     if watch::capture_stdout(&text) {
         return Ok(());

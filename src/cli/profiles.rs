@@ -8,7 +8,7 @@ mod show;
 use clap::Subcommand;
 
 use super::error::{CliError, Exit};
-use super::output::say;
+use super::output::print_out;
 use logbus_machine::profiles::{ProfileError, Profiles};
 
 /// Subcommands of `logbus profiles`.
@@ -65,8 +65,8 @@ impl UseArgs {
     fn run(self) -> Result<Exit, CliError> {
         Profiles::of_user()?.choose(self.name.as_deref())?;
         match self.name {
-            Some(name) => say(&format!("now using profile {name}\n"))?,
-            None => say("no profile is in use\n")?,
+            Some(name) => print_out(&format!("now using profile {name}\n"))?,
+            None => print_out("no profile is in use\n")?,
         }
         Ok(Exit::Done)
     }
@@ -78,7 +78,7 @@ impl DeleteArgs {
         let mut failed = 0;
         for name in &self.names {
             match profiles.delete(name) {
-                Ok(()) => say(&format!("deleted profile {name}\n"))?,
+                Ok(()) => print_out(&format!("deleted profile {name}\n"))?,
                 Err(error) => {
                     failed += 1;
                     CliError::from(error).print();

@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use clap::{Subcommand, ValueEnum};
 
 use super::error::{CliError, Exit};
-use super::output::{print_json, say};
+use super::output::{print_json, print_out};
 use logbus_model::plural;
 use logbus_sim::{Options, SeedReport, run_seed};
 use report::Totals;
@@ -77,7 +77,7 @@ impl Args {
             totals.add(&report);
             if !report.holds() {
                 if self.output == OutputFormat::Text {
-                    say(&report::failure(&report))?;
+                    print_out(&report::failure(&report))?;
                 }
                 failed.push(report);
             }
@@ -92,7 +92,7 @@ impl Args {
             OutputFormat::Json => {
                 print_json("simulation", &report::SimulationReport { totals: &totals, failed: &failed })?
             }
-            OutputFormat::Text => say(&totals.to_text())?,
+            OutputFormat::Text => print_out(&totals.to_text())?,
         }
         if let Some(first) = failed.first() {
             let error =

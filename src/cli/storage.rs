@@ -6,7 +6,7 @@ mod info;
 use clap::Subcommand;
 
 use super::error::{CliError, Exit};
-use super::output::say;
+use super::output::print_out;
 use logbus_model::Uuid;
 
 /// Subcommands of `logbus storage`.
@@ -25,7 +25,7 @@ impl Verb {
     pub fn run(self) -> Result<Exit, CliError> {
         match self {
             Verb::RandomUuid => {
-                say(&format!("{}\n", Uuid::random()))?;
+                print_out(&format!("{}\n", Uuid::random()))?;
                 Ok(Exit::Done)
             }
             Verb::Format(args) => args.run(),

@@ -25,7 +25,7 @@ use logbus_ops::transactions::Described;
 use logbus_tui::{self as tui, Options, Screen, TopError};
 use logbus_watch::findings::MissingData;
 use logbus_watch::recording::{Player, Recording};
-use logbus_watch::{ClusterSource, Document, Picture};
+use logbus_watch::{ClusterSnapshot, ClusterSource, Document};
 
 /// Show a live dashboard of the cluster
 ///
@@ -113,10 +113,10 @@ struct Tabs<'a> {
 }
 
 impl Tabs<'_> {
-    fn new(picture: &Picture) -> Tabs<'_> {
-        let snapshot = &picture.snapshot;
+    fn new(cluster: &ClusterSnapshot) -> Tabs<'_> {
+        let snapshot = &cluster.snapshot;
         Tabs {
-            picture: picture.document(),
+            picture: cluster.document(),
             moves: snapshot.moves.as_ref().map(|moves| moves.partitions.as_slice()),
             quorum: snapshot.quorum.as_ref(),
             transactions: snapshot.transactions.as_deref(),
@@ -162,8 +162,8 @@ impl Args {
         let result = match self.output {
             OutputFormat::Table => runtime.block_on(tui::run(source, runner, options)),
             OutputFormat::Json => match runtime.block_on(tui::poll_once(source, options)) {
-                Ok((picture, missing)) => {
-                    Output::json().show("top", &Tabs::new(&picture), Vec::new, |_, _| Table::new(&[]))?;
+                Ok((snapshot, missing)) => {
+                    Output::json().show("top", &Tabs::new(&snapshot), Vec::new, |_, _| Table::new(&[]))?;
                     Ok(missing)
                 }
                 Err(error) => Err(error),
@@ -199,9 +199,9 @@ fn replay(path: &Path, at: Option<&str>, output: OutputFormat, options: Options)
         .map_err(|e| CliError::failed(e.to_string()).with_hint("create a recording with `logbus top --record FILE`"))?;
     let at = at.map(|text| tui::moment_of(&recording, text)).transpose().map_err(CliError::usage)?;
     if output == OutputFormat::Json {
-        let (mut picture, (_, until)) = (Picture::default(), recording.span());
-        Player::new(recording).seek(&mut picture, at.unwrap_or(until)).map_err(CliError::failed)?;
-        Output::json().show("top", &Tabs::new(&picture), Vec::new, |_, _| Table::new(&[]))?;
+        let (mut snapshot, (_, until)) = (ClusterSnapshot::default(), recording.span());
+        Player::new(recording).seek(&mut snapshot, at.unwrap_or(until)).map_err(CliError::failed)?;
+        Output::json().show("top", &Tabs::new(&snapshot), Vec::new, |_, _| Table::new(&[]))?;
         return Ok(Exit::Done);
     }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;

@@ -7,7 +7,7 @@ use indicatif::ProgressBar;
 use super::connect::{Connect, block_on};
 use super::display;
 use super::error::{CliError, Exit};
-use super::output::say;
+use super::output::print_out;
 use logbus_cli_common::terminal::{line_for_err, supports_progress_bar};
 use logbus_client::Cluster;
 use logbus_ops::OpsError;
@@ -162,7 +162,7 @@ impl Args {
         match outcome {
             Ok(()) => {
                 if !self.quiet {
-                    say(&format!("{} after {waited}\n", self.until))?;
+                    print_out(&format!("{} after {waited}\n", self.until))?;
                 }
                 Ok(Exit::Done)
             }

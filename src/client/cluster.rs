@@ -272,7 +272,7 @@ impl Cluster {
         loop {
             match self.find_coordinator(kind, name).await {
                 Err(e) if e.code().is_some_and(super::routing::is_transient) && backoff.pause().await => {}
-                answer => return answer,
+                response => return response,
             }
         }
     }
@@ -344,7 +344,7 @@ impl Cluster {
                 {
                     reconnects += 1;
                 }
-                answer => return answer,
+                response => return response,
             }
         }
     }
@@ -457,21 +457,21 @@ mod tests {
     async fn finds_a_new_coordinator_when_the_old_one_is_unreachable() {
         let dead = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
         let mut lookups = 0;
-        let cluster = scripted::cluster(move |asked| match asked.key {
+        let cluster = scripted::cluster(move |requested| match requested.key {
             ApiKey::FindCoordinator if lookups == 0 => {
                 lookups += 1;
                 let (host, port) = (dead.ip().to_string(), i32::from(dead.port()));
                 let gone = Coordinator { key: "g".into(), node_id: 9, host, port, ..Default::default() };
-                asked.answer(&FindCoordinatorResponse { coordinators: vec![gone], ..Default::default() })
+                requested.answer(&FindCoordinatorResponse { coordinators: vec![gone], ..Default::default() })
             }
             ApiKey::DeleteGroups => {
                 let results = vec![DeletableGroupResult::default()];
-                asked.answer(&DeleteGroupsResponse { results, ..Default::default() })
+                requested.answer(&DeleteGroupsResponse { results, ..Default::default() })
             }
             _ => None,
         });
         let request = DeleteGroupsRequest { groups_names: vec!["g".into()] };
-        let answer = cluster.await.request(Target::Group("g"), &request).await.unwrap();
-        assert_eq!(answer.results.len(), 1);
+        let response = cluster.await.request(Target::Group("g"), &request).await.unwrap();
+        assert_eq!(response.results.len(), 1);
     }
 }

@@ -160,7 +160,7 @@ impl ClientConfig {
 
     /// Returns how long a change waits for an active controller: the whole timeout if [`ClientConfig::wait_for`] set it.
     pub(super) fn election_timeout(&self) -> Duration {
-        let was_raised = self.patience.is_some_and(|patience| patience > DEFAULT_RESPONSE_TIMEOUT);
+        let was_raised = self.patience.is_some_and(|timeout| timeout > DEFAULT_RESPONSE_TIMEOUT);
         if was_raised { self.api_timeout } else { self.api_timeout.min(DEFAULT_ELECTION_TIMEOUT) }
     }
 

@@ -145,7 +145,7 @@ impl Connection {
     async fn establish(address: &str, config: &ClientConfig) -> Result<Connection> {
         // The timeout of each step except DNS resolution, where the resolver may have to try a second server.
         let step_timeout =
-            config.patience.map_or(config.connect_timeout, |patience| patience.min(config.connect_timeout));
+            config.patience.map_or(config.connect_timeout, |timeout| timeout.min(config.connect_timeout));
         let own = config.in_process.as_ref().filter(|own| own.address == address);
         let connector = config.in_process.as_ref().and_then(|own| own.reach.as_ref());
         let stream = match (own, connector) {

@@ -61,8 +61,8 @@ mod tests {
     #[test]
     fn an_interactive_client_limits_each_outage_to_the_api_timeout() {
         let config = ClientConfig::new(vec![]).impatient();
-        let (mut outage, begun) = (Outage::new(&config), Instant::now());
-        let at = |operations: u32| begun + config.api_timeout * operations;
+        let (mut outage, started) = (Outage::new(&config), Instant::now());
+        let at = |operations: u32| started + config.api_timeout * operations;
         for first in [0, 1] {
             outage.should_retry(Ok(()), at(first)).unwrap();
             assert!(outage.should_retry(refused(ErrorCode::NotCoordinator), at(first)).unwrap());

@@ -128,7 +128,7 @@ mod tests {
         builder.build().unwrap()
     }
 
-    fn answer(records: Vec<u8>, error_code: i16) -> FetchResponse {
+    fn fetch_response(records: Vec<u8>, error_code: i16) -> FetchResponse {
         let partitions = vec![PartitionData { records: Some(records.into()), error_code, ..Default::default() }];
         let topic = FetchableTopicResponse { topic: "t".into(), partitions, ..Default::default() };
         FetchResponse { responses: vec![topic], ..Default::default() }
@@ -136,7 +136,7 @@ mod tests {
 
     #[test]
     fn interpolates_timestamps_from_the_batch_header() {
-        let truncated = answer(batch()[..HEADER_LEN].to_vec(), 0);
+        let truncated = fetch_response(batch()[..HEADER_LEN].to_vec(), 0);
         for (offset, time) in [(12, 10_000), (40, 10_000), (41, 11_000), (42, 12_000)] {
             let items = [(("t".to_owned(), 0), offset)];
             assert_eq!(
@@ -155,7 +155,7 @@ mod tests {
             ..BuilderOptions::default()
         });
         builder.append(&RecordToWrite { timestamp: TimestampMs(10_000), ..RecordToWrite::default() });
-        let found = times(&[(("t".to_owned(), 0), 0)], &answer(builder.build().unwrap(), 0));
+        let found = times(&[(("t".to_owned(), 0), 0)], &fetch_response(builder.build().unwrap(), 0));
         assert_eq!(found.into_values().collect::<Vec<_>>(), [Peeked::Written(90_000)]);
     }
 
@@ -165,14 +165,14 @@ mod tests {
         let (id, epoch) = (ProducerId(7), ProducerEpoch(0));
         let marker = end_txn_batch(id, epoch, end, TimestampMs(9), Offset(43), LeaderEpoch(0));
         let items = [(("t".to_owned(), 0), 43)];
-        assert_eq!(times(&items, &answer(marker, 0)).into_values().collect::<Vec<_>>(), [Peeked::Marker(44)]);
+        assert_eq!(times(&items, &fetch_response(marker, 0)).into_values().collect::<Vec<_>>(), [Peeked::Marker(44)]);
     }
 
     #[test]
     fn ignores_short_failed_and_unrequested_partitions() {
         let items = [(("t".to_owned(), 0), 40)];
-        assert!(times(&items, &answer(batch()[..HEADER_LEN - 1].to_vec(), 0)).is_empty());
-        assert!(times(&items, &answer(batch(), 6)).is_empty());
-        assert!(times(&[], &answer(batch(), 0)).is_empty());
+        assert!(times(&items, &fetch_response(batch()[..HEADER_LEN - 1].to_vec(), 0)).is_empty());
+        assert!(times(&items, &fetch_response(batch(), 6)).is_empty());
+        assert!(times(&[], &fetch_response(batch(), 0)).is_empty());
     }
 }

@@ -383,7 +383,7 @@ impl Producer {
             self.in_flight.spawn(async move {
                 let connection = cluster.connection(Target::Broker(leader)).await;
                 let was_connected = connection.is_ok();
-                let answer = match connection {
+                let response = match connection {
                     Ok(connection) if acks == 0 => connection.send_unanswered(&request).await.map(|()| None),
                     Ok(connection) => match connection.version_of::<ProduceRequest>() {
                         Ok(version) => connection.send_in(&request, version.min(cap), timeout).await.map(Some),
@@ -391,20 +391,20 @@ impl Producer {
                     },
                     Err(e) => Err(e),
                 };
-                ProduceOutcome { leader, batches, was_connected, result: answer }
+                ProduceOutcome { leader, batches, was_connected, result: response }
             });
         }
         any
     }
 
-    fn complete(&mut self, ProduceOutcome { leader, batches, was_connected, result: answer }: ProduceOutcome) {
+    fn complete(&mut self, ProduceOutcome { leader, batches, was_connected, result: reply }: ProduceOutcome) {
         // Even with `retries=0`, a batch gets one real attempt.
         let may_retry = self.config.retries || !was_connected;
         if let Some(n) = self.requests.get_mut(&leader) {
             *n -= 1;
         }
         for (topic, partition, batch) in batches {
-            let verdict = match &answer {
+            let verdict = match &reply {
                 Ok(None) => Ok(-1),
                 Ok(Some(response)) => match find(response, &topic, partition) {
                     Some(p) => match ErrorCode::from_code(p.error_code) {

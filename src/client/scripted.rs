@@ -59,7 +59,9 @@ impl MockRequest {
         };
         let topics = match self.read::<MetadataRequest>().topics {
             None => topics.to_vec(),
-            Some(asked) => asked.into_iter().map(|t| named(&t.name).unwrap_or_else(|| missing(t.name))).collect(),
+            Some(requested) => {
+                requested.into_iter().map(|t| named(&t.name).unwrap_or_else(|| missing(t.name))).collect()
+            }
         };
         let (host, port) = (self.local_address.ip().to_string(), i32::from(self.local_address.port()));
         let broker = MetadataResponseBroker { node_id: NODE, host, port, ..Default::default() };

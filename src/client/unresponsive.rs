@@ -273,13 +273,13 @@ mod tests {
         use logbus_wire::messages::describe_quorum::DescribeQuorumResponse;
         let timed_out = ErrorCode::RequestTimedOut.code();
         let (mut creates, mut describes) = ([timed_out, timed_out, 0].into_iter(), [timed_out, 0].into_iter());
-        let broker = scripted::cluster(move |asked| match asked.key {
+        let broker = scripted::cluster(move |requested| match requested.key {
             ApiKey::CreateTopics => {
                 let topics = vec![CreatableTopicResult { error_code: creates.next()?, ..Default::default() }];
-                asked.answer(&CreateTopicsResponse { topics, ..Default::default() })
+                requested.answer(&CreateTopicsResponse { topics, ..Default::default() })
             }
             ApiKey::DescribeQuorum => {
-                asked.answer(&DescribeQuorumResponse { error_code: describes.next()?, ..Default::default() })
+                requested.answer(&DescribeQuorumResponse { error_code: describes.next()?, ..Default::default() })
             }
             _ => None,
         });

@@ -253,7 +253,7 @@ mod tests {
 
     #[test]
     fn error_messages_match_kafka() {
-        for (name, value, said) in [
+        for (name, value, message) in [
             ("retention.ms", "x", "Invalid value x for configuration retention.ms: Not a number of type LONG"),
             ("retention.ms", "-2", "Invalid value -2 for configuration retention.ms: Value must be at least -1"),
             ("retention.ms", "", "Invalid value  for configuration retention.ms: Not a number of type LONG"),
@@ -309,7 +309,7 @@ mod tests {
             ),
             ("foo", "x", "Unknown topic config name: foo"),
         ] {
-            assert_eq!(refusal(name, value), said);
+            assert_eq!(refusal(name, value), message);
         }
     }
 
@@ -334,7 +334,7 @@ mod tests {
     #[test]
     fn min_compaction_lag_cannot_exceed_max_even_if_one_is_inherited() {
         let broker = BrokerConfig::standalone();
-        let said = |broker: &BrokerConfig, own: &[(&str, &str)]| {
+        let message = |broker: &BrokerConfig, own: &[(&str, &str)]| {
             validate_topic_configs(broker, own.iter().copied()).map_err(|refusal| refusal.to_string())
         };
         let crossed = |least, most| {
@@ -343,30 +343,30 @@ mod tests {
             ))
         };
         let both = [("min.compaction.lag.ms", "5"), ("max.compaction.lag.ms", "2")];
-        assert_eq!(said(&broker, &both), crossed(5, 2));
+        assert_eq!(message(&broker, &both), crossed(5, 2));
         let with_min_lag = broker.with_dynamic([("log.cleaner.min.compaction.lag.ms", "1000")], []).unwrap();
-        assert_eq!(said(&with_min_lag, &both[1..]), crossed(1000, 2));
-        assert_eq!(said(&broker, &both[1..]), Ok(()));
-        assert_eq!(said(&with_min_lag, &[("retention.ms", "5")]), Ok(()));
+        assert_eq!(message(&with_min_lag, &both[1..]), crossed(1000, 2));
+        assert_eq!(message(&broker, &both[1..]), Ok(()));
+        assert_eq!(message(&with_min_lag, &[("retention.ms", "5")]), Ok(()));
     }
 
     #[test]
     fn groups_stay_within_the_bounds_of_the_broker() {
-        let said = |name: &str, value: &str| {
+        let message = |name: &str, value: &str| {
             validate_group_configs(&BrokerConfig::standalone(), [(name, value)]).map_err(|refusal| refusal.to_string())
         };
         let range = |text: &str| Err(format!("{text} inclusive."));
-        assert_eq!(said("consumer.session.timeout.ms", "50000"), Ok(()));
+        assert_eq!(message("consumer.session.timeout.ms", "50000"), Ok(()));
         assert_eq!(
-            said("consumer.session.timeout.ms", "1"),
+            message("consumer.session.timeout.ms", "1"),
             range("consumer.session.timeout.ms must be in the range 45000 to 60000")
         );
         assert_eq!(
-            said("share.delivery.count.limit", "50"),
+            message("share.delivery.count.limit", "50"),
             range("share.delivery.count.limit must be in the range 2 to 10")
         );
         let most = "streams.num.standby.replicas must be less than or equal to 2".to_owned();
-        assert_eq!(said("streams.num.standby.replicas", "5"), Err(most));
+        assert_eq!(message("streams.num.standby.replicas", "5"), Err(most));
     }
 
     #[test]
@@ -380,7 +380,7 @@ mod tests {
         ] {
             assert_eq!(validate_client_metrics_config(name, value), Ok(()), "{name}={value}");
         }
-        for (name, value, said) in [
+        for (name, value, message) in [
             (
                 "interval.ms",
                 "99",
@@ -395,7 +395,7 @@ mod tests {
             ("metrics", "a,,b", "Configuration 'metrics' values must not be empty."),
             ("foo", "1", "Unknown client metrics configuration: foo"),
         ] {
-            assert_eq!(validate_client_metrics_config(name, value).unwrap_err().to_string(), said);
+            assert_eq!(validate_client_metrics_config(name, value).unwrap_err().to_string(), message);
         }
     }
 

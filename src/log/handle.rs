@@ -226,7 +226,7 @@ impl Log {
     /// Like [`Log::fence_on_error`], except for a disk-full error, which changes nothing and can be retried.
     pub(super) fn fence_unless_disk_full<T>(&mut self, result: Result<T, LogError>) -> Result<T, LogError> {
         match result {
-            Err(fault) if fault.is_full() => Err(fault),
+            Err(error) if error.is_full() => Err(error),
             result => self.fence_on_error(result),
         }
     }

@@ -203,12 +203,12 @@ impl Segment {
             Ok(end) => end,
             Err(errno) => {
                 let path = self.path(FileKind::Log);
-                let fault = Err(errno).at("write to", &path);
-                if matches!(&fault, Err(fault) if fault.is_full()) {
+                let error = Err(errno).at("write to", &path);
+                if matches!(&error, Err(fault) if fault.is_full()) {
                     // The log continues from its old end, so remove any partial write.
                     file.set_len(self.size).at("truncate", &path)?;
                 }
-                return fault;
+                return error;
             }
         };
         self.size = end;

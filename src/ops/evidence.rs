@@ -229,7 +229,7 @@ mod tests {
         DescribeQuorumResponsePartitionData, DescribeQuorumResponseTopicData,
     };
 
-    fn answer(leader_id: i32, error: ErrorCode, message: &str) -> Result<DescribeQuorumResponse, ClientError> {
+    fn response_of(leader_id: i32, error: ErrorCode, message: &str) -> Result<DescribeQuorumResponse, ClientError> {
         let partitions = vec![DescribeQuorumResponsePartitionData { leader_id, ..Default::default() }];
         Ok(DescribeQuorumResponse {
             error_code: error.code(),
@@ -242,21 +242,24 @@ mod tests {
     #[test]
     fn only_a_leader_id_or_an_authorization_error_proves_an_active_controller() {
         let metadata = Metadata { controller: 2, ..Default::default() };
-        assert_eq!(active_controller(answer(3, ErrorCode::None, ""), &metadata), Ok(Some(3)));
-        assert_eq!(active_controller(answer(-1, ErrorCode::ClusterAuthorizationFailed, ""), &metadata), Ok(Some(2)));
-        assert_eq!(active_controller(answer(-1, ErrorCode::None, ""), &metadata), Err(None));
+        assert_eq!(active_controller(response_of(3, ErrorCode::None, ""), &metadata), Ok(Some(3)));
+        assert_eq!(
+            active_controller(response_of(-1, ErrorCode::ClusterAuthorizationFailed, ""), &metadata),
+            Ok(Some(2))
+        );
+        assert_eq!(active_controller(response_of(-1, ErrorCode::None, ""), &metadata), Err(None));
         let message =
-            active_controller(answer(3, ErrorCode::NotController, "no active controller since noon"), &metadata);
+            active_controller(response_of(3, ErrorCode::NotController, "no active controller since noon"), &metadata);
         assert_eq!(message, Err(Some("no active controller since noon".to_owned())));
     }
 
     /// Returns a client with a long timeout, for a cluster whose controller responds after the default timeout.
     async fn slow_controller() -> Cluster {
-        let slow = scripted::cluster(|asked| match asked.key {
-            ApiKey::DescribeCluster => asked.answer(&DescribeClusterResponse::default()),
+        let slow = scripted::cluster(|requested| match requested.key {
+            ApiKey::DescribeCluster => requested.answer(&DescribeClusterResponse::default()),
             ApiKey::DescribeQuorum => {
                 tokio::task::block_in_place(|| std::thread::sleep(2 * RESPONSE_TIMEOUT));
-                asked.answer(&answer(3, ErrorCode::None, "").unwrap())
+                requested.answer(&response_of(3, ErrorCode::None, "").unwrap())
             }
             _ => None,
         });

@@ -67,7 +67,7 @@ pub struct TopicLag {
     /// The partitions that the verdict applies to, largest lag first. Empty if it applies to all.
     pub worst: Vec<i32>,
     /// The lag and verdict of each partition.
-    pub partitions: Vec<JudgedPartition>,
+    pub partitions: Vec<PartitionVerdict>,
 }
 
 impl TopicLag {
@@ -116,7 +116,7 @@ impl TopicLag {
     /// Returns the lag without the partitions whose lag is unknown, and without those in which only transaction markers
     /// and aborted records are left.
     pub fn min_unread(&self) -> i64 {
-        let has_records = |p: &&JudgedPartition| p.lag_ms != Some(0) || p.waiting_since_ms.is_some();
+        let has_records = |p: &&PartitionVerdict| p.lag_ms != Some(0) || p.waiting_since_ms.is_some();
         self.partitions.iter().filter(has_records).filter_map(|p| p.lag).sum()
     }
 
@@ -128,7 +128,7 @@ impl TopicLag {
 
 /// A group's position in one partition, with its verdict.
 #[derive(Clone, Debug, Serialize)]
-pub struct JudgedPartition {
+pub struct PartitionVerdict {
     /// The offsets and the lag.
     #[serde(flatten)]
     pub standing: PartitionLag,
@@ -142,7 +142,7 @@ pub struct JudgedPartition {
     pub verdict: Verdict,
 }
 
-impl Deref for JudgedPartition {
+impl Deref for PartitionVerdict {
     type Target = PartitionLag;
 
     fn deref(&self) -> &PartitionLag {
@@ -328,7 +328,7 @@ fn row(
             Some(reason) => (Verdict::Untold { reason }, None),
             None => evaluate_with(facts, &readers.get(&p.member).copied().unwrap_or_default(), activity),
         };
-        let mut evaluated = JudgedPartition {
+        let mut evaluated = PartitionVerdict {
             standing: (*p).clone(),
             lag_ms: if facts.counted == Some(0) { Some(0) } else { waits_ms },
             waiting_since_ms,
@@ -343,7 +343,7 @@ fn row(
     let out_rates = partitions.iter().filter_map(|(_, facts, activity)| verdict::out_rate(facts, activity));
     let out_rate = out_rates.fold(0.0, |a, b| a + b);
     let in_rate = partitions.iter().filter_map(|(_, facts, _)| facts.in_rate).reduce(|a, b| a + b);
-    let (partitions, drains): (Vec<JudgedPartition>, Vec<Option<f64>>) = partitions.iter().map(evaluated).unzip();
+    let (partitions, drains): (Vec<PartitionVerdict>, Vec<Option<f64>>) = partitions.iter().map(evaluated).unzip();
     let (verdict, worst) = worst_verdict(&partitions);
     TopicLag {
         group: group.group.clone(),
@@ -371,9 +371,9 @@ fn find_partition<'a>(rows: &'a [PartitionLag], wanted: &PartitionLag) -> Option
 
 /// Returns the worst verdict among a topic's partitions, and the partitions that have it, largest lag first. The list
 /// is empty if the verdict applies to all.
-fn worst_verdict(partitions: &[JudgedPartition]) -> (Verdict, Vec<i32>) {
+fn worst_verdict(partitions: &[PartitionVerdict]) -> (Verdict, Vec<i32>) {
     let severity = partitions.iter().map(|p| p.verdict.severity()).max().unwrap_or(0);
-    let mut alike: Vec<&JudgedPartition> = partitions.iter().filter(|p| p.verdict.severity() == severity).collect();
+    let mut alike: Vec<&PartitionVerdict> = partitions.iter().filter(|p| p.verdict.severity() == severity).collect();
     alike.sort_rows_by_key(|p| std::cmp::Reverse(p.lag));
     let verdict = alike.first().map_or(Verdict::Ok, |p| p.verdict.clone());
     if alike.len() == partitions.len() && !(verdict.is_partition_specific() && partitions.len() > 1) {

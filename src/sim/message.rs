@@ -1,7 +1,7 @@
 //! Addresses and messages of the simulated processes. A response repeats the id of its request.
 
 use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset};
-use logbus_state::controller::HeartbeatAnswer;
+use logbus_state::controller::HeartbeatReply;
 use logbus_state::replication::Position;
 use logbus_wire::messages::alter_partition::{AlterPartitionRequest, AlterPartitionResponse};
 
@@ -153,7 +153,7 @@ pub enum Message {
         /// Request id.
         id: u64,
         /// The response or an error.
-        result: Result<HeartbeatAnswer, ErrorCode>,
+        result: Result<HeartbeatReply, ErrorCode>,
     },
     /// A leader proposes ISR changes (AlterPartition).
     Alter {

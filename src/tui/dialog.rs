@@ -94,7 +94,7 @@ pub(super) fn press(dialog: Dialog, key: Key) -> Transition {
             edit(&mut text, key);
             (Some(Dialog::Moment { text }), None)
         }
-        (Dialog::Confirm { foreseen, typed, at }, key) => confirm(foreseen, typed, at, key),
+        (Dialog::Confirm { foreseen: preview, typed, at }, key) => confirm(preview, typed, at, key),
         // The user need not wait, because the outcome is also reported as an event.
         (Dialog::Doing(_) | Dialog::Over { .. }, Key::Enter | Key::Char(_)) => (None, None),
         (dialog, _) => (Some(dialog), None),
@@ -133,20 +133,20 @@ fn start_preview(act: Operation) -> Transition {
     (Some(Dialog::LookingUp(act.clone())), Some(Effect::Foresee(act)))
 }
 
-fn confirm(foreseen: Box<Preview>, mut typed: String, at: usize, key: Key) -> Transition {
-    let wanted = foreseen.act.name_to_type().filter(|_| foreseen.plan.is_some());
+fn confirm(preview: Box<Preview>, mut typed: String, at: usize, key: Key) -> Transition {
+    let wanted = preview.act.name_to_type().filter(|_| preview.plan.is_some());
     let is_confirmed = wanted.map_or(key == Key::Char('y'), |name| key == Key::Enter && typed == name);
-    match (is_confirmed && foreseen.plan.is_some(), wanted.is_some(), key) {
-        (true, ..) => return (Some(Dialog::Doing(foreseen.act.clone())), Some(Effect::CarryOut(foreseen))),
+    match (is_confirmed && preview.plan.is_some(), wanted.is_some(), key) {
+        (true, ..) => return (Some(Dialog::Doing(preview.act.clone())), Some(Effect::CarryOut(preview))),
         (_, true, key) => edit(&mut typed, key),
         (_, _, Key::Char('n' | 'q')) => return (None, None),
-        (_, _, Key::Enter) if foreseen.plan.is_none() => return (None, None),
+        (_, _, Key::Enter) if preview.plan.is_none() => return (None, None),
         _ => {}
     }
     // While a name is being typed, letters do not scroll.
     let is_letter = matches!(key, Key::Char(_)) && wanted.is_some();
-    let at = if is_letter { at } else { move_selection(at, foreseen.sheet.rows.len(), key) };
-    (Some(Dialog::Confirm { foreseen, typed, at }), None)
+    let at = if is_letter { at } else { move_selection(at, preview.sheet.rows.len(), key) };
+    (Some(Dialog::Confirm { foreseen: preview, typed, at }), None)
 }
 
 fn move_selection(at: usize, rows: usize, key: Key) -> usize {
@@ -166,7 +166,7 @@ pub(super) fn show_preview(model: &mut Model, act: Operation, result: OperationR
         return;
     }
     model.dialog = Some(match result {
-        Ok(foreseen) => Dialog::Confirm { foreseen: Box::new(foreseen), typed: String::new(), at: 0 },
+        Ok(preview) => Dialog::Confirm { foreseen: Box::new(preview), typed: String::new(), at: 0 },
         Err(lines) => Dialog::Over { act, is_bad: true, lines },
     });
 }
@@ -200,14 +200,14 @@ mod tests {
     fn confirm_delete_topic(typed: &str) -> Model {
         let act = Operation::DeleteTopic("clicks".into());
         let model = Model { dialog: Some(Dialog::LookingUp(act.clone())), ..Model::default() };
-        let foreseen = Preview {
+        let preview = Preview {
             act: act.clone(),
             says: vec!["would delete clicks".into()],
             sheet: Sheet::default(),
             command: "logbus topics delete clicks --yes".into(),
             plan: Some(Plan::AsOrdered),
         };
-        press(update(model, Event::Foreseen(act, Ok(foreseen))), typed)
+        press(update(model, Event::Foreseen(act, Ok(preview))), typed)
     }
 
     fn press(model: Model, keys: &str) -> Model {

@@ -3,7 +3,7 @@
 use super::dialog::Dialog;
 use super::replay::Replay;
 use super::update::Effect;
-use logbus_watch::Picture;
+use logbus_watch::ClusterSnapshot;
 use logbus_watch::details::{DetailsRequest, DetailsResponse, Reading};
 use logbus_watch::parts::Part;
 
@@ -213,7 +213,7 @@ pub struct Notice {
 #[derive(Clone, Debug, Default)]
 pub struct Model {
     /// The cluster state.
-    pub picture: Picture,
+    pub picture: ClusterSnapshot,
     /// The UI state.
     pub ui: Ui,
     /// The data of the open detail view.

@@ -151,9 +151,9 @@ pub(super) fn refresh(model: &mut Model) {
 }
 
 /// Stores a response if its view is still open.
-pub(super) fn on_details(model: &mut Model, question: &DetailsRequest, answer: Result<DetailsResponse, String>) {
+pub(super) fn on_details(model: &mut Model, question: &DetailsRequest, response: Result<DetailsResponse, String>) {
     if let Some(details) = model.details.as_mut().filter(|details| details.question == *question) {
-        details.answer = Some(answer);
+        details.answer = Some(response);
     }
 }
 
@@ -214,10 +214,10 @@ mod tests {
     fn cluster() -> Model {
         let partitions = (0..2).map(|index| PartitionSample { index, ..Default::default() }).collect();
         let topic = TopicSample { name: "orders".into(), partitions, ..Default::default() };
-        let answer = Ok(PartData::Partitions(vec![topic]));
+        let response = Ok(PartData::Partitions(vec![topic]));
         update(
             Model::default(),
-            Event::Looked(Box::new(PollResult { part: Part::Partitions, begun: 1, at: 1, answer })),
+            Event::Looked(Box::new(PollResult { part: Part::Partitions, begun: 1, at: 1, answer: response })),
         )
     }
 
@@ -277,11 +277,14 @@ mod tests {
 
     #[test]
     fn refreshes_configs_but_not_records() {
-        let asked = |keys: &str, question: DetailsRequest, answer: DetailsResponse| {
-            let model = update(press(cluster(), keys), Event::Told(question, Ok(answer)));
+        let requested = |keys: &str, question: DetailsRequest, response: DetailsResponse| {
+            let model = update(press(cluster(), keys), Event::Told(question, Ok(response)));
             update(model, Event::Tick(60_000)).effects.len()
         };
-        assert_eq!(asked("2\n", DetailsRequest::Topic("orders".into()), DetailsResponse::Topic(Vec::new())), 2);
-        assert_eq!(asked("2m", DetailsRequest::Records(reading(None, None)), DetailsResponse::Records(Vec::new())), 1);
+        assert_eq!(requested("2\n", DetailsRequest::Topic("orders".into()), DetailsResponse::Topic(Vec::new())), 2);
+        assert_eq!(
+            requested("2m", DetailsRequest::Records(reading(None, None)), DetailsResponse::Records(Vec::new())),
+            1
+        );
     }
 }

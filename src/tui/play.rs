@@ -91,7 +91,7 @@ async fn play(
 
 /// Returns the model with the cluster state at time `to`.
 fn seek_model(mut model: Model, player: &mut Player, to: i64) -> Model {
-    let mut picture = std::mem::take(&mut model.picture);
-    let read = player.seek(&mut picture, to);
-    update(model, Event::Replayed(Box::new(picture), read))
+    let mut snapshot = std::mem::take(&mut model.picture);
+    let read = player.seek(&mut snapshot, to);
+    update(model, Event::Replayed(Box::new(snapshot), read))
 }

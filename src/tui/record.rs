@@ -52,7 +52,7 @@ impl RecordingWriter {
     /// Records an event if it belongs in a recording.
     pub(super) fn record(&self, event: &Event) {
         let entry = match event {
-            Event::Looked(looked) => Entry::Polled(looked.clone()),
+            Event::Looked(polled) => Entry::Polled(polled.clone()),
             Event::Done(act, at, result) => Entry::Done(outcome_event(act, *at, result)),
             _ => return,
         };
@@ -71,11 +71,11 @@ impl RecordingWriter {
 
     /// Finishes the recording and returns a summary.
     pub(super) fn finish(self) -> Result<String, TopError> {
-        let RecordingWriter { path, started: begun, entries, thread } = self;
+        let RecordingWriter { path, started, entries, thread } = self;
         drop(entries);
         let written = thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
         let bytes = written.map_err(|source| TopError::Unrecorded { path: path.clone(), source })?;
-        let time = format::duration_ms(u64::try_from(begun.elapsed().as_millis()).unwrap_or(u64::MAX));
+        let time = format::duration_ms(u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX));
         let (size, path) = (format::bytes(bytes), path.display());
         let replay = logbus_model::SuggestedCommand::new("top").option("--replay", &path);
         Ok(format!("recorded {time} to {path} ({size}); replay it with `{replay}`"))
@@ -90,7 +90,7 @@ fn write(mut file: File, mut recorder: Recorder, inbox: &Receiver<Entry>) -> io:
     };
     for entry in inbox {
         append(match entry {
-            Entry::Polled(looked) => recorder.take(*looked)?,
+            Entry::Polled(polled) => recorder.take(*polled)?,
             Entry::Done(incident) => recorder.note(incident)?,
             Entry::Interval(interval) => {
                 recorder.pace(interval)?;
@@ -113,7 +113,7 @@ pub(super) async fn run_headless(
     let _ = writeln!(io::stderr(), "recording to {path} without a terminal; stop with Ctrl-C or SIGTERM");
     let (events, mut inbox) = mpsc::unbounded_channel();
     let (_pace, paced) = watch::channel(interval);
-    let on_result = move |looked| events.send(Event::Looked(Box::new(looked))).is_ok();
+    let on_result = move |polled| events.send(Event::Looked(Box::new(polled))).is_ok();
     let pollers = spawn_pollers(source, &paced, None, on_result);
     let mut stop = std::pin::pin!(stop_signal());
     while !writer.has_failed() {

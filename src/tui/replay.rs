@@ -6,7 +6,7 @@ use super::model::{Model, Notice};
 use super::update::{Effect, sync_cursor};
 use logbus_ops::times::{parse_duration, parse_time};
 use logbus_watch::recording::Recording;
-use logbus_watch::{Picture, format};
+use logbus_watch::{ClusterSnapshot, format};
 
 const MAX_SPEED: u32 = 256;
 const MINUTE: i64 = 60_000;
@@ -76,8 +76,8 @@ pub(super) fn reject_live_action(model: &mut Model) {
 }
 
 /// Installs the cluster state after a seek.
-pub(super) fn shown(model: &mut Model, picture: Picture, read: Result<(), String>) {
-    model.picture = picture;
+pub(super) fn shown(model: &mut Model, snapshot: ClusterSnapshot, read: Result<(), String>) {
+    model.picture = snapshot;
     sync_cursor(model);
     let is_over = model.replay.as_ref().is_some_and(|replay| model.picture.now >= replay.until);
     model.ui.frozen |= is_over || read.is_err();
@@ -142,7 +142,11 @@ mod tests {
     fn shown(at: i64) -> Model {
         let events = vec![START + 10_000, START + 20_000];
         let replay = Replay { from: START, until: START + 7_200_000, events, speed: 1, damage: Vec::new() };
-        Model { replay: Some(replay), picture: Picture { now: START + at, ..Picture::default() }, ..Model::default() }
+        Model {
+            replay: Some(replay),
+            picture: ClusterSnapshot { now: START + at, ..ClusterSnapshot::default() },
+            ..Model::default()
+        }
     }
 
     fn press(model: Model, keys: &str) -> Model {

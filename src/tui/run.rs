@@ -19,7 +19,7 @@ use super::record::{self, RecordingWriter};
 use super::terminal::{self, TerminalGuard, read_keys, stop_signal};
 use super::update::{Effect, Event, update};
 use super::view::{Theme, draw};
-use logbus_watch::Picture;
+use logbus_watch::ClusterSnapshot;
 use logbus_watch::findings::MissingData;
 use logbus_watch::parts::{Part, PollResult};
 use logbus_watch::poller::{Source, now_ms, poll_forever, poll_while_wanted};
@@ -117,14 +117,14 @@ pub async fn run(source: impl Source, operator: impl Operator, options: Options)
 }
 
 /// Returns the cluster state for one frame and the data missing from it, for callers that print another format.
-pub async fn poll_once(source: impl Source, options: Options) -> Result<(Picture, Vec<MissingData>), TopError> {
+pub async fn poll_once(source: impl Source, options: Options) -> Result<(ClusterSnapshot, Vec<MissingData>), TopError> {
     let (model, lacks) = once::poll_twice(&Arc::new(source), initial_model(&options), &options).await?;
     Ok((model.picture, lacks))
 }
 
 pub(super) fn initial_model(options: &Options) -> Model {
     Model {
-        picture: Picture { interval: options.interval, ..Picture::default() },
+        picture: ClusterSnapshot { interval: options.interval, ..ClusterSnapshot::default() },
         ui: Ui { screen: options.screen, ..Ui::default() },
         bootstrap: options.bootstrap.clone(),
         ..Model::default()
@@ -163,8 +163,8 @@ async fn run_live(
     let (events, mut inbox) = mpsc::unbounded_channel();
     let (interval_tx, interval_rx) = watch::channel(model.picture.interval);
     let (front, active_part) = watch::channel(model.ui.screen.needs());
-    let looked = events.clone();
-    let on_result = move |result| looked.send(Some(Event::Looked(Box::new(result)))).is_ok();
+    let polled = events.clone();
+    let on_result = move |result| polled.send(Some(Event::Looked(Box::new(result)))).is_ok();
     // A recording covers every tab. Dropping the set stops the pollers on every exit path.
     let _pollers = spawn_pollers(source, &interval_rx, Some(active_part).filter(|_| tape.is_none()), on_result);
     // Data must go stale on screen even when no responses arrive.
@@ -248,8 +248,8 @@ impl<O: Operator> Tasks<O> {
             Effect::Inquire(question) => {
                 let source = Arc::clone(source);
                 self.requests.spawn(async move {
-                    let answer = source.inquire(question.clone()).await;
-                    let _ = events.send(Some(Event::Told(question, answer)));
+                    let response = source.inquire(question.clone()).await;
+                    let _ = events.send(Some(Event::Told(question, response)));
                 });
             }
             // These apply only to recordings.
@@ -258,9 +258,9 @@ impl<O: Operator> Tasks<O> {
                 let result = operator.foresee(act.clone()).await;
                 let _ = events.send(Some(Event::Foreseen(act, result)));
             })),
-            Effect::CarryOut(foreseen) => drop(self.operations.spawn(async move {
-                let act = foreseen.act.clone();
-                let result = operator.carry_out(*foreseen).await;
+            Effect::CarryOut(preview) => drop(self.operations.spawn(async move {
+                let act = preview.act.clone();
+                let result = operator.carry_out(*preview).await;
                 let (Ok(lines) | Err(lines)) = &result;
                 let output = lines.join("\n");
                 let is_delivered = events.send(Some(Event::Done(act, now_ms(), result))).is_ok();

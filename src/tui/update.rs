@@ -8,7 +8,7 @@ use super::keys::{Action, action};
 use super::model::{Model, Screen};
 use super::operations::{Operation, OperationResult, Preview};
 use super::{menu, navigation, replay, rows, sort_keys};
-use logbus_watch::Picture;
+use logbus_watch::ClusterSnapshot;
 use logbus_watch::details::{DetailsRequest, DetailsResponse};
 use logbus_watch::parts::PollResult;
 
@@ -28,7 +28,7 @@ pub enum Event {
     /// An operation completed or failed at the given time.
     Done(Operation, i64, OperationResult<Vec<String>>),
     /// A seek in a recording completed or failed.
-    Replayed(Box<Picture>, Result<(), String>),
+    Replayed(Box<ClusterSnapshot>, Result<(), String>),
     /// A frame was drawn with this many rows in its table.
     Drawn(usize),
 }
@@ -106,26 +106,26 @@ pub fn update(mut model: Model, event: Event) -> Model {
                 handle_action(&mut model, action);
             }
         }
-        Event::Looked(looked) => apply_poll(&mut model, *looked),
+        Event::Looked(polled) => apply_poll(&mut model, *polled),
         Event::Tick(now) if !model.ui.frozen => {
             model.picture.now = model.picture.now.max(now);
             navigation::refresh(&mut model);
         }
         Event::Tick(_) => {}
-        Event::Told(question, answer) => navigation::on_details(&mut model, &question, answer),
+        Event::Told(question, response) => navigation::on_details(&mut model, &question, response),
         Event::Foreseen(act, result) => dialog::show_preview(&mut model, act, result),
         Event::Done(act, at, result) => dialog::show_outcome(&mut model, act, at, result),
-        Event::Replayed(picture, read) => replay::shown(&mut model, *picture, read),
+        Event::Replayed(snapshot, read) => replay::shown(&mut model, *snapshot, read),
         Event::Drawn(rows) => model.ui.page = rows.max(1),
     }
     model
 }
 
-fn apply_poll(model: &mut Model, looked: PollResult) {
-    if model.ui.frozen && model.picture.seen.last(looked.part).is_some() {
+fn apply_poll(model: &mut Model, polled: PollResult) {
+    if model.ui.frozen && model.picture.seen.last(polled.part).is_some() {
         return;
     }
-    model.picture.take(looked);
+    model.picture.take(polled);
     sync_cursor(model);
 }
 
@@ -231,19 +231,19 @@ mod tests {
     use logbus_watch::parts::{Groups, Part, PartData};
     use logbus_watch::samples::{GroupSample, TopicSample};
 
-    fn looked(part: Part, at: i64, answer: Result<PartData, String>) -> Event {
-        Event::Looked(Box::new(PollResult { part, begun: at, at, answer }))
+    fn polled(part: Part, at: i64, response: Result<PartData, String>) -> Event {
+        Event::Looked(Box::new(PollResult { part, begun: at, at, answer: response }))
     }
 
     fn topics(names: &[&str]) -> Event {
         let topic = |name: &&str| TopicSample { name: (*name).into(), ..Default::default() };
-        looked(Part::Partitions, 1_000, Ok(PartData::Partitions(names.iter().map(topic).collect())))
+        polled(Part::Partitions, 1_000, Ok(PartData::Partitions(names.iter().map(topic).collect())))
     }
 
     fn groups(names: &[&str]) -> Event {
         let group = |name: &&str| GroupSample { id: (*name).into(), ..Default::default() };
         let groups = names.iter().map(group).collect();
-        looked(Part::Groups, 1_000, Ok(PartData::Groups(Groups { groups, ..Default::default() })))
+        polled(Part::Groups, 1_000, Ok(PartData::Groups(Groups { groups, ..Default::default() })))
     }
 
     fn after(events: Vec<Event>) -> Model {
@@ -325,7 +325,7 @@ mod tests {
 
     #[test]
     fn failed_poll_keeps_old_data_and_records_the_time() {
-        let m = after(vec![topics(&["a"]), looked(Part::Partitions, 2_000, Err("no broker responds".into()))]);
+        let m = after(vec![topics(&["a"]), polled(Part::Partitions, 2_000, Err("no broker responds".into()))]);
         assert_eq!(m.picture.snapshot.topics.len(), 1);
         assert_eq!(m.picture.seen.failing(Part::Partitions).map(|since| since.at), Some(2_000));
         assert!(!m.picture.seen.is_fresh(

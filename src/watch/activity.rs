@@ -22,8 +22,8 @@ pub(super) struct ActivityCache {
 impl ActivityCache {
     /// Scans again if the last result has expired.
     pub(super) async fn refresh(&mut self, cluster: &Cluster, groups: &[DescribedGroup], rows: &[Vec<PartitionLag>]) {
-        let begun = Instant::now();
-        if self.expires.is_some_and(|expires| begun < expires) {
+        let started = Instant::now();
+        if self.expires.is_some_and(|expires| started < expires) {
             return;
         }
         let activities = lag::activities(cluster, groups, rows).await;
@@ -36,7 +36,7 @@ impl ActivityCache {
             };
             self.groups.insert(group.group.clone(), rows.iter().filter_map(entry).collect());
         }
-        self.expires = Some(Instant::now() + MIN_INTERVAL.max(begun.elapsed() * IDLE_FACTOR));
+        self.expires = Some(Instant::now() + MIN_INTERVAL.max(started.elapsed() * IDLE_FACTOR));
     }
 
     /// Returns the evidence about a group on one partition.

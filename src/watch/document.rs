@@ -4,7 +4,7 @@
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use super::Picture;
+use super::ClusterSnapshot;
 use super::events::Incident;
 use super::findings::{findings, missing_data};
 use super::partition::State;
@@ -186,7 +186,7 @@ impl From<&Incident> for Event {
     }
 }
 
-impl Picture {
+impl ClusterSnapshot {
     /// Converts the cluster state to a document.
     pub fn document(&self) -> Document {
         let missing: Vec<String> = missing_data(self).into_iter().map(|lack| lack.text).collect();
@@ -323,8 +323,8 @@ mod tests {
     use super::super::samples::{PartitionSample, TopicSample};
     use super::*;
 
-    fn answered(picture: &mut Picture, part: Part, look: PartData) {
-        picture.take(PollResult { part, begun: 1_000, at: 1_000, answer: Ok(look) });
+    fn responded(snapshot: &mut ClusterSnapshot, part: Part, look: PartData) {
+        snapshot.take(PollResult { part, begun: 1_000, at: 1_000, answer: Ok(look) });
     }
 
     fn brokers(standing: BrokerStatus) -> PartData {
@@ -340,20 +340,20 @@ mod tests {
 
     #[test]
     fn unreachable_cluster_is_not_healthy() {
-        let mut picture = Picture::default();
+        let mut snapshot = ClusterSnapshot::default();
         let refused = PollResult { part: Part::Brokers, begun: 900, at: 1_000, answer: Err("refused".into()) };
-        picture.take(refused);
-        assert_eq!(picture.document().level, Level::Fail);
+        snapshot.take(refused);
+        assert_eq!(snapshot.document().level, Level::Fail);
     }
 
     #[test]
     fn reports_the_worst_level_and_the_same_cause_as_top() {
-        let mut picture = Picture::default();
-        answered(&mut picture, Part::Brokers, brokers(BrokerStatus::Serves));
-        answered(&mut picture, Part::Partitions, partitions());
-        assert_eq!(picture.document().level, Level::Ok);
-        answered(&mut picture, Part::Brokers, brokers(BrokerStatus::Silent));
-        let document = picture.document();
+        let mut snapshot = ClusterSnapshot::default();
+        responded(&mut snapshot, Part::Brokers, brokers(BrokerStatus::Serves));
+        responded(&mut snapshot, Part::Partitions, partitions());
+        assert_eq!(snapshot.document().level, Level::Ok);
+        responded(&mut snapshot, Part::Brokers, brokers(BrokerStatus::Silent));
+        let document = snapshot.document();
         assert_eq!((document.level, document.partitions.len()), (Level::Fail, 1));
         assert_eq!(document.findings[0].cause, "broker 2 is unreachable since 00:00:01Z");
         assert_eq!(document.events[0].text, "broker 2 is unreachable");

@@ -6,9 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::format;
 use super::partition::Trust;
 use super::parts::Part;
-use super::picture::Picture;
 use super::rows::Health;
 use super::samples::{BrokerSample, BrokerStatus, Since};
+use super::snapshot::ClusterSnapshot;
 use logbus_model::{OFFSETS_TOPIC, SuggestedCommand};
 use logbus_ops::causes::{self, Cause, Placed};
 use logbus_ops::evidence::{Evidence, Missing};
@@ -38,29 +38,29 @@ pub struct MissingData {
 }
 
 /// Returns every reason why the data is incomplete.
-pub fn missing_data(picture: &Picture) -> Vec<MissingData> {
-    let causes = findings(picture).into_iter().filter(|f| f.hides).map(|f| {
+pub fn missing_data(snapshot: &ClusterSnapshot) -> Vec<MissingData> {
+    let causes = findings(snapshot).into_iter().filter(|f| f.hides).map(|f| {
         let colon = if f.effects.is_empty() { "" } else { ": " };
         MissingData { text: format!("{}{colon}{}", f.cause, f.effects.join(", ")), next: f.next }
     });
     causes
-        .chain(poll_warnings(picture).into_iter().map(|text| MissingData { text, next: "logbus doctor".to_owned() }))
+        .chain(poll_warnings(snapshot).into_iter().map(|text| MissingData { text, next: "logbus doctor".to_owned() }))
         .collect()
 }
 
 /// Describes failed polls and gaps in the last responses. Omits gaps caused by an unavailable broker, which has its own
 /// finding.
-pub fn poll_warnings(picture: &Picture) -> Vec<String> {
-    if picture.seen.unreachable_since().is_some() {
+pub fn poll_warnings(snapshot: &ClusterSnapshot) -> Vec<String> {
+    if snapshot.seen.unreachable_since().is_some() {
         return Vec::new();
     }
     let failing = Part::ALL
         .into_iter()
-        .filter_map(|part| Some(format!("cannot fetch {}: {}", part.name(), picture.seen.failing(part)?.why)));
-    let away = Trust::of(picture).away;
-    let gaps = picture.seen.gaps().filter(|gap| gap.broker.is_none_or(|id| !away.contains(&id)));
+        .filter_map(|part| Some(format!("cannot fetch {}: {}", part.name(), snapshot.seen.failing(part)?.why)));
+    let away = Trust::of(snapshot).away;
+    let gaps = snapshot.seen.gaps().filter(|gap| gap.broker.is_none_or(|id| !away.contains(&id)));
     let gaps = gaps.map(|gap| format!("missing {}", gap.text));
-    let hidden_groups = Some(unavailable_offsets_partitions(picture)).filter(|n| *n > 0).map(|n| {
+    let hidden_groups = Some(unavailable_offsets_partitions(snapshot)).filter(|n| *n > 0).map(|n| {
         format!(
             "groups may be missing: {} of {OFFSETS_TOPIC} unavailable",
             format::plural(n, "partition", "partitions")
@@ -70,28 +70,28 @@ pub fn poll_warnings(picture: &Picture) -> Vec<String> {
 }
 
 /// Describes the failed poll and the gaps of one on-demand part.
-pub fn part_warnings(picture: &Picture, part: Part) -> Vec<String> {
-    let away = Trust::of(picture).away;
-    let failing = picture.seen.failing(part).map(|since| format!("cannot fetch {}: {}", part.name(), since.why));
-    let gaps = picture.seen.gaps_of(part).iter().filter(|gap| gap.broker.is_none_or(|id| !away.contains(&id)));
+pub fn part_warnings(snapshot: &ClusterSnapshot, part: Part) -> Vec<String> {
+    let away = Trust::of(snapshot).away;
+    let failing = snapshot.seen.failing(part).map(|since| format!("cannot fetch {}: {}", part.name(), since.why));
+    let gaps = snapshot.seen.gaps_of(part).iter().filter(|gap| gap.broker.is_none_or(|id| !away.contains(&id)));
     failing.into_iter().chain(gaps.map(|gap| format!("missing {}", gap.text))).collect()
 }
 
 /// Counts the unavailable partitions of the offsets topic. The groups stored in them cannot even be listed.
-pub fn unavailable_offsets_partitions(picture: &Picture) -> usize {
-    let away = Trust::of(picture).away;
-    let kept = picture.snapshot.topics.iter().filter(|t| t.name == OFFSETS_TOPIC).flat_map(|t| &t.partitions);
+pub fn unavailable_offsets_partitions(snapshot: &ClusterSnapshot) -> usize {
+    let away = Trust::of(snapshot).away;
+    let kept = snapshot.snapshot.topics.iter().filter(|t| t.name == OFFSETS_TOPIC).flat_map(|t| &t.partitions);
     kept.filter(|p| p.leader.is_none_or(|id| away.contains(&id))).count()
 }
 
 /// Returns the problems, the most severe first.
-pub fn findings(picture: &Picture) -> Vec<Finding> {
-    let (snapshot, trust) = (&picture.snapshot, Trust::of(picture));
+pub fn findings(cluster: &ClusterSnapshot) -> Vec<Finding> {
+    let (snapshot, trust) = (&cluster.snapshot, Trust::of(cluster));
     let mut found = Vec::new();
     let mut add = |health, hides, cause: String, effects: Vec<String>, next: &str| {
         found.push(Finding { health, cause, effects, next: next.to_owned(), hides });
     };
-    if let Some(since) = picture.seen.unreachable_since() {
+    if let Some(since) = cluster.seen.unreachable_since() {
         let cause = format!("cluster unreachable {}", format::since(since));
         add(Health::Broken, true, cause, vec!["showing the last known state".to_owned()], "logbus doctor");
     }
@@ -99,7 +99,7 @@ pub fn findings(picture: &Picture) -> Vec<Finding> {
         let effect = "the brokers' partition metadata may be stale".to_owned();
         add(Health::Broken, true, no_controller(since), vec![effect], "logbus quorum describe");
     }
-    for cause in broker_causes(picture) {
+    for cause in broker_causes(cluster) {
         let broker = snapshot.brokers.iter().find(|b| b.id == cause.broker);
         let is_silent = broker.is_some_and(|b| b.standing == BrokerStatus::Silent);
         let what = if is_silent { "is unreachable" } else { "is fenced" };
@@ -156,8 +156,8 @@ pub fn named(ids: &BTreeSet<i32>) -> String {
 }
 
 /// Returns the unavailable brokers and their effects, counted as in the other commands.
-fn broker_causes(picture: &Picture) -> Vec<Cause> {
-    let snapshot = &picture.snapshot;
+fn broker_causes(cluster: &ClusterSnapshot) -> Vec<Cause> {
+    let snapshot = &cluster.snapshot;
     // Fast path for the usual case, which avoids scanning all partitions and groups.
     if snapshot.brokers.iter().all(|b| b.standing == BrokerStatus::Serves) {
         return Vec::new();
@@ -200,17 +200,17 @@ mod tests {
         PartitionSample { index, leader, replicas: replicas.to_vec(), isr: isr.to_vec(), ..Default::default() }
     }
 
-    fn picture(brokers: Vec<BrokerSample>, partitions: Vec<PartitionSample>) -> Picture {
-        let mut picture = Picture::default();
-        picture.snapshot.brokers = brokers;
-        picture.snapshot.topics = vec![TopicSample { name: "t".into(), partitions, ..Default::default() }];
+    fn picture(brokers: Vec<BrokerSample>, partitions: Vec<PartitionSample>) -> ClusterSnapshot {
+        let mut snapshot = ClusterSnapshot::default();
+        snapshot.snapshot.brokers = brokers;
+        snapshot.snapshot.topics = vec![TopicSample { name: "t".into(), partitions, ..Default::default() }];
         let offset = GroupOffset { topic: "t".into(), partition: 1, ..Default::default() };
-        picture.snapshot.groups = vec![GroupSample { id: "g".into(), offsets: vec![offset], ..Default::default() }];
-        picture
+        snapshot.snapshot.groups = vec![GroupSample { id: "g".into(), offsets: vec![offset], ..Default::default() }];
+        snapshot
     }
 
-    fn summaries(picture: &Picture) -> Vec<String> {
-        findings(picture).into_iter().map(|f| format!("{}: {} > {}", f.cause, f.effects.join(", "), f.next)).collect()
+    fn summaries(snapshot: &ClusterSnapshot) -> Vec<String> {
+        findings(snapshot).into_iter().map(|f| format!("{}: {} > {}", f.cause, f.effects.join(", "), f.next)).collect()
     }
 
     #[test]
@@ -232,10 +232,10 @@ mod tests {
             broker(2, BrokerStatus::Silent, at(60)),
             broker(3, BrokerStatus::Serves, 0),
         ];
-        let mut picture = picture(brokers, vec![partition(0, Some(2), &[1, 2, 3], &[1, 2, 3])]);
-        picture.snapshot.leaderless = Some(Since { at: at(0), ..Since::default() });
+        let mut snapshot = picture(brokers, vec![partition(0, Some(2), &[1, 2, 3], &[1, 2, 3])]);
+        snapshot.snapshot.leaderless = Some(Since { at: at(0), ..Since::default() });
         assert_eq!(
-            summaries(&picture),
+            summaries(&snapshot),
             [
                 "no active controller since 12:22:14Z: the brokers' partition metadata may be stale > logbus quorum \
                  describe",
@@ -244,7 +244,7 @@ mod tests {
                 "broker 1 is fenced since 12:22:14Z: 1 replica unavailable > logbus brokers describe 1",
             ]
         );
-        let lacks: Vec<String> = missing_data(&picture).into_iter().map(|lack| lack.next).collect();
+        let lacks: Vec<String> = missing_data(&snapshot).into_iter().map(|lack| lack.next).collect();
         assert_eq!(lacks, ["logbus quorum describe", "logbus brokers describe 2"], "fenced broker 1 hides no data");
     }
 
@@ -268,11 +268,11 @@ mod tests {
 
     #[test]
     fn reports_an_unreachable_cluster() {
-        let mut picture = picture(vec![broker(1, BrokerStatus::Serves, 0)], vec![partition(0, Some(1), &[1], &[1])]);
-        let answer: Result<PartData, String> = Err("refused".into());
-        picture.seen.note(&PollResult { part: Part::Brokers, begun: 44_534_000, at: 44_536_000, answer });
+        let mut snapshot = picture(vec![broker(1, BrokerStatus::Serves, 0)], vec![partition(0, Some(1), &[1], &[1])]);
+        let response: Result<PartData, String> = Err("refused".into());
+        snapshot.seen.note(&PollResult { part: Part::Brokers, begun: 44_534_000, at: 44_536_000, answer: response });
         assert_eq!(
-            summaries(&picture),
+            summaries(&snapshot),
             ["cluster unreachable since before 12:22:14Z: showing the last known state > logbus doctor"]
         );
     }

@@ -16,14 +16,14 @@ pub mod on_demand;
 mod open_transactions;
 pub mod partition;
 pub mod parts;
-pub mod picture;
 pub mod poller;
 pub mod recording;
 pub mod rows;
 pub mod samples;
+pub mod snapshot;
 pub mod source;
 pub mod verdict;
 
 pub use document::Document;
-pub use picture::Picture;
+pub use snapshot::ClusterSnapshot;
 pub use source::ClusterSource;

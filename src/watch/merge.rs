@@ -17,11 +17,11 @@ pub(super) enum Replaced {
 
 impl Snapshot {
     /// Merges the response to a request that was sent at `begun`.
-    pub(super) fn merge(&mut self, look: PartData, begun: i64) -> Replaced {
+    pub(super) fn merge(&mut self, look: PartData, started: i64) -> Replaced {
         match look {
-            PartData::Brokers(brokers) => return self.merge_brokers(brokers, begun),
-            PartData::Partitions(topics) => return self.merge_partitions(topics, begun),
-            PartData::Groups(groups) => return self.merge_groups(groups, begun),
+            PartData::Brokers(brokers) => return self.merge_brokers(brokers, started),
+            PartData::Partitions(topics) => return self.merge_partitions(topics, started),
+            PartData::Groups(groups) => return self.merge_groups(groups, started),
             PartData::Ends(ends) => {
                 for topic in &mut self.topics {
                     let ends = ends.get(&topic.name);
@@ -44,7 +44,7 @@ impl Snapshot {
         Replaced::Nothing
     }
 
-    fn merge_brokers(&mut self, response: Brokers, begun: i64) -> Replaced {
+    fn merge_brokers(&mut self, response: Brokers, started: i64) -> Replaced {
         if !response.cluster_id.is_empty() {
             self.cluster_id = response.cluster_id;
         }
@@ -52,7 +52,7 @@ impl Snapshot {
         let is_first = self.brokers.is_empty();
         let since = |before: &Option<Since>, why| match before {
             Some(since) => Since { why, ..since.clone() },
-            None => Since { at: begun, or_before: is_first, why },
+            None => Since { at: started, or_before: is_first, why },
         };
         self.leaderless = response.leaderless.map(|why| since(&self.leaderless, why));
         let controller = std::mem::replace(&mut self.controller, response.controller);
@@ -69,19 +69,19 @@ impl Snapshot {
             }
         };
         self.brokers = response.nodes.into_iter().map(sample).collect();
-        self.add_unlisted(&brokers, begun);
+        self.add_unlisted(&brokers, started);
         Replaced::Brokers { brokers, controller, was_led }
     }
 
     /// Adds brokers that appear only in replica lists. Brokers older than KIP-1073 do not list fenced brokers.
-    fn add_unlisted(&mut self, before: &[BrokerSample], begun: i64) {
+    fn add_unlisted(&mut self, before: &[BrokerSample], started: i64) {
         let listed: BTreeSet<i32> = self.brokers.iter().map(|b| b.id).collect();
         let replicas = self.topics.iter().flat_map(|t| &t.partitions).flat_map(|p| &p.replicas);
         let unlisted: BTreeSet<i32> = replicas.copied().filter(|id| !listed.contains(id)).collect();
         for id in unlisted {
             let old = before.iter().find(|b| b.id == id).cloned().unwrap_or_default();
             let out = old.out.clone().unwrap_or_else(|| Since {
-                at: begun,
+                at: started,
                 or_before: before.is_empty(),
                 why: "not listed".to_owned(),
             });
@@ -90,7 +90,7 @@ impl Snapshot {
         self.brokers.sort_rows_by_key(|b| b.id);
     }
 
-    fn merge_partitions(&mut self, mut topics: Vec<TopicSample>, begun: i64) -> Replaced {
+    fn merge_partitions(&mut self, mut topics: Vec<TopicSample>, started: i64) -> Replaced {
         for topic in &mut topics {
             let Some(old) = find_topic(&self.topics, &topic.name).filter(|old| old.id == topic.id) else { continue };
             topic.min_isr = old.min_isr;
@@ -103,16 +103,16 @@ impl Snapshot {
         let before = std::mem::replace(&mut self.topics, topics);
         if !self.brokers.is_empty() {
             let brokers = self.brokers.clone();
-            self.add_unlisted(&brokers, begun);
+            self.add_unlisted(&brokers, started);
         }
         Replaced::Topics(before)
     }
 
-    fn merge_groups(&mut self, response: Groups, begun: i64) -> Replaced {
+    fn merge_groups(&mut self, response: Groups, started: i64) -> Replaced {
         let before = std::mem::take(&mut self.groups);
         let unavailable_since = |old: Option<&GroupSample>, why: String| {
             let known = old.and_then(|old| old.untold.as_ref());
-            Some(known.map_or(Since { at: begun, or_before: old.is_none(), why: why.clone() }, |since| Since {
+            Some(known.map_or(Since { at: started, or_before: old.is_none(), why: why.clone() }, |since| Since {
                 why,
                 ..since.clone()
             }))

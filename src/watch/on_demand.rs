@@ -3,8 +3,8 @@
 use std::collections::HashMap;
 
 use super::events::Incident;
-use super::picture::Picture;
 use super::rows::{Health, Row};
+use super::snapshot::ClusterSnapshot;
 use logbus_model::SortRows as _;
 use logbus_ops::quorum::Replica;
 use logbus_ops::reassign::progress::PartitionProgress;
@@ -103,19 +103,19 @@ impl Row for IncidentRow {
 }
 
 /// Returns the reassignments, sorted by topic and partition.
-pub fn moves(picture: &Picture) -> Vec<MoveRow> {
+pub fn moves(snapshot: &ClusterSnapshot) -> Vec<MoveRow> {
     let row = |p: &PartitionProgress| {
-        let rate = picture.history.moved_of(&p.topic, p.partition);
+        let rate = snapshot.history.moved_of(&p.topic, p.partition);
         let left = p.total_bytes.saturating_sub(p.done_bytes) as f64;
         let left_ms = rate.filter(|rate| *rate >= 1.0).map(|rate| (left * 1000.0 / rate) as u64);
         MoveRow { progress: p.clone(), rate, left_ms }
     };
-    picture.snapshot.moves.iter().flat_map(|moves| &moves.partitions).map(row).collect()
+    snapshot.snapshot.moves.iter().flat_map(|moves| &moves.partitions).map(row).collect()
 }
 
 /// Returns the replicas of the metadata log: the leader, then voters, then observers.
-pub fn quorum(picture: &Picture) -> Vec<QuorumRow> {
-    let Some(quorum) = &picture.snapshot.quorum else { return Vec::new() };
+pub fn quorum(snapshot: &ClusterSnapshot) -> Vec<QuorumRow> {
+    let Some(quorum) = &snapshot.snapshot.quorum else { return Vec::new() };
     // The leader's own last fetch time is the time of its response.
     let now = quorum.leader().and_then(|leader| leader.last_fetch);
     let since = |then: Option<i64>| now.zip(then).map(|(now, then)| u64::try_from(now - then).unwrap_or(0));
@@ -137,20 +137,20 @@ pub fn quorum(picture: &Picture) -> Vec<QuorumRow> {
 }
 
 /// Returns the open transactions, sorted by transactional ID.
-pub fn transactions(picture: &Picture) -> Vec<TransactionRow> {
+pub fn transactions(snapshot: &ClusterSnapshot) -> Vec<TransactionRow> {
     let row = |t: &Described| {
-        let open = t.started_ms.map(|started| picture.now - started);
+        let open = t.started_ms.map(|started| snapshot.now - started);
         let left_ms = open.filter(|_| t.state == "Ongoing").map(|open| i64::from(t.timeout_ms) - open);
         TransactionRow { described: t.clone(), open_ms: open.map(|open| u64::try_from(open).unwrap_or(0)), left_ms }
     };
-    picture.snapshot.transactions.iter().flatten().map(row).collect()
+    snapshot.snapshot.transactions.iter().flatten().map(row).collect()
 }
 
 /// Returns the events, newest first.
-pub fn incidents(picture: &Picture) -> Vec<IncidentRow> {
+pub fn incidents(snapshot: &ClusterSnapshot) -> Vec<IncidentRow> {
     let mut seen: HashMap<(i64, &str), usize> = HashMap::new();
-    let mut rows = Vec::with_capacity(picture.incidents.len());
-    for incident in &picture.incidents {
+    let mut rows = Vec::with_capacity(snapshot.incidents.len());
+    for incident in &snapshot.incidents {
         let nth = seen.entry((incident.at, &incident.text)).or_default();
         rows.push(IncidentRow { incident: incident.clone(), nth: *nth });
         *nth += 1;
@@ -165,7 +165,7 @@ mod tests {
     use super::*;
     use logbus_ops::reassign::progress::Progress;
 
-    fn moving(picture: &mut Picture, at: i64, done_bytes: u64) {
+    fn moving(snapshot: &mut ClusterSnapshot, at: i64, done_bytes: u64) {
         let (replicas, adding, removing) = (vec![1, 2], vec![2], vec![1]);
         let p = PartitionProgress {
             topic: "t".into(),
@@ -176,18 +176,18 @@ mod tests {
             done_bytes,
             total_bytes: 900,
         };
-        let answer = Ok(PartData::Moves(Progress { partitions: vec![p] }));
-        picture.take(PollResult { part: Part::Moves, begun: at, at, answer });
+        let response = Ok(PartData::Moves(Progress { partitions: vec![p] }));
+        snapshot.take(PollResult { part: Part::Moves, begun: at, at, answer: response });
     }
 
     #[test]
     fn reassignment_has_a_rate_and_time_left_after_two_polls() {
-        let mut picture = Picture::default();
-        moving(&mut picture, 1_000, 100);
-        assert_eq!((moves(&picture)[0].rate, moves(&picture)[0].left_ms), (None, None));
-        moving(&mut picture, 3_000, 500);
-        assert_eq!((moves(&picture)[0].rate, moves(&picture)[0].left_ms), (Some(200.0), Some(2_000)));
-        assert_eq!(picture.history.moved(), Some(200.0));
+        let mut snapshot = ClusterSnapshot::default();
+        moving(&mut snapshot, 1_000, 100);
+        assert_eq!((moves(&snapshot)[0].rate, moves(&snapshot)[0].left_ms), (None, None));
+        moving(&mut snapshot, 3_000, 500);
+        assert_eq!((moves(&snapshot)[0].rate, moves(&snapshot)[0].left_ms), (Some(200.0), Some(2_000)));
+        assert_eq!(snapshot.history.moved(), Some(200.0));
     }
 
     #[test]
@@ -202,21 +202,21 @@ mod tests {
             started_ms: Some(10_000),
             partitions: Vec::new(),
         };
-        let mut picture = Picture { now: 40_000, ..Picture::default() };
-        picture.snapshot.transactions = Some(vec![described]);
-        let row = &transactions(&picture)[0];
+        let mut snapshot = ClusterSnapshot { now: 40_000, ..ClusterSnapshot::default() };
+        snapshot.snapshot.transactions = Some(vec![described]);
+        let row = &transactions(&snapshot)[0];
         assert_eq!((row.open_ms, row.left_ms, row.health()), (Some(30_000), Some(30_000), Health::Ok));
-        picture.now = 80_000;
-        assert_eq!(transactions(&picture)[0].health(), Health::AtRisk);
+        snapshot.now = 80_000;
+        assert_eq!(transactions(&snapshot)[0].health(), Health::AtRisk);
     }
 
     #[test]
     fn identical_events_have_distinct_keys() {
-        let mut picture = Picture::default();
+        let mut snapshot = ClusterSnapshot::default();
         for _ in 0..2 {
-            picture.note(Incident { at: 5, text: "broker 3 is fenced".into(), bad: true });
+            snapshot.note(Incident { at: 5, text: "broker 3 is fenced".into(), bad: true });
         }
-        let rows = incidents(&picture);
+        let rows = incidents(&snapshot);
         assert_ne!(rows[0].key(), rows[1].key());
         assert_eq!(rows[0].text(), rows[1].text());
     }

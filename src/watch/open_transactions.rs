@@ -27,8 +27,8 @@ pub(super) async fn fetch(cluster: &Cluster) -> Result<Transactions> {
         let (cluster, id) = (cluster.clone(), listed.transactional_id);
         tasks.spawn(async move { (transactions::describe(&cluster, &id).await, id) });
     }
-    for (answer, id) in tasks.join_all().await {
-        match answer {
+    for (response, id) in tasks.join_all().await {
+        match response {
             Ok(described) if OPEN_STATES.contains(&described.state.as_str()) => found.open.push(described),
             // The transaction ended after it was listed.
             Ok(_) => {}

@@ -4,8 +4,8 @@
 use std::collections::BTreeSet;
 
 use super::parts::Part;
-use super::picture::Picture;
 use super::samples::{BrokerStatus, PartitionSample, Snapshot};
+use super::snapshot::ClusterSnapshot;
 use logbus_ops::in_sync;
 
 /// The state of a partition, from best to worst.
@@ -54,9 +54,9 @@ pub struct Trust {
 
 impl Trust {
     /// Derives these facts from the current cluster state.
-    pub fn of(picture: &Picture) -> Trust {
-        let is_fresh = |part| picture.seen.failing(part).is_none() && picture.is_fresh(part);
-        let Snapshot { brokers, leaderless, .. } = &picture.snapshot;
+    pub fn of(snapshot: &ClusterSnapshot) -> Trust {
+        let is_fresh = |part| snapshot.seen.failing(part).is_none() && snapshot.is_fresh(part);
+        let Snapshot { brokers, leaderless, .. } = &snapshot.snapshot;
         Trust {
             away: brokers.iter().filter(|b| b.standing != BrokerStatus::Serves).map(|b| b.id).collect(),
             is_vouched: leaderless.is_none() && is_fresh(Part::Brokers) && is_fresh(Part::Partitions),

@@ -240,9 +240,9 @@ struct PartStatus {
 
 impl PollStatus {
     /// Records the result of a poll.
-    pub fn note(&mut self, looked: &PollResult) {
-        let known = self.0.entry(looked.part).or_default();
-        match &looked.answer {
+    pub fn note(&mut self, polled: &PollResult) {
+        let known = self.0.entry(polled.part).or_default();
+        match &polled.answer {
             Ok(look) => {
                 let gaps = match look {
                     PartData::Groups(groups) => groups.gaps.clone(),
@@ -250,11 +250,11 @@ impl PollStatus {
                     PartData::Transactions(transactions) => transactions.gaps.clone(),
                     _ => Vec::new(),
                 };
-                *known = PartStatus { last: Some(looked.at), failing: None, gaps };
+                *known = PartStatus { last: Some(polled.at), failing: None, gaps };
             }
             Err(why) => {
                 let or_before = known.last.is_none();
-                let since = Since { at: looked.begun, or_before, why: why.clone() };
+                let since = Since { at: polled.begun, or_before, why: why.clone() };
                 known.failing.get_or_insert(since).why.clone_from(why);
             }
         }
@@ -300,15 +300,15 @@ mod tests {
 
     const SECOND: Duration = Duration::from_secs(1);
 
-    fn looked(at: i64, answer: Result<PartData, String>) -> PollResult {
-        PollResult { part: Part::Ends, begun: at - 10, at, answer }
+    fn polled(at: i64, response: Result<PartData, String>) -> PollResult {
+        PollResult { part: Part::Ends, begun: at - 10, at, answer: response }
     }
 
     #[test]
     fn freshness_is_tracked_per_part() {
         let mut seen = PollStatus::default();
         assert!(!seen.is_fresh(Part::Ends, 0, SECOND), "a part without a response is not fresh");
-        seen.note(&looked(1_000, Ok(PartData::Ends(HashMap::new()))));
+        seen.note(&polled(1_000, Ok(PartData::Ends(HashMap::new()))));
         assert!(seen.is_fresh(Part::Ends, 3_000, SECOND));
         assert!(!seen.is_fresh(Part::Ends, 9_000, SECOND));
         assert!(seen.is_fresh(Part::Ends, 9_000, SECOND * 10), "a longer interval keeps data fresh for longer");
@@ -318,17 +318,17 @@ mod tests {
     #[test]
     fn failure_keeps_the_first_time_and_the_latest_reason() {
         let mut seen = PollStatus::default();
-        seen.note(&looked(1_010, Err("refused".into())));
-        seen.note(&looked(2_010, Err("no response".into())));
+        seen.note(&polled(1_010, Err("refused".into())));
+        seen.note(&polled(2_010, Err("no response".into())));
         assert_eq!(seen.failing(Part::Ends), Some(&Since { at: 1_000, or_before: true, why: "no response".into() }));
-        seen.note(&looked(3_010, Ok(PartData::Ends(HashMap::new()))));
+        seen.note(&polled(3_010, Ok(PartData::Ends(HashMap::new()))));
         assert_eq!(seen.failing(Part::Ends), None);
     }
 
     #[test]
     fn cluster_is_unreachable_only_while_no_part_succeeds() {
         let mut seen = PollStatus::default();
-        let partitions = |at| PollResult { part: Part::Partitions, ..looked(at, Ok(PartData::Partitions(Vec::new()))) };
+        let partitions = |at| PollResult { part: Part::Partitions, ..polled(at, Ok(PartData::Partitions(Vec::new()))) };
         seen.note(&partitions(1_010));
         seen.note(&PollResult { part: Part::Brokers, begun: 2_000, at: 12_000, answer: Err("late".into()) });
         assert!(seen.unreachable_since().is_some());

@@ -39,10 +39,10 @@ pub fn now_ms() -> i64 {
 
 /// Polls a part once, with the part's timeout.
 pub async fn poll(source: &impl Source, part: Part) -> PollResult {
-    let begun = now_ms();
+    let started = now_ms();
     let late = || Err(format!("no response within {}s", part.limit().as_secs()));
-    let answer = tokio::time::timeout(part.limit(), source.look(part)).await.unwrap_or_else(|_| late());
-    PollResult { part, begun, at: now_ms(), answer }
+    let response = tokio::time::timeout(part.limit(), source.look(part)).await.unwrap_or_else(|_| late());
+    PollResult { part, begun: started, at: now_ms(), answer: response }
 }
 
 /// Returns the number of intervals to wait after a response of this size.
@@ -64,7 +64,7 @@ pub async fn poll_forever(
     mut on_result: impl FnMut(PollResult) -> bool,
 ) {
     loop {
-        let begun = tokio::time::Instant::now();
+        let started = tokio::time::Instant::now();
         let polled = poll(&*source, part).await;
         let intervals = polled.answer.as_ref().map_or(1, intervals_between);
         if !on_result(polled) {
@@ -73,7 +73,7 @@ pub async fn poll_forever(
         // A changed interval counts from the same start. A slow cluster is never polled back to back.
         loop {
             let interval = part.every(*pace.borrow_and_update()) * intervals;
-            let next = (begun + interval).max(tokio::time::Instant::now() + interval / 4);
+            let next = (started + interval).max(tokio::time::Instant::now() + interval / 4);
             tokio::select! {
                 () = tokio::time::sleep_until(next) => break,
                 changed = pace.changed() => if changed.is_err() { return },
@@ -104,7 +104,7 @@ pub async fn poll_all(source: &Arc<impl Source>, parts: Vec<Part>) -> Vec<PollRe
     let (silence, silent) = watch::channel(false);
     let mut tasks = JoinSet::new();
     for part in parts {
-        let (source, mut silent, begun) = (Arc::clone(source), silent.clone(), now_ms());
+        let (source, mut silent, started) = (Arc::clone(source), silent.clone(), now_ms());
         tasks.spawn(async move {
             let given_up = async {
                 if silent.wait_for(|silent| *silent).await.is_err() {
@@ -114,7 +114,7 @@ pub async fn poll_all(source: &Arc<impl Source>, parts: Vec<Part>) -> Vec<PollRe
             };
             tokio::select! {
                 looked = poll(&*source, part) => looked,
-                () = given_up => PollResult { part, begun, at: now_ms(), answer: Err("no response yet".to_owned()) },
+                () = given_up => PollResult { part, begun: started, at: now_ms(), answer: Err("no response yet".to_owned()) },
             }
         });
     }

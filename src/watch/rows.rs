@@ -5,8 +5,8 @@ use std::collections::HashMap;
 use super::merge::find_group;
 use super::partition::{State, Trust};
 use super::parts::Part;
-use super::picture::Picture;
 use super::samples::{BrokerStatus, GroupOffset, GroupSample, PartitionSample, Since, TopicSample};
+use super::snapshot::ClusterSnapshot;
 use super::verdict::{GroupStatus, Verdict, drains_in_ms};
 
 /// The severity of a row. It decides the row's colour and whether "problems only" shows it.
@@ -292,37 +292,37 @@ impl Row for BrokerRow {
 }
 
 /// Returns one row per topic, sorted by name.
-pub fn topics(picture: &Picture) -> Vec<TopicRow> {
-    let trust = Trust::of(picture);
-    picture.snapshot.topics.iter().map(|t| topic_row(picture, t, &trust)).collect()
+pub fn topics(snapshot: &ClusterSnapshot) -> Vec<TopicRow> {
+    let trust = Trust::of(snapshot);
+    snapshot.snapshot.topics.iter().map(|t| topic_row(snapshot, t, &trust)).collect()
 }
 
 /// Returns one row per partition, sorted by topic and index.
-pub fn partitions(picture: &Picture) -> Vec<PartitionRow> {
-    let trust = Trust::of(picture);
+pub fn partitions(snapshot: &ClusterSnapshot) -> Vec<PartitionRow> {
+    let trust = Trust::of(snapshot);
     let of = |t: &TopicSample| t.partitions.iter().map(|p| partition_row(t, p, &trust)).collect::<Vec<_>>();
-    picture.snapshot.topics.iter().flat_map(of).collect()
+    snapshot.snapshot.topics.iter().flat_map(of).collect()
 }
 
 /// Returns one row per group, sorted by ID.
-pub fn groups(picture: &Picture) -> Vec<GroupRow> {
-    let trust = Trust::of(picture);
-    picture.snapshot.groups.iter().map(|g| group_row(picture, g, &trust)).collect()
+pub fn groups(snapshot: &ClusterSnapshot) -> Vec<GroupRow> {
+    let trust = Trust::of(snapshot);
+    snapshot.snapshot.groups.iter().map(|g| group_row(snapshot, g, &trust)).collect()
 }
 
 /// Returns one row per partition of a group.
-pub fn offsets(picture: &Picture, group: &str) -> Vec<OffsetRow> {
-    let group = find_group(&picture.snapshot.groups, group);
-    group.into_iter().flat_map(|g| offset_rows(picture, g)).collect()
+pub fn offsets(snapshot: &ClusterSnapshot, group: &str) -> Vec<OffsetRow> {
+    let group = find_group(&snapshot.snapshot.groups, group);
+    group.into_iter().flat_map(|g| offset_rows(snapshot, g)).collect()
 }
 
 /// Computes the cluster totals. It takes the unfiltered rows from [`topics`] and [`groups`], because building them
 /// again would double the cost of a frame.
-pub fn totals(picture: &Picture, topics: &[TopicRow], groups: &[GroupRow]) -> Totals {
-    let count = |standing| picture.snapshot.brokers.iter().filter(|b| b.standing == standing).count();
+pub fn totals(snapshot: &ClusterSnapshot, topics: &[TopicRow], groups: &[GroupRow]) -> Totals {
+    let count = |standing| snapshot.snapshot.brokers.iter().filter(|b| b.standing == standing).count();
     let mut t =
         Totals { silent: count(BrokerStatus::Silent), fenced: count(BrokerStatus::Fenced), ..Totals::default() };
-    for (topic, row) in picture.snapshot.topics.iter().zip(topics) {
+    for (topic, row) in snapshot.snapshot.topics.iter().zip(topics) {
         t.partitions += row.partitions;
         t.tally.join(&row.tally);
         // Offset commits and transaction markers are not user traffic.
@@ -332,7 +332,7 @@ pub fn totals(picture: &Picture, topics: &[TopicRow], groups: &[GroupRow]) -> To
         }
     }
     for row in groups {
-        t.groups_behind += usize::from(row.verdict.is_fault());
+        t.groups_behind += usize::from(row.verdict.is_problem());
         t.groups_not_known += usize::from(row.verdict.doing == GroupStatus::NotKnown);
         t.rate_out.add(row.rate_out);
     }
@@ -340,11 +340,11 @@ pub fn totals(picture: &Picture, topics: &[TopicRow], groups: &[GroupRow]) -> To
 }
 
 /// Returns the rate only if the part that it comes from is fresh.
-fn if_fresh(picture: &Picture, part: Part, rate: Option<f64>) -> Option<f64> {
-    rate.filter(|_| picture.is_fresh(part))
+fn if_fresh(snapshot: &ClusterSnapshot, part: Part, rate: Option<f64>) -> Option<f64> {
+    rate.filter(|_| snapshot.is_fresh(part))
 }
 
-fn topic_row(picture: &Picture, topic: &TopicSample, trust: &Trust) -> TopicRow {
+fn topic_row(snapshot: &ClusterSnapshot, topic: &TopicSample, trust: &Trust) -> TopicRow {
     let partitions = &topic.partitions;
     let records = partitions.iter().map(|p| u64::try_from(p.end? - p.start?).ok()).sum::<Option<u64>>();
     let mut tally = Tally::default();
@@ -354,8 +354,8 @@ fn topic_row(picture: &Picture, topic: &TopicSample, trust: &Trust) -> TopicRow 
         partitions: partitions.len(),
         replication: partitions.iter().map(|p| p.replicas.len()).max().unwrap_or(0),
         size: partitions.iter().filter_map(|p| p.size).reduce(u64::saturating_add),
-        rate_in: if_fresh(picture, Part::Ends, picture.history.topic_in(&topic.name)),
-        bytes_in: if_fresh(picture, Part::Sizes, picture.history.topic_bytes_in(&topic.name)),
+        rate_in: if_fresh(snapshot, Part::Ends, snapshot.history.topic_in(&topic.name)),
+        bytes_in: if_fresh(snapshot, Part::Sizes, snapshot.history.topic_bytes_in(&topic.name)),
         records,
         tally,
     }
@@ -375,23 +375,23 @@ fn lag_ms(o: &GroupOffset, now: i64) -> Option<u64> {
     }
 }
 
-fn group_row(picture: &Picture, group: &GroupSample, trust: &Trust) -> GroupRow {
+fn group_row(snapshot: &ClusterSnapshot, group: &GroupSample, trust: &Trust) -> GroupRow {
     let offsets = &group.offsets;
     let lag = offsets.iter().filter_map(|o| o.lag).reduce(u64::saturating_add);
     let is_partial = offsets.iter().any(|o| o.untold.is_some());
     // As in `logbus lag`, use the oldest known age. It is unknown if there is lag but no record's age is known.
     let has_lag = lag.is_some_and(|lag| lag > 0);
-    let oldest = offsets.iter().filter_map(|o| lag_ms(o, picture.now)).max().filter(|ms| *ms > 0 || !has_lag);
+    let oldest = offsets.iter().filter_map(|o| lag_ms(o, snapshot.now)).max().filter(|ms| *ms > 0 || !has_lag);
     // The offsets are sorted by topic.
     let topics: Vec<String> = offsets.chunk_by(|a, b| a.topic == b.topic).map(|of| of[0].topic.clone()).collect();
     // Take the produce rate from the topics. The group's own sum of end offsets jumps at its first commit in a
     // partition.
-    let rate_in = topics.iter().map(|topic| picture.history.topic_in(topic)).sum::<Option<f64>>();
-    let rate_in = if_fresh(picture, Part::Ends, rate_in);
-    let commit_rate = picture.history.group_out(&group.id).filter(|_| group.untold.is_none());
-    let rate_out = if_fresh(picture, Part::Groups, commit_rate);
+    let rate_in = topics.iter().map(|topic| snapshot.history.topic_in(topic)).sum::<Option<f64>>();
+    let rate_in = if_fresh(snapshot, Part::Ends, rate_in);
+    let commit_rate = snapshot.history.group_out(&group.id).filter(|_| group.untold.is_none());
+    let rate_out = if_fresh(snapshot, Part::Groups, commit_rate);
     let rates = rate_in.zip(rate_out);
-    let is_trusted = trust.is_vouched && picture.is_fresh(Part::Groups);
+    let is_trusted = trust.is_vouched && snapshot.is_fresh(Part::Groups);
     GroupRow {
         id: group.id.clone(),
         state: group.state.clone(),
@@ -403,33 +403,33 @@ fn group_row(picture: &Picture, group: &GroupSample, trust: &Trust) -> GroupRow 
         rate_in,
         rate_out,
         drains_in_ms: rates.and_then(|(arrives, consumed)| drains_in_ms(lag?, arrives, consumed)),
-        lags: picture.history.group_lags(&group.id),
-        verdict: Verdict::evaluate(group, &picture.history, picture.now, is_trusted),
+        lags: snapshot.history.group_lags(&group.id),
+        verdict: Verdict::evaluate(group, &snapshot.history, snapshot.now, is_trusted),
     }
 }
 
-fn offset_rows<'a>(picture: &'a Picture, group: &'a GroupSample) -> impl Iterator<Item = OffsetRow> + 'a {
+fn offset_rows<'a>(snapshot: &'a ClusterSnapshot, group: &'a GroupSample) -> impl Iterator<Item = OffsetRow> + 'a {
     group.offsets.iter().map(move |o| OffsetRow {
         topic: o.topic.clone(),
         partition: o.partition,
         committed: o.committed,
         end: o.end,
         lag: o.lag,
-        lag_ms: lag_ms(o, picture.now),
+        lag_ms: lag_ms(o, snapshot.now),
         owner: o.client_id.clone(),
         untold: o.untold.clone(),
     })
 }
 
 /// Returns one row per broker, sorted by ID.
-pub fn brokers(picture: &Picture) -> Vec<BrokerRow> {
+pub fn brokers(cluster: &ClusterSnapshot) -> Vec<BrokerRow> {
     #[derive(Default)]
     struct Load {
         leaders: usize,
         replicas: usize,
         out_of_sync: usize,
     }
-    let (snapshot, trust) = (&picture.snapshot, Trust::of(picture));
+    let (snapshot, trust) = (&cluster.snapshot, Trust::of(cluster));
     let mut loads: HashMap<i32, Load> = HashMap::new();
     for p in snapshot.topics.iter().flat_map(|t| &t.partitions) {
         if let Some(leader) = p.leader {
@@ -442,7 +442,7 @@ pub fn brokers(picture: &Picture) -> Vec<BrokerRow> {
             load.out_of_sync += usize::from(out.contains(id));
         }
     }
-    let is_known = picture.is_fresh(Part::Brokers);
+    let is_known = cluster.is_fresh(Part::Brokers);
     let row = |b: &super::samples::BrokerSample| {
         let load = loads.remove(&b.id).unwrap_or_default();
         let used = |total: u64, free: u64| total.saturating_sub(free) as f64 / total.max(1) as f64;

@@ -95,9 +95,9 @@ impl ClusterSource {
     /// Creates a source for the cluster that `cluster` connects to.
     pub fn new(cluster: &Cluster) -> ClusterSource {
         let config = cluster.config().clone();
-        let patience = config.patience.map(|patience| patience.min(UNREACHABLE_AFTER));
+        let timeout = config.patience.map(|timeout| timeout.min(UNREACHABLE_AFTER));
         ClusterSource {
-            cluster: Cluster::new(ClientConfig { patience, ..config }),
+            cluster: Cluster::new(ClientConfig { patience: timeout, ..config }),
             metadata: Shared::default(),
             groups: Shared::default(),
             activity: tokio::sync::Mutex::default(),
@@ -228,8 +228,8 @@ impl ClusterSource {
             ..GroupSample::default()
         };
         let (mut described, mut samples) = (Vec::new(), Vec::new());
-        for (name, answer) in groups::describe_listed(&self.cluster, &readers).await? {
-            match answer {
+        for (name, response) in groups::describe_listed(&self.cluster, &readers).await? {
+            match response {
                 Ok(group) => described.push(group),
                 Err(why) => samples.push(name_only(name, why.to_string())),
             }
@@ -253,7 +253,7 @@ impl ClusterSource {
     async fn waiting(&self) -> HashMap<String, ByPartition<Waiting>> {
         let known = self.groups.get().await.unwrap_or_default();
         let (groups, rows) = &*known;
-        let looked = TimestampMs::now().0;
+        let polled = TimestampMs::now().0;
         let mut activities = self.activity.lock().await;
         let (unread, held, ()) = tokio::join!(
             lag::first_unread(&self.cluster, rows),
@@ -273,7 +273,7 @@ impl ClusterSource {
                     let waiting = Waiting {
                         committed: row.committed.unwrap_or(-1),
                         written: next.and_then(lag::Next::written),
-                        looked,
+                        looked: polled,
                         held_by: held.get(&at).and_then(|held| held.keeps(resumes_at)),
                         activity: Some(activities.get(group, row)),
                     };
@@ -296,8 +296,8 @@ impl ClusterSource {
         let (starts, directories) = tokio::join!(self.offsets(OffsetAt::Earliest), tasks.join_all());
         let mut response = Sizes { starts: starts?, ..Sizes::default() };
         let mut gaps = BTreeMap::new();
-        for (id, answer) in directories.into_iter().flatten() {
-            match answer {
+        for (id, reply) in directories.into_iter().flatten() {
+            match reply {
                 Ok(dirs) => add_log_dirs(&mut response, id, dirs),
                 Err(why) => drop(gaps.insert(id, why.to_string())),
             }
@@ -312,7 +312,7 @@ impl ClusterSource {
         let metadata = self.metadata.get().await.unwrap_or_default();
         let wanted: Vec<Resource> = {
             let mut settings = self.min_isr.lock();
-            if settings.fetched_at.is_none_or(|asked| asked.elapsed() >= MIN_ISR_REFRESH) {
+            if settings.fetched_at.is_none_or(|requested| requested.elapsed() >= MIN_ISR_REFRESH) {
                 *settings = MinIsrCache { known: HashMap::new(), fetched_at: Some(Instant::now()) };
             }
             metadata

@@ -110,7 +110,7 @@ impl Verdict {
     }
 
     /// Returns whether the group needs attention.
-    pub fn is_fault(&self) -> bool {
+    pub fn is_problem(&self) -> bool {
         self.doing >= GroupStatus::Stopped
     }
 }
@@ -251,7 +251,7 @@ mod tests {
             (slow.text.as_str(), slow.short.as_str()),
             ("falling behind: consumes 36% of incoming records", "behind")
         );
-        assert!(slow.is_fault());
+        assert!(slow.is_problem());
         assert_eq!(evaluate_group(60, &[|t| (26_000 * t, 9_000_000 + 2_100 * t)]).text, "catching up");
         assert_eq!(drains_in_ms(12_400, 2_100.0, 2_600.0), Some(24_800));
         assert_eq!(drains_in_ms(12_400, 2_600.0, 2_100.0), None);
@@ -261,7 +261,7 @@ mod tests {
     #[test]
     fn names_a_stalled_partition_while_others_progress() {
         let v = evaluate_group(60, &[|t| (900 * t, 900 * t), |_| (5, 45)]);
-        assert!(v.is_fault() && v.text.contains("t-1") && v.text.starts_with("stalled"), "{v:?}");
+        assert!(v.is_problem() && v.text.contains("t-1") && v.text.starts_with("stalled"), "{v:?}");
     }
 
     #[test]
@@ -288,10 +288,10 @@ mod tests {
         assert_eq!(of(&group(None), true).text, "ok");
         assert_eq!(of(&group(None), false).text, "unknown");
         let offline = of(&group(Some("no leader")), true);
-        assert!(offline.is_fault());
+        assert!(offline.is_problem());
         assert_eq!((offline.text.as_str(), offline.short.as_str()), ("stalled: 1 partition offline", "1 offline"));
-        let untold =
+        let unreported =
             GroupSample { untold: Some(Since { at: 0, or_before: false, why: "broker 3".into() }), ..group(None) };
-        assert_eq!(of(&untold, true).text, "unknown since 00:00:00Z: broker 3");
+        assert_eq!(of(&unreported, true).text, "unknown since 00:00:00Z: broker 3");
     }
 }

@@ -9,7 +9,7 @@ mod snappy;
 
 use std::io::{Read, Write};
 
-pub use lz4::mend_v0_header as mend_lz4_v0_header;
+pub use lz4::fix_v0_header as mend_lz4_v0_header;
 
 /// Default limit on the size of a decompressed batch: 64 MiB.
 pub const DEFAULT_DECOMPRESSED_LIMIT: usize = 64 << 20;

@@ -168,15 +168,15 @@ pub async fn init_producer_id(
         producer_epoch: -1,
         ..InitProducerIdResponse::default()
     };
-    let rights = broker.permissions(&call.origin);
+    let permissions = broker.permissions(&call.origin);
     let authorized = match &request.transactional_id {
-        Some(id) => rights.check(Operation::Write, ResourceType::TransactionalId, id).and_then(|()| {
-            let may_prepare = |id| rights.check(Operation::TwoPhaseCommit, ResourceType::TransactionalId, id);
+        Some(id) => permissions.check(Operation::Write, ResourceType::TransactionalId, id).and_then(|()| {
+            let may_prepare = |id| permissions.check(Operation::TwoPhaseCommit, ResourceType::TransactionalId, id);
             if request.enable2_pc { may_prepare(id) } else { Ok(()) }
         }),
         // Write access to any topic implies permission for idempotent writes (KIP-679).
-        None if rights.allow_somewhere(Operation::Write, ResourceType::Topic)
-            || rights.grant_cluster(Operation::IdempotentWrite) =>
+        None if permissions.allow_somewhere(Operation::Write, ResourceType::Topic)
+            || permissions.grant_cluster(Operation::IdempotentWrite) =>
         {
             Ok(())
         }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::call::Call;
-use super::screening::{locally_enforced_rights, may_alter_configs, may_describe_configs};
+use super::screening::{locally_enforced_permissions, may_alter_configs, may_describe_configs};
 use crate::runtime::access::Permissions;
 use crate::runtime::broker::Broker;
 use crate::runtime::config_rules::{TableRules, with_dynamic};
@@ -35,9 +35,9 @@ fn invalid(text: impl Into<String>) -> Refusal {
 /// Handles DescribeConfigs. Returns the requested configs of each resource, or all if none are named.
 pub async fn describe(broker: Arc<Broker>, call: Call, request: DescribeConfigsRequest) -> DescribeConfigsResponse {
     let image = broker.metadata.image();
-    let rights = broker.access.permissions(&image, &call.origin);
+    let permissions = broker.access.permissions(&image, &call.origin);
     let results = request.resources.into_iter().map(|resource| {
-        let described = authorize_describe(&rights, &resource).and_then(|()| entries(&broker, &image, &resource));
+        let described = authorize_describe(&permissions, &resource).and_then(|()| entries(&broker, &image, &resource));
         let wanted = resource.configuration_keys.filter(|keys| !keys.is_empty());
         let (error, configs) = match described {
             Ok(entries) => (None, entries),
@@ -59,10 +59,10 @@ pub async fn describe(broker: Arc<Broker>, call: Call, request: DescribeConfigsR
     DescribeConfigsResponse { results: results.collect(), ..DescribeConfigsResponse::default() }
 }
 
-fn authorize_describe(rights: &Permissions, resource: &DescribeConfigsResource) -> Result<(), Refusal> {
+fn authorize_describe(permissions: &Permissions, resource: &DescribeConfigsResource) -> Result<(), Refusal> {
     let may = match ConfigKind::from_code(resource.resource_type) {
-        Some(kind) => may_describe_configs(rights, kind, &resource.resource_name),
-        None if resource.resource_type == BROKER_LOGGER => may_describe_configs(rights, ConfigKind::Broker, ""),
+        Some(kind) => may_describe_configs(permissions, kind, &resource.resource_name),
+        None if resource.resource_type == BROKER_LOGGER => may_describe_configs(permissions, ConfigKind::Broker, ""),
         None => return Err(invalid("Unsupported resource type: UNKNOWN")),
     };
     may.map_err(Refusal::from)
@@ -150,15 +150,15 @@ async fn alter(
     for change in &changes {
         *occurrences.entry((change.kind, change.name.clone())).or_default() += 1;
     }
-    let (own, here) = (broker.permissions(&call.origin), locally_enforced_rights(broker, &call.origin));
-    let rights = AlterPermissions { broker: own, controller: here, face: call.origin.face };
+    let (own, here) = (broker.permissions(&call.origin), locally_enforced_permissions(broker, &call.origin));
+    let permissions = AlterPermissions { broker: own, controller: here, role: call.origin.face };
     let mut outcomes: Vec<Option<Result<(), Refusal>>> = Vec::new();
     let mut sent = Vec::new();
     for change in &changes {
         let checked = if occurrences[&(change.kind, change.name.clone())] > 1 {
             Err(invalid("Each resource must appear at most once."))
         } else {
-            validate_change(broker, &rights, change, replace_all)
+            validate_change(broker, &permissions, change, replace_all)
         };
         match checked {
             Ok(alteration) => {
@@ -198,17 +198,17 @@ struct AlterPermissions {
     controller: Permissions,
     /// The listener role. A broker accepts only its own broker configs, whereas a controller accepts those of any
     /// broker.
-    face: ListenerRole,
+    role: ListenerRole,
 }
 
 fn validate_change(
     broker: &Broker,
-    rights: &AlterPermissions,
+    permissions: &AlterPermissions,
     change: &Change,
     replace_all: bool,
 ) -> Result<AlterConfigs, Refusal> {
     if change.kind == BROKER_LOGGER {
-        return Err(match rights.broker.allow_cluster(Operation::AlterConfigs) {
+        return Err(match permissions.broker.allow_cluster(Operation::AlterConfigs) {
             true => invalid("This broker has no loggers to alter."),
             false => ErrorCode::ClusterAuthorizationFailed.into(),
         });
@@ -231,13 +231,13 @@ fn validate_change(
         return Err(invalid(format!("Null value not supported for : {}", nulls.join(", "))));
     }
     may_alter_configs(
-        if kind == ConfigKind::Broker { &rights.broker } else { &rights.controller },
+        if kind == ConfigKind::Broker { &permissions.broker } else { &permissions.controller },
         kind,
         &change.name,
     )?;
     if kind == ConfigKind::Broker && !change.name.is_empty() {
         match change.name.parse::<i32>() {
-            Ok(id) if id == broker.id.get() || rights.face == ListenerRole::Controller => {}
+            Ok(id) if id == broker.id.get() || permissions.role == ListenerRole::Controller => {}
             Ok(id) => return Err(invalid(format!("Unexpected broker id, expected {}, but received {id}", broker.id))),
             Err(_) => return Err(invalid(format!("Node id must be an integer, but it is: {}", change.name))),
         }
@@ -248,7 +248,7 @@ fn validate_change(
     });
     let resource = ConfigResource::new(kind, &change.name);
     let alteration = AlterConfigs { resource, edits: edits.collect::<Result<_, Refusal>>()?, replace_all };
-    if kind == ConfigKind::Broker && rights.face == ListenerRole::Broker {
+    if kind == ConfigKind::Broker && permissions.role == ListenerRole::Broker {
         validate_broker_change(broker, &alteration)?;
     }
     Ok(alteration)

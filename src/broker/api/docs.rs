@@ -38,7 +38,8 @@ fn row(out: &mut String, api: &Api) {
         [ListenerRole::Controller] => "controller",
         _ => "both",
     };
-    let rights: Vec<String> = api.rights.iter().map(|(right, on)| format!("{} {}", right.word(), on.word())).collect();
+    let permissions: Vec<String> =
+        api.rights.iter().map(|(right, on)| format!("{} {}", right.word(), on.word())).collect();
     let quota = match api.quota {
         Quota::Exempt => "-",
         Quota::Time => "request time",
@@ -54,7 +55,7 @@ fn row(out: &mut String, api: &Api) {
         api.key.code(),
         versions.start(),
         versions.end(),
-        if rights.is_empty() { "-".to_owned() } else { rights.join(", ") }
+        if permissions.is_empty() { "-".to_owned() } else { permissions.join(", ") }
     );
 }
 

@@ -31,7 +31,7 @@ pub type Decide = fn(Controller, Enveloped, ForwardedClient) -> EnvelopeFuture;
 
 /// The permissions of the original client, as evaluated by this controller.
 pub struct ForwardedClient {
-    rights: Permissions,
+    permissions: Permissions,
     image: Arc<MetadataImage>,
 }
 
@@ -62,20 +62,20 @@ pub async fn serve(
         return envelope_error(ErrorCode::InvalidRequest);
     };
     let image = broker.metadata.image();
-    let rights = if broker.access.is_on() {
+    let permissions = if broker.access.is_on() {
         let (principal, peer) = (enveloped.principal.clone(), SocketAddr::new(enveloped.client, 0));
         let (inner_key, client_id) = (Some(enveloped.key), None);
         let origin =
             Arc::new(Origin { principal, peer, client_id, is_own: false, api: inner_key, ..(*call.origin).clone() });
-        let rights = broker.access.permissions(&image, &origin);
-        if let Some(refuse) = api.cluster_denial(&rights) {
+        let permissions = broker.access.permissions(&image, &origin);
+        if let Some(refuse) = api.cluster_denial(&permissions) {
             return reject_inner_request(enveloped, origin, refuse);
         }
-        rights
+        permissions
     } else {
         Permissions::ALL
     };
-    decide(controller, enveloped, ForwardedClient { rights, image }).await
+    decide(controller, enveloped, ForwardedClient { permissions, image }).await
 }
 
 /// Rejects the inner request with a response that is relayed unchanged to the client.
@@ -126,7 +126,7 @@ fn decide<R: Forwarded<Response: Send> + Send>(
                 return envelope_error(ErrorCode::InvalidRequest);
             }
         };
-        let screening = screen(&mut request, &enveloped.principal, &client.rights, &client.image);
+        let screening = screen(&mut request, &enveloped.principal, &client.permissions, &client.image);
         let requester = enveloped.requester();
         match screening.run(|| request.decide_for(controller, &requester)).await {
             Ok(done) => enveloped.answer(&done.answer),

@@ -265,7 +265,7 @@ impl Fetch {
         let index = target.key.partition;
         let outcome = target.partition.as_ref().map_err(|code| *code).and_then(|p| p.read(&request));
         match outcome {
-            Ok(answer) => Self::from_log_read(index, answer, target.preferred),
+            Ok(response) => Self::from_log_read(index, response, target.preferred),
             Err(code) => self.error_read(target, code),
         }
     }

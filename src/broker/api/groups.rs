@@ -10,7 +10,7 @@ use super::group_context::RequestContext;
 use crate::runtime::groups::GroupCoordinator;
 use logbus_model::ErrorCode;
 use logbus_model::acl::{Operation, ResourceType};
-use logbus_state::groups::{Heartbeat, Join, JoinAnswer, Leave, Leaving, Protocol, Sync};
+use logbus_state::groups::{Heartbeat, Join, JoinResult, Leave, Leaving, Protocol, Sync};
 use logbus_wire::messages::delete_groups::{DeletableGroupResult, DeleteGroupsRequest, DeleteGroupsResponse};
 use logbus_wire::messages::describe_groups::{
     DescribeGroupsRequest, DescribeGroupsResponse, DescribedGroup, DescribedGroupMember,
@@ -76,7 +76,7 @@ pub async fn join_group(
     join_response(version, result)
 }
 
-fn join_response(version: i16, result: JoinAnswer) -> JoinGroupResponse {
+fn join_response(version: i16, result: JoinResult) -> JoinGroupResponse {
     let member = |m: logbus_state::groups::JoinedMember| JoinGroupResponseMember {
         member_id: text(m.member_id),
         group_instance_id: m.instance_id.map(text),

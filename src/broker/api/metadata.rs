@@ -30,8 +30,12 @@ use logbus_wire::schema::Message as _;
 pub(super) const NO_OPERATIONS: i32 = i32::MIN;
 
 /// Returns the client's authorized operations on the cluster as a bit field. It is 0 without Describe on the cluster.
-pub(super) fn cluster_operations(rights: &Permissions) -> i32 {
-    if rights.allow_cluster(Operation::Describe) { rights.operations(ResourceType::Cluster, CLUSTER) } else { 0 }
+pub(super) fn cluster_operations(permissions: &Permissions) -> i32 {
+    if permissions.allow_cluster(Operation::Describe) {
+        permissions.operations(ResourceType::Cluster, CLUSTER)
+    } else {
+        0
+    }
 }
 
 /// Returns the broker to report as the controller: the active controller if it is also a broker, otherwise any live
@@ -172,11 +176,11 @@ async fn metadata(broker: &Arc<Broker>, call: Call, request: MetadataRequest) ->
         errors = create_missing(broker, &call, wanted).await;
     }
     let (image, stamp) = broker.stamped_image();
-    let rights = broker.access.permissions(&image, &call.origin);
+    let permissions = broker.access.permissions(&image, &call.origin);
     let view = TopicView {
         image: &image,
         call: &call,
-        rights: &rights,
+        permissions: &permissions,
         include_operations: request.include_topic_authorized_operations,
     };
     let topics = match &wanted {
@@ -193,7 +197,7 @@ async fn metadata(broker: &Arc<Broker>, call: Call, request: MetadataRequest) ->
         controller_id: reachable_controller(&image, stamp.controller, &call.origin.listener),
         topics,
         cluster_authorized_operations: if request.include_cluster_authorized_operations {
-            cluster_operations(&rights)
+            cluster_operations(&permissions)
         } else {
             NO_OPERATIONS
         },
@@ -206,23 +210,23 @@ async fn metadata(broker: &Arc<Broker>, call: Call, request: MetadataRequest) ->
 struct TopicView<'a> {
     image: &'a MetadataImage,
     call: &'a Call,
-    rights: &'a Permissions,
+    permissions: &'a Permissions,
     /// Whether the client requested its authorized operations.
     include_operations: bool,
 }
 
 impl TopicView<'_> {
     fn may_describe(&self, topic: &str) -> bool {
-        self.rights.allow(Operation::Describe, ResourceType::Topic, topic)
+        self.permissions.allow(Operation::Describe, ResourceType::Topic, topic)
     }
 
     /// Like `may_describe`, for a topic that the client explicitly requested by name or id.
     fn authorize_describe(&self, topic: &str) -> bool {
-        self.rights.grant(Operation::Describe, ResourceType::Topic, topic)
+        self.permissions.grant(Operation::Describe, ResourceType::Topic, topic)
     }
 
     fn operations(&self, topic: &str) -> i32 {
-        if self.include_operations { self.rights.operations(ResourceType::Topic, topic) } else { NO_OPERATIONS }
+        if self.include_operations { self.permissions.operations(ResourceType::Topic, topic) } else { NO_OPERATIONS }
     }
 
     fn topic(&self, topic: &TopicImage) -> MetadataResponseTopic {
@@ -288,12 +292,12 @@ async fn create_missing(
         let names = wanted.iter().filter(|topic| topic.topic_id.is_zero()).filter_map(|topic| topic.name.as_ref());
         names.filter(|name| TopicName::new(name).is_ok() && image.topic(name).is_none()).cloned().collect()
     };
-    let rights = broker.permissions(&call.origin);
-    let may = |operation, name: &str| rights.allow(operation, ResourceType::Topic, name);
+    let permissions = broker.permissions(&call.origin);
+    let may = |operation, name: &str| permissions.allow(operation, ResourceType::Topic, name);
     let seen = missing.into_iter().filter(|name| may(Operation::Describe, name));
-    let may_create_all = rights.allow_cluster(Operation::Create);
+    let may_create_all = permissions.allow_cluster(Operation::Create);
     let (allowed, denied): (Vec<String>, Vec<String>) =
-        seen.partition(|name| may_create_all || rights.grant(Operation::Create, ResourceType::Topic, name));
+        seen.partition(|name| may_create_all || permissions.grant(Operation::Create, ResourceType::Topic, name));
     let mut errors: BTreeMap<String, ErrorCode> =
         allowed.iter().map(|name| (name.clone(), ErrorCode::UnknownTopicOrPartition)).collect();
     if !allowed.is_empty() {
@@ -325,7 +329,7 @@ pub async fn describe_topic_partitions(
         return DescribeTopicPartitionsResponse { topics, ..DescribeTopicPartitionsResponse::default() };
     }
     let image = broker.metadata.image();
-    let rights = broker.access.permissions(&image, &call.origin);
+    let permissions = broker.access.permissions(&image, &call.origin);
     let wants_all = request.topics.is_empty();
     let mut names: Vec<String> = if wants_all {
         image.topics().map(|topic| topic.name.to_string()).collect()
@@ -336,7 +340,7 @@ pub async fn describe_topic_partitions(
     names.dedup();
     let may_describe = |name: &String| {
         let authorize = if wants_all { Permissions::allow } else { Permissions::grant };
-        authorize(&rights, Operation::Describe, ResourceType::Topic, name)
+        authorize(&permissions, Operation::Describe, ResourceType::Topic, name)
     };
     let (names, denied): (Vec<String>, Vec<String>) = names.into_iter().partition(may_describe);
     let (from_topic, from_partition) =
@@ -358,7 +362,7 @@ pub async fn describe_topic_partitions(
             };
             response.topics.push(DescribeTopicPartitionsResponseTopic {
                 error_code: error.code(),
-                topic_authorized_operations: rights.operations(ResourceType::Topic, &name),
+                topic_authorized_operations: permissions.operations(ResourceType::Topic, &name),
                 name: Some(name),
                 ..DescribeTopicPartitionsResponseTopic::default()
             });
@@ -375,7 +379,7 @@ pub async fn describe_topic_partitions(
             topic_id: topic.id,
             is_internal: topic.name.is_internal(),
             partitions,
-            topic_authorized_operations: rights.operations(ResourceType::Topic, &name),
+            topic_authorized_operations: permissions.operations(ResourceType::Topic, &name),
         });
         if end < topic.partitions.len() {
             response.next_cursor =

@@ -90,10 +90,10 @@ pub async fn list_offsets(broker: Arc<Broker>, call: Call, request: ListOffsetsR
     };
     let options =
         ListOptions { isolation, leader_only: request.replica_id != DEBUGGING_REPLICA, version: call.version };
-    let rights = broker.permissions(&call.origin);
+    let permissions = broker.permissions(&call.origin);
     let mut topics = Vec::with_capacity(request.topics.len());
     for topic in &request.topics {
-        let denied = rights.check(Operation::Describe, ResourceType::Topic, &topic.name).err();
+        let denied = permissions.check(Operation::Describe, ResourceType::Topic, &topic.name).err();
         let mut partitions = Vec::with_capacity(topic.partitions.len());
         let mut occurrences: HashMap<i32, usize> = HashMap::with_capacity(topic.partitions.len());
         for requested in &topic.partitions {
@@ -182,7 +182,7 @@ fn list_one(
     };
     // Release the lock, which an error needs in order to take the partition offline.
     drop(inner);
-    match found.map_err(|fault| partition.fault(&fault))? {
+    match found.map_err(|error| partition.on_storage_error(&error))? {
         Some(found) if found.offset < end => {
             Ok((found.offset, found.timestamp, found.epoch.unwrap_or(LeaderEpoch::NONE)))
         }
@@ -192,11 +192,11 @@ fn list_one(
 
 /// Handles DeleteRecords. A partition's result is ready once its low watermark has reached the requested offset.
 pub async fn delete_records(broker: Arc<Broker>, call: Call, request: DeleteRecordsRequest) -> DeleteRecordsResponse {
-    let rights = broker.permissions(&call.origin);
+    let permissions = broker.permissions(&call.origin);
     let deadline = Instant::now() + Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
     let mut deleted = Vec::new();
     for topic in &request.topics {
-        let denied = rights.check(Operation::Delete, ResourceType::Topic, &topic.name).err();
+        let denied = permissions.check(Operation::Delete, ResourceType::Topic, &topic.name).err();
         for requested in &topic.partitions {
             let found = if let Some(code) = denied {
                 Err(code)
@@ -255,10 +255,10 @@ pub async fn offset_for_leader_epoch(
     call: Call,
     request: OffsetForLeaderEpochRequest,
 ) -> OffsetForLeaderEpochResponse {
-    let rights = broker.permissions(&call.origin);
-    let is_broker = rights.allow_cluster(Operation::ClusterAction);
+    let permissions = broker.permissions(&call.origin);
+    let is_broker = permissions.allow_cluster(Operation::ClusterAction);
     let topics = request.topics.into_iter().map(|topic| {
-        let may_describe = || rights.check(Operation::Describe, ResourceType::Topic, &topic.topic);
+        let may_describe = || permissions.check(Operation::Describe, ResourceType::Topic, &topic.topic);
         let denied = if is_broker { None } else { may_describe().err() };
         let partitions = topic.partitions.iter().map(|requested| {
             let partition = denied.map_or_else(|| broker.partition(&topic.topic, requested.partition), Err);
@@ -291,14 +291,14 @@ pub async fn describe_producers(
     call: Call,
     request: DescribeProducersRequest,
 ) -> DescribeProducersResponse {
-    let rights = broker.permissions(&call.origin);
+    let permissions = broker.permissions(&call.origin);
     let topics = request.topics.into_iter().map(|topic| {
         let unknown = match TopicName::new(&topic.name) {
             Err(reason) => Some((ErrorCode::InvalidTopicException, format!("Topic name is invalid: {reason}"))),
             Ok(_) => {
                 let is_known = broker.metadata.peek().topic(&topic.name).is_some();
                 let unknown = || if is_known { None } else { Some(ErrorCode::UnknownTopicOrPartition) };
-                let denied = rights.check(Operation::Read, ResourceType::Topic, &topic.name).err();
+                let denied = permissions.check(Operation::Read, ResourceType::Topic, &topic.name).err();
                 denied.or_else(unknown).map(|code| (code, code.message().to_owned()))
             }
         };

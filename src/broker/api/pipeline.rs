@@ -61,8 +61,8 @@ impl Session {
 
     fn with_origin(broker: Arc<Broker>, origin: Origin) -> Session {
         let is_controller_listener = broker.config.is_controller_listener(&origin.listener);
-        let face = if is_controller_listener { ListenerRole::Controller } else { ListenerRole::Broker };
-        let origin = Origin { face, ..origin };
+        let role = if is_controller_listener { ListenerRole::Controller } else { ListenerRole::Broker };
+        let origin = Origin { face: role, ..origin };
         let login = sasl::begin(&broker, &origin).filter(|_| !origin.is_own);
         Session { sasl: login, origin: Arc::new(origin), service: Service { broker, lifeline: None } }
     }
@@ -109,8 +109,8 @@ impl Session {
             };
             self.origin = Arc::new(Origin { client_id: client_id.map(str::to_owned), ..(*self.origin).clone() });
         }
-        let face = self.origin.face;
-        if face == ListenerRole::Controller && header.api_key == PEER_API_KEY {
+        let role = self.origin.face;
+        if role == ListenerRole::Controller && header.api_key == PEER_API_KEY {
             let broker = &self.service.broker;
             if !broker.allows(&self.origin, Operation::ClusterAction, ResourceType::Cluster, CLUSTER) {
                 return close(format!(
@@ -121,7 +121,7 @@ impl Session {
             }
             return peers::handle(broker, header.correlation_id, input.rest());
         }
-        let Some(api) = table::find(face, header.api_key) else {
+        let Some(api) = table::find(role, header.api_key) else {
             return close(format!("API key {} is not supported", header.api_key));
         };
         self.service.broker.metrics.request(api.key);

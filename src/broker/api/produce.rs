@@ -115,17 +115,17 @@ fn authorize(
     request: &mut ProduceView,
     is_transactional: bool,
 ) -> Result<(), ProduceRefusal> {
-    let rights = broker.permissions(&call.origin);
+    let permissions = broker.permissions(&call.origin);
     if let Some(id) = request.transactional_id().filter(|_| is_transactional) {
-        rights.check(Operation::Write, ResourceType::TransactionalId, id).map_err(produce_error)?;
+        permissions.check(Operation::Write, ResourceType::TransactionalId, id).map_err(produce_error)?;
     }
-    if rights.are_bounded() {
+    if permissions.are_bounded() {
         let image = broker.metadata.peek();
         for topic in &mut request.topics {
             let authorized = if call.version >= PRODUCE_BY_ID {
-                rights.check_topic_id(Operation::Write, &image, topic.id)
+                permissions.check_topic_id(Operation::Write, &image, topic.id)
             } else {
-                rights.check(Operation::Write, ResourceType::Topic, topic.name())
+                permissions.check(Operation::Write, ResourceType::Topic, topic.name())
             };
             topic.denied = authorized.err();
         }

@@ -17,7 +17,7 @@ pub(super) type Terms = Vec<Result<TransactionTerms, ProduceRefusal>>;
 
 /// The partitions that need verification by the coordinator, with their indexes in the request.
 pub(super) struct Unverified {
-    asker: TransactionalProducer,
+    producer: TransactionalProducer,
     partitions: Vec<(usize, Arc<Partition>)>,
 }
 
@@ -72,15 +72,15 @@ pub(super) fn check_txn(
     let must_verify = joins || broker.in_force.load().transaction_partition_verification_enable();
     let unverified = producer
         .filter(|_| must_verify && !partitions.is_empty())
-        .map(|producer| Unverified { asker: TransactionalProducer { id: id.into(), producer, joins }, partitions });
+        .map(|producer| Unverified { producer: TransactionalProducer { id: id.into(), producer, joins }, partitions });
     Ok((terms, unverified))
 }
 
 /// Verifies the partitions with the coordinator, and replaces the terms of those that fail with an error.
 pub(super) async fn verify_txn(broker: &Arc<Broker>, version: i16, unverified: Unverified, terms: &mut Terms) {
-    let Unverified { asker, partitions } = unverified;
+    let Unverified { producer: caller, partitions } = unverified;
     let (indexes, partitions): (Vec<usize>, Vec<Arc<Partition>>) = partitions.into_iter().unzip();
-    let verified = verify_transaction(broker, &asker, &partitions).await;
+    let verified = verify_transaction(broker, &caller, &partitions).await;
     for (index, verified) in indexes.into_iter().zip(verified) {
         match (verified, &mut terms[index]) {
             (Ok(ticket), Ok(batch_terms)) => batch_terms.ticket = ticket,

@@ -109,8 +109,8 @@ pub fn audit_certificate_authentication(
         return;
     }
     let principal = outcome.map_or_else(|_| Principal::anonymous(), Principal::clone);
-    let (listener, face) = (Arc::clone(listener), ListenerRole::Broker);
-    let origin = Origin { principal, client_id: None, peer, listener, face, is_own: false, api: None };
+    let (listener, role) = (Arc::clone(listener), ListenerRole::Broker);
+    let origin = Origin { principal, client_id: None, peer, listener, face: role, is_own: false, api: None };
     let refusal = outcome.err().map(str::to_owned);
     broker.audit.login(&Arc::new(origin), audit::Login { mechanism: "SSL", refusal, user: None });
 }

@@ -49,7 +49,7 @@ impl<A> Screening<A> {
         let complete = match self {
             Screening::Allowed => None,
             Screening::Partial(complete) => Some(complete),
-            Screening::Denied(answer) => return Ok(ControllerReply { answer, offset: Offset::NONE }),
+            Screening::Denied(response) => return Ok(ControllerReply { answer: response, offset: Offset::NONE }),
         };
         let mut done = decide().await?;
         if let Some(complete) = complete {
@@ -74,10 +74,10 @@ pub trait Screened: Forwarded + Send {
 pub fn screen<R: Screened>(
     request: &mut R,
     principal: &Principal,
-    rights: &Permissions,
+    permissions: &Permissions,
     image: &MetadataImage,
 ) -> Screening<R::Response> {
-    if rights.are_bounded() { request.screen(principal, rights, image) } else { Screening::Allowed }
+    if permissions.are_bounded() { request.screen(principal, permissions, image) } else { Screening::Allowed }
 }
 
 /// Forwards the authorized part of a request to the controller. A broker that is not a controller forwards all of it,
@@ -90,14 +90,14 @@ pub async fn forward<R: Screened>(
     call: &Call,
     mut request: R,
 ) -> Result<ControllerReply<R::Response>, Refusal> {
-    let rights = locally_enforced_rights(broker, &call.origin);
-    let screening = screen(&mut request, &call.origin.principal, &rights, &broker.metadata.image());
+    let permissions = locally_enforced_permissions(broker, &call.origin);
+    let screening = screen(&mut request, &call.origin.principal, &permissions, &broker.metadata.image());
     screening.run(|| broker.controller.forward_in(call.version, &call.origin, request)).await
 }
 
 /// Returns the permissions that this node enforces on controller requests. They are unrestricted on a broker that is
 /// not a controller, because the controller authorizes those requests.
-pub fn locally_enforced_rights(broker: &Broker, origin: &Arc<Origin>) -> Permissions {
+pub fn locally_enforced_permissions(broker: &Broker, origin: &Arc<Origin>) -> Permissions {
     if broker.controller.local().is_some() { broker.permissions(origin) } else { Permissions::ALL }
 }
 
@@ -128,15 +128,20 @@ impl<K: Clone + Eq + Hash> Rejected<K> {
 }
 
 impl Screened for CreateTopicsRequest {
-    fn screen(&mut self, _: &Principal, rights: &Permissions, _: &MetadataImage) -> Screening<CreateTopicsResponse> {
+    fn screen(
+        &mut self,
+        _: &Principal,
+        permissions: &Permissions,
+        _: &MetadataImage,
+    ) -> Screening<CreateTopicsResponse> {
         let mut rejected = Rejected::new(DUPLICATE_NAME);
-        if !rights.allow_cluster(Operation::Create) {
+        if !permissions.allow_cluster(Operation::Create) {
             self.topics.retain(|topic| {
-                let authorized = rights.check(Operation::Create, ResourceType::Topic, &topic.name);
+                let authorized = permissions.check(Operation::Create, ResourceType::Topic, &topic.name);
                 rejected.keeps(&topic.name, authorized.map_err(|code| Refusal::new(code, "Authorization failed.")))
             });
         }
-        let is_hidden = |name: &&String| !rights.allow(Operation::DescribeConfigs, ResourceType::Topic, name);
+        let is_hidden = |name: &&String| !permissions.allow(Operation::DescribeConfigs, ResourceType::Topic, name);
         let hidden: HashSet<String> = self.topics.iter().map(|topic| &topic.name).filter(is_hidden).cloned().collect();
         Screening::Partial(Box::new(move |response| {
             for created in
@@ -161,27 +166,27 @@ impl Screened for CreateTopicsRequest {
 }
 
 /// Authorizes the deletion of a topic by name. Only a client that may describe the topic learns whether it exists.
-fn authorize_delete(rights: &Permissions, image: &MetadataImage, name: &str) -> Result<(), ErrorCode> {
-    rights.check(Operation::Describe, ResourceType::Topic, name)?;
-    if image.topic(name).is_none() && !rights.allow(Operation::Delete, ResourceType::Topic, name) {
+fn authorize_delete(permissions: &Permissions, image: &MetadataImage, name: &str) -> Result<(), ErrorCode> {
+    permissions.check(Operation::Describe, ResourceType::Topic, name)?;
+    if image.topic(name).is_none() && !permissions.allow(Operation::Delete, ResourceType::Topic, name) {
         return Err(ErrorCode::UnknownTopicOrPartition);
     }
-    rights.check(Operation::Delete, ResourceType::Topic, name)
+    permissions.check(Operation::Delete, ResourceType::Topic, name)
 }
 
 impl Screened for DeleteTopicsRequest {
     fn screen(
         &mut self,
         _: &Principal,
-        rights: &Permissions,
+        permissions: &Permissions,
         image: &MetadataImage,
     ) -> Screening<DeleteTopicsResponse> {
-        if rights.allow_cluster(Operation::Delete) {
+        if permissions.allow_cluster(Operation::Delete) {
             return Screening::Allowed;
         }
         let (mut names, mut ids) = (Rejected::new(DUPLICATE_NAME), Rejected::new("Duplicate topic id."));
         let mut keeps_name =
-            |name: &String| names.keeps(name, authorize_delete(rights, image, name).map_err(Refusal::bare));
+            |name: &String| names.keeps(name, authorize_delete(permissions, image, name).map_err(Refusal::bare));
         let mut results = Vec::new();
         let result = |name, topic_id, refusal: Refusal| DeletableTopicResult {
             name,
@@ -195,7 +200,8 @@ impl Screened for DeleteTopicsRequest {
             let message = match (&topic.name, id.is_zero()) {
                 (Some(name), true) => return keeps_name(name),
                 (None, false) => {
-                    return ids.keeps(&id, rights.check_topic_id(Operation::Delete, image, id).map_err(Refusal::bare));
+                    return ids
+                        .keeps(&id, permissions.check_topic_id(Operation::Delete, image, id).map_err(Refusal::bare));
                 }
                 (None, true) => "Neither topic name nor id were specified.",
                 (Some(_), false) => "You may not specify both topic name and topic id.",
@@ -206,7 +212,7 @@ impl Screened for DeleteTopicsRequest {
         results.extend(names.entries.into_iter().map(|(name, refusal)| result(Some(name), Uuid::ZERO, refusal)));
         results.extend(ids.entries.into_iter().map(|(id, refusal)| {
             let name = image.topic_by_id(id).map(|topic| topic.name.to_string());
-            result(name.filter(|name| rights.allow(Operation::Describe, ResourceType::Topic, name)), id, refusal)
+            result(name.filter(|name| permissions.allow(Operation::Describe, ResourceType::Topic, name)), id, refusal)
         }));
         Screening::Partial(Box::new(move |response| response.responses.extend(results)))
     }
@@ -216,12 +222,12 @@ impl Screened for CreatePartitionsRequest {
     fn screen(
         &mut self,
         _: &Principal,
-        rights: &Permissions,
+        permissions: &Permissions,
         _: &MetadataImage,
     ) -> Screening<CreatePartitionsResponse> {
         let mut rejected = Rejected::new(DUPLICATE_NAME);
         self.topics.retain(|topic| {
-            let authorized = rights.check(Operation::Alter, ResourceType::Topic, &topic.name);
+            let authorized = permissions.check(Operation::Alter, ResourceType::Topic, &topic.name);
             rejected.keeps(&topic.name, authorized.map_err(Refusal::bare))
         });
         let results = rejected.entries.into_iter().map(|(name, refusal)| CreatePartitionsTopicResult {
@@ -237,31 +243,36 @@ impl Screened for CreatePartitionsRequest {
 ///
 /// # Errors
 /// Returns the authorization error for the resource type.
-pub fn may_alter_configs(rights: &Permissions, kind: ConfigKind, name: &str) -> Result<(), ErrorCode> {
-    may_configure(rights, Operation::AlterConfigs, kind, name)
+pub fn may_alter_configs(permissions: &Permissions, kind: ConfigKind, name: &str) -> Result<(), ErrorCode> {
+    may_configure(permissions, Operation::AlterConfigs, kind, name)
 }
 
 /// Checks that the client is authorized to describe the configs of a resource.
 ///
 /// # Errors
 /// Fails like [`may_alter_configs`].
-pub fn may_describe_configs(rights: &Permissions, kind: ConfigKind, name: &str) -> Result<(), ErrorCode> {
-    may_configure(rights, Operation::DescribeConfigs, kind, name)
+pub fn may_describe_configs(permissions: &Permissions, kind: ConfigKind, name: &str) -> Result<(), ErrorCode> {
+    may_configure(permissions, Operation::DescribeConfigs, kind, name)
 }
 
-fn may_configure(rights: &Permissions, operation: Operation, kind: ConfigKind, name: &str) -> Result<(), ErrorCode> {
+fn may_configure(
+    permissions: &Permissions,
+    operation: Operation,
+    kind: ConfigKind,
+    name: &str,
+) -> Result<(), ErrorCode> {
     match kind {
-        ConfigKind::Topic => rights.check(operation, ResourceType::Topic, name),
-        ConfigKind::Group => rights.check(operation, ResourceType::Group, name),
-        ConfigKind::Broker | ConfigKind::ClientMetrics if rights.grant_cluster(operation) => Ok(()),
+        ConfigKind::Topic => permissions.check(operation, ResourceType::Topic, name),
+        ConfigKind::Group => permissions.check(operation, ResourceType::Group, name),
+        ConfigKind::Broker | ConfigKind::ClientMetrics if permissions.grant_cluster(operation) => Ok(()),
         ConfigKind::Broker | ConfigKind::ClientMetrics => Err(ErrorCode::ClusterAuthorizationFailed),
     }
 }
 
-fn authorize_alter_configs(rights: &Permissions, resource_type: i8, name: &str) -> Result<(), Refusal> {
+fn authorize_alter_configs(permissions: &Permissions, resource_type: i8, name: &str) -> Result<(), Refusal> {
     let unknown = || Refusal::new(ErrorCode::InvalidRequest, format!("Unknown resource type {resource_type}"));
     let kind = ConfigKind::from_code(resource_type).ok_or_else(unknown)?;
-    may_alter_configs(rights, kind, name).map_err(Refusal::bare)
+    may_alter_configs(permissions, kind, name).map_err(Refusal::bare)
 }
 
 /// Implements `Screened` for both config-altering requests, which differ only in their modules.

@@ -359,14 +359,14 @@ static ON_BEHALF: &[Api] = apis! {
 /// The rows of one listener role, indexed by API key for constant-time lookup.
 type Index = [Option<&'static Api>; 128];
 
-const fn index(face: ListenerRole) -> Index {
+const fn index(role: ListenerRole) -> Index {
     let mut index: Index = [None; 128];
     let mut row = 0;
     while row < TABLE.len() {
         let api = &TABLE[row];
         let mut at = 0;
         while at < api.faces.len() {
-            if api.faces[at] as usize == face as usize {
+            if api.faces[at] as usize == role as usize {
                 assert!(index[api.key.code() as usize].is_none(), "duplicate API key for one listener role");
                 index[api.key.code() as usize] = Some(api);
             }
@@ -380,22 +380,22 @@ const fn index(face: ListenerRole) -> Index {
 static BROKER_INDEX: Index = index(ListenerRole::Broker);
 static CONTROLLER_INDEX: Index = index(ListenerRole::Controller);
 
-const fn rows(face: ListenerRole) -> &'static Index {
-    match face {
+const fn rows(role: ListenerRole) -> &'static Index {
+    match role {
         ListenerRole::Broker => &BROKER_INDEX,
         ListenerRole::Controller => &CONTROLLER_INDEX,
     }
 }
 
 /// Returns the row for an API key on a listener role.
-pub fn find(face: ListenerRole, key: i16) -> Option<&'static Api> {
-    let advertised = rows(face).get(usize::try_from(key).ok()?).copied().flatten();
-    advertised.or_else(|| ON_BEHALF.iter().find(|own| face == ListenerRole::Broker && key == own.key.code()))
+pub fn find(role: ListenerRole, key: i16) -> Option<&'static Api> {
+    let advertised = rows(role).get(usize::try_from(key).ok()?).copied().flatten();
+    advertised.or_else(|| ON_BEHALF.iter().find(|own| role == ListenerRole::Broker && key == own.key.code()))
 }
 
 /// Returns the APIs advertised on a listener role, in key order.
-pub fn served(face: ListenerRole) -> impl Iterator<Item = ApiKey> {
-    rows(face).iter().flatten().map(|api| api.key)
+pub fn served(role: ListenerRole) -> impl Iterator<Item = ApiKey> {
+    rows(role).iter().flatten().map(|api| api.key)
 }
 
 /// Returns the row of an API that brokers may forward.

@@ -112,14 +112,19 @@ pub(super) fn refuse<R: TokenRequest>(call: &Call, input: Reader) -> Dispatched 
 }
 
 /// Returns whether `principal` may create the token. A token for another owner needs CreateTokens on that user.
-fn may_create(request: &CreateDelegationTokenRequest, principal: &Principal, rights: &Permissions) -> bool {
+fn may_create(request: &CreateDelegationTokenRequest, principal: &Principal, permissions: &Permissions) -> bool {
     let owner = requested_owner(request, principal);
-    owner == *principal || rights.grant(Operation::CreateTokens, ResourceType::User, &owner.to_string())
+    owner == *principal || permissions.grant(Operation::CreateTokens, ResourceType::User, &owner.to_string())
 }
 
 impl Screened for CreateDelegationTokenRequest {
-    fn screen(&mut self, principal: &Principal, rights: &Permissions, _: &MetadataImage) -> Screening<Self::Response> {
-        if may_create(self, principal, rights) {
+    fn screen(
+        &mut self,
+        principal: &Principal,
+        permissions: &Permissions,
+        _: &MetadataImage,
+    ) -> Screening<Self::Response> {
+        if may_create(self, principal, permissions) {
             return Screening::Allowed;
         }
         Screening::Denied(not_created(ErrorCode::DelegationTokenAuthorizationFailed, self, principal))
@@ -254,10 +259,10 @@ pub async fn describe(
     let involves = |token: &DelegationTokenRecord, caller: &String| {
         token.owner == *caller || token.requester == *caller || token.renewers.contains(caller)
     };
-    let rights = broker.permissions(&call.origin);
+    let permissions = broker.permissions(&call.origin);
     let may_see = |token: &DelegationTokenRecord| {
-        rights.allow(Operation::Describe, ResourceType::DelegationToken, &token.token_id)
-            || rights.allow(Operation::DescribeTokens, ResourceType::User, &token.owner)
+        permissions.allow(Operation::Describe, ResourceType::DelegationToken, &token.token_id)
+            || permissions.allow(Operation::DescribeTokens, ResourceType::User, &token.owner)
     };
     let image = broker.metadata.image();
     let matching = image.delegation_tokens().filter(|token| {

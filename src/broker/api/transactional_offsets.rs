@@ -25,10 +25,10 @@ const IMPLICIT_ADD_VERSION: i16 = 5;
 /// Handles TxnOffsetCommit. An unknown topic or partition fails without affecting the others.
 pub async fn commit(broker: Arc<Broker>, call: Call, request: TxnOffsetCommitRequest) -> TxnOffsetCommitResponse {
     let by_id = call.version >= BY_ID;
-    let rights = broker.permissions(&call.origin);
-    let denied = rights
+    let permissions = broker.permissions(&call.origin);
+    let denied = permissions
         .check(Operation::Write, ResourceType::TransactionalId, &request.transactional_id)
-        .and_then(|()| rights.check(Operation::Read, ResourceType::Group, &request.group_id))
+        .and_then(|()| permissions.check(Operation::Read, ResourceType::Group, &request.group_id))
         .err();
     let mut response = TxnOffsetCommitResponse::default();
     // The (topic, partition) index in the response of each offset.
@@ -41,7 +41,7 @@ pub async fn commit(broker: Arc<Broker>, call: Call, request: TxnOffsetCommitReq
         };
         let unknown = if by_id { ErrorCode::UnknownTopicId } else { ErrorCode::UnknownTopicOrPartition };
         let name = found.as_ref().map_or(&*topic.name, |(name, _)| name);
-        let may_read = || rights.check(Operation::Read, ResourceType::Topic, name).err();
+        let may_read = || permissions.check(Operation::Read, ResourceType::Topic, name).err();
         let denied = denied.or_else(|| if by_id && found.is_none() { None } else { may_read() });
         let at = response.topics.len();
         let mut partitions = Vec::with_capacity(topic.partitions.len());
@@ -83,12 +83,12 @@ pub async fn commit(broker: Arc<Broker>, call: Call, request: TxnOffsetCommitReq
         unknown_group,
         offsets,
     };
-    let asker = TransactionalProducer {
+    let caller = TransactionalProducer {
         id: request.transactional_id.into(),
         producer: Producer { id: ProducerId(request.producer_id), epoch: ProducerEpoch(request.producer_epoch) },
         joins: call.version >= IMPLICIT_ADD_VERSION,
     };
-    let codes = match verify_offsets_partition(&broker, call.version, asker, &commit.group).await {
+    let codes = match verify_offsets_partition(&broker, call.version, caller, &commit.group).await {
         Ok(transaction) => broker.groups.commit_in(transaction, commit).await,
         Err(code) => vec![code; slots.len()],
     };
@@ -107,16 +107,16 @@ pub async fn commit(broker: Arc<Broker>, call: Call, request: TxnOffsetCommitReq
 async fn verify_offsets_partition(
     broker: &Arc<Broker>,
     version: i16,
-    asker: TransactionalProducer,
+    caller: TransactionalProducer,
     group: &str,
 ) -> Result<Transaction, ErrorCode> {
     let partition = broker.groups.engine().partition_of(group);
-    let Producer { id: producer, epoch } = asker.producer;
+    let Producer { id: producer, epoch } = caller.producer;
     let offsets = broker.replicas.by_name(OFFSETS_TOPIC, partition).map_err(|_| ErrorCode::NotCoordinator)?;
     let mut ticket = offsets.start_txn_verification(producer, epoch)?;
-    let must_verify = asker.joins || broker.in_force.load().transaction_partition_verification_enable();
+    let must_verify = caller.joins || broker.in_force.load().transaction_partition_verification_enable();
     if ticket.is_some() && must_verify {
-        let verified = verify_transaction(broker, &asker, &[offsets]).await;
+        let verified = verify_transaction(broker, &caller, &[offsets]).await;
         ticket = match verified.into_iter().next().unwrap_or(Err(ErrorCode::UnknownServerError)) {
             Ok(ticket) => ticket,
             Err(ErrorCode::ProducerFenced) => return Err(ErrorCode::InvalidProducerEpoch),
@@ -126,5 +126,5 @@ async fn verify_offsets_partition(
             Err(code) => return Err(code),
         };
     }
-    Ok(Transaction { producer, epoch, terms: TransactionTerms { ends_epochs: asker.joins, ticket } })
+    Ok(Transaction { producer, epoch, terms: TransactionTerms { ends_epochs: caller.joins, ticket } })
 }

@@ -83,12 +83,12 @@ async fn begin(broker: &Arc<Broker>, id: &str, request: &InitProducerIdRequest) 
         expected: (request.producer_id >= 0).then(|| producer(request.producer_id, request.producer_epoch)),
         unused: None,
     };
-    if let Some(begun) = broker.transactions.init(init.clone()).await? {
-        return Ok(begun);
+    if let Some(started) = broker.transactions.init(init.clone()).await? {
+        return Ok(started);
     }
     let unused = Some(broker.producer_ids.next(&broker.controller, &broker.metadata).await?);
-    let begun = broker.transactions.init(Init { unused, ..init }).await?;
-    begun.ok_or(ErrorCode::UnknownServerError)
+    let started = broker.transactions.init(Init { unused, ..init }).await?;
+    started.ok_or(ErrorCode::UnknownServerError)
 }
 
 fn flatten_partitions(topics: &[AddPartitionsToTxnTopic]) -> Vec<Partition> {
@@ -106,9 +106,9 @@ pub async fn add_partitions(
     call: Call,
     request: AddPartitionsToTxnRequest,
 ) -> AddPartitionsToTxnResponse {
-    let rights = broker.permissions(&call.origin);
+    let permissions = broker.permissions(&call.origin);
     if call.version >= BATCHED {
-        if !rights.grant_cluster(Operation::ClusterAction) {
+        if !permissions.grant_cluster(Operation::ClusterAction) {
             let error_code = ErrorCode::ClusterAuthorizationFailed.code();
             return AddPartitionsToTxnResponse { error_code, ..Default::default() };
         }
@@ -125,13 +125,13 @@ pub async fn add_partitions(
         verify_only: false,
         topics: request.v3_and_below_topics,
     };
-    let results_by_topic_v3_and_below = add_to(&broker, &rights, call.version, transaction).await.topic_results;
+    let results_by_topic_v3_and_below = add_to(&broker, &permissions, call.version, transaction).await.topic_results;
     AddPartitionsToTxnResponse { results_by_topic_v3_and_below, ..Default::default() }
 }
 
 async fn add_to(
     broker: &Arc<Broker>,
-    rights: &Permissions,
+    permissions: &Permissions,
     version: i16,
     transaction: AddPartitionsToTxnTransaction,
 ) -> AddPartitionsToTxnResult {
@@ -144,7 +144,8 @@ async fn add_to(
         .iter()
         .map(|topic| topic.name.as_str())
         .filter(|topic| {
-            version < BATCHED && (is_internal(topic) || !rights.grant(Operation::Write, ResourceType::Topic, topic))
+            version < BATCHED
+                && (is_internal(topic) || !permissions.grant(Operation::Write, ResourceType::Topic, topic))
         })
         .collect();
     let check = |(topic, partition): &Partition| match broker.metadata.peek().partition(topic, *partition) {
@@ -153,7 +154,7 @@ async fn add_to(
         Some(_) => Ok(()),
     };
     let id: Arc<str> = transactional_id.as_str().into();
-    let codes = if let Err(code) = rights.check(Operation::Write, ResourceType::TransactionalId, &id) {
+    let codes = if let Err(code) = permissions.check(Operation::Write, ResourceType::TransactionalId, &id) {
         vec![code; partitions.len()]
     } else if !partitions.iter().all(|partition| check(partition).is_ok()) {
         // Either all partitions are added or none is.
@@ -179,10 +180,10 @@ async fn add_to(
 
 /// Handles AddOffsetsToTxn, which adds a group's offsets partition to the transaction.
 pub async fn add_offsets(broker: Arc<Broker>, call: Call, request: AddOffsetsToTxnRequest) -> AddOffsetsToTxnResponse {
-    let rights = broker.permissions(&call.origin);
-    let authorized = rights
+    let permissions = broker.permissions(&call.origin);
+    let authorized = permissions
         .check(Operation::Write, ResourceType::TransactionalId, &request.transactional_id)
-        .and_then(|()| rights.check(Operation::Read, ResourceType::Group, &request.group_id));
+        .and_then(|()| permissions.check(Operation::Read, ResourceType::Group, &request.group_id));
     if let Err(code) = authorized {
         return AddOffsetsToTxnResponse { error_code: code.code(), ..Default::default() };
     }
@@ -232,8 +233,8 @@ pub async fn end(broker: Arc<Broker>, call: Call, request: EndTxnRequest) -> End
 
 /// Handles WriteTxnMarkers.
 pub async fn markers(broker: Arc<Broker>, call: Call, request: WriteTxnMarkersRequest) -> WriteTxnMarkersResponse {
-    let rights = broker.permissions(&call.origin);
-    if rights.allow_cluster(Operation::Alter) || rights.grant_cluster(Operation::ClusterAction) {
+    let permissions = broker.permissions(&call.origin);
+    if permissions.allow_cluster(Operation::Alter) || permissions.grant_cluster(Operation::ClusterAction) {
         write_markers(&broker, request).await
     } else {
         markers_denied(request)
@@ -263,9 +264,9 @@ pub async fn describe(
     call: Call,
     request: DescribeTransactionsRequest,
 ) -> DescribeTransactionsResponse {
-    let rights = broker.permissions(&call.origin);
+    let permissions = broker.permissions(&call.origin);
     let state = |id: String| {
-        let described = match rights.check(Operation::Describe, ResourceType::TransactionalId, &id) {
+        let described = match permissions.check(Operation::Describe, ResourceType::TransactionalId, &id) {
             Ok(()) if id.is_empty() => Err(ErrorCode::InvalidRequest),
             Ok(()) => broker.transactions.describe(&id),
             Err(code) => Err(code),
@@ -273,7 +274,7 @@ pub async fn describe(
         match described {
             Ok(transaction) => {
                 let mut state = transaction_state(id, &transaction);
-                state.topics.retain(|topic| rights.allow(Operation::Describe, ResourceType::Topic, &topic.topic));
+                state.topics.retain(|topic| permissions.allow(Operation::Describe, ResourceType::Topic, &topic.topic));
                 state
             }
             Err(code) => describe_transactions::TransactionState {
@@ -309,7 +310,7 @@ fn transaction_state(transactional_id: String, transaction: &Transaction) -> des
 
 /// Handles ListTransactions.
 pub async fn list(broker: Arc<Broker>, call: Call, request: ListTransactionsRequest) -> ListTransactionsResponse {
-    let rights = broker.permissions(&call.origin);
+    let permissions = broker.permissions(&call.origin);
     let refuse = |code: ErrorCode| ListTransactionsResponse { error_code: code.code(), ..Default::default() };
     let all = match broker.transactions.list() {
         Ok(all) => all,
@@ -324,7 +325,7 @@ pub async fn list(broker: Arc<Broker>, call: Call, request: ListTransactionsRequ
         (ids.is_empty() || ids.contains(&transaction.producer.id.get()))
             && (!has_filter || states.iter().any(|state| state == transaction.status.name()))
             && (request.duration_filter < 0 || now - transaction.started > request.duration_filter)
-            && rights.allow(Operation::Describe, ResourceType::TransactionalId, id)
+            && permissions.allow(Operation::Describe, ResourceType::TransactionalId, id)
     };
     let wanted = all.into_iter().filter(|(id, transaction)| is_wanted(id, transaction));
     let state = |(id, transaction): (Arc<str>, Transaction)| list_transactions::TransactionState {

@@ -250,9 +250,9 @@ impl<T: Transport> Connection<T> {
         loop {
             let all_dispatched = self.dispatch()?;
             while !self.in_flight.is_empty()
-                && let Some((answer, timing)) = poll_front_once(&mut self.in_flight).await
+                && let Some((response, timing)) = poll_front_once(&mut self.in_flight).await
             {
-                self.queue_response(answer, timing)?;
+                self.queue_response(response, timing)?;
             }
             let answered = self.stopwatch.start_send();
             self.write().await?;
@@ -344,8 +344,8 @@ impl<T: Transport> Connection<T> {
         memory: MemoryPermit,
     ) -> Result<(), CloseReason> {
         let slot = match dispatched {
-            Dispatched::Now(answer) if self.in_flight.is_empty() => return self.queue_response(answer, timing),
-            Dispatched::Now(answer) => Slot::Ready(answer),
+            Dispatched::Now(response) if self.in_flight.is_empty() => return self.queue_response(response, timing),
+            Dispatched::Now(response) => Slot::Ready(response),
             Dispatched::Later(future) => {
                 timing.start_waiting();
                 Slot::Waiting(self.session.counted(future))
@@ -377,25 +377,25 @@ impl<T: Transport> Connection<T> {
     }
 
     /// Throttles the client after this response if it exceeded a quota.
-    fn throttle_after(&mut self, answer: &mut Reply, timing: &RequestTiming) {
+    fn throttle_after(&mut self, response: &mut Reply, timing: &RequestTiming) {
         let worked = CompletedRequest {
             key: timing.api(),
             version: timing.version(),
             time: self.stopwatch.processing_time(timing),
         };
-        let ms = self.session.apply_quotas(worked, answer);
+        let ms = self.session.apply_quotas(worked, response);
         if ms > 0 {
             // With several requests in flight, the latest end time applies.
             self.throttled_until = self.throttled_until.max(Some(Instant::now() + Duration::from_millis(ms.into())));
         }
     }
 
-    fn queue_response(&mut self, mut answer: Reply, timing: RequestTiming) -> Result<(), CloseReason> {
+    fn queue_response(&mut self, mut reply: Reply, timing: RequestTiming) -> Result<(), CloseReason> {
         if self.session.has_quotas() {
-            self.throttle_after(&mut answer, &timing);
+            self.throttle_after(&mut reply, &timing);
         }
         self.stopwatch.completed(timing);
-        match answer {
+        match reply {
             Reply::Send(response) | Reply::Exempt(response) | Reply::Held(Some(response), _) => {
                 if let Some(errors) = &response.errors {
                     self.context.metrics.errors(timing.api(), errors.iter().copied());
@@ -450,12 +450,12 @@ async fn next_response(in_flight: &mut VecDeque<InFlight>) -> (Reply, RequestTim
         let Some(first) = in_flight.front_mut() else { return Poll::Pending };
         if let Slot::Waiting(future) = &mut first.slot {
             match future.as_mut().poll(cx) {
-                Poll::Ready(answer) => first.slot = Slot::Ready(answer),
+                Poll::Ready(response) => first.slot = Slot::Ready(response),
                 Poll::Pending => return Poll::Pending,
             }
         }
         match in_flight.pop_front() {
-            Some(InFlight { slot: Slot::Ready(answer), timing, .. }) => Poll::Ready((answer, timing)),
+            Some(InFlight { slot: Slot::Ready(response), timing, .. }) => Poll::Ready((response, timing)),
             _ => Poll::Pending,
         }
     })
@@ -466,7 +466,7 @@ async fn next_response(in_flight: &mut VecDeque<InFlight>) -> (Reply, RequestTim
 async fn poll_front_once(in_flight: &mut VecDeque<InFlight>) -> Option<(Reply, RequestTiming)> {
     let mut waiting = std::pin::pin!(next_response(in_flight));
     poll_fn(|cx| match waiting.as_mut().poll(cx) {
-        Poll::Ready(answer) => Poll::Ready(Some(answer)),
+        Poll::Ready(response) => Poll::Ready(Some(response)),
         Poll::Pending => Poll::Ready(None),
     })
     .await

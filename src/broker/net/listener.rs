@@ -398,7 +398,7 @@ impl Acceptor {
         };
         match line {
             Some(0) => warn!(%peer, client_id, reason = %ended, "connection closed"),
-            Some(untold) => warn!(%peer, client_id, reason = %ended, untold, "connection closed"),
+            Some(unreported) => warn!(%peer, client_id, reason = %ended, untold = unreported, "connection closed"),
             None => debug!(%peer, client_id, reason = %ended, "connection closed"),
         }
     }
@@ -445,9 +445,9 @@ impl Acceptor {
             }
             Err(_) => format!("the client did not complete the handshake within {} s", HANDSHAKE_TIMEOUT.as_secs()),
         };
-        if let Some(untold) = self.handshake_failures.lock().record(Instant::now()) {
-            let untold = Some(untold).filter(|count| *count > 0);
-            warn!(%peer, listener = %self.name, reason, untold, "TLS handshake failed");
+        if let Some(unreported) = self.handshake_failures.lock().record(Instant::now()) {
+            let unreported = Some(unreported).filter(|count| *count > 0);
+            warn!(%peer, listener = %self.name, reason, untold = unreported, "TLS handshake failed");
         }
         None
     }

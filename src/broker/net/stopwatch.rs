@@ -95,16 +95,16 @@ impl Stopwatch {
     /// Records the metrics of the responses that were sent, and returns the send time.
     pub(super) fn finish_send(&mut self, since: Instant, metrics: &Metrics) -> Duration {
         self.last_reading = Instant::now();
-        for RequestTiming { api, received_at: came, started_at: begun, waiting_since: waits_since, .. } in
+        for RequestTiming { api, received_at: came, started_at: started, waiting_since: waits_since, .. } in
             self.completed.drain(..)
         {
             let time = RequestTime {
-                queue: begun - came,
-                local: waits_since.unwrap_or(since) - begun,
+                queue: started - came,
+                local: waits_since.unwrap_or(since) - started,
                 remote: waits_since.map_or_else(Default::default, |waits| since - waits),
                 send: self.last_reading - since,
             };
-            metrics.answered(api, time);
+            metrics.record_response(api, time);
         }
         self.last_reading - since
     }

@@ -315,8 +315,8 @@ mod tests {
     #[test]
     fn authorizes_topic_ids_by_name_and_rejects_unknown_ids() {
         let image = image_with(&[("a", Operation::Read)], &[("a", Uuid(1000)), ("b", Uuid(1001))]);
-        let rights = permissions_for(&image);
-        let results = [1000, 1001, 1002, 0].map(|id| rights.check_topic_id(Operation::Read, &image, Uuid(id)));
+        let permissions = permissions_for(&image);
+        let results = [1000, 1001, 1002, 0].map(|id| permissions.check_topic_id(Operation::Read, &image, Uuid(id)));
         let unknown = Err(ErrorCode::UnknownTopicId);
         assert_eq!(results, [Ok(()), Err(ErrorCode::TopicAuthorizationFailed), unknown, unknown]);
     }

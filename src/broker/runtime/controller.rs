@@ -27,7 +27,7 @@ use super::metadata::MetadataCache;
 use super::quorum::Quorum;
 use logbus_model::{BrokerId, ErrorCode, Offset, TimestampMs, Uuid};
 use logbus_state::controller::{
-    AlterConfigs, ConfigRules, Context, Decision, Defaults, HeartbeatAnswer, ProducerIdBlock, Refusal,
+    AlterConfigs, ConfigRules, Context, Decision, Defaults, HeartbeatReply, ProducerIdBlock, Refusal,
     allocate_producer_ids, alter_configs, broker_heartbeat, register_broker, unregister_broker,
 };
 use logbus_wire::messages::broker_heartbeat::BrokerHeartbeatRequest;
@@ -197,7 +197,7 @@ impl Controller {
     ///
     /// # Errors
     /// `NOT_CONTROLLER`, `STALE_BROKER_EPOCH`, `BROKER_ID_NOT_REGISTERED`.
-    pub async fn heartbeat(&self, request: BrokerHeartbeatRequest) -> Result<HeartbeatAnswer, Refusal> {
+    pub async fn heartbeat(&self, request: BrokerHeartbeatRequest) -> Result<HeartbeatReply, Refusal> {
         let (id, epoch, broker_offset) =
             (BrokerId(request.broker_id), request.broker_epoch, request.current_metadata_offset);
         let pending = self.execute(move |active, now| {
@@ -213,7 +213,7 @@ impl Controller {
         // It gets its committed state now, and any change with a later heartbeat.
         let fenced = self.metadata.peek().broker(id).filter(|broker| broker.epoch == epoch).map(|broker| broker.fenced);
         match fenced {
-            Some(fenced) => Ok(HeartbeatAnswer { caught_up: broker_offset >= epoch, fenced, should_shut_down: false }),
+            Some(fenced) => Ok(HeartbeatReply { caught_up: broker_offset >= epoch, fenced, should_shut_down: false }),
             None => pending.await.map(|a| a.answer),
         }
     }

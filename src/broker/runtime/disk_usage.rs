@@ -49,7 +49,7 @@ fn delete_oldest_in(broker: &Broker, dir: &LogDir, used: i32, limit: i32) -> boo
         }
         Ok(None) => false,
         Err(error) => {
-            partition.fault(&error);
+            partition.on_storage_error(&error);
             broker.replicas.partition_failed(partition);
             false
         }

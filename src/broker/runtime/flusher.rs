@@ -22,7 +22,7 @@ pub struct Flusher {
 impl Flusher {
     /// Creates a flusher with at most `threads` threads. `on_fault` is called for each partition whose sync failed,
     /// after its waiters have been completed.
-    pub fn new(threads: usize, on_fault: impl Fn(&Partition) + Send + Sync + 'static) -> Flusher {
+    pub fn new(threads: usize, on_error: impl Fn(&Partition) + Send + Sync + 'static) -> Flusher {
         let pending = Arc::new(AtomicUsize::new(0));
         let queued = Arc::clone(&pending);
         let sync = move |partition: Arc<Partition>| {
@@ -31,12 +31,12 @@ impl Flusher {
                 partition.gather();
             }
             queued.fetch_sub(1, Ordering::Relaxed);
-            if let Err(fault) = partition.sync(TimestampMs::now(), |_| Ok(()))
+            if let Err(error) = partition.sync(TimestampMs::now(), |_| Ok(()))
                 // A partition that was deleted in the meantime may be missing its files. That is not a disk failure.
                 && !partition.is_offline()
             {
-                partition.fault(&fault);
-                on_fault(&partition);
+                partition.on_storage_error(&error);
+                on_error(&partition);
             }
         };
         Flusher { workers: Workers::new(threads, sync), pending }

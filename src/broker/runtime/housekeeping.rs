@@ -153,7 +153,7 @@ impl<'a> Housekeeper<'a> {
         let broker = self.broker;
         if self.flush.is_due() {
             self.for_each_active(|partition| flush_if_due(partition, now));
-            self.for_each_active(|partition| partition.tell_appended(MIN_REPORT_BYTES));
+            self.for_each_active(|partition| partition.notify_appended(MIN_REPORT_BYTES));
         }
         if self.retention.is_due() {
             for_each_open(broker, |partition| retain(partition, now));
@@ -215,7 +215,7 @@ impl<'a> Housekeeper<'a> {
             let Ok(partition) = replicas.by_id(topic, index) else { continue };
             match partition.mark() {
                 Ok(_) => update_checkpoints(&self.broker.replicas, &partition),
-                Err(fault) => handle_log_error(&self.broker.replicas, &partition, &fault),
+                Err(error) => handle_log_error(&self.broker.replicas, &partition, &error),
             }
         }
         write_checkpoints(&self.broker.replicas, OffsetCheckpoints::write_written);
@@ -298,8 +298,8 @@ impl<'a> Housekeeper<'a> {
                     *seen = end;
                     end.is_some()
                 }
-                Err(fault) => {
-                    handle_log_error(&broker.replicas, partition, &fault);
+                Err(error) => {
+                    handle_log_error(&broker.replicas, partition, &error);
                     false
                 }
             }
@@ -323,9 +323,9 @@ fn for_each_open(broker: &Broker, task: impl Fn(&Arc<Partition>) -> Result<(), L
 fn run_task(broker: &Broker, partition: &Arc<Partition>, task: &impl Fn(&Arc<Partition>) -> Result<(), LogError>) {
     if !partition.is_offline()
         && !partition.is_unopened()
-        && let Err(fault) = task(partition)
+        && let Err(error) = task(partition)
     {
-        handle_log_error(&broker.replicas, partition, &fault);
+        handle_log_error(&broker.replicas, partition, &error);
     }
 }
 
@@ -334,28 +334,28 @@ fn maintain_reserve(dir: &Path) {
     let Ok(space) = Space::of(dir) else { return };
     if space.is_full(false) {
         spend_reserve(dir);
-    } else if let Err(fault) = keep_reserve(dir, space) {
-        warn!(error = %fault, "cannot reserve disk space for the metadata log");
+    } else if let Err(failure) = keep_reserve(dir, space) {
+        warn!(error = %failure, "cannot reserve disk space for the metadata log");
     }
 }
 
 /// Handles an error from a maintenance task.
-pub(super) fn handle_log_error(replicas: &Replicas, partition: &Partition, fault: &LogError) {
-    if fault.is_full() {
+pub(super) fn handle_log_error(replicas: &Replicas, partition: &Partition, failure: &LogError) {
+    if failure.is_full() {
         // The task is retried when there is free space.
         if let Some(dir) = replicas.dirs().at(&partition.log_dir()) {
             dir.disk_space().mark_full(dir.path());
         }
         return;
     }
-    if matches!(fault, LogError::Corrupt { .. }) {
+    if matches!(failure, LogError::Corrupt { .. }) {
         // A corrupt log does not imply a failed disk. Reads of the corrupt range return an error.
-        error!(partition = %partition.name(), error = %fault, "the log is corrupt");
+        error!(partition = %partition.name(), error = %failure, "the log is corrupt");
         return;
     }
     // A partition that was deleted in the meantime may be missing its files. That is not a disk failure.
     if !partition.is_offline() {
-        partition.fault(fault);
+        partition.on_storage_error(failure);
         replicas.partition_failed(partition);
     }
 }
@@ -397,11 +397,11 @@ pub(super) fn update_checkpoints(replicas: &Replicas, partition: &Partition) {
 fn write_checkpoints(replicas: &Replicas, write: impl Fn(&mut OffsetCheckpoints, &Path) -> Result<(), LogError>) {
     for dir in replicas.dirs().iter().filter(|dir| !dir.is_offline()) {
         let written = write(&mut dir.checkpoints().lock(), dir.path());
-        if let Err(fault) = written {
-            if !fault.is_full() {
-                error!(error = %fault, "cannot write a checkpoint file");
+        if let Err(failure) = written {
+            if !failure.is_full() {
+                error!(error = %failure, "cannot write a checkpoint file");
             }
-            replicas.handle_dir_error(dir, &fault);
+            replicas.handle_dir_error(dir, &failure);
         }
     }
 }
@@ -429,10 +429,10 @@ pub(super) fn close_logs(mover: &Mover, epoch: i64) {
         }
         if !partition.is_offline()
             && !partition.is_unopened()
-            && let Err(fault) = partition.close_clean(now)
+            && let Err(failure) = partition.close_clean(now)
         {
             unclean.insert(partition.log_dir());
-            handle_log_error(replicas, &partition, &fault);
+            handle_log_error(replicas, &partition, &failure);
         }
         update_checkpoints(replicas, &partition);
     }
@@ -448,8 +448,8 @@ pub(super) fn close_logs(mover: &Mover, epoch: i64) {
                  the next start");
             continue;
         }
-        if let Err(fault) = write_clean_shutdown(dir.path(), epoch) {
-            error!(error = %fault, "cannot write the clean shutdown marker; the next start will recover the logs in this directory");
+        if let Err(failure) = write_clean_shutdown(dir.path(), epoch) {
+            error!(error = %failure, "cannot write the clean shutdown marker; the next start will recover the logs in this directory");
         }
     }
 }
@@ -459,9 +459,9 @@ fn close_future_logs(mover: &Mover, now: TimestampMs) {
     let replicas = &mover.replicas;
     for future in replicas.futures().all() {
         let Some(dir) = replicas.dirs().at(future.log_dir()).filter(|dir| !dir.is_offline()) else { continue };
-        if let Err(fault) = mover.close(&future, now) {
-            error!(partition = %future.partition().name(), error = %fault, "cannot close the future log");
-            replicas.handle_dir_error(dir, &fault);
+        if let Err(failure) = mover.close(&future, now) {
+            error!(partition = %future.partition().name(), error = %failure, "cannot close the future log");
+            replicas.handle_dir_error(dir, &failure);
         }
     }
 }

@@ -301,9 +301,9 @@ impl LogDirs {
                     info!(dir = %path.display(), clean = dir.was_clean(), "opened log directory");
                     dirs.push(dir);
                 }
-                Err(fault) if path == metadata_dir => return Err(fault),
-                Err(fault) => {
-                    error!(dir = %path.display(), error = %fault, "cannot open log directory; its replicas are offline until the broker restarts with the \
+                Err(failure) if path == metadata_dir => return Err(failure),
+                Err(failure) => {
+                    error!(dir = %path.display(), error = %failure, "cannot open log directory; its replicas are offline until the broker restarts with the \
                          directory available");
                     left_out.push(path.clone());
                 }

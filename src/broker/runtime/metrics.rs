@@ -117,7 +117,7 @@ impl Metrics {
     }
 
     /// Records the times of a completed request.
-    pub fn answered(&self, api: i16, time: RequestTime) {
+    pub fn record_response(&self, api: i16, time: RequestTime) {
         self.stripe().times.add(api, time);
     }
 

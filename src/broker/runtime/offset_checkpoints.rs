@@ -94,7 +94,7 @@ impl OffsetCheckpoints {
         let read = |name: &str| {
             let read = read_offsets(&dir.join(name));
             CheckpointedOffsets::new(
-                read.inspect_err(|fault| warn!(error = %fault, "ignoring unreadable checkpoint file"))
+                read.inspect_err(|failure| warn!(error = %failure, "ignoring unreadable checkpoint file"))
                     .unwrap_or_default(),
             )
         };

@@ -73,7 +73,7 @@ impl Origin {
     /// Returns an anonymous client.
     pub(crate) fn anonymous() -> Origin {
         let (principal, peer) = (Principal::anonymous(), ([127, 0, 0, 1], 9).into());
-        let (listener, face) = ("PLAINTEXT".into(), ListenerRole::Broker);
-        Origin { principal, client_id: None, peer, listener, face, is_own: false, api: None }
+        let (listener, role) = ("PLAINTEXT".into(), ListenerRole::Broker);
+        Origin { principal, client_id: None, peer, listener, face: role, is_own: false, api: None }
     }
 }

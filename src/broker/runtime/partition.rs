@@ -411,16 +411,16 @@ impl Partition {
     }
 
     /// Handles an I/O error: takes the partition offline until a restart and fails all its waiters.
-    pub fn fault(&self, fault: &LogError) -> ErrorCode {
-        self.fault_locked(&mut self.inner.lock(), fault)
+    pub fn on_storage_error(&self, error: &LogError) -> ErrorCode {
+        self.on_storage_error_locked(&mut self.inner.lock(), error)
     }
 
-    fn fault_locked(&self, inner: &mut Inner, fault: &LogError) -> ErrorCode {
+    fn on_storage_error_locked(&self, inner: &mut Inner, failure: &LogError) -> ErrorCode {
         if self.is_gone() {
             // The files were removed while they were still in use. That is not a disk failure.
             return ErrorCode::UnknownTopicOrPartition;
         }
-        error!(partition = %self.name, error = %fault, "storage error; taking the partition offline");
+        error!(partition = %self.name, error = %failure, "storage error; taking the partition offline");
         self.take_offline(inner)
     }
 

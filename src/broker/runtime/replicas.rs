@@ -91,12 +91,12 @@ impl Replicas {
             let proposals = Arc::new(IsrProposals::default());
             let home = |dir: &LogDir| {
                 let replicas = Weak::clone(weak_self);
-                let on_fault = move |partition: &Partition| {
+                let on_error = move |partition: &Partition| {
                     if let Some(replicas) = replicas.upgrade() {
                         replicas.partition_failed(partition);
                     }
                 };
-                let flusher = Arc::new(Flusher::new(SYNCS_AT_ONCE, on_fault));
+                let flusher = Arc::new(Flusher::new(SYNCS_AT_ONCE, on_error));
                 let (room, syncs) = (Arc::clone(dir.disk_space()), Arc::clone(dir.syncs()));
                 (
                     dir.path().to_owned(),
@@ -199,8 +199,8 @@ impl Replicas {
     /// Creates or updates a partition from its metadata.
     pub fn place(&self, placement: Placement) {
         let name = placement.name.clone();
-        if let Err(fault) = self.try_place(placement) {
-            error!(partition = %name, error = %fault, "cannot open the log");
+        if let Err(failure) = self.try_place(placement) {
+            error!(partition = %name, error = %failure, "cannot open the log");
         }
     }
 
@@ -357,11 +357,11 @@ impl Replicas {
     }
 
     /// Handles an error in a log directory: marks its disk as full, or takes the directory offline after an I/O error.
-    pub fn handle_dir_error(&self, dir: &LogDir, fault: &LogError) {
-        if fault.is_full() {
+    pub fn handle_dir_error(&self, dir: &LogDir, error: &LogError) {
+        if error.is_full() {
             return dir.disk_space().mark_full(dir.path());
         }
-        if matches!(fault, LogError::Io { .. } | LogError::Fenced { .. }) && dir.fail() {
+        if matches!(error, LogError::Io { .. } | LogError::Fenced { .. }) && dir.fail() {
             self.fail_partitions_in(dir.path());
         }
     }

@@ -52,7 +52,7 @@ impl FetchWaiter {
     }
 
     /// Notifies a follower's fetch of a new high watermark.
-    pub fn tell(&self) {
+    pub fn notify_high_watermark(&self) {
         if !self.has_new_high_watermark.swap(true, Ordering::AcqRel) {
             self.high_watermark_changed.notify_one();
         }
@@ -122,7 +122,7 @@ pub struct Durable(Vec<OffsetWaiter>);
 
 impl Durable {
     /// Completes the appends.
-    pub fn tell(self) {
+    pub fn complete(self) {
         for (_, done) in self.0 {
             // The receiver is dropped if the client has disconnected.
             let _ = done.send(Ok(()));
@@ -197,7 +197,7 @@ impl Waiters {
     }
 
     /// Notifies follower sessions of another change that affects their response, such as the log start offset.
-    pub fn tell_watchers(&self) {
+    pub fn notify_watchers(&self) {
         if let Some(lists) = &self.0 {
             lists.notify_sessions();
         }
@@ -207,7 +207,7 @@ impl Waiters {
     pub fn high_watermark_moved(&mut self) {
         if let Some(lists) = &mut self.0 {
             lists.followers.retain(|waiter| !waiter.is_done());
-            lists.followers.iter().for_each(|waiter| waiter.tell());
+            lists.followers.iter().for_each(|waiter| waiter.notify_high_watermark());
             lists.notify_sessions();
         }
     }
@@ -311,7 +311,7 @@ mod tests {
             Waiters::log_grew,
             Waiters::high_watermark_moved,
             Waiters::wake_fetches,
-            |waiters| waiters.tell_watchers(),
+            |waiters| waiters.notify_watchers(),
             |waiters| waiters.fail(ErrorCode::NotLeaderOrFollower),
         ];
         for change in moves {
@@ -341,7 +341,7 @@ mod tests {
     async fn sync_completes_only_the_appends_it_covered() {
         let mut waiters = Waiters::default();
         let (first, second) = (waiters.add_sync(Offset(5)), waiters.add_sync(Offset(9)));
-        waiters.durable(Offset(8)).tell();
+        waiters.durable(Offset(8)).complete();
         assert_eq!(first.await, Ok(Ok(())));
         waiters.fail(ErrorCode::KafkaStorageError);
         assert_eq!(second.await, Ok(Err(ErrorCode::KafkaStorageError)));

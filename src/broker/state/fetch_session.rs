@@ -444,8 +444,8 @@ impl<A: Default> Session<A> {
     fn planned(&mut self, slot: usize, is_full_scan: bool) -> Option<Planned> {
         let cached = self.slots.get_mut(slot)?.as_mut()?;
         let is_fresh = std::mem::take(&mut cached.is_new) || is_full_scan;
-        let told = cached.last_sent.map(|told| told.high_watermark);
-        Some(Planned { key: cached.key.clone(), want: cached.params, slot, told, is_fresh })
+        let reported = cached.last_sent.map(|reported| reported.high_watermark);
+        Some(Planned { key: cached.key.clone(), want: cached.params, slot, told: reported, is_fresh })
     }
 }
 

@@ -206,7 +206,7 @@ impl Commits {
 
 impl Linger {
     fn on_sync_completed(&mut self, now: Instant, expected: u32) {
-        self.until = self.sync_started.map(|begun| now + now.saturating_duration_since(begun).min(MAX_LINGER));
+        self.until = self.sync_started.map(|started| now + now.saturating_duration_since(started).min(MAX_LINGER));
         self.expected = expected;
         self.backoff_syncs = self.backoff_syncs.saturating_sub(1);
     }

@@ -30,8 +30,8 @@ mod properties;
 mod specs;
 
 pub use command::{
-    Answer, Command, Commit, DeleteOffsets, Heartbeat, Join, JoinAnswer, JoinedMember, Leave, LeaveAnswer, Leaving,
-    Outcome, PartitionCommit, Protocol, Reply, Sync, SyncAnswer,
+    Command, Commit, DeleteOffsets, GroupResponse, Heartbeat, Join, JoinResult, JoinedMember, Leave, LeaveResult,
+    Leaving, Outcome, PartitionCommit, Protocol, Reply, Sync, SyncResult,
 };
 pub use config::GroupConfig;
 pub use events::GroupEvent;

@@ -129,7 +129,7 @@ impl Move {
 
     /// Returns whether the controller may have assigned the replica to the destination. If so, the assignment must be
     /// reverted when the move ends without a swap.
-    pub fn was_told(&self, assignment: DirAssignmentState) -> bool {
+    pub fn may_be_assigned(&self, assignment: DirAssignmentState) -> bool {
         self.assignment_sent_at.is_some() || assignment == DirAssignmentState::Yes
     }
 }

@@ -21,7 +21,7 @@ mod session;
 mod throttle;
 
 pub use alter_queue::AlterQueue;
-pub use follower::{Action, AppendFailure, FetchAnswer, FollowerState, Position, ReplicaLog, Want};
+pub use follower::{Action, AppendFailure, FetchOutcome, FollowerState, Position, ReplicaLog, Want};
 pub use session::{FetcherSession, SessionFetch};
 pub use throttle::{Throttle, ThrottledReplicas};
 

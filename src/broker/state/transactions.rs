@@ -16,7 +16,7 @@ mod histories;
 #[cfg(test)]
 mod specs;
 
-pub use command::{AddPartitions, Answer, Command, End, Init, Producer, Verify};
+pub use command::{AddPartitions, Command, End, Init, Producer, TxnResponse, Verify};
 pub use config::TransactionConfig;
 pub use shard::{Record, Shard};
 pub use transaction::{Ending, Level, Partition, Status, Transaction};

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::{Resources, line, names, parse_principal, table};
 use crate::connect::{Connect, Controllers, block_on};
 use crate::error::{CliError, Exit};
-use crate::output::{Output, say};
+use crate::output::{Output, print_out};
 use logbus_client::Cluster;
 use logbus_ops::acls::{self, Acl, Entry, Filter, Operation, PatternType, Permission};
 use logbus_ops::cluster::Side;
@@ -67,7 +67,7 @@ impl Args {
             }
         }
         if self.output.is_table() {
-            added.iter().try_for_each(|acl| say(&format!("added {}\n", line(acl))))?;
+            added.iter().try_for_each(|acl| print_out(&format!("added {}\n", line(acl))))?;
         } else {
             self.output.show("added_acls", &added, || names(&added), |_, _| table(&added))?;
         }
@@ -87,9 +87,9 @@ impl Args {
         }
         for acl in wanted {
             let suffix = if existing.contains(acl) { " (already exists)" } else { "" };
-            say(&format!("would add {}{suffix}\n", line(acl)))?;
+            print_out(&format!("would add {}{suffix}\n", line(acl)))?;
         }
-        say("Nothing was changed: leave out --dry-run to add.\n")?;
+        print_out("Nothing was changed: leave out --dry-run to add.\n")?;
         Ok(Exit::Done)
     }
 

@@ -3,7 +3,7 @@
 use super::{Resources, line, names, parse_principal, table};
 use crate::connect::{Connect, Controllers, block_on};
 use crate::error::{CliError, Exit};
-use crate::output::{Output, say};
+use crate::output::{Output, print_out};
 use logbus_model::SortRows as _;
 use logbus_ops::acls::{self, Acl, Filter, Operation, PatternType, Permission};
 
@@ -66,10 +66,10 @@ impl Args {
         found.dedup();
         if self.output.is_table() {
             let verb = if self.yes { "removed" } else { "would remove" };
-            found.iter().try_for_each(|acl| say(&format!("{verb} {}\n", line(acl))))?;
+            found.iter().try_for_each(|acl| print_out(&format!("{verb} {}\n", line(acl))))?;
             match (found.is_empty(), self.yes) {
-                (true, _) => say("No ACLs match; nothing was changed.\n")?,
-                (_, false) => say("Nothing was changed: add --yes to remove.\n")?,
+                (true, _) => print_out("No ACLs match; nothing was changed.\n")?,
+                (_, false) => print_out("Nothing was changed: add --yes to remove.\n")?,
                 _ => {}
             }
         } else {

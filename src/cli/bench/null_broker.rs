@@ -1,7 +1,7 @@
 //! `logbus bench null-broker`.
 
 use crate::error::{CliError, Exit};
-use crate::output::say;
+use crate::output::print_out;
 use logbus_ops::bench::NullBroker;
 
 /// Run a broker that responds immediately and stores nothing, to benchmark clients
@@ -23,7 +23,7 @@ impl Args {
                 CliError::failed(format!("cannot listen on {}: {e}", self.listener))
                     .with_hint("choose another address with --listener")
             })?;
-            say(&format!("logbus null broker ready: kafka {}\n", broker.address()))?;
+            print_out(&format!("logbus null broker ready: kafka {}\n", broker.address()))?;
             tokio::select! {
                 served = broker.serve() => served?,
                 stopped = tokio::signal::ctrl_c() => stopped?,

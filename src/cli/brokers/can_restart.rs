@@ -73,14 +73,14 @@ fn table(verdict: &Verdict) -> Table {
 }
 
 fn text(verdict: &Verdict) -> String {
-    let Verdict { broker, replicas, leads, reasons, untold, .. } = verdict;
+    let Verdict { broker, replicas, leads, reasons, untold: unreported, .. } = verdict;
     let (replicas, leads) = (plural(*replicas, "replica"), plural(*leads, "leader"));
     let head = if verdict.can_restart {
         format!("yes: broker {broker} can be restarted   {replicas}, {leads} will move\n")
     } else {
         format!("no: broker {broker} cannot be restarted safely\n")
     };
-    let lines = reasons.iter().map(describe_reason).chain(untold.iter().cloned());
+    let lines = reasons.iter().map(describe_reason).chain(unreported.iter().cloned());
     head + &lines.map(|line| format!("  {line}\n")).collect::<String>()
 }
 

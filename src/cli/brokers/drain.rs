@@ -3,7 +3,7 @@
 use super::leaders;
 use crate::connect::Connect;
 use crate::error::{CliError, Exit};
-use crate::output::{Output, say};
+use crate::output::{Output, print_out};
 use crate::partitions::execute::{self, ExecuteArgs};
 use logbus_ops::OpsError;
 use logbus_ops::reassign::leaders::even_leaders;
@@ -83,7 +83,7 @@ impl RebalanceArgs {
             execute::show(&plan, &common.output)?;
             let elects = leaders::preview(&layout, &plan, &common.output)?;
             if (elects || !plan.moves.is_empty()) && common.output.is_table() {
-                say("Nothing was changed: add --execute to balance the leaders.\n")?;
+                print_out("Nothing was changed: add --execute to balance the leaders.\n")?;
             }
             return Ok(Exit::Done);
         }
@@ -111,7 +111,7 @@ impl CommonArgs {
         }
         execute::show(plan, &self.output)?;
         if !plan.moves.is_empty() && self.output.is_table() {
-            say("Nothing was changed: add --execute to start the reassignment.\n")?;
+            print_out("Nothing was changed: add --execute to start the reassignment.\n")?;
         }
         Ok(Exit::Done)
     }

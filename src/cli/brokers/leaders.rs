@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use crate::connect::Connect;
 use crate::error::{CliError, Exit};
-use crate::output::{Output, say};
+use crate::output::{Output, print_out};
 use crate::partitions::elect;
 use crate::table::Table;
 use logbus_client::{At, Cluster, Topics};
@@ -89,7 +89,7 @@ fn report(
         counts.push((leaders, id));
     }
     if output.is_table() && !output.is_arranged() {
-        say(&format!("\n{}{summary}\n", table.render()))?;
+        print_out(&format!("\n{}{summary}\n", table.render()))?;
     } else {
         note!("{summary}");
     }

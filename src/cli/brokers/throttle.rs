@@ -4,7 +4,7 @@ use crate::actions::Actions;
 use crate::connect::Connect;
 use crate::display;
 use crate::error::{CliError, Exit};
-use crate::output::{Output, say};
+use crate::output::{Output, print_out};
 use crate::partitions::execute::parse_rate;
 use crate::style::Style;
 use crate::table::Table;
@@ -79,7 +79,7 @@ impl Args {
         let (limits, unreachable) =
             self.connect.run(|cluster| async move { throttle::available_limits(&cluster).await })?;
         if limits == Limits::default() && self.output.is_table() {
-            say("No throttle is set.\n")?;
+            print_out("No throttle is set.\n")?;
         } else {
             self.output.show("throttles", &limits, || names(&limits), |_, style| table(&limits, style))?;
         }

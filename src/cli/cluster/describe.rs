@@ -4,7 +4,7 @@ use serde::Serialize;
 
 use crate::connect::Connect;
 use crate::error::{CliError, Exit};
-use crate::output::{Listing, Output, say};
+use crate::output::{Listing, Output, print_out};
 use crate::table::Table;
 use logbus_model::address;
 use logbus_ops::cluster::{Nodes, Side, nodes};
@@ -54,7 +54,7 @@ impl IdArgs {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         let cluster_id = fetch_nodes(&self.connect)?.cluster_id;
         if self.output.is_table() && !self.output.is_arranged() {
-            say(&format!("{cluster_id}\n"))?;
+            print_out(&format!("{cluster_id}\n"))?;
             return Ok(Exit::Done);
         }
         let id = Id { cluster_id };

@@ -1,7 +1,7 @@
 //! Shows the effects of config changes, for `configs`, `topics`, `plan` and `apply`.
 
 use crate::error::CliError;
-use crate::output::{Output, say};
+use crate::output::{Output, print_out};
 use crate::{confirm, display};
 use logbus_model::SortRows as _;
 use logbus_ops::configs::impact::{Cause, Effective, Impact, MinIsrExcess, RecordsAtRisk, ValueChange};
@@ -83,7 +83,7 @@ fn removal_warning(impact: &Impact) -> Option<String> {
 /// Prints the warnings of an impact. In a table preview, the records at risk are part of the result and go to stdout.
 pub fn warn(impact: &Impact, output: &Output, is_preview: bool) -> Result<(), CliError> {
     match removal_warning(impact) {
-        Some(text) if is_preview && output.is_table() && !output.is_arranged() => say(&format!("{text}\n"))?,
+        Some(text) if is_preview && output.is_table() && !output.is_arranged() => print_out(&format!("{text}\n"))?,
         Some(text) => note!("{text}"),
         None => {}
     }

@@ -67,13 +67,13 @@ impl<'p> ChunkedOutput<'p> {
 
 impl Write for Stream<'_, '_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let ChunkedOutput { stdout: answer, stderr: talk, .. } = self.output;
+        let ChunkedOutput { stdout: response, stderr: talk, .. } = self.output;
         let is_full = if self.is_stderr {
             talk.borrow_mut().extend_from_slice(bytes);
             bytes.ends_with(b"\n")
         } else {
-            answer.borrow_mut().extend_from_slice(bytes);
-            answer.borrow().len() >= CHUNK_BYTES
+            response.borrow_mut().extend_from_slice(bytes);
+            response.borrow().len() >= CHUNK_BYTES
         };
         if is_full {
             self.output.send_buffered()?;

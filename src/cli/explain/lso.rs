@@ -32,7 +32,7 @@ impl Args {
 
     fn report(self) -> Result<Exit, CliError> {
         let targets: Vec<(String, Option<i32>)> = self.targets.iter().map(|target| parse_target(target)).collect();
-        let (checked, HeldBackReport { held_back, untold }) = self.connect.run(|cluster| async move {
+        let (checked, HeldBackReport { held_back, untold: unreported }) = self.connect.run(|cluster| async move {
             let topics: Vec<String> = targets.iter().map(|(topic, _)| topic.clone()).collect();
             let mut partitions = transactions::partitions_to_search(&cluster, &topics, None).await?;
             let is_wanted =
@@ -42,7 +42,7 @@ impl Args {
         })?;
         let now = TimestampMs::now().0;
         if held_back.is_empty() && self.output.is_table() {
-            if untold.is_empty() && checked > 0 {
+            if unreported.is_empty() && checked > 0 {
                 let partitions = if checked == 1 { "partition" } else { "partitions" };
                 note!("no open transaction blocks read_committed consumers ({checked} {partitions} checked)");
             }
@@ -53,14 +53,14 @@ impl Args {
         if self.output.is_table() {
             advice(&held_back, now).iter().for_each(|line| note!("{line}"));
         }
-        for ((topic, partition), refusal) in &untold {
+        for ((topic, partition), refusal) in &unreported {
             CliError::from(refusal.clone().about(format!("{topic}-{partition}"))).print();
         }
         if checked == 0 {
             let error = CliError::failed(format!("partition {} does not exist", self.targets.join(", ")));
             return Err(error.with_hint("`logbus topics describe TOPIC` lists the partitions"));
         }
-        Ok(match untold.len() {
+        Ok(match unreported.len() {
             0 => Exit::Done,
             n if n == checked => Exit::Failed,
             _ => Exit::Partly,

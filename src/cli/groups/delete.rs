@@ -79,7 +79,7 @@ impl Args {
         let mut actions = Actions::new(&self.output, "delete", "group", true)?;
         for (name, preview) in previews {
             match preview {
-                Ok(sentence) => actions.succeeded(&name, &sentence)?,
+                Ok(message) => actions.succeeded(&name, &message)?,
                 Err(error) => actions.failed(&name, &error),
             }
         }

@@ -7,7 +7,7 @@ use super::{describe_command, undo_hint};
 use crate::connect::Connect;
 use crate::display;
 use crate::error::{CliError, Exit};
-use crate::output::{Output, say};
+use crate::output::{Output, print_out};
 use crate::style::Style;
 use crate::table::Table;
 use logbus_client::read_text;
@@ -152,7 +152,7 @@ impl Args {
             note!("{}", undo_hint(&changed.undo_file));
         }
         if self.export {
-            say(&reset::to_csv(&plan))?;
+            print_out(&reset::to_csv(&plan))?;
             return Ok(Exit::Done);
         }
         let names = || plan.moves.iter().map(|m| format!("{}-{}", m.topic, m.partition)).collect();
@@ -169,7 +169,7 @@ impl Args {
             }
         }
         if self.output.is_table() {
-            say(&summary(&plan, execute))?;
+            print_out(&summary(&plan, execute))?;
         }
         Ok(Exit::Done)
     }
@@ -183,7 +183,7 @@ impl Args {
             self.connect.run(|cluster| async move { Ok::<_, CliError>(describe_one(&cluster, &group).await?) })?;
         let member = |m: &Member| format!("{}  {}  client {}\n", m.id, m.host.trim_start_matches('/'), m.client_id);
         let members: String = described.members.iter().map(member).collect();
-        say(&format!(
+        print_out(&format!(
             "{members}would remove these members from group {}. Nothing was changed: add --yes to remove them.\n",
             self.group
         ))?;

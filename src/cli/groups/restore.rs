@@ -8,7 +8,7 @@ use super::{describe_command, undo_hint};
 use crate::connect::Connect;
 use crate::display;
 use crate::error::{CliError, Exit};
-use crate::output::{Output, say};
+use crate::output::{Output, print_out};
 use crate::style::Style;
 use crate::table::Table;
 use logbus_client::read_text;
@@ -143,7 +143,7 @@ impl Common {
         let shown = RestoreView { group: &saved.group, moves: &rows };
         self.output.show("restored-offsets", &shown, names, |_, style| table(&rows, style))?;
         if self.output.is_table() {
-            say(&match (changed, written) {
+            print_out(&match (changed, written) {
                 (0, _) => format!("group {} already has these offsets.\n", saved.group),
                 (n, true) => format!("done: set {} of group {}.\n", plural(n, "offset"), saved.group),
                 (n, false) => format!(

@@ -8,7 +8,7 @@ use crate::configs::impact;
 use crate::confirm;
 use crate::connect::Connect;
 use crate::error::{CliError, Exit};
-use crate::output::{Output, say};
+use crate::output::{Output, print_out};
 use logbus_client::text_file::decoded;
 use logbus_model::{SuggestedCommand, plural};
 use logbus_ops::configs::impact::Impact;
@@ -265,11 +265,11 @@ impl ApplyArgs {
             let impossible: Vec<_> = changes.iter().filter_map(|c| Some((c, c.impossible.as_deref()?))).collect();
             let exit = Exit::after(impossible.len(), changes.len());
             print_failures(impossible, "`apply` skips this change and applies the others");
-            say_or_note(&self.output, "Nothing was changed: leave out --dry-run to apply.\n")?;
+            print_or_note(&self.output, "Nothing was changed: leave out --dry-run to apply.\n")?;
             return Ok(exit);
         }
         if awaits_yes {
-            say_or_note(&self.output, &format!("Nothing was changed: add --yes to delete {deletes} of these.\n"))?;
+            print_or_note(&self.output, &format!("Nothing was changed: add --yes to delete {deletes} of these.\n"))?;
             return Ok(Exit::Done);
         }
         if impact::needs_confirmation(&effects, self.yes) {
@@ -286,7 +286,7 @@ impl ApplyArgs {
             done.iter().filter_map(|(change, result)| Some((*change, result.as_ref().err()?.as_str()))).collect();
         let count = failed.len();
         print_failures(failed, &format!("`{}` shows the remaining changes", self.file.command("plan")));
-        say_or_note(&self.output, &format!("applied {} of {}\n", done.len() - count, plural(done.len(), "change")))?;
+        print_or_note(&self.output, &format!("applied {} of {}\n", done.len() - count, plural(done.len(), "change")))?;
         Ok(Exit::after(count, done.len()))
     }
 }
@@ -297,9 +297,9 @@ fn print_failures(failures: Vec<(&Change, &str)>, hint: &str) {
     }
 }
 
-fn say_or_note(output: &Output, text: &str) -> Result<(), CliError> {
+fn print_or_note(output: &Output, text: &str) -> Result<(), CliError> {
     if output.is_table() {
-        return say(text);
+        return print_out(text);
     }
     note!("{}", text.trim_end());
     Ok(())

@@ -6,7 +6,7 @@ use clap::ValueEnum;
 
 use crate::connect::Connect;
 use crate::error::{CliError, Exit};
-use crate::output::say;
+use crate::output::print_out;
 use crate::partial_result::PartialResult;
 use crate::yaml;
 use logbus_model::SuggestedCommand;
@@ -87,7 +87,7 @@ impl Args {
             .map_err(|e| CliError::failed(format!("cannot serialize the manifest: {e}")))?;
         let text = yaml::write(&value);
         if self.out == Path::new("-") {
-            say(&text)?;
+            print_out(&text)?;
         } else {
             std::fs::write(&self.out, text).map_err(|e| CliError::file("write", &self.out, &e))?;
             note!("next: {}", SuggestedCommand::new("plan").option("-f", self.out.display()));

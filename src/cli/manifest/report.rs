@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use crate::configs::impact;
 use crate::error::CliError;
-use crate::output::{Output, say};
+use crate::output::{Output, print_out};
 use crate::table::Table;
 use logbus_cli_common::terminal;
 use logbus_ops::configs::ResourceType;
@@ -63,7 +63,7 @@ fn rows<'a>(changes: &'a [Change], impact: &'a Impact) -> Vec<Row<'a>> {
 /// Prints the changes in the chosen format.
 pub(super) fn show(changes: &[Change], impact: &Impact, output: &Output) -> Result<(), CliError> {
     if changes.is_empty() && output.is_table() {
-        return say("No changes are needed.\n");
+        return print_out("No changes are needed.\n");
     }
     let rows = rows(changes, impact);
     let names = || changes.iter().map(|change| change.name.clone()).collect();
@@ -74,7 +74,7 @@ pub(super) fn show(changes: &[Change], impact: &Impact, output: &Output) -> Resu
     let count = |action| changes.iter().filter(|change| change.action == action).count();
     if output.is_table() {
         let (new, other, gone) = (count(Action::Create), count(Action::Change), count(Action::Delete));
-        say(&format!("{new} to create, {other} to change, {gone} to delete\n"))?;
+        print_out(&format!("{new} to create, {other} to change, {gone} to delete\n"))?;
     }
     Ok(())
 }

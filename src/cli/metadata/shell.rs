@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use serde_json::{Map, Value};
 
 use crate::error::{CliError, Exit};
-use crate::output::{Format, Output, say};
+use crate::output::{Format, Output, print_out};
 use logbus_cli_common::prompt::run_shell;
 use logbus_cli_common::terminal::EscapingWriter;
 use logbus_offline::metadata_tree::{Node, Reply, Shell, components, load};
@@ -46,7 +46,7 @@ impl Args {
             return Ok(Exit::Done);
         }
         match shell.run(&self.command) {
-            Reply::Text(text) => say(&text)?,
+            Reply::Text(text) => print_out(&text)?,
             Reply::Exit => {}
         }
         Ok(Exit::Done)

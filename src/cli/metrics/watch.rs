@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use super::{AdminOptions, MetricFilter, format_value};
 use crate::display;
 use crate::error::{CliError, Exit};
-use crate::output::say;
+use crate::output::print_out;
 use logbus_model::TimestampMs;
 
 /// Poll metrics and show their rate of change
@@ -40,7 +40,7 @@ impl Args {
                 text.push_str(&format!("{time}  {name}  {}{rate}\n", format_value(sample.value)));
                 previous.insert(name, sample.value);
             }
-            say(&text)?;
+            print_out(&text)?;
             polls += 1;
             if self.count.is_some_and(|count| polls >= count) {
                 return Ok(Exit::Done);

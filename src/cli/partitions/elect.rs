@@ -2,7 +2,7 @@
 
 use crate::connect::{Connect, block_on};
 use crate::error::{CliError, Exit};
-use crate::output::{Output, say};
+use crate::output::{Output, print_out};
 use crate::table::Table;
 use logbus_client::{Cluster, Topics};
 use logbus_model::{ErrorCode, SortRows as _, SuggestedCommand};
@@ -50,12 +50,12 @@ impl Args {
         let elected = elections.iter().filter(is_elected).count();
         let names = || elections.iter().filter(is_elected).map(|e| format!("{}:{}", e.topic, e.partition)).collect();
         if elections.is_empty() && self.output.is_table() {
-            say("No partition needs an election.\n")?;
+            print_out("No partition needs an election.\n")?;
         } else {
             self.output.show("elections", &elections, names, |_, _| table(&elections))?;
         }
         if self.dry_run && elected > 0 && self.output.is_table() {
-            say("Nothing was changed: leave out --dry-run to run the election.\n")?;
+            print_out("Nothing was changed: leave out --dry-run to run the election.\n")?;
         }
         let refused: Vec<CliError> = elections.iter().filter_map(election_error).collect();
         refused.iter().for_each(CliError::print);

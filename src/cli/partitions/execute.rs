@@ -11,7 +11,7 @@ use crate::actions::Actions;
 use crate::connect::Connect;
 use crate::display;
 use crate::error::{CliError, Exit};
-use crate::output::{Output, say};
+use crate::output::{Output, print_out};
 use crate::style::Style;
 use crate::table::Table;
 use logbus_cli_common::terminal;
@@ -63,10 +63,10 @@ pub fn show(plan: &Plan, output: &Output) -> Result<(), CliError> {
     let shown = PlanOutput { moves: &plan.moves, replicas: plan.replicas(), bytes: plan.bytes() };
     let names = || plan.moves.iter().map(|m| name(&m.at())).collect();
     if plan.moves.is_empty() && output.is_table() {
-        return say("No reassignment is needed.\n");
+        return print_out("No reassignment is needed.\n");
     }
     output.show("reassignment-plan", &shown, names, |_, style| table(plan, style))?;
-    if output.is_table() { say(&format!("{}\n", summary(plan))) } else { Ok(()) }
+    if output.is_table() { print_out(&format!("{}\n", summary(plan))) } else { Ok(()) }
 }
 
 /// Builds the table of a plan, with one row per partition.

@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use crate::connect::{Connect, block_on};
 use crate::error::{CliError, Exit};
-use crate::output::{Output, say};
+use crate::output::{Output, print_out};
 use crate::table::Table;
 use logbus_client::At;
 use logbus_model::ErrorCode;
@@ -72,7 +72,7 @@ impl Args {
         let refused: Vec<&ErrorCode> = codes.values().filter(|code| **code != ErrorCode::None).collect();
         if refused.len() < codes.len() && self.output.is_table() {
             match self.dry_run {
-                true => say("Nothing was changed: leave out --dry-run to move the replicas.\n")?,
+                true => print_out("Nothing was changed: leave out --dry-run to move the replicas.\n")?,
                 false => note!("next: logbus brokers log-dirs   shows the progress"),
             }
         }

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use crate::error::{CliError, Exit};
-use crate::output::say;
+use crate::output::print_out;
 use logbus_client::{ClientConfig, Guard, Properties};
 use logbus_machine::profiles::Profiles;
 
@@ -53,7 +53,7 @@ impl SaveOptions {
         // Report an invalid configuration now, instead of when the profile is first used.
         ClientConfig::from_properties(None, &properties)?;
         Profiles::of_user()?.save(name, &properties, self.force)?;
-        say(&format!("saved profile {name}\n"))?;
+        print_out(&format!("saved profile {name}\n"))?;
         Ok(Exit::Done)
     }
 }

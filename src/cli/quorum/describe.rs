@@ -3,7 +3,7 @@
 use crate::connect::{Connect, Controllers, block_on};
 use crate::display;
 use crate::error::{CliError, Exit};
-use crate::output::{Listing, say};
+use crate::output::{Listing, print_out};
 use crate::style::Style;
 use crate::table::Table;
 use logbus_model::plural;
@@ -32,7 +32,7 @@ impl Args {
             return self.leaderless(&quorum);
         }
         if self.output.is_table() {
-            say(&format!(
+            print_out(&format!(
                 "cluster {}   leader {}   epoch {}   high watermark {}   {}\n\n",
                 quorum.cluster_id,
                 quorum.leader_id,

@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::connect::Connect;
 use crate::display;
 use crate::error::{CliError, Exit};
-use crate::output::{Listing, say};
+use crate::output::{Listing, print_out};
 use crate::partial_result::PartialResult;
 use crate::style::Style;
 use crate::table::Table;
@@ -63,7 +63,7 @@ impl Args {
             let names = || found.iter().map(|item| item.name.clone()).collect();
             self.output.show("stale", &found, names, |_, style| table(&found, style))?;
         } else if is_complete {
-            say("No stale topics or groups found.\n")?;
+            print_out("No stale topics or groups found.\n")?;
         }
         if !is_complete {
             note!("no topics are reported as stale, because the subscriptions of some groups are unknown");

@@ -8,7 +8,7 @@ use std::time::Duration;
 use super::OutputFormat;
 use crate::display;
 use crate::error::{CliError, Exit};
-use crate::output::{print_json, say};
+use crate::output::{print_json, print_out};
 use logbus_cli_common::lines;
 use logbus_model::plural;
 use logbus_sim::check::{Report, check, check_unsynced};
@@ -50,7 +50,7 @@ impl Args {
         let report = checked.map_err(|error| self.history_error(&error))?;
         match self.output {
             OutputFormat::Json => print_json("history_report", &report)?,
-            OutputFormat::Text => say(&format_report(&report))?,
+            OutputFormat::Text => print_out(&format_report(&report))?,
         }
         if report.holds() {
             return Ok(Exit::Done);

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use crate::error::{CliError, Exit};
-use crate::output::say;
+use crate::output::print_out;
 use logbus_broker::format::bootstrap_values;
 use logbus_client::text_file::not_text;
 use logbus_config::{BrokerConfig, Role};
@@ -116,7 +116,7 @@ impl Args {
             );
         }
         for (dir, id) in &report.formatted {
-            say(&format!(
+            print_out(&format!(
                 "formatted {} for node {} of cluster {cluster_id}, directory id {id}\n",
                 dir.display(),
                 config.node_id()

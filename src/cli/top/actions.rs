@@ -55,8 +55,8 @@ impl Operator for ActionRunner {
         Ok(Preview { act, says: lines, sheet: table.map(sheet).unwrap_or_default(), command, plan })
     }
 
-    async fn carry_out(&self, foreseen: Preview) -> OperationResult<Vec<String>> {
-        run_action(self, &foreseen.act, foreseen.plan).await.map_err(|e| e.lines())
+    async fn carry_out(&self, preview: Preview) -> OperationResult<Vec<String>> {
+        run_action(self, &preview.act, preview.plan).await.map_err(|e| e.lines())
     }
 }
 
@@ -122,14 +122,14 @@ async fn preview_action(cluster: &Cluster, act: &Operation, drain_rate: u64) -> 
     match act {
         Operation::Elect(topic, partition) => {
             let partitions = elect::expand(cluster, &[partition_arg(topic, *partition)]).await?;
-            let foreseen = elections::preview(cluster, ElectionType::Preferred, Some(&partitions)).await?;
-            let elected = foreseen.iter().filter(|e| e.outcome == ElectionOutcome::WouldElect).count();
+            let planned = elections::preview(cluster, ElectionType::Preferred, Some(&partitions)).await?;
+            let elected = planned.iter().filter(|e| e.outcome == ElectionOutcome::WouldElect).count();
             let lines = match elected {
                 0 => "no partition would get a new leader".to_owned(),
-                n => format!("{n} of {} would get a new leader", plural(foreseen.len(), "partition")),
+                n => format!("{n} of {} would get a new leader", plural(planned.len(), "partition")),
             };
             let plan = (elected > 0).then_some(Plan::AsOrdered);
-            Ok(ActionPreview { lines: vec![lines], table: Some(elect::table(&foreseen)), plan })
+            Ok(ActionPreview { lines: vec![lines], table: Some(elect::table(&planned)), plan })
         }
         Operation::DeleteTopic(name) => {
             let listed = topics::list(cluster, true, true).await?;

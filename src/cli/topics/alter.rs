@@ -5,7 +5,7 @@ use crate::configs::set::{self, Mode};
 use crate::configs::{self, ConfigResourceArgs};
 use crate::connect::Connect;
 use crate::error::{CliError, Exit};
-use crate::output::{Output, say};
+use crate::output::{Output, print_out};
 use crate::partitions::execute::{self, ExecuteArgs};
 use logbus_model::plural;
 use logbus_ops::Outcome;
@@ -89,7 +89,7 @@ impl Args {
         if self.dry_run {
             execute::show(&plan, &self.output)?;
             if !plan.moves.is_empty() && self.output.is_table() {
-                say("Nothing was changed: leave out --dry-run to start the reassignment.\n")?;
+                print_out("Nothing was changed: leave out --dry-run to start the reassignment.\n")?;
             }
             return Ok(Exit::Done);
         }

@@ -2,7 +2,7 @@
 
 use crate::connect::Connect;
 use crate::error::{CliError, Exit};
-use crate::output::{Output, say};
+use crate::output::{Output, print_out};
 use crate::table::Table;
 use logbus_model::{ErrorCode, plural};
 use logbus_ops::Outcome;
@@ -87,7 +87,7 @@ impl Args {
                 } else {
                     String::new()
                 };
-                say(&format!("{verb} topic {}{shape}\n", outcome.name))?;
+                print_out(&format!("{verb} topic {}{shape}\n", outcome.name))?;
             }
         }
         Ok(super::report_failures("create", &outcomes))

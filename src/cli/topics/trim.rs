@@ -3,7 +3,7 @@
 use crate::connect::Connect;
 use crate::display;
 use crate::error::{CliError, Exit};
-use crate::output::{Output, say};
+use crate::output::{Output, print_out};
 use crate::style::Style;
 use crate::table::Table;
 use logbus_model::{TimestampMs, plural};
@@ -68,7 +68,7 @@ impl Args {
         }
         if self.output.is_table() && !self.yes {
             let records: i64 = trims.iter().map(Trim::records).sum();
-            say(&format!(
+            print_out(&format!(
                 "would delete {} in {}. Nothing was changed: add --yes to delete.\n",
                 plural(display::grouped(records), "record"),
                 plural(trims.iter().filter(|t| t.records() > 0).count(), "partition")

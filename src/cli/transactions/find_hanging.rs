@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::connect::Connect;
 use crate::display;
 use crate::error::{CliError, Exit};
-use crate::output::{Listing, say};
+use crate::output::{Listing, print_out};
 use crate::style::Style;
 use crate::table::Table;
 use logbus_model::{SuggestedCommand, TimestampMs, plural};
@@ -43,9 +43,9 @@ impl Args {
             let found = transactions::find_hanging(&cluster, &partitions, broker, max_age_ms, now).await?;
             Ok::<_, logbus_ops::OpsError>((partitions.len(), found))
         })?;
-        let Search { found, untold } = found;
-        let failed = untold.first().map(|((topic, partition), refusal)| {
-            let (searched, failed) = (plural(searched - untold.len(), "partition"), untold.len());
+        let Search { found, untold: unreported } = found;
+        let failed = unreported.first().map(|((topic, partition), refusal)| {
+            let (searched, failed) = (plural(searched - unreported.len(), "partition"), unreported.len());
             let context = format!("searched {searched}, but could not search {failed}, including {topic}-{partition}");
             CliError::from(refusal.clone().about(context)).with_exit(Exit::Partly)
         });
@@ -53,7 +53,7 @@ impl Args {
             if let Some(failed) = failed {
                 return Err(failed);
             }
-            say(&format!("No hanging transactions found in {}.\n", plural(searched, "partition")))?;
+            print_out(&format!("No hanging transactions found in {}.\n", plural(searched, "partition")))?;
             return Ok(Exit::Done);
         }
         let names = || found.iter().map(|h| format!("{}:{}", h.topic, h.partition)).collect();
@@ -61,7 +61,7 @@ impl Args {
         if let Some(h) = found.first().filter(|_| self.output.is_table()) {
             let start = h.producer.transaction_start.unwrap_or_default();
             let abort = SuggestedCommand::new("transactions abort").arg(format!("{}:{}", h.topic, h.partition));
-            say(&format!("next: {}\n", abort.option("--start-offset", start)))?;
+            print_out(&format!("next: {}\n", abort.option("--start-offset", start)))?;
         }
         failed.map_or(Ok(Exit::Done), Err)
     }

@@ -71,7 +71,7 @@ impl Cluster {
         match self.broker(controller).await {
             // In a KRaft cluster the reported controller is a random broker, which may be down or unresponsive by now.
             Err(e) if e.is_unreachable() && self.inner.config.patience.is_some() => Ok(entry),
-            answer => answer,
+            response => response,
         }
     }
 

@@ -168,7 +168,7 @@ mod tests {
     use logbus_wire::messages::fetch::{FetchResponse, FetchableTopicResponse, PartitionData};
 
     /// Returns a response with a record for the first partition and OFFSET_OUT_OF_RANGE for the second.
-    fn answer() -> FetchResponse {
+    fn fetch_response() -> FetchResponse {
         let mut batch = BatchBuilder::new(BuilderOptions::default());
         batch.append(&RecordToWrite { value: Some(b"x"), ..RecordToWrite::default() });
         let partitions = vec![
@@ -181,9 +181,9 @@ mod tests {
 
     #[tokio::test]
     async fn delivers_records_before_an_error_in_the_same_response() {
-        let cluster = scripted::cluster(|asked| match asked.key {
-            ApiKey::Metadata => asked.metadata(&[scripted::topic("t", &[scripted::NODE; 2])]),
-            ApiKey::Fetch => asked.answer(&answer()),
+        let cluster = scripted::cluster(|requested| match requested.key {
+            ApiKey::Metadata => requested.metadata(&[scripted::topic("t", &[scripted::NODE; 2])]),
+            ApiKey::Fetch => requested.answer(&fetch_response()),
             _ => None,
         });
         let config = ConsumerConfig { reset: None, ..ConsumerConfig::default() };

@@ -133,7 +133,7 @@ impl Consumer {
         let bounds = self.list_offsets(wanted.iter().filter_map(need_more).collect()).await?;
         let offset = |(at, start): (At, StartAt)| {
             let offset_in =
-                |answers: &FoundOffsets| answers.get(&at).map_or(Ok(-1), |found| found.map(|found| found.offset));
+                |responses: &FoundOffsets| responses.get(&at).map_or(Ok(-1), |found| found.map(|found| found.offset));
             let offset = match start {
                 StartAt::Offset(offset) => Ok(offset),
                 StartAt::BeforeEnd(n) => offset_in(&found).and_then(|end| Ok((end - n).max(offset_in(&bounds)?))),
@@ -184,10 +184,10 @@ mod tests {
     #[tokio::test]
     async fn a_leaderless_partition_does_not_block_the_others() {
         let leader = Arc::new(AtomicI32::new(-1));
-        let told = Arc::clone(&leader);
+        let reported = Arc::clone(&leader);
         let cluster = scripted::cluster(move |specs| match specs.key {
             ApiKey::Metadata => {
-                specs.metadata(&[scripted::topic("t", &[scripted::NODE, told.load(Ordering::Relaxed)])])
+                specs.metadata(&[scripted::topic("t", &[scripted::NODE, reported.load(Ordering::Relaxed)])])
             }
             ApiKey::OffsetFetch => specs.answer(&OffsetFetchResponse::default()),
             ApiKey::ListOffsets => specs.answer(&starts(specs.read())),

@@ -354,22 +354,22 @@ mod tests {
     #[tokio::test]
     async fn recovers_an_assignment_from_a_lost_response() {
         let mut heartbeats = 0;
-        let cluster = scripted::cluster(move |asked| {
-            if asked.key != ApiKey::ConsumerGroupHeartbeat {
+        let cluster = scripted::cluster(move |requested| {
+            if requested.key != ApiKey::ConsumerGroupHeartbeat {
                 return None;
             }
             heartbeats += 1;
-            let request: ConsumerGroupHeartbeatRequest = asked.read();
+            let request: ConsumerGroupHeartbeatRequest = requested.read();
             let is_full = request.rebalance_timeout_ms >= 0
                 && request.subscribed_topic_names.is_some()
                 && request.topic_partitions.is_some();
             match heartbeats {
-                1 => asked.answer(&given(1, &[0])),
+                1 => requested.answer(&given(1, &[0])),
                 // The coordinator assigns another partition, but the connection closes before the member gets the
                 // response.
                 2 => None,
-                _ if is_full => asked.answer(&given(2, &[0, 1])),
-                _ => asked.answer(&ConsumerGroupHeartbeatResponse { member_epoch: 2, ..Default::default() }),
+                _ if is_full => requested.answer(&given(2, &[0, 1])),
+                _ => requested.answer(&ConsumerGroupHeartbeatResponse { member_epoch: 2, ..Default::default() }),
             }
         });
         let mut member = member_of(cluster.await);
@@ -380,10 +380,10 @@ mod tests {
     }
     #[tokio::test]
     async fn a_removed_member_can_leave() {
-        let cluster = scripted::cluster(|asked| {
+        let cluster = scripted::cluster(|requested| {
             let refused = ErrorCode::UnknownMemberId.code();
             let response = ConsumerGroupHeartbeatResponse { error_code: refused, ..Default::default() };
-            (asked.key == ApiKey::ConsumerGroupHeartbeat).then(|| asked.answer(&response)).flatten()
+            (requested.key == ApiKey::ConsumerGroupHeartbeat).then(|| requested.answer(&response)).flatten()
         });
         let mut member = member_of(cluster.await);
         member.handle_response(given(1, &[0]));
@@ -406,7 +406,7 @@ mod tests {
     #[tokio::test]
     async fn a_member_fenced_during_a_commit_revokes_before_rejoining() {
         let mut heartbeats = 0;
-        let cluster = scripted::cluster(move |asked| match asked.key {
+        let cluster = scripted::cluster(move |requested| match requested.key {
             ApiKey::OffsetCommit => {
                 let partition = OffsetCommitResponsePartition {
                     error_code: ErrorCode::StaleMemberEpoch.code(),
@@ -414,12 +414,12 @@ mod tests {
                 };
                 let topic =
                     OffsetCommitResponseTopic { name: "t".into(), partitions: vec![partition], ..Default::default() };
-                asked.answer(&OffsetCommitResponse { topics: vec![topic], ..Default::default() })
+                requested.answer(&OffsetCommitResponse { topics: vec![topic], ..Default::default() })
             }
             ApiKey::ConsumerGroupHeartbeat => {
                 heartbeats += 1;
                 let code = if heartbeats == 1 { ErrorCode::FencedMemberEpoch } else { ErrorCode::None };
-                asked.answer(&ConsumerGroupHeartbeatResponse { error_code: code.code(), ..given(3, &[]) })
+                requested.answer(&ConsumerGroupHeartbeatResponse { error_code: code.code(), ..given(3, &[]) })
             }
             _ => None,
         });

@@ -13,18 +13,17 @@ use logbus_wire::messages::sync_group::SyncGroupResponse;
 const DROPPED_REQUESTS: usize = 20;
 
 /// Acts as a coordinator that assigns one leaderless partition and triggers a rebalance on every heartbeat.
-fn coordinate(asked: &MockRequest) -> Option<Bytes> {
-    match asked.key {
-        ApiKey::Metadata => asked.metadata(&[scripted::topic("t", &[-1])]),
-        ApiKey::JoinGroup => asked.answer(&JoinGroupResponse { member_id: "m".into(), ..Default::default() }),
+fn coordinate(requested: &MockRequest) -> Option<Bytes> {
+    match requested.key {
+        ApiKey::Metadata => requested.metadata(&[scripted::topic("t", &[-1])]),
+        ApiKey::JoinGroup => requested.answer(&JoinGroupResponse { member_id: "m".into(), ..Default::default() }),
         ApiKey::SyncGroup => {
             let assignment = assignor::encode_assignment(&[("t".into(), 0)]);
-            asked.answer(&SyncGroupResponse { assignment, ..Default::default() })
+            requested.answer(&SyncGroupResponse { assignment, ..Default::default() })
         }
-        ApiKey::Heartbeat => {
-            asked.answer(&HeartbeatResponse { error_code: ErrorCode::RebalanceInProgress.code(), ..Default::default() })
-        }
-        ApiKey::OffsetFetch => asked.answer(&OffsetFetchResponse::default()),
+        ApiKey::Heartbeat => requested
+            .answer(&HeartbeatResponse { error_code: ErrorCode::RebalanceInProgress.code(), ..Default::default() }),
+        ApiKey::OffsetFetch => requested.answer(&OffsetFetchResponse::default()),
         _ => None,
     }
 }
@@ -34,15 +33,15 @@ async fn a_member_survives_coordinator_loss_at_any_step() {
     for step in [ApiKey::Heartbeat, ApiKey::SyncGroup, ApiKey::OffsetFetch] {
         let (sender, answered) = std::sync::mpsc::channel();
         let mut tries = 0;
-        let cluster = scripted::cluster(move |asked| {
-            tries += usize::from(asked.key == step);
-            if asked.key == step && (2..=DROPPED_REQUESTS).contains(&tries) {
+        let cluster = scripted::cluster(move |requested| {
+            tries += usize::from(requested.key == step);
+            if requested.key == step && (2..=DROPPED_REQUESTS).contains(&tries) {
                 return None;
             }
-            if asked.key == ApiKey::OffsetFetch && tries > DROPPED_REQUESTS {
+            if requested.key == ApiKey::OffsetFetch && tries > DROPPED_REQUESTS {
                 sender.send(()).unwrap();
             }
-            coordinate(asked)
+            coordinate(requested)
         });
         let config = ConsumerConfig { group: Some("g".into()), heartbeat: Duration::ZERO, ..ConsumerConfig::default() };
         let mut consumer = Consumer::subscribe(cluster.await, config, vec!["t".into()]).unwrap();
@@ -61,9 +60,9 @@ async fn a_member_survives_coordinator_loss_at_any_step() {
 #[tokio::test]
 async fn delivers_consumed_records_before_an_error() {
     let mut was_fetched = false;
-    let scripted = scripted::cluster(move |asked| match asked.key {
+    let scripted = scripted::cluster(move |requested| match requested.key {
         ApiKey::Metadata if was_fetched => Some(Bytes::new()),
-        ApiKey::Metadata => asked.metadata(&[scripted::topic("t", &[NODE, NODE])]),
+        ApiKey::Metadata => requested.metadata(&[scripted::topic("t", &[NODE, NODE])]),
         ApiKey::Fetch => {
             was_fetched = true;
             let mut batch = BatchBuilder::new(BuilderOptions::default());
@@ -73,7 +72,7 @@ async fn delivers_consumed_records_before_an_error() {
             let moved = PartitionData { partition_index: 1, error_code, ..Default::default() };
             let topic =
                 FetchableTopicResponse { topic: "t".into(), partitions: vec![read, moved], ..Default::default() };
-            asked.answer(&FetchResponse { responses: vec![topic], ..Default::default() })
+            requested.answer(&FetchResponse { responses: vec![topic], ..Default::default() })
         }
         _ => None,
     });

@@ -28,16 +28,16 @@ fn a_batch_that_is_due_does_not_wait_for_the_timer() {
 async fn without_retries_a_batch_waits_for_its_leader_and_is_sent_once() {
     let (sender, requests) = std::sync::mpsc::channel();
     let mut metadata_requests = 0;
-    let cluster = scripted::cluster(move |asked| {
+    let cluster = scripted::cluster(move |requested| {
         let topics = vec![scripted::topic("t", &[scripted::NODE])];
-        metadata_requests += usize::from(asked.key == ApiKey::Metadata);
-        match asked.key {
+        metadata_requests += usize::from(requested.key == ApiKey::Metadata);
+        match requested.key {
             ApiKey::Metadata if metadata_requests <= 5 => {
                 let (node_id, host) = (scripted::NODE, "127.0.0.1".into());
                 let down = MetadataResponseBroker { node_id, host, port: 1, ..Default::default() };
-                asked.answer(&MetadataResponse { brokers: vec![down], topics, ..Default::default() })
+                requested.answer(&MetadataResponse { brokers: vec![down], topics, ..Default::default() })
             }
-            ApiKey::Metadata => asked.metadata(&topics),
+            ApiKey::Metadata => requested.metadata(&topics),
             ApiKey::Produce => sender.send(()).ok().and(None),
             _ => None,
         }

@@ -182,7 +182,7 @@ mod tests {
     #[test]
     fn reports_invalid_configs() {
         let with = |name: &'static str, value: &'static str| {
-            KeyRefreshSchedule::from_settings(|asked| (asked == name).then(|| value.to_owned())).unwrap_err()
+            KeyRefreshSchedule::from_settings(|requested| (requested == name).then(|| value.to_owned())).unwrap_err()
         };
         assert!(with("sasl.oauthbearer.jwks.endpoint.refresh.ms", "0").contains("must be positive"));
         assert!(with("sasl.oauthbearer.jwks.endpoint.refresh.ms", "1h").contains("=1h is not a number"));

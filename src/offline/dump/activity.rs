@@ -184,8 +184,8 @@ impl Activity {
         } else {
             producer.aborted += 1;
         }
-        let begun = self.open.remove(&header.producer_id.0);
-        let begun = begun.unwrap_or(TransactionActivity {
+        let started = self.open.remove(&header.producer_id.0);
+        let started = started.unwrap_or(TransactionActivity {
             producer_id: header.producer_id.0,
             epoch: header.producer_epoch.0,
             state: TransactionEnd::Open,
@@ -204,7 +204,7 @@ impl Activity {
             last_offset: header.base_offset.0,
             last_timestamp: header.max_timestamp.0,
             coordinator_epoch: Some(coordinator_epoch),
-            ..begun
+            ..started
         });
     }
 

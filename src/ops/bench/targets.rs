@@ -104,14 +104,14 @@ mod tests {
 
         let requests = Arc::new(AtomicUsize::new(0));
         let counter = Arc::clone(&requests);
-        let cluster = scripted::cluster(move |asked| match asked.key {
-            ApiKey::Metadata => asked.metadata(&[scripted::topic("t", &[scripted::NODE])]),
+        let cluster = scripted::cluster(move |requested| match requested.key {
+            ApiKey::Metadata => requested.metadata(&[scripted::topic("t", &[scripted::NODE])]),
             ApiKey::ListOffsets => {
                 let is_ready = counter.fetch_add(1, Ordering::Relaxed) >= 5;
                 let error_code = if is_ready { 0 } else { ErrorCode::NotLeaderOrFollower.code() };
                 let partitions = vec![m::ListOffsetsPartitionResponse { error_code, ..Default::default() }];
                 let topics = vec![m::ListOffsetsTopicResponse { name: "t".into(), partitions }];
-                asked.answer(&m::ListOffsetsResponse { topics, ..Default::default() })
+                requested.answer(&m::ListOffsetsResponse { topics, ..Default::default() })
             }
             _ => None,
         });

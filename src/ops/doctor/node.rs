@@ -172,13 +172,13 @@ impl PeerLink {
         const STEP: &str = "permissions";
         let subject = format!("the cluster, via its {}s", self.peer_role());
         // A principal without Describe on the cluster gets no authorized operations.
-        let Some(rights) =
-            AuthorizedOperations::from_wire(response.cluster_authorized_operations).filter(|rights| !rights.is_empty())
+        let Some(permissions) = AuthorizedOperations::from_wire(response.cluster_authorized_operations)
+            .filter(|permissions| !permissions.is_empty())
         else {
             return Step::new(STEP, &subject, Health::Warning, "the cluster does not report this node's permissions")
                 .with_hint("it needs ClusterAction on the cluster; check that with `logbus acls explain`");
         };
-        if rights.contains(Operation::ClusterAction) {
+        if permissions.contains(Operation::ClusterAction) {
             return Step::new(STEP, &subject, Health::Ok, "ClusterAction allowed");
         }
         let user = self.config.security.sasl.as_ref().and_then(|sasl| sasl.user());

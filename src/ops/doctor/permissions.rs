@@ -42,10 +42,10 @@ fn join_operations(operations: &[Operation]) -> String {
 }
 
 /// Checks the operations on the cluster resource. Producers and consumers need none of them.
-pub(super) fn check_cluster(rights: AuthorizedOperations) -> Step {
+pub(super) fn check_cluster(permissions: AuthorizedOperations) -> Step {
     // Only brokers need ClusterAction.
     let of_clients = ResourceType::Cluster.operations().iter().copied().filter(|o| *o != Operation::ClusterAction);
-    let missing = rights.missing(&of_clients.collect::<Vec<_>>());
+    let missing = permissions.missing(&of_clients.collect::<Vec<_>>());
     if missing.is_empty() {
         return Step::new(STEP, "the cluster", Health::Ok, "every operation is allowed");
     }
@@ -58,13 +58,13 @@ pub(super) fn check_cluster(rights: AuthorizedOperations) -> Step {
 fn check_resource(
     kind: ResourceType,
     name: &str,
-    rights: AuthorizedOperations,
+    permissions: AuthorizedOperations,
     needed: &[Operation],
     principal: Option<&str>,
 ) -> Step {
     let word = kind.word().to_lowercase();
     let subject = format!("{word} {name}");
-    let missing = rights.missing(needed);
+    let missing = permissions.missing(needed);
     if missing.is_empty() {
         return Step::new(STEP, &subject, Health::Ok, format!("{} allowed", join_operations(needed)));
     }
@@ -103,7 +103,7 @@ pub(super) async fn check_topic(cluster: &Cluster, name: &str, write: bool) -> O
         ..Default::default()
     };
     let topic = cluster.request(Target::Any, &request).await.ok()?.topics.into_iter().next()?;
-    let rights = match ErrorCode::from_code(topic.error_code) {
+    let permissions = match ErrorCode::from_code(topic.error_code) {
         // Without Describe, brokers do not reveal whether the topic exists.
         ErrorCode::TopicAuthorizationFailed => AuthorizedOperations::NONE,
         ErrorCode::UnknownTopicOrPartition => return None,
@@ -111,7 +111,7 @@ pub(super) async fn check_topic(cluster: &Cluster, name: &str, write: bool) -> O
     };
     let needed = [Operation::Describe, Operation::Read, Operation::Write];
     let needed = if write { &needed } else { &needed[..2] };
-    Some(check_resource(ResourceType::Topic, name, rights, needed, principal(cluster).as_deref()))
+    Some(check_resource(ResourceType::Topic, name, permissions, needed, principal(cluster).as_deref()))
 }
 
 /// Checks that the client may consume as a member of a group. The group need not exist yet.
@@ -122,10 +122,11 @@ pub(super) async fn check_group(cluster: &Cluster, name: &str) -> Step {
         Err(e) if e.code() == Some(ErrorCode::GroupAuthorizationFailed) => None,
         Err(e) => return Step::failed(STEP, &format!("group {name}"), &e),
     };
-    let rights = match described.map(|group| (ErrorCode::from_code(group.error_code), group.authorized_operations)) {
+    let permissions = match described.map(|group| (ErrorCode::from_code(group.error_code), group.authorized_operations))
+    {
         None | Some((ErrorCode::GroupAuthorizationFailed, _)) => AuthorizedOperations::NONE,
         Some((ErrorCode::None, bits)) => match AuthorizedOperations::from_wire(bits) {
-            Some(rights) => rights,
+            Some(permissions) => permissions,
             None => {
                 return Step::new(STEP, &format!("group {name}"), Health::Ok, "the broker does not report permissions");
             }
@@ -136,14 +137,14 @@ pub(super) async fn check_group(cluster: &Cluster, name: &str) -> Step {
         }
     };
     let needed = [Operation::Describe, Operation::Read];
-    check_resource(ResourceType::Group, name, rights, &needed, principal(cluster).as_deref())
+    check_resource(ResourceType::Group, name, permissions, &needed, principal(cluster).as_deref())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn rights(operations: &[Operation]) -> AuthorizedOperations {
+    fn check_permissions(operations: &[Operation]) -> AuthorizedOperations {
         AuthorizedOperations(operations.iter().map(|operation| 1 << operation.code()).sum())
     }
 
@@ -152,7 +153,7 @@ mod tests {
         let step = check_resource(
             ResourceType::Topic,
             "clicks",
-            rights(&[Operation::Describe]),
+            check_permissions(&[Operation::Describe]),
             &[Operation::Describe, Operation::Read, Operation::Write],
             Some("User:al ice"),
         );
@@ -171,8 +172,8 @@ mod tests {
     fn cluster_action_is_not_reported_as_missing() {
         let mut all = ResourceType::Cluster.operations().to_vec();
         all.retain(|operation| *operation != Operation::ClusterAction);
-        assert_eq!(check_cluster(rights(&all)).health, Health::Ok);
-        assert_eq!(check_cluster(rights(&all[1..])).health, Health::Warning);
+        assert_eq!(check_cluster(check_permissions(&all)).health, Health::Ok);
+        assert_eq!(check_cluster(check_permissions(&all[1..])).health, Health::Warning);
         assert_eq!(AuthorizedOperations::from_wire(i32::MIN), None);
     }
 }

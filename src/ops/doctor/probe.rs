@@ -57,17 +57,17 @@ async fn topics(cluster: &Cluster) -> Result<Step, ClientError> {
         return Ok(Step::new(LIST, "the cluster", Health::Warning, "no topics are visible")
             .with_hint("either the cluster has no topics, or this principal lacks Describe on all of them"));
     }
-    let rights: Vec<AuthorizedOperations> =
+    let permissions: Vec<AuthorizedOperations> =
         topics.iter().filter_map(|t| AuthorizedOperations::from_wire(t.topic_authorized_operations)).collect();
-    let with = |operation| rights.iter().filter(|rights| rights.contains(operation)).count();
+    let with = |operation| permissions.iter().filter(|permissions| permissions.contains(operation)).count();
     let (read, written) = (with(Operation::Read), with(Operation::Write));
     let visible = plural(count, "topic");
-    let detail = match rights.len() {
+    let detail = match permissions.len() {
         0 => format!("{visible} visible"),
         _ if read == count && written == count => format!("{visible} visible, all readable and writable"),
         _ => format!("{visible} visible, {read} readable, {written} writable"),
     };
-    if rights.is_empty() || read + written > 0 {
+    if permissions.is_empty() || read + written > 0 {
         return Ok(Step::new(LIST, "the cluster", Health::Ok, detail));
     }
     Ok(Step::new(LIST, "the cluster", Health::Warning, detail)

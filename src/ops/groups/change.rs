@@ -120,8 +120,8 @@ mod tests {
     #[test]
     fn offsets_of_subscribed_topics_cannot_be_deleted() {
         let at = |topic: &str| (topic.to_owned(), 0);
-        let said = may_delete_offsets(&group("Stable", "consumer", &["t"]), &[at("t"), at("other")]).unwrap();
-        assert_eq!(said, [(at("t"), ErrorCode::GroupSubscribedToTopic), (at("other"), ErrorCode::None)].into());
+        let message = may_delete_offsets(&group("Stable", "consumer", &["t"]), &[at("t"), at("other")]).unwrap();
+        assert_eq!(message, [(at("t"), ErrorCode::GroupSubscribedToTopic), (at("other"), ErrorCode::None)].into());
         let whole = may_delete_offsets(&group("Stable", "connect", &[]), &[at("t")]).unwrap_err();
         assert!(matches!(whole, OpsError::Client(e) if e.code() == Some(ErrorCode::NonEmptyGroup)));
         assert_eq!(may_delete_offsets(&group("Empty", "", &[]), &[at("t")]).unwrap()[&at("t")], ErrorCode::None);

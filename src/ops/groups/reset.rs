@@ -446,20 +446,20 @@ mod tests {
     #[test]
     fn partition_missing_from_the_response_is_an_error() {
         let offsets = [(at(), 5), (("t".into(), 1), 5), (("t".into(), 2), 5)];
-        let answer = |codes: &[(i32, ErrorCode)]| {
-            let answers = codes.iter().map(|(p, code)| (("t".to_owned(), *p), *code)).collect();
-            check_all_committed(&offsets, &answers).map_err(|e| e.to_string())
+        let response = |codes: &[(i32, ErrorCode)]| {
+            let responses = codes.iter().map(|(p, code)| (("t".to_owned(), *p), *code)).collect();
+            check_all_committed(&offsets, &responses).map_err(|e| e.to_string())
         };
         let done = ErrorCode::None;
-        assert_eq!(answer(&[(0, done), (1, done), (2, done)]), Ok(()));
-        let said = answer(&[(0, done), (2, done)]).unwrap_err();
-        assert!(said.starts_with("cannot reset the offset of t-1 (2 of 3 partitions were reset)"), "{said}");
+        assert_eq!(response(&[(0, done), (1, done), (2, done)]), Ok(()));
+        let message = response(&[(0, done), (2, done)]).unwrap_err();
+        assert!(message.starts_with("cannot reset the offset of t-1 (2 of 3 partitions were reset)"), "{message}");
     }
 
     #[tokio::test]
     async fn rejects_unknown_topics_and_partitions_immediately() {
-        let cluster = scripted::cluster(|asked| match asked.key {
-            ApiKey::Metadata => asked.metadata(&[scripted::topic("t", &[scripted::NODE])]),
+        let cluster = scripted::cluster(|requested| match requested.key {
+            ApiKey::Metadata => requested.metadata(&[scripted::topic("t", &[scripted::NODE])]),
             _ => None,
         });
         let cluster = cluster.await;

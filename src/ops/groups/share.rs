@@ -216,8 +216,8 @@ mod tests {
         let topic = Topic { topic_name: "t".into(), partitions, ..Topic::default() };
         let rows =
             parse_start_offsets(DescribeShareGroupOffsetsResponseGroup { topics: vec![topic], ..Default::default() });
-        let told: Vec<_> = rows.iter().map(|row| (row.partition, row.start, row.lag, row.leader_epoch)).collect();
-        assert_eq!(told, [(0, Some(7), None, None), (1, None, None, None), (2, None, None, None)]);
+        let reported: Vec<_> = rows.iter().map(|row| (row.partition, row.start, row.lag, row.leader_epoch)).collect();
+        assert_eq!(reported, [(0, Some(7), None, None), (1, None, None, None), (2, None, None, None)]);
         assert_eq!(rows[2].error, Some(ErrorCode::UnknownTopicOrPartition));
     }
 }

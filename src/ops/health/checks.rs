@@ -454,13 +454,13 @@ mod tests {
             }),
             transaction: None,
         };
-        let after = |now_ms, untold: &[At]| {
-            let untold = untold
+        let after = |now_ms, unreported: &[At]| {
+            let unreported = unreported
                 .iter()
                 .map(|at| (at.clone(), Refusal { code: ErrorCode::NotLeaderOrFollower, message: None }))
                 .collect();
-            let answer = HeldBackReport { held_back: vec![held(1_000)], untold };
-            level_of(&Facts { held_back: Some(answer), now_ms, ..Facts::default() }, "partitions held back")
+            let response = HeldBackReport { held_back: vec![held(1_000)], untold: unreported };
+            level_of(&Facts { held_back: Some(response), now_ms, ..Facts::default() }, "partitions held back")
         };
         assert_eq!(after(61_000, &[]), (Level::Ok, Some(0.0)));
         assert_eq!(after(61_001, &[]), (Level::Warn, Some(1.0)));

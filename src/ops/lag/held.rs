@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Activity, JudgedPartition, Verdict};
+use super::{Activity, PartitionVerdict, Verdict};
 use crate::groups::PartitionLag;
 use crate::transactions::{self, HeldBack};
 use logbus_client::{At, Cluster};
@@ -27,7 +27,7 @@ impl HeldBack {
     }
 }
 
-impl JudgedPartition {
+impl PartitionVerdict {
     /// Changes the verdict to `HeldBack` if an open transaction explains why the group does not advance.
     ///
     /// `resumes_at` is the offset of its first unread record.

@@ -18,11 +18,11 @@ pub type DeclaredAcls = BTreeMap<String, Vec<DeclaredAcl>>;
 #[serde(deny_unknown_fields, default)]
 pub struct DeclaredAcl {
     /// The allowed operations.
-    #[serde(skip_serializing_if = "Rights::is_empty")]
-    pub allow: Rights,
+    #[serde(skip_serializing_if = "AclGrants::is_empty")]
+    pub allow: AclGrants,
     /// The denied operations. A denial overrides any rule that allows them.
-    #[serde(skip_serializing_if = "Rights::is_empty")]
-    pub deny: Rights,
+    #[serde(skip_serializing_if = "AclGrants::is_empty")]
+    pub deny: AclGrants,
     /// Topic names. A trailing `*` matches a prefix, and `*` alone matches all.
     #[serde(skip_serializing_if = "Names::is_empty")]
     pub topic: Names,
@@ -56,7 +56,7 @@ const fn is_false(flag: &bool) -> bool {
 
 /// A set of operations, written as one string (`read describe`) or as a list.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Rights(Vec<Access>);
+pub struct AclGrants(Vec<Access>);
 
 /// One name, or a list of them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -108,21 +108,21 @@ impl Serialize for Names {
     }
 }
 
-impl Rights {
+impl AclGrants {
     const fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 }
 
-impl<'de> Deserialize<'de> for Rights {
-    fn deserialize<D: Deserializer<'de>>(input: D) -> Result<Rights, D::Error> {
+impl<'de> Deserialize<'de> for AclGrants {
+    fn deserialize<D: Deserializer<'de>>(input: D) -> Result<AclGrants, D::Error> {
         let texts = OneOrMany::read(input)?;
         let words = texts.iter().flat_map(|text| text.split([' ', ','])).filter(|word| !word.is_empty());
-        words.map(Access::parse).collect::<Result<_, _>>().map(Rights).map_err(serde::de::Error::custom)
+        words.map(Access::parse).collect::<Result<_, _>>().map(AclGrants).map_err(serde::de::Error::custom)
     }
 }
 
-impl Serialize for Rights {
+impl Serialize for AclGrants {
     fn serialize<S: Serializer>(&self, out: S) -> Result<S::Ok, S::Error> {
         let words: Vec<String> = self.0.iter().map(|right| right.word()).collect();
         out.serialize_str(&words.join(" "))
@@ -201,8 +201,12 @@ impl DeclaredAcl {
         let (patterns, principals) = (self.patterns(), [principal.to_owned()]);
         let anywhere = ["*".to_owned()];
         let hosts = if self.host.is_empty() { &anywhere[..] } else { &self.host.0 };
-        let of = |rights: &Rights, permission| -> Vec<(Access, Vec<Acl>)> {
-            rights.0.iter().map(|right| (*right, right.to_acls(&patterns, &principals, hosts, permission))).collect()
+        let of = |permissions: &AclGrants, permission| -> Vec<(Access, Vec<Acl>)> {
+            permissions
+                .0
+                .iter()
+                .map(|right| (*right, right.to_acls(&patterns, &principals, hosts, permission)))
+                .collect()
         };
         [of(&self.allow, Permission::Allow), of(&self.deny, Permission::Deny)].concat()
     }
@@ -258,7 +262,7 @@ pub(super) fn group_into_rules(lines: Vec<Acl>) -> DeclaredAcls {
         together.entry(key).or_default().push(Access::Operation(entry.operation));
     }
     let mut declared = DeclaredAcls::new();
-    for ((principal, pattern, host, permission), rights) in together {
+    for ((principal, pattern, host, permission), permissions) in together {
         let mut rule = DeclaredAcl::default();
         let is_prefix = pattern.pattern == PatternType::Prefixed;
         rule.literal = !is_prefix && pattern.name.len() > 1 && pattern.name.ends_with('*');
@@ -276,8 +280,8 @@ pub(super) fn group_into_rules(lines: Vec<Acl>) -> DeclaredAcls {
             rule.host = Names(vec![host]);
         }
         match permission {
-            Permission::Deny => rule.deny = Rights(rights),
-            _ => rule.allow = Rights(rights),
+            Permission::Deny => rule.deny = AclGrants(permissions),
+            _ => rule.allow = AclGrants(permissions),
         }
         declared.entry(principal).or_default().push(rule);
     }

@@ -201,8 +201,8 @@ mod tests {
         };
         let mut shares = vec![share(0, 30, 0.0), share(1, 10, 0.0), share(2, 20, 6.0)];
         relate_to_mean(&mut shares);
-        let told: Vec<(f64, f64)> = shares.iter().map(|s| (s.of_mean, s.rate_of_mean)).collect();
-        assert_eq!(told, [(1.5, 0.0), (0.5, 0.0), (1.0, 3.0)]);
+        let reported: Vec<(f64, f64)> = shares.iter().map(|s| (s.of_mean, s.rate_of_mean)).collect();
+        assert_eq!(reported, [(1.5, 0.0), (0.5, 0.0), (1.0, 3.0)]);
         let skew = Skew { topic: "t".into(), partitions: shares, untold: vec![], sampled: 0, keys: vec![] };
         assert!((skew.worst() - 3.0).abs() < 1e-9);
     }

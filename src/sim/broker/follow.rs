@@ -5,7 +5,7 @@ use super::super::message::{Addr, FetchPartition, FetchedPartition, Message, Par
 use super::super::time::{FETCH_BACKOFF_MS, MS, REQUEST_TIMEOUT};
 use super::Broker;
 use logbus_model::{ErrorCode, LeaderEpoch, Offset};
-use logbus_state::replication::{Action, AppendFailure, FetchAnswer, Want};
+use logbus_state::replication::{Action, AppendFailure, FetchOutcome, Want};
 
 impl Broker {
     /// Sends the requests for all partitions that are followed from one leader, unless a fetch is in flight.
@@ -92,8 +92,8 @@ impl super::Replica {
     /// Applies a leader's fetch response.
     fn apply_fetch_response(&mut self, got: &FetchedPartition, index: usize, ctx: &mut Ctx<'_>) {
         let (Some(follower), Some(state)) = (&mut self.follower, &mut self.state) else { return };
-        let response = FetchAnswer { error: got.error, diverging: got.diverging };
-        match follower.answered(&got.position, &response, &self.log, ctx.wall, FETCH_BACKOFF_MS) {
+        let response = FetchOutcome { error: got.error, diverging: got.diverging };
+        match follower.on_response(&got.position, &response, &self.log, ctx.wall, FETCH_BACKOFF_MS) {
             Action::Append => {
                 let epochs = got.batches.iter().map(|batch| batch.header.leader_epoch);
                 let good = follower.appendable_batches(epochs);

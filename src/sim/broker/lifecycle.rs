@@ -9,7 +9,7 @@ use super::super::raft::Entry;
 use super::super::time::{BROKER_HEARTBEAT, LAG_MAX_MS, MS, REQUEST_TIMEOUT};
 use super::Broker;
 use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset};
-use logbus_state::controller::HeartbeatAnswer;
+use logbus_state::controller::HeartbeatReply;
 use logbus_state::metadata::{LocalChange, MetadataChanges, MetadataImage};
 use logbus_state::partition::{AlterOutcome, IsrProposal};
 use logbus_wire::messages::alter_partition::{
@@ -92,7 +92,7 @@ impl Broker {
         &mut self,
         from: Addr,
         id: u64,
-        result: Result<HeartbeatAnswer, ErrorCode>,
+        result: Result<HeartbeatReply, ErrorCode>,
         ctx: &mut Ctx<'_>,
     ) {
         if self.heartbeat_request.take_if(|request| request.id == id).is_none() {
@@ -271,7 +271,7 @@ impl Broker {
             };
             outcomes.insert(Broker::key(part.partition_index as PartIndex), outcome);
         }
-        for (key, proposal, outcome) in self.alter.answered(outcomes, ctx.wall) {
+        for (key, proposal, outcome) in self.alter.on_response(outcomes, ctx.wall) {
             let part = key.1 as PartIndex;
             if self.replicas[part].altered(&proposal, &outcome, self.index, self.rules, ctx) {
                 self.alter.retry(key, proposal, ctx.wall);

@@ -54,12 +54,12 @@ fn find_reused_offsets(index: &HistoryIndex<'_>, cuts: &[usize], found: &mut Vec
         }
     }
     for (part, mut acked) in outcomes {
-        let mut begun: Vec<_> = acked.clone();
+        let mut started: Vec<_> = acked.clone();
         acked.sort_by_key(|(outcome, ..)| *outcome);
-        begun.sort_by_key(|(.., sent)| sent.entry);
+        started.sort_by_key(|(.., sent)| sent.entry);
         let mut earlier = acked.into_iter().peekable();
         let mut highest: Option<(usize, i64, &Sent)> = None;
-        for (outcome, offset, sent) in begun {
+        for (outcome, offset, sent) in started {
             while let Some(next) = earlier.next_if(|(outcome, ..)| *outcome < sent.entry) {
                 highest = highest.filter(|(_, offset, _)| *offset >= next.1).or(Some(next));
             }

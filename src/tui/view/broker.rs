@@ -22,9 +22,9 @@ pub(super) fn draw(model: &Model, id: i32, theme: &Theme, area: Rect, buf: &mut 
     let broker = brokers(&model.picture).into_iter().find(|broker| broker.id == id);
     let endpoint = broker.as_ref().map_or("gone", |broker| broker.endpoint.as_str());
     let mut body = section(&format!("Brokers › {id}: {endpoint}"), "", theme, area, buf);
-    let answer = model.details.as_ref().and_then(|details| details.answer.as_ref());
+    let response = model.details.as_ref().and_then(|details| details.answer.as_ref());
     let mut lines: Vec<(String, Style)> = broker.iter().map(|broker| (summary(broker), Style::new())).collect();
-    match answer {
+    match response {
         Some(Ok(DetailsResponse::Broker(Ok(dirs), _))) => lines.extend(dirs.iter().map(|dir| directory(dir, theme))),
         Some(Ok(DetailsResponse::Broker(Err(why), _)) | Err(why)) => {
             lines.push((format!("cannot describe log directories: {why}"), theme.health(Health::AtRisk)));
@@ -45,7 +45,7 @@ pub(super) fn draw(model: &Model, id: i32, theme: &Theme, area: Rect, buf: &mut 
         let value = s.value.clone().unwrap_or_else(|| "(secret)".to_owned());
         vec![s.name.clone().into(), value.into(), s.place.into()]
     };
-    let empty = match answer {
+    let empty = match response {
         None => "loading …".to_owned(),
         Some(Ok(DetailsResponse::Broker(_, Err(why))) | Err(why)) => format!("cannot describe configs: {why}"),
         Some(Ok(_)) => "none".to_owned(),

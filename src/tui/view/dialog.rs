@@ -120,18 +120,14 @@ fn page<'a>(dialog: &'a Dialog, theme: &Theme, max_width: usize) -> Page<'a> {
             above: lines(&["loading preview …".to_owned()], theme.dim()),
             ..plain
         },
-        Dialog::Confirm { foreseen, typed, at } => {
-            let mut below = lines(&[format!("command: {}", foreseen.command)], theme.dim());
-            below.extend(question(foreseen, typed, theme, max_width));
+        Dialog::Confirm { foreseen: preview, typed, at } => {
+            let mut below = lines(&[format!("command: {}", preview.command)], theme.dim());
+            below.extend(question(preview, typed, theme, max_width));
             Page {
-                title: format!(
-                    "{}{}",
-                    capitalize(&foreseen.act.text()),
-                    if foreseen.plan.is_some() { "?" } else { "" }
-                ),
+                title: format!("{}{}", capitalize(&preview.act.text()), if preview.plan.is_some() { "?" } else { "" }),
                 keys: "Esc cancel",
-                above: lines(&foreseen.says, Style::new()),
-                sheet: Some((&foreseen.sheet, *at)).filter(|(sheet, _)| !sheet.rows.is_empty()),
+                above: lines(&preview.says, Style::new()),
+                sheet: Some((&preview.sheet, *at)).filter(|(sheet, _)| !sheet.rows.is_empty()),
                 below,
             }
         }
@@ -140,9 +136,9 @@ fn page<'a>(dialog: &'a Dialog, theme: &Theme, max_width: usize) -> Page<'a> {
             above: lines(&["running; the result will also appear on the Events tab".to_owned()], theme.dim()),
             ..plain
         },
-        Dialog::Over { act, is_bad, lines: said } => {
+        Dialog::Over { act, is_bad, lines: message } => {
             let style = theme.health(if *is_bad { Health::Broken } else { Health::Ok });
-            let (first, rest) = said.split_at(said.len().min(1));
+            let (first, rest) = message.split_at(message.len().min(1));
             let above = lines(first, style).into_iter().chain(lines(rest, Style::new())).collect();
             Page { title: capitalize(&act.text()), keys: "press any key to close", above, ..plain }
         }
@@ -150,8 +146,8 @@ fn page<'a>(dialog: &'a Dialog, theme: &Theme, max_width: usize) -> Page<'a> {
 }
 
 /// Returns the confirmation prompt.
-fn question(foreseen: &Preview, typed: &str, theme: &Theme, max_width: usize) -> Vec<(String, Style)> {
-    let text = match (&foreseen.plan, foreseen.act.name_to_type()) {
+fn question(preview: &Preview, typed: &str, theme: &Theme, max_width: usize) -> Vec<(String, Style)> {
+    let text = match (&preview.plan, preview.act.name_to_type()) {
         (None, _) => return vec![("nothing to do".to_owned(), theme.heading())],
         (_, None) => "press y to confirm".to_owned(),
         (_, Some(name)) => {

@@ -21,14 +21,14 @@ fn sheet(columns: &[&str], rows: &[&[&str]]) -> Sheet {
 /// Returns the screens, each labelled with the keys that open it.
 pub(super) fn all(watched: &Model) -> Vec<(&'static str, Model)> {
     let preview = |tab: char, act: Operation, says: &[&str], sheet: Sheet, command: &str| {
-        let foreseen = Preview {
+        let planned = Preview {
             act: act.clone(),
             says: says.iter().map(|line| (*line).to_owned()).collect(),
             sheet,
             command: format!("logbus {command} -b kafka-1.example:9092"),
             plan: Some(Plan::AsOrdered),
         };
-        previewed(watched, tab, act, Ok(foreseen))
+        previewed(watched, tab, act, Ok(planned))
     };
     let keys = |keys: &str| press(watched.clone(), &keys.chars().map(Key::Char).collect::<Vec<_>>());
     let reset: Vec<[String; 6]> = (0..6)

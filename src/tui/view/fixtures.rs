@@ -48,10 +48,10 @@ pub(super) fn detail_views(watched: &Model) -> Vec<(&'static str, Model)> {
         value_bytes: if n == 2 { 0 } else { 37 },
         headers: vec![("trace-id".to_owned(), format!("4bf92f3577b34da6a3ce929d0e0e47{n:02}"))],
     };
-    let respond = |keys: &[Key], answer: DetailsResponse| {
+    let respond = |keys: &[Key], response: DetailsResponse| {
         let model = press(watched.clone(), keys);
         let question = model.details.as_ref().map(|details| details.question.clone()).unwrap();
-        update(model, Event::Told(question, Ok(answer)))
+        update(model, Event::Told(question, Ok(response)))
     };
     let (down, records) = (Key::Char('j'), || DetailsResponse::Records((0..20).map(record).collect()));
     let messages = [Key::Char('2'), Key::Enter, Key::Char('m')];

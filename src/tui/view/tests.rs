@@ -112,7 +112,7 @@ fn brokers(away: &[(i32, BrokerStatus)]) -> Brokers {
     }
 }
 
-fn looked(t: i64, part: Part, look: PartData) -> Event {
+fn polled(t: i64, part: Part, look: PartData) -> Event {
     let at = START + t * 1000;
     Event::Looked(Box::new(PollResult { part, begun: at, at, answer: Ok(look) }))
 }
@@ -145,20 +145,20 @@ fn at(t: i64) -> Vec<Event> {
         (id.to_owned(), by_topic)
     };
     vec![
-        looked(t, Part::Brokers, PartData::Brokers(brokers(fenced))),
-        looked(t, Part::Partitions, PartData::Partitions(made(t).map(|made| topic(made, out)).to_vec())),
-        looked(t, Part::Ends, PartData::Ends(each(t, |(_, n, end, _)| end / i64::from(n)))),
-        looked(t, Part::Groups, PartData::Groups(Groups { groups: groups(t), told_by: vec![1, 2, 3], gaps: vec![] })),
-        looked(t, Part::Waiting, PartData::Waiting(ages.into_iter().map(waiting).collect())),
-        looked(t, Part::Sizes, PartData::Sizes(sizes)),
-        looked(t, Part::Settings, PartData::Settings(made(t).map(|(name, ..)| (name.to_owned(), 2)).into())),
+        polled(t, Part::Brokers, PartData::Brokers(brokers(fenced))),
+        polled(t, Part::Partitions, PartData::Partitions(made(t).map(|made| topic(made, out)).to_vec())),
+        polled(t, Part::Ends, PartData::Ends(each(t, |(_, n, end, _)| end / i64::from(n)))),
+        polled(t, Part::Groups, PartData::Groups(Groups { groups: groups(t), told_by: vec![1, 2, 3], gaps: vec![] })),
+        polled(t, Part::Waiting, PartData::Waiting(ages.into_iter().map(waiting).collect())),
+        polled(t, Part::Sizes, PartData::Sizes(sizes)),
+        polled(t, Part::Settings, PartData::Settings(made(t).map(|(name, ..)| (name.to_owned(), 2)).into())),
     ]
 }
 
 fn watched() -> Model {
     let model = (0..=LAST).flat_map(at).fold(Model::default(), update);
     let on_demand = [(LAST - 10, 20), (LAST, 30)].into_iter().flat_map(|(t, seconds)| {
-        fixtures::on_demand(START + t * 1000, seconds).map(|(part, look)| looked(t, part, look))
+        fixtures::on_demand(START + t * 1000, seconds).map(|(part, look)| polled(t, part, look))
     });
     on_demand.fold(model, update)
 }
@@ -171,13 +171,13 @@ fn dark() -> Model {
         let away = [(1, BrokerStatus::Silent), (2, BrokerStatus::Silent)];
         let leaderless = Some("no active controller".to_owned());
         let brokers = Brokers { controller: None, leaderless, ..brokers(&away) };
-        model = update(model, looked(t, Part::Brokers, PartData::Brokers(brokers)));
+        model = update(model, polled(t, Part::Brokers, PartData::Brokers(brokers)));
         model = update(
             model,
-            looked(t, Part::Partitions, PartData::Partitions(made(t).map(|made| topic(made, false)).to_vec())),
+            polled(t, Part::Partitions, PartData::Partitions(made(t).map(|made| topic(made, false)).to_vec())),
         );
         let none = Groups { groups: Vec::new(), told_by: vec![3], gaps: Vec::new() };
-        model = update(model, looked(t, Part::Groups, PartData::Groups(none)));
+        model = update(model, polled(t, Part::Groups, PartData::Groups(none)));
     }
     model
 }
@@ -336,14 +336,14 @@ fn shows_the_bootstrap_servers_before_the_first_response() {
 fn reports_missing_data() {
     let model = (0..3).flat_map(at).fold(Model::default(), update);
     let gaps = vec![Gap { broker: Some(1), text: "sizes of broker 1: not allowed".into() }];
-    let model = update(model, looked(3, Part::Sizes, PartData::Sizes(Sizes { gaps, ..Default::default() })));
+    let model = update(model, polled(3, Part::Sizes, PartData::Sizes(Sizes { gaps, ..Default::default() })));
     assert!(frame_as_text(&model, 80, 24).contains("\n missing sizes of broker 1: not allowed\n"));
 }
 
 /// Returns the poll results at second `t` with only the group that keeps up.
 fn healthy(t: i64) -> Vec<Event> {
     let audit = Groups { groups: groups(t)[..1].to_vec(), told_by: vec![1, 2, 3], gaps: Vec::new() };
-    at(t).into_iter().chain([looked(t, Part::Groups, PartData::Groups(audit))]).collect()
+    at(t).into_iter().chain([polled(t, Part::Groups, PartData::Groups(audit))]).collect()
 }
 
 #[test]
@@ -391,7 +391,7 @@ fn empty_table_distinguishes_loading_empty_and_failed() {
     let model = (0..3).flat_map(at).fold(Model::default(), update);
     let shown = |model: &Model| frame_as_text(&press(model.clone(), &[Key::Char('6')]), 80, 24);
     assert!(shown(&model).contains("loading …"));
-    let none = update(model.clone(), looked(3, Part::Moves, PartData::Moves(Default::default())));
+    let none = update(model.clone(), polled(3, Part::Moves, PartData::Moves(Default::default())));
     assert!(shown(&none).contains("no reassignments in progress"));
     let refused = update(model, failed_poll(Part::Moves, 3, "not authorized"));
     assert!(shown(&refused).contains("cannot load: not authorized"));

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::patch::{apply, apply_to_list};
 use super::{Line, Recording};
-use crate::Picture;
+use crate::ClusterSnapshot;
 use crate::parts::PollStatus;
 use crate::samples::Snapshot;
 
@@ -43,14 +43,14 @@ impl Player {
     ///
     /// # Errors
     /// Returns a one-line message if a line cannot be read. `picture` then has the state before that line.
-    pub fn seek(&mut self, picture: &mut Picture, to: i64) -> Result<(), String> {
+    pub fn seek(&mut self, snapshot: &mut ClusterSnapshot, to: i64) -> Result<(), String> {
         let (from, until) = self.recording.span();
         let to = to.clamp(from, until);
         let before = |time: i64| self.recording.chapters.partition_point(|c| c.from <= time).saturating_sub(1);
         let start = before(to - LOOKBACK_MS);
         if self.at.is_none_or(|at| to < at) || start > self.chapter {
-            *picture = Picture::default();
-            self.open(start, picture);
+            *snapshot = ClusterSnapshot::default();
+            self.open(start, snapshot);
         }
         self.at = Some(to);
         loop {
@@ -59,25 +59,25 @@ impl Player {
                     self.next = Some(line);
                     break;
                 }
-                apply_line(picture, line).map_err(|e| format!("cannot apply a line of the recording: {e}"))?;
+                apply_line(snapshot, line).map_err(|e| format!("cannot apply a line of the recording: {e}"))?;
             }
             let next = self.recording.chapters.get(self.chapter + 1);
             if self.next.is_some() || next.is_none_or(|chapter| chapter.from > to) {
                 break;
             }
-            self.open(self.chapter + 1, picture);
+            self.open(self.chapter + 1, snapshot);
         }
-        picture.now = to;
+        snapshot.now = to;
         Ok(())
     }
 
     /// Opens a chapter and resets the state, because each chapter starts with the full state.
-    fn open(&mut self, chapter: usize, picture: &mut Picture) {
+    fn open(&mut self, chapter: usize, snapshot: &mut ClusterSnapshot) {
         let Some(found) = self.recording.chapters.get(chapter) else { return };
         (self.lines, self.read, self.next, self.chapter) = (found.lines(), 0, None, chapter);
-        (picture.snapshot, picture.seen) = (Snapshot::default(), PollStatus::default());
-        picture.incidents.clear();
-        picture.interval = found.interval.max(Duration::from_millis(1));
+        (snapshot.snapshot, snapshot.seen) = (Snapshot::default(), PollStatus::default());
+        snapshot.incidents.clear();
+        snapshot.interval = found.interval.max(Duration::from_millis(1));
     }
 
     fn next_line(&mut self) -> Result<Option<Line>, String> {
@@ -95,8 +95,8 @@ impl Player {
     }
 }
 
-fn apply_line(picture: &mut Picture, line: Line) -> serde_json::Result<()> {
-    let known = &mut picture.snapshot;
+fn apply_line(snapshot: &mut ClusterSnapshot, line: Line) -> serde_json::Result<()> {
+    let known = &mut snapshot.snapshot;
     for (name, patch) in line.change {
         match name.as_str() {
             "cluster_id" => change(&mut known.cluster_id, patch)?,
@@ -108,15 +108,15 @@ fn apply_line(picture: &mut Picture, line: Line) -> serde_json::Result<()> {
             "moves" => change(&mut known.moves, patch)?,
             "quorum" => change(&mut known.quorum, patch)?,
             "transactions" => change(&mut known.transactions, patch)?,
-            "seen" => change(&mut picture.seen, patch)?,
+            "seen" => change(&mut snapshot.seen, patch)?,
             // Ignore fields added by later versions.
             _ => {}
         }
     }
-    line.events.into_iter().for_each(|incident| picture.note(incident));
-    line.parts.into_iter().for_each(|part| picture.update_history(part, line.at));
-    line.lost.into_iter().for_each(|part| picture.mark_gap(part));
-    picture.now = picture.now.max(line.at);
+    line.events.into_iter().for_each(|incident| snapshot.note(incident));
+    line.parts.into_iter().for_each(|part| snapshot.update_history(part, line.at));
+    line.lost.into_iter().for_each(|part| snapshot.mark_gap(part));
+    snapshot.now = snapshot.now.max(line.at);
     Ok(())
 }
 

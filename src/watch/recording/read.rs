@@ -113,17 +113,17 @@ impl Recording {
     /// Adds the intact chapters in `text`, which was decompressed from `frame`. Returns the highest version in their
     /// headers.
     fn add(&mut self, text: &[u8], frame: Option<&[u8]>) -> u32 {
-        let (mut newest, mut begun, mut at) = (0, None, 0);
+        let (mut newest, mut started, mut at) = (0, None, 0);
         let mut is_intact = true;
         for line in text.split_inclusive(|byte| *byte == b'\n') {
             let head = serde_json::from_slice::<ChapterHeader>(line).ok().filter(|head| head.recording == NAME);
             if let Some(head) = head {
-                self.close(begun.take(), &text[..at], None);
+                self.close(started.take(), &text[..at], None);
                 newest = newest.max(head.version);
                 let interval = Duration::from_millis(head.interval_ms);
-                begun = Some((at, Chapter { from: head.at, until: head.at, interval, compressed: Vec::new() }));
+                started = Some((at, Chapter { from: head.at, until: head.at, interval, compressed: Vec::new() }));
                 is_intact = true;
-            } else if let Some((_, chapter)) = begun.as_mut().filter(|_| is_intact) {
+            } else if let Some((_, chapter)) = started.as_mut().filter(|_| is_intact) {
                 match serde_json::from_slice::<LineTimes>(line) {
                     Ok(brief) => {
                         chapter.until = chapter.until.max(brief.at);
@@ -131,7 +131,7 @@ impl Recording {
                     }
                     Err(_) => {
                         // The rest of the chapter depends on this line.
-                        self.close(begun.take(), &text[..at], None);
+                        self.close(started.take(), &text[..at], None);
                         self.note_damage();
                         is_intact = false;
                     }
@@ -139,12 +139,12 @@ impl Recording {
             }
             at += line.len();
         }
-        self.close(begun, text, frame);
+        self.close(started, text, frame);
         newest
     }
 
-    fn close(&mut self, begun: Option<(usize, Chapter)>, text: &[u8], frame: Option<&[u8]>) {
-        let Some((at, chapter)) = begun else { return };
+    fn close(&mut self, started: Option<(usize, Chapter)>, text: &[u8], frame: Option<&[u8]>) {
+        let Some((at, chapter)) = started else { return };
         let packed = match frame {
             Some(frame) if at == 0 => Ok(frame.to_vec()),
             _ => zstd::encode_all(&text[at..], 1),

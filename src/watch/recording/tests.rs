@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::*;
-use crate::Picture;
+use crate::ClusterSnapshot;
 use crate::parts::{Brokers, ByPartition, Groups, Node, PartData, PollResult};
 use crate::rows;
 use crate::samples::{BrokerStatus, GroupOffset, GroupSample, PartitionSample, TopicSample};
@@ -75,27 +75,27 @@ impl TestCluster {
         let topics = (0..self.topics).map(|i| self.topic(i, is_out)).collect();
         let groups = Groups { groups: (0..self.groups).map(|i| self.group(t, i)).collect(), ..Groups::default() };
         let groups = if is_out { Err("no answer within 30s".to_owned()) } else { Ok(PartData::Groups(groups)) };
-        let looked = |part, answer| PollResult { part, begun: at, at, answer };
+        let polled = |part, response| PollResult { part, begun: at, at, answer: response };
         vec![
-            looked(Part::Brokers, Ok(PartData::Brokers(brokers))),
-            looked(Part::Partitions, Ok(PartData::Partitions(topics))),
-            looked(Part::Ends, Ok(PartData::Ends(self.ends(t)))),
-            looked(Part::Groups, groups),
-            looked(Part::Settings, Ok(PartData::Settings(HashMap::from([("topic-0000".to_owned(), 2)])))),
+            polled(Part::Brokers, Ok(PartData::Brokers(brokers))),
+            polled(Part::Partitions, Ok(PartData::Partitions(topics))),
+            polled(Part::Ends, Ok(PartData::Ends(self.ends(t)))),
+            polled(Part::Groups, groups),
+            polled(Part::Settings, Ok(PartData::Settings(HashMap::from([("topic-0000".to_owned(), 2)])))),
         ]
     }
 }
 
 /// Returns the bytes of a recording, and the cluster state at the end of each second.
-fn recorded(cluster: &TestCluster, seconds: i64) -> (Vec<u8>, Vec<Picture>) {
+fn recorded(cluster: &TestCluster, seconds: i64) -> (Vec<u8>, Vec<ClusterSnapshot>) {
     let mut recorder = Recorder::new(Duration::from_secs(1)).unwrap();
-    let (mut bytes, mut picture, mut seen) = (Vec::new(), Picture::default(), Vec::new());
+    let (mut bytes, mut snapshot, mut seen) = (Vec::new(), ClusterSnapshot::default(), Vec::new());
     for t in 0..seconds {
-        for looked in cluster.at(t) {
-            bytes.extend(recorder.take(looked.clone()).unwrap());
-            picture.take(looked);
+        for polled in cluster.at(t) {
+            bytes.extend(recorder.take(polled.clone()).unwrap());
+            snapshot.take(polled);
         }
-        seen.push(picture.clone());
+        seen.push(snapshot.clone());
     }
     bytes.extend(recorder.finish().unwrap());
     (bytes, seen)
@@ -117,14 +117,14 @@ fn opened(bytes: &[u8]) -> Result<Recording, RecordingError> {
     Recording::open(&file(bytes).path)
 }
 
-fn assert_same(shown: &Picture, seen: &Picture, t: i64) {
+fn assert_same(shown: &ClusterSnapshot, seen: &ClusterSnapshot, t: i64) {
     assert_eq!(shown.snapshot, seen.snapshot, "second {t}");
     assert_eq!((&shown.seen, &shown.incidents), (&seen.seen, &seen.incidents), "second {t}");
     assert_eq!((shown.now, shown.interval), (seen.now, seen.interval), "second {t}");
     let verdicts =
-        |picture| rows::groups(picture).into_iter().map(|g| (g.id, g.rate_out, g.verdict.text)).collect::<Vec<_>>();
+        |snapshot| rows::groups(snapshot).into_iter().map(|g| (g.id, g.rate_out, g.verdict.text)).collect::<Vec<_>>();
     assert_eq!(verdicts(shown), verdicts(seen), "second {t}");
-    let rates = |picture| rows::topics(picture).into_iter().map(|t| (t.name, t.rate_in)).collect::<Vec<_>>();
+    let rates = |snapshot| rows::topics(snapshot).into_iter().map(|t| (t.name, t.rate_in)).collect::<Vec<_>>();
     assert_eq!(rates(shown), rates(seen), "second {t}");
 }
 
@@ -135,11 +135,11 @@ fn replays_forward_backward_and_after_a_jump() {
     assert!(recording.chapters.len() > 3 && recording.damage.is_empty(), "{:?}", recording.damage);
     assert_eq!(recording.span(), (START, START + 699_000));
     assert_eq!(recording.events, [START + 100_000, START + 160_000]);
-    let (mut player, mut picture) = (Player::new(recording), Picture::default());
+    let (mut player, mut snapshot) = (Player::new(recording), ClusterSnapshot::default());
     let forward = (0..700).step_by(7);
     for t in forward.chain([650, 649, 99, 100, 101, 0, 699, 420]) {
-        player.seek(&mut picture, START + t * 1000).unwrap();
-        assert_same(&picture, &seen[t as usize], t);
+        player.seek(&mut snapshot, START + t * 1000).unwrap();
+        assert_same(&snapshot, &seen[t as usize], t);
     }
 }
 
@@ -152,11 +152,11 @@ fn replays_the_intact_part_of_a_truncated_file() {
         assert!(until > START && until < START + 199_000);
         assert_eq!(recording.damage.len(), 1, "{:?}", recording.damage);
         assert!(recording.damage[0].contains("is truncated or damaged after 2025-11-22 02:"), "{:?}", recording.damage);
-        let (mut player, mut picture) = (Player::new(recording), Picture::default());
+        let (mut player, mut snapshot) = (Player::new(recording), ClusterSnapshot::default());
         // The last second may be incomplete.
         let t = (until - START) / 1000 - 1;
-        player.seek(&mut picture, START + t * 1000).unwrap();
-        assert_same(&picture, &seen[t as usize], t);
+        player.seek(&mut snapshot, START + t * 1000).unwrap();
+        assert_same(&snapshot, &seen[t as usize], t);
     }
 }
 
@@ -167,9 +167,9 @@ fn damage_in_the_middle_loses_only_one_chapter() {
     bytes[middle..middle + 40].fill(0x55);
     let recording = opened(&bytes).unwrap();
     assert_eq!((recording.span().1, recording.damage.len()), (START + 399_000, 1), "{:?}", recording.damage);
-    let (mut player, mut picture) = (Player::new(recording), Picture::default());
-    player.seek(&mut picture, START + 399_000).unwrap();
-    assert_eq!(picture.snapshot, seen[399].snapshot);
+    let (mut player, mut snapshot) = (Player::new(recording), ClusterSnapshot::default());
+    player.seek(&mut snapshot, START + 399_000).unwrap();
+    assert_eq!(snapshot.snapshot, seen[399].snapshot);
 }
 
 #[test]
@@ -179,9 +179,9 @@ fn reads_uncompressed_json_lines() {
     for line in text.split(|byte| *byte == b'\n').filter(|line| !line.is_empty()) {
         serde_json::from_slice::<serde_json::Value>(line).unwrap();
     }
-    let (mut player, mut picture) = (Player::new(opened(&text).unwrap()), Picture::default());
-    player.seek(&mut picture, START + 89_000).unwrap();
-    assert_same(&picture, &seen[89], 89);
+    let (mut player, mut snapshot) = (Player::new(opened(&text).unwrap()), ClusterSnapshot::default());
+    player.seek(&mut snapshot, START + 89_000).unwrap();
+    assert_same(&snapshot, &seen[89], 89);
 }
 
 #[test]
@@ -205,10 +205,10 @@ fn reads_recordings_of_earlier_versions() {
         std::fs::write(&path, recorded(&cluster, 110).0).unwrap();
     }
     let (_, seen) = recorded(&cluster, 110);
-    let (mut player, mut picture) = (Player::new(Recording::open(&path).unwrap()), Picture::default());
+    let (mut player, mut snapshot) = (Player::new(Recording::open(&path).unwrap()), ClusterSnapshot::default());
     for t in [60, 105] {
-        player.seek(&mut picture, START + t * 1000).unwrap();
-        assert_same(&picture, &seen[t as usize], t);
+        player.seek(&mut snapshot, START + t * 1000).unwrap();
+        assert_same(&snapshot, &seen[t as usize], t);
     }
 }
 
@@ -217,7 +217,7 @@ fn records_offsets_only_as_often_as_the_budget_allows() {
     let cluster = TestCluster { topics: 40, groups: 20 };
     let mut recorder = Recorder::new(Duration::from_secs(1)).unwrap();
     let polls = |recorder: &mut Recorder, t: i64| -> usize {
-        cluster.at(t).into_iter().map(|looked| recorder.take(looked).unwrap().len()).sum()
+        cluster.at(t).into_iter().map(|polled| recorder.take(polled).unwrap().len()).sum()
     };
     polls(&mut recorder, 0);
     // The first poll is always written in full. Later ones omit offsets while the budget is exhausted.
@@ -240,9 +240,9 @@ fn sizes_of_recordings() {
         let (mut written, mut busy) = (Vec::new(), Duration::ZERO);
         for t in 1000..1000 + seconds {
             let polls = cluster.at(t);
-            let begun = std::time::Instant::now();
-            written.push(polls.into_iter().map(|looked| recorder.take(looked).unwrap().len()).sum::<usize>());
-            busy += begun.elapsed();
+            let started = std::time::Instant::now();
+            written.push(polls.into_iter().map(|polled| recorder.take(polled).unwrap().len()).sum::<usize>());
+            busy += started.elapsed();
         }
         let (sum, max) = (written.iter().sum::<usize>(), written.iter().max().unwrap());
         println!("{}0 partitions, {groups} groups: {sum} bytes in {seconds}s, {max} at most, {busy:?} busy", topics);

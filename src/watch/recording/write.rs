@@ -10,7 +10,7 @@ use zstd::stream::write::Encoder;
 
 use super::patch::{diff, diff_lists};
 use super::{ChapterHeader, Line, NAME, VERSION};
-use crate::Picture;
+use crate::ClusterSnapshot;
 use crate::events::{Incident, append};
 use crate::parts::{Part, PollResult, PollStatus};
 use crate::samples::Snapshot;
@@ -50,7 +50,7 @@ impl Budget {
 /// An encoder of recordings.
 pub struct Recorder {
     /// The current cluster state.
-    picture: Picture,
+    snapshot: ClusterSnapshot,
     /// Recent events, which each chapter starts with.
     events: VecDeque<Incident>,
     /// The state that the lines written so far describe.
@@ -66,7 +66,7 @@ pub struct Recorder {
 
 /// The chapter that is being written.
 struct Chapter {
-    begun: i64,
+    started: i64,
     /// Size of the JSON of the initial full state, and of the changes since.
     initial_bytes: usize,
     changes: usize,
@@ -79,7 +79,7 @@ impl Recorder {
     /// Fails if zstd cannot allocate memory.
     pub fn new(interval: Duration) -> io::Result<Recorder> {
         Ok(Recorder {
-            picture: Picture { interval, ..Picture::default() },
+            snapshot: ClusterSnapshot { interval, ..ClusterSnapshot::default() },
             events: VecDeque::new(),
             written: Snapshot::default(),
             seen: PollStatus::default(),
@@ -92,25 +92,25 @@ impl Recorder {
     }
 
     /// Records the result of a poll. Returns the bytes to append to the file.
-    pub fn take(&mut self, looked: PollResult) -> io::Result<Vec<u8>> {
-        let (part, succeeded) = (looked.part, looked.answer.is_ok());
+    pub fn take(&mut self, polled: PollResult) -> io::Result<Vec<u8>> {
+        let (part, succeeded) = (polled.part, polled.answer.is_ok());
         if succeeded {
             self.updated_parts.insert(part);
         }
-        self.picture.update_snapshot(looked);
+        self.snapshot.update_snapshot(polled);
         self.write_line((!succeeded).then_some(part))
     }
 
     /// Records an event that polls cannot observe, such as an operation run from `top`.
     pub fn note(&mut self, incident: Incident) -> io::Result<Vec<u8>> {
-        self.picture.now = self.picture.now.max(incident.at);
-        self.picture.note(incident);
+        self.snapshot.now = self.snapshot.now.max(incident.at);
+        self.snapshot.note(incident);
         self.write_line(None)
     }
 
     /// Changes the poll interval.
     pub fn pace(&mut self, interval: Duration) -> io::Result<()> {
-        self.picture.interval = interval;
+        self.snapshot.interval = interval;
         // The interval is stored in the chapter header.
         self.end_chapter()
     }
@@ -128,20 +128,20 @@ impl Recorder {
     }
 
     fn write_line(&mut self, lost: Option<Part>) -> io::Result<Vec<u8>> {
-        let at = self.picture.now;
+        let at = self.snapshot.now;
         let is_over = |c: &Chapter| {
-            let age = at - c.begun;
+            let age = at - c.started;
             age >= MAX_CHAPTER_MS || age >= MIN_CHAPTER_MS && c.changes >= c.initial_bytes
         };
         if self.chapter.as_ref().is_some_and(is_over) {
             self.end_chapter()?;
         }
-        let happened: Vec<Incident> = self.picture.incidents.drain(..).collect();
+        let happened: Vec<Incident> = self.snapshot.incidents.drain(..).collect();
         happened.iter().for_each(|incident| append(&mut self.events, incident.clone()));
         let is_first = self.chapter.is_none();
         let mut line = Line { at, parts: Vec::new(), lost, events: happened, change: Map::new() };
         if is_first {
-            let interval_ms = u64::try_from(self.picture.interval.as_millis()).unwrap_or(u64::MAX);
+            let interval_ms = u64::try_from(self.snapshot.interval.as_millis()).unwrap_or(u64::MAX);
             self.write_json(&ChapterHeader { recording: NAME.to_owned(), version: VERSION, at, interval_ms })?;
             line.events = self.events.iter().cloned().collect();
         }
@@ -153,7 +153,7 @@ impl Recorder {
         let bytes = self.write_json(&line)?;
         match &mut self.chapter {
             Some(chapter) => chapter.changes += bytes,
-            None => self.chapter = Some(Chapter { begun: at, initial_bytes: bytes, changes: 0 }),
+            None => self.chapter = Some(Chapter { started: at, initial_bytes: bytes, changes: 0 }),
         }
         if at - self.flushed_at >= FLUSH_INTERVAL_MS {
             self.encoder.flush()?;
@@ -166,7 +166,7 @@ impl Recorder {
 
     /// Adds the changes to the lists that may have tens of thousands of items.
     fn diff_large_fields(&mut self, change: &mut Map<String, Value>) -> io::Result<()> {
-        let (old, new) = (&mut self.written, &self.picture.snapshot);
+        let (old, new) = (&mut self.written, &self.snapshot.snapshot);
         let lists = [
             ("topics", diff_lists(&old.topics, &new.topics)?),
             ("groups", diff_lists(&old.groups, &new.groups)?),
@@ -183,7 +183,7 @@ impl Recorder {
 
     /// Adds the changes to all other fields.
     fn diff_small_fields(&mut self, change: &mut Map<String, Value>) -> io::Result<()> {
-        let (old, new) = (&mut self.written, &self.picture.snapshot);
+        let (old, new) = (&mut self.written, &self.snapshot.snapshot);
         let rest = [
             ("cluster_id", changed(&old.cluster_id, &new.cluster_id)?),
             ("controller", changed(&old.controller, &new.controller)?),
@@ -191,7 +191,7 @@ impl Recorder {
             ("brokers", diff_lists(&old.brokers, &new.brokers)?),
             ("quorum", changed(&old.quorum, &new.quorum)?),
             ("transactions", changed(&old.transactions, &new.transactions)?),
-            ("seen", changed(&self.seen, &self.picture.seen)?),
+            ("seen", changed(&self.seen, &self.snapshot.seen)?),
         ];
         for (name, patch) in rest {
             change.extend(patch.map(|patch| (name.to_owned(), patch)));
@@ -202,7 +202,7 @@ impl Recorder {
         old.brokers.clone_from(&new.brokers);
         old.quorum.clone_from(&new.quorum);
         old.transactions.clone_from(&new.transactions);
-        self.seen.clone_from(&self.picture.seen);
+        self.seen.clone_from(&self.snapshot.seen);
         Ok(())
     }
 

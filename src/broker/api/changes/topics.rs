@@ -89,11 +89,11 @@ fn config_change(
     configs: impl Iterator<Item = (String, ConfigOp, Option<String>)>,
 ) -> Change {
     let kind = ConfigKind::from_code(kind);
-    let told = configs.map(|(name, op, value)| {
+    let reported = configs.map(|(name, op, value)| {
         let value = redacted_value(kind, &name, op, value.as_deref());
         (name, value)
     });
-    let details = Value::Object(told.collect());
+    let details = Value::Object(reported.collect());
     change(Operation::AlterConfigs, kind.map_or("UNKNOWN", ConfigKind::name), name, error, details)
 }
 

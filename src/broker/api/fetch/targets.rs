@@ -9,8 +9,10 @@ use logbus_state::fetch_session::{FetchKey, FetchMode, Planned};
 impl Fetch {
     /// Returns a target for each planned partition, with an error in place of those that the client may not read.
     pub(super) fn authorized_targets(&self, plan: Vec<Planned>) -> Vec<Target> {
-        let rights = self.broker.permissions(&self.call.origin);
-        if !rights.are_bounded() || (self.follower.is_some() && rights.grant_cluster(Operation::ClusterAction)) {
+        let permissions = self.broker.permissions(&self.call.origin);
+        if !permissions.are_bounded()
+            || (self.follower.is_some() && permissions.grant_cluster(Operation::ClusterAction))
+        {
             return plan.into_iter().map(|planned| self.target(planned)).collect();
         }
         if self.follower.is_some() {
@@ -19,9 +21,9 @@ impl Fetch {
         let image = self.broker.metadata.peek();
         let authorize = |key: &FetchKey| {
             if self.call.version >= FETCH_BY_ID {
-                rights.check_topic_id(Operation::Read, &image, key.topic_id)
+                permissions.check_topic_id(Operation::Read, &image, key.topic_id)
             } else {
-                rights.check(Operation::Read, ResourceType::Topic, &key.topic)
+                permissions.check(Operation::Read, ResourceType::Topic, &key.topic)
             }
         };
         let mut targets: Vec<Target> = Vec::with_capacity(plan.len());
@@ -42,7 +44,7 @@ impl Fetch {
 
     /// Looks up the partition, the high watermark that a follower last received, and whether replication is throttled.
     fn target(&self, planned: Planned) -> Target {
-        let Planned { key, want, slot, told, is_fresh } = planned;
+        let Planned { key, want, slot, told: reported, is_fresh } = planned;
         let partition = if self.call.version >= FETCH_BY_ID {
             self.broker.replicas.by_id(key.topic_id, key.partition)
         } else {
@@ -55,12 +57,12 @@ impl Fetch {
         let is_throttled =
             |follower: FetchingFollower| partition.as_ref().is_ok_and(|p| p.is_leader_throttled(follower.id()));
         let throttled = self.follower.is_some_and(is_throttled);
-        let told = match (self.follower, self.mode) {
+        let reported = match (self.follower, self.mode) {
             // A follower without a session gets a new high watermark only together with records.
             (Some(_), FetchMode::Sessionless) => Offset(i64::MAX),
-            _ => told.map_or(Offset::NONE, Offset),
+            _ => reported.map_or(Offset::NONE, Offset),
         };
-        Target { key, want, slot, partition, sent_high_watermark: told, preferred: None, throttled, denied: false }
+        Target { key, want, slot, partition, sent_high_watermark: reported, preferred: None, throttled, denied: false }
     }
 }
 

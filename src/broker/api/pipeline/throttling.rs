@@ -189,7 +189,7 @@ mod tests {
 
     #[test]
     fn sets_throttle_time_in_every_version_of_every_throttled_api() {
-        let answers = answers! {
+        let responses = answers! {
             Produce produce ProduceResponse;
             Fetch fetch FetchResponse;
             ListOffsets list_offsets ListOffsetsResponse;
@@ -248,9 +248,9 @@ mod tests {
             RemoveRaftVoter remove_raft_voter RemoveRaftVoterResponse;
             UnregisterController unregister_controller UnregisterControllerResponse;
         };
-        answers.iter().for_each(|(key, check)| check(*key));
+        responses.iter().for_each(|(key, check)| check(*key));
         let counted = TABLE.iter().filter(|api| api.quota != Quota::Exempt).map(|api| api.key);
-        let checked: BTreeSet<ApiKey> = answers.iter().map(|(key, _)| *key).collect();
+        let checked: BTreeSet<ApiKey> = responses.iter().map(|(key, _)| *key).collect();
         assert_eq!(counted.collect::<BTreeSet<_>>(), checked, "this test and the API table list different APIs");
     }
 

@@ -40,14 +40,14 @@ impl Api {
     }
 
     /// Returns whether a principal with these ACLs is authorized for the [`Api::required_cluster_operation`].
-    pub fn is_authorized(&self, rights: &Permissions) -> bool {
-        self.cluster_denial(rights).is_none()
+    pub fn is_authorized(&self, permissions: &Permissions) -> bool {
+        self.cluster_denial(permissions).is_none()
     }
 
     /// Returns the function that rejects a request if its principal is not authorized for the [`Api::required_cluster_operation`].
-    pub(in crate::api) fn cluster_denial(&self, rights: &Permissions) -> Option<Refuse> {
+    pub(in crate::api) fn cluster_denial(&self, permissions: &Permissions) -> Option<Refuse> {
         match self.authorization {
-            Authorization::Cluster(operation, refuse) => (!rights.grant_cluster(operation)).then_some(refuse),
+            Authorization::Cluster(operation, refuse) => (!permissions.grant_cluster(operation)).then_some(refuse),
             Authorization::Open | Authorization::InHandler | Authorization::Token(_) => None,
         }
     }

@@ -54,20 +54,20 @@ fn clean_next(broker: &Broker) -> bool {
     match compacted {
         Ok(None) => return back_off(broker),
         // Retention deleted a segment in the meantime.
-        Err(fault) if fault.is_not_found() => return back_off(broker),
+        Err(error) if error.is_not_found() => return back_off(broker),
         Ok(Some(Compacted { end, keys, before, after })) => {
             let took = began.elapsed();
             broker.cleaner.work.add(took, before, after);
             let took_ms = u64::try_from(took.as_millis()).unwrap_or(u64::MAX);
             info!(partition = %partition.name(), from = %range.first_dirty, to = %end, keys, before, after, took_ms, "log compacted");
         }
-        Err(fault) => {
-            if matches!(fault, LogError::Corrupt { .. }) {
+        Err(error) => {
+            if matches!(error, LogError::Corrupt { .. }) {
                 error!(partition = %partition.name(), "marked the partition as uncleanable because its log is corrupt; it will keep growing until you \
                      repair it and restart the broker");
                 broker.cleaner.uncleanable.lock().insert(partition.name().clone(), partition.key());
             }
-            handle_log_error(&broker.replicas, &partition, &fault);
+            handle_log_error(&broker.replicas, &partition, &error);
             return back_off(broker);
         }
     }
@@ -89,7 +89,7 @@ fn grab_dirtiest(broker: &Broker, now: TimestampMs) -> Option<(Arc<Partition>, C
             return None;
         }
         let range = Pass { replicas: &broker.replicas, partition: &partition, rules: &rules, now }.range();
-        let what = range.map_err(|fault| handle_log_error(&broker.replicas, &partition, &fault)).ok()??;
+        let what = range.map_err(|error| handle_log_error(&broker.replicas, &partition, &error)).ok()??;
         Some(Candidate { log: partition, range: what, rules })
     });
     let Candidate { log: of, range: what, rules } = dirtiest(candidates, now)?;

@@ -108,9 +108,9 @@ impl Controller {
             Err(refusal) if refusal.code == ErrorCode::NotController => Err(refusal),
             Err(refusal) => {
                 let (error_code, error_message) = (refusal.code.code(), Some(refusal.text()));
-                let answer =
+                let response =
                     UnregisterBrokerResponse { error_code, error_message, ..UnregisterBrokerResponse::default() };
-                Ok(ControllerReply { answer, offset: Offset::NONE })
+                Ok(ControllerReply { answer: response, offset: Offset::NONE })
             }
         }
     }
@@ -129,12 +129,12 @@ impl Controller {
             Err(refusal) if refusal.code == ErrorCode::NotController => Err(refusal),
             Err(refusal) => {
                 let (error_code, error_message) = (refusal.code.code(), Some(refusal.text()));
-                let answer = UnregisterControllerResponse {
+                let response = UnregisterControllerResponse {
                     error_code,
                     error_message,
                     ..UnregisterControllerResponse::default()
                 };
-                Ok(ControllerReply { answer, offset: Offset::NONE })
+                Ok(ControllerReply { answer: response, offset: Offset::NONE })
             }
         }
     }

@@ -120,7 +120,7 @@ impl EventLoop {
                 return;
             }
         };
-        let Decision { records, answer } = decision;
+        let Decision { records, answer: response } = decision;
         // No snapshot precedes the records that bootstrap the cluster.
         let padded = records.len() > 1 && active.tip.features().metadata_version() > 0;
         if let Err(error) = active.advance(&records, padded) {
@@ -129,7 +129,7 @@ impl EventLoop {
             return;
         }
         let finish: CommitCallback = Box::new(move |result| {
-            let _ = reply.send(result.map(|offset| ControllerReply { answer, offset }));
+            let _ = reply.send(result.map(|offset| ControllerReply { answer: response, offset }));
         });
         // A response without records may depend on uncommitted records, so it also waits for their commit.
         self.staged.push(StagedCommand { records, padded, end: active.tip.offset(), finish });

@@ -88,8 +88,8 @@ impl Controller {
             }
         });
         let responses = responses.collect();
-        let answer = IncrementalAlterConfigsResponse { responses, ..IncrementalAlterConfigsResponse::default() };
-        Ok(ControllerReply { answer, offset: done.offset })
+        let response = IncrementalAlterConfigsResponse { responses, ..IncrementalAlterConfigsResponse::default() };
+        Ok(ControllerReply { answer: response, offset: done.offset })
     }
 
     /// Handles AlterConfigs, which replaces all configs of a resource.
@@ -117,7 +117,7 @@ impl Controller {
             }
         });
         let responses = responses.collect();
-        let answer = AlterConfigsResponse { responses, ..AlterConfigsResponse::default() };
-        Ok(ControllerReply { answer, offset: done.offset })
+        let response = AlterConfigsResponse { responses, ..AlterConfigsResponse::default() };
+        Ok(ControllerReply { answer: response, offset: done.offset })
     }
 }

@@ -169,8 +169,8 @@ mod tests {
         assert_eq!(opened.requester().client, Some(("app".to_owned(), 6)));
         assert_eq!(DeleteTopicsRequest::read(&mut opened.body, 6).unwrap(), request);
         let result = DeletableTopicResult { error_code: 3, ..DeletableTopicResult::default() };
-        let answer = DeleteTopicsResponse { responses: vec![result], ..DeleteTopicsResponse::default() };
-        assert_eq!(unwrap::<DeleteTopicsRequest>(opened.answer(&answer), 6).unwrap(), answer);
+        let response = DeleteTopicsResponse { responses: vec![result], ..DeleteTopicsResponse::default() };
+        assert_eq!(unwrap::<DeleteTopicsRequest>(opened.answer(&response), 6).unwrap(), response);
     }
 
     #[test]

@@ -91,8 +91,8 @@ impl ControllerLink {
         let handle_local = |controller: Controller, request: ControllerRegistrationRequest| -> super::Deciding<_> {
             Box::pin(async move {
                 controller.register_controller(record_of(request)).await?;
-                let answer = ControllerRegistrationResponse::default();
-                Ok(ControllerReply { answer, offset: Offset::NONE })
+                let response = ControllerRegistrationResponse::default();
+                Ok(ControllerReply { answer: response, offset: Offset::NONE })
             })
         };
         let result = self

@@ -8,7 +8,7 @@ use crate::runtime::origin::Origin;
 use crate::runtime::quorum::VoterChange;
 use crate::runtime::replication::{AlterPartitions, AlterReply};
 use logbus_model::{BrokerId, ErrorCode, Offset};
-use logbus_state::controller::{AlterConfigs, ConfigOp, HeartbeatAnswer, ProducerIdBlock, Refusal};
+use logbus_state::controller::{AlterConfigs, ConfigOp, HeartbeatReply, ProducerIdBlock, Refusal};
 use logbus_wire::messages::allocate_producer_ids::{AllocateProducerIdsRequest, AllocateProducerIdsResponse};
 use logbus_wire::messages::alter_configs::{self, AlterConfigsRequest};
 use logbus_wire::messages::alter_partition::{AlterPartitionRequest, AlterPartitionResponse};
@@ -85,20 +85,20 @@ impl ControllerLink {
             Box::pin(async move {
                 let id = BrokerId(request.broker_id);
                 let block = controller.allocate_producer_ids(id, request.broker_epoch).await?;
-                let answer = AllocateProducerIdsResponse {
+                let response = AllocateProducerIdsResponse {
                     producer_id_start: block.first,
                     producer_id_len: block.count,
                     ..AllocateProducerIdsResponse::default()
                 };
-                Ok(ControllerReply { answer, offset: Offset::NONE })
+                Ok(ControllerReply { answer: response, offset: Offset::NONE })
             })
         };
-        let answer = self
+        let response = self
             .send_with_retries(SendMode::Direct, self.retry_timeout(None), request, handle_local, |a| a.error_code)
             .await?
             .answer;
-        check_error_code(answer.error_code)?;
-        Ok(ProducerIdBlock { first: answer.producer_id_start, count: answer.producer_id_len })
+        check_error_code(response.error_code)?;
+        Ok(ProducerIdBlock { first: response.producer_id_start, count: response.producer_id_len })
     }
 
     /// Reports the log directories of this broker's replicas to the controller. Does not retry.
@@ -112,20 +112,20 @@ impl ControllerLink {
         let handle_local = |controller: Controller, request: AssignReplicasToDirsRequest| -> super::Deciding<_> {
             Box::pin(async move { controller.assign_replicas_to_dirs(request).await })
         };
-        let answer =
+        let response =
             self.send_with_retries(SendMode::Direct, NO_RETRY, request, handle_local, |a| a.error_code).await?.answer;
-        check_error_code(answer.error_code)?;
-        Ok(answer)
+        check_error_code(response.error_code)?;
+        Ok(response)
     }
 
     async fn send_alter_partition(&self, request: AlterPartitionRequest) -> Result<AlterPartitionResponse, Refusal> {
         let handle_local = |controller: Controller, request: AlterPartitionRequest| -> super::Deciding<_> {
             Box::pin(async move { controller.alter_partition(request).await })
         };
-        let answer =
+        let response =
             self.send_with_retries(SendMode::Direct, NO_RETRY, request, handle_local, |a| a.error_code).await?.answer;
-        check_error_code(answer.error_code)?;
-        Ok(answer)
+        check_error_code(response.error_code)?;
+        Ok(response)
     }
 
     /// Registers this broker and returns its broker epoch. Does not retry.
@@ -136,40 +136,40 @@ impl ControllerLink {
         let handle_local = |controller: Controller, request: BrokerRegistrationRequest| -> super::Deciding<_> {
             Box::pin(async move {
                 let broker_epoch = controller.register_broker(request).await?;
-                let answer = BrokerRegistrationResponse { broker_epoch, ..BrokerRegistrationResponse::default() };
-                Ok(ControllerReply { answer, offset: Offset::NONE })
+                let response = BrokerRegistrationResponse { broker_epoch, ..BrokerRegistrationResponse::default() };
+                Ok(ControllerReply { answer: response, offset: Offset::NONE })
             })
         };
-        let answer =
+        let response =
             self.send_with_retries(SendMode::Direct, NO_RETRY, request, handle_local, |a| a.error_code).await?.answer;
-        check_error_code(answer.error_code)?;
-        Ok(answer.broker_epoch)
+        check_error_code(response.error_code)?;
+        Ok(response.broker_epoch)
     }
 
     /// Sends this broker's heartbeat. Does not retry.
     ///
     /// # Errors
     /// NOT_CONTROLLER, STALE_BROKER_EPOCH, BROKER_ID_NOT_REGISTERED.
-    pub async fn heartbeat(&self, request: BrokerHeartbeatRequest) -> Result<HeartbeatAnswer, Refusal> {
+    pub async fn heartbeat(&self, request: BrokerHeartbeatRequest) -> Result<HeartbeatReply, Refusal> {
         let handle_local = |controller: Controller, request: BrokerHeartbeatRequest| -> super::Deciding<_> {
             Box::pin(async move {
                 let result = controller.heartbeat(request).await?;
-                let answer = BrokerHeartbeatResponse {
+                let response = BrokerHeartbeatResponse {
                     is_caught_up: result.caught_up,
                     is_fenced: result.fenced,
                     should_shut_down: result.should_shut_down,
                     ..BrokerHeartbeatResponse::default()
                 };
-                Ok(ControllerReply { answer, offset: Offset::NONE })
+                Ok(ControllerReply { answer: response, offset: Offset::NONE })
             })
         };
-        let answer =
+        let response =
             self.send_with_retries(SendMode::Direct, NO_RETRY, request, handle_local, |a| a.error_code).await?.answer;
-        check_error_code(answer.error_code)?;
-        Ok(HeartbeatAnswer {
-            caught_up: answer.is_caught_up,
-            fenced: answer.is_fenced,
-            should_shut_down: answer.should_shut_down,
+        check_error_code(response.error_code)?;
+        Ok(HeartbeatReply {
+            caught_up: response.is_caught_up,
+            fenced: response.is_fenced,
+            should_shut_down: response.should_shut_down,
         })
     }
 

@@ -8,8 +8,8 @@ use crate::runtime::coordinator::{CoordinatorLog, Engine, EngineSettings, LiveSh
 use logbus_config::BrokerConfig;
 use logbus_model::{ErrorCode, PartitionId, TopicName, Uuid};
 use logbus_state::groups::{
-    Answer, Command, Commit, CommittedOffset, DeleteOffsets, GroupConfig, GroupDescription, GroupListing, Heartbeat,
-    Join, JoinAnswer, Leave, LeaveAnswer, Shard, Sync, SyncAnswer,
+    Command, Commit, CommittedOffset, DeleteOffsets, GroupConfig, GroupDescription, GroupListing, GroupResponse,
+    Heartbeat, Join, JoinResult, Leave, LeaveResult, Shard, Sync, SyncResult,
 };
 use logbus_wire::batch::EndTxnMarker;
 
@@ -137,20 +137,20 @@ impl GroupCoordinator {
     }
 
     /// Handles JoinGroup.
-    pub async fn join(&self, join: Join) -> JoinAnswer {
+    pub async fn join(&self, join: Join) -> JoinResult {
         self.join_with_reason(join, None).await
     }
 
     /// Handles JoinGroup, with the reason that the client sent (KIP-800).
-    pub(crate) async fn join_with_reason(&self, join: Join, reason: Option<&str>) -> JoinAnswer {
+    pub(crate) async fn join_with_reason(&self, join: Join, reason: Option<&str>) -> JoinResult {
         let member_id: Arc<str> = join.member_id.as_str().into();
         match self.try_join(join, reason).await {
-            Ok(answer) => answer,
-            Err(error) => JoinAnswer::error(error, member_id),
+            Ok(response) => response,
+            Err(error) => JoinResult::error(error, member_id),
         }
     }
 
-    async fn try_join(&self, join: Join, reason: Option<&str>) -> Result<JoinAnswer, ErrorCode> {
+    async fn try_join(&self, join: Join, reason: Option<&str>) -> Result<JoinResult, ErrorCode> {
         validate_group_id(&join.group)?;
         let config = self.0.config();
         if join.session_timeout_ms < config.min_session_timeout_ms
@@ -165,22 +165,22 @@ impl GroupCoordinator {
         }
         let shard = self.0.shard(&join.group)?;
         match shard.submit_with(|machine, to, now| machine.join(to, join, reason, now)).await? {
-            Answer::Join(answer) => Ok(answer),
+            GroupResponse::Join(response) => Ok(response),
             _ => Err(ErrorCode::UnknownServerError),
         }
     }
 
     /// Handles SyncGroup.
-    pub async fn sync(&self, sync: Sync) -> SyncAnswer {
+    pub async fn sync(&self, sync: Sync) -> SyncResult {
         let group = sync.group.clone();
-        let answer = match validate_group_id(&group) {
+        let response = match validate_group_id(&group) {
             Ok(()) => self.0.submit(&group, Command::Sync(sync)).await,
             Err(error) => Err(error),
         };
-        match answer {
-            Ok(Answer::Sync(answer)) => answer,
-            Ok(_) => SyncAnswer::error(ErrorCode::UnknownServerError),
-            Err(error) => SyncAnswer::error(error),
+        match response {
+            Ok(GroupResponse::Sync(response)) => response,
+            Ok(_) => SyncResult::error(ErrorCode::UnknownServerError),
+            Err(error) => SyncResult::error(error),
         }
     }
 
@@ -191,7 +191,7 @@ impl GroupCoordinator {
         }
         let group = request.group.clone();
         match self.0.submit(&group, Command::Heartbeat(request)).await {
-            Ok(Answer::Heartbeat(code)) => code,
+            Ok(GroupResponse::Heartbeat(code)) => code,
             Ok(_) => ErrorCode::UnknownServerError,
             Err(ErrorCode::CoordinatorLoadInProgress) => ErrorCode::None,
             Err(error) => error,
@@ -199,21 +199,21 @@ impl GroupCoordinator {
     }
 
     /// Handles LeaveGroup.
-    pub async fn leave(&self, leave: Leave) -> LeaveAnswer {
+    pub async fn leave(&self, leave: Leave) -> LeaveResult {
         self.leave_with_reasons(leave, &[]).await
     }
 
     /// Handles LeaveGroup, with the reasons that the client sent, in member order (KIP-800).
-    pub(crate) async fn leave_with_reasons(&self, leave: Leave, reasons: &[Option<String>]) -> LeaveAnswer {
-        let answer = match validate_group_id(&leave.group).and_then(|()| self.0.shard(&leave.group)) {
+    pub(crate) async fn leave_with_reasons(&self, leave: Leave, reasons: &[Option<String>]) -> LeaveResult {
+        let response = match validate_group_id(&leave.group).and_then(|()| self.0.shard(&leave.group)) {
             Ok(shard) => {
                 self.0.with_timeout(shard.submit_with(|machine, to, now| machine.leave(to, &leave, reasons, now))).await
             }
             Err(error) => Err(error),
         };
-        let fail = |error| LeaveAnswer { error, members: Vec::new() };
-        match answer {
-            Ok(Answer::Leave(answer)) => answer,
+        let fail = |error| LeaveResult { error, members: Vec::new() };
+        match response {
+            Ok(GroupResponse::Leave(response)) => response,
             Ok(_) => fail(ErrorCode::UnknownServerError),
             Err(error) => fail(error),
         }
@@ -227,7 +227,7 @@ impl GroupCoordinator {
             return vec![ErrorCode::InvalidGroupId; count];
         }
         match self.0.write(&group, Command::Commit(commit)).await {
-            Ok(Answer::Commit(codes)) => codes,
+            Ok(GroupResponse::Commit(codes)) => codes,
             Ok(_) => vec![ErrorCode::UnknownServerError; count],
             Err(error) => vec![error; count],
         }
@@ -241,7 +241,7 @@ impl GroupCoordinator {
             return vec![error; count];
         }
         match self.0.write_in(transaction, &group, Command::CommitInTransaction(commit)).await {
-            Ok(Answer::Commit(codes)) => codes,
+            Ok(GroupResponse::Commit(codes)) => codes,
             Ok(_) => vec![ErrorCode::UnknownServerError; count],
             Err(error) => vec![error; count],
         }
@@ -320,7 +320,7 @@ impl GroupCoordinator {
         validate_group_id(&delete.group)?;
         let group = delete.group.clone();
         match self.0.write(&group, Command::DeleteOffsets(delete)).await? {
-            Answer::DeleteOffsets(answer) => answer,
+            GroupResponse::DeleteOffsets(response) => response,
             _ => Err(ErrorCode::UnknownServerError),
         }
     }
@@ -328,7 +328,7 @@ impl GroupCoordinator {
     /// Handles DeleteGroups for one group.
     pub async fn delete_group(&self, group: &str) -> ErrorCode {
         match self.0.write(group, Command::DeleteGroups(vec![group.to_owned()])).await {
-            Ok(Answer::DeleteGroups(codes)) => codes.first().copied().unwrap_or(ErrorCode::UnknownServerError),
+            Ok(GroupResponse::DeleteGroups(codes)) => codes.first().copied().unwrap_or(ErrorCode::UnknownServerError),
             Ok(_) => ErrorCode::UnknownServerError,
             Err(error) => error,
         }

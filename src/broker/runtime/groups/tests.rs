@@ -8,7 +8,8 @@ use super::*;
 use crate::runtime::coordinator::MemoryLog;
 use logbus_model::{ErrorCode, LeaderEpoch, Offset, ProducerEpoch, ProducerId, TimestampMs, TopicName, Uuid};
 use logbus_state::groups::{
-    Answer, Command, Commit, GroupConfig, Heartbeat, Join, JoinAnswer, Leave, Leaving, PartitionCommit, Protocol, Sync,
+    Command, Commit, GroupConfig, GroupResponse, Heartbeat, Join, JoinResult, Leave, Leaving, PartitionCommit,
+    Protocol, Sync,
 };
 use logbus_wire::batch::{BatchBuilder, BuilderOptions, EndTxnMarker, RecordToWrite, end_txn_batch};
 
@@ -50,7 +51,7 @@ fn join(group: &str, member_id: &str) -> Join {
     }
 }
 
-async fn joined(coordinator: &GroupCoordinator, group: &str) -> JoinAnswer {
+async fn joined(coordinator: &GroupCoordinator, group: &str) -> JoinResult {
     let first = coordinator.join(join(group, "")).await;
     assert_eq!(first.error, ErrorCode::MemberIdRequired);
     let second = coordinator.join(join(group, &first.member_id)).await;
@@ -188,7 +189,7 @@ async fn writes_behind_an_uncommitted_batch_time_out_and_are_never_written() {
     let coordinator =
         start_coordinator(&log, CoordinatorSettings { commit_timeout: Duration::ZERO, ..settings() }).await;
     let shard = coordinator.engine().shard("g").unwrap();
-    let timed_out = Ok(Answer::Commit(vec![ErrorCode::CoordinatorNotAvailable]));
+    let timed_out = Ok(GroupResponse::Commit(vec![ErrorCode::CoordinatorNotAvailable]));
     for offset in [1, 2] {
         assert_eq!(shard.submit(Command::Commit(commit("g", "t", offset))).await, timed_out);
     }
@@ -298,8 +299,8 @@ async fn validates_requests_before_they_reach_a_group() {
     let coordinator = start_coordinator(&MemoryLog::new(), settings()).await;
     assert_eq!(coordinator.join(join("", "")).await.error, ErrorCode::InvalidGroupId);
     for session_timeout_ms in [5_999, 1_800_001] {
-        let answer = coordinator.join(Join { session_timeout_ms, ..join("g", "") }).await;
-        assert_eq!(answer.error, ErrorCode::InvalidSessionTimeout);
+        let response = coordinator.join(Join { session_timeout_ms, ..join("g", "") }).await;
+        assert_eq!(response.error, ErrorCode::InvalidSessionTimeout);
     }
     let long = "x".repeat(40_000);
     assert_eq!(coordinator.join(join(&long, "")).await.error, ErrorCode::InvalidGroupId);

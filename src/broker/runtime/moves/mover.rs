@@ -81,11 +81,11 @@ impl Mover {
                 }
                 StepOutcome::Finished
             }
-            Err(CopyError::Copy(fault)) => {
-                error!(partition = %partition.name(), to = %future.log_dir().display(), error = %fault, "aborting the move to another log directory: I/O error in the future log");
+            Err(CopyError::Copy(failure)) => {
+                error!(partition = %partition.name(), to = %future.log_dir().display(), error = %failure, "aborting the move to another log directory: I/O error in the future log");
                 self.abort(future, &work);
                 if let Some(dir) = self.replicas.dirs().at(future.log_dir()) {
-                    self.replicas.handle_dir_error(dir, &fault);
+                    self.replicas.handle_dir_error(dir, &failure);
                 }
                 StepOutcome::Finished
             }
@@ -261,7 +261,7 @@ impl Mover {
     /// Aborts a move and keeps the future log's files.
     fn abort(&self, future: &FutureReplica, work: &MoveState) {
         self.replicas.leave_copy(future);
-        if work.moving.was_told(self.controller_view(future)) {
+        if work.moving.may_be_assigned(self.controller_view(future)) {
             self.report_current_dir(future);
         }
     }
@@ -277,7 +277,7 @@ impl Mover {
     /// sent the destination, reports the current directory to it.
     pub fn cancel(&self, future: &FutureReplica) {
         let view = self.controller_view(future);
-        let was_reported = self.replicas.drop_copy(future).is_some_and(|moving| moving.was_told(view));
+        let was_reported = self.replicas.drop_copy(future).is_some_and(|moving| moving.may_be_assigned(view));
         if was_reported {
             self.report_current_dir(future);
         }

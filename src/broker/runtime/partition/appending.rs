@@ -141,7 +141,7 @@ impl Partition {
         origin: AppendOrigin,
         now: TimestampMs,
     ) -> Result<Appended, ProduceRefusal> {
-        self.ensure_topic_id(inner).map_err(|fault| self.to_produce_error(inner, AppendError::Log(fault)))?;
+        self.ensure_topic_id(inner).map_err(|failure| self.to_produce_error(inner, AppendError::Log(failure)))?;
         let (one, options) = to_append(batch, origin);
         let info =
             inner.log.append(&[one], epoch, now, &options).map_err(|error| self.to_produce_error(inner, error))?;
@@ -160,7 +160,7 @@ impl Partition {
     pub(super) fn after_append(&self, inner: &mut Inner, bytes: usize) -> Result<(), ProduceRefusal> {
         self.mark_active(inner);
         self.report_appended_locked(inner, REPORT_BYTES)
-            .map_err(|fault| self.to_produce_error(inner, AppendError::Log(fault)))?;
+            .map_err(|error| self.to_produce_error(inner, AppendError::Log(error)))?;
         inner.waiters.log_grew();
         // The time is only needed for follower lag, so skip reading the clock if there are no followers.
         let now = if inner.state.followers().is_empty() { TimestampMs::NONE } else { TimestampMs::steady() };
@@ -218,8 +218,8 @@ impl Partition {
             AppendError::TooLarge { .. } => ErrorCode::RecordListTooLarge,
             AppendError::Invalid(_) | AppendError::OutOfOrderOffset { .. } => ErrorCode::InvalidRecord,
             AppendError::Batch(_) => ErrorCode::CorruptMessage,
-            AppendError::Log(fault) if fault.is_full() => return self.disk_full_error(),
-            AppendError::Log(fault) => self.fault_locked(inner, fault),
+            AppendError::Log(failure) if failure.is_full() => return self.disk_full_error(),
+            AppendError::Log(failure) => self.on_storage_error_locked(inner, failure),
         };
         ProduceRefusal::new(code, error.to_string())
     }

@@ -115,8 +115,8 @@ impl Partition {
         let validated: Vec<_> = queued.iter().map(validate).collect();
         let written = match self.write_combined(inner, queued, &validated) {
             Ok(written) => written,
-            Err(fault) => {
-                let failed = |validated: Result<_, ErrorCode>| validated.map_or_else(reject, |_| fault.clone());
+            Err(failure) => {
+                let failed = |validated: Result<_, ErrorCode>| validated.map_or_else(reject, |_| failure.clone());
                 let errors: Vec<ProduceRefusal> = validated.into_iter().map(failed).collect();
                 queued
                     .iter()
@@ -159,7 +159,7 @@ impl Partition {
         let batches: Vec<_> = valid.map(|(entry, _)| to_append(&entry.batch, AppendOrigin::Client)).collect();
         let now = queued.iter().map(|entry| entry.now).max().unwrap_or(TimestampMs::NONE);
         self.check_free_space()?;
-        self.ensure_topic_id(inner).map_err(|fault| self.to_produce_error(inner, AppendError::Log(fault)))?;
+        self.ensure_topic_id(inner).map_err(|failure| self.to_produce_error(inner, AppendError::Log(failure)))?;
         let infos = inner.log.append_each(&batches, epoch, now).map_err(|error| self.to_produce_error(inner, error))?;
         let mut visible_bytes = 0;
         let mut written = Vec::with_capacity(infos.len());

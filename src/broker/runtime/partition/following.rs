@@ -11,7 +11,7 @@ use super::{Inner, Partition, run_blocking};
 use crate::runtime::page_cache::REPORT_BYTES;
 use logbus_log::{AppendError, BatchToAppend, CatchUp, Log, LogError};
 use logbus_model::{ErrorCode, LeaderEpoch, Offset, TimestampMs};
-use logbus_state::replication::{Action, AppendFailure, FetchAnswer, FollowerState, Position};
+use logbus_state::replication::{Action, AppendFailure, FetchOutcome, FollowerState, Position};
 use logbus_wire::batch::{BatchError, BatchHeader, batches, validate_crc};
 
 /// Maximum number of batches per write, which is bounded by the kernel's limit for vectored writes.
@@ -23,7 +23,7 @@ pub(super) const MAX_WRITE_BYTES: usize = 1 << 20;
 #[derive(Debug)]
 pub struct LeaderResponse {
     /// The error code, or the diverging epoch.
-    pub outcome: FetchAnswer,
+    pub outcome: FetchOutcome,
     /// The leader's high watermark.
     pub high_watermark: Offset,
     /// The leader's log start offset.
@@ -91,7 +91,7 @@ impl Partition {
             if let Some(cut) = self.truncate_corruption(&mut inner, state, now) {
                 return cut;
             }
-            let action = state.answered(sent, &response.outcome, &inner.log, now, backoff_ms);
+            let action = state.on_response(sent, &response.outcome, &inner.log, now, backoff_ms);
             match action {
                 Action::Append => {
                     let checked = checked.map(|batches| self.retain_current_epoch(state, batches, now, backoff_ms));
@@ -100,9 +100,9 @@ impl Partition {
                 action => (self.truncate(&mut inner, state, action, now, backoff_ms), false),
             }
         };
-        if flush_due && let Err(fault) = run_blocking(|| self.sync(TimestampMs::now(), |_| Ok(()))) {
+        if flush_due && let Err(error) = run_blocking(|| self.sync(TimestampMs::now(), |_| Ok(()))) {
             // The next fetch must not report these records to the leader as safely stored.
-            self.fault(&fault);
+            self.on_storage_error(&error);
             state.append_failed(AppendFailure::Storage, now, backoff_ms);
             return FollowerOutcome::Failed;
         }
@@ -165,7 +165,7 @@ impl Partition {
             Ok(batches) if inner.config.compaction.is_some() => match self.clear_if_stale(inner, response, &batches) {
                 Ok(true) => return (self.after_truncation(inner, state), false),
                 Ok(false) => self.append_batches(inner, &batches, TimestampMs::now()),
-                Err(fault) => Err(AppendError::Log(fault)),
+                Err(failure) => Err(AppendError::Log(failure)),
             },
             Ok(batches) => self.append_batches(inner, &batches, TimestampMs::now()),
             Err(error) => Err(AppendError::Batch(error)),
@@ -175,16 +175,16 @@ impl Partition {
                 state.appended(&inner.log);
                 match self.update_watermarks(inner, response) {
                     Ok(()) => (FollowerOutcome::Appended(bytes), flush_due),
-                    Err(fault) => (self.handle_follower_error(inner, state, &fault, now), false),
+                    Err(failure) => (self.handle_follower_error(inner, state, &failure, now), false),
                 }
             }
-            Err(AppendError::Log(fault)) if fault.is_full() => {
+            Err(AppendError::Log(failure)) if failure.is_full() => {
                 // Some of the batches may have been appended.
                 state.appended(&inner.log);
                 self.disk_full_error();
                 (self.back_off_for_space(state, now, backoff_ms), false)
             }
-            Err(AppendError::Log(fault)) => (self.handle_follower_error(inner, state, &fault, now), false),
+            Err(AppendError::Log(failure)) => (self.handle_follower_error(inner, state, &failure, now), false),
             Err(error) => {
                 warn!(partition = %self.name(), offset = %state.position().offset, error = %error, "cannot append the records fetched from the leader; fetching them again");
                 // Some of the batches may have been appended.
@@ -260,8 +260,8 @@ impl Partition {
             Action::Truncate(to) => (inner.log.truncate_to(to, TimestampMs::now()), to),
             Action::StartOver(at) => (self.start_over(inner, at), at),
         };
-        if let Err(fault) = result {
-            return self.handle_follower_error(inner, state, &fault, now);
+        if let Err(error) = result {
+            return self.handle_follower_error(inner, state, &error, now);
         }
         if at < high_watermark && at < before {
             warn!(partition = %self.name(), from = %before, to = %at, %high_watermark, "truncating to offset {at}, below the high watermark {high_watermark}, because the leader's log is \
@@ -303,10 +303,10 @@ impl Partition {
         let Some(&(latest, start)) = log.leader_epochs().last().filter(|(latest, _)| *latest > epoch) else { return };
         let reason =
             format!("leader epoch {latest} at offset {start} is newer than the partition's leader epoch {epoch}");
-        let fault = LogError::Corrupt { path: log.dir().to_owned(), reason };
+        let failure = LogError::Corrupt { path: log.dir().to_owned(), reason };
         let segment = log.segment_of(start);
-        if log.found_damaged(segment, &fault) {
-            warn!(partition = %self.name(), error = %fault, "the log is corrupt");
+        if log.found_damaged(segment, &failure) {
+            warn!(partition = %self.name(), error = %failure, "the log is corrupt");
         }
     }
 
@@ -322,10 +322,10 @@ impl Partition {
         let before = inner.log.end_offset();
         // The other replicas did not keep the tombstones for a range that this replica already had.
         let catch_up = inner.config.compaction.map(|_| CatchUp::Unverified);
-        if let Err(fault) =
+        if let Err(error) =
             inner.log.set_catch_up(catch_up).and_then(|()| inner.log.truncate_to(from, TimestampMs::now()))
         {
-            return Some(self.handle_follower_error(inner, state, &fault, now));
+            return Some(self.handle_follower_error(inner, state, &error, now));
         }
         warn!(partition = %self.name(), %from, to = %before, "truncating to offset {from} to remove corrupt records; they will be fetched from the leader again");
         Some(self.after_truncation(inner, state))
@@ -335,20 +335,20 @@ impl Partition {
         &self,
         inner: &mut Inner,
         state: &mut FollowerState,
-        fault: &LogError,
+        failure: &LogError,
         now: TimestampMs,
     ) -> FollowerOutcome {
-        if fault.is_full() && inner.log.made().is_none_or(|log| log.fence_cause().is_none()) {
+        if failure.is_full() && inner.log.made().is_none_or(|log| log.fence_cause().is_none()) {
             const PAUSE_MS: i64 = 1_000;
             self.disk_full_error();
             return self.back_off_for_space(state, now, PAUSE_MS);
         }
         state.append_failed(AppendFailure::Storage, now, 0);
-        if !matches!(fault, LogError::Corrupt { .. }) {
-            self.fault_locked(inner, fault);
+        if !matches!(failure, LogError::Corrupt { .. }) {
+            self.on_storage_error_locked(inner, failure);
             return FollowerOutcome::Failed;
         }
-        error!(partition = %self.name(), error = %fault, "the log is corrupt; the partition is offline until the log is reopened and truncated at the corruption");
+        error!(partition = %self.name(), error = %failure, "the log is corrupt; the partition is offline until the log is reopened and truncated at the corruption");
         self.mark_broken(inner);
         FollowerOutcome::Broken
     }

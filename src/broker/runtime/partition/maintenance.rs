@@ -22,7 +22,7 @@ impl Partition {
     }
 
     /// Reports newly appended ranges to the page cache limit, once they total at least `min_bytes`.
-    pub fn tell_appended(&self, min_bytes: u64) -> Result<(), LogError> {
+    pub fn notify_appended(&self, min_bytes: u64) -> Result<(), LogError> {
         // This is called every second for each active partition, so avoid the lock if there is no limit.
         if self.background.page_cache.is_none() {
             return Ok(());
@@ -109,10 +109,10 @@ impl Partition {
                 inner.commits.sync_begins(Instant::now());
                 ticket
             };
-            let begun = Instant::now();
+            let started = Instant::now();
             let synced = ticket.as_ref().map(write_out);
             if synced.is_some() {
-                self.home.load().syncs.add(begun.elapsed());
+                self.home.load().syncs.add(started.elapsed());
             }
             let mut inner = self.inner.lock();
             if let (Some(ticket), Some(synced)) = (&ticket, synced) {
@@ -130,7 +130,7 @@ impl Partition {
         if again {
             self.home.load().flusher.submit(Arc::clone(self));
         }
-        durable.tell();
+        durable.complete();
     }
 
     /// Closes the log cleanly.
@@ -168,8 +168,8 @@ impl Partition {
         if target < Offset::ZERO || target > high_watermark {
             return Err(ErrorCode::OffsetOutOfRange);
         }
-        inner.log.delete_records(target).map_err(|fault| self.fault_locked(&mut inner, &fault))?;
-        inner.waiters.tell_watchers();
+        inner.log.delete_records(target).map_err(|error| self.on_storage_error_locked(&mut inner, &error))?;
+        inner.waiters.notify_watchers();
         self.mark_active(&mut inner);
         Ok(inner.log.start_offset())
     }

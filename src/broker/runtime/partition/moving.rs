@@ -85,7 +85,7 @@ impl Partition {
             match self.next_missing_range(&inner, copy) {
                 Ok(Some(slice)) => (slice, inner.log.cuts()),
                 Ok(None) | Err(ReadError::OutOfRange { .. }) => return Ok(0),
-                Err(ReadError::Log(fault)) => return Err(self.unreadable_source(&mut inner, copy, fault)),
+                Err(ReadError::Log(error)) => return Err(self.unreadable_source(&mut inner, copy, error)),
             }
         };
         if let Some(page_cache) = self.background.page_cache.as_ref().filter(|_| !slice.hot) {
@@ -101,8 +101,8 @@ impl Partition {
         let bytes = match read {
             Ok(bytes) => bytes,
             Err(e) => {
-                let fault = read_error(inner.log.path(), e);
-                return Err(self.source_fault(&mut inner, &fault));
+                let error = read_error(inner.log.path(), e);
+                return Err(self.source_error(&mut inner, &error));
             }
         };
         drop(inner);
@@ -144,16 +144,16 @@ impl Partition {
             // The log never held a record, so it has no directory.
             Err(e) if e.kind() == io::ErrorKind::NotFound => false,
             Err(source) => {
-                let fault = LogError::Io { action: "rename", path: old_dir, source };
-                return Err(self.source_fault(&mut inner, &fault));
+                let error = LogError::Io { action: "rename", path: old_dir, source };
+                return Err(self.source_error(&mut inner, &error));
             }
         };
-        if let Err(fault) = log.rename_to(&home.log_dir.join(self.name.to_string())) {
+        if let Err(error) = log.rename_to(&home.log_dir.join(self.name.to_string())) {
             if is_renamed && let Err(source) = fs::rename(&deleted_dir, &old_dir) {
-                let fault = LogError::Io { action: "rename back", path: old_dir, source };
-                return Err(self.source_fault(&mut inner, &fault));
+                let error = LogError::Io { action: "rename back", path: old_dir, source };
+                return Err(self.source_error(&mut inner, &error));
             }
-            return Err(CopyError::Copy(fault));
+            return Err(CopyError::Copy(error));
         }
         if let Some(log) = copy.take() {
             inner.log.replace(Arc::clone(&home.log_dir), log);
@@ -178,11 +178,11 @@ impl Partition {
         let rest = match self.next_missing_range(inner, copy) {
             Ok(rest) => rest,
             Err(ReadError::OutOfRange { .. }) => return Ok(false),
-            Err(ReadError::Log(fault)) => return Err(self.unreadable_source(inner, copy, fault)),
+            Err(ReadError::Log(error)) => return Err(self.unreadable_source(inner, copy, error)),
         };
         if let Some(slice) = rest.filter(|slice| slice.upper_bound >= inner.log.end_offset()) {
             let read = read(&slice).map_err(|e| read_error(inner.log.path(), e));
-            let bytes = read.map_err(|fault| self.source_fault(inner, &fault))?;
+            let bytes = read.map_err(|error| self.source_error(inner, &error))?;
             append(copy, &bytes, now)?;
         }
         let same_end = copy.end_offset() == inner.log.end_offset();
@@ -209,16 +209,16 @@ impl Partition {
 
     /// Classifies a read error. Corruption is not a disk failure: the move waits until the records are repaired from
     /// other replicas.
-    fn unreadable_source(&self, inner: &mut Inner, copy: &Log, fault: LogError) -> CopyError {
-        match fault {
-            LogError::Corrupt { .. } => CopyError::Records { from: copy.end_offset(), cause: fault.into() },
-            fault => self.source_fault(inner, &fault),
+    fn unreadable_source(&self, inner: &mut Inner, copy: &Log, error: LogError) -> CopyError {
+        match error {
+            LogError::Corrupt { .. } => CopyError::Records { from: copy.end_offset(), cause: error.into() },
+            error => self.source_error(inner, &error),
         }
     }
 
-    fn source_fault(&self, inner: &mut Inner, fault: &LogError) -> CopyError {
+    fn source_error(&self, inner: &mut Inner, error: &LogError) -> CopyError {
         if !self.is_offline() {
-            self.fault_locked(inner, fault);
+            self.on_storage_error_locked(inner, error);
         }
         CopyError::Gone
     }
@@ -252,7 +252,7 @@ const fn read_error(path: PathBuf, source: io::Error) -> LogError {
 fn append(copy: &mut Log, bytes: &[u8], now: TimestampMs) -> Result<u64, CopyError> {
     let from = copy.end_offset();
     let failed = |error: AppendError| match error {
-        AppendError::Log(fault) => CopyError::Copy(fault),
+        AppendError::Log(failure) => CopyError::Copy(failure),
         cause => CopyError::Records { from, cause },
     };
     let batches = validated_batches(bytes).map_err(|error| failed(AppendError::Batch(error)))?;

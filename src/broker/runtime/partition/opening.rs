@@ -40,10 +40,10 @@ impl Partition {
                 self.install_log(inner, log);
                 self.condition.apply(Event::Opened);
             }
-            Err(fault) => {
-                error!(partition = %self.name, error = %fault, "cannot open the log");
-                inner.log.install(Log::broken(&path, Arc::clone(&inner.config.log), &fault, now));
-                let is_corrupt = matches!(fault, LogError::Corrupt { .. });
+            Err(failure) => {
+                error!(partition = %self.name, error = %failure, "cannot open the log");
+                inner.log.install(Log::broken(&path, Arc::clone(&inner.config.log), &failure, now));
+                let is_corrupt = matches!(failure, LogError::Corrupt { .. });
                 self.condition.apply(if is_corrupt { Event::Corrupted } else { Event::DiskFailed });
                 inner.waiters.fail(ErrorCode::KafkaStorageError);
             }
@@ -57,9 +57,9 @@ impl Partition {
         let lost_end = log.lost_end();
         inner.log.install(log);
         if inner.state.is_leader()
-            && let Err(fault) = self.resume_after_lost_end(inner, lost_end)
+            && let Err(error) = self.resume_after_lost_end(inner, lost_end)
         {
-            self.fault_locked(inner, &fault);
+            self.on_storage_error_locked(inner, &error);
         }
         inner.init_state(TimestampMs::steady());
         let epoch = inner.state.assignment().leader_epoch;
@@ -127,8 +127,8 @@ impl Partition {
                 self.condition.apply(Event::Opened);
                 !self.is_offline()
             }
-            Err(fault) => {
-                error!(partition = %self.name, error = %fault, "cannot open the log");
+            Err(failure) => {
+                error!(partition = %self.name, error = %failure, "cannot open the log");
                 false
             }
         }

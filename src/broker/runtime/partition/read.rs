@@ -171,7 +171,7 @@ impl Partition {
             Ok(slice) => {
                 if let (Some(aborted), Some(slice)) = (&mut result.aborted, &slice) {
                     let found = inner.log.aborted_transactions(request.offset, slice.upper_bound);
-                    *aborted = found.map_err(|fault| self.handle_read_error(&mut inner, slice.segment_base, &fault))?;
+                    *aborted = found.map_err(|error| self.handle_read_error(&mut inner, slice.segment_base, &error))?;
                 }
                 if let (Some(slice), true) = (&slice, request.isolation != Isolation::Replica) {
                     inner.clients.get_or_insert_default().traffic.record_read(slice.len);
@@ -185,9 +185,9 @@ impl Partition {
             }
             Err(ReadError::OutOfRange { .. }) => Err(ErrorCode::OffsetOutOfRange.into()),
             Err(ReadError::Log(LogError::NotCached { path, position })) => Err(LookupError::NotCached(path, position)),
-            Err(ReadError::Log(fault)) => {
+            Err(ReadError::Log(error)) => {
                 let segment = inner.log.segment_of(request.offset);
-                Err(self.handle_read_error(&mut inner, segment, &fault).into())
+                Err(self.handle_read_error(&mut inner, segment, &error).into())
             }
         }
     }
@@ -209,17 +209,17 @@ impl Partition {
                 inner.log.mark_verified(&valid);
                 Ok(Some(valid))
             }
-            Err(fault) => Err(self.handle_read_error(&mut inner, slice.segment_base, &fault)),
+            Err(error) => Err(self.handle_read_error(&mut inner, slice.segment_base, &error)),
         }
     }
 
     /// Handles a read error. Corruption is not a disk failure, so the rest of the log is still served.
-    fn handle_read_error(&self, inner: &mut Inner, segment: Offset, fault: &LogError) -> ErrorCode {
-        if !matches!(fault, LogError::Corrupt { .. }) {
-            return self.fault_locked(inner, fault);
+    fn handle_read_error(&self, inner: &mut Inner, segment: Offset, failure: &LogError) -> ErrorCode {
+        if !matches!(failure, LogError::Corrupt { .. }) {
+            return self.on_storage_error_locked(inner, failure);
         }
-        if inner.log.found_damaged(segment, fault) {
-            error!(partition = %self.name, error = %fault, "the log is corrupt; fetches of this range will fail with CORRUPT_MESSAGE");
+        if inner.log.found_damaged(segment, failure) {
+            error!(partition = %self.name, error = %failure, "the log is corrupt; fetches of this range will fail with CORRUPT_MESSAGE");
         }
         ErrorCode::CorruptMessage
     }
@@ -260,7 +260,7 @@ impl Partition {
             waiter.wake();
         } else if wait.isolation == Isolation::Replica {
             if inner.state.high_watermark() > wait.told {
-                waiter.tell();
+                waiter.notify_high_watermark();
             }
             inner.waiters.add_follower(Arc::clone(waiter));
         } else {

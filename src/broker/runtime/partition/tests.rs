@@ -117,8 +117,8 @@ impl Fixture {
     /// Runs a sync that fails, and handles the error as the flusher does.
     fn fail_to_sync(&self) {
         let lost = || LogError::Io { action: "sync", path: "t-0".into(), source: std::io::Error::other("lost") };
-        let fault = self.partition.sync_with(NOW, |_| Ok(()), |_| Err(lost())).unwrap_err();
-        self.partition.fault(&fault);
+        let error = self.partition.sync_with(NOW, |_| Ok(()), |_| Err(lost())).unwrap_err();
+        self.partition.on_storage_error(&error);
     }
 
     fn visible(&self) -> i64 {
@@ -283,8 +283,8 @@ fn rereads_a_range_that_is_truncated_during_validation() {
     let t = fixture(1000, &[1]);
     (0..2).for_each(|_| drop(t.produce(Acks::Leader).unwrap()));
     let t = t.restart();
-    let (answer, cuts) = t.partition.read_unchecked(&FROM_THE_START).unwrap();
-    let slice = answer.records.unwrap();
+    let (response, cuts) = t.partition.read_unchecked(&FROM_THE_START).unwrap();
+    let slice = response.records.unwrap();
     assert!(slice.is_unchecked());
     t.partition.lock().log.truncate_to(Offset(1), NOW).unwrap();
     assert!(t.partition.validate_range(&slice, cuts).unwrap().is_none());

@@ -358,7 +358,7 @@ impl RaftSnapshotBuilder<Types> for SnapshotBuilder {
             let written = tokio::task::spawn_blocking(move || write(&image, &dir, timestamp, &voters)).await;
             match written.map_err(io::Error::other)? {
                 // A failed snapshot stops the Raft engine and with it the node. A full disk is temporary, so retry.
-                Err(fault) if fault.is_full() => {
+                Err(error) if error.is_full() => {
                     remove_partial_snapshots(&self.dir).map_err(io::Error::other)?;
                     tokio::time::sleep(DISK_FULL_BACKOFF).await;
                 }

@@ -206,8 +206,8 @@ impl Peer {
         Err(SendFailure::Network(format!("voter {target} is not responding")))
     }
 
-    fn unexpected_response(&self, answer: &PeerResponse) -> SendFailure {
-        SendFailure::Network(format!("voter {} sent an unexpected response: {answer:?}", self.target))
+    fn unexpected_response(&self, response: &PeerResponse) -> SendFailure {
+        SendFailure::Network(format!("voter {} sent an unexpected response: {response:?}", self.target))
     }
 
     async fn send_snapshot(&mut self, vote: Vote, snapshot: OutgoingSnapshot) -> Result<Vote, StreamingError<Types>> {
@@ -249,14 +249,14 @@ impl RaftNetworkV2<Types> for Peer {
         request: AppendEntriesRequest<Types>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
-        let answer = if self.is_for_heartbeats {
-            let answer = self.send(&PeerRequest::Heartbeat(request), option.soft_ttl()).await?;
+        let reply = if self.is_for_heartbeats {
+            let reply = self.send(&PeerRequest::Heartbeat(request), option.soft_ttl()).await?;
             self.peers.last_heartbeats.lock().insert(self.target, Instant::now());
-            answer
+            reply
         } else {
             self.replicate(&PeerRequest::Append(request), option.soft_ttl()).await?
         };
-        match answer {
+        match reply {
             PeerResponse::Append(response) => Ok(response),
             other => Err(self.unexpected_response(&other).into()),
         }

@@ -157,8 +157,8 @@ impl Quorum for ObserverQuorum {
         Box::pin(async move {
             let local_log = Arc::clone(&self.local_log);
             let written = tokio::task::spawn_blocking(move || local_log.lock().write_snapshot()).await;
-            if let Ok(Err(fault)) = written {
-                tracing::warn!("failed to write a metadata snapshot: {fault}");
+            if let Ok(Err(error)) = written {
+                tracing::warn!("failed to write a metadata snapshot: {error}");
             }
         })
     }
@@ -170,8 +170,8 @@ impl Quorum for ObserverQuorum {
                 task.abort();
                 let _ = task.await;
             }
-            if let Err(fault) = self.local_log.lock().close() {
-                tracing::warn!("failed to close the metadata log cleanly: {fault}");
+            if let Err(error) = self.local_log.lock().close() {
+                tracing::warn!("failed to close the metadata log cleanly: {error}");
             }
         })
     }

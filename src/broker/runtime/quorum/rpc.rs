@@ -366,7 +366,7 @@ mod tests {
     #[test]
     fn responses_round_trip() {
         let id = Some(log_id(LeaderEpoch(2), Offset(5)));
-        for answer in [
+        for response in [
             PeerResponse::Append(AppendEntriesResponse::Success),
             PeerResponse::Append(AppendEntriesResponse::PartialSuccess(id)),
             PeerResponse::Append(AppendEntriesResponse::Conflict),
@@ -376,7 +376,7 @@ mod tests {
             PeerResponse::TransferLeader(true),
             PeerResponse::Rejected("why".to_owned()),
         ] {
-            assert_eq!(PeerResponse::read(answer.write().into()).unwrap(), answer);
+            assert_eq!(PeerResponse::read(response.write().into()).unwrap(), response);
         }
     }
 

@@ -220,7 +220,7 @@ impl Shared {
         let mut bytes = Vec::new();
         if from < high_watermark {
             let read = inner.log.read(from, most, high_watermark, true).map_err(|e| match e {
-                ReadError::Log(fault) => fault,
+                ReadError::Log(error) => error,
                 ReadError::OutOfRange { .. } => {
                     LogError::Corrupt { path: self.dir.clone(), reason: format!("offset {from} is out of range") }
                 }

@@ -28,7 +28,7 @@ pub(super) fn batch_across(log: &Log, offset: Offset) -> Result<Option<Vec<u8>>,
     let slice = match log.read(offset, 1, log.end_offset(), true) {
         Ok(Some(slice)) => slice,
         Ok(None) | Err(ReadError::OutOfRange { .. }) => return Ok(None),
-        Err(ReadError::Log(fault)) => return Err(fault),
+        Err(ReadError::Log(error)) => return Err(error),
     };
     let mut raw = vec![0; slice.len];
     let read = slice.file.read_exact_at(&mut raw, slice.position);
@@ -87,7 +87,7 @@ pub(super) fn redo(log: &mut Log) -> Result<(), LogError> {
         let bytes = starting_at(&saved, end).map_err(|e| corrupt(&path, e))?;
         let header = BatchHeader::parse(&bytes).map_err(|e| corrupt(&path, e))?;
         log.append_as_follower(&[BatchToAppend { header, bytes: &bytes }], now).map_err(|e| match e {
-            AppendError::Log(fault) => fault,
+            AppendError::Log(error) => error,
             other => corrupt(&path, other),
         })?;
     }

@@ -50,7 +50,7 @@ impl VoteFile {
         if !known || has_won {
             let text = self.render(vote);
             match write_atomically(&self.path, text.as_bytes()) {
-                Err(fault) if fault.is_full() => write_over(&self.path, text.as_bytes()).map_err(|_| fault)?,
+                Err(error) if error.is_full() => write_over(&self.path, text.as_bytes()).map_err(|_| error)?,
                 written => written?,
             }
         }

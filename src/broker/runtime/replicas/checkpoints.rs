@@ -66,11 +66,11 @@ impl Replicas {
     }
 
     fn check_written(&self, dir: &LogDir, written: Result<(), LogError>) {
-        if let Err(fault) = written {
-            if !fault.is_full() {
-                error!(error = %fault, "cannot write a checkpoint file");
+        if let Err(failure) = written {
+            if !failure.is_full() {
+                error!(error = %failure, "cannot write a checkpoint file");
             }
-            self.handle_dir_error(dir, &fault);
+            self.handle_dir_error(dir, &failure);
         }
     }
 }

@@ -37,7 +37,7 @@ impl Replicas {
             let can_promote = known == Some(dir.id()) || self.dirs.all_online();
             match can_promote.then(|| promote(dir, name, topic_id)) {
                 Some(Ok(true)) => return Some(dir),
-                Some(Err(fault)) => error!(partition = %name, error = %fault, "cannot use the future log"),
+                Some(Err(failure)) => error!(partition = %name, error = %failure, "cannot use the future log"),
                 _ => {}
             }
         }
@@ -58,8 +58,8 @@ impl Replicas {
                 // Startup replays the history of every topic, so the future log may belong to a later topic with this
                 // name.
                 Ok(_) => return,
-                Err(fault) => {
-                    error!(partition = %name, error = %fault, "cannot use the future log");
+                Err(failure) => {
+                    error!(partition = %name, error = %failure, "cannot use the future log");
                     return;
                 }
             }

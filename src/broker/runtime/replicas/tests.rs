@@ -293,7 +293,11 @@ fn produce_racing_with_deletion_keeps_the_directory_online() {
     replicas.partition_failed(&found);
     assert!(replicas.dirs().iter().all(|dir| !dir.is_offline()));
     let other = place(&replicas, 2, 1);
-    other.fault(&LogError::Io { action: "write to", path: root.path().into(), source: std::io::Error::other("lost") });
+    other.on_storage_error(&LogError::Io {
+        action: "write to",
+        path: root.path().into(),
+        source: std::io::Error::other("lost"),
+    });
     replicas.partition_failed(&other);
     assert!(replicas.dirs().iter().all(|dir| dir.is_offline()), "an I/O error does take it offline");
 }

@@ -15,7 +15,7 @@ use super::super::replicas::Replicas;
 use super::{Replication, ReplicationSettings, Throttles, request};
 use logbus_client::{ClientConfig, ClientError, Connection, Security};
 use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset, TimestampMs, address};
-use logbus_state::replication::{FetchAnswer, FetcherSession, FollowerState, ReplicaKey, Want};
+use logbus_state::replication::{FetchOutcome, FetcherSession, FollowerState, ReplicaKey, Want};
 use logbus_wire::messages::fetch::{EpochEndOffset, FetchRequest, FetchResponse, PartitionData};
 use logbus_wire::messages::list_offsets::ListOffsetsRequest;
 
@@ -176,10 +176,10 @@ impl Fetcher {
             }
             let (mut deferred, mut interrupt_at) = (Vec::new(), None);
             let outcome = {
-                let mut answer = std::pin::pin!(send_fetch(&connection, &request, self.settings.socket_timeout));
+                let mut reply = std::pin::pin!(send_fetch(&connection, &request, self.settings.socket_timeout));
                 loop {
                     tokio::select! {
-                        outcome = &mut answer => break Some(outcome),
+                        outcome = &mut reply => break Some(outcome),
                         command = self.commands.recv() => match command {
                             Some(command) => {
                                 if self.may_interrupt && matches!(command, Command::Follow(..)) {
@@ -410,7 +410,7 @@ impl Fetcher {
             self.replicas.note_log_starts(raised.iter().map(|partition| &**partition));
         }
         // This must follow the partitions, which need the session's record of what was requested.
-        self.session.answered(response.session_id);
+        self.session.on_response(response.session_id);
     }
 
     fn handle_partition_data(&mut self, key: ReplicaKey, data: PartitionData) {
@@ -490,7 +490,7 @@ fn leader_response(data: PartitionData) -> LeaderResponse {
     let EpochEndOffset { epoch, end_offset } = data.diverging_epoch;
     let diverging = (end_offset >= 0).then_some((LeaderEpoch(epoch), Offset(end_offset)));
     LeaderResponse {
-        outcome: FetchAnswer { error: ErrorCode::from_code(data.error_code), diverging },
+        outcome: FetchOutcome { error: ErrorCode::from_code(data.error_code), diverging },
         high_watermark: Offset(data.high_watermark),
         log_start: Offset(data.log_start_offset),
         records: data.records.unwrap_or_default(),

@@ -57,14 +57,14 @@ pub async fn run(context: IsrContext, controller: Arc<dyn AlterPartitions>) {
         let request = context.next_request(&proposals);
         if let Some(request) = request {
             // Keep checking for lag meanwhile. The partitions in this request already have a change in flight.
-            let mut answer = std::pin::pin!(timeout(REQUEST_TIMEOUT, controller.alter_partition(request)));
-            let answer = loop {
+            let mut response = std::pin::pin!(timeout(REQUEST_TIMEOUT, controller.alter_partition(request)));
+            let response = loop {
                 tokio::select! {
-                    answer = &mut answer => break answer,
+                    answer = &mut response => break answer,
                     _ = lag_check.tick() => context.shrink(),
                 }
             };
-            context.handle_response(&proposals, answer.unwrap_or_else(|_| Err(ErrorCode::RequestTimedOut.into())));
+            context.handle_response(&proposals, response.unwrap_or_else(|_| Err(ErrorCode::RequestTimedOut.into())));
             continue;
         }
         let deadline = proposals.queue.lock().next_deadline();
@@ -98,7 +98,7 @@ impl IsrContext {
         let now = TimestampMs::steady();
         let refusal = match result {
             Ok(response) if response.error_code == 0 => {
-                let completed = proposals.queue.lock().answered(outcomes(response), now);
+                let completed = proposals.queue.lock().on_response(outcomes(response), now);
                 for (key, sent, outcome) in completed {
                     debug!(topic_id = %key.0, partition = key.1, ?sent, ?outcome, "received AlterPartition response");
                     let Ok(partition) = self.replicas.by_id(key.0, key.1) else { continue };

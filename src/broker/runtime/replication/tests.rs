@@ -19,7 +19,7 @@ use logbus_state::partition::{
     Acks, AlterOutcome, Altered, Assignment, Isolation, IsrProposal, PartitionState, ReplicaEligibility,
 };
 use logbus_state::produce::ProduceRules;
-use logbus_state::replication::{FetchAnswer, FollowerState, ThrottledReplicas, Want};
+use logbus_state::replication::{FetchOutcome, FollowerState, ThrottledReplicas, Want};
 use logbus_wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite, TimestampType};
 
 const NOW: TimestampMs = TimestampMs(1_700_000_000_000);
@@ -133,14 +133,14 @@ impl Node {
                         let mut records = vec![0; read.records.as_ref().map_or(0, |slice| slice.len)];
                         read.records.inspect(|slice| slice.read_exact_at(&mut records, 0).unwrap());
                         LeaderResponse {
-                            outcome: FetchAnswer { error: ErrorCode::None, diverging: read.diverging },
+                            outcome: FetchOutcome { error: ErrorCode::None, diverging: read.diverging },
                             high_watermark: read.high_watermark,
                             log_start: read.log_start,
                             records: records.into(),
                         }
                     }
                     Err(error) => LeaderResponse {
-                        outcome: FetchAnswer { error, diverging: None },
+                        outcome: FetchOutcome { error, diverging: None },
                         high_watermark: Offset::NONE,
                         log_start: Offset::NONE,
                         records: Bytes::new(),
@@ -325,7 +325,7 @@ fn corrupt_records_are_not_appended() {
     *records.last_mut().unwrap() ^= 1;
     let state = follower.state.as_mut().unwrap();
     let response = LeaderResponse {
-        outcome: FetchAnswer { error: ErrorCode::None, diverging: None },
+        outcome: FetchOutcome { error: ErrorCode::None, diverging: None },
         high_watermark: Offset(1),
         log_start: Offset(0),
         records: records.into(),
@@ -348,7 +348,7 @@ fn skips_records_from_a_newer_leader_epoch() {
     leader.produce(b"b", Acks::Leader).unwrap();
     let state = follower.state.as_mut().unwrap();
     let response = LeaderResponse {
-        outcome: FetchAnswer { error: ErrorCode::None, diverging: None },
+        outcome: FetchOutcome { error: ErrorCode::None, diverging: None },
         high_watermark: Offset(0),
         log_start: Offset(0),
         records: leader.bytes().into(),

@@ -12,7 +12,7 @@ use super::markers::write_markers;
 use crate::runtime::broker::Broker;
 use crate::runtime::coordinator::LiveShard;
 use logbus_model::{BrokerId, ErrorCode, PartitionId, Uuid};
-use logbus_state::transactions::{Answer, Command, Ending, Partition, Producer, Shard, Transaction};
+use logbus_state::transactions::{Command, Ending, Partition, Producer, Shard, Transaction, TxnResponse};
 use logbus_wire::messages::write_txn_markers::{
     WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest, WriteTxnMarkersResponse,
 };
@@ -183,7 +183,7 @@ async fn complete(shard: &Arc<LiveShard<Shard>>, id: &Arc<str>, transaction: &Tr
     let mut is_writable = true;
     loop {
         let marked = Command::Marked { id: Arc::clone(id), producer: transaction.producer };
-        if is_writable && shard.submit(marked).await == Ok(Answer::Done(ErrorCode::None)) {
+        if is_writable && shard.submit(marked).await == Ok(TxnResponse::Done(ErrorCode::None)) {
             return;
         }
         sleep(backoff).await;

@@ -7,7 +7,7 @@ use crate::runtime::coordinator::{CoordinatorLog, Engine, EngineSettings};
 use logbus_config::BrokerConfig;
 use logbus_model::ErrorCode;
 use logbus_state::transactions::{
-    AddPartitions, Answer, Command, End, Init, Level, Producer, Shard, Transaction, TransactionConfig, Verify,
+    AddPartitions, Command, End, Init, Level, Producer, Shard, Transaction, TransactionConfig, TxnResponse, Verify,
 };
 
 /// The transaction coordinator. Cheap to clone.
@@ -76,7 +76,7 @@ impl TransactionCoordinator {
     pub async fn add_partitions(&self, add: AddPartitions) -> ErrorCode {
         let id = Arc::clone(&add.id);
         match self.0.write(&id, Command::AddPartitions(add)).await {
-            Ok(Answer::Done(code)) | Err(code) => code,
+            Ok(TxnResponse::Done(code)) | Err(code) => code,
             Ok(_) => ErrorCode::UnknownServerError,
         }
     }
@@ -85,7 +85,7 @@ impl TransactionCoordinator {
     pub async fn verify(&self, verify: Verify) -> Vec<ErrorCode> {
         let (id, count) = (Arc::clone(&verify.id), verify.partitions.len());
         match self.0.submit(&id, Command::Verify(verify)).await {
-            Ok(Answer::Verified(codes)) => codes,
+            Ok(TxnResponse::Verified(codes)) => codes,
             Ok(_) => vec![ErrorCode::UnknownServerError; count],
             Err(code) => vec![code; count],
         }
@@ -120,10 +120,10 @@ impl TransactionCoordinator {
     }
 }
 
-fn producer(answer: Answer) -> Result<Option<Producer>, ErrorCode> {
-    match answer {
-        Answer::Producer(answer) => answer.map(Some),
-        Answer::NeedsProducerId => Ok(None),
-        Answer::Verified(_) | Answer::Done(_) => Err(ErrorCode::UnknownServerError),
+fn producer(response: TxnResponse) -> Result<Option<Producer>, ErrorCode> {
+    match response {
+        TxnResponse::Producer(response) => response.map(Some),
+        TxnResponse::NeedsProducerId => Ok(None),
+        TxnResponse::Verified(_) | TxnResponse::Done(_) => Err(ErrorCode::UnknownServerError),
     }
 }

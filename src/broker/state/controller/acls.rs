@@ -127,8 +127,8 @@ pub fn delete_acls(ctx: &Context<'_>, request: &DeleteAclsRequest) -> Result<Dec
         });
     }
     let removal = |id| MetadataRecord::RemoveAccessControlEntryRecord(RemoveAccessControlEntryRecord { id });
-    let answer = DeleteAclsResponse { filter_results, ..DeleteAclsResponse::default() };
-    Ok(Decision { records: deleted.into_iter().map(removal).collect(), answer })
+    let response = DeleteAclsResponse { filter_results, ..DeleteAclsResponse::default() };
+    Ok(Decision { records: deleted.into_iter().map(removal).collect(), answer: response })
 }
 
 fn matching(entry: &AccessControlEntryRecord) -> DeleteAclsMatchingAcl {

@@ -69,8 +69,8 @@ pub fn alter_partition(
         }
         topics.push(AlterPartitionResponseTopicData { topic_id: requested.topic_id, partitions });
     }
-    let answer = AlterPartitionResponse { topics, ..AlterPartitionResponse::default() };
-    Ok(Decision { records, answer })
+    let response = AlterPartitionResponse { topics, ..AlterPartitionResponse::default() };
+    Ok(Decision { records, answer: response })
 }
 
 /// Validates a proposed change and returns the target state. The checks follow the order of

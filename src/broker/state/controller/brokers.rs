@@ -19,7 +19,7 @@ const UNREGISTER_CONTROLLER_VERSION: i16 = 33;
 
 /// Result of a broker heartbeat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct HeartbeatAnswer {
+pub struct HeartbeatReply {
     /// Whether the broker has replayed its own registration record.
     pub caught_up: bool,
     /// Whether the broker is fenced.
@@ -159,7 +159,7 @@ pub fn broker_heartbeat(
     request: &BrokerHeartbeatRequest,
     log_end: Offset,
     now: TimestampMs,
-) -> Result<Decision<HeartbeatAnswer>, Refusal> {
+) -> Result<Decision<HeartbeatReply>, Refusal> {
     let broker = check_epoch(ctx.image, BrokerId(request.broker_id), request.broker_epoch)?;
     let cordoned = request.cordoned_log_dirs.as_deref();
     let mut records = heartbeat_directories(ctx, broker, &request.offline_log_dirs, cordoned);
@@ -186,7 +186,7 @@ fn next_state(
     log_end: Offset,
     preceding: usize,
     now: TimestampMs,
-) -> Result<Decision<HeartbeatAnswer>, Refusal> {
+) -> Result<Decision<HeartbeatReply>, Refusal> {
     let id = BrokerId(request.broker_id);
     let broker = check_epoch(ctx.image, id, request.broker_epoch)?;
     let metadata_offset = Offset(request.current_metadata_offset);
@@ -194,22 +194,22 @@ fn next_state(
     let caught_up = metadata_offset.get() >= broker.epoch;
     let leads = || ctx.image.topics().any(|t| t.partitions.iter().any(|p| p.leader == id));
     let in_shutdown = broker.in_controlled_shutdown;
-    let mut answer = HeartbeatAnswer { caught_up, fenced: broker.fenced, should_shut_down: false };
+    let mut response = HeartbeatReply { caught_up, fenced: broker.fenced, should_shut_down: false };
     let mut records = Vec::new();
-    let fence = |answer: &mut HeartbeatAnswer, records: &mut Vec<MetadataRecord>, stop: bool| {
+    let fence = |response: &mut HeartbeatReply, records: &mut Vec<MetadataRecord>, stop: bool| {
         *records = handover(ctx, id, Departure::Fenced);
         records.push(registration_change(broker, Some(true), false));
-        (answer.fenced, answer.should_shut_down) = (true, stop);
+        (response.fenced, response.should_shut_down) = (true, stop);
     };
     match (broker.fenced, request.want_fence, request.want_shut_down) {
-        (true, _, true) => answer.should_shut_down = true,
+        (true, _, true) => response.should_shut_down = true,
         (true, false, false) if caught_up => {
             records.push(registration_change(broker, Some(false), false));
             records.extend(elect_leaderless(ctx, id));
-            answer.fenced = false;
+            response.fenced = false;
         }
         (true, ..) => {}
-        (false, true, stop) => fence(&mut answer, &mut records, stop),
+        (false, true, stop) => fence(&mut response, &mut records, stop),
         (false, false, true) if !in_shutdown && leads() => {
             records.push(registration_change(broker, None, true));
             records.extend(handover(ctx, id, Departure::ControlledShutdown));
@@ -219,13 +219,13 @@ fn next_state(
             // A partition whose only replica is on this broker keeps its leader until the end. No other broker can take
             // over, so there is nothing to wait for.
             if sessions.may_shut_down(id) && (!in_shutdown || !leads()) {
-                fence(&mut answer, &mut records, true);
+                fence(&mut response, &mut records, true);
             }
         }
         (false, false, false) => {}
     }
-    sessions.touch(id, answer.fenced, metadata_offset, now);
-    Ok(Decision { records, answer })
+    sessions.touch(id, response.fenced, metadata_offset, now);
+    Ok(Decision { records, answer: response })
 }
 
 /// Fences a broker whose session has expired.
@@ -296,7 +296,7 @@ mod tests {
     use super::*;
     use crate::metadata::RecoveryState;
 
-    fn heartbeat(cluster: &mut Cluster, id: i32, want_shut_down: bool, at: i64) -> Result<HeartbeatAnswer, Refusal> {
+    fn heartbeat(cluster: &mut Cluster, id: i32, want_shut_down: bool, at: i64) -> Result<HeartbeatReply, Refusal> {
         let epoch = cluster.image.broker(BrokerId(id)).unwrap().epoch;
         let request = BrokerHeartbeatRequest {
             broker_id: id,
@@ -353,7 +353,7 @@ mod tests {
         assert!(cluster.image.broker(BrokerId(1)).unwrap().fenced);
         assert_eq!(
             heartbeat(&mut cluster, 1, false, 1).unwrap(),
-            HeartbeatAnswer { caught_up: true, fenced: false, should_shut_down: false }
+            HeartbeatReply { caught_up: true, fenced: false, should_shut_down: false }
         );
         assert!(cluster.image.is_active(BrokerId(1)));
     }
@@ -376,9 +376,9 @@ mod tests {
     fn single_broker_leads_with_new_epoch_after_clean_shutdown() {
         let mut cluster = Cluster::with_brokers(1);
         cluster.create("orders", 2, 1);
-        let answer = heartbeat(&mut cluster, 1, true, 1).unwrap();
-        let answer = if answer.should_shut_down { answer } else { heartbeat(&mut cluster, 1, true, 2).unwrap() };
-        assert!(answer.should_shut_down && answer.fenced);
+        let response = heartbeat(&mut cluster, 1, true, 1).unwrap();
+        let response = if response.should_shut_down { response } else { heartbeat(&mut cluster, 1, true, 2).unwrap() };
+        assert!(response.should_shut_down && response.fenced);
         let down = cluster.image.partition("orders", 0).unwrap().clone();
         assert_eq!(down.leader, BrokerId::NONE);
 

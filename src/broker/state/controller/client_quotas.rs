@@ -79,8 +79,8 @@ pub fn alter_client_quotas(
                 .collect(),
         }
     });
-    let answer = AlterClientQuotasResponse { entries: entries.collect(), ..AlterClientQuotasResponse::default() };
-    Ok(Decision { records, answer }.dry(request.validate_only))
+    let response = AlterClientQuotasResponse { entries: entries.collect(), ..AlterClientQuotasResponse::default() };
+    Ok(Decision { records, answer: response }.dry(request.validate_only))
 }
 
 /// Returns the entry's quota entity. If an entity type is repeated, the last name wins.

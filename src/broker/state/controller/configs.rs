@@ -75,7 +75,7 @@ pub fn alter_configs(
     validate_only: bool,
 ) -> Decision<Vec<Result<(), Refusal>>> {
     let mut records = Vec::new();
-    let answer = changes
+    let response = changes
         .iter()
         .map(|change| {
             let edits = if change.replace_all { legacy_edits(ctx, change) } else { change.edits.clone() };
@@ -84,7 +84,7 @@ pub fn alter_configs(
         })
         .collect();
     records.extend(partition_changes(ctx, &records));
-    Decision { records, answer }.dry(validate_only)
+    Decision { records, answer: response }.dry(validate_only)
 }
 
 fn legacy_edits(ctx: &Context<'_>, change: &AlterConfigs) -> Vec<ConfigEdit> {

@@ -69,8 +69,8 @@ pub const fn offsets_taken(records: usize) -> i64 {
 
 impl<A> Decision<A> {
     /// Creates a response without records.
-    pub const fn only(answer: A) -> Decision<A> {
-        Decision { records: Vec::new(), answer }
+    pub const fn only(response: A) -> Decision<A> {
+        Decision { records: Vec::new(), answer: response }
     }
 
     /// Drops the records if the request is validate-only.

@@ -74,8 +74,8 @@ pub fn assign_replicas_to_dirs(
         }
         directories.push(AssignReplicasToDirsResponseDirectoryData { id: requested.id, topics });
     }
-    let answer = AssignReplicasToDirsResponse { directories, ..AssignReplicasToDirsResponse::default() };
-    Ok(Decision { records, answer })
+    let response = AssignReplicasToDirsResponse { directories, ..AssignReplicasToDirsResponse::default() };
+    Ok(Decision { records, answer: response })
 }
 
 /// Returns the records for the log directories in a heartbeat. Replicas in newly failed directories leave the ISR and

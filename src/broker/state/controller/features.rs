@@ -75,12 +75,12 @@ pub fn update_features(
                 error_code: ErrorCode::None.code(),
                 error_message: None,
             });
-            let answer = UpdateFeaturesResponse {
+            let response = UpdateFeaturesResponse {
                 error_message: None,
                 results: results.collect(),
                 ..UpdateFeaturesResponse::default()
             };
-            Decision { records, answer }.dry(request.validate_only)
+            Decision { records, answer: response }.dry(request.validate_only)
         }
         Err(refusal) => Decision::only(UpdateFeaturesResponse {
             error_code: refusal.code.code(),

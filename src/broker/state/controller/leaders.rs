@@ -63,8 +63,8 @@ pub fn elect_leaders(
     if records.len() > MAX_RECORDS {
         return Err(Refusal::too_large());
     }
-    let answer = ElectLeadersResponse { replica_election_results: results, ..ElectLeadersResponse::default() };
-    Ok(Decision { records, answer })
+    let response = ElectLeadersResponse { replica_election_results: results, ..ElectLeadersResponse::default() };
+    Ok(Decision { records, answer: response })
 }
 
 /// Builds the response for a request that fails as a whole. Version 0 has no top-level error code and no version has a

@@ -125,8 +125,8 @@ pub fn create_partitions(
             Err(refusal) => result(&topic.name, Some(refusal)),
         }
     }
-    let answer = CreatePartitionsResponse { results, ..CreatePartitionsResponse::default() };
-    Decision { records, answer }.dry(request.validate_only)
+    let response = CreatePartitionsResponse { results, ..CreatePartitionsResponse::default() };
+    Decision { records, answer: response }.dry(request.validate_only)
 }
 
 fn add_partitions(

@@ -56,13 +56,13 @@ pub fn alter_partition_reassignments(
         responses
             .push(ReassignableTopicResponse { name: requested_topic.name.clone(), partitions: partitions.collect() });
     }
-    let answer = AlterPartitionReassignmentsResponse {
+    let response = AlterPartitionReassignmentsResponse {
         allow_replication_factor_change: allow_factor_change,
         error_message: None,
         responses,
         ..AlterPartitionReassignmentsResponse::default()
     };
-    Decision { records, answer }
+    Decision { records, answer: response }
 }
 
 fn alter_reassignment(

@@ -51,7 +51,7 @@ pub fn create_token(
         (Some(kind), Some(name)) if !name.is_empty() => Principal { kind: kind.clone(), name: name.clone() },
         _ => requester.clone(),
     };
-    let answer = CreateDelegationTokenResponse {
+    let response = CreateDelegationTokenResponse {
         principal_type: owner.kind.clone(),
         principal_name: owner.name.clone(),
         token_requester_principal_type: requester.kind.clone(),
@@ -62,7 +62,7 @@ pub fn create_token(
     let checked =
         check_allowed(ctx, requester).and(if is_user { Ok(()) } else { Err(ErrorCode::InvalidPrincipalType) });
     if let Err(code) = checked {
-        return Decision::only(CreateDelegationTokenResponse { error_code: code.code(), ..answer });
+        return Decision::only(CreateDelegationTokenResponse { error_code: code.code(), ..response });
     }
     let max = config_value(ctx, "delegation.token.max.lifetime.ms", 604_800_000);
     let lifetime = if request.max_lifetime_ms > 0 { max.min(request.max_lifetime_ms) } else { max };
@@ -78,14 +78,14 @@ pub fn create_token(
         expiration_timestamp: expires.0,
         token_id: id.to_string(),
     };
-    let answer = CreateDelegationTokenResponse {
+    let response = CreateDelegationTokenResponse {
         issue_timestamp_ms: now.0,
         expiry_timestamp_ms: expires.0,
         max_timestamp_ms: max_time.0,
         token_id: record.token_id.clone(),
-        ..answer
+        ..response
     };
-    Decision { records: vec![MetadataRecord::DelegationTokenRecord(record)], answer }
+    Decision { records: vec![MetadataRecord::DelegationTokenRecord(record)], answer: response }
 }
 
 fn find<'a>(ctx: &Context<'a>, id: &[u8]) -> Result<&'a DelegationTokenRecord, ErrorCode> {
@@ -229,11 +229,11 @@ mod tests {
             let request = RenewDelegationTokenRequest { hmac: id.to_owned().into(), renew_period_ms };
             let decision = renew_token(&self.ctx(), &request, &user(requester), TimestampMs(now));
             self.0.apply(&decision.records);
-            let answer = decision.answer;
-            if answer.error_code == 0 {
-                Ok(answer.expiry_timestamp_ms)
+            let response = decision.answer;
+            if response.error_code == 0 {
+                Ok(response.expiry_timestamp_ms)
             } else {
-                Err(ErrorCode::from_code(answer.error_code))
+                Err(ErrorCode::from_code(response.error_code))
             }
         }
 
@@ -241,11 +241,11 @@ mod tests {
             let request = ExpireDelegationTokenRequest { hmac: id.to_owned().into(), expiry_time_period_ms: period };
             let decision = expire_token(&self.ctx(), &request, &user(requester), TimestampMs(now));
             self.0.apply(&decision.records);
-            let answer = decision.answer;
-            if answer.error_code == 0 {
-                Ok(answer.expiry_timestamp_ms)
+            let response = decision.answer;
+            if response.error_code == 0 {
+                Ok(response.expiry_timestamp_ms)
             } else {
-                Err(ErrorCode::from_code(answer.error_code))
+                Err(ErrorCode::from_code(response.error_code))
             }
         }
     }

@@ -88,8 +88,8 @@ pub fn create_topics(
     }
     let duplicate_error = Refusal::new(ErrorCode::InvalidRequest, "Duplicate topic name.");
     results.extend(duplicates.into_iter().map(|name| error_result(name, &duplicate_error)));
-    let answer = CreateTopicsResponse { topics: results, ..CreateTopicsResponse::default() };
-    Decision { records, answer }.dry(request.validate_only)
+    let response = CreateTopicsResponse { topics: results, ..CreateTopicsResponse::default() };
+    Decision { records, answer: response }.dry(request.validate_only)
 }
 
 /// Returns the total number of partitions in a request (`ReplicationControlManager.validateTotalNumberOfPartitions`).

@@ -36,8 +36,8 @@ impl<R, A> Default for Outcome<R, A> {
 
 impl<R, A> Outcome<R, A> {
     /// Adds a reply.
-    pub fn reply(&mut self, to: Token, answer: A) {
-        self.replies.push(Reply { to, answer });
+    pub fn reply(&mut self, to: Token, response: A) {
+        self.replies.push(Reply { to, answer: response });
     }
 
     /// Returns whether there are no records and no replies.

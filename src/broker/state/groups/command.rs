@@ -168,22 +168,22 @@ pub struct DeleteOffsets {
 }
 
 /// Result of a command or a tick.
-pub type Outcome = coordinator::Outcome<Record, Answer>;
+pub type Outcome = coordinator::Outcome<Record, GroupResponse>;
 
 /// The response to one waiting request.
-pub type Reply = coordinator::Reply<Answer>;
+pub type Reply = coordinator::Reply<GroupResponse>;
 
 /// A response, by request type.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Answer {
+pub enum GroupResponse {
     /// JoinGroup.
-    Join(JoinAnswer),
+    Join(JoinResult),
     /// SyncGroup.
-    Sync(SyncAnswer),
+    Sync(SyncResult),
     /// Heartbeat.
     Heartbeat(ErrorCode),
     /// LeaveGroup.
-    Leave(LeaveAnswer),
+    Leave(LeaveResult),
     /// OffsetCommit: one error code per partition, in request order.
     Commit(Vec<ErrorCode>),
     /// OffsetDelete: one error code per partition in request order, or a top-level error.
@@ -194,27 +194,27 @@ pub enum Answer {
     Forgotten,
 }
 
-impl Answer {
+impl GroupResponse {
     /// Converts the response into an error after its records could not be written. `error` is the append error.
     #[must_use]
-    pub fn failed(self, error: ErrorCode) -> Answer {
+    pub fn failed(self, error: ErrorCode) -> GroupResponse {
         let code = write_error(error);
         let fail = |codes: Vec<ErrorCode>, code: ErrorCode| {
             codes.into_iter().map(|c| if c == ErrorCode::None { code } else { c }).collect()
         };
         match self {
-            Answer::Join(_) => Answer::Join(JoinAnswer::error(code, Arc::from(""))),
-            Answer::Sync(_) => Answer::Sync(SyncAnswer::error(code)),
-            Answer::Heartbeat(_) => Answer::Heartbeat(code),
-            Answer::Leave(_) => Answer::Leave(LeaveAnswer { error: code, members: Vec::new() }),
-            Answer::Commit(codes) => {
+            GroupResponse::Join(_) => GroupResponse::Join(JoinResult::error(code, Arc::from(""))),
+            GroupResponse::Sync(_) => GroupResponse::Sync(SyncResult::error(code)),
+            GroupResponse::Heartbeat(_) => GroupResponse::Heartbeat(code),
+            GroupResponse::Leave(_) => GroupResponse::Leave(LeaveResult { error: code, members: Vec::new() }),
+            GroupResponse::Commit(codes) => {
                 let code =
                     if code == ErrorCode::UnknownServerError { ErrorCode::InvalidCommitOffsetSize } else { code };
-                Answer::Commit(fail(codes, code))
+                GroupResponse::Commit(fail(codes, code))
             }
-            Answer::DeleteOffsets(_) => Answer::DeleteOffsets(Err(code)),
-            Answer::DeleteGroups(codes) => Answer::DeleteGroups(fail(codes, code)),
-            Answer::Forgotten => Answer::Forgotten,
+            GroupResponse::DeleteOffsets(_) => GroupResponse::DeleteOffsets(Err(code)),
+            GroupResponse::DeleteGroups(codes) => GroupResponse::DeleteGroups(fail(codes, code)),
+            GroupResponse::Forgotten => GroupResponse::Forgotten,
         }
     }
 }
@@ -239,7 +239,7 @@ pub(super) fn write_error(error: ErrorCode) -> ErrorCode {
 
 /// JoinGroup response.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct JoinAnswer {
+pub struct JoinResult {
     /// Error code. On error, all other fields except `member_id` have Kafka's defaults.
     pub error: ErrorCode,
     /// The generation joined.
@@ -258,10 +258,10 @@ pub struct JoinAnswer {
     pub members: Vec<JoinedMember>,
 }
 
-impl JoinAnswer {
+impl JoinResult {
     /// Creates an error response.
-    pub fn error(error: ErrorCode, member_id: Arc<str>) -> JoinAnswer {
-        JoinAnswer {
+    pub fn error(error: ErrorCode, member_id: Arc<str>) -> JoinResult {
+        JoinResult {
             error,
             generation: -1,
             protocol_type: None,
@@ -287,7 +287,7 @@ pub struct JoinedMember {
 
 /// SyncGroup response.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SyncAnswer {
+pub struct SyncResult {
     /// Error code.
     pub error: ErrorCode,
     /// The group's protocol type.
@@ -298,16 +298,16 @@ pub struct SyncAnswer {
     pub assignment: Bytes,
 }
 
-impl SyncAnswer {
+impl SyncResult {
     /// Creates an error response.
-    pub fn error(error: ErrorCode) -> SyncAnswer {
-        SyncAnswer { error, protocol_type: None, protocol: None, assignment: Bytes::new() }
+    pub fn error(error: ErrorCode) -> SyncResult {
+        SyncResult { error, protocol_type: None, protocol: None, assignment: Bytes::new() }
     }
 }
 
 /// LeaveGroup response.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LeaveAnswer {
+pub struct LeaveResult {
     /// Top-level error code.
     pub error: ErrorCode,
     /// One error code per member, in request order. Empty if there is a top-level error.

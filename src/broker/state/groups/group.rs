@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::command::{Answer, JoinAnswer, JoinedMember, Outcome, Protocol, Reply, SyncAnswer};
+use super::command::{GroupResponse, JoinResult, JoinedMember, Outcome, Protocol, Reply, SyncResult};
 use super::config::GroupConfig;
 use super::events::GroupEvent;
 use super::member::Member;
@@ -283,16 +283,19 @@ impl Group {
         match member.joining.replace(to) {
             None => self.joining += 1,
             Some(old) => {
-                out.reply(old, Answer::Join(JoinAnswer::error(ErrorCode::RebalanceInProgress, member.id.clone())));
+                out.reply(
+                    old,
+                    GroupResponse::Join(JoinResult::error(ErrorCode::RebalanceInProgress, member.id.clone())),
+                );
             }
         }
     }
 
     /// Completes a member's parked JoinGroup, if there is one.
-    pub(super) fn respond_to_join(&mut self, member_id: &str, response: JoinAnswer, out: &mut Outcome) {
+    pub(super) fn respond_to_join(&mut self, member_id: &str, response: JoinResult, out: &mut Outcome) {
         if let Some(to) = self.members.get_mut(member_id).and_then(|m| m.joining.take()) {
             self.joining -= 1;
-            out.reply(to, Answer::Join(response));
+            out.reply(to, GroupResponse::Join(response));
         }
     }
 
@@ -357,8 +360,8 @@ impl Group {
     }
 
     /// Builds a successful JoinGroup response.
-    pub(super) fn join_response(&self, member_id: &Arc<str>, members: Vec<JoinedMember>) -> JoinAnswer {
-        JoinAnswer {
+    pub(super) fn join_response(&self, member_id: &Arc<str>, members: Vec<JoinedMember>) -> JoinResult {
+        JoinResult {
             error: ErrorCode::None,
             generation: self.generation,
             protocol_type: self.protocol_type.clone(),
@@ -371,8 +374,8 @@ impl Group {
     }
 
     /// Builds a successful SyncGroup response.
-    pub(super) fn sync_response(&self, assignment: Bytes) -> SyncAnswer {
-        SyncAnswer {
+    pub(super) fn sync_response(&self, assignment: Bytes) -> SyncResult {
+        SyncResult {
             error: ErrorCode::None,
             protocol_type: self.protocol_type.clone(),
             protocol: self.protocol.clone(),
@@ -400,9 +403,10 @@ impl Group {
     /// Fails every parked request with `error`.
     pub(super) fn fail_parked_requests(&mut self, error: ErrorCode, replies: &mut impl Extend<Reply>) {
         for member in self.members.values_mut() {
-            let join = member.joining.take().map(|to| (to, Answer::Join(JoinAnswer::error(error, member.id.clone()))));
-            let sync = member.syncing.take().map(|to| (to, Answer::Sync(SyncAnswer::error(error))));
-            replies.extend(join.into_iter().chain(sync).map(|(to, answer)| Reply { to, answer }));
+            let join =
+                member.joining.take().map(|to| (to, GroupResponse::Join(JoinResult::error(error, member.id.clone()))));
+            let sync = member.syncing.take().map(|to| (to, GroupResponse::Sync(SyncResult::error(error))));
+            replies.extend(join.into_iter().chain(sync).map(|(to, response)| Reply { to, answer: response }));
         }
         self.joining = 0;
     }

@@ -16,7 +16,7 @@ pub(super) struct Harness {
     pub(super) config: GroupConfig,
     pub(super) now: Now,
     tokens: u64,
-    pub(super) responses: BTreeMap<Token, Answer>,
+    pub(super) responses: BTreeMap<Token, GroupResponse>,
     /// Committed records.
     pub(super) log: Vec<Record>,
     /// Writes waiting for [`Harness::commit_next`], unless commits are immediate.
@@ -115,16 +115,16 @@ impl Harness {
         self.take(outcome);
     }
 
-    pub(super) fn joined(&self, to: Token) -> JoinAnswer {
+    pub(super) fn joined(&self, to: Token) -> JoinResult {
         match self.responses.get(&to) {
-            Some(Answer::Join(answer)) => answer.clone(),
+            Some(GroupResponse::Join(response)) => response.clone(),
             other => panic!("no JoinGroup response: {other:?}"),
         }
     }
 
-    pub(super) fn synced(&self, to: Token) -> SyncAnswer {
+    pub(super) fn synced(&self, to: Token) -> SyncResult {
         match self.responses.get(&to) {
-            Some(Answer::Sync(answer)) => answer.clone(),
+            Some(GroupResponse::Sync(response)) => response.clone(),
             other => panic!("no SyncGroup response: {other:?}"),
         }
     }
@@ -158,7 +158,7 @@ impl Harness {
         let beat = Heartbeat { group: GROUP.into(), generation, member_id: member_id.into(), instance_id: None };
         let to = self.send(Command::Heartbeat(beat));
         match self.responses[&to] {
-            Answer::Heartbeat(code) => code,
+            GroupResponse::Heartbeat(code) => code,
             ref other => panic!("{other:?}"),
         }
     }
@@ -170,7 +170,7 @@ impl Harness {
             .collect();
         let to = self.send(Command::Leave(Leave { group: GROUP.into(), members }));
         match &self.responses[&to] {
-            Answer::Leave(answer) => answer.members.clone(),
+            GroupResponse::Leave(response) => response.members.clone(),
             other => panic!("{other:?}"),
         }
     }
@@ -178,7 +178,7 @@ impl Harness {
     pub(super) fn commit(&mut self, member_id: &str, generation: i32, topic: &str, offset: i64) -> ErrorCode {
         let to = self.send(Command::Commit(commit_request(member_id, generation, topic, offset)));
         match &self.responses[&to] {
-            Answer::Commit(codes) => codes[0],
+            GroupResponse::Commit(codes) => codes[0],
             other => panic!("{other:?}"),
         }
     }
@@ -190,7 +190,7 @@ impl Harness {
     pub(super) fn delete_group(&mut self) -> ErrorCode {
         let to = self.send(Command::DeleteGroups(vec![GROUP.into()]));
         match &self.responses[&to] {
-            Answer::DeleteGroups(codes) => codes[0],
+            GroupResponse::DeleteGroups(codes) => codes[0],
             other => panic!("{other:?}"),
         }
     }

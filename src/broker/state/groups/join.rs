@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::command::{Answer, Join, JoinAnswer, SyncAnswer};
+use super::command::{GroupResponse, Join, JoinResult, SyncResult};
 use super::events::{Cause, ClientReason};
 use super::group::{Group, GroupContext, GroupState};
 use super::member::Member;
@@ -119,13 +119,13 @@ impl Group {
             GroupState::CompletingRebalance if unchanged => {
                 let members = if is_leader { self.joined_members() } else { Vec::new() };
                 let response = self.join_response(&member_id, members);
-                cx.out.reply(to, Answer::Join(response));
+                cx.out.reply(to, GroupResponse::Join(response));
             }
             // A follower with unchanged metadata keeps its generation. A leader rejoins to trigger a rebalance, because
             // something outside the group changed, such as a topic's partition count.
             GroupState::Stable if unchanged && !is_leader => {
                 let response = self.join_response(&member_id, Vec::new());
-                cx.out.reply(to, Answer::Join(response));
+                cx.out.reply(to, GroupResponse::Join(response));
             }
             GroupState::PreparingRebalance | GroupState::CompletingRebalance | GroupState::Stable => {
                 let reason = if is_leader && self.state == GroupState::Stable {
@@ -201,7 +201,7 @@ impl Group {
                     // new one.
                     response.leader = old_leader;
                 }
-                cx.out.reply(to, Answer::Join(response));
+                cx.out.reply(to, GroupResponse::Join(response));
             }
             GroupState::CompletingRebalance => {
                 // The leader may already be assigning to the old ID, so only another rebalance can reach the new one.
@@ -222,10 +222,10 @@ impl Group {
 
     /// Removes a static member so that it can be added under a new ID, and fences its parked requests.
     fn remove_for_replacement(&mut self, old_id: &Arc<str>, cx: &mut GroupContext<'_>) -> Option<Member> {
-        self.respond_to_join(old_id, JoinAnswer::error(ErrorCode::FencedInstanceId, old_id.clone()), cx.out);
+        self.respond_to_join(old_id, JoinResult::error(ErrorCode::FencedInstanceId, old_id.clone()), cx.out);
         let mut member = self.remove(old_id)?;
         if let Some(to) = member.syncing.take() {
-            cx.out.reply(to, Answer::Sync(SyncAnswer::error(ErrorCode::FencedInstanceId)));
+            cx.out.reply(to, GroupResponse::Sync(SyncResult::error(ErrorCode::FencedInstanceId)));
         }
         // A returning member uses its session timeout, not the new-member timeout, so its parked request must keep it
         // alive.
@@ -236,5 +236,5 @@ impl Group {
 }
 
 fn reject(to: Token, error: ErrorCode, member_id: &str, cx: &mut GroupContext<'_>) {
-    cx.out.reply(to, Answer::Join(JoinAnswer::error(error, member_id.into())));
+    cx.out.reply(to, GroupResponse::Join(JoinResult::error(error, member_id.into())));
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::command::{Leave, LeaveAnswer, Leaving};
+use super::command::{Leave, LeaveResult, Leaving};
 use super::events::{Cause, ClientReason};
 use super::group::{Group, GroupContext, GroupState};
 use logbus_model::ErrorCode;
@@ -14,7 +14,7 @@ impl Group {
         leave: &Leave,
         reasons: &[Option<String>],
         cx: &mut GroupContext<'_>,
-    ) -> LeaveAnswer {
+    ) -> LeaveResult {
         let (mut members, mut left, mut first_reason) = (Vec::new(), Vec::new(), None);
         for (index, leaving) in leave.members.iter().enumerate() {
             let result = self.leave_one(leaving, cx);
@@ -40,7 +40,7 @@ impl Group {
                 GroupState::Empty => {}
             }
         }
-        LeaveAnswer { error: ErrorCode::None, members }
+        LeaveResult { error: ErrorCode::None, members }
     }
 
     /// Removes one member and returns its id.

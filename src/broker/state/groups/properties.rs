@@ -135,13 +135,13 @@ impl Simulation {
 
     fn process_responses(&mut self) {
         for client in &mut self.clients {
-            let Some(Answer::Join(answer)) = client.join.and_then(|to| self.harness.responses.get(&to)) else {
+            let Some(GroupResponse::Join(response)) = client.join.and_then(|to| self.harness.responses.get(&to)) else {
                 continue;
             };
-            match answer.error {
+            match response.error {
                 ErrorCode::None | ErrorCode::MemberIdRequired => {
-                    client.member_id = answer.member_id.to_string();
-                    client.generation = answer.generation;
+                    client.member_id = response.member_id.to_string();
+                    client.generation = response.generation;
                 }
                 _ => client.member_id.clear(),
             }
@@ -150,7 +150,7 @@ impl Simulation {
         let completed: Vec<Token> = self.commits.keys().copied().filter(|to| !self.harness.is_pending(*to)).collect();
         for to in completed {
             let offset = self.commits.remove(&to).unwrap();
-            if self.harness.responses[&to] == Answer::Commit(vec![ErrorCode::None]) {
+            if self.harness.responses[&to] == GroupResponse::Commit(vec![ErrorCode::None]) {
                 self.acknowledged = Some(offset);
             }
         }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::command::{Answer, JoinAnswer, SyncAnswer};
+use super::command::{GroupResponse, JoinResult, SyncResult};
 use super::events::Cause;
 use super::group::{Group, GroupContext, GroupState, JoinPhase};
 use super::timer::Timer;
@@ -207,9 +207,9 @@ impl Group {
 
     /// Removes a member and fails its parked requests with UNKNOWN_MEMBER_ID, so that a live client rejoins.
     pub(super) fn evict(&mut self, member_id: &str, cx: &mut GroupContext<'_>) {
-        self.respond_to_join(member_id, JoinAnswer::error(ErrorCode::UnknownMemberId, Arc::from("")), cx.out);
+        self.respond_to_join(member_id, JoinResult::error(ErrorCode::UnknownMemberId, Arc::from("")), cx.out);
         if let Some(to) = self.members.get_mut(member_id).and_then(|m| m.syncing.take()) {
-            cx.out.reply(to, Answer::Sync(SyncAnswer::error(ErrorCode::UnknownMemberId)));
+            cx.out.reply(to, GroupResponse::Sync(SyncResult::error(ErrorCode::UnknownMemberId)));
         }
         self.remove(member_id);
     }
@@ -221,7 +221,7 @@ impl Group {
             let Some(member) = self.members.get_mut(&id) else { continue };
             member.assignment = Bytes::new();
             if let Some(to) = member.syncing.take() {
-                cx.out.reply(to, Answer::Sync(SyncAnswer::error(error)));
+                cx.out.reply(to, GroupResponse::Sync(SyncResult::error(error)));
                 self.keep_alive(&id, cx.now, cx.timers);
             }
         }

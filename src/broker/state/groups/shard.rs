@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use super::command::{
-    Answer, Command, Commit, DeleteOffsets, Join, JoinAnswer, Leave, LeaveAnswer, Outcome, Reply, SyncAnswer,
+    Command, Commit, DeleteOffsets, GroupResponse, Join, JoinResult, Leave, LeaveResult, Outcome, Reply, SyncResult,
     write_error,
 };
 use super::config::GroupConfig;
@@ -32,7 +32,7 @@ pub struct Shard {
 impl Machine for Shard {
     type Config = GroupConfig;
     type Command = Command;
-    type Answer = Answer;
+    type Answer = GroupResponse;
     type Record = Record;
 
     fn new(config: Arc<GroupConfig>) -> Shard {
@@ -51,7 +51,7 @@ impl Machine for Shard {
         self.config = config;
     }
 
-    fn apply(&mut self, record: Record, now: Now) -> Replies<Answer> {
+    fn apply(&mut self, record: Record, now: Now) -> Replies<GroupResponse> {
         let mut out = Outcome::default();
         match record {
             Record::Offset { group, topic, partition, value } => {
@@ -76,7 +76,7 @@ impl Machine for Shard {
         out.replies
     }
 
-    fn apply_in_transaction(&mut self, producer: ProducerId, record: Record, now: Now) -> Replies<Answer> {
+    fn apply_in_transaction(&mut self, producer: ProducerId, record: Record, now: Now) -> Replies<GroupResponse> {
         let Record::Offset { group, topic, partition, value: Some(value) } = record else {
             // Only offset commits are ever written in a transaction.
             return self.apply(record, now);
@@ -86,7 +86,7 @@ impl Machine for Shard {
         Replies::new()
     }
 
-    fn end_transaction(&mut self, producer: ProducerId, is_committed: bool, _now: Now) -> Replies<Answer> {
+    fn end_transaction(&mut self, producer: ProducerId, is_committed: bool, _now: Now) -> Replies<GroupResponse> {
         for mut pending in self.open_txns.end(producer) {
             if let Some(value) = pending.value.take().filter(|_| is_committed) {
                 self.open_txns.on_txn_commit(&pending);
@@ -129,35 +129,35 @@ impl Machine for Shard {
             Command::Heartbeat(heartbeat) => {
                 let code =
                     self.with_group(&heartbeat.group, now, &mut out, |group, cx| group.heartbeat(&heartbeat, cx));
-                out.reply(to, Answer::Heartbeat(code.unwrap_or(ErrorCode::UnknownMemberId)));
+                out.reply(to, GroupResponse::Heartbeat(code.unwrap_or(ErrorCode::UnknownMemberId)));
             }
             Command::Commit(commit) => {
                 let response = self.commit(commit, false, now, &mut out);
-                out.reply(to, Answer::Commit(response));
+                out.reply(to, GroupResponse::Commit(response));
             }
             Command::CommitInTransaction(commit) => {
                 let response = self.commit(commit, true, now, &mut out);
-                out.reply(to, Answer::Commit(response));
+                out.reply(to, GroupResponse::Commit(response));
             }
             Command::Join(join) => return self.join(to, join, None, now),
             Command::Sync(sync) => {
                 let group_id = sync.group.clone();
                 if self.with_group(&group_id, now, &mut out, |group, cx| group.sync(to, sync, cx)).is_none() {
-                    out.reply(to, Answer::Sync(SyncAnswer::error(ErrorCode::UnknownMemberId)));
+                    out.reply(to, GroupResponse::Sync(SyncResult::error(ErrorCode::UnknownMemberId)));
                 }
             }
             Command::Leave(leave) => return self.leave(to, &leave, &[], now),
             Command::DeleteOffsets(delete) => {
                 let response = self.delete_offsets(delete, now, &mut out);
-                out.reply(to, Answer::DeleteOffsets(response));
+                out.reply(to, GroupResponse::DeleteOffsets(response));
             }
             Command::DeleteGroups(groups) => {
                 let codes = groups.iter().map(|group| self.delete_group(group, &mut out)).collect();
-                out.reply(to, Answer::DeleteGroups(codes));
+                out.reply(to, GroupResponse::DeleteGroups(codes));
             }
             Command::ForgetTopics(topics) => {
                 self.on_topics_deleted(&topics, &mut out);
-                out.reply(to, Answer::Forgotten);
+                out.reply(to, GroupResponse::Forgotten);
             }
         }
         out
@@ -191,7 +191,13 @@ impl Machine for Shard {
         outcomes
     }
 
-    fn write_failed(&mut self, records: Vec<Record>, replies: Replies<Answer>, error: ErrorCode, now: Now) -> Outcome {
+    fn write_failed(
+        &mut self,
+        records: Vec<Record>,
+        replies: Replies<GroupResponse>,
+        error: ErrorCode,
+        now: Now,
+    ) -> Outcome {
         let mut out = Outcome::default();
         out.replies.extend(replies.into_iter().map(|r| Reply { to: r.to, answer: r.answer.failed(error) }));
         for record in records {
@@ -237,8 +243,8 @@ impl Shard {
         let is_new = !self.groups.contains_key(join.group.as_str());
         if is_new {
             if !join.member_id.is_empty() {
-                let error = JoinAnswer::error(ErrorCode::UnknownMemberId, join.member_id.into());
-                out.reply(to, Answer::Join(error));
+                let error = JoinResult::error(ErrorCode::UnknownMemberId, join.member_id.into());
+                out.reply(to, GroupResponse::Join(error));
                 return out;
             }
             let id: Arc<str> = join.group.as_str().into();
@@ -264,9 +270,9 @@ impl Shard {
     pub fn leave(&mut self, to: Token, leave: &Leave, reasons: &[Option<String>], now: Now) -> Outcome {
         let mut out = Outcome::default();
         let unknown =
-            || LeaveAnswer { error: ErrorCode::None, members: vec![ErrorCode::UnknownMemberId; leave.members.len()] };
+            || LeaveResult { error: ErrorCode::None, members: vec![ErrorCode::UnknownMemberId; leave.members.len()] };
         let response = self.with_group(&leave.group, now, &mut out, |group, cx| group.leave(leave, reasons, cx));
-        out.reply(to, Answer::Leave(response.unwrap_or_else(unknown)));
+        out.reply(to, GroupResponse::Leave(response.unwrap_or_else(unknown)));
         out
     }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::command::{Answer, Heartbeat, Sync, SyncAnswer};
+use super::command::{GroupResponse, Heartbeat, Sync, SyncResult};
 use super::events::Cause;
 use super::group::{Group, GroupContext, GroupState};
 use super::record::GroupMetadata;
@@ -16,17 +16,17 @@ impl Group {
     /// Handles a SyncGroup. The request is parked until the leader's assignment is committed.
     pub(super) fn sync(&mut self, to: Token, sync: Sync, cx: &mut GroupContext<'_>) {
         if let Err(error) = self.validate_sync(&sync) {
-            cx.out.reply(to, Answer::Sync(SyncAnswer::error(error)));
+            cx.out.reply(to, GroupResponse::Sync(SyncResult::error(error)));
             return;
         }
         let Some(member) = self.members.get_mut(sync.member_id.as_str()) else { return };
         match self.state {
             GroupState::PreparingRebalance | GroupState::Empty => {
-                cx.out.reply(to, Answer::Sync(SyncAnswer::error(ErrorCode::RebalanceInProgress)));
+                cx.out.reply(to, GroupResponse::Sync(SyncResult::error(ErrorCode::RebalanceInProgress)));
             }
             GroupState::CompletingRebalance => {
                 if let Some(old) = member.syncing.replace(to) {
-                    cx.out.reply(old, Answer::Sync(SyncAnswer::error(ErrorCode::RebalanceInProgress)));
+                    cx.out.reply(old, GroupResponse::Sync(SyncResult::error(ErrorCode::RebalanceInProgress)));
                 }
                 self.remove_pending_sync(&sync.member_id);
                 // A repeated SyncGroup from the leader must not write a second assignment.
@@ -40,7 +40,7 @@ impl Group {
             GroupState::Stable => {
                 let assignment = member.assignment.clone();
                 self.remove_pending_sync(&sync.member_id);
-                cx.out.reply(to, Answer::Sync(self.sync_response(assignment)));
+                cx.out.reply(to, GroupResponse::Sync(self.sync_response(assignment)));
             }
         }
     }
@@ -85,7 +85,7 @@ impl Group {
             member.assignment = saved.assignment.clone();
             if let Some(to) = member.syncing.take() {
                 let response = self.sync_response(saved.assignment.clone());
-                cx.out.reply(to, Answer::Sync(response));
+                cx.out.reply(to, GroupResponse::Sync(response));
                 // The session timer was ignored while the request was parked, so restart it.
                 self.keep_alive(&saved.member_id, cx.now, cx.timers);
             }

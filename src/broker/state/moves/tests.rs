@@ -77,10 +77,10 @@ fn truncates_a_diverged_future_log_first() {
 #[test]
 fn cancelled_move_reverts_a_possible_assignment() {
     let mut moving = Move::new(TO);
-    assert!(!moving.was_told(DirAssignmentState::No));
-    assert!(moving.was_told(DirAssignmentState::Yes), "assigned before a restart");
+    assert!(!moving.may_be_assigned(DirAssignmentState::No));
+    assert!(moving.may_be_assigned(DirAssignmentState::Yes), "assigned before a restart");
     moving.next(&status((0, 10), (0, 10)), NOW);
-    assert!(moving.was_told(DirAssignmentState::No));
+    assert!(moving.may_be_assigned(DirAssignmentState::No));
 }
 
 #[test]

@@ -120,10 +120,10 @@ impl MutationQuotas {
         image: &MetadataImage,
         client: QuotaClient<'_>,
         now: TimestampMs,
-        Decision { mut records, mut answer }: Decision<CreateTopicsResponse>,
+        Decision { mut records, answer: mut response }: Decision<CreateTopicsResponse>,
     ) -> Decision<CreateTopicsResponse> {
         let mut allowance = self.allowance(image, client, now);
-        for topic in answer.topics.iter_mut().filter(|topic| topic.error_code == 0) {
+        for topic in response.topics.iter_mut().filter(|topic| topic.error_code == 0) {
             if let Err(refusal) = allowance.take(usize::try_from(topic.num_partitions).unwrap_or(0)) {
                 remove_topic_records(&mut records, topic.topic_id, &topic.name);
                 *topic = CreatableTopicResult {
@@ -134,8 +134,8 @@ impl MutationQuotas {
                 };
             }
         }
-        answer.throttle_time_ms = allowance.throttle_time_ms();
-        Decision { records, answer }
+        response.throttle_time_ms = allowance.throttle_time_ms();
+        Decision { records, answer: response }
     }
 
     /// Applies the quota to a DeleteTopics decision.
@@ -144,18 +144,18 @@ impl MutationQuotas {
         image: &MetadataImage,
         client: QuotaClient<'_>,
         now: TimestampMs,
-        Decision { mut records, mut answer }: Decision<DeleteTopicsResponse>,
+        Decision { mut records, answer: mut response }: Decision<DeleteTopicsResponse>,
     ) -> Decision<DeleteTopicsResponse> {
         let mut allowance = self.allowance(image, client, now);
-        for topic in answer.responses.iter_mut().filter(|topic| topic.error_code == 0) {
+        for topic in response.responses.iter_mut().filter(|topic| topic.error_code == 0) {
             let partitions = image.topic_by_id(topic.topic_id).map_or(0, |known| known.partitions.len());
             if let Err(refusal) = allowance.take(partitions) {
                 remove_topic_records(&mut records, topic.topic_id, topic.name.as_deref().unwrap_or_default());
                 (topic.error_code, topic.error_message) = (refusal.code.code(), Some(refusal.text()));
             }
         }
-        answer.throttle_time_ms = allowance.throttle_time_ms();
-        Decision { records, answer }
+        response.throttle_time_ms = allowance.throttle_time_ms();
+        Decision { records, answer: response }
     }
 
     /// Applies the quota to a CreatePartitions decision.
@@ -165,10 +165,10 @@ impl MutationQuotas {
         client: QuotaClient<'_>,
         now: TimestampMs,
         request: &CreatePartitionsRequest,
-        Decision { mut records, mut answer }: Decision<CreatePartitionsResponse>,
+        Decision { mut records, answer: mut response }: Decision<CreatePartitionsResponse>,
     ) -> Decision<CreatePartitionsResponse> {
         let mut allowance = self.allowance(image, client, now);
-        for result in answer.results.iter_mut().filter(|result| result.error_code == 0) {
+        for result in response.results.iter_mut().filter(|result| result.error_code == 0) {
             let Some(topic) = image.topic(&result.name) else { continue };
             let wanted = request
                 .topics
@@ -183,7 +183,7 @@ impl MutationQuotas {
                 (result.error_code, result.error_message) = (refusal.code.code(), Some(refusal.text()));
             }
         }
-        answer.throttle_time_ms = allowance.throttle_time_ms();
-        Decision { records, answer }
+        response.throttle_time_ms = allowance.throttle_time_ms();
+        Decision { records, answer: response }
     }
 }

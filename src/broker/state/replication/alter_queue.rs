@@ -46,7 +46,7 @@ impl AlterQueue {
     }
 
     /// Handles the response, with one outcome per partition. Partitions missing from it are requeued.
-    pub fn answered(
+    pub fn on_response(
         &mut self,
         mut outcomes: BTreeMap<ReplicaKey, AlterOutcome>,
         now: TimestampMs,
@@ -92,7 +92,7 @@ mod tests {
         assert_eq!(queue.next(TimestampMs(0)), None, "a request is in flight");
         assert_eq!(queue.next_deadline(), None);
         let refused = || AlterOutcome::Refused(ErrorCode::FencedLeaderEpoch);
-        let settled = queue.answered([(A, refused()), (B, refused())].into(), TimestampMs(0));
+        let settled = queue.on_response([(A, refused()), (B, refused())].into(), TimestampMs(0));
         assert_eq!(settled.len(), 2);
         assert_eq!(queue.next(TimestampMs(0)), Some(&[(A, proposal(2))].into()));
     }
@@ -108,7 +108,7 @@ mod tests {
         assert_eq!(queue.next(TimestampMs(1049)), None);
         assert_eq!(queue.next_deadline(), Some(TimestampMs(1050)));
         assert_eq!(queue.next(TimestampMs(1050)), Some(&[(A, proposal(2)), (B, proposal(1))].into()));
-        assert!(queue.answered(BTreeMap::new(), TimestampMs(2000)).is_empty());
+        assert!(queue.on_response(BTreeMap::new(), TimestampMs(2000)).is_empty());
         assert_eq!(
             queue.next(TimestampMs(2050)).map(BTreeMap::len),
             Some(2),

@@ -37,7 +37,7 @@ pub enum Want {
 
 /// One partition of a fetch response, without the records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct FetchAnswer {
+pub struct FetchOutcome {
     /// Partition error code.
     pub error: ErrorCode,
     /// Diverging epoch: the last epoch that the logs may share, and its end offset on the leader (KIP-595).
@@ -136,10 +136,10 @@ impl FollowerState {
 
     /// Handles the response to a fetch sent from position `sent`. A response for any other than the current position is
     /// ignored.
-    pub fn answered(
+    pub fn on_response(
         &mut self,
         sent: &Position,
-        response: &FetchAnswer,
+        response: &FetchOutcome,
         log: &impl ReplicaLog,
         now: TimestampMs,
         backoff_ms: i64,

@@ -110,7 +110,7 @@ impl FetcherSession {
     }
 
     /// Handles a successful response. `id` is the session ID, or 0 if the leader created no session.
-    pub fn answered(&mut self, id: i32) {
+    pub fn on_response(&mut self, id: i32) {
         self.epoch = match (id, self.epoch) {
             (0, _) => 0,
             (_, i32::MAX) => 1,
@@ -166,11 +166,11 @@ mod tests {
         let mut session = FetcherSession::default();
         let first = next(&mut session, &[(0, 5), (1, 6)]);
         assert_eq!((first.id, first.epoch, first.wants.len()), (0, 0, 2));
-        session.answered(42);
+        session.on_response(42);
         let second = next(&mut session, &[(1, 7), (2, 0)]);
         assert_eq!((second.id, second.epoch), (42, 1));
         assert_eq!((second.wants, second.forgotten), (wants(&[(1, 7), (2, 0)]), vec![(Uuid(7), 0)]));
-        session.answered(42);
+        session.on_response(42);
         let third = next(&mut session, &[(1, 7), (2, 0)]);
         assert_eq!((third.epoch, third.wants.len(), third.forgotten.len()), (2, 0, 0));
     }
@@ -179,14 +179,14 @@ mod tests {
     fn failure_closes_the_session_and_sends_a_full_request() {
         let mut session = FetcherSession::default();
         next(&mut session, &[(0, 5)]);
-        session.answered(42);
+        session.on_response(42);
         next(&mut session, &[(0, 5)]);
         session.failed(None);
         let full = next(&mut session, &[(0, 5)]);
         assert_eq!((full.id, full.epoch, full.wants.len()), (42, 0, 1));
         session.failed(Some(ErrorCode::FetchSessionIdNotFound));
         assert_eq!(next(&mut session, &[(0, 5)]).id, 0, "there is no session to close");
-        session.answered(0);
+        session.on_response(0);
         assert_eq!(next(&mut session, &[(0, 5)]).wants.len(), 1, "the leader keeps no session");
     }
 
@@ -194,7 +194,7 @@ mod tests {
     fn omits_changes_that_were_reverted() {
         let mut session = FetcherSession::default();
         next(&mut session, &[(0, 5), (1, 5)]);
-        session.answered(42);
+        session.on_response(42);
         session.want((Uuid(7), 0), Some(want(6)));
         session.want((Uuid(7), 0), None);
         session.want((Uuid(7), 0), Some(want(5)));
@@ -213,7 +213,7 @@ mod tests {
         (0..4).for_each(|partition| session.want((Uuid(7), partition), Some(want(0))));
         let order = |fetch: SessionFetch| fetch.wants.iter().map(|((_, partition), _)| *partition).collect::<Vec<_>>();
         assert_eq!(order(session.next(Some((Uuid(7), 1)))), [2, 3, 0, 1]);
-        session.answered(0);
+        session.on_response(0);
         assert_eq!(order(session.next(None)), [0, 1, 2, 3], "the leader keeps no session");
     }
 
@@ -243,7 +243,7 @@ mod tests {
             let planned: Vec<_> = plan.into_iter().map(|p| ((p.key.topic_id, p.key.partition), p.want)).collect();
             assert_eq!(planned, wants(round), "round {n}");
             assert_eq!(mode == FetchMode::Full(42), n == 0);
-            follower.answered(mode.session_id());
+            follower.on_response(mode.session_id());
         }
     }
 }

@@ -90,7 +90,7 @@ pub enum Command {
 
 /// A response from the transaction coordinator.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Answer {
+pub enum TxnResponse {
     /// For [`Command::Init`] and [`Command::End`]: the producer ID and epoch to use from now on.
     Producer(Result<Producer, ErrorCode>),
     /// For the same commands: retry with a fresh producer ID.

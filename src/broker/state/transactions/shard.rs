@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::command::{AddPartitions, Answer, Command, End, Init, Producer, Verify};
+use super::command::{AddPartitions, Command, End, Init, Producer, TxnResponse, Verify};
 use super::config::TransactionConfig;
 use super::transaction::{EndVerdict, Status, Transaction};
 use crate::coordinator::{self, Machine, Millis, Now, OutcomeOf, Replies, Reply, Timers, Token};
@@ -18,7 +18,7 @@ pub struct Record {
     pub value: Option<Transaction>,
 }
 
-type Outcome = coordinator::Outcome<Record, Answer>;
+type Outcome = coordinator::Outcome<Record, TxnResponse>;
 
 /// The event that a deadline triggers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -44,7 +44,7 @@ pub struct Shard {
 impl Machine for Shard {
     type Config = TransactionConfig;
     type Command = Command;
-    type Answer = Answer;
+    type Answer = TxnResponse;
     type Record = Record;
 
     fn new(config: Arc<TransactionConfig>) -> Shard {
@@ -61,7 +61,7 @@ impl Machine for Shard {
         self.config = config;
     }
 
-    fn apply(&mut self, record: Record, _now: Now) -> Replies<Answer> {
+    fn apply(&mut self, record: Record, _now: Now) -> Replies<TxnResponse> {
         let Record { id, value } = record;
         self.pending.remove(&id);
         match &value {
@@ -88,14 +88,16 @@ impl Machine for Shard {
 
     fn handle(&mut self, to: Token, command: Command, now: Now) -> Outcome {
         let mut out = Outcome::default();
-        let answer = match command {
+        let response = match command {
             Command::Init(init) => self.init(init, now, &mut out),
-            Command::AddPartitions(add) => Answer::Done(self.add_partitions(add, now, &mut out)),
-            Command::Verify(verify) => Answer::Verified(self.verify(&verify)),
+            Command::AddPartitions(add) => TxnResponse::Done(self.add_partitions(add, now, &mut out)),
+            Command::Verify(verify) => TxnResponse::Verified(self.verify(&verify)),
             Command::End(end) => self.end(end, now, &mut out),
-            Command::Marked { id, producer } => Answer::Done(self.on_markers_written(&id, producer, now, &mut out)),
+            Command::Marked { id, producer } => {
+                TxnResponse::Done(self.on_markers_written(&id, producer, now, &mut out))
+            }
         };
-        out.reply(to, answer);
+        out.reply(to, response);
         out
     }
 
@@ -122,7 +124,7 @@ impl Machine for Shard {
     fn write_failed(
         &mut self,
         records: Vec<Record>,
-        replies: Replies<Answer>,
+        replies: Replies<TxnResponse>,
         error: ErrorCode,
         _now: Now,
     ) -> OutcomeOf<Self> {
@@ -130,17 +132,17 @@ impl Machine for Shard {
             self.pending.remove(&record.id);
         }
         let code = write_error(error);
-        let fail = |reply: Reply<Answer>| {
-            let answer = match reply.answer {
-                Answer::Producer(_) | Answer::NeedsProducerId => Answer::Producer(Err(code)),
-                Answer::Verified(_) | Answer::Done(_) => Answer::Done(code),
+        let fail = |reply: Reply<TxnResponse>| {
+            let response = match reply.answer {
+                TxnResponse::Producer(_) | TxnResponse::NeedsProducerId => TxnResponse::Producer(Err(code)),
+                TxnResponse::Verified(_) | TxnResponse::Done(_) => TxnResponse::Done(code),
             };
-            Reply { answer, ..reply }
+            Reply { answer: response, ..reply }
         };
         Outcome { records: Vec::new(), replies: replies.into_iter().map(fail).collect() }
     }
 
-    fn unload(self) -> Vec<Reply<Answer>> {
+    fn unload(self) -> Vec<Reply<TxnResponse>> {
         // Requests only wait for writes, and fail when those do.
         Vec::new()
     }
@@ -169,25 +171,25 @@ impl Shard {
         out.records.push(Record { id: Arc::clone(id), value: Some(value) });
     }
 
-    fn init(&mut self, init: Init, now: Now, out: &mut Outcome) -> Answer {
+    fn init(&mut self, init: Init, now: Now, out: &mut Outcome) -> TxnResponse {
         let Init { id, timeout_ms, expected, unused } = init;
         if !(1..=self.config.max_timeout_ms).contains(&timeout_ms) {
-            return Answer::Producer(Err(ErrorCode::InvalidTransactionTimeout));
+            return TxnResponse::Producer(Err(ErrorCode::InvalidTransactionTimeout));
         }
         if self.pending.contains(&id) {
-            return Answer::Producer(Err(ErrorCode::ConcurrentTransactions));
+            return TxnResponse::Producer(Err(ErrorCode::ConcurrentTransactions));
         }
         let Some(current) = self.transactions.get(&id) else {
-            let Some(unused) = unused else { return Answer::NeedsProducerId };
+            let Some(unused) = unused else { return TxnResponse::NeedsProducerId };
             let new = Transaction::new(unused, timeout_ms, now.wall);
             let producer = new.producer;
             self.write(&id, new, out);
-            return Answer::Producer(Ok(producer));
+            return TxnResponse::Producer(Ok(producer));
         };
         if expected
             .is_some_and(|requester| !current.is_valid_producer_id(requester) && !current.awaits_markers(requester))
         {
-            return Answer::Producer(Err(ErrorCode::ProducerFenced));
+            return TxnResponse::Producer(Err(ErrorCode::ProducerFenced));
         }
         let expected = expected.map(|requester| requester.epoch);
         let next = match current.status {
@@ -196,15 +198,15 @@ impl Shard {
                 // The fencing epoch is not given to any producer. The client retries and gets the next one.
                 let fenced = current.prepare_fence(self.config.level, now.wall);
                 self.write(&id, fenced, out);
-                return Answer::Producer(Err(ErrorCode::ConcurrentTransactions));
+                return TxnResponse::Producer(Err(ErrorCode::ConcurrentTransactions));
             }
             _ if current.needs_id(expected) => match unused {
                 Some(unused) => current.prepare_id_rotation(unused, expected, timeout_ms, now.wall),
-                None => return Answer::NeedsProducerId,
+                None => return TxnResponse::NeedsProducerId,
             },
             _ => current.prepare_epoch_bump(expected, timeout_ms, now.wall),
         };
-        Answer::Producer(next.map(|next| {
+        TxnResponse::Producer(next.map(|next| {
             let producer = next.producer;
             self.write(&id, next, out);
             producer
@@ -242,16 +244,16 @@ impl Shard {
         verify.partitions.iter().map(check).collect()
     }
 
-    fn end(&mut self, end: End, now: Now, out: &mut Outcome) -> Answer {
+    fn end(&mut self, end: End, now: Now, out: &mut Outcome) -> TxnResponse {
         let End { id, producer, ending, level, unused } = end;
         let Some(current) = self.transactions.get(&id) else {
-            return Answer::Producer(Err(ErrorCode::InvalidProducerIdMapping));
+            return TxnResponse::Producer(Err(ErrorCode::InvalidProducerIdMapping));
         };
         let verdict = current.validate_end(producer, ending, level);
         if self.pending.contains(&id) {
             // Report an invalid or fenced producer even during a pending transition, if the transition cannot change
             // that.
-            return Answer::Producer(Err(match verdict {
+            return TxnResponse::Producer(Err(match verdict {
                 EndVerdict::Rejected(code @ (ErrorCode::InvalidProducerIdMapping | ErrorCode::ProducerFenced))
                     if !level.ends_epochs() =>
                 {
@@ -261,19 +263,19 @@ impl Shard {
             }));
         }
         match verdict {
-            EndVerdict::Rejected(code) => Answer::Producer(Err(code)),
-            EndVerdict::AlreadyEnded => Answer::Producer(Ok(current.producer)),
+            EndVerdict::Rejected(code) => TxnResponse::Producer(Err(code)),
+            EndVerdict::AlreadyEnded => TxnResponse::Producer(Ok(current.producer)),
             EndVerdict::Proceed => {
                 let needs_id = level.ends_epochs() && current.is_epoch_exhausted();
                 let next_id = match unused {
                     Some(unused) if needs_id => unused,
-                    None if needs_id => return Answer::NeedsProducerId,
+                    None if needs_id => return TxnResponse::NeedsProducerId,
                     _ => ProducerId::NONE,
                 };
                 let ended = current.prepare_end(ending, level, next_id, now.wall);
                 let next = ended.next_producer();
                 self.write(&id, ended, out);
-                Answer::Producer(Ok(next))
+                TxnResponse::Producer(Ok(next))
             }
         }
     }

@@ -16,7 +16,7 @@ pub(super) struct Harness {
     pub(super) shard: Shard,
     pub(super) log: Vec<Record>,
     pub(super) now: Now,
-    pub(super) responses: BTreeMap<Token, Answer>,
+    pub(super) responses: BTreeMap<Token, TxnResponse>,
     ids: i64,
 }
 
@@ -28,7 +28,7 @@ impl Harness {
         Harness { shard, log: Vec::new(), now, responses: BTreeMap::new(), ids: 1_000 }
     }
 
-    pub(super) fn take(&mut self, outcome: Outcome<Record, Answer>) {
+    pub(super) fn take(&mut self, outcome: Outcome<Record, TxnResponse>) {
         for record in outcome.records {
             self.log.push(record.clone());
             assert!(self.shard.apply(record, self.now).is_empty());
@@ -36,7 +36,7 @@ impl Harness {
         self.responses.extend(outcome.replies.into_iter().map(|reply| (reply.to, reply.answer)));
     }
 
-    pub(super) fn send(&mut self, command: Command) -> Answer {
+    pub(super) fn send(&mut self, command: Command) -> TxnResponse {
         let to = Token(u64::try_from(self.log.len()).unwrap());
         let outcome = self.shard.handle(to, command, self.now);
         self.take(outcome);
@@ -47,8 +47,8 @@ impl Harness {
         let mut init = Init { id: ID.into(), timeout_ms: 60_000, expected, unused: None };
         loop {
             match self.send(Command::Init(init.clone())) {
-                Answer::NeedsProducerId => init.unused = Some(self.unused_id()),
-                Answer::Producer(producer) => return producer,
+                TxnResponse::NeedsProducerId => init.unused = Some(self.unused_id()),
+                TxnResponse::Producer(producer) => return producer,
                 other => panic!("{other:?}"),
             }
         }
@@ -57,7 +57,7 @@ impl Harness {
     pub(super) fn add(&mut self, producer: Producer, partition: i32, level: Level) -> ErrorCode {
         let partitions = vec![("orders".into(), partition)];
         match self.send(Command::AddPartitions(AddPartitions { id: ID.into(), producer, partitions, level })) {
-            Answer::Done(code) => code,
+            TxnResponse::Done(code) => code,
             other => panic!("{other:?}"),
         }
     }
@@ -66,8 +66,8 @@ impl Harness {
         let mut end = End { id: ID.into(), producer, ending, level, unused: None };
         loop {
             match self.send(Command::End(end.clone())) {
-                Answer::NeedsProducerId => end.unused = Some(self.unused_id()),
-                Answer::Producer(producer) => return producer,
+                TxnResponse::NeedsProducerId => end.unused = Some(self.unused_id()),
+                TxnResponse::Producer(producer) => return producer,
                 other => panic!("{other:?}"),
             }
         }
@@ -87,7 +87,7 @@ impl Harness {
             let producer = transaction.producer;
             let partitions = transaction.partitions.iter().map(|(_, partition)| *partition).collect();
             marks.push((producer, transaction.status.marking().unwrap(), partitions));
-            assert_eq!(self.send(Command::Marked { id, producer }), Answer::Done(ErrorCode::None));
+            assert_eq!(self.send(Command::Marked { id, producer }), TxnResponse::Done(ErrorCode::None));
         }
         marks
     }
@@ -237,7 +237,7 @@ fn new_epoch_must_retry_until_the_markers_are_written() {
         let retry = ErrorCode::ConcurrentTransactions;
         let verify = Verify { id: ID.into(), producer: next, partitions: vec![("orders".into(), 0)] };
         assert_eq!(harness.add(next, 0, TV2), retry, "epoch {epoch}");
-        assert_eq!(harness.send(Command::Verify(verify)), Answer::Verified(vec![retry]));
+        assert_eq!(harness.send(Command::Verify(verify)), TxnResponse::Verified(vec![retry]));
         assert_eq!(harness.end(next, Ending::Abort, TV2), Err(retry));
         assert_eq!(harness.init(Some(next)), Err(retry));
         assert_eq!(harness.end(before, Ending::Commit, TV2), Err(retry));
@@ -293,9 +293,9 @@ fn verifies_partitions_of_a_transaction() {
     let verify = |producer| Command::Verify(Verify { id: ID.into(), producer, partitions: partitions.clone() });
     assert_eq!(
         harness.send(verify(producer)),
-        Answer::Verified(vec![ErrorCode::None, ErrorCode::TransactionAbortable])
+        TxnResponse::Verified(vec![ErrorCode::None, ErrorCode::TransactionAbortable])
     );
-    assert_eq!(harness.send(verify(at(1_001, 9))), Answer::Verified(vec![ErrorCode::ProducerFenced; 2]));
+    assert_eq!(harness.send(verify(at(1_001, 9))), TxnResponse::Verified(vec![ErrorCode::ProducerFenced; 2]));
 }
 
 #[test]
@@ -308,7 +308,7 @@ fn pending_write_blocks_transitions_and_failed_write_has_no_effect() {
     assert_eq!(harness.init(None), Err(ErrorCode::ConcurrentTransactions));
     let failed = harness.shard.write_failed(held.records, held.replies, ErrorCode::NotEnoughReplicas, harness.now);
     harness.take(failed);
-    assert_eq!(harness.responses.remove(&Token(900)), Some(Answer::Done(ErrorCode::CoordinatorNotAvailable)));
+    assert_eq!(harness.responses.remove(&Token(900)), Some(TxnResponse::Done(ErrorCode::CoordinatorNotAvailable)));
     assert_eq!(harness.shard.transaction(ID).unwrap().status, Status::Empty);
     assert_eq!(harness.add(producer, 0, TV2), ErrorCode::None);
 }
@@ -318,6 +318,6 @@ fn rejects_invalid_timeouts() {
     let mut harness = Harness::new();
     for timeout_ms in [0, -1, 900_001] {
         let init = Init { id: ID.into(), timeout_ms, expected: None, unused: None };
-        assert_eq!(harness.send(Command::Init(init)), Answer::Producer(Err(ErrorCode::InvalidTransactionTimeout)));
+        assert_eq!(harness.send(Command::Init(init)), TxnResponse::Producer(Err(ErrorCode::InvalidTransactionTimeout)));
     }
 }

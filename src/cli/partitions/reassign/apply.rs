@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use crate::connect::Connect;
 use crate::error::{CliError, Exit};
-use crate::output::{Output, say};
+use crate::output::{Output, print_out};
 use crate::partitions::execute::{self, ExecuteArgs};
 use logbus_ops::reassign::apply;
 
@@ -34,7 +34,7 @@ impl Args {
         if self.dry_run {
             execute::show(&plan, &self.output)?;
             if !plan.moves.is_empty() && self.output.is_table() {
-                say("Nothing was changed: leave out --dry-run to start the reassignment.\n")?;
+                print_out("Nothing was changed: leave out --dry-run to start the reassignment.\n")?;
             }
             return Ok(Exit::Done);
         }

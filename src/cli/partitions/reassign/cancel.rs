@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use crate::connect::Connect;
 use crate::error::{CliError, Exit};
-use crate::output::say;
+use crate::output::print_out;
 use crate::partitions::execute;
 use logbus_client::At;
 use logbus_ops::reassign::{apply, name, requests};
@@ -44,24 +44,24 @@ impl Args {
         if !self.yes {
             let moving = self.connect.run(|cluster| async move { requests::moving(&cluster, only.as_ref()).await })?;
             for at in moving.keys() {
-                say(&format!("would cancel the reassignment of {}\n", name(at)))?;
+                print_out(&format!("would cancel the reassignment of {}\n", name(at)))?;
             }
             let rest = if moving.is_empty() {
                 "No reassignment is in progress.\n"
             } else {
                 "Nothing was changed: add --yes to cancel.\n"
             };
-            say(rest)?;
+            print_out(rest)?;
             return Ok(Exit::Done);
         }
         let (cancelled, cleared) = self
             .connect
             .run(|cluster| async move { apply::cancel(&cluster, only.as_ref(), prior_throttles.as_ref()).await })?;
         for at in &cancelled {
-            say(&format!("cancelled the reassignment of {}\n", name(at)))?;
+            print_out(&format!("cancelled the reassignment of {}\n", name(at)))?;
         }
         if cancelled.is_empty() {
-            say("No reassignment is in progress.\n")?;
+            print_out("No reassignment is in progress.\n")?;
         }
         execute::print_cleared(&cleared);
         Ok(Exit::Done)

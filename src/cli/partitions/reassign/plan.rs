@@ -6,7 +6,7 @@ use clap::ArgGroup;
 
 use crate::connect::Connect;
 use crate::error::{CliError, Exit};
-use crate::output::{Output, say};
+use crate::output::{Output, print_out};
 use crate::partitions::execute;
 use logbus_client::Cluster;
 use logbus_model::SuggestedCommand;
@@ -74,7 +74,7 @@ impl Args {
         execute::warn_min_isr(&self.connect, &plan)?;
         let text = format!("{}\n", file::format(&plan.target(), &LogDirs::new()));
         match self.out.as_deref() {
-            Some(path) if path == Path::new("-") => say(&text)?,
+            Some(path) if path == Path::new("-") => print_out(&text)?,
             Some(path) => {
                 execute::show(&plan, &self.output)?;
                 std::fs::write(path, text).map_err(|e| CliError::file("write", path, &e))?;

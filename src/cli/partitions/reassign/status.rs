@@ -8,7 +8,7 @@ use serde::Serialize;
 use crate::connect::Connect;
 use crate::display;
 use crate::error::{CliError, Exit};
-use crate::output::{Listing, say};
+use crate::output::{Listing, print_out};
 use crate::partitions::execute;
 use crate::style::Style;
 use crate::table::Table;
@@ -67,7 +67,7 @@ impl Args {
         };
         execute::print_cleared(&cleared);
         if progress.partitions.is_empty() && self.output.is_table() {
-            say("No reassignment is in progress.\n")?;
+            print_out("No reassignment is in progress.\n")?;
             return Ok(Exit::Done);
         }
         let names = || progress.partitions.iter().map(|p| format!("{}-{}", p.topic, p.partition)).collect();
@@ -77,7 +77,7 @@ impl Args {
                 left.map_or_else(|| "time left unknown".to_owned(), |left| format!("{} left", display::duration(left)));
             let bytes = |n: u64| display::size(i64::try_from(n).unwrap_or(i64::MAX));
             let (done, total) = (bytes(shown.done_bytes), bytes(shown.total_bytes));
-            say(&format!("{done} of {total}, {}/s, {time}\n", display::size(rate as i64)))?;
+            print_out(&format!("{done} of {total}, {}/s, {time}\n", display::size(rate as i64)))?;
         }
         Ok(Exit::Done)
     }

@@ -152,13 +152,13 @@ async fn retries_only_transient_errors() {
 
 #[tokio::test]
 async fn reports_invalid_responses_and_connection_errors() {
-    for (answer, message) in [
+    for (response, message) in [
         ((200, "<html>".to_owned()), "did not contain a valid JWT: invalid JSON"),
         (token_response("opaque"), "the returned token is invalid: Malformed JWT provided"),
         (token_response(&format!("e30.{}.AA", base64_url(br#"{"sub":"a"}"#))), "exp value must be non-null"),
         ((200, format!("{{\"x\":\"{}\"}}", "x".repeat(2 << 20))), "length limit exceeded"),
     ] {
-        let (port, _) = provider(vec![answer]);
+        let (port, _) = provider(vec![response]);
         let why = endpoint(port, &[("sasl.login.retry.backoff.max.ms", "1")]).token(Duration::MAX).await.unwrap_err();
         assert!(why.contains(message), "{why}");
     }

@@ -19,7 +19,7 @@ fn consumer(implicit: bool) -> ShareConsumer {
 }
 
 /// Returns a response with records at offsets 0 and 1, and a gap at 2.
-fn answer() -> ShareFetchResponse {
+fn fetch_response() -> ShareFetchResponse {
     let mut builder = BatchBuilder::new(BuilderOptions::default());
     for _ in 0..2 {
         builder.append(&RecordToWrite { value: Some(b"v"), ..Default::default() });
@@ -36,7 +36,7 @@ fn answer() -> ShareFetchResponse {
 #[test]
 fn implicit_mode_accepts_remaining_records_and_acknowledges_gaps() {
     let mut consumer = consumer(true);
-    consumer.handle_fetch_response((1, BTreeMap::new(), Ok(answer()))).unwrap();
+    consumer.handle_fetch_response((1, BTreeMap::new(), Ok(fetch_response()))).unwrap();
     assert_eq!(consumer.take_ready().unwrap().len(), 1);
     assert!(consumer.acknowledge("t", 0, 1, Acknowledge::Reject));
     assert!(!consumer.acknowledge("t", 0, 1, Acknowledge::Accept), "the record is already acknowledged");
@@ -49,7 +49,7 @@ fn implicit_mode_accepts_remaining_records_and_acknowledges_gaps() {
 #[test]
 fn explicit_mode_accepts_nothing_automatically() {
     let mut consumer = consumer(false);
-    consumer.handle_fetch_response((1, BTreeMap::new(), Ok(answer()))).unwrap();
+    consumer.handle_fetch_response((1, BTreeMap::new(), Ok(fetch_response()))).unwrap();
     consumer.take_ready().unwrap();
     consumer.accept_implicitly();
     assert_eq!(consumer.sessions[&1].pending_acks[&(T, 0)], Acknowledgements::from([(2, Acknowledge::Gap)]));
@@ -69,13 +69,13 @@ fn a_lost_session_fails_its_acknowledgements() {
 #[tokio::test]
 async fn a_member_survives_coordinator_loss() {
     let mut heartbeats = 0;
-    let cluster = scripted::cluster(move |asked| {
-        (asked.key == ApiKey::ShareGroupHeartbeat).then(|| heartbeats += 1)?;
+    let cluster = scripted::cluster(move |requested| {
+        (requested.key == ApiKey::ShareGroupHeartbeat).then(|| heartbeats += 1)?;
         let refused = ErrorCode::GroupAuthorizationFailed.code();
         match heartbeats {
-            1 => asked.answer(&ShareGroupHeartbeatResponse { member_epoch: 1, ..Default::default() }),
+            1 => requested.answer(&ShareGroupHeartbeatResponse { member_epoch: 1, ..Default::default() }),
             2..20 => None,
-            _ => asked.answer(&ShareGroupHeartbeatResponse { error_code: refused, ..Default::default() }),
+            _ => requested.answer(&ShareGroupHeartbeatResponse { error_code: refused, ..Default::default() }),
         }
     });
     let mut consumer = ShareConsumer::subscribe(cluster.await, consumer(true).config, vec!["t".into()]);

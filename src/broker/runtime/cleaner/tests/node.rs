@@ -23,7 +23,7 @@ use logbus_state::metadata::MetadataImage;
 use logbus_state::moves::Destination;
 use logbus_state::partition::{Assignment, Isolation, ReplicaEligibility};
 use logbus_state::produce::TransactionTerms;
-use logbus_state::replication::FetchAnswer;
+use logbus_state::replication::FetchOutcome;
 use logbus_wire::batch::{
     BatchBuilder, BuilderOptions, EndTxnMarker, RecordToWrite, RecordsIter, batches, end_txn_batch,
 };
@@ -259,7 +259,7 @@ impl Node {
         };
         self.assign(&in_epoch(BrokerId(2), epoch + 1));
         let diverging = Some((LeaderEpoch::NONE, offset));
-        let outcome = FetchAnswer { error: ErrorCode::None, diverging };
+        let outcome = FetchOutcome { error: ErrorCode::None, diverging };
         self.apply_response(&LeaderResponse {
             outcome,
             high_watermark: offset,
@@ -293,7 +293,7 @@ impl Node {
 
     pub(super) fn fetch_once(&self, leader: &Node) {
         let read = leader.serve(self.id.0, self.end());
-        let outcome = FetchAnswer { error: ErrorCode::None, diverging: None };
+        let outcome = FetchOutcome { error: ErrorCode::None, diverging: None };
         let (high_watermark, log_start) = (read.high_watermark, read.log_start);
         self.apply_response(&LeaderResponse { outcome, high_watermark, log_start, records: bytes_of(&read).into() });
     }
@@ -333,8 +333,8 @@ impl Node {
                 return seen;
             }
             for (header, bytes) in batches(&bytes).map(Result::unwrap) {
-                let begun = listed.extract_if(.., |txn| txn.first_offset <= header.last_offset());
-                aborted.extend(begun.map(|txn| txn.producer_id));
+                let started = listed.extract_if(.., |txn| txn.first_offset <= header.last_offset());
+                aborted.extend(started.map(|txn| txn.producer_id));
                 let mut scratch = Vec::new();
                 for record in RecordsIter::of(&header, bytes, &mut scratch, 1 << 20).unwrap().map(Result::unwrap) {
                     if header.is_control() {

@@ -421,7 +421,7 @@ fn pipelined_appends_from_many_threads_complete_in_order() {
             let produce = |producer: i64| {
                 let mut waiting = std::collections::VecDeque::new();
                 let mut written = Written::new();
-                let answer = |(sequence, produced): (i32, Produced)| match produced {
+                let response = |(sequence, produced): (i32, Produced)| match produced {
                     Produced::Now(appended) => (appended.base_offset.get(), sequence),
                     Produced::Soon(appending) => {
                         (appending.blocking_recv().unwrap().unwrap().base_offset.get(), sequence)
@@ -431,10 +431,10 @@ fn pipelined_appends_from_many_threads_complete_in_order() {
                     let batch = idempotent_batch(producer, sequence, &[b'v'; 100]);
                     waiting.push_back((sequence, t.partition.produce(batch, Acks::Leader, 9, NOW).unwrap()));
                     if waiting.len() == IN_FLIGHT {
-                        written.extend(waiting.pop_front().map(answer));
+                        written.extend(waiting.pop_front().map(response));
                     }
                 }
-                written.extend(waiting.into_iter().map(answer));
+                written.extend(waiting.into_iter().map(response));
                 written
             };
             let threads: Vec<_> = (0..THREADS).map(|n| scope.spawn(move || produce(n))).collect();

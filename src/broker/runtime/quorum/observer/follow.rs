@@ -84,8 +84,8 @@ enum FollowError {
 }
 
 impl From<LogError> for FollowError {
-    fn from(fault: LogError) -> FollowError {
-        FollowError::Local(fault)
+    fn from(error: LogError) -> FollowError {
+        FollowError::Local(error)
     }
 }
 
@@ -161,8 +161,8 @@ impl Follower {
                     self.forget_leader();
                     tokio::time::sleep(RETRY_BACKOFF).await;
                 }
-                Err(FollowError::Local(fault)) => {
-                    self.failure.send_replace(Some(format!("the local metadata log failed: {fault}")));
+                Err(FollowError::Local(error)) => {
+                    self.failure.send_replace(Some(format!("the local metadata log failed: {error}")));
                     return;
                 }
             }

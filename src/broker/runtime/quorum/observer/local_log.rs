@@ -155,7 +155,7 @@ impl LocalLog {
         }
         let appended = self.log.append_as_follower(&new, TimestampMs::now());
         appended.map(drop).map_err(|e| match e {
-            AppendError::Log(fault) => fault,
+            AppendError::Log(error) => error,
             other => invalid(&other),
         })
     }
@@ -207,7 +207,7 @@ impl LocalLog {
         let slice = match self.log.read(self.applied, APPLY_BYTES, self.high_watermark, true) {
             Ok(Some(slice)) => slice,
             Ok(None) => return Ok(Vec::new()),
-            Err(ReadError::Log(fault)) => return Err(fault),
+            Err(ReadError::Log(error)) => return Err(error),
             Err(e @ ReadError::OutOfRange { .. }) => return Err(corrupt(&self.dir, e)),
         };
         let mut raw = vec![0; slice.len];
@@ -304,7 +304,7 @@ impl LocalLog {
         })?;
         logbus_log::files::sync_dir(&self.dir)?;
         let loaded = load(&path, Some(name)).map_err(|e| match e {
-            QuorumError::Log(fault) => fault,
+            QuorumError::Log(error) => error,
             other => corrupt(&self.dir, other),
         })?;
         self.members = effective_voters(loaded.membership, &self.static_voters);

@@ -81,7 +81,7 @@ impl Writer {
 
     fn attempt(&mut self, job: impl FnOnce(&mut Writer) -> Result<(), LogError>) -> io::Result<()> {
         if self.failure.is_none() {
-            self.failure = job(self).err().map(|fault| fault.to_string());
+            self.failure = job(self).err().map(|error| error.to_string());
         }
         self.failure.as_ref().map_or(Ok(()), |failure| Err(io_error(failure)))
     }
@@ -95,15 +95,15 @@ impl Writer {
         let mut attempts = 0;
         loop {
             match write(self) {
-                Err(fault) if fault.is_full() && attempts < max_attempts => {
+                Err(error) if error.is_full() && attempts < max_attempts => {
                     if self.shared.dir.parent().is_some_and(spend_reserve) {
                         continue;
                     }
                     if self.shared.closing.load(Ordering::Acquire) {
-                        return Err(fault);
+                        return Err(error);
                     }
                     if attempts == 0 {
-                        tracing::warn!("waiting for free disk space to write the metadata log: {fault}");
+                        tracing::warn!("waiting for free disk space to write the metadata log: {error}");
                     }
                     attempts += 1;
                     self.sync();
@@ -131,7 +131,7 @@ impl Writer {
             let rest = &parsed[parsed.partition_point(|batch| batch.header.next_offset() <= inner.end())..];
             match inner.log.append_as_follower(rest, TimestampMs::now()) {
                 Ok(_) => Ok(()),
-                Err(AppendError::Log(fault)) => Err(fault),
+                Err(AppendError::Log(error)) => Err(error),
                 Err(other) => Err(corrupt(other.to_string())),
             }
         })?;

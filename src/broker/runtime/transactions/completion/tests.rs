@@ -60,7 +60,9 @@ impl Committing {
         until(|| engine.shard(ID).is_ok()).await;
         let shard = engine.shard(ID).unwrap();
         let init = Init { id: ID.into(), timeout_ms: 600_000, expected: None, unused: Some(ProducerId(7)) };
-        let Ok(Answer::Producer(Ok(producer))) = shard.submit(Command::Init(init)).await else { panic!("no producer") };
+        let Ok(TxnResponse::Producer(Ok(producer))) = shard.submit(Command::Init(init)).await else {
+            panic!("no producer")
+        };
         let (partitions, level) = (vec![("t".into(), 0), ("t".into(), 1)], Level(1));
         let add = AddPartitions { id: ID.into(), producer, partitions, level };
         shard.submit(Command::AddPartitions(add)).await.unwrap();

@@ -49,7 +49,7 @@ fn a_commit_that_cannot_be_written_changes_nothing() {
     ] {
         let to = w.send(Command::Commit(commit_request("", -1, "t", 2)));
         w.fail_next(log);
-        assert_eq!(w.responses[&to], Answer::Commit(vec![client]));
+        assert_eq!(w.responses[&to], GroupResponse::Commit(vec![client]));
     }
     assert_eq!(w.committed("t"), Some(1));
 }
@@ -62,7 +62,7 @@ fn oversized_metadata_fails_only_its_partition() {
     (big.metadata, big.partition) = ("notes".into(), 1);
     commit.offsets.push(big);
     let to = w.send(Command::Commit(commit));
-    assert_eq!(w.responses[&to], Answer::Commit(vec![ErrorCode::None, ErrorCode::OffsetMetadataTooLarge]));
+    assert_eq!(w.responses[&to], GroupResponse::Commit(vec![ErrorCode::None, ErrorCode::OffsetMetadataTooLarge]));
 }
 
 #[test]
@@ -79,7 +79,7 @@ fn delete_offset(w: &mut Harness, topic: &str) -> Result<Vec<ErrorCode>, ErrorCo
     let partitions = vec![(Arc::from(topic), 0)];
     let to = w.send(Command::DeleteOffsets(DeleteOffsets { group: GROUP.into(), partitions }));
     match &w.responses[&to] {
-        Answer::DeleteOffsets(answer) => answer.clone(),
+        GroupResponse::DeleteOffsets(response) => response.clone(),
         other => panic!("{other:?}"),
     }
 }
@@ -233,7 +233,7 @@ fn describe_omits_metadata_unless_stable() {
 fn commit_in_transaction(w: &mut Harness, producer: i64, offset: i64) {
     let mut out =
         w.shard.handle(Token(u64::MAX), Command::CommitInTransaction(commit_request("", -1, "t", offset)), w.now);
-    assert_eq!(out.replies.pop().unwrap().answer, Answer::Commit(vec![ErrorCode::None]));
+    assert_eq!(out.replies.pop().unwrap().answer, GroupResponse::Commit(vec![ErrorCode::None]));
     for record in out.records {
         assert!(w.shard.apply_in_transaction(ProducerId(producer), record, w.now).is_empty());
     }

@@ -18,9 +18,9 @@ pub(super) fn static_group() -> Harness {
 fn static_member_restarts_without_rebalance() {
     let mut w = static_group();
     let join = w.join(static_join_request("j", "2"));
-    let answer = w.joined(join);
-    assert_eq!((answer.generation, &*answer.member_id, &*answer.leader), (1, "j-2", "i-1"));
-    assert_eq!((answer.skip_assignment, answer.members.len()), (false, 0));
+    let response = w.joined(join);
+    assert_eq!((response.generation, &*response.member_id, &*response.leader), (1, "j-2", "i-1"));
+    assert_eq!((response.skip_assignment, response.members.len()), (false, 0));
     assert_eq!(w.state(), GroupState::Stable);
     let sync = w.sync("j-2", 1, &[]);
     assert_eq!(w.synced(sync).assignment, "J");
@@ -32,16 +32,16 @@ fn static_member_restarts_without_rebalance() {
 fn restarted_static_leader_skips_the_assignment() {
     let mut w = static_group();
     let join = w.join(static_join_request("i", "2"));
-    let answer = w.joined(join);
-    assert_eq!((&*answer.leader, answer.skip_assignment, answer.members.len()), ("i-2", true, 2));
+    let response = w.joined(join);
+    assert_eq!((&*response.leader, response.skip_assignment, response.members.len()), ("i-2", true, 2));
 }
 
 #[test]
 fn static_leader_without_skip_support_gets_the_old_leader_id() {
     let mut w = static_group();
     let join = w.join(Join { supports_skip_assignment: false, ..static_join_request("i", "2") });
-    let answer = w.joined(join);
-    assert_eq!((&*answer.leader, &*answer.member_id, answer.members.len()), ("i-1", "i-2", 0));
+    let response = w.joined(join);
+    assert_eq!((&*response.leader, &*response.member_id, response.members.len()), ("i-1", "i-2", 0));
 }
 
 #[test]

@@ -62,8 +62,8 @@ impl MemLog {
     }
 
     /// Serves a fetch as a leader, returning records, an error or a diverging epoch.
-    fn serve(&self, position: &Position) -> (FetchAnswer, &[(i32, u32)]) {
-        let response = |error, diverging| FetchAnswer { error, diverging };
+    fn serve(&self, position: &Position) -> (FetchOutcome, &[(i32, u32)]) {
+        let response = |error, diverging| FetchOutcome { error, diverging };
         if position.last_epoch != LeaderEpoch::NONE {
             let (epoch, end) = self.end_offset_for_epoch(position.last_epoch);
             if epoch == LeaderEpoch::NONE {
@@ -140,7 +140,7 @@ impl TestFollower {
             None => return false,
             Some(Want::Records(position)) => {
                 let (response, records) = leader.serve(&position);
-                (self.state.answered(&position, &response, &self.log, now, BACKOFF), records)
+                (self.state.on_response(&position, &response, &self.log, now, BACKOFF), records)
             }
             Some(Want::LeaderEnd(epoch)) => {
                 (self.state.located(epoch, Ok(leader.end()), &self.log, now, BACKOFF), &[][..])
@@ -245,19 +245,19 @@ fn lists_offsets_if_the_leader_knows_no_epoch() {
 fn ignores_response_for_a_stale_position() {
     let log = MemLog::from_records(&[(0, 0)]);
     let mut state = FollowerState::new(LeaderEpoch(2), &log);
-    let good = FetchAnswer { error: ErrorCode::None, diverging: None };
+    let good = FetchOutcome { error: ErrorCode::None, diverging: None };
     let here = state.position();
     for sent in [
         Position { leader_epoch: LeaderEpoch(1), ..here },
         Position { offset: Offset(0), ..here },
         Position { last_epoch: LeaderEpoch(1), ..here },
     ] {
-        assert_eq!(state.answered(&sent, &good, &log, NOW, BACKOFF), Action::Nothing, "{sent:?}");
+        assert_eq!(state.on_response(&sent, &good, &log, NOW, BACKOFF), Action::Nothing, "{sent:?}");
     }
-    assert_eq!(state.answered(&here, &good, &log, NOW, BACKOFF), Action::Append);
+    assert_eq!(state.on_response(&here, &good, &log, NOW, BACKOFF), Action::Append);
     state.delay(NOW, BACKOFF);
     assert_eq!(
-        state.answered(&here, &good, &log, NOW, BACKOFF),
+        state.on_response(&here, &good, &log, NOW, BACKOFF),
         Action::Nothing,
         "the response arrived after the timeout"
     );
@@ -265,8 +265,8 @@ fn ignores_response_for_a_stale_position() {
 
 fn respond_with_error(state: &mut FollowerState, error: ErrorCode, now: TimestampMs) {
     let here = state.position();
-    let response = FetchAnswer { error, diverging: None };
-    assert_eq!(state.answered(&here, &response, &MemLog::default(), now, BACKOFF), Action::Nothing);
+    let response = FetchOutcome { error, diverging: None };
+    assert_eq!(state.on_response(&here, &response, &MemLog::default(), now, BACKOFF), Action::Nothing);
 }
 
 #[test]
@@ -317,8 +317,8 @@ fn batches_from_a_later_epoch_do_not_hide_divergence() {
     let mut b = TestFollower::new(1, MemLog::from_records(&[(0, 0), (1, 1)]));
     let c = MemLog::from_records(&[(0, 0), (2, 12), (2, 13), (2, 14)]);
     let Some(Want::Records(position)) = b.state.wants(NOW) else { panic!("expected a fetch") };
-    let good = FetchAnswer { error: ErrorCode::None, diverging: None };
-    let action = b.state.answered(&position, &good, &b.log, NOW, BACKOFF);
+    let good = FetchOutcome { error: ErrorCode::None, diverging: None };
+    let action = b.state.on_response(&position, &good, &b.log, NOW, BACKOFF);
     let read_late = &c.records[2..];
     let taken = b.state.appendable_batches(read_late.iter().map(|(epoch, _)| LeaderEpoch(*epoch)));
     b.apply(action, &read_late[..taken]);

@@ -11,7 +11,7 @@ use super::samples::Snapshot;
 
 /// The current state and recent history of a cluster.
 #[derive(Clone, Debug)]
-pub struct Picture {
+pub struct ClusterSnapshot {
     /// The latest data of every part.
     pub snapshot: Snapshot,
     /// The last success and the current failure of each part.
@@ -26,9 +26,9 @@ pub struct Picture {
     pub interval: Duration,
 }
 
-impl Default for Picture {
-    fn default() -> Picture {
-        Picture {
+impl Default for ClusterSnapshot {
+    fn default() -> ClusterSnapshot {
+        ClusterSnapshot {
             snapshot: Snapshot::default(),
             seen: PollStatus::default(),
             history: History::default(),
@@ -39,21 +39,21 @@ impl Default for Picture {
     }
 }
 
-impl Picture {
+impl ClusterSnapshot {
     /// Applies the result of a poll.
-    pub fn take(&mut self, looked: PollResult) {
-        let (part, at, succeeded) = (looked.part, looked.at, looked.answer.is_ok());
-        self.update_snapshot(looked);
+    pub fn take(&mut self, polled: PollResult) {
+        let (part, at, succeeded) = (polled.part, polled.at, polled.answer.is_ok());
+        self.update_snapshot(polled);
         if succeeded { self.update_history(part, at) } else { self.mark_gap(part) }
     }
 
     /// Applies the result of a poll without updating the history.
-    pub(super) fn update_snapshot(&mut self, looked: PollResult) {
-        self.now = self.now.max(looked.at);
-        self.seen.note(&looked);
-        let PollResult { begun, at, answer, .. } = looked;
-        if let Ok(look) = answer {
-            let before = self.snapshot.merge(look, begun);
+    pub(super) fn update_snapshot(&mut self, polled: PollResult) {
+        self.now = self.now.max(polled.at);
+        self.seen.note(&polled);
+        let PollResult { begun: started, at, answer: response, .. } = polled;
+        if let Ok(look) = response {
+            let before = self.snapshot.merge(look, started);
             events::record(&mut self.incidents, &before, &self.snapshot, at);
         }
     }

@@ -27,7 +27,7 @@ use logbus_model::TimestampMs;
 use logbus_watch::document::{self, Document};
 use logbus_watch::parts::Part;
 use logbus_watch::poller::{now_ms, poll_forever};
-use logbus_watch::{ClusterSource, Picture};
+use logbus_watch::{ClusterSnapshot, ClusterSource};
 
 /// The poll interval.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -39,7 +39,7 @@ const FIRST_POLL_TIMEOUT: Duration = Duration::from_secs(2);
 /// Polls the cluster on demand and publishes snapshots.
 pub(super) struct ClusterWatcher {
     cluster: Cluster,
-    picture: watch::Sender<Picture>,
+    snapshot: watch::Sender<ClusterSnapshot>,
     interval: watch::Sender<Duration>,
     last_request: Mutex<Instant>,
     pollers: Mutex<JoinSet<()>>,
@@ -51,7 +51,7 @@ impl ClusterWatcher {
     pub(super) fn new(cluster: Cluster) -> ClusterWatcher {
         ClusterWatcher {
             cluster,
-            picture: watch::Sender::new(Picture::default()),
+            snapshot: watch::Sender::new(ClusterSnapshot::default()),
             interval: watch::Sender::new(INTERVAL),
             last_request: Mutex::new(Instant::now()),
             pollers: Mutex::default(),
@@ -70,18 +70,18 @@ impl ClusterWatcher {
     }
 
     /// Starts polling if necessary, and returns a receiver of snapshots once the first one has data.
-    async fn subscribe(self: &Arc<Self>) -> watch::Receiver<Picture> {
+    async fn subscribe(self: &Arc<Self>) -> watch::Receiver<ClusterSnapshot> {
         *self.last_request.lock() = Instant::now();
         self.start_polling();
-        let mut seen = self.picture.subscribe();
-        let is_known = |picture: &Picture| {
+        let mut seen = self.snapshot.subscribe();
+        let is_known = |snapshot: &ClusterSnapshot| {
             let needed = [Part::Brokers, Part::Partitions, Part::Groups];
-            needed.iter().all(|part| picture.seen.last(*part).or(failing_since(picture, *part)).is_some())
+            needed.iter().all(|part| snapshot.seen.last(*part).or(failing_since(snapshot, *part)).is_some())
         };
         // Do not wait indefinitely for unresponsive nodes: the response lists what is missing.
         let _ = tokio::time::timeout(FIRST_POLL_TIMEOUT, seen.wait_for(is_known)).await;
-        self.picture.send_if_modified(|picture| {
-            picture.now = picture.now.max(now_ms());
+        self.snapshot.send_if_modified(|snapshot| {
+            snapshot.now = snapshot.now.max(now_ms());
             false
         });
         seen
@@ -93,13 +93,13 @@ impl ClusterWatcher {
         if !pollers.is_empty() {
             return;
         }
-        self.picture.send_replace(Picture { interval: INTERVAL, ..Picture::default() });
+        self.snapshot.send_replace(ClusterSnapshot { interval: INTERVAL, ..ClusterSnapshot::default() });
         let source = Arc::new(ClusterSource::new(&self.cluster));
         for part in Part::ALL {
             let watching = Arc::downgrade(self);
             let publish = move |polled| {
                 let Some(watching) = Weak::upgrade(&watching) else { return false };
-                watching.picture.send_modify(|picture| picture.take(polled));
+                watching.snapshot.send_modify(|snapshot| snapshot.take(polled));
                 watching.last_request.lock().elapsed() < IDLE_TIMEOUT
             };
             pollers.spawn(poll_forever(Arc::clone(&source), part, self.interval.subscribe(), publish));
@@ -107,8 +107,8 @@ impl ClusterWatcher {
     }
 }
 
-fn failing_since(picture: &Picture, part: Part) -> Option<i64> {
-    picture.seen.failing(part).map(|since| since.at)
+fn failing_since(snapshot: &ClusterSnapshot, part: Part) -> Option<i64> {
+    snapshot.seen.failing(part).map(|since| since.at)
 }
 
 /// Returns the cluster snapshot that `top` shows: current problems, brokers, topics, groups and their lag, and recent
@@ -164,7 +164,7 @@ async fn sleep_until_deadline(deadline: Option<tokio::time::Instant>) {
 /// The state of one event stream.
 struct EventStream {
     watcher: Arc<ClusterWatcher>,
-    snapshots: watch::Receiver<Picture>,
+    snapshots: watch::Receiver<ClusterSnapshot>,
     /// Timestamp of the last event sent. Events from the same poll are sent together.
     last: i64,
     /// The deadline of the stream.
@@ -193,12 +193,12 @@ impl EventStream {
     }
 
     fn collect(&mut self) {
-        let picture = self.snapshots.borrow_and_update();
-        let new_incidents = picture.incidents.iter().rev().take_while(|incident| incident.at > self.last);
+        let snapshot = self.snapshots.borrow_and_update();
+        let new_incidents = snapshot.incidents.iter().rev().take_while(|incident| incident.at > self.last);
         let events = new_incidents.filter_map(|incident| {
             Event::default().id(incident.at.to_string()).json_data(document::Event::from(incident)).ok()
         });
         self.pending = events.collect();
-        self.last = picture.incidents.back().map_or(self.last, |newest| newest.at.max(self.last));
+        self.last = snapshot.incidents.back().map_or(self.last, |newest| newest.at.max(self.last));
     }
 }
