@@ -172,6 +172,7 @@ fn bombs_of_every_codec_are_rejected_within_64_mib() {
 }
 
 #[test]
+#[ignore = "slow: make test-full"]
 fn batch_just_under_the_limit_is_held_in_memory_only_once() {
     let (broker, client) = broker();
     let mut prefix = record_prefix(44 * MIB as u32);

@@ -286,6 +286,7 @@ fn check(client: &str, read: &[Record], expected: &[String], copies: i64) {
 }
 
 #[test]
+#[ignore = "slow: make test-full"]
 fn flights_round_trip_through_every_client_and_commits_survive_a_restart() {
     let test = "flights through every client";
     let clients = Clients::find(test);
@@ -318,6 +319,7 @@ fn flights_round_trip_through_every_client_and_commits_survive_a_restart() {
 }
 
 #[test]
+#[ignore = "slow: make test-full"]
 fn java_consumer_commits_manually_during_a_cooperative_rebalance() {
     let test = "Java consumer with CooperativeStickyAssignor";
     let clients = Clients::find(test);
@@ -332,6 +334,7 @@ fn java_consumer_commits_manually_during_a_cooperative_rebalance() {
 }
 
 #[test]
+#[ignore = "slow: make test-full"]
 fn java_auto_sync_and_async_commits_all_reach_the_end_offset() {
     let test = "Java commit modes";
     let clients = Clients::find(test);

@@ -10,6 +10,7 @@ use logbus::model::Properties;
 use crate::support::apache_kafka::{ApacheKafka, program};
 
 #[test]
+#[ignore = "slow: make test-full"]
 fn configs_are_described_and_validated_as_in_apache_kafka() {
     let directory = tempfile::tempdir().unwrap();
     let more = ["log.retention.hours=100", "log.segment.bytes=4194304", "my.plugin.key=secret", "ssl.key.password=x"];

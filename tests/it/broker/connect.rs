@@ -102,6 +102,7 @@ fn read(broker: &Broker, topic: &str) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "slow: make test-full"]
 fn connect_copies_each_line_once_when_the_source_worker_is_killed() {
     let Some(libs) = class_path("Kafka Connect") else { return };
     let broker = Broker::with(&["group.initial.rebalance.delay.ms=0"]);

@@ -74,6 +74,7 @@ fn read(cluster: &LocalCluster, topic: &str) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "slow: make test-full"]
 fn streams_application_counts_and_joins_exactly_once_when_it_and_a_broker_are_killed() {
     let Some(libs) = class_path("Kafka Streams") else { return };
     let cluster = LocalCluster::start(3, &["group.initial.rebalance.delay.ms=0"]);

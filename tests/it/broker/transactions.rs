@@ -120,6 +120,7 @@ fn end(client: &TestClient, id: &str, producer: &InitProducerIdResponse, committ
 }
 
 #[test]
+#[ignore = "slow: make test-full"]
 fn java_program_copies_each_record_once_when_every_third_transaction_aborts() {
     let Some(libs) = class_path("Java consume-transform-produce") else { return };
     let broker = Broker::with(&["group.initial.rebalance.delay.ms=0"]);

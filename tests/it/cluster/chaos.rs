@@ -1,5 +1,4 @@
-//! Runs `tests/chaos/run.py` for one minute with real clients, injects every kind of fault once, and checks the
-//! verdict.
+//! Runs `tests/chaos/run.py` with real clients and checks its verdict.
 //!
 //! Set `LOGBUS_CHAOS_SEED` to use a seed other than the default, which every change must pass.
 
@@ -12,19 +11,29 @@ use crate::support::harness::{logbus_bin, repository, skip};
 const EXIT_SKIPPED: i32 = 77;
 
 #[test]
+#[ignore = "slow: make test-full"]
 fn a_minute_of_faults_loses_duplicates_and_reorders_no_record() {
+    run_chaos(&["--minutes", "1", "--partitions", "10"]);
+}
+
+#[test]
+fn a_killed_leader_loses_duplicates_and_reorders_no_record() {
+    run_chaos(&["--minutes", "0.05", "--partitions", "2", "--only", "kill -9 leader", "--without-java"]);
+}
+
+fn run_chaos(options: &[&str]) {
     let seed = std::env::var("LOGBUS_CHAOS_SEED").unwrap_or_else(|_| "1".to_owned());
     // The load does not back off on a busy machine, so concurrent test runs would starve each other of CPU.
     let lock_file = File::create(concat!(env!("CARGO_TARGET_TMPDIR"), "/chaos.lock")).unwrap();
     lock_file.lock().unwrap();
     let mut chaos = Command::new("python3");
     chaos.arg(repository().join("tests/chaos/run.py")).arg("--logbus").arg(logbus_bin());
-    chaos.args(["--minutes", "1", "--partitions", "10", "--rate", "25", "--seed", &seed]);
-    let Ok(output) = chaos.stdin(Stdio::null()).output() else { return skip("a minute of chaos", "no python3") };
+    chaos.args(options).args(["--rate", "25", "--seed", &seed]);
+    let Ok(output) = chaos.stdin(Stdio::null()).output() else { return skip("chaos", "no python3") };
     let stdout = String::from_utf8_lossy(&output.stdout);
     let stderr = String::from_utf8_lossy(&output.stderr);
     match output.status.code() {
-        Some(EXIT_SKIPPED) => skip("a minute of chaos", stderr.trim()),
+        Some(EXIT_SKIPPED) => skip("chaos", stderr.trim()),
         Some(0) => assert!(stdout.contains("chaos: green"), "{stdout}{stderr}"),
         code => panic!("exit code {code:?}\n{stdout}{stderr}"),
     }

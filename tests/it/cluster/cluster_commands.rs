@@ -71,6 +71,7 @@ fn quorum(cluster: &LocalCluster) -> (i64, BTreeMap<i64, String>) {
 }
 
 #[test]
+#[ignore = "slow: make test-full"]
 fn a_static_quorum_upgrades_to_a_dynamic_one_and_no_longer_needs_the_voters_config() {
     let cluster = LocalCluster::start(3, &[]);
     cluster.tool("topics create before --partitions 3");

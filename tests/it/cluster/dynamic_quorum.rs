@@ -145,6 +145,7 @@ fn voters(broker: u16) -> String {
 }
 
 #[test]
+#[ignore = "slow: make test-full"]
 fn voters_join_move_and_leave_while_an_observer_follows() {
     let (first, broker, follower) = (free_port(), free_port(), free_port());
     let ports: Vec<u16> = (0..3).map(|_| free_port()).collect();

@@ -27,6 +27,7 @@ fn check_time(took: Duration, limit: Duration) {
 }
 
 #[test]
+#[ignore = "slow: make test-full"]
 fn three_nodes_all_serve_a_topic_and_elect_one_controller() {
     let cluster = LocalCluster::start(3, SESSION);
     assert_eq!(cluster.states(), ["ok", "ok", "ok"]);
@@ -65,6 +66,7 @@ fn writes_resume_without_loss_after_a_leader_is_killed() {
 }
 
 #[test]
+#[ignore = "slow: make test-full"]
 fn a_dead_node_is_fenced_before_its_session_expires_and_can_restart_immediately() {
     // The session timeout is longer than every wait in this test.
     let cluster = LocalCluster::start(3, &["broker.session.timeout.ms=900000"]);
@@ -120,6 +122,7 @@ fn elect_preferred(talk: &TestClient, topic: &str, replicas: [i32; 3]) {
 }
 
 #[test]
+#[ignore = "slow: make test-full"]
 fn controlled_shutdown_moves_leadership_before_the_session_expires() {
     // The session timeout is longer than every wait in this test.
     let cluster = LocalCluster::start(3, &["broker.session.timeout.ms=900000"]);
@@ -161,6 +164,7 @@ fn another_controller_takes_over_after_a_kill() {
 }
 
 #[test]
+#[ignore = "slow: make test-full"]
 fn a_rolling_restart_under_load_causes_no_loss_and_no_error() {
     let cluster = LocalCluster::start(3, &[]);
     cluster.tool("topics create clicks --partitions 3 --replication-factor 3");
@@ -181,6 +185,7 @@ fn a_rolling_restart_under_load_causes_no_loss_and_no_error() {
 }
 
 #[test]
+#[ignore = "slow: make test-full"]
 fn a_wiped_node_restarts_empty_and_catches_up_before_it_leads() {
     let cluster = LocalCluster::start(3, SESSION);
     cluster.tool("topics create clicks --partitions 3 --replication-factor 3");

@@ -11,6 +11,7 @@ use crate::support::local_cluster::LocalCluster;
 use crate::support::test_client::TestClient;
 
 #[test]
+#[ignore = "slow: make test-full"]
 fn a_controller_that_lost_its_majority_reports_since_when_and_logs_once() {
     let cluster = LocalCluster::start(3, &[]);
     let active = cluster.controller();
@@ -18,6 +19,7 @@ fn a_controller_that_lost_its_majority_reports_since_when_and_logs_once() {
 }
 
 #[test]
+#[ignore = "slow: make test-full"]
 fn a_follower_that_lost_the_controller_reports_since_when_and_logs_once() {
     let cluster = LocalCluster::start(3, &[]);
     let active = cluster.controller();

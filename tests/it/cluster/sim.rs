@@ -6,25 +6,33 @@ use logbus::sim::{Fault, Options, run_seed};
 
 use crate::support::harness::{CommandResult, command_result, logbus, run_with_stdin};
 
-/// Number of seeds in every test run.
-const SEEDS: u64 = 200;
 /// Number of faults per seed.
 const STEPS: u64 = 100;
 
 /// Calls `check` for every seed, spread over `threads` threads.
-fn seeds_in_parallel(threads: u64, check: impl Fn(u64) + Sync) {
+fn seeds_in_parallel(seeds: u64, threads: u64, check: impl Fn(u64) + Sync) {
     std::thread::scope(|scope| {
         for first in 0..threads {
             let check = &check;
-            scope.spawn(move || (first..SEEDS).step_by(threads as usize).for_each(check));
+            scope.spawn(move || (first..seeds).step_by(threads as usize).for_each(check));
         }
     });
 }
 
 #[test]
+#[ignore = "slow: make test-full"]
 fn no_seed_loses_duplicates_or_reorders_an_acknowledged_record_and_all_recover() {
+    check_seeds(200);
+}
+
+#[test]
+fn the_first_seeds_inject_every_fault_and_lose_no_record() {
+    check_seeds(16);
+}
+
+fn check_seeds(seeds: u64) {
     let hits = std::sync::Mutex::new(([0u64; Fault::ALL.len()], 0u64, 0u64, 0u64, 0u64));
-    seeds_in_parallel(2, |seed| {
+    seeds_in_parallel(seeds, 2, |seed| {
         let (report, _) = run_seed(Options::new(seed, STEPS));
         assert!(
             report.holds(),
@@ -44,7 +52,7 @@ fn no_seed_loses_duplicates_or_reorders_an_acknowledged_record_and_all_recover()
     });
     let (faults, lost, copied, delayed, batches) = hits.into_inner().unwrap();
     for (fault, count) in Fault::ALL.into_iter().zip(faults) {
-        assert!(count > 0, "no {} in {SEEDS} seeds", fault.name());
+        assert!(count > 0, "no {} in {seeds} seeds", fault.name());
     }
     assert!(lost > 0 && copied > 0 && delayed > 0 && batches > 0, "{lost} {copied} {delayed} {batches}");
 }

@@ -35,6 +35,7 @@ impl Drop for SlowSyncs {
 }
 
 #[test]
+#[ignore = "slow: make test-full"]
 fn slow_syncs_on_every_node_cause_no_election_and_fence_no_broker() {
     let settings = [
         "controller.quorum.election.timeout.ms=3000",

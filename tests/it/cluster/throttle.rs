@@ -48,6 +48,7 @@ fn check_rate(cluster: &LocalCluster, node: i32, topic: &str, from: u64) {
 }
 
 #[test]
+#[ignore = "slow: make test-full"]
 fn a_reassignment_respects_its_throttle_and_restores_the_previous_one() {
     let cluster = LocalCluster::start(3, &[]);
     let assignment = ["1:2"; PARTITIONS].join(",");
@@ -73,6 +74,7 @@ fn a_reassignment_respects_its_throttle_and_restores_the_previous_one() {
 }
 
 #[test]
+#[ignore = "slow: make test-full"]
 fn a_restarted_node_catches_up_no_faster_than_the_broker_throttle() {
     let cluster = LocalCluster::start(3, &[]);
     let assignment = ["1:2:3"; PARTITIONS].join(",");
@@ -91,6 +93,7 @@ fn a_restarted_node_catches_up_no_faster_than_the_broker_throttle() {
 }
 
 #[test]
+#[ignore = "slow: make test-full"]
 fn removing_a_throttle_releases_followers_immediately() {
     let cluster = LocalCluster::start(3, &[]);
     cluster.tool("topics create held --assignment 1:2");

@@ -175,6 +175,7 @@ fn every_command_reports_two_of_three_nodes_down() {
 }
 
 #[test]
+#[ignore = "slow: make test-full"]
 fn every_command_reports_a_lost_controller_while_brokers_serve() {
     let cluster = prepare(LocalCluster::with_options("--nodes 3 --controllers 1", &[]));
     let address = cluster.bootstrap().split(',').next().unwrap().to_owned();
@@ -183,6 +184,7 @@ fn every_command_reports_a_lost_controller_while_brokers_serve() {
 }
 
 #[test]
+#[ignore = "slow: make test-full"]
 fn every_command_names_a_hanging_node() {
     // The node must not be fenced during the test, or the cluster itself would report it.
     let cluster = prepared_cluster(&["broker.session.timeout.ms=600000"]);
@@ -219,6 +221,7 @@ fn forward_slowly(mut from: TcpStream, mut to: TcpStream, delay: Duration) {
 }
 
 #[test]
+#[ignore = "slow: make test-full"]
 fn every_command_names_a_slow_broker() {
     let cluster = prepared_cluster(&["broker.session.timeout.ms=600000"]);
     let slow = (1..=3).find(|id| *id != cluster.controller()).unwrap();

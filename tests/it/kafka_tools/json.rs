@@ -377,6 +377,7 @@ const KAFKA_CASES: &[Case] = &[
 ];
 
 #[test]
+#[ignore = "slow: make test-full"]
 fn features_of_apache_kafka_only_have_json_output_too() {
     let settings = [
         "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",

@@ -138,6 +138,7 @@ fn manifest_acls_are_applied_once_exported_unchanged_and_deleted_only_by_prune()
 }
 
 #[test]
+#[ignore = "slow: make test-full"]
 fn transactions_are_listed_described_and_aborted() {
     let Some(kafka) = kafka("transactions_are_listed_described_and_aborted") else { return };
     run_ok(&kafka, "topics create clicks");

@@ -113,6 +113,7 @@ fn server_stop_fails_when_no_broker_is_running() {
 }
 
 #[test]
+#[ignore = "slow: make test-full"]
 fn consumer_protocol_members_follow_the_coordinators_assignment() {
     let Some(kafka) = ApacheKafka::start("consumer_protocol_members_follow_the_coordinators_assignment") else {
         return;

@@ -38,6 +38,7 @@ users:
 ";
 
 #[test]
+#[ignore = "slow: make test-full"]
 fn a_full_manifest_is_applied_once_and_round_trips_through_export() {
     let Some(kafka) = ApacheKafka::start("a full manifest on Apache Kafka") else { return };
     let dir = tempfile::tempdir().unwrap();
@@ -71,6 +72,7 @@ fn a_full_manifest_is_applied_once_and_round_trips_through_export() {
 }
 
 #[test]
+#[ignore = "slow: make test-full"]
 fn health_wait_reset_copy_and_reports_work_on_apache_kafka() {
     let Some(kafka) = ApacheKafka::start("health_waits_resets_copies_and_reports") else { return };
     done(&kafka, "topics create from -p 3 -r 1");

@@ -65,6 +65,7 @@ fn a_reset_waits_until_its_partitions_have_a_leader() {
 }
 
 #[test]
+#[ignore = "slow: make test-full"]
 fn live_brokers_are_throttled_while_one_hangs() {
     // The hanging broker stays unfenced for the whole test.
     let cluster = LocalCluster::start(3, &["broker.session.timeout.ms=300000"]);

@@ -32,6 +32,7 @@ fn sasl_properties(mechanism: &str, module: &str, user: &str, password: &str) ->
 }
 
 #[test]
+#[ignore = "slow: make test-full"]
 fn every_security_protocol_works_and_failures_are_explained() {
     let directory = tempfile::tempdir().unwrap();
     let [ssl, mutual, sasl, sasl_ssl] = [(); 4].map(|()| free_port());
@@ -221,6 +222,7 @@ fn every_security_protocol_works_and_failures_are_explained() {
 }
 
 #[test]
+#[ignore = "slow: make test-full"]
 fn a_missing_permission_is_named() {
     let sasl = free_port();
     let listeners = format!("PLAINTEXT://127.0.0.1:{{port}},SASL_PLAINTEXT://127.0.0.1:{sasl}");

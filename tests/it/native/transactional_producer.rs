@@ -73,6 +73,7 @@ fn leave_hanging(kafka: &ApacheKafka) {
 }
 
 #[test]
+#[ignore = "slow: make test-full"]
 fn transactions_are_committed_left_open_found_and_aborted() {
     let directory = tempfile::tempdir().unwrap();
     let more = ["transaction.partition.verification.enable=false"];

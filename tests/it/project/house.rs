@@ -1,14 +1,14 @@
-//! What the compiler does not hold about the rooms of `src`: the floors inside the broker, and what pure rooms may not
-//! name. Which room may use which stands in their manifests. Unit-test modules are left out: tests may look around.
+//! Architecture rules that the compiler cannot check. Dependencies between crates are in their manifests. Inline unit
+//! tests are exempt.
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// The floors of the broker, and those that each may import.
-const FLOORS: &[(&str, &[&str])] = &[("runtime", &[]), ("api", &["runtime"]), ("net", &["runtime", "api"])];
+/// The layers of the broker, and those that each may import.
+const LAYERS: &[(&str, &[&str])] = &[("runtime", &[]), ("api", &["runtime"]), ("net", &["runtime", "api"])];
 
-/// What a room may not even name, and why.
+/// Words that must not appear in a crate, and the reason.
 const FORBIDDEN: &[(&str, &[&str], &str)] = &[
     (
         "broker/state",
@@ -19,7 +19,8 @@ const FORBIDDEN: &[(&str, &[&str], &str)] = &[
             "std::thread",
             "SystemTime",
             "Instant::now",
-            "Timestamp::now",
+            "TimestampMs::now",
+            "TimestampMs::steady",
             "Uuid::random",
             "new_v4",
             "Mutex",
@@ -27,7 +28,7 @@ const FORBIDDEN: &[(&str, &[&str], &str)] = &[
             "parking_lot",
             "tracing::",
         ],
-        "pure machines take time and ids as arguments and hand effects out as values",
+        "state machines take time and ids as arguments and return their effects",
     ),
     (
         "sim",
@@ -38,32 +39,33 @@ const FORBIDDEN: &[(&str, &[&str], &str)] = &[
             "std::thread",
             "SystemTime",
             "Instant",
-            "Timestamp::now",
+            "TimestampMs::now",
+            "TimestampMs::steady",
             "Uuid::random",
             "HashMap",
             "HashSet",
         ],
-        "a seed decides everything: no clock, no file, no order by chance",
+        "the seed alone must determine a run",
     ),
     ("log", &["tokio::", "TopicConfig", "BrokerConfig"], "the log is synchronous and knows no topics"),
-    ("model", &["tokio::", "std::fs", "std::net", "tracing::"], "the vocabulary is pure values"),
+    ("model", &["tokio::", "std::fs", "std::net", "tracing::"], "it holds plain values"),
     ("wire", &["tokio::", "std::fs", "std::net"], "codecs see bytes only"),
-    ("config", &["tokio::", "std::fs", "std::net::Tcp"], "texts come in, typed values go out"),
+    ("config", &["tokio::", "std::fs", "std::net::Tcp"], "it parses text into typed values"),
 ];
 
 #[test]
-fn floors_of_the_broker_import_only_floors_below_them() {
+fn layers_of_the_broker_import_only_layers_below_them() {
     let mut wrong = Vec::new();
-    for file in sources().iter().filter(|file| file.room == "broker") {
-        let Some((floor, below)) = FLOORS.iter().find(|(floor, _)| file.module.first().is_some_and(|m| m == floor))
+    for file in sources().iter().filter(|file| file.crate_dir == "broker") {
+        let Some((layer, below)) = LAYERS.iter().find(|(layer, _)| file.module.first().is_some_and(|m| m == layer))
         else {
             continue;
         };
         for path in imports(file) {
             let target =
-                FLOORS.iter().map(|(floor, _)| *floor).find(|floor| path.first().is_some_and(|first| first == floor));
-            if target.is_some_and(|target| target != *floor && !below.contains(&target)) {
-                wrong.push(format!("{}: {floor} imports {}", file.path.display(), path.join("::")));
+                LAYERS.iter().map(|(layer, _)| *layer).find(|layer| path.first().is_some_and(|first| first == layer));
+            if target.is_some_and(|target| target != *layer && !below.contains(&target)) {
+                wrong.push(format!("{}: {layer} imports {}", file.path.display(), path.join("::")));
             }
         }
     }
@@ -71,14 +73,14 @@ fn floors_of_the_broker_import_only_floors_below_them() {
 }
 
 #[test]
-fn pure_rooms_name_nothing_impure() {
+fn pure_crates_use_no_io_clock_or_randomness() {
     let mut wrong = Vec::new();
     // Config providers read the files that placeholders name. Nothing else in `config` may.
     let is_provider = |file: &Source| file.path.parent().is_some_and(|dir| dir.ends_with("config/providers"));
     for file in sources().into_iter().filter(|file| !is_provider(file)) {
-        for (_, words, why) in FORBIDDEN.iter().filter(|(name, ..)| *name == file.room) {
+        for (_, words, why) in FORBIDDEN.iter().filter(|(name, ..)| *name == file.crate_dir) {
             for word in words.iter().filter(|word| file.code.contains(**word)) {
-                wrong.push(format!("{}: {} names {word}: {why}", file.path.display(), file.room));
+                wrong.push(format!("{}: {} names {word}: {why}", file.path.display(), file.crate_dir));
             }
         }
     }
@@ -86,17 +88,50 @@ fn pure_rooms_name_nothing_impure() {
 }
 
 #[test]
-fn every_room_with_a_rule_is_there() {
-    for (room, ..) in FORBIDDEN {
-        assert!(root().join("src").join(room).join("Cargo.toml").exists(), "src/{room} is no room");
+fn every_rule_names_code_that_exists() {
+    for (crate_dir, ..) in FORBIDDEN {
+        assert!(root().join("src").join(crate_dir).join("Cargo.toml").exists(), "src/{crate_dir} is not a crate");
     }
-    for (floor, _) in FLOORS {
-        assert!(root().join("src/broker").join(floor).is_dir(), "the broker has no floor {floor}");
+    // A ban on one of our own functions would never fire after a rename.
+    let model: String = sources().into_iter().filter(|file| file.crate_dir == "model").map(|file| file.code).collect();
+    let banned = FORBIDDEN.iter().flat_map(|(_, words, _)| words.iter()).filter_map(|word| word.split_once("::"));
+    for (owner, function) in banned.filter(|(owner, _)| owner.starts_with(char::is_uppercase) && *owner != "Instant") {
+        assert!(
+            model.contains(&format!("impl {owner} {{")) && model.contains(&format!("fn {function}(")),
+            "{owner}::{function}"
+        );
+    }
+    for (layer, _) in LAYERS {
+        assert!(root().join("src/broker").join(layer).is_dir(), "the broker has no layer {layer}");
     }
 }
 
 #[test]
-fn the_reader_of_imports_sees_groups_supers_and_paths_in_expressions() {
+fn partitions_replicas_and_replication_do_not_import_in_a_cycle() {
+    let order = ["partition", "replicas", "replication"];
+    let rank =
+        |path: &[String]| order.iter().position(|name| path.len() > 1 && path[0] == "runtime" && path[1] == *name);
+    for file in sources().iter().filter(|file| file.crate_dir == "broker" && !file.module.iter().any(|m| m == "tests"))
+    {
+        let Some(own) = rank(&file.module) else { continue };
+        let upward = imports(file).into_iter().find(|path| rank(path).is_some_and(|other| other > own));
+        assert_eq!(upward, None, "{}", file.path.display());
+    }
+}
+
+#[test]
+fn every_read_only_command_verifies_that_the_cluster_responded() {
+    let commands: Vec<Source> = sources().into_iter().filter(|file| file.code.contains("connect: Connect,")).collect();
+    assert!(commands.len() > 40, "{}", commands.len());
+    for file in commands {
+        let (read_only, verified) =
+            (file.code.matches(": Listing,").count(), file.code.matches(".verify_after(").count());
+        assert_eq!(read_only, verified, "{} must call `Connect::verify_after`", file.path.display());
+    }
+}
+
+#[test]
+fn the_import_parser_sees_groups_supers_and_paths_in_expressions() {
     let text = r#"
         //! crate::comment
         use crate::{runtime::Task, api::{state::Machine, net}, server};
@@ -108,7 +143,7 @@ fn the_reader_of_imports_sees_groups_supers_and_paths_in_expressions() {
     "#;
     let file = Source {
         path: PathBuf::new(),
-        room: String::new(),
+        crate_dir: String::new(),
         module: vec!["api".into(), "x".into()],
         code: production_code(text),
     };
@@ -120,8 +155,8 @@ fn the_reader_of_imports_sees_groups_supers_and_paths_in_expressions() {
 
 struct Source {
     path: PathBuf,
-    /// The folder of its crate.
-    room: String,
+    /// The directory of its crate, relative to `src`.
+    crate_dir: String,
     /// Path of the module in the crate.
     module: Vec<String>,
     /// The text without comments, literals and unit tests.
@@ -150,19 +185,20 @@ fn sources() -> Vec<Source> {
         .into_iter()
         .map(|path| {
             let home = path.ancestors().find(|folder| folder.join("Cargo.toml").exists()).unwrap();
-            let room = home.strip_prefix(&src).map_or_else(|_| String::new(), |room| room.display().to_string());
+            let crate_dir =
+                home.strip_prefix(&src).map_or_else(|_| String::new(), |crate_dir| crate_dir.display().to_string());
             let inside = path.strip_prefix(home).unwrap().with_extension("");
             let mut module: Vec<String> = inside.iter().map(|part| part.to_str().unwrap().to_owned()).collect();
             if module.last().is_some_and(|last| matches!(last.as_str(), "mod" | "lib")) {
                 module.pop();
             }
             let code = production_code(&fs::read_to_string(&path).unwrap());
-            Source { path: path.strip_prefix(root()).unwrap().to_owned(), room, module, code }
+            Source { path: path.strip_prefix(root()).unwrap().to_owned(), crate_dir, module, code }
         })
         .collect()
 }
 
-/// Every path of this crate that a file names, from the crate's root.
+/// Returns every path within its own crate that a file names, relative to the crate root.
 fn imports(file: &Source) -> Vec<Vec<String>> {
     let mut paths = Vec::new();
     for (at, _) in file.code.match_indices("crate::") {
@@ -186,7 +222,7 @@ fn imports(file: &Source) -> Vec<Vec<String>> {
     paths
 }
 
-/// Reads `a::b`, `a::{b, c::d}` and the like; gives back what follows.
+/// Reads `a::b`, `a::{b, c::d}` and the like. Returns the remaining text.
 fn read_tree<'a>(text: &'a str, mut prefix: Vec<String>, paths: &mut Vec<Vec<String>>) -> &'a str {
     let mut text = text.trim_start();
     loop {
@@ -218,7 +254,7 @@ fn is_word(c: char) -> bool {
     c.is_alphanumeric() || c == '_'
 }
 
-/// The text without comments, string and character literals, and without modules under `#[cfg(test)]`.
+/// Returns the text without comments, literals and modules under `#[cfg(test)]`.
 fn production_code(text: &str) -> String {
     let code = without_literals(text);
     let mut kept = String::with_capacity(code.len());
@@ -288,7 +324,7 @@ fn string_end(text: &str) -> usize {
     text.len()
 }
 
-/// The length of a character literal here; `None` for lifetimes and everything else.
+/// Returns the length of the character literal at the start of `text`, or `None` for a lifetime or anything else.
 fn char_literal(text: &str) -> Option<usize> {
     let body = text.strip_prefix('\'')?;
     if let Some(escape) = body.strip_prefix('\\') {

@@ -34,6 +34,7 @@ fn every_row_passes_against_logbus() {
 }
 
 #[test]
+#[ignore = "slow: make test-full"]
 fn every_row_passes_against_apache_kafka() {
     let Some(kafka) = ApacheKafka::start("runbook against Apache Kafka") else { return };
     let site = Site::new(kafka.bootstrap(), kafka.data());

@@ -146,6 +146,7 @@ fn broker_load(operator: &Operator) -> BTreeMap<i64, (i64, i64)> {
 }
 
 #[test]
+#[ignore = "slow: make test-full"]
 fn three_brokers_recover_from_each_incident_in_turn() {
     let settings = ["broker.session.timeout.ms=5000", "replica.lag.time.max.ms=5000", "offsets.topic.num.partitions=3"];
     let cluster = LocalCluster::start(3, &settings);
@@ -300,6 +301,7 @@ fn lost_controller(operator: &Operator, cluster: &LocalCluster) {
 }
 
 #[test]
+#[ignore = "slow: make test-full"]
 fn full_disk_is_resolved_by_growing_moving_and_trimming() {
     let test = "the disk-full runbook";
     let Some((small, large)) = TinyDisk::mount(test, 8).zip(TinyDisk::mount(test, 64)) else { return };
@@ -416,6 +418,7 @@ fn begin_and_abandon(client: &TestClient, topic: &str, id: &str) {
 }
 
 #[test]
+#[ignore = "slow: make test-full"]
 fn healthy_apache_kafka_is_left_unchanged_and_open_transactions_are_aborted() {
     let settings = ["transaction.partition.verification.enable=false", "transaction.state.log.num.partitions=1"];
     let directory = tempfile::tempdir().unwrap();

@@ -83,6 +83,7 @@ fn token() -> String {
 }
 
 #[test]
+#[ignore = "slow: make test-full"]
 fn other_client_libraries_authenticate_with_every_method() {
     let test = "other_client_libraries_authenticate_with_every_method";
     let programs = programs(test);

@@ -64,6 +64,7 @@ fn clients_authenticate_with_every_mechanism_and_wrong_passwords_fail() {
 }
 
 #[test]
+#[ignore = "slow: make test-full"]
 fn python_clients_authenticate() {
     let venv = repository().join(".cache/venv");
     if !venv.join("wanted").exists() {
@@ -94,6 +95,7 @@ fn python_clients_authenticate() {
 }
 
 #[test]
+#[ignore = "slow: make test-full"]
 fn apache_kafka_tools_authenticate_and_create_usable_delegation_tokens() {
     let Some(class_path) = class_path("apache_kafka_tools_authenticate") else { return };
     let server = Server::logbus();
@@ -216,6 +218,7 @@ fn a_forwarded_token_request_keeps_the_original_principal() {
 }
 
 #[test]
+#[ignore = "slow: make test-full"]
 fn every_sasl_exchange_matches_apache_kafka() {
     let Some(kafka) = Server::apache("every_sasl_exchange_matches_apache_kafka") else { return };
     let logbus = Server::logbus();

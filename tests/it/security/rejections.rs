@@ -80,6 +80,7 @@ fn store_change_results(port: u16) -> Vec<(String, i16, String)> {
 }
 
 #[test]
+#[ignore = "slow: make test-full"]
 fn unknown_brokers_and_unusable_keystores_are_rejected_like_apache_kafka() {
     let logbus = SecuredNode::start(&[], &[]);
     let (broker_errors, stores) =

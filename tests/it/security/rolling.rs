@@ -176,6 +176,7 @@ impl Drop for SteadyClient {
 }
 
 #[test]
+#[ignore = "slow: make test-full"]
 fn a_cluster_moves_from_plaintext_to_sasl_ssl_and_to_a_new_ca_under_load() {
     let test = "a_cluster_moves_from_plaintext_to_sasl_ssl_and_to_a_new_ca_under_load";
     if !repository().join(".cache/venv/bin/python").exists() {

@@ -200,6 +200,7 @@ for number in range(2000):
 "#;
 
 #[test]
+#[ignore = "slow: make test-full"]
 fn every_client_reads_what_it_wrote_with_and_without_a_certificate() {
     let test = "every_client_reads_what_it_wrote_with_and_without_a_certificate";
     let [ssl, mutual, optional] = [(); 3].map(|()| free_port());
@@ -324,6 +325,7 @@ fn handshake_failures_are_explained_on_both_sides() {
 }
 
 #[test]
+#[ignore = "slow: make test-full"]
 fn a_tls_only_cluster_elects_replicates_and_serves() {
     let ports: Vec<(u16, u16)> = (0..3).map(|_| (free_port(), free_port())).collect();
     let voters: Vec<String> =

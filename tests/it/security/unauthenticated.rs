@@ -81,6 +81,7 @@ fn unauthenticated_connections_use_at_most_64_kib_and_time_out() {
 }
 
 #[test]
+#[ignore = "slow: make test-full"]
 fn corrupt_handshakes_sasl_messages_and_tokens_are_rejected_while_other_clients_are_served() {
     let home = tempfile::tempdir().unwrap();
     let keys = home.path().join("keys.json");

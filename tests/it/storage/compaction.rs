@@ -76,6 +76,7 @@ fn compacted_up_to(data: &Path, topic: &str) -> i64 {
 }
 
 #[test]
+#[ignore = "slow: make test-full"]
 fn compaction_keeps_the_latest_values_across_a_kill_and_a_handover_to_apache_kafka() {
     let directory = tempfile::tempdir().unwrap();
     let settings = ["log.cleaner.backoff.ms=100"];
@@ -122,6 +123,7 @@ fn compaction_keeps_the_latest_values_across_a_kill_and_a_handover_to_apache_kaf
 }
 
 #[test]
+#[ignore = "slow: make test-full"]
 fn offsets_topic_stays_small_under_repeated_commits() {
     let mut broker = Broker::with(&[
         "log.cleaner.backoff.ms=100",

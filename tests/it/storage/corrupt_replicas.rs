@@ -144,6 +144,7 @@ fn leader_with_a_corrupt_log_resigns_and_fetches_the_records_again() {
 }
 
 #[test]
+#[ignore = "slow: make test-full"]
 fn replica_with_an_unreadable_log_or_an_impossible_leader_epoch_is_restored_from_the_others() {
     // Corrupt either the length of a batch after the last index entry, so that a scan cannot find the log end, or the
     // leader epoch of the last batch, so that the leader does not know that epoch.

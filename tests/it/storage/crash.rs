@@ -36,6 +36,7 @@ fn kill_9_does_not_lose_duplicate_or_reorder_acknowledged_records() {
 }
 
 #[test]
+#[ignore = "slow: make test-full"]
 fn kill_9_does_not_lose_duplicate_or_reorder_records_when_every_append_is_synced() {
     kill_under_load(&["log.flush.interval.messages=1"]);
 }

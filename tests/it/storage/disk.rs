@@ -73,6 +73,7 @@ fn full_disk_rejects_appends_serves_reads_and_does_not_affect_other_disks() {
 }
 
 #[test]
+#[ignore = "slow: make test-full"]
 fn broker_restarts_on_a_full_disk_and_accepts_requests_that_free_space() {
     let Some(disk) = TinyDisk::mount("a start on a full disk", 24) else { return };
     let mut broker = Broker::with(&[&format!("log.dirs={}", disk.path().display())]);

@@ -225,6 +225,7 @@ fn run(valid: &BTreeMap<String, Vec<u8>>, count: u64, mut rng: SeededRng) -> Fuz
 }
 
 #[test]
+#[ignore = "slow: make test-full"]
 fn mutated_files_are_repaired_or_rejected_without_panic_or_endless_reads() {
     let count = fuzz_rounds(10_000);
     let valid = valid_files();

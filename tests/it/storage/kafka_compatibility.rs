@@ -15,6 +15,7 @@ use crate::support::harness::{
 use crate::support::test_client::{TestClient, batch_of, code};
 
 #[test]
+#[ignore = "slow: make test-full"]
 fn apache_kafka_serves_a_copy_of_a_partition_directory_and_appends_to_it() {
     let test = "Apache Kafka on a partition of logbus";
     if class_path(test).is_none() {
@@ -75,6 +76,7 @@ fn apache_kafka_serves_a_copy_of_a_partition_directory_and_appends_to_it() {
 }
 
 #[test]
+#[ignore = "slow: make test-full"]
 fn apache_kafka_node_can_switch_to_logbus_and_back() {
     let Some(mut kafka) = ApacheKafka::start("switching a node between Apache Kafka and logbus") else { return };
     let (bootstrap, properties) = (kafka.bootstrap(), kafka.properties());

@@ -107,12 +107,14 @@ fn apache_kafka_reads_a_directory_of_format_1_after_logbus_opened_it() {
 }
 
 #[test]
+#[ignore = "slow: make test-full"]
 fn apache_kafka_reads_a_directory_of_format_2_after_logbus_opened_it() {
     let Some(kafka) = switch_to_kafka(start_on_fixture("format-2.tar.gz", &[]), &[]) else { return };
     assert_format_2_data(&kafka.bootstrap());
 }
 
 #[test]
+#[ignore = "slow: make test-full"]
 fn apache_kafka_starts_after_logbus_replaced_a_snapshot_of_an_earlier_release() {
     // A single voter never connects to its own endpoint.
     let broker = start_on_fixture("format-2-snapshot.tar.gz", &["controller.quorum.voters=1@127.0.0.1:9"]);

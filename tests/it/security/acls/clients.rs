@@ -71,6 +71,7 @@ fn acls_are_added_listed_explained_and_removed_with_native_and_kafka_named_tools
 }
 
 #[test]
+#[ignore = "slow: make test-full"]
 fn acls_explain_works_against_apache_kafka() {
     let settings = [AUTHORIZER, "super.users=User:ANONYMOUS"];
     let test = "acls_explain_works_against_apache_kafka";
@@ -258,6 +259,7 @@ fn logbus_clients_need_exactly_the_documented_acls() {
 }
 
 #[test]
+#[ignore = "slow: make test-full"]
 fn apache_kafka_clients_need_exactly_the_documented_acls() {
     let Some(class_path) = class_path("apache_kafka_clients_need_exactly_the_documented_acls") else { return };
     check(&Client { kafka: Some(class_path) });

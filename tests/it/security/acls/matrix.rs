@@ -209,6 +209,7 @@ fn every_api_has_its_row_in_the_authorization_matrix() {
 }
 
 #[test]
+#[ignore = "slow: make test-full"]
 fn the_authorization_matrix_matches_apache_kafka() {
     if std::env::var_os("LOGBUS_RECORD_MATRIX").is_some() {
         std::fs::write(file(), write(&apache().expect("Apache Kafka's jars and java"))).unwrap();

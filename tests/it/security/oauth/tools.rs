@@ -41,6 +41,7 @@ pub(super) const SECRET: &str = "sasl.oauthbearer.client.credentials.client.id=i
                       sasl.oauthbearer.client.credentials.client.secret=a/secret\n";
 
 #[test]
+#[ignore = "slow: make test-full"]
 fn tools_get_tokens_from_a_provider_like_apache_kafka_tools() {
     let provider = Provider::start();
     let keys = provider.url("/keys");

@@ -195,6 +195,7 @@ fn comparable(verdict: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow: make test-full"]
 fn token_validation_matches_apache_kafka() {
     let test = "token validation by Kafka's validator";
     let Some(libs) = class_path(test) else { return };

@@ -146,6 +146,7 @@ impl Files {
 }
 
 #[test]
+#[ignore = "slow: make test-full"]
 fn a_mutual_tls_cluster_with_v1_certificates_and_config_providers_runs_under_kafka_and_logbus() {
     let test = "a_mutual_tls_cluster_with_v1_certificates_and_config_providers_runs_under_kafka_and_logbus";
     let files = Files::write();
