@@ -14,6 +14,7 @@ mod callers;
 mod client_quotas;
 mod cluster;
 mod cluster_metrics;
+mod compat;
 mod configs;
 mod connections;
 mod consumers;
@@ -74,6 +75,8 @@ use logbus_broker::net::{ClientIdentity, connect_in_process};
 use logbus_client::{ClientConfig, Cluster, InProcess};
 use logbus_model::TimestampMs;
 use logbus_model::acl::{Operation, ResourceType};
+
+pub use crate::compat::root::*;
 
 /// State shared by the handlers. Cheap to clone.
 #[derive(Clone)]

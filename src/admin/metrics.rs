@@ -3,6 +3,8 @@
 
 use super::prometheus::{Kind, Metric, metrics};
 
+pub use crate::compat::metrics::*;
+
 metrics! {
     BYTES_IN Counter "kafka_server_brokertopicmetrics_bytesin_total" "Bytes received from producers.";
     BYTES_OUT Counter "kafka_server_brokertopicmetrics_bytesout_total" "Bytes sent to consumers.";

@@ -48,3 +48,5 @@ mod transactional_offsets;
 mod transactions;
 mod users;
 mod voters;
+
+pub use crate::compat::api::*;

@@ -110,3 +110,611 @@ pub(crate) mod outbound {
         quorum::start_observer(settings, &configured(PeerKind::Controllers), bootstrap, publish)
     }
 }
+
+pub(crate) mod root {
+    #[deprecated(note = "use `state`")]
+    pub mod state {
+        pub use logbus_state::*;
+    }
+}
+
+pub(crate) mod api {
+    #[deprecated(note = "use `api::call`")]
+    pub mod dispatch {
+        pub use crate::api::call::*;
+    }
+
+    #[deprecated(note = "use `api::pipeline`")]
+    pub mod gate {
+        pub use crate::api::pipeline::*;
+    }
+
+    #[deprecated(note = "use `api::sasl`")]
+    pub mod login {
+        pub use crate::api::sasl::*;
+    }
+}
+
+pub(crate) mod api_api_versions {
+    #[deprecated(note = "use `api::table::served`")]
+    pub use crate::api::table::served;
+}
+
+pub(crate) mod api_call {
+    #[deprecated(note = "use `Reply`")]
+    pub use crate::api::call::Reply as Answer;
+
+    #[deprecated(note = "use `ListenerRole`")]
+    pub use crate::runtime::origin::ListenerRole as Face;
+
+    #[deprecated(note = "use `api::pipeline::Session`")]
+    pub use crate::api::pipeline::Session;
+
+    #[deprecated(note = "use `respond_later`")]
+    pub fn answer_later<R, F, Fut>(
+        service: &crate::api::call::Service,
+        call: crate::api::call::Call,
+        request: R,
+        handler: F,
+    ) -> crate::api::call::Dispatched
+    where
+        R: logbus_wire::schema::Request + Send + 'static,
+        F: FnOnce(std::sync::Arc<crate::Broker>, crate::api::call::Call, R) -> Fut + Send + 'static,
+        Fut: std::future::Future<Output = R::Response> + Send + 'static,
+    {
+        crate::api::call::respond_later(service, call, request, handler)
+    }
+}
+
+pub(crate) mod api_on_behalf {
+    #[deprecated(note = "use `chunk_bytes`")]
+    pub async fn bytes_of(chunk: crate::api::response::Chunk) -> std::io::Result<bytes::Bytes> {
+        crate::api::on_behalf::chunk_bytes(chunk).await
+    }
+
+    #[deprecated(note = "use `dispatch_and_wait`")]
+    pub async fn served(
+        session: &mut crate::api::pipeline::Session,
+        frame: bytes::Bytes,
+    ) -> (crate::api::call::Reply, std::time::Duration) {
+        crate::api::on_behalf::dispatch_and_wait(session, frame).await
+    }
+}
+
+pub(crate) mod api_pipeline {
+    #[deprecated(note = "use `CompletedRequest`")]
+    pub type Worked = crate::api::pipeline::CompletedRequest;
+}
+
+pub(crate) mod api_sasl {
+    #[deprecated(note = "use `Authenticator`")]
+    pub type Login = crate::api::sasl::Authenticator;
+
+    #[deprecated(note = "use `audit_certificate_authentication`")]
+    pub fn by_certificate(
+        broker: &crate::Broker,
+        listener: &std::sync::Arc<str>,
+        peer: std::net::SocketAddr,
+        outcome: Result<&logbus_model::Principal, &str>,
+    ) {
+        crate::api::sasl::audit_certificate_authentication(broker, listener, peer, outcome)
+    }
+}
+
+pub(crate) mod net {
+    #[deprecated(note = "use `ClientIdentity`")]
+    pub type Asker = crate::net::ClientIdentity;
+
+    #[deprecated(note = "use `connect_remote_for`")]
+    pub async fn reach_for(
+        broker: &std::sync::Arc<crate::Broker>,
+        caller: &crate::net::ClientIdentity,
+        address: &str,
+    ) -> Result<tokio::io::DuplexStream, logbus_client::ClientError> {
+        crate::net::connect_remote_for(broker, caller, address).await
+    }
+}
+
+pub(crate) mod runtime {
+    #[deprecated(note = "use `runtime::response_cache`")]
+    pub mod answers {
+        pub use crate::runtime::response_cache::*;
+    }
+
+    #[deprecated(note = "use `runtime::offset_checkpoints`")]
+    pub mod books {
+        pub use crate::runtime::offset_checkpoints::*;
+    }
+
+    #[deprecated(note = "use `runtime::pending_maintenance`")]
+    pub mod chores {
+        pub use crate::runtime::pending_maintenance::*;
+    }
+
+    #[deprecated(note = "use `runtime::directory_reports`")]
+    pub mod directories {
+        pub use crate::runtime::directory_reports::*;
+    }
+
+    #[deprecated(note = "use `runtime::session_changes`")]
+    pub mod inbox {
+        pub use crate::runtime::session_changes::*;
+    }
+
+    #[deprecated(note = "use `runtime::authentication`")]
+    pub mod logins {
+        pub use crate::runtime::authentication::*;
+    }
+}
+
+pub(crate) mod runtime_access {
+    #[deprecated(note = "use `Permissions`")]
+    pub use crate::runtime::access::Permissions as Rights;
+}
+
+pub(crate) mod runtime_audit {
+    #[deprecated(note = "use `EventDetails`")]
+    pub use crate::runtime::audit::EventDetails as What;
+}
+
+pub(crate) mod runtime_authentication {
+    #[deprecated(note = "use `Authenticator`")]
+    pub type Logins = crate::runtime::authentication::Authenticator;
+
+    #[deprecated(note = "use `AuthenticationStats`")]
+    pub type Tally = crate::runtime::authentication::AuthenticationStats;
+
+    #[deprecated(note = "use `CredentialSource`")]
+    pub use crate::runtime::authentication::CredentialSource as Way;
+}
+
+pub(crate) mod runtime_cleaner {
+    #[deprecated(note = "use `CleanerStats`")]
+    pub type CleanerWork = crate::runtime::cleaner::CleanerStats;
+}
+
+pub(crate) mod runtime_controller {
+    #[deprecated(note = "use `ControllerReply`")]
+    pub type Answered<A> = crate::runtime::controller::ControllerReply<A>;
+
+    #[deprecated(note = "use `HeartbeatGuard`")]
+    pub type Lifeline = crate::runtime::controller::HeartbeatGuard;
+}
+
+pub(crate) mod runtime_directory_reports {
+    #[deprecated(note = "use `DirectoryReports`")]
+    pub type DirectoryNews = crate::runtime::directory_reports::DirectoryReports;
+}
+
+pub(crate) mod runtime_durations {
+    #[deprecated(note = "use `DurationsSnapshot`")]
+    pub type Spread = crate::runtime::durations::DurationsSnapshot;
+}
+
+pub(crate) mod runtime_groups {
+    #[deprecated(note = "use `runtime::coordinator::LogFuture`")]
+    pub use crate::runtime::coordinator::LogFuture;
+
+    #[deprecated(note = "use `CoordinatorLog`")]
+    pub use crate::runtime::coordinator::CoordinatorLog as OffsetsLog;
+}
+
+pub(crate) mod runtime_log_dirs {
+    #[deprecated(note = "use `DiskSpace`")]
+    pub type Room = crate::runtime::log_dirs::DiskSpace;
+}
+
+pub(crate) mod runtime_metrics {
+    #[deprecated(note = "use `FailedRequests`")]
+    pub type Refused = crate::runtime::metrics::FailedRequests;
+}
+
+pub(crate) mod runtime_moves {
+    #[deprecated(note = "use `FutureReplicas`")]
+    pub type Futures = crate::runtime::moves::FutureReplicas;
+}
+
+pub(crate) mod runtime_offset_checkpoints {
+    #[deprecated(note = "use `CheckpointedOffsets`")]
+    pub type Book = crate::runtime::offset_checkpoints::CheckpointedOffsets;
+
+    #[deprecated(note = "use `OffsetCheckpoints`")]
+    pub type Books = crate::runtime::offset_checkpoints::OffsetCheckpoints;
+}
+
+pub(crate) mod runtime_origin {
+    #[deprecated(note = "use `ListenerRole`")]
+    pub use crate::runtime::origin::ListenerRole as Face;
+}
+
+pub(crate) mod runtime_page_cache {
+    #[deprecated(note = "use `REPORT_BYTES`")]
+    pub use crate::runtime::page_cache::REPORT_BYTES as TELL_EVERY;
+
+    #[deprecated(note = "use `MIN_REPORT_BYTES`")]
+    pub use crate::runtime::page_cache::MIN_REPORT_BYTES as TELL_SOMETIMES;
+}
+
+pub(crate) mod runtime_partition {
+    #[deprecated(note = "use `FollowerOutcome`")]
+    pub use crate::runtime::partition::FollowerOutcome as Followed;
+
+    #[deprecated(note = "use `LogDirContext`")]
+    pub type Home = crate::runtime::partition::LogDirContext;
+
+    #[deprecated(note = "use `LeaderResponse`")]
+    pub type LeaderAnswer = crate::runtime::partition::LeaderResponse;
+
+    #[deprecated(note = "use `MoveProgress`")]
+    pub type Look = crate::runtime::partition::MoveProgress;
+
+    #[deprecated(note = "use `ReadResult`")]
+    pub type ReadAnswer = crate::runtime::partition::ReadResult;
+
+    #[deprecated(note = "use `LogPresence`")]
+    pub use crate::runtime::partition::LogPresence as Standing;
+}
+
+pub(crate) mod runtime_peers_security {
+    #[deprecated(note = "use `PeerKind`")]
+    pub use crate::runtime::peers::security::PeerKind as Toward;
+}
+
+pub(crate) mod runtime_pending_maintenance {
+    #[deprecated(note = "use `PendingMaintenance`")]
+    pub type Chores = crate::runtime::pending_maintenance::PendingMaintenance;
+}
+
+pub(crate) mod runtime_producer_ids {
+    #[deprecated(note = "use `ProducerIdManager`")]
+    pub type ProducerIdStock = crate::runtime::producer_ids::ProducerIdManager;
+}
+
+pub(crate) mod runtime_quorum {
+    #[deprecated(note = "use `MetadataFetchResult`")]
+    pub use crate::runtime::quorum::MetadataFetchResult as Stretch;
+}
+
+pub(crate) mod runtime_request_times {
+    #[deprecated(note = "use `RequestTimesSnapshot`")]
+    pub type RequestSpread = crate::runtime::request_times::RequestTimesSnapshot;
+}
+
+pub(crate) mod runtime_response_cache {
+    #[deprecated(note = "use `ResponseCache`")]
+    pub type AnswerCache = crate::runtime::response_cache::ResponseCache;
+
+    #[deprecated(note = "use `CacheKey`")]
+    pub type Question = crate::runtime::response_cache::CacheKey;
+}
+
+pub(crate) mod runtime_session_changes {
+    #[deprecated(note = "use `SessionChanges`")]
+    pub type Inbox = crate::runtime::session_changes::SessionChanges;
+}
+
+pub(crate) mod runtime_transactions {
+    #[deprecated(note = "use `TransactionalProducer`")]
+    pub type Asker = crate::runtime::transactions::TransactionalProducer;
+
+    #[deprecated(note = "use `verify_transaction`")]
+    pub async fn vouch(
+        broker: &std::sync::Arc<crate::Broker>,
+        requester: &crate::runtime::transactions::TransactionalProducer,
+        partitions: &[std::sync::Arc<crate::runtime::partition::Partition>],
+    ) -> Vec<Result<Option<logbus_state::partition::VerificationGuard>, logbus_model::ErrorCode>> {
+        crate::runtime::transactions::verify_transaction(broker, requester, partitions).await
+    }
+}
+
+impl crate::Broker {
+    #[deprecated(note = "use `permissions`")]
+    pub fn rights(
+        &self,
+        origin: &std::sync::Arc<crate::runtime::origin::Origin>,
+    ) -> crate::runtime::access::Permissions {
+        self.permissions(origin)
+    }
+
+    #[deprecated(note = "use `leader_hint`")]
+    pub fn leader_to_name(
+        &self,
+        topic: &str,
+        topic_id: logbus_model::Uuid,
+        partition: i32,
+    ) -> Option<(logbus_model::BrokerId, logbus_model::LeaderEpoch)> {
+        self.leader_hint(topic, topic_id, partition)
+    }
+
+    #[deprecated(note = "use `replica_eligibility`")]
+    pub fn standing(&self, id: logbus_model::BrokerId) -> logbus_state::partition::ReplicaEligibility {
+        self.replica_eligibility(id)
+    }
+
+    #[deprecated(note = "use `handle_corrupt_replica`")]
+    pub fn damaged(&self, partition: &std::sync::Arc<crate::runtime::partition::Partition>) -> bool {
+        self.handle_corrupt_replica(partition)
+    }
+}
+
+impl crate::api::call::Call {
+    #[deprecated(note = "use `cache_key`")]
+    pub fn question(&self, body: bytes::Bytes) -> crate::runtime::response_cache::CacheKey {
+        self.cache_key(body)
+    }
+}
+
+impl crate::api::pipeline::Session {
+    #[deprecated(note = "use `apply_quotas`")]
+    pub fn pause_after(
+        &self,
+        request: crate::api::pipeline::CompletedRequest,
+        reply: &mut crate::api::call::Reply,
+    ) -> u32 {
+        self.apply_quotas(request, reply)
+    }
+
+    #[deprecated(note = "use `in_process`")]
+    pub fn own(broker: std::sync::Arc<crate::Broker>, listener: std::sync::Arc<str>) -> crate::api::pipeline::Session {
+        Self::in_process(broker, listener)
+    }
+
+    #[deprecated(note = "use `authenticated`")]
+    pub fn known(
+        broker: std::sync::Arc<crate::Broker>,
+        listener: std::sync::Arc<str>,
+        peer: std::net::SocketAddr,
+        principal: logbus_model::Principal,
+    ) -> crate::api::pipeline::Session {
+        Self::authenticated(broker, listener, peer, principal)
+    }
+
+    #[deprecated(note = "use `accepted_at`")]
+    pub fn since(self, accepted: tokio::time::Instant) -> crate::api::pipeline::Session {
+        self.accepted_at(accepted)
+    }
+
+    #[deprecated(note = "use `authentication_deadline`")]
+    pub fn login_deadline(&self) -> Option<tokio::time::Instant> {
+        self.authentication_deadline()
+    }
+
+    #[deprecated(note = "use `max_frame_bytes`")]
+    pub fn most_bytes(&self) -> Option<usize> {
+        self.max_frame_bytes()
+    }
+}
+
+impl crate::api::sasl::Authenticator {
+    #[deprecated(note = "use `max_frame_bytes`")]
+    pub fn most_bytes(&self) -> Option<usize> {
+        self.max_frame_bytes()
+    }
+
+    #[deprecated(note = "use `intercept`")]
+    pub fn take(
+        &mut self,
+        service: &crate::api::call::Service,
+        origin: &mut std::sync::Arc<crate::runtime::origin::Origin>,
+        frame: &bytes::Bytes,
+    ) -> Option<crate::api::call::Dispatched> {
+        self.intercept(service, origin, frame)
+    }
+}
+
+impl crate::api::table::Api {
+    #[deprecated(note = "use `required_cluster_operation`")]
+    pub const fn gate_right(&self) -> Option<logbus_model::acl::Operation> {
+        self.required_cluster_operation()
+    }
+
+    #[deprecated(note = "use `is_authorized`")]
+    pub fn lets_in(&self, permissions: &crate::runtime::access::Permissions) -> bool {
+        self.is_authorized(permissions)
+    }
+}
+
+impl crate::runtime::access::Access {
+    #[deprecated(note = "use `permissions`")]
+    pub fn rights(
+        &self,
+        image: &std::sync::Arc<logbus_state::metadata::MetadataImage>,
+        origin: &std::sync::Arc<crate::runtime::origin::Origin>,
+    ) -> crate::runtime::access::Permissions {
+        self.permissions(image, origin)
+    }
+}
+
+impl crate::runtime::authentication::Authenticator {
+    #[deprecated(note = "use `decoy_credential`")]
+    pub fn made_up(
+        &self,
+        cluster_id: &str,
+        mechanism: logbus_model::ScramMechanism,
+        name: &str,
+        template: Option<(&[u8], i32)>,
+    ) -> logbus_credentials::ScramCredential {
+        self.decoy_credential(cluster_id, mechanism, name, template)
+    }
+}
+
+impl crate::runtime::authentication::BearerRules {
+    #[deprecated(note = "use `validate`")]
+    pub fn judge(
+        &self,
+        token: &str,
+        now: logbus_model::TimestampMs,
+    ) -> Result<crate::runtime::authentication::Bearer, crate::runtime::authentication::BearerRefusal> {
+        self.validate(token, now)
+    }
+}
+
+impl crate::runtime::cleaner::Cleaner {
+    #[deprecated(note = "use `is_uncleanable`")]
+    pub fn is_set_aside(&self, partition: &crate::runtime::partition::Partition) -> bool {
+        self.is_uncleanable(partition)
+    }
+}
+
+impl crate::runtime::controller_link::ControllerLink {
+    #[deprecated(note = "use `monitor_outages`")]
+    pub async fn mind_absence(self) {
+        self.monitor_outages().await
+    }
+
+    #[deprecated(note = "use `keep_registered`")]
+    pub async fn stay_enrolled(
+        self,
+        own: logbus_wire::records::metadata::RegisterControllerRecord,
+        metadata: std::sync::Arc<crate::runtime::metadata::MetadataCache>,
+    ) {
+        self.keep_registered(own, metadata).await
+    }
+
+    #[deprecated(note = "use `report_directory_id`")]
+    pub async fn tell_directory(
+        self,
+        own: crate::runtime::quorum::Voter,
+        cluster_id: String,
+        metadata: std::sync::Arc<crate::runtime::metadata::MetadataCache>,
+    ) {
+        self.report_directory_id(own, cluster_id, metadata).await
+    }
+}
+
+impl crate::runtime::log_dirs::DiskSpace {
+    #[deprecated(note = "use `mark_full`")]
+    pub fn ran_out(&self, dir: &std::path::Path) {
+        self.mark_full(dir)
+    }
+
+    #[deprecated(note = "use `mark_available`")]
+    pub fn came_back(&self, dir: &std::path::Path) {
+        self.mark_available(dir)
+    }
+}
+
+impl crate::runtime::log_dirs::LogDir {
+    #[deprecated(note = "use `disk_space`")]
+    pub const fn room(&self) -> &std::sync::Arc<crate::runtime::log_dirs::DiskSpace> {
+        self.disk_space()
+    }
+}
+
+impl crate::runtime::log_dirs::LogDirs {
+    #[deprecated(note = "use `all_online`")]
+    pub fn is_whole(&self) -> bool {
+        self.all_online()
+    }
+}
+
+impl crate::runtime::metrics::Metrics {
+    #[deprecated(note = "use `record_response`")]
+    pub fn answered(&self, api: i16, time: crate::runtime::request_times::RequestTime) {
+        self.record_response(api, time)
+    }
+}
+
+impl crate::runtime::origin::Origin {
+    #[deprecated(note = "use `set_api`")]
+    pub fn names(this: &mut std::sync::Arc<crate::runtime::origin::Origin>, api: logbus_wire::api::ApiKey) {
+        Self::set_api(this, api)
+    }
+}
+
+impl crate::runtime::partition::Partition {
+    #[deprecated(note = "use `apply_fetch_response`")]
+    pub fn take_answer(
+        self: &std::sync::Arc<Self>,
+        state: &mut logbus_state::replication::FollowerState,
+        sent: &logbus_state::replication::Position,
+        response: &crate::runtime::partition::LeaderResponse,
+        now: logbus_model::TimestampMs,
+        backoff_ms: i64,
+    ) -> crate::runtime::partition::FollowerOutcome {
+        self.apply_fetch_response(state, sent, response, now, backoff_ms)
+    }
+
+    #[deprecated(note = "use `apply_offset_response`")]
+    pub fn take_location(
+        &self,
+        state: &mut logbus_state::replication::FollowerState,
+        request_epoch: logbus_model::LeaderEpoch,
+        found: Result<logbus_model::Offset, logbus_model::ErrorCode>,
+        now: logbus_model::TimestampMs,
+        backoff_ms: i64,
+    ) -> crate::runtime::partition::FollowerOutcome {
+        self.apply_offset_response(state, request_epoch, found, now, backoff_ms)
+    }
+
+    #[deprecated(note = "use `move_progress`")]
+    pub fn look(
+        &self,
+        copy: &logbus_log::Log,
+    ) -> Result<crate::runtime::partition::MoveProgress, crate::runtime::partition::CopyError> {
+        self.move_progress(copy)
+    }
+
+    #[deprecated(note = "use `start_txn_verification`")]
+    pub fn needs_word_for(
+        &self,
+        producer: logbus_model::ProducerId,
+        epoch: logbus_model::ProducerEpoch,
+    ) -> Result<Option<logbus_state::partition::VerificationGuard>, logbus_model::ErrorCode> {
+        self.start_txn_verification(producer, epoch)
+    }
+
+    #[deprecated(note = "use `notify_appended`")]
+    pub fn tell_appended(&self, min_bytes: u64) -> Result<(), logbus_log::LogError> {
+        self.notify_appended(min_bytes)
+    }
+
+    #[deprecated(note = "use `on_storage_error`")]
+    pub fn fault(&self, error: &logbus_log::LogError) -> logbus_model::ErrorCode {
+        self.on_storage_error(error)
+    }
+}
+
+impl crate::runtime::peers::Peers {
+    #[deprecated(note = "use `set_listener_tls`")]
+    pub fn show(&self, listeners: crate::runtime::peers::ListenersTls) {
+        self.set_listener_tls(listeners)
+    }
+
+    #[deprecated(note = "use `send`")]
+    pub async fn ask<R: logbus_wire::schema::Request>(
+        &self,
+        id: logbus_model::BrokerId,
+        request: &R,
+    ) -> Result<R::Response, logbus_client::ClientError> {
+        self.send(id, request).await
+    }
+}
+
+impl crate::runtime::replicas::Replicas {
+    #[deprecated(note = "use `handle_dir_error`")]
+    pub fn judge_fault(&self, dir: &crate::runtime::log_dirs::LogDir, error: &logbus_log::LogError) {
+        self.handle_dir_error(dir, error)
+    }
+}
+
+impl crate::runtime::waiters::Durable {
+    #[deprecated(note = "use `complete`")]
+    pub fn tell(self) {
+        self.complete()
+    }
+}
+
+impl crate::runtime::waiters::FetchWaiter {
+    #[deprecated(note = "use `notify_high_watermark`")]
+    pub fn tell(&self) {
+        self.notify_high_watermark()
+    }
+}
+
+impl crate::runtime::waiters::Waiters {
+    #[deprecated(note = "use `notify_watchers`")]
+    pub fn tell_watchers(&self) {
+        self.notify_watchers()
+    }
+}

@@ -11,3 +11,5 @@ pub mod server;
 mod tests;
 
 pub use runtime::broker::Broker;
+
+pub use crate::compat::root::*;

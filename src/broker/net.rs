@@ -19,3 +19,5 @@ pub use buffers::BufferPool;
 pub use in_process::{ClientIdentity, connect as connect_in_process, connect_for, connect_remote_for};
 pub use listener::{ConnectionLimits, Listener, ListenerLimits, NetContext};
 pub use tls::KernelTls;
+
+pub use crate::compat::net::*;

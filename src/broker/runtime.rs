@@ -41,3 +41,5 @@ pub mod session_changes;
 pub mod transactions;
 pub mod waiters;
 pub mod workers;
+
+pub use crate::compat::runtime::*;

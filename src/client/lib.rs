@@ -12,6 +12,7 @@ pub mod assignor;
 mod backoff;
 mod cluster;
 mod committed;
+mod compat;
 mod config;
 mod connection;
 mod consumer;
@@ -52,6 +53,8 @@ pub use security::Security;
 pub use share::{Acknowledge, Acknowledged, ShareConfig, ShareConsumer, ShareRecord, ShareRecords};
 pub use text_file::read_text;
 pub use unresponsive::describe_quorum_request;
+
+pub use crate::compat::root::*;
 
 /// A boxed future. Its code is compiled once, whereas an `async fn` is compiled again wherever it is awaited.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;

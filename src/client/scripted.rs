@@ -23,6 +23,8 @@ use logbus_wire::messages::metadata::{
 };
 use logbus_wire::schema::{Message, Request};
 
+pub use crate::compat::scripted::*;
+
 /// The mock broker's node id.
 pub const NODE: i32 = 1;
 

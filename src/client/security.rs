@@ -21,6 +21,8 @@ pub use tls::{CertificateProblem, ProblemKind, Tls, TlsFailure, host_of};
 
 use super::{ClientError, Properties, Result};
 
+pub use crate::compat::security::*;
+
 /// The security protocol of connections. The default is PLAINTEXT.
 #[derive(Clone, Debug, Default)]
 pub struct Security {

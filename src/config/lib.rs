@@ -8,6 +8,7 @@
 //! refer to.
 
 mod broker;
+mod compat;
 mod constraints;
 pub mod describe;
 mod docs;
@@ -32,3 +33,5 @@ pub use validate::{
     validate_group_configs, validate_topic_config, validate_topic_configs,
 };
 pub use value::{Value, ValueError};
+
+pub use crate::compat::root::*;

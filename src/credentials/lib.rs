@@ -8,6 +8,7 @@
 pub mod aws;
 mod ber;
 mod certificate;
+mod compat;
 mod der;
 pub mod distinguished_name;
 mod identity;
@@ -33,3 +34,5 @@ pub use plain::{PlainRefusal, PlainUsers};
 pub use principal_mapping::PrincipalMapping;
 pub use scram::Scram;
 pub use scram_server::{ClientFirst, ScramCredential, ScramServer};
+
+pub use crate::compat::root::*;

@@ -31,3 +31,5 @@ pub use rules::{Refusal, TokenRules};
 
 #[cfg(test)]
 mod vectors;
+
+pub use crate::compat::oauth::*;

@@ -28,3 +28,5 @@ pub use names::{
 pub use partition_metadata::{TopicIds, read_partition_metadata, write_partition_metadata};
 pub use reserve::{RESERVE_FILE, Space, free_space_for_startup, keep_reserve, spend_reserve};
 pub use written::{WRITTEN_CHECKPOINT, read_written, write_written};
+
+pub use crate::compat::files::*;

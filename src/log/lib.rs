@@ -11,6 +11,7 @@
 mod append;
 mod catch_up;
 mod compaction;
+mod compat;
 mod config;
 mod corruption;
 mod dir;
@@ -63,3 +64,5 @@ pub use source::{Source, warm};
 pub use time::TimestampOffset;
 pub use txn_index::{ABORTED_TXN_LEN, AbortedTxn, read_txn_index};
 pub use verify::Unchecked;
+
+pub use crate::compat::root::*;

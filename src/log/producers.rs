@@ -344,3 +344,5 @@ impl ProducerStates {
 
 #[cfg(test)]
 mod tests;
+
+pub use crate::compat::producers::*;

@@ -4,6 +4,7 @@
 pub mod acl;
 mod address;
 mod base64;
+mod compat;
 mod error_code;
 pub mod feature_levels;
 pub mod format;

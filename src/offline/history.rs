@@ -89,3 +89,5 @@ impl ChangeFilter {
 
 #[cfg(test)]
 mod tests;
+
+pub use crate::compat::history::*;

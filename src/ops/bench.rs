@@ -34,6 +34,8 @@ use serde::Serialize;
 use logbus_client::{ClientError, Result};
 use logbus_model::ErrorCode;
 
+pub use crate::compat::bench::*;
+
 /// A progress counter for a running benchmark.
 #[derive(Debug, Default)]
 pub struct Progress(AtomicU64);

@@ -13,6 +13,8 @@ use logbus_wire::api::ApiKey;
 use logbus_wire::messages::describe_cluster::DescribeClusterRequest;
 use logbus_wire::messages::describe_log_dirs::DescribeLogDirsRequest;
 
+pub use crate::compat::brokers::*;
+
 /// A cluster and its brokers.
 #[derive(Clone, Debug, Serialize)]
 pub struct ClusterSummary {

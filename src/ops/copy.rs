@@ -19,3 +19,5 @@ pub use job::{CopyProgress, Counts, Job, Report, Until};
 pub use route::{Partitioning, Route};
 pub use run::run;
 pub use state::Resume;
+
+pub use crate::compat::copy::*;

@@ -4,6 +4,8 @@ use std::borrow::Cow;
 
 use super::{OpsError, Result};
 
+pub use crate::compat::csv::*;
+
 /// A row of a CSV file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Row {

@@ -9,6 +9,8 @@ use logbus_client::{ClientError, Cluster, Partition, Target, Topics};
 use logbus_model::ErrorCode;
 use logbus_wire::messages::elect_leaders::{ElectLeadersRequest, TopicPartitions};
 
+pub use crate::compat::elections::*;
+
 /// The type of leader election (Kafka's `ElectionType`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]

@@ -20,3 +20,5 @@ pub use evict::{evict, execute_evicting};
 pub use list::{ListedGroup, list, list_unsorted};
 pub use offset_rows::OffsetRows;
 pub use offsets::{PartitionLag, all_partition_offsets, offsets, offsets_of};
+
+pub use crate::compat::groups::*;

@@ -22,6 +22,8 @@ use crate::Result;
 use logbus_client::Cluster;
 use logbus_model::SortRows as _;
 
+pub use crate::compat::health::*;
+
 /// Thresholds for the checks. A value above its limit fails.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Limits {

@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use super::reassign::requests::moving;
 use logbus_client::{At, Cluster, Metadata, Partition};
 
+pub use crate::compat::in_sync::*;
+
 /// Replicas that reassignments are adding, by partition. They are expected to be out of sync.
 pub type AddingReplicas = BTreeMap<At, Vec<i32>>;
 

@@ -19,6 +19,8 @@ use crate::Result;
 use logbus_client::{At, Cluster, Target, Topics};
 use logbus_wire::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 
+pub use crate::compat::isr::*;
+
 /// Maximum number of partitions per request.
 const PARTITIONS_PER_REQUEST: i32 = 2_000;
 /// The replica ID that may request offsets from a follower (`ListOffsetsRequest.DEBUGGING_REPLICA_ID`).

@@ -400,3 +400,5 @@ async fn arrival_rates(cluster: &Cluster, rows: &[&PartitionLag]) -> BTreeMap<At
 
 #[cfg(test)]
 mod tests;
+
+pub use crate::compat::lag::*;

@@ -9,6 +9,7 @@ pub mod bench;
 pub mod brokers;
 pub mod causes;
 pub mod cluster;
+mod compat;
 pub mod configs;
 pub mod copy;
 pub mod csv;
@@ -45,3 +46,5 @@ pub mod wait;
 pub mod workflows;
 
 pub use error::{OpsError, Outcome, Refusal, Result};
+
+pub use crate::compat::root::*;

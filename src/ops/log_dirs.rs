@@ -10,6 +10,8 @@ use logbus_client::{ClientError, Cluster, Target};
 use logbus_model::ErrorCode;
 use logbus_wire::messages::describe_log_dirs::DescribeLogDirsRequest;
 
+pub use crate::compat::log_dirs::*;
+
 /// One directory of one broker.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct LogDirDescription {

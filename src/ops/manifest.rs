@@ -22,3 +22,5 @@ pub use spec::{Declared, DeclaredConfigs, DeclaredQuota, DeclaredTopic, Declared
 pub use state::{Kinds, Read, read};
 pub use validate::{Rejection, Validation, preview, validate};
 pub use yaml::MAX_BYTES;
+
+pub use crate::compat::manifest::*;

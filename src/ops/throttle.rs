@@ -12,6 +12,8 @@ use logbus_client::{ClientConfig, Cluster, Connection, Topics};
 use logbus_wire::messages::api_versions::ApiVersionsRequest;
 use logbus_wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 
+pub use crate::compat::throttle::*;
+
 /// The user name of an unauthenticated client.
 pub const ANONYMOUS_USER: &str = "ANONYMOUS";
 

@@ -22,6 +22,8 @@ use logbus_wire::api::ApiKey;
 use logbus_wire::messages::describe_transactions::DescribeTransactionsRequest;
 use logbus_wire::messages::list_transactions::ListTransactionsRequest;
 
+pub use crate::compat::transactions::*;
+
 /// A transactional id in a list.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Listed {

@@ -18,6 +18,7 @@ mod broker;
 mod bug;
 pub mod check;
 mod client;
+mod compat;
 mod context;
 mod controller;
 pub mod history;
@@ -40,3 +41,5 @@ mod world;
 pub use invariants::Violation;
 pub use nemesis::Fault;
 pub use run::{Options, SeedReport, run_seed};
+
+pub use crate::compat::root::*;

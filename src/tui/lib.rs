@@ -8,6 +8,7 @@
 //! The cluster state and its wording come from `logbus_watch`. This crate must contain no rules about the cluster and
 //! no widget state.
 
+mod compat;
 mod dialog;
 mod keys;
 mod menu;
@@ -33,3 +34,5 @@ pub use replay::{Replay, moment_of};
 pub use run::{Options, TopError, colour_from_env, poll_once, run};
 pub use update::{Effect, Event, Key, update};
 pub use view::{Theme, draw, frame_as_text};
+
+pub use crate::compat::root::*;

@@ -10,6 +10,8 @@ use logbus_model::SortRows as _;
 use logbus_ops::configs::{self, Resource, Source as Place};
 use logbus_ops::log_dirs::{self, LogDirDescription};
 
+pub use crate::compat::details::*;
+
 /// Maximum number of records per read.
 const MAX_RECORDS: usize = 200;
 /// Maximum number of bytes kept of a value.

@@ -13,6 +13,8 @@ use logbus_model::{OFFSETS_TOPIC, SuggestedCommand};
 use logbus_ops::causes::{self, Cause, Placed};
 use logbus_ops::evidence::{Evidence, Missing};
 
+pub use crate::compat::findings::*;
+
 /// A problem: its cause and its effects.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {

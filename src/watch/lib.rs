@@ -5,6 +5,7 @@
 //! pure. `top` and the admin daemon's web UI show the same [`Picture`], so they describe an incident in the same words.
 
 mod activity;
+mod compat;
 pub mod details;
 pub mod document;
 pub mod events;
@@ -27,3 +28,5 @@ pub mod verdict;
 pub use document::Document;
 pub use snapshot::ClusterSnapshot;
 pub use source::ClusterSource;
+
+pub use crate::compat::root::*;

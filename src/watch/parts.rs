@@ -11,6 +11,8 @@ use logbus_ops::quorum::Quorum;
 use logbus_ops::reassign::progress::Progress;
 use logbus_ops::transactions::Described;
 
+pub use crate::compat::parts::*;
+
 /// A part of the cluster state that is polled separately.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]

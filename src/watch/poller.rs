@@ -12,6 +12,8 @@ use super::details::{DetailsRequest, DetailsResponse};
 use super::parts::{Part, PartData, PollResult};
 use logbus_model::SortRows as _;
 
+pub use crate::compat::poller::*;
+
 /// How long to wait for other parts once a node is known to be unreachable. They may be waiting for the same node.
 const GRACE: Duration = Duration::from_millis(700);
 

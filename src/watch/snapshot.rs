@@ -9,6 +9,8 @@ use super::history::History;
 use super::parts::{Part, PollResult, PollStatus};
 use super::samples::Snapshot;
 
+pub use crate::compat::snapshot::*;
+
 /// The current state and recent history of a cluster.
 #[derive(Clone, Debug)]
 pub struct ClusterSnapshot {

@@ -8,6 +8,8 @@ use super::history::{GroupSeries, History};
 use super::samples::{GroupOffset, GroupSample, Waiting};
 use logbus_ops::lag::{self, Activity, Facts, GroupPosition, Reader, Watched};
 
+pub use crate::compat::verdict::*;
+
 /// Minimum observation time in seconds. In a shorter window, one commit looks like a fast consumer, and the pause
 /// between two like a slow one.
 const MIN_WINDOW_SECS: f64 = 10.0;

@@ -16,6 +16,8 @@ use logbus_wire::api::ApiKey;
 use logbus_wire::codec::Reader;
 use logbus_wire::schema::{Message, Request};
 
+pub use crate::compat::api_call::*;
+
 /// The outcome of a request.
 #[derive(Debug)]
 pub enum Reply {

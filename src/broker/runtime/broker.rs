@@ -26,9 +26,7 @@ use super::response_cache::{ResponseCache, Stamp};
 use super::session_changes::SessionChanges;
 use super::transactions::TransactionCoordinator;
 use logbus_config::{BrokerConfig, TopicConfig};
-use logbus_model::{
-    BrokerId, ErrorCode, LeaderEpoch, OFFSETS_TOPIC, TRANSACTIONS_TOPIC, TimestampMs, TopicPartition, Uuid,
-};
+use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, TRANSACTIONS_TOPIC, TimestampMs, TopicPartition, Uuid};
 use logbus_state::fetch_session::FetchSessions;
 use logbus_state::metadata::{
     ConfigKind, ConfigResource, DirectoryId, KRAFT_FEATURE, LocalChange, MetadataImage, MetadataUpdate, PartitionImage,
@@ -37,6 +35,8 @@ use logbus_state::metadata::{
 use logbus_state::partition::{Assignment, ReplicaEligibility};
 use logbus_state::replication::ReplicaKey;
 use logbus_wire::messages::api_versions::{ApiVersionsResponse, FinalizedFeatureKey, SupportedFeatureKey};
+
+pub use logbus_model::OFFSETS_TOPIC;
 
 /// Config values used on the hot path, read once from the config table.
 #[derive(Clone, Debug)]

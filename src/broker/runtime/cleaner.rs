@@ -24,6 +24,8 @@ use super::partition::Partition;
 use super::pending_maintenance::PartitionKey;
 use logbus_model::TopicPartition;
 
+pub use crate::compat::runtime_cleaner::*;
+
 /// State shared by the cleaner threads.
 #[derive(Debug, Default)]
 pub struct Cleaner {

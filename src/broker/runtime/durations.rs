@@ -3,6 +3,8 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+pub use crate::compat::runtime_durations::*;
+
 /// Buckets per doubling. This bounds the error of a quantile to 25%.
 const STEPS: usize = 4;
 /// Number of doublings above the first four microseconds. Durations over a minute go into the last bucket.

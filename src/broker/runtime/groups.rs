@@ -15,3 +15,5 @@ mod coordinator;
 mod tests;
 
 pub use coordinator::{CoordinatorSettings, FetchedOffset, GroupCoordinator};
+
+pub use crate::compat::runtime_groups::*;

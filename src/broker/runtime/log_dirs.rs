@@ -19,6 +19,8 @@ use logbus_log::files::{DirKind, DirLock, MetaProperties, free_space_for_startup
 use logbus_log::{FoundLog, LogError, RecoverySpec, scan_log_dir};
 use logbus_model::{BrokerId, Offset, TopicPartition, Uuid};
 
+pub use crate::compat::runtime_log_dirs::*;
+
 /// An error that prevents the broker from using its log directories.
 #[derive(Debug, thiserror::Error)]
 pub enum LogDirError {

@@ -13,6 +13,8 @@ use logbus_log::files::{
 use logbus_log::{Log, LogError};
 use logbus_model::{Offset, TopicPartition};
 
+pub use crate::compat::runtime_offset_checkpoints::*;
+
 /// The entries of one checkpoint file. As in Kafka, a missing entry means offset 0, so empty partitions have none.
 #[derive(Debug, Default)]
 pub struct CheckpointedOffsets {

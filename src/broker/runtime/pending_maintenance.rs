@@ -11,6 +11,8 @@ use super::replicas::Replicas;
 use logbus_log::Log;
 use logbus_model::{PartitionId, Uuid};
 
+pub use crate::compat::runtime_pending_maintenance::*;
+
 /// A partition's topic id and index.
 pub type PartitionKey = (Uuid, PartitionId);
 

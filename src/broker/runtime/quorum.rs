@@ -46,6 +46,8 @@ use logbus_log::LogError;
 use logbus_log::storage::{CheckpointName, VoterEndpoint};
 use logbus_model::{BrokerId, LeaderEpoch, Offset, TimestampMs, Uuid};
 
+pub use crate::compat::runtime_quorum::*;
+
 /// The config that a node needs to join the quorum.
 #[derive(Clone, Debug)]
 pub struct QuorumSettings {

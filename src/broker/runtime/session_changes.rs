@@ -4,6 +4,8 @@
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
+pub use crate::compat::runtime_session_changes::*;
+
 /// The changed slots of a fetch session.
 #[derive(Debug, Default)]
 pub struct SessionChanges {

@@ -20,3 +20,5 @@ pub use completion::end_decided;
 pub use coordinator::TransactionCoordinator;
 pub use markers::write_markers;
 pub use verification::{TransactionalProducer, verify_transaction};
+
+pub use crate::compat::runtime_transactions::*;

@@ -55,3 +55,5 @@ pub use topics::{create_topics, delete_topics};
 mod testing;
 #[cfg(test)]
 mod tests;
+
+pub use crate::compat::controller::*;

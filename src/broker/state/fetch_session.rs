@@ -451,3 +451,5 @@ impl<A: Default> Session<A> {
 
 #[cfg(test)]
 mod tests;
+
+pub use crate::compat::fetch_session::*;

@@ -39,3 +39,5 @@ pub use group::GroupState;
 pub use query::{GroupDescription, GroupListing, MemberDescription};
 pub use record::{CommittedOffset, GroupMetadata, MemberMetadata, Record};
 pub use shard::Shard;
+
+pub use crate::compat::groups::*;

@@ -4,6 +4,7 @@
 //! This crate uses no tokio, files, sockets, clocks, randomness, locks or logging.
 
 pub mod access;
+mod compat;
 pub mod controller;
 pub mod coordinator;
 pub mod fetch_session;

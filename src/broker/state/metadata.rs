@@ -27,3 +27,5 @@ pub use loader::{LoadError, MetadataLoader, MetadataUpdate};
 pub use shards::Shards;
 pub use snapshot::image_records;
 pub use topics::{DirectoryId, ExtraReplicaLists, PartitionImage, RecoveryState, Replicas, TopicImage};
+
+pub use crate::compat::metadata::*;

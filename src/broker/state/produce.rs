@@ -13,6 +13,8 @@ use logbus_wire::batch::{
 };
 use logbus_wire::compression::{self, Codec, Compression};
 
+pub use crate::compat::produce::*;
+
 /// Topic configs that apply to produced batches.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProduceRules {

@@ -20,3 +20,5 @@ pub use command::{AddPartitions, Command, End, Init, Producer, TxnResponse, Veri
 pub use config::TransactionConfig;
 pub use shard::{Record, Shard};
 pub use transaction::{Ending, Level, Partition, Status, Transaction};
+
+pub use crate::compat::transactions::*;

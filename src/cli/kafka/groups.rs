@@ -13,3 +13,5 @@ pub(super) mod streams_actions;
 pub mod streams_reset;
 pub(super) mod streams_text;
 pub(super) mod streams_topology;
+
+pub use crate::compat::groups::*;

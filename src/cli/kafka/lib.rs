@@ -10,6 +10,7 @@ macro_rules! note {
 
 mod action_error;
 pub mod cluster;
+mod compat;
 pub mod console;
 pub mod grammar;
 pub mod groups;
@@ -32,6 +33,8 @@ use grammar::usage::{Stop, Streams};
 pub use tool::{Grammar, Tool};
 
 use logbus_machine::profiles::{ProfileError, Profiles};
+
+pub use crate::compat::root::*;
 
 /// The registry of all tools.
 const TOOLS: &[&Tool] = &[

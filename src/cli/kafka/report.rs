@@ -17,6 +17,8 @@ use crate::Tool;
 use crate::grammar::usage::Stop;
 use logbus_cli_common::Exit;
 
+pub use crate::compat::report::*;
+
 /// Schema version of every document. Incremented when a field is removed or changes its meaning.
 const SCHEMA: u32 = 1;
 /// The document kind that lists successful and failed changes.

@@ -10,6 +10,8 @@ use crate::{OpsError, Result, csv};
 use logbus_client::{At, Backoff, ClientError, Cluster, FoundOffset, Isolation, OffsetAt, Topics};
 use logbus_model::{ErrorCode, TimestampMs};
 
+pub use crate::compat::groups_reset::*;
+
 /// The target of an offset reset.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ResetTo {

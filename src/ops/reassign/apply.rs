@@ -13,6 +13,8 @@ use logbus_client::{At, Cluster, Topics};
 use logbus_model::SuggestedCommand;
 use logbus_model::plural;
 
+pub use crate::compat::reassign_apply::*;
+
 /// Interval between progress polls.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Interval between throttle adjustments. ISRs need some time to show that a rate is too high.

@@ -8,8 +8,10 @@ use std::path::Path;
 use serde::Deserialize;
 
 use super::prior_throttles::PriorThrottles;
-use super::requests::LogDirs;
+pub use super::requests::LogDirs;
 use logbus_client::At;
+
+pub use crate::compat::reassign_file::*;
 
 /// The log directory name that lets the broker choose.
 pub const ANY_LOG_DIR: &str = "any";

@@ -10,6 +10,8 @@ use crate::Result;
 use crate::configs::{self, Change, Resource, Source};
 use logbus_client::{Cluster, Topics};
 
+pub use crate::compat::reassign_prior_throttles::*;
+
 /// Configs by name. Unset configs are absent.
 type Settings = BTreeMap<String, String>;
 

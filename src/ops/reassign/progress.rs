@@ -9,6 +9,8 @@ use super::requests::{self, Moving, OnDisk};
 use crate::Result;
 use logbus_client::{At, Cluster, Topics};
 
+pub use crate::compat::reassign_progress::*;
+
 /// The progress of one partition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PartitionProgress {

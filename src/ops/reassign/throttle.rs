@@ -11,6 +11,8 @@ use logbus_wire::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
 
+pub use crate::compat::reassign_throttle::*;
+
 /// Broker config: bytes per second sent by throttled leader replicas.
 pub const LEADER_RATE: &str = "leader.replication.throttled.rate";
 /// Broker config: bytes per second fetched by throttled follower replicas.

@@ -13,6 +13,8 @@ use crate::{OpsError, Result};
 use logbus_client::{At, ClientError, Cluster, Isolation, OffsetAt, Topics};
 use logbus_model::{ErrorCode, TimestampMs};
 
+pub use crate::compat::report_stale::*;
+
 /// The kind of resource.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]

@@ -8,6 +8,8 @@ use logbus_client::{Cluster, Properties};
 use logbus_ops::OpsError;
 use logbus_ops::cluster::Side;
 
+pub use crate::compat::cluster_admin::*;
+
 /// `--bootstrap-server`, mutually exclusive with [`CONTROLLER`].
 pub const SERVER: Argument = Argument::one(
     &["--bootstrap-server"],

@@ -397,3 +397,5 @@ impl Parser {
 
 #[cfg(test)]
 mod tests;
+
+pub use crate::compat::grammar_argparse::*;
