@@ -1,102 +1,109 @@
-# make help lists the targets.
+# `make help` lists the targets.
 TARGET := $(or $(CARGO_TARGET_DIR),target)
 QUICK := $(abspath $(TARGET))/quick/logbus
+RELEASE := $(abspath $(TARGET))/release/logbus
 
 .DEFAULT_GOAL := help
-.PHONY: help run release test test-full lint check unit soak flights parity parity-record runbooks contract sim chaos nightly golden package package-test deny setup bench bench-row bench-smoke bench-baseline
+.PHONY: help run release test test-full test-release test-build parity-stored lint check unit soak flights parity parity-record runbooks contract sim chaos nightly golden package package-test deny setup bench bench-row bench-smoke bench-baseline
 
-help: ## this list
+help: ## List the targets
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 23
 
-run: ## a broker on 127.0.0.1:9092, data in ./logbus-data
+run: ## Start a broker on 127.0.0.1:9092, with its data in ./logbus-data
 	cargo run --release -- broker
 
-release: ## the release binary
+release: ## Build the release binary
 	cargo build --release
 
-# Many tests wait for servers: with one a core, the cores would idle.
-test: export RUST_TEST_THREADS ?= $(shell expr $$(nproc) + 2)
-test: setup lint ## everything that a change must pass; installs what the tests need
-	cargo test --profile quick
-	scripts/parity --logbus $(QUICK) --stored tests/golden/parity
+# Many tests wait for servers, so one thread per core would leave the cores idle.
+test test-release: export RUST_TEST_THREADS ?= $(shell expr $$(nproc) + 2)
 
-test-full: test parity flights sim chaos contract package-test ## make test and the slow suites, as root: about two hours
+# Parity needs no cargo and mostly waits, so it runs beside the linters.
+test: setup test-build ## Run the quick tier, which every change must pass; installs what the tests need
+	$(MAKE) --no-print-directory --output-sync -j2 lint parity-stored
+	cargo test --profile quick
+
+test-full: test test-release parity flights sim chaos contract package-test ## Run both tiers, as root (about two hours)
 	PROPTEST_CASES=3000 cargo test --profile quick --lib cleaner::
 
-# In the profile of the tests, which need the same build scripts and macros.
-lint: ## formatting, clippy, and the lints of shell and Python
+test-release: setup release ## Run all integration tests, the slow ones included, on the release binary
+	LOGBUS_BIN=$(RELEASE) cargo test --profile quick --test it -- --include-ignored
+
+test-build:
+	cargo test --profile quick --no-run
+
+parity-stored:
+	scripts/parity --logbus $(QUICK) --stored tests/golden/parity
+
+# The tests' profile, so that build scripts and macros are compiled only once.
+lint: ## Check formatting, and run clippy and the shell and Python linters
 	cargo fmt --check
 	scripts/lint
 	cargo clippy --profile quick --all-targets -- -D warnings
 
 check: export CARGO_INCREMENTAL = 1
-check: lint ## for every few minutes of work: formatting, lints, unit tests; builds only the rooms that a change reaches
+check: lint ## Run the linters and unit tests incrementally, for use while you work
 	cargo test --profile quick --lib
 
-unit: ## the tests that need nothing installed and no process started
+unit: ## Run the tests that need no installed tools and start no process
 	cargo test --profile quick --lib
 	cargo test --profile quick --test it house
 
-soak: setup ## the tests ten times beside three busy loops, as root: hours (SOAK="--runs 2" for less)
+soak: setup ## Run the tests ten times under CPU load, as root (hours; SOAK="--runs 2" for less)
 	scripts/soak.py $(SOAK)
 
-flights: setup ## all 336,776 flights through every client (make test takes the first 20,000)
-	cargo build --profile quick --bin logbus
-	LOGBUS_BIN=$(QUICK) LOGBUS_FLIGHTS=336776 cargo test --test it clients::
+flights: setup release ## Send all 336,776 flight records through every client
+	LOGBUS_BIN=$(RELEASE) LOGBUS_FLIGHTS=336776 cargo test --profile quick --test it -- --include-ignored clients::
 
-parity: setup ## our Kafka-named tools beside Apache Kafka's own, on one and on three nodes of each (PARITY="--only kafka-topics")
-	cargo build --profile quick --bin logbus
-	scripts/parity --jars .cache/kafka-libs --logbus $(QUICK) $(PARITY)
-	scripts/parity --jars .cache/kafka-libs --logbus $(QUICK) --nodes 3 $(PARITY)
+parity: setup release ## Compare the Kafka-named tools with Kafka's, on one and three nodes (PARITY="--only kafka-topics")
+	scripts/parity --jars .cache/kafka-libs --logbus $(RELEASE) $(PARITY)
+	scripts/parity --jars .cache/kafka-libs --logbus $(RELEASE) --nodes 3 $(PARITY)
 
-parity-record: setup ## store what Kafka's tools say to logbus, which make test compares ours with
-	cargo build --profile quick --bin logbus
+parity-record: setup test-build ## Record the output of Kafka's tools, which make test compares with ours
 	mkdir -p tests/golden/parity
 	scripts/parity --jars .cache/kafka-libs --logbus $(QUICK) --on logbus --record tests/golden/parity $(PARITY)
 
-runbooks: setup ## every script of docs/runbooks on a cluster brought into its trouble, and on one that is well
-	cargo test --profile quick --test it -- runbooks
+runbooks: setup ## Run every script in docs/runbooks on a broken cluster and on a healthy one
+	cargo test --profile quick --test it -- --include-ignored runbooks
 
-contract: setup ## the admin daemon held against its own document for ten minutes (CONTRACT="60 --seed 7" for less)
-	cargo build --profile quick --bin logbus
-	scripts/contract $(QUICK) $(CONTRACT)
+contract: setup release ## Test the REST API against its OpenAPI document for ten minutes (CONTRACT="60 --seed 7" for less)
+	scripts/contract $(RELEASE) $(CONTRACT)
 
-sim: release ## a million simulated faults: 1,000 seeds of 1,000 (SIM="--seed 7" for others)
-	$(TARGET)/release/logbus sim --seeds 1000 --steps 1000 $(SIM)
+sim: release ## Simulate a million faults: 1,000 seeds of 1,000 steps (SIM="--seed 7" for other seeds)
+	$(RELEASE) sim --seeds 1000 --steps 1000 $(SIM)
 
-chaos: setup ## three brokers under load and faults, as root: SEED=… MINUTES=… repeat a run (docs/chaos.md)
-	cargo build --profile quick --bin logbus
-	tests/chaos/run.py --logbus $(QUICK) --minutes $(or $(MINUTES),5) $(if $(SEED),--seed $(SEED)) $(CHAOS)
+chaos: setup release ## Inject faults into three brokers under load, as root; SEED=… MINUTES=… repeat a run
+	tests/chaos/run.py --logbus $(RELEASE) --minutes $(or $(MINUTES),5) $(if $(SEED),--seed $(SEED)) $(CHAOS)
 
-nightly: ## what takes too long for every change: the bench smoke, and five minutes of chaos on another seed each night
+nightly: ## Run the benchmark smoke test, and five minutes of chaos with a new seed
 	$(MAKE) bench-smoke
 	$(MAKE) chaos MINUTES=5
 
-bench: setup release ## rounds of logbus and Apache Kafka: hours; BENCH="--workloads light --rounds 3" for less
+bench: setup release ## Benchmark logbus and Apache Kafka (hours; BENCH="--workloads light --rounds 3" for less)
 	@scripts/setup-bench-env
 	bench/run.py $(BENCH)
 
-bench-row: setup release ## one row beside Apache Kafka in under ten minutes, also on a noisy machine: ROW=produce-1k
+bench-row: setup release ## Benchmark one workload against Apache Kafka in under ten minutes: ROW=produce-1k
 	@scripts/setup-bench-env
 	bench/pairs.py kafka $(TARGET)/release/logbus --rows $(or $(ROW),produce-1k)
 
-bench-smoke: ## a minute of ratios to the null broker and instruction counts, after an optimized build
+bench-smoke: ## Check instruction counts and ratios to the null broker (a minute, after an optimized build)
 	bench/smoke.py
 
-bench-baseline: ## rewrite the instruction counts; say in the commit why they moved
+bench-baseline: ## Update the instruction counts; explain the change in the commit
 	bench/instructions.py --rewrite
 
-golden: ## rewrite what is generated and committed; look at the difference before you commit it
-	UPDATE_GOLDEN=1 INSTA_UPDATE=always cargo test
+golden: ## Regenerate the committed generated files; review the diff before you commit
+	UPDATE_GOLDEN=1 INSTA_UPDATE=always cargo test --profile quick
 
-package: release ## Debian packages in target/package: the binary with its service, and the names of Kafka's tools
+package: release ## Build the Debian packages in target/package
 	scripts/package $(TARGET)/release/logbus $(TARGET)/package
 
-package-test: package ## the packages on a new Debian system, as root (needs lintian and debootstrap)
+package-test: package ## Test the packages on a fresh Debian system, as root (needs lintian and debootstrap)
 	scripts/test-package $(TARGET)/package
 
-deny: ## licences, advisories and sources of the dependencies (needs cargo-deny)
+deny: ## Check the licences, advisories and sources of dependencies (needs cargo-deny)
 	cargo deny check
 
-setup: ## kcat, valgrind, Python clients and Apache Kafka's jars for the client tests
+setup: ## Install kcat, the Python clients, Apache Kafka's jars and the other test tools
 	@scripts/setup-test-env

@@ -28,7 +28,8 @@ def suite(words: list[str]) -> str:
     for program in (message for message in built if message.get("executable")):
         if program["profile"]["test"]:
             room = os.path.dirname(program["manifest_path"])
-            steps.append(["env", "-C", room, "RUSTC_BOOTSTRAP=1", program["executable"], *RUNNER, *words])
+            slow = ["--include-ignored"] if program["target"]["name"] == "it" else []
+            steps.append(["env", "-C", room, "RUSTC_BOOTSTRAP=1", program["executable"], *RUNNER, *slow, *words])
         else:
             logbus = os.environ.get("LOGBUS_BIN", program["executable"])
             steps.append(["scripts/parity", "--logbus", logbus, "--stored", "tests/golden/parity"])
