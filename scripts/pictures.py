@@ -77,11 +77,13 @@ class Shell:
 
 
 def blocks(text: str) -> tuple[re.Match[str], re.Match[str]]:
-    """The commands, and the picture behind them."""
-    found = list(re.finditer(r"```\n(.*?)```", text[text.index("## What it looks like") :], re.DOTALL))
-    if len(found) < 2:
-        raise SystemExit("README.md has no example and picture below `What it looks like`")
-    return found[0], found[1]
+    """Returns the demo's block, and the picture's block above it."""
+    above, _, below = text.partition("## What it looks like")
+    example = re.search(r"```\n(.*?)```", below, re.DOTALL)
+    top = re.search(r"```\n( logbus top .*?)```", above, re.DOTALL)
+    if not example or not top:
+        raise SystemExit("README.md needs a picture above `What it looks like` and a demo below it")
+    return example, top
 
 
 def picture(shell: Shell) -> str:

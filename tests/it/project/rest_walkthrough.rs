@@ -42,18 +42,18 @@ fn curl_walkthrough_runs_as_documented() {
     cluster.tool("groups reset-offsets audit --topic orders --to-offset 14 --execute");
 
     // Relax the health limits, whose defaults assume an otherwise idle machine.
-    let script = script("## A shift with curl").replace("localhost:8082", &admin);
+    let script = script("## Common on-call tasks with curl").replace("localhost:8082", &admin);
     let script = script.replace("$at/health\"", "$at/health?disk_percent=100&p99_ms=60000\"");
-    let shift = command_result(Command::new("sh").args(["-euc", &script]).stdin(Stdio::null()).output().unwrap());
-    let lines: Vec<&str> = shift.out.lines().collect();
-    assert_eq!(shift.code, 0, "{}{}", shift.out, shift.err);
+    let run = command_result(Command::new("sh").args(["-euc", &script]).stdin(Stdio::null()).output().unwrap());
+    let lines: Vec<&str> = run.out.lines().collect();
+    assert_eq!(run.code, 0, "{}{}", run.out, run.err);
     assert_eq!(
         lines[..3],
-        ["created clicks: 6 partitions", "most behind: billing", "orders-0: 2 -> 10"],
+        ["created clicks: 6 partitions", "highest lag: billing", "orders-0: 2 -> 10"],
         "{}",
-        shift.out
+        run.out
     );
-    assert_eq!((lines[4], lines[7]), ("orders-0: 10 -> 2", "the cluster is well"), "{}", shift.out);
+    assert_eq!((lines[4], lines[7]), ("orders-0: 10 -> 2", "the cluster is healthy"), "{}", run.out);
 
     let on_three = |replicas: &Value| replicas["data"].as_array().unwrap().iter().any(|r| r["broker_id"] == 3);
     for partition in 0..6 {

@@ -465,7 +465,7 @@ fn every_runbook_has_a_page_and_a_script_that_documents_its_exit_codes() {
         let name = page.file_name().unwrap().to_string_lossy().into_owned();
         assert!(page.is_file() && index.contains(&format!("]({name})")), "{name}");
         let text = std::fs::read_to_string(&page).unwrap();
-        let parts = ["## Symptom", "## Look", "## Decide", "## Run", "## Over when", "## Undo"];
+        let parts = ["## Symptom", "## Check", "## Decide", "## Run", "## Verify", "## Undo"];
         let at: Vec<Option<usize>> = parts.iter().map(|part| text.find(part)).collect();
         assert!(at.iter().all(Option::is_some) && at.is_sorted(), "{name} has missing or misordered sections: {at:?}");
         let help = command_result(Command::new(&script).env("LOGBUS", logbus_bin()).arg("--help").output().unwrap());
