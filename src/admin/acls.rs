@@ -349,6 +349,6 @@ mod tests {
             assert_eq!(message, format!("{field} cannot be {word}, which is only valid in a filter"));
         }
         let message = read(("resource_type", "CLUSTER")).unwrap_err().into_message();
-        assert!(message.starts_with("a cluster has no operation read; it has all, "), "{message}");
+        assert!(message.starts_with("a cluster does not support the operation read; choose from all, "), "{message}");
     }
 }

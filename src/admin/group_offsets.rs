@@ -1,6 +1,7 @@
 //! Endpoints that preview, apply and undo a reset of a consumer group's offsets.
 
 use std::future::Future;
+use std::time::Duration;
 
 use axum::Json;
 use axum::extract::Path;
@@ -13,7 +14,7 @@ use super::error::{ApiResult, ErrorBody, Problem};
 use super::groups::{GroupPath, group_path};
 use super::resource::{Base, Body, Relationship, Resource, ResourcePath, yes};
 use super::{AdminState, Caller};
-use logbus_client::Topics;
+use logbus_client::{Cluster, Topics};
 use logbus_model::TimestampMs;
 use logbus_model::acl::ResourceType;
 use logbus_ops::groups::reset::{self, ClampReason, OffsetReset, ResetTo, Scope};
@@ -21,6 +22,9 @@ use logbus_ops::groups::saved::{self, Restored};
 use logbus_ops::groups::undo_file;
 use logbus_ops::workflows::offset_reset::{self, ActiveMembers, OffsetsChanged, OffsetsError};
 use logbus_ops::{OpsError, times};
+
+/// Maximum wait for leaders. It is below the request timeout, so that the response names the leaderless partitions.
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A request to reset a consumer group's offsets. Specify the partitions and exactly one target.
 #[derive(Debug, Deserialize, ToSchema)]
@@ -219,7 +223,9 @@ pub(super) async fn reset_offsets(
     let (Path(path), Json(body)) = (path?, body?);
     let (scope, to) = (body.scope()?, body.target()?);
     let (cluster, _) = resolve_cluster(&state, &base, &path.cluster_id, Topics::None).await?;
-    let plan = offset_reset::plan(&state.cluster, &path.consumer_group_id, &scope, &to).await?;
+    let mut config = state.cluster.config().clone();
+    config.set_timeout(ELECTION_TIMEOUT);
+    let plan = offset_reset::plan(&Cluster::new(config), &path.consumer_group_id, &scope, &to).await?;
     let offsets = plan.moves.iter().map(OffsetChange::from).collect();
     let apply = offset_reset::apply(&state.cluster, &plan, ActiveMembers::Reject, None);
     preview_or_apply(&state, &cluster, path, body.validate_only, offsets, apply).await

@@ -349,12 +349,14 @@ impl Server {
     /// Performs a controlled shutdown: moves leadership away, closes client connections, then closes the logs and marks
     /// the shutdown as clean.
     pub async fn stop(mut self) {
-        info!("stopping");
+        info!("shutting down");
         if let Some(lifecycle) = &self.lifecycle
             && self.broker.config.controlled_shutdown_enable()
-            && tokio::time::timeout(CONTROLLED_SHUTDOWN_TIMEOUT, lifecycle.leave()).await.is_err()
         {
-            info!("controlled shutdown timed out; shutting down anyway");
+            match tokio::time::timeout(CONTROLLED_SHUTDOWN_TIMEOUT, lifecycle.leave()).await {
+                Ok(_) => info!("controlled shutdown finished"),
+                Err(_) => info!("controlled shutdown timed out; shutting down anyway"),
+            }
         }
         // Transfer quorum leadership while the listeners are open, because the new leader announces itself through
         // them.
@@ -379,7 +381,7 @@ impl Server {
         };
         let _ = tokio::task::spawn_blocking(close_logs).await;
         self.quorum.shutdown().await;
-        info!("stopped");
+        info!("shutdown completed");
     }
 }
 

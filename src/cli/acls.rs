@@ -39,19 +39,19 @@ impl Verb {
 /// Flags that select the resources of an ACL.
 #[derive(Clone, Debug, Args)]
 struct Resources {
-    /// Topic name, or '*' for all topics (repeatable)
+    /// Topic name, or '*' for all topics; may be repeated
     #[arg(long = "topic", value_name = "NAME", help_heading = "Resources")]
     topics: Vec<String>,
-    /// Group ID, or '*' for all groups (repeatable)
+    /// Group ID, or '*' for all groups; may be repeated
     #[arg(long = "group", value_name = "NAME", help_heading = "Resources")]
     groups: Vec<String>,
-    /// Transactional ID, or '*' for all (repeatable)
+    /// Transactional ID, or '*' for all; may be repeated
     #[arg(long = "transactional-id", value_name = "ID", help_heading = "Resources")]
     transactional_ids: Vec<String>,
-    /// Delegation token ID (repeatable)
+    /// Delegation token ID; may be repeated
     #[arg(long = "token", value_name = "ID", help_heading = "Resources")]
     tokens: Vec<String>,
-    /// User that others create delegation tokens for, as User:NAME (repeatable)
+    /// User that others create delegation tokens for, as User:NAME; may be repeated
     #[arg(long = "user", value_name = "PRINCIPAL", help_heading = "Resources")]
     users: Vec<String>,
     /// The cluster resource

@@ -31,7 +31,7 @@ pub enum Verb {
     Produce(produce::Args),
     /// Measure consume throughput
     Consume(consume::Args),
-    /// Measure acknowledgement and end-to-end latency at a fixed rate
+    /// Measure acknowledgment and end-to-end latency at a fixed rate
     Latency(latency::Args),
     /// Measure the broker's memory and CPU usage with idle connections
     Connections(connections::Args),

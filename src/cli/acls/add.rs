@@ -18,13 +18,13 @@ pub struct Args {
     /// Treat the resource names as prefixes
     #[arg(long)]
     prefixed: bool,
-    /// Principal to allow, as User:NAME, or User:* for all users (repeatable)
+    /// Principal to allow, as User:NAME, or User:* for all users; may be repeated
     #[arg(long, value_name = "PRINCIPAL", value_parser = parse_principal, required_unless_present = "deny")]
     allow: Vec<String>,
-    /// Principal to deny; takes precedence over any ACL that allows (repeatable)
+    /// Principal to deny; takes precedence over any ACL that allows; may be repeated
     #[arg(long, value_name = "PRINCIPAL", value_parser = parse_principal, conflicts_with_all = ["producer", "consumer"])]
     deny: Vec<String>,
-    /// Client address that the ACLs apply to, or '*' for all hosts (repeatable)
+    /// Client address that the ACLs apply to, or '*' for all hosts; may be repeated
     #[arg(long = "host", value_name = "ADDRESS", default_value = "*")]
     hosts: Vec<String>,
     /// Operations, such as read, write or describe [default: all]

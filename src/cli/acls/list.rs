@@ -12,7 +12,7 @@ use logbus_ops::acls::{self, Acl, Filter, PatternType};
 pub struct Args {
     #[command(flatten)]
     resources: Resources,
-    /// Only show ACLs for this principal, as User:NAME (repeatable)
+    /// Only show ACLs for this principal, as User:NAME; may be repeated
     #[arg(long = "principal", value_name = "PRINCIPAL", value_parser = parse_principal)]
     principals: Vec<String>,
     /// Show every ACL that applies to the resources: literal, prefixed and wildcard

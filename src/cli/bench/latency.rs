@@ -10,7 +10,7 @@ use crate::output::Output;
 use crate::table::Table;
 use logbus_ops::bench::{self, LatencyBench};
 
-/// Measure acknowledgement and end-to-end latency at a fixed rate
+/// Measure acknowledgment and end-to-end latency at a fixed rate
 #[derive(Debug, clap::Args)]
 pub struct Args {
     /// Topic to use; records go to its first partition, which must have no other producers
@@ -27,13 +27,13 @@ pub struct Args {
     /// Size of each record value
     #[arg(short, long, value_name = "SIZE", default_value = "100", value_parser = display::parse_size)]
     size: u64,
-    /// Required acknowledgements: all or 1
+    /// Required acknowledgments: all or 1
     #[arg(long, value_name = "ACKS", default_value = "all", value_parser = parse_nonzero_acks)]
     acks: i16,
     /// Number of consumers; each reads every record over its own connection
     #[arg(long, value_name = "N", default_value = "1", value_parser = clap::value_parser!(u16).range(1..=1000))]
     consumers: u16,
-    /// Measure only acknowledgement latency; do not consume the records
+    /// Measure only acknowledgment latency; do not consume the records
     #[arg(long, conflicts_with = "consumers")]
     ack_only: bool,
     #[command(flatten)]

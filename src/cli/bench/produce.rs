@@ -34,7 +34,7 @@ pub struct Args {
     /// Compression codec: none, gzip, snappy, lz4 or zstd
     #[arg(short = 'z', long, value_name = "CODEC", default_value = "none", value_parser = parse_codec)]
     compression: Compression,
-    /// Required acknowledgements: all, 1 or 0
+    /// Required acknowledgments: all, 1 or 0
     #[arg(long, value_name = "ACKS", default_value = "all", value_parser = parse_acks)]
     acks: i16,
     /// Maximum number of in-flight requests per connection

@@ -23,10 +23,10 @@ pub struct Args {
     /// Remove all throttles, including those of reassignments
     #[arg(long, conflicts_with = "rate")]
     clear: bool,
-    /// Only this broker (repeatable)
+    /// Only this broker; may be repeated
     #[arg(long = "broker", value_name = "ID")]
     brokers: Vec<i32>,
-    /// Only this topic (repeatable)
+    /// Only this topic; may be repeated
     #[arg(long = "topic", value_name = "TOPIC")]
     topics: Vec<String>,
     /// Validate the change without applying it

@@ -43,7 +43,7 @@ pub struct Args {
     /// First client port; controller ports start 100 higher, admin ports 200 higher [default: free ports]
     #[arg(long, value_name = "PORT")]
     base_port: Option<u16>,
-    /// Set a broker config on every node of a new cluster (repeatable)
+    /// Set a broker config on every node of a new cluster; may be repeated
     #[arg(long = "override", value_name = "KEY=VALUE")]
     overrides: Vec<String>,
     /// Maximum time to wait for all nodes to be ready

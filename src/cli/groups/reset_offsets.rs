@@ -249,7 +249,8 @@ pub fn describe_effect(plan: &ResetPlan) -> String {
 fn summary(plan: &ResetPlan, executed: bool) -> String {
     let effect = describe_effect(plan);
     if executed {
-        format!("done: {effect}.\n")
+        let is_skip_or_replay = plan.moves.iter().any(|m| m.change().is_some_and(|records| records != 0));
+        if is_skip_or_replay { format!("done: the group will {effect}.\n") } else { format!("done: {effect}.\n") }
     } else if plan.moves.iter().all(|m| m.change() == Some(0)) {
         "would change nothing.\n".to_owned()
     } else {

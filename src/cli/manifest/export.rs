@@ -25,7 +25,7 @@ pub struct Args {
     /// Only export these sections [default: all that the cluster supports]
     #[arg(long, value_enum, value_name = "SECTION,…", value_delimiter = ',')]
     only: Vec<Section>,
-    /// Only export this topic, and no other section (repeatable)
+    /// Only export this topic, and no other section; may be repeated
     #[arg(long = "topic", value_name = "TOPIC", conflicts_with = "only")]
     topics: Vec<String>,
     /// Include internal topics

@@ -138,7 +138,7 @@ mod tests {
         let expected = "1 send: 1 acknowledged, 0 failed, 0 unknown
 0 records polled, 0 in the final read
 A3 unseen write: 1
-  t-0: value 17 (send 0 of p) is at offset 0, and the final read is empty (lines 2, 3)
+  t-0: value 17 (send 0 of p) is at offset 0, but the final read is empty (lines 2, 3)
 ";
         assert_eq!(format_report(&report), expected);
     }

@@ -60,10 +60,13 @@ impl Args {
             known => known,
         };
         let mut bootstrap = bootstrap_values();
-        // Not a value parser: clap would repeat the argument, and so the password, in its error.
+        // The errors of clap and of the parser can quote the argument, and with it the password.
         for user in &self.add_scram {
-            let credential =
-                storage_scram::parse(user).map_err(|error| CliError::usage(format!("invalid --add-scram: {error}")))?;
+            let credential = storage_scram::parse(user).map_err(|_| {
+                CliError::usage("--add-scram is not a valid SCRAM credential").with_hint(
+                    "write SCRAM-SHA-256=[name=USER,password=PASSWORD], or SCRAM-SHA-512; iterations=N is optional",
+                )
+            })?;
             bootstrap.push(MetadataRecord::UserScramCredentialRecord(credential).to_value(0));
         }
         let endpoints = controller_endpoints(&config);

@@ -81,6 +81,10 @@ impl Args {
             Target::Id(id) => id.clone(),
             Target::Partition { at: (topic, partition), .. } => format!("{topic}-{partition}"),
         };
+        let hint = match target {
+            Target::Id(_) => "`logbus transactions list` shows the transactional IDs",
+            Target::Partition { .. } => "`logbus producers list TOPIC` shows the start offsets of open transactions",
+        };
         let mut actions = Actions::new(&self.output, "abort", "transaction", !yes)?;
         let outcome = self.connect.run(|cluster| async move {
             match target {
@@ -90,7 +94,7 @@ impl Args {
         });
         let Outcome { summary, consequences } = outcome.map_err(|error| match error.has_hint() {
             true => error,
-            false => error.with_hint("`logbus producers list TOPIC` shows the start offsets of open transactions"),
+            false => error.with_hint(hint),
         })?;
         actions.succeeded(&name, &summary)?;
         for line in consequences {

@@ -14,7 +14,7 @@ use logbus_ops::transactions::{self, Hanging, Search};
 /// Find hanging transactions, which no coordinator will complete
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// Only search this topic (repeatable) [default: all topics]
+    /// Only search this topic; may be repeated [default: all topics]
     #[arg(long = "topic", value_name = "TOPIC")]
     topics: Vec<String>,
     /// Only search the replicas on this broker

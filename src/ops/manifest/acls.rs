@@ -352,8 +352,8 @@ mod tests {
     #[test]
     fn rejects_invalid_and_ineffective_rules() {
         for (rule, why) in [
-            ("{allow: idempotent-write, topic: t}", "a topic has no operation idempotent-write"),
-            ("{allow: raed, topic: t}", "there is no operation raed"),
+            ("{allow: idempotent-write, topic: t}", "a topic does not support the operation idempotent-write"),
+            ("{allow: raed, topic: t}", "unknown operation raed"),
             ("{allow: read}", "names no resource"),
             ("{topic: t}", "neither allow nor deny"),
             ("{allow: produce, topic: t, group: g}", "no operation in the rule applies to group g"),

@@ -88,7 +88,10 @@ fn code(is_wanted: impl Fn(&Path) -> bool) -> String {
             let path = entry.unwrap().path();
             if path.is_dir() && !path.ends_with("config/table") && !path.ends_with("tests") {
                 folders.push(path);
-            } else if path.extension().is_some_and(|ext| ext == "rs") && !path.ends_with("tests.rs") && is_wanted(&path)
+            } else if path.extension().is_some_and(|ext| ext == "rs")
+                && !path.ends_with("tests.rs")
+                && !path.ends_with("config/table.rs")
+                && is_wanted(&path)
             {
                 let text = fs::read_to_string(&path).unwrap();
                 let text = text.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();

@@ -40,7 +40,7 @@ fn creates_kills_pauses_stops_and_restarts_a_local_cluster() {
     assert_eq!(cluster.run_ok("stop").out, "stopped node 1\n", "a paused node stops too");
     assert_eq!(cluster.run_ok("stop").out, "node 1 is already down\n");
     let log = fs::read_to_string(cluster.node(1).join("broker.log")).unwrap();
-    assert!(log.lines().any(|line| line.ends_with("stopped")), "expected a controlled shutdown:\n{log}");
+    assert!(log.lines().any(|line| line.ends_with("shutdown completed")), "expected a controlled shutdown:\n{log}");
 }
 
 #[test]

@@ -55,6 +55,47 @@ fn topic_lifecycle_from_create_to_delete() {
 }
 
 #[test]
+fn the_forms_that_people_try_first_do_the_same_as_the_full_commands() {
+    let broker = Broker::start();
+    done(&broker, "topics create clicks");
+    produce(&broker, "produce clicks", "a\nb\n");
+    let consume = "consume clicks --from-beginning --until end";
+    assert_eq!(done(&broker, &format!("{consume} -o json")), done(&broker, &format!("{consume} -f json")));
+    done(&broker, "groups reset-offsets billing --topic clicks --to-earliest --execute");
+    assert_eq!(json(&broker, "groups lag billing --sample 0")[0]["lag"], 2);
+
+    let overrides = || done(&broker, "configs describe --topic clicks -o name");
+    let alter = "topics alter clicks --config retention.ms=-1 -c max.message.bytes=2000";
+    done(&broker, &format!("{alter} --dry-run"));
+    assert_eq!(overrides(), "");
+    done(&broker, alter);
+    assert_eq!(overrides(), "max.message.bytes\nretention.ms\n");
+    assert_eq!(run(&broker, &format!("{alter} -p 2")).code, 2, "one kind of change at a time");
+}
+
+#[test]
+fn storage_format_creates_scram_users_and_does_not_print_their_passwords() {
+    let directory = tempfile::tempdir().unwrap();
+    let format = |credential: &str| {
+        let mut command = logbus(["storage", "format", "--add-scram", credential, "--data-dir"]);
+        command_result(command.arg(directory.path().join("data")).output().unwrap())
+    };
+    for invalid in [
+        "SCRAM-SHA-1=[name=alice,password=s3cret]",
+        "SCRAM-SHA-256=[password=s3cret]",
+        "[s3cret]",
+        "SCRAM-SHA-256=[name=a,s3cret]",
+    ] {
+        let rejected = format(invalid);
+        assert_eq!(rejected.code, 2, "{}", rejected.err);
+        assert!(!rejected.err.contains("s3cret") && !directory.path().join("data").exists(), "{}", rejected.err);
+    }
+    assert_eq!(format("SCRAM-SHA-512=[name=alice,password=s3cret]").code, 0);
+    let broker = Broker::in_directory(directory, &[]);
+    assert_eq!(done(&broker, "users list -o name"), "alice\n");
+}
+
+#[test]
 fn records_round_trip_through_produce_and_consume() {
     let broker = Broker::start();
     done(&broker, "topics create clicks -p 6");

@@ -1,10 +1,12 @@
 //! The native commands on a degraded cluster. They do what they can, report what they cannot, and do not wait for
 //! responses that will never arrive.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
+use crate::support::http::send_to;
 use crate::support::local_cluster::LocalCluster;
 
 /// A `--timeout` far longer than any command here should take: a command must return as soon as it has its result.
@@ -54,13 +56,33 @@ fn a_reset_waits_until_its_partitions_have_a_leader() {
         leaderless.err
     );
 
+    let node = cluster.status().into_iter().find(|node| node["id"] == other).unwrap();
+    let admin = node["admin"].as_str().unwrap().to_owned();
+    let path = format!(
+        "/v3/clusters/{}/consumer-groups/readers/offsets:reset",
+        cluster.metadata().unwrap().cluster_id.unwrap()
+    );
+    let first_response = AtomicBool::new(false);
     std::thread::scope(|scope| {
         let waiting = scope.spawn(|| cluster.try_tool(&format!("{reset} --timeout {}s", LONG_TIMEOUT.as_secs())));
+        let over_rest = scope.spawn(|| {
+            let body = r#"{"topic":"clicks","to_earliest":true}"#;
+            // The daemon's own timeout may be shorter than the restart takes on a busy machine.
+            let mut attempts = std::iter::repeat_with(|| send_to(&admin, "POST", &path, body, "").unwrap());
+            let first = attempts.next().unwrap();
+            first_response.store(true, Ordering::Relaxed);
+            std::iter::once(first)
+                .chain(attempts.take(10))
+                .map(|response| response.status)
+                .find(|status| *status != 503)
+        });
         std::thread::sleep(Duration::from_secs(2));
         assert!(!waiting.is_finished(), "the partition has no leader yet");
+        assert!(!first_response.load(Ordering::Relaxed), "REST waits for the election too");
         cluster.run_ok("start");
         let moved = waiting.join().unwrap();
         assert_eq!(moved.code, 0, "{}{}", moved.out, moved.err);
+        assert_eq!(over_rest.join().unwrap(), Some(200));
     });
 }
 

@@ -164,7 +164,7 @@ fn every_command_that_lists_or_describes_supports_every_format() {
             continue;
         }
         let words = format!("{path} {}", row.args).trim().to_owned();
-        let words = if path == "lag" { "lag --sample 0".to_owned() } else { words };
+        let words = if path.ends_with("lag") { format!("{path} --sample 0") } else { words };
         let table = run(&broker, &format!("{words} -o csv"));
         if table.code == 1
             && ["does not support", "requests are not allowed on PLAINTEXT"].iter().any(|why| table.err.contains(why))

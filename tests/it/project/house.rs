@@ -125,7 +125,7 @@ fn every_read_only_command_verifies_that_the_cluster_responded() {
     assert!(commands.len() > 40, "{}", commands.len());
     for file in commands {
         let (read_only, verified) =
-            (file.code.matches(": Listing,").count(), file.code.matches(".verify_after(").count());
+            (file.code.matches(": Listing,\n").count(), file.code.matches(".verify_after(").count());
         assert_eq!(read_only, verified, "{} must call `Connect::verify_after`", file.path.display());
     }
 }

@@ -17,7 +17,7 @@ use logbus_ops::reassign::{apply, name, requests};
 pub struct Args {
     /// Only cancel the partitions in this plan or undo file; an undo file also restores earlier throttles
     plan: Option<PathBuf>,
-    /// Only cancel this partition (repeatable)
+    /// Only cancel this partition; may be repeated
     #[arg(long = "partition", value_name = "TOPIC:PARTITION", value_parser = parse_partition, conflicts_with = "plan")]
     partitions: Vec<At>,
     /// Apply the change; without this flag, only show it

@@ -41,7 +41,7 @@ pub struct Args {
     /// Plan the remaining moves of an existing plan
     #[arg(long, value_name = "PLAN", group = "goal", conflicts_with = "topics")]
     from: Option<PathBuf>,
-    /// Only this topic (repeatable)
+    /// Only this topic; may be repeated
     #[arg(long = "topic", value_name = "TOPIC")]
     topics: Vec<String>,
     /// Write the plan to a file, as kafka-reassign-partitions JSON, or `-` for stdout

@@ -41,6 +41,7 @@ pub(crate) const TABLE: &[Row] = &[
         ],
     ),
     row("cluster describe", "", true, &[]),
+    row("cluster health", "--sample 0 --disk 100 --p99 10s", true, &[]),
     row("cluster id", "", true, &[]),
     row("log-dirs describe", "", true, &[("77", "broker 77 is fenced or not registered")]),
     row("metrics list", "", false, &[]),
@@ -122,6 +123,7 @@ pub(crate) const TABLE: &[Row] = &[
         &[
             ("clicks:0 --start-offset 3 --yes", "clicks-0: no open transaction starts at offset 3"),
             ("nothing:0 --start-offset 3", "nothing-0: "),
+            ("unknown-id", "cannot describe transactional id unknown-id: "),
         ],
     ),
     row("producers list", "clicks", true, &[("nothing", "nothing: ")]),
@@ -180,6 +182,7 @@ pub(crate) const TABLE: &[Row] = &[
     row("consume", "clicks", true, &[("nothing", "nothing: "), ("clicks -p 9", "clicks: partition 9 does not exist")]),
     row("copy", "clicks other", true, &[("clicks nothing", "nothing: "), ("nothing clicks", "nothing: ")]),
     row("redrive", "clicks", true, &[("nothing", "nothing: ")]),
+    row("groups lag", "", true, &[("nobody", "cannot describe group nobody: ")]),
     row("groups list", "", true, &[]),
     row("groups describe", "readers", true, &[("nobody", "cannot describe group nobody: ")]),
     row(
