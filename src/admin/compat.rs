@@ -8,8 +8,6 @@ pub(crate) mod root {
 }
 
 pub(crate) mod metrics {
-    #[deprecated(note = "internal to the admin daemon")]
-    pub use crate::prometheus::{Kind, Metric, Page};
 
     #[deprecated(note = "use `MetricsSource`")]
     pub use crate::MetricsSource;

@@ -1,7 +1,8 @@
 //! The metrics at `/metrics`. Names match what the usual JMX exporter rules produce from Kafka's MBeans (lower case
 //! with underscores), so that Kafka dashboards work.
 
-use super::prometheus::{Kind, Metric, metrics};
+use super::prometheus::metrics;
+pub use super::prometheus::{Kind, Metric, Page};
 
 pub use crate::compat::metrics::*;
 
