@@ -1,4 +1,4 @@
-//! The network layer: listeners, connections and framing. It passes each request frame to `api::gate` and writes the
+//! The network layer: listeners, connections and framing. It passes each request frame to `api::pipeline` and writes the
 //! responses in request order. It knows nothing about topics.
 
 mod buffers;

@@ -1,8 +1,8 @@
 //! Live monitoring of any Kafka cluster through its client API.
 //!
 //! The state is split into parts that are polled concurrently, so that an unresponsive broker delays nothing else and
-//! the age of each part is known. [`poller`] sends the requests through `ops`. [`Picture`] merges the responses and is
-//! pure. `top` and the admin daemon's web UI show the same [`Picture`], so they describe an incident in the same words.
+//! the age of each part is known. [`poller`] sends the requests through `ops`. [`ClusterSnapshot`] merges the responses and is
+//! pure. `top` and the admin daemon's web UI show the same [`ClusterSnapshot`], so they describe an incident in the same words.
 
 mod activity;
 mod compat;

@@ -20,7 +20,7 @@ pub struct Flusher {
 }
 
 impl Flusher {
-    /// Creates a flusher with at most `threads` threads. `on_fault` is called for each partition whose sync failed,
+    /// Creates a flusher with at most `threads` threads. `on_error` is called for each partition whose sync failed,
     /// after its waiters have been completed.
     pub fn new(threads: usize, on_error: impl Fn(&Partition) + Send + Sync + 'static) -> Flusher {
         let pending = Arc::new(AtomicUsize::new(0));

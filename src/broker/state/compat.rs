@@ -127,7 +127,7 @@ impl crate::access::AccessRules {
     pub fn whose(
         &self,
         principal: &logbus_model::Principal,
-        host: std::net::IpAddr,
+        host: core::net::IpAddr,
     ) -> crate::access::ResolvedPrincipal {
         self.resolve(principal, host)
     }

@@ -71,7 +71,7 @@ pub struct ConsumerConfig {
     pub protocol: GroupProtocol,
     /// `group.remote.assignor`, for [`GroupProtocol::Consumer`]. If unset, the coordinator chooses.
     pub remote_assignor: Option<String>,
-    /// Whether to record assignment changes for [`Consumer::take_rebalances`]. If set, `poll` returns both before and
+    /// Whether to record assignment changes for [`crate::Consumer::take_rebalances`]. If set, `poll` returns both before and
     /// after it rejoins the group.
     pub report_rebalances: bool,
 }

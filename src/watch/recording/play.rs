@@ -39,10 +39,10 @@ impl Player {
         &self.recording
     }
 
-    /// Moves `picture` to another time. It must be empty or come from an earlier call.
+    /// Moves `snapshot` to another time. It must be empty or come from an earlier call.
     ///
     /// # Errors
-    /// Returns a one-line message if a line cannot be read. `picture` then has the state before that line.
+    /// Returns a one-line message if a line cannot be read. `snapshot` then has the state before that line.
     pub fn seek(&mut self, snapshot: &mut ClusterSnapshot, to: i64) -> Result<(), String> {
         let (from, until) = self.recording.span();
         let to = to.clamp(from, until);

@@ -25,7 +25,7 @@ pub struct Init {
     pub timeout_ms: i32,
     /// The producer's current ID and epoch, if it sent them (KIP-360).
     pub expected: Option<Producer>,
-    /// A fresh producer ID, supplied after [`Answer::NeedsProducerId`].
+    /// A fresh producer ID, supplied after [`TxnResponse::NeedsProducerId`].
     pub unused: Option<ProducerId>,
 }
 

@@ -162,7 +162,7 @@ pub struct Options {
     stray: Vec<String>,
 }
 
-/// Parses `args` against `table`. Every table must list `help` and `version` (see [`crate::grammar::usage::COMMON`]).
+/// Parses `args` against `table`. Every table must list `help` and `version`.
 /// If either is present, the [`Opt::only_with`] rules are skipped.
 ///
 /// # Errors
