@@ -13,7 +13,6 @@ pub mod coordinator;
 pub mod directory_reports;
 mod disk_usage;
 pub mod durations;
-pub mod flusher;
 pub mod groups;
 pub mod housekeeping;
 pub mod internal_topics;
@@ -41,5 +40,7 @@ pub mod session_changes;
 pub mod transactions;
 pub mod waiters;
 pub mod workers;
+
+pub use partition::flusher;
 
 pub use crate::compat::runtime::*;

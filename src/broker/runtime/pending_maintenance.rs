@@ -1,15 +1,15 @@
 //! Queue of partitions that need maintenance. Partitions add themselves, so maintenance never has to scan the idle
 //! ones.
 
+use std::fmt::Debug;
+use std::path::Path;
 use std::sync::Weak;
 use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
 
-use super::partition::Partition;
-use super::replicas::Replicas;
 use logbus_log::Log;
-use logbus_model::{PartitionId, Uuid};
+use logbus_model::{PartitionId, TopicPartition, Uuid};
 
 pub use crate::compat::runtime_pending_maintenance::*;
 
@@ -31,25 +31,31 @@ struct State {
     stopping: bool,
 }
 
+/// The owner of the log directories' checkpoint files.
+pub(super) trait CheckpointOwner: Debug + Send + Sync {
+    /// Lowers a partition's checkpoints in `dir` to match its log.
+    fn log_opened(&self, dir: &Path, name: &TopicPartition, log: &mut Log);
+}
+
 /// The queue from partitions to the maintenance thread.
 #[derive(Debug, Default)]
 pub struct PendingMaintenance {
     state: Mutex<State>,
     wake: Condvar,
-    replicas: Weak<Replicas>,
+    owner: Option<Weak<dyn CheckpointOwner>>,
 }
 
 impl PendingMaintenance {
-    /// Creates the queue for the partitions of `replicas`.
-    pub(super) fn new(replicas: Weak<Replicas>) -> PendingMaintenance {
-        PendingMaintenance { replicas, ..PendingMaintenance::default() }
+    /// Creates the queue for the partitions of `owner`.
+    pub(super) fn new(owner: Weak<impl CheckpointOwner + 'static>) -> PendingMaintenance {
+        PendingMaintenance { owner: Some(owner), ..PendingMaintenance::default() }
     }
 
     /// Lowers a partition's checkpoints to match the log that was just opened. This cannot be queued, because it must
     /// be on disk before the first append.
-    pub(super) fn opened(&self, partition: &Partition, log: &mut Log) {
-        if let Some(replicas) = self.replicas.upgrade() {
-            replicas.lower_checkpoints(&partition.log_dir(), partition.name(), log);
+    pub(super) fn opened(&self, dir: &Path, name: &TopicPartition, log: &mut Log) {
+        if let Some(owner) = self.owner.as_ref().and_then(Weak::upgrade) {
+            owner.log_opened(dir, name, log);
         }
     }
 

@@ -19,11 +19,11 @@ use tokio::sync::Notify;
 use tracing::{error, warn};
 
 pub use self::moving::log_start_line;
-use super::flusher::{Flusher, SYNCS_AT_ONCE};
 use super::isr_proposals::IsrProposals;
 use super::log_dirs::{LogDir, LogDirs};
 use super::moves::FutureReplicas;
 use super::page_cache::PageCacheBound;
+use super::partition::flusher::{Flusher, SYNCS_AT_ONCE};
 use super::partition::{Background, LogDirContext, LogPresence, Partition, PartitionConfig, Unopened};
 use super::pending_maintenance::PendingMaintenance;
 use logbus_log::LogError;

@@ -108,7 +108,7 @@ fn every_rule_names_code_that_exists() {
 
 #[test]
 fn partitions_replicas_and_replication_do_not_import_in_a_cycle() {
-    let order = ["partition", "replicas", "replication"];
+    let order = ["pending_maintenance", "log_dirs", "partition", "replicas", "replication"];
     let rank =
         |path: &[String]| order.iter().position(|name| path.len() > 1 && path[0] == "runtime" && path[1] == *name);
     for file in sources().iter().filter(|file| file.crate_dir == "broker" && !file.module.iter().any(|m| m == "tests"))

@@ -2,7 +2,7 @@
 //!
 //! `LOGBUS_FUZZ` sets the total number of mutated files, as it does for requests and batches in `malformed_requests`.
 //! For a long run, limit the memory too:
-//! `(ulimit -v 4000000; LOGBUS_FUZZ=3400000 cargo test --test it -- fuzz mutated)`.
+//! `(ulimit -v 4000000; LOGBUS_FUZZ=3400000 cargo test --test it -- --include-ignored fuzz mutated)`.
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -31,7 +31,7 @@ impl Partition {
         let now = TimestampMs::now();
         let mut opened = self.try_open(&path, config, &unopened, now);
         if let Ok(log) = &mut opened {
-            self.background.maintenance.opened(self, log);
+            self.background.maintenance.opened(&self.log_dir(), self.name(), log);
         }
         let inner = &mut *self.inner.lock();
         match opened {

@@ -10,8 +10,15 @@ use tracing::error;
 use super::{Replicas, log_start_line};
 use crate::runtime::log_dirs::LogDir;
 use crate::runtime::partition::Partition;
+use crate::runtime::pending_maintenance::CheckpointOwner;
 use logbus_log::{Log, LogError};
 use logbus_model::{Offset, TopicPartition};
+
+impl CheckpointOwner for Replicas {
+    fn log_opened(&self, dir: &Path, name: &TopicPartition, log: &mut Log) {
+        self.lower_checkpoints(dir, name, log);
+    }
+}
 
 impl Replicas {
     /// Lowers the checkpoints of a partition whose log was truncated. Call it before anything is appended again.

@@ -2,7 +2,7 @@
 //!
 //! `authorization_matrix.tsv` holds Kafka's responses. To record them again, with the jars that the other comparisons
 //! use, run
-//! `LOGBUS_RECORD_MATRIX=1 cargo test --test it authorization_matrix`.
+//! `LOGBUS_RECORD_MATRIX=1 cargo test --test it -- --include-ignored authorization_matrix`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;

@@ -4,8 +4,8 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use super::partition::Partition;
-use super::workers::Workers;
+use super::Partition;
+use crate::runtime::workers::Workers;
 use logbus_model::TimestampMs;
 
 /// Maximum number of concurrent syncs per directory. The file system merges their journal commits.
