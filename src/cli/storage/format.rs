@@ -113,7 +113,8 @@ impl Args {
         for dir in &report.already {
             note!("{} is already formatted", dir.display());
         }
-        if !self.add_scram.is_empty() && !(is_new_node && config.has_role(Role::Controller)) {
+        let is_new_controller = is_new_node && config.has_role(Role::Controller);
+        if !self.add_scram.is_empty() && !is_new_controller {
             note!(
                 "warning: --add-scram only takes effect on a new controller; add users to a running cluster with `logbus users set-scram`"
             );
