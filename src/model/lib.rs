@@ -5,6 +5,7 @@ pub mod acl;
 mod address;
 mod base64;
 mod compat;
+pub mod durations;
 mod error_code;
 pub mod feature_levels;
 pub mod format;
