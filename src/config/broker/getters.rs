@@ -315,6 +315,16 @@ impl BrokerConfig {
         self.list("logbus.admin.allowed.hosts")
     }
 
+    /// Interval of the admin daemon's background polls in milliseconds, or 0 if they are off.
+    pub fn admin_history_interval_ms(&self) -> i64 {
+        self.long("logbus.admin.history.interval.ms")
+    }
+
+    /// URL of the Kafka Connect cluster that the admin daemon shows.
+    pub fn admin_connect_url(&self) -> Option<&str> {
+        self.text("logbus.admin.connect.url").filter(|url| !url.is_empty())
+    }
+
     /// Path of the audit log; `-` means standard output, and an empty value disables it.
     pub fn audit_file(&self) -> &str {
         self.text("logbus.audit.file").unwrap_or_default()
