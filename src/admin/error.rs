@@ -13,7 +13,7 @@ use logbus_model::ErrorCode;
 use logbus_ops::OpsError;
 
 /// The result of a handler.
-pub(super) type ApiResult<T> = Result<T, Problem>;
+pub type ApiResult<T> = Result<T, Problem>;
 
 /// An HTTP error response.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -25,7 +25,7 @@ pub struct Problem {
 /// The body of an error response.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 #[schema(as = Error)]
-pub(super) struct ErrorBody {
+pub(crate) struct ErrorBody {
     /// The HTTP status, followed by two more digits if the cause is known.
     error_code: i32,
     /// A one-line description of the error.
@@ -39,22 +39,32 @@ impl Problem {
     }
 
     /// Creates a 404 error.
-    pub(super) fn not_found(message: impl Into<String>) -> Problem {
+    pub(crate) fn not_found(message: impl Into<String>) -> Problem {
         Problem::new(StatusCode::NOT_FOUND, 404, message)
     }
 
+    /// Creates a 403 error.
+    pub fn forbidden(message: impl Into<String>) -> Problem {
+        Problem::new(StatusCode::FORBIDDEN, 40301, message)
+    }
+
+    /// Creates a 500 error.
+    pub(crate) fn internal(message: impl Into<String>) -> Problem {
+        Problem::new(StatusCode::INTERNAL_SERVER_ERROR, 50002, message)
+    }
+
     /// Creates a 400 error.
-    pub(super) fn bad_request(message: impl Into<String>) -> Problem {
+    pub(crate) fn bad_request(message: impl Into<String>) -> Problem {
         Problem::new(StatusCode::BAD_REQUEST, 400, message)
     }
 
     /// Returns the response body.
-    pub(super) fn into_body(self) -> ErrorBody {
+    pub(crate) fn into_body(self) -> ErrorBody {
         self.body
     }
 
     /// Returns the error message.
-    pub(super) fn into_message(self) -> String {
+    pub(crate) fn into_message(self) -> String {
         self.body.message
     }
 
@@ -76,7 +86,7 @@ impl From<JsonRejection> for Problem {
         // axum returns 422 for valid JSON of the wrong shape. This API returns 400, as for invalid JSON.
         let status = if status == StatusCode::UNPROCESSABLE_ENTITY { StatusCode::BAD_REQUEST } else { status };
         let text = if status == StatusCode::PAYLOAD_TOO_LARGE {
-            format!("the request body is larger than {} bytes: split it into several requests", super::BODY_LIMIT)
+            format!("the request body is larger than {} bytes: split it into several requests", crate::http::BODY_LIMIT)
         } else {
             rejection.body_text()
         };
@@ -107,6 +117,7 @@ impl From<ClientError> for Problem {
             // The cluster does not support the request, so a retry cannot help.
             ClientError::Unsupported { .. } => Problem::new(StatusCode::BAD_REQUEST, 40002, message),
             ClientError::TimedOut { .. } => Problem::new(StatusCode::GATEWAY_TIMEOUT, 50401, message),
+            ClientError::Guarded { .. } => Problem::new(StatusCode::FORBIDDEN, 40301, message),
             e if e.is_unreachable() => Problem::new(StatusCode::SERVICE_UNAVAILABLE, 50301, message),
             _ => Problem::new(StatusCode::INTERNAL_SERVER_ERROR, 50002, message),
         }
@@ -183,7 +194,7 @@ fn map_error_code(code: ErrorCode) -> (StatusCode, i32) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::error_statuses;
+    use crate::rest::error_statuses;
 
     fn problem(code: ErrorCode) -> Problem {
         ClientError::refused("cannot do it", code, None).into()

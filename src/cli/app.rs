@@ -43,6 +43,8 @@ pub struct Cli {
 enum Command {
     /// Start a broker
     Broker(broker::Broker),
+    /// Serve the web console, REST API and metrics for any cluster
+    Admin(super::admin::Args),
     /// Describe a cluster, or run a local multi-node cluster
     #[command(subcommand)]
     Cluster(cluster::Verb),
@@ -155,6 +157,7 @@ impl Command {
     fn run(self) -> Result<Exit, CliError> {
         match self {
             Command::Broker(broker) => broker.run(),
+            Command::Admin(args) => args.run(),
             Command::Cluster(verb) => verb.run(),
             Command::Topics(verb) => verb.run(),
             Command::Produce(args) => args.run(),

@@ -1,6 +1,6 @@
 //! `logbus broker`: runs a broker and its admin daemon in the foreground.
 
-mod log;
+pub(crate) mod log;
 mod settings;
 
 use std::io::Write as _;
@@ -14,10 +14,11 @@ use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::oneshot;
 
+use super::admin::ConsoleActions;
 use super::error::{CliError, Exit};
-use logbus_admin::{self as admin, AdminState, AllowedHosts};
 use logbus_broker::server::{Server, StartError, host_name};
 use logbus_config::{BrokerConfig, Role};
+use logbus_embedded_admin::{self as admin, AdminState, AllowedHosts};
 use logbus_model::address;
 
 /// Start a broker
@@ -153,14 +154,14 @@ async fn serve(config: BrokerConfig) -> Result<Exit, CliError> {
 }
 
 /// Sends a state change to systemd, for units with `Type=notify`. Does nothing outside systemd.
-fn notify_service_manager(states: &[NotifyState<'_>]) {
+pub(crate) fn notify_service_manager(states: &[NotifyState<'_>]) {
     if let Err(error) = sd_notify::notify(states) {
         tracing::warn!(%error, "cannot notify the service manager");
     }
 }
 
 /// Returns the admin daemon's URL. A browser cannot open a wildcard address, so the host name replaces it.
-fn admin_url(bound: SocketAddr, is_secured: bool) -> String {
+pub(crate) fn admin_url(bound: SocketAddr, is_secured: bool) -> String {
     let scheme = if is_secured { "https" } else { "http" };
     if bound.ip().is_unspecified() {
         format!("{scheme}://{}:{}", host_name(), bound.port())
@@ -190,6 +191,7 @@ async fn start_admin(
     let listener = TcpListener::bind(address).await.map_err(bind_error)?;
     let bound = listener.local_addr().map_err(bind_error)?;
     let state = AdminState::for_broker(Arc::clone(server.broker())).with_allowed_hosts(names);
+    let state = state.with_actions(Arc::new(ConsoleActions::default()));
     let url = admin_url(bound, state.is_secured());
     let (stop, stopped) = oneshot::channel::<()>();
     tokio::spawn(async move {

@@ -52,6 +52,11 @@ pub fn load_properties(path: &Path) -> Result<Properties, CliError> {
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl Connect {
+    /// Creates the options for one of several clusters.
+    pub fn new(bootstrap: Option<String>, profile: Option<String>, command_config: Option<PathBuf>) -> Connect {
+        Connect { bootstrap, profile, command_config, timeout: None, unverified: Arc::default() }
+    }
+
     /// Returns the client config and the effective properties. In order of precedence, the sources are the command
     /// line, an explicitly named profile, LOGBUS_BOOTSTRAP_SERVER and the current profile.
     pub fn settings(&self) -> Result<(ClientConfig, Properties), CliError> {

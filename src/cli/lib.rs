@@ -8,6 +8,7 @@ mod note;
 
 mod acls;
 mod actions;
+mod admin;
 mod app;
 mod bench;
 mod broker;

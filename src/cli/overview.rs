@@ -7,7 +7,7 @@ use clap::Command;
 const GROUPS: &[(&str, &[&str])] = &[
     ("Topics and records", &["topics", "produce", "consume", "offsets", "copy", "redrive"]),
     ("Consumer groups and transactions", &["groups", "lag", "transactions", "producers"]),
-    ("Monitoring and diagnosis", &["health", "top", "isr", "explain", "doctor", "wait", "report", "metrics"]),
+    ("Monitoring and diagnosis", &["health", "top", "admin", "isr", "explain", "doctor", "wait", "report", "metrics"]),
     ("Cluster administration", &["cluster", "brokers", "partitions", "log-dirs", "quorum", "features"]),
     ("Configuration", &["configs", "quotas", "export", "plan", "apply"]),
     ("Security", &["acls", "users", "tokens"]),

@@ -11,7 +11,7 @@ use logbus_cli_common::terminal::EscapingWriter;
 const DEFAULT_FILTER: &str = "info,openraft=error";
 
 /// Sends the log to stderr. `LOGBUS_LOG` takes a filter such as `debug` or `logbus::broker=debug`.
-pub(super) fn start(format: LogFormat) {
+pub(crate) fn start(format: LogFormat) {
     let filter = EnvFilter::try_from_env("LOGBUS_LOG").unwrap_or_else(|_| EnvFilter::new(DEFAULT_FILTER));
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter)

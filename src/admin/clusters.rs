@@ -1,0 +1,154 @@
+//! The clusters that the daemon manages, and the selection of one for a request.
+
+mod caller;
+pub(crate) mod health;
+pub(crate) mod monitor;
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::extract::{Request, State};
+use axum::http::{StatusCode, Uri};
+use axum::middleware::Next;
+use axum::response::Response;
+
+pub(crate) use caller::{Caller, ClusterContext};
+
+use self::caller::{CachedData, Callers};
+use crate::metrics::ProbeConfig;
+use crate::metrics::group_lag::LagCache;
+use crate::{ApiResult, Daemon, Problem};
+use logbus_client::{Cluster, Properties};
+
+/// The configuration of one cluster.
+#[derive(Clone)]
+pub struct ClusterConfig {
+    /// The name in the console, in URLs and in metrics. It needs no escaping in a URL.
+    pub name: String,
+    /// The daemon's own client.
+    pub client: Cluster,
+    /// The properties that the client was created from.
+    pub properties: Properties,
+    /// Options that select this cluster in a suggested command, such as ` -C prod`.
+    pub command_options: String,
+    /// When the cluster is polled.
+    pub polling: Polling,
+    /// The file that keeps the history across restarts.
+    pub history_file: Option<PathBuf>,
+    /// The end-to-end latency probe, which writes to the cluster and is therefore optional.
+    pub probe: Option<ProbeConfig>,
+}
+
+impl ClusterConfig {
+    /// Creates the configuration of a cluster that is polled only on demand.
+    pub fn new(name: impl Into<String>, client: Cluster) -> ClusterConfig {
+        ClusterConfig {
+            name: name.into(),
+            client,
+            properties: Properties::default(),
+            command_options: String::new(),
+            polling: Polling::OnDemand,
+            history_file: None,
+            probe: None,
+        }
+    }
+}
+
+/// When a cluster is polled. In every mode, it is polled about once a second while a console is open.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Polling {
+    /// At no other time.
+    OnDemand,
+    /// Also at this interval, which is enough for the history. The first poll follows one interval after the start.
+    Occasional(Duration),
+    /// Every few seconds from the start, with health checks, which is enough for metrics and alerts.
+    Continuous,
+}
+
+/// A cluster, and the data that the daemon keeps about it.
+pub(crate) struct ManagedCluster {
+    pub(crate) config: ClusterConfig,
+    /// The data that was fetched with the daemon's own client.
+    pub(crate) own: Arc<CachedData>,
+    callers: Callers,
+    /// The lag of the groups that the local broker coordinates.
+    pub(crate) node_lag: LagCache,
+}
+
+impl ManagedCluster {
+    pub(crate) fn new(config: ClusterConfig) -> Arc<ManagedCluster> {
+        let own = Arc::new(CachedData::new(&config, config.client.clone()));
+        Arc::new(ManagedCluster { config, own, callers: Callers::default(), node_lag: LagCache::default() })
+    }
+
+    /// Starts the background work.
+    pub(crate) fn start(self: &Arc<Self>) {
+        self.own.monitor.start(self.config.polling);
+    }
+
+    /// Stops the background work and ends all event streams.
+    pub(crate) async fn stop(&self) {
+        self.own.monitor.stop();
+        self.callers.stop();
+    }
+
+    /// Returns the cluster ID, once the cluster has reported it to any caller.
+    pub(crate) fn id(&self) -> Option<String> {
+        self.own.monitor.cluster_id().or_else(|| self.callers.cluster_id())
+    }
+}
+
+/// The cluster that the path of a request names.
+#[derive(Clone)]
+struct Selected(ApiResult<Arc<ManagedCluster>>);
+
+/// Attaches the cluster that the path names, by its name or its ID. The REST API's handlers know only IDs, so a name
+/// in their paths is replaced. An error is reported only after authentication.
+pub(crate) async fn select(State(daemon): State<Daemon>, mut request: Request, next: Next) -> Response {
+    let path = request.uri().path();
+    let rest = path.strip_prefix("/v3/clusters/");
+    let Some(segment) = rest.or_else(|| path.strip_prefix("/api/clusters/")).and_then(|rest| rest.split('/').next())
+    else {
+        return next.run(request).await;
+    };
+    let mut selected = find(daemon.clusters(), segment, rest.is_some());
+    if let (Some(rest), Ok(cluster)) = (rest, &selected)
+        && cluster.config.name == segment
+    {
+        match cluster.id().and_then(|id| with_path(request.uri(), &format!("{id}{}", &rest[segment.len()..]))) {
+            Some(uri) => *request.uri_mut() = uri,
+            None => selected = Err(not_reached(segment)),
+        }
+    }
+    request.extensions_mut().insert(Selected(selected));
+    next.run(request).await
+}
+
+fn find(clusters: &[Arc<ManagedCluster>], name_or_id: &str, is_rest: bool) -> ApiResult<Arc<ManagedCluster>> {
+    let by_name = clusters.iter().find(|cluster| cluster.config.name == name_or_id);
+    let by_id = || clusters.iter().find(|cluster| cluster.id().as_deref() == Some(name_or_id));
+    match (by_name.or_else(by_id), clusters) {
+        (Some(cluster), _) => Ok(Arc::clone(cluster)),
+        // The handler compares the ID with the one that the cluster reports.
+        (None, [only]) if is_rest => Ok(Arc::clone(only)),
+        (None, _) => Err(match clusters.iter().find(|cluster| is_rest && cluster.id().is_none()) {
+            // The ID may be that of a cluster that is down, so "not found" could be wrong.
+            Some(unknown) => not_reached(&unknown.config.name),
+            None => Problem::not_found(format!("Cluster {name_or_id} cannot be found.")),
+        }),
+    }
+}
+
+fn not_reached(name: &str) -> Problem {
+    let message = format!("cluster {name} has not responded since the daemon started, so its ID is unknown");
+    Problem::new(StatusCode::SERVICE_UNAVAILABLE, 50301, message)
+}
+
+/// Replaces the part of the path after `/v3/clusters/`.
+fn with_path(uri: &Uri, rest: &str) -> Option<Uri> {
+    let query = uri.query().map(|query| format!("?{query}")).unwrap_or_default();
+    let mut parts = uri.clone().into_parts();
+    parts.path_and_query = Some(format!("/v3/clusters/{rest}{query}").parse().ok()?);
+    Uri::from_parts(parts).ok()
+}

@@ -1,0 +1,124 @@
+//! A caller's access to a cluster. A caller with a Kafka principal of their own gets a client that acts as that
+//! principal, and caches filled through that client, so one caller never sees data that was fetched for another.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use axum::extract::FromRequestParts;
+use axum::http::request::Parts;
+use parking_lot::Mutex;
+
+use super::monitor::Monitor;
+use super::{ClusterConfig, ManagedCluster, Selected};
+use crate::access::{Identity, KafkaUser};
+use crate::rest::evidence::EvidenceCache;
+use crate::{ApiResult, Problem};
+use logbus_client::Cluster;
+use logbus_model::acl::{Operation, ResourceType};
+
+/// Idle time after which a caller's client and caches are dropped.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(600);
+/// Maximum number of cached callers.
+const MAX_CALLERS: usize = 1_000;
+
+/// A client, and the data that was fetched through it.
+pub(crate) struct CachedData {
+    client: Cluster,
+    pub(crate) monitor: Arc<Monitor>,
+    pub(crate) evidence: EvidenceCache,
+}
+
+impl CachedData {
+    pub(super) fn new(config: &ClusterConfig, client: Cluster) -> CachedData {
+        CachedData { monitor: Monitor::new(config, client.clone()), client, evidence: EvidenceCache::default() }
+    }
+}
+
+/// Recent callers, with the time of their last request.
+#[derive(Default)]
+pub(super) struct Callers(Mutex<HashMap<String, (Arc<CachedData>, Instant)>>);
+
+impl Callers {
+    fn get_or_connect(&self, config: &ClusterConfig, user: &dyn KafkaUser) -> ApiResult<Arc<CachedData>> {
+        let (now, key) = (Instant::now(), user.cache_key());
+        let mut all = self.0.lock();
+        if let Some((data, last_used)) = all.get_mut(&key) {
+            *last_used = now;
+            return Ok(Arc::clone(data));
+        }
+        all.retain(|_, (_, last_used)| now - *last_used < IDLE_TIMEOUT);
+        if all.len() >= MAX_CALLERS {
+            let oldest = all.iter().min_by_key(|(_, (_, last_used))| *last_used).map(|(key, _)| key.clone());
+            oldest.and_then(|key| all.remove(&key)).iter().for_each(|(data, _)| data.monitor.stop());
+        }
+        let data = Arc::new(CachedData::new(config, user.connect(config)?));
+        all.insert(key, (Arc::clone(&data), now));
+        Ok(data)
+    }
+
+    pub(super) fn cluster_id(&self) -> Option<String> {
+        self.0.lock().values().find_map(|(data, _)| data.monitor.cluster_id())
+    }
+
+    pub(super) fn stop(&self) {
+        self.0.lock().values().for_each(|(data, _)| data.monitor.stop());
+    }
+}
+
+/// A cluster as one caller sees it. Cheap to clone.
+#[derive(Clone)]
+pub(crate) struct ClusterContext {
+    /// The client for the caller's requests.
+    pub(crate) cluster: Cluster,
+    /// Cached data that the caller may see.
+    pub(crate) data: Arc<CachedData>,
+    pub(crate) managed: Arc<ManagedCluster>,
+    pub(crate) identity: Identity,
+}
+
+impl ClusterContext {
+    pub(crate) fn new(managed: &Arc<ManagedCluster>, identity: Identity) -> ApiResult<ClusterContext> {
+        let (cluster, data) = match &identity.kafka_user {
+            None => (managed.own.client.clone(), Arc::clone(&managed.own)),
+            Some(user) => {
+                let data = managed.callers.get_or_connect(&managed.config, &**user)?;
+                // The daemon's own data is shared where possible, because it is expensive to fetch.
+                (data.client.clone(), if user.is_unrestricted() { Arc::clone(&managed.own) } else { data })
+            }
+        };
+        Ok(ClusterContext { cluster, data, managed: Arc::clone(managed), identity })
+    }
+
+    /// Returns whether the caller sees the daemon's own data, rather than what their ACLs allow.
+    pub(crate) fn sees_everything(&self) -> bool {
+        Arc::ptr_eq(&self.data, &self.managed.own)
+    }
+
+    /// Checks that the caller's principal is authorized for an operation on the cluster resource.
+    pub(crate) async fn authorize_cluster(&self, operation: Operation) -> ApiResult<()> {
+        let Some(user) = &self.identity.kafka_user else { return Ok(()) };
+        user.authorize_cluster(&self.cluster, operation).await
+    }
+
+    /// Checks that the caller's principal is authorized to describe a resource. Use this for data that was not fetched
+    /// with the caller's own Kafka requests.
+    pub(crate) async fn authorize_describe(&self, kind: ResourceType, name: &str) -> ApiResult<()> {
+        let Some(user) = &self.identity.kafka_user else { return Ok(()) };
+        user.authorize_describe(&self.cluster, kind, name).await
+    }
+}
+
+/// An extractor for the caller's view of the cluster in the path.
+pub(crate) struct Caller(pub(crate) ClusterContext);
+
+impl<S: Sync> FromRequestParts<S> for Caller {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, state: &S) -> ApiResult<Caller> {
+        let identity = Identity::from_request_parts(parts, state).await?;
+        let selected = parts.extensions.get::<Selected>();
+        let Selected(managed) = selected.ok_or_else(|| Problem::not_found("the path names no cluster"))?;
+        Ok(Caller(ClusterContext::new(&managed.clone()?, identity)?))
+    }
+}

@@ -1,0 +1,120 @@
+//! Runs the checks of `logbus health` repeatedly, so that the console and the metrics use its results and its words.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, timeout};
+
+use logbus_client::Cluster;
+use logbus_ops::health::{self, Check, Limits, Sampling};
+use logbus_watch::ClusterSnapshot;
+use logbus_watch::findings::findings;
+use logbus_watch::poller::now_ms;
+
+/// The sampling of `logbus health` without options.
+const SAMPLING: Sampling = Sampling { sample: Duration::from_secs(1), network: None };
+const CHECK_TIMEOUT: Duration = Duration::from_secs(60);
+/// The shortest pause between two runs while the cluster's problems stay the same.
+const MIN_PAUSE: Duration = Duration::from_secs(15);
+/// A run fetches everything about every partition, so the pause is also one second for this many partitions.
+const PARTITIONS_PER_SECOND: usize = 250;
+/// A change in the cluster's problems divides the pause by this.
+const HURRY: u32 = 10;
+/// How long on-demand checks continue after the last request.
+const WANTED_FOR: Duration = Duration::from_secs(60);
+
+/// The result of one run of the checks.
+pub(crate) struct HealthReport {
+    /// When the run ended, in milliseconds since the epoch.
+    pub(crate) at: i64,
+    /// The checks, worst first, or the reason why they could not run.
+    pub(crate) checks: Result<Vec<Check>, String>,
+    /// When the next result is overdue.
+    expires: Instant,
+}
+
+/// The health checks of one cluster.
+pub(crate) struct HealthChecks {
+    shared: Arc<Shared>,
+    task: Mutex<JoinSet<()>>,
+}
+
+struct Shared {
+    client: Cluster,
+    report: Mutex<Option<Arc<HealthReport>>>,
+    demand: Mutex<Demand>,
+}
+
+enum Demand {
+    Always,
+    Until(Instant),
+}
+
+impl HealthChecks {
+    pub(super) fn new(client: Cluster) -> HealthChecks {
+        let demand = Mutex::new(Demand::Until(Instant::now()));
+        HealthChecks { shared: Arc::new(Shared { client, report: Mutex::default(), demand }), task: Mutex::default() }
+    }
+
+    pub(super) fn run_continuously(&self, snapshots: watch::Receiver<ClusterSnapshot>) {
+        *self.shared.demand.lock() = Demand::Always;
+        self.run_on_demand(snapshots);
+    }
+
+    /// Keeps the checks running for a while.
+    pub(crate) fn run_on_demand(&self, snapshots: watch::Receiver<ClusterSnapshot>) {
+        if let Demand::Until(until) = &mut *self.shared.demand.lock() {
+            *until = Instant::now() + WANTED_FOR;
+        }
+        let mut task = self.task.lock();
+        if task.try_join_next().is_some() || task.is_empty() {
+            task.spawn(Arc::clone(&self.shared).run(snapshots));
+        }
+    }
+
+    pub(super) fn stop(&self) {
+        self.task.lock().abort_all();
+    }
+
+    /// Returns the latest result, unless it is too old to be evidence.
+    pub(crate) fn latest(&self) -> Option<Arc<HealthReport>> {
+        self.shared.report.lock().clone().filter(|report| Instant::now() < report.expires)
+    }
+}
+
+impl Shared {
+    fn is_wanted(&self) -> bool {
+        match *self.demand.lock() {
+            Demand::Always => true,
+            Demand::Until(until) => Instant::now() < until,
+        }
+    }
+
+    async fn run(self: Arc<Self>, snapshots: watch::Receiver<ClusterSnapshot>) {
+        while self.is_wanted() {
+            let before = problems(&snapshots.borrow());
+            let checks = match timeout(CHECK_TIMEOUT, health::check(&self.client, SAMPLING, &Limits::default())).await {
+                Ok(checks) => checks.map_err(|error| error.to_string()),
+                Err(_) => Err(format!("the checks did not finish within {} s", CHECK_TIMEOUT.as_secs())),
+            };
+            let partitions: usize = snapshots.borrow().snapshot.topics.iter().map(|t| t.partitions.len()).sum();
+            let pause = MIN_PAUSE.max(Duration::from_secs((partitions / PARTITIONS_PER_SECOND) as u64));
+            let expires = Instant::now() + pause + CHECK_TIMEOUT;
+            *self.report.lock() = Some(Arc::new(HealthReport { at: now_ms(), checks, expires }));
+            for _ in 0..HURRY {
+                sleep(pause / HURRY).await;
+                if problems(&snapshots.borrow()) != before {
+                    break;
+                }
+            }
+        }
+    }
+}
+
+/// Returns the causes of the cluster's problems. When they change, the last result is out of date.
+fn problems(snapshot: &ClusterSnapshot) -> Vec<String> {
+    findings(snapshot).into_iter().map(|finding| finding.cause).collect()
+}

@@ -1,0 +1,258 @@
+//! Polls a cluster through one client, and publishes the snapshot that `top` would show.
+//!
+//! The cluster is polled quickly while someone is looking at it, and otherwise as its [`Polling`] mode says.
+
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep_until, timeout};
+
+use super::health::HealthChecks;
+use super::{ClusterConfig, Polling};
+use logbus_client::Cluster;
+use logbus_watch::parts::{Part, PollResult};
+use logbus_watch::poller::{now_ms, poll};
+use logbus_watch::{ClusterSnapshot, ClusterSource};
+
+/// How long polling stays quick after the last request, so that a reloaded page has rates and verdicts immediately.
+const WATCHED_FOR: Duration = Duration::from_secs(120);
+/// Maximum time that a request waits for fresh data.
+const REFRESH_TIMEOUT: Duration = Duration::from_millis(800);
+/// The same, if there is no data yet.
+const FIRST_POLL_TIMEOUT: Duration = Duration::from_secs(2);
+/// The parts without which nothing can be said about a cluster's health.
+const ESSENTIAL_PARTS: [Part; 3] = [Part::Brokers, Part::Partitions, Part::Groups];
+
+/// Returns the poll interval for a cluster with this many partitions or committed offsets, or `None` for no polls. Large
+/// responses cost noticeable CPU time here and on the brokers.
+fn poll_interval(polling: Polling, is_watched: bool, size: usize) -> Option<Duration> {
+    let seconds = |per_second: usize, min, max| Duration::from_secs((size / per_second).clamp(min, max) as u64);
+    match polling {
+        _ if is_watched => Some(seconds(10_000, 1, 5)),
+        Polling::OnDemand => None,
+        Polling::Occasional(interval) => Some(interval),
+        // A group's commit rate needs three polls within 30 seconds.
+        Polling::Continuous => Some(seconds(4_000, 5, 10)),
+    }
+}
+
+/// The poller of one cluster.
+pub(crate) struct Monitor {
+    client: Cluster,
+    snapshot: watch::Sender<ClusterSnapshot>,
+    pub(crate) health: HealthChecks,
+    state: Mutex<PollState>,
+    /// Notifies the pollers that their interval may have become shorter.
+    wake: watch::Sender<()>,
+    stopped: watch::Sender<bool>,
+}
+
+struct PollState {
+    polling: Polling,
+    last_request: Option<Instant>,
+    /// The number of partitions or of committed offsets, whichever is larger.
+    size: usize,
+    cluster_id: Option<String>,
+    /// The source of the running pollers.
+    source: Option<Arc<ClusterSource>>,
+    tasks: JoinSet<()>,
+}
+
+impl PollState {
+    fn is_watched(&self) -> bool {
+        self.last_request.is_some_and(|at| at.elapsed() < WATCHED_FOR)
+    }
+
+    fn interval(&self) -> Option<Duration> {
+        poll_interval(self.polling, self.is_watched(), self.size)
+    }
+}
+
+impl Monitor {
+    pub(super) fn new(_config: &ClusterConfig, client: Cluster) -> Arc<Monitor> {
+        let state = PollState {
+            polling: Polling::OnDemand,
+            last_request: None,
+            size: 0,
+            cluster_id: None,
+            source: None,
+            tasks: JoinSet::new(),
+        };
+        Arc::new(Monitor {
+            health: HealthChecks::new(client.clone()),
+            client,
+            snapshot: watch::Sender::default(),
+            state: Mutex::new(state),
+            wake: watch::Sender::default(),
+            stopped: watch::Sender::default(),
+        })
+    }
+
+    /// Starts polling in the background.
+    pub(super) fn start(self: &Arc<Self>, polling: Polling) {
+        self.state.lock().polling = polling;
+        match polling {
+            Polling::OnDemand => {}
+            Polling::Occasional(interval) => {
+                let monitor = Arc::downgrade(self);
+                self.state.lock().tasks.spawn(async move {
+                    tokio::time::sleep(interval).await;
+                    monitor.upgrade().iter().for_each(|monitor| drop(monitor.source()));
+                });
+            }
+            Polling::Continuous => {
+                self.source();
+                self.health.run_continuously(self.snapshot.subscribe());
+            }
+        }
+    }
+
+    /// Stops polling, and ends all event streams.
+    pub(super) fn stop(&self) {
+        self.stopped.send_replace(true);
+        self.state.lock().tasks.abort_all();
+        self.health.stop();
+    }
+
+    /// Resolves when the monitor has been stopped.
+    pub(crate) async fn stopped(&self) {
+        // The sender is part of `self`, so the channel cannot close.
+        let _ = self.stopped.subscribe().wait_for(|stopped| *stopped).await;
+    }
+
+    pub(super) fn cluster_id(&self) -> Option<String> {
+        self.state.lock().cluster_id.clone()
+    }
+
+    /// Returns a receiver of snapshots, without making polls more frequent.
+    pub(crate) fn subscribe(&self) -> watch::Receiver<ClusterSnapshot> {
+        self.snapshot.subscribe()
+    }
+
+    /// Evaluates the latest snapshot at the current time, without making polls more frequent.
+    pub(crate) fn read<T>(&self, read: impl FnOnce(&ClusterSnapshot) -> T) -> T {
+        // Data goes stale by this clock, so it must advance even if every poll hangs.
+        self.snapshot.send_if_modified(|snapshot| {
+            snapshot.now = snapshot.now.max(now_ms());
+            false
+        });
+        read(&self.snapshot.borrow())
+    }
+
+    /// Records that someone is looking at the cluster, which keeps polls frequent.
+    pub(crate) fn keep_watching(self: &Arc<Self>) {
+        let was_watched = {
+            let mut state = self.state.lock();
+            let was_watched = state.is_watched();
+            state.last_request = Some(Instant::now());
+            was_watched
+        };
+        self.source();
+        if !was_watched {
+            self.update(None);
+            self.wake.send_replace(());
+        }
+    }
+
+    /// Like [`Monitor::keep_watching`], and waits briefly for fresh data. The snapshot reports what is still missing.
+    pub(crate) async fn watch(self: &Arc<Self>) {
+        self.keep_watching();
+        let limit = if self.cluster_id().is_some() { REFRESH_TIMEOUT } else { FIRST_POLL_TIMEOUT };
+        let is_settled = |snapshot: &ClusterSnapshot| {
+            let is_settled = |part| snapshot.is_fresh(part) || snapshot.seen.failing(part).is_some();
+            // Other polls may hang on a dead node for a long time.
+            let has_outage = snapshot.seen.failing(Part::Brokers).is_some() || snapshot.snapshot.leaderless.is_some();
+            has_outage || ESSENTIAL_PARTS.into_iter().all(is_settled)
+        };
+        let _ = timeout(limit, self.snapshot.subscribe().wait_for(is_settled)).await;
+    }
+
+    /// Polls a part that is not polled regularly, unless that was done recently. Waits only briefly if older data
+    /// can be shown instead.
+    pub(crate) async fn refresh(self: &Arc<Self>, part: Part) {
+        let (last, interval) = self.read(|snapshot| (snapshot.seen.last(part), snapshot.interval));
+        if last.is_some_and(|last| now_ms() - last < interval.as_millis() as i64) {
+            return;
+        }
+        let (monitor, source) = (Arc::clone(self), self.source());
+        let polled = tokio::spawn(async move { monitor.update(Some(poll(&*source, part).await)) });
+        let _ = timeout(if last.is_some() { REFRESH_TIMEOUT } else { FIRST_POLL_TIMEOUT }, polled).await;
+    }
+
+    /// Returns the source of the pollers, and starts them if they are not running.
+    fn source(self: &Arc<Self>) -> Arc<ClusterSource> {
+        let mut state = self.state.lock();
+        if let Some(source) = &state.source {
+            return Arc::clone(source);
+        }
+        let source = Arc::new(ClusterSource::new(&self.client));
+        state.source = Some(Arc::clone(&source));
+        for part in Part::ALL {
+            state.tasks.spawn(poll_part(Arc::downgrade(self), Arc::clone(&source), part, self.wake.subscribe()));
+        }
+        source
+    }
+
+    /// Applies the result of a poll, if any, and the current time and interval.
+    fn update(&self, polled: Option<PollResult>) {
+        let interval = self.state.lock().interval();
+        let mut summary = (0, String::new());
+        self.snapshot.send_modify(|cluster| {
+            cluster.now = cluster.now.max(now_ms());
+            cluster.interval = interval.unwrap_or(cluster.interval);
+            polled.into_iter().for_each(|polled| cluster.take(polled));
+            let partitions: usize = cluster.snapshot.topics.iter().map(|topic| topic.partitions.len()).sum();
+            let offsets = cluster.snapshot.groups.iter().map(|group| group.offsets.len()).sum();
+            summary = (partitions.max(offsets), cluster.snapshot.cluster_id.clone());
+        });
+        let mut state = self.state.lock();
+        (state.size, state.cluster_id) = (summary.0, Some(summary.1).filter(|id| !id.is_empty()));
+    }
+
+    /// Returns the time between two polls of a part, or `None` if it is not polled at present.
+    fn interval_of(&self, part: Part) -> Option<Duration> {
+        let state = self.state.lock();
+        // The list of brokers is small on any cluster, and a lost broker must be reported quickly.
+        let size = if part == Part::Brokers { 0 } else { state.size };
+        poll_interval(state.polling, state.is_watched(), size).map(|interval| part.every(interval))
+    }
+}
+
+/// Polls a part whenever it is due, until the monitor is dropped.
+async fn poll_part(monitor: Weak<Monitor>, source: Arc<ClusterSource>, part: Part, mut wake: watch::Receiver<()>) {
+    let mut last_poll: Option<(Instant, Instant)> = None;
+    loop {
+        let Some(interval) = monitor.upgrade().map(|monitor| monitor.interval_of(part)) else { return };
+        // A slow cluster is never polled back to back.
+        let due = interval.map(|interval| match last_poll {
+            Some((started, ended)) => (started + interval).max(ended + interval / 4),
+            None => Instant::now(),
+        });
+        tokio::select! {
+            () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {}
+            woken = wake.changed() => if woken.is_ok() { continue } else { return },
+        }
+        let started = Instant::now();
+        let polled = poll(&*source, part).await;
+        last_poll = Some((started, Instant::now()));
+        let Some(monitor) = monitor.upgrade() else { return };
+        monitor.update(Some(polled));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn large_and_unwatched_clusters_are_polled_less_often() {
+        let seconds = |polling, is_watched, size| poll_interval(polling, is_watched, size).map(|i| i.as_secs());
+        assert_eq!([100, 40_000, 900_000].map(|size| seconds(Polling::OnDemand, true, size)), [1, 4, 5].map(Some));
+        assert_eq!([100, 40_000].map(|size| seconds(Polling::Continuous, false, size)), [5, 10].map(Some));
+        assert_eq!(seconds(Polling::Occasional(Duration::from_secs(60)), false, 100), Some(60));
+        assert_eq!(seconds(Polling::OnDemand, false, 100), None);
+    }
+}

@@ -1,0 +1,86 @@
+//! The daemon's configuration and lifecycle.
+
+use std::future::Future;
+use std::io;
+use std::sync::Arc;
+
+use axum::Router;
+use rustix::process::{Resource, getrlimit};
+use tokio::net::TcpListener;
+
+use crate::access::Authenticator;
+use crate::actions::ActionRunner;
+use crate::clusters::ManagedCluster;
+use crate::http::server::{self, Limits};
+use crate::metrics::MetricsSource;
+use crate::{AllowedHosts, ClusterConfig, TlsProvider, router};
+
+/// The configuration of a daemon.
+#[derive(Clone, Default)]
+pub struct DaemonConfig {
+    /// The clusters, in the order in which the console lists them.
+    pub clusters: Vec<ClusterConfig>,
+    /// Identifies callers. Without one, every caller has full access.
+    pub authenticator: Option<Arc<dyn Authenticator>>,
+    /// The TLS config. Without one, the daemon serves plain HTTP.
+    pub tls: Option<Arc<dyn TlsProvider>>,
+    /// The host names that the daemon accepts.
+    pub allowed_hosts: AllowedHosts,
+    /// The metrics of the broker that runs the daemon. With them, `/metrics` describes that node, not whole clusters.
+    pub node_metrics: Option<Arc<dyn MetricsSource>>,
+    /// The exporters whose metric names `/metrics` also serves for whole clusters.
+    pub exporters: Vec<String>,
+    /// Previews and runs the console's actions. Without one, the console offers none.
+    pub actions: Option<Arc<dyn ActionRunner>>,
+}
+
+/// An admin daemon. Cheap to clone.
+#[derive(Clone)]
+pub struct Daemon(Arc<Shared>);
+
+struct Shared {
+    config: DaemonConfig,
+    clusters: Vec<Arc<ManagedCluster>>,
+}
+
+impl Daemon {
+    /// Creates a daemon. It contacts no cluster before [`Daemon::serve`] or the first request.
+    pub fn new(config: DaemonConfig) -> Daemon {
+        let clusters = config.clusters.iter().cloned().map(ManagedCluster::new).collect();
+        Daemon(Arc::new(Shared { config, clusters }))
+    }
+
+    pub(crate) fn config(&self) -> &DaemonConfig {
+        &self.0.config
+    }
+
+    pub(crate) fn clusters(&self) -> &[Arc<ManagedCluster>] {
+        &self.0.clusters
+    }
+
+    /// Returns whether callers must authenticate.
+    pub(crate) fn requires_credentials(&self) -> bool {
+        self.config().authenticator.as_ref().is_some_and(|authenticator| authenticator.requires_credentials())
+    }
+
+    /// Returns a router with all routes of the daemon.
+    pub fn router(&self) -> Router {
+        router::build(self)
+    }
+
+    /// Polls the clusters and serves requests until `shutdown` resolves, then waits for open requests to finish.
+    ///
+    /// # Errors
+    /// Returns an error if the listener fails.
+    pub async fn serve(self, listener: TcpListener, shutdown: impl Future<Output = ()>) -> io::Result<()> {
+        self.clusters().iter().for_each(ManagedCluster::start);
+        let shutdown = async {
+            shutdown.await;
+            for cluster in self.clusters() {
+                cluster.stop().await;
+            }
+        };
+        let limits = Limits::for_open_files(getrlimit(Resource::Nofile).current);
+        server::run(listener, self.router(), self.config().tls.clone(), limits, shutdown).await
+    }
+}

@@ -1,0 +1,291 @@
+//! Authentication of HTTP requests, using the users, tokens and certificates of a Kafka listener. An authenticated
+//! request is authorized like a request from the same principal to that listener.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use axum::http::header::{AUTHORIZATION, WWW_AUTHENTICATE};
+use axum::http::request::Parts;
+use axum::http::{HeaderMap, HeaderValue, StatusCode};
+use axum::response::{IntoResponse as _, Response};
+use tokio::sync::Semaphore;
+use tokio_rustls::rustls::ServerConfig;
+
+use super::callers::BrokerUser;
+use logbus_admin::access::{Authenticator, Identity};
+use logbus_admin::{ConnectionInfo, Problem, TlsProvider};
+use logbus_broker::Broker;
+use logbus_broker::net::ClientIdentity;
+use logbus_broker::runtime::authentication::{CredentialSource, Outcome, Passwords, Refused, Rules};
+use logbus_client::BoxFuture;
+use logbus_config::SecurityProtocol;
+use logbus_model::{Principal, TimestampMs, base64_decode};
+
+/// Maximum number of concurrent password checks. Each occupies a core for milliseconds.
+const MAX_CONCURRENT_PASSWORD_CHECKS: usize = 2;
+/// The message that a client gets when authentication fails. The reason goes only to the broker's log.
+const AUTHENTICATION_FAILED: &str = "authentication failed";
+
+/// Determines the principal of each request.
+pub(super) struct ListenerAuthenticator {
+    broker: Arc<Broker>,
+    /// The listener whose authentication config applies.
+    listener: Arc<str>,
+    /// Whether authentication is off, so that every caller is `User:ANONYMOUS`.
+    is_anonymous: bool,
+    passwords: Arc<Passwords>,
+    password_checks: Semaphore,
+}
+
+impl Authenticator for ListenerAuthenticator {
+    fn authenticate<'a>(
+        &'a self,
+        request: &'a Parts,
+        connection: &'a ConnectionInfo,
+    ) -> BoxFuture<'a, Result<Identity, Response>> {
+        Box::pin(async move {
+            if self.bypasses_acls(connection, request.uri.path()) {
+                return Ok(Identity::unrestricted());
+            }
+            let Authenticated { principal, expires_at } = self.identify(&request.headers, connection).await?;
+            let user = Some(principal.to_string());
+            let client = ClientIdentity { principal, peer: connection.peer_addr };
+            let kafka_user = Arc::new(BrokerUser::new(&self.broker, &self.listener, client));
+            // The broker's ACLs decide, so the daemon adds no restriction.
+            Ok(Identity { user, expires_at, kafka_user: Some(kafka_user), ..Identity::unrestricted() })
+        })
+    }
+
+    fn requires_credentials(&self) -> bool {
+        !self.is_anonymous
+    }
+}
+
+/// The TLS config of the admin listener.
+pub(super) struct ListenerTls {
+    broker: Arc<Broker>,
+    listener: Arc<str>,
+}
+
+impl ListenerTls {
+    /// Returns the TLS config of a broker's admin listener, or `None` if the daemon serves plain HTTP.
+    pub(super) fn from_broker(broker: &Arc<Broker>) -> Option<Arc<dyn TlsProvider>> {
+        let admin_listener = broker.config.admin_security_listener()?;
+        let is_secured = matches!(admin_listener.protocol, SecurityProtocol::Ssl | SecurityProtocol::SaslSsl);
+        let keys = || ListenerTls { broker: Arc::clone(broker), listener: admin_listener.name.as_str().into() };
+        is_secured.then(|| Arc::new(keys()) as Arc<dyn TlsProvider>)
+    }
+}
+
+impl TlsProvider for ListenerTls {
+    fn config(&self) -> Option<Arc<ServerConfig>> {
+        Some(Arc::clone(&self.broker.peers.tls_of(&self.listener)?.load().config))
+    }
+
+    fn handshake_failed(&self, peer: SocketAddr, reason: &str) {
+        let (listener, mechanism) = (&self.listener, "TLS");
+        self.broker.logins.tally.log(&Refused { peer, listener, mechanism, user: None, why: reason });
+    }
+}
+
+/// An authenticated principal.
+struct Authenticated {
+    principal: Principal,
+    /// Expiry time of the credentials.
+    expires_at: Option<TimestampMs>,
+}
+
+impl From<Principal> for Authenticated {
+    fn from(principal: Principal) -> Authenticated {
+        Authenticated { principal, expires_at: None }
+    }
+}
+
+/// The credentials in an `Authorization` header.
+#[derive(Debug, PartialEq, Eq)]
+enum Credentials {
+    Password { user: String, password: String },
+    Token(String),
+}
+
+impl Credentials {
+    fn parse(header: &HeaderValue) -> Option<Credentials> {
+        let (scheme, encoded) = header.to_str().ok()?.trim().split_once(' ')?;
+        let encoded = encoded.trim();
+        if scheme.eq_ignore_ascii_case("bearer") {
+            return Some(Credentials::Token(encoded.to_owned()));
+        }
+        let text = base64_decode(encoded).filter(|_| scheme.eq_ignore_ascii_case("basic"))?;
+        let text = String::from_utf8(text).ok()?;
+        let (user, password) = text.split_once(':')?;
+        Some(Credentials::Password { user: user.to_owned(), password: password.to_owned() })
+    }
+}
+
+impl ListenerAuthenticator {
+    /// Returns the authenticator for a broker's config, or `None` if it has neither authentication nor an authorizer.
+    pub(super) fn from_broker(broker: &Arc<Broker>) -> Option<Arc<dyn Authenticator>> {
+        let listener = broker.config.admin_security_listener()?;
+        let authenticates = broker.config.admin_requires_authentication();
+        if !authenticates && !broker.access.is_on() {
+            return None;
+        }
+        Some(Arc::new(ListenerAuthenticator {
+            broker: Arc::clone(broker),
+            listener: listener.name.as_str().into(),
+            is_anonymous: !authenticates,
+            passwords: Arc::default(),
+            password_checks: Semaphore::new(MAX_CONCURRENT_PASSWORD_CHECKS),
+        }))
+    }
+
+    /// Returns whether a request runs with the broker's own permissions. This requires a daemon on loopback without
+    /// authentication, and either a metrics scrape or `logbus.admin.allow.everyone`.
+    fn bypasses_acls(&self, connection: &ConnectionInfo, path: &str) -> bool {
+        self.is_anonymous
+            && connection.is_on_loopback
+            && (path == "/metrics" || self.broker.config.admin_allow_everyone())
+    }
+
+    fn rules(&self) -> Option<Arc<Rules>> {
+        self.broker.logins.of(&self.broker.in_force.load_full(), &self.listener)
+    }
+
+    async fn identify(&self, headers: &HeaderMap, connection: &ConnectionInfo) -> Result<Authenticated, Response> {
+        if self.is_anonymous {
+            return Ok(Principal::anonymous().into());
+        }
+        let rules = self.rules();
+        let Some(header) = headers.get(AUTHORIZATION) else {
+            return match &connection.certificate {
+                Some(certificate) => {
+                    let owner = self.certificate_principal(certificate);
+                    owner
+                        .map(Authenticated::from)
+                        .map_err(|reason| self.reject(&reason, None, "TLS", connection, headers))
+                }
+                None => Err(self.challenge("authentication required", rules.as_deref(), headers)),
+            };
+        };
+        let (mechanism, user, checked) = match (Credentials::parse(header), &rules) {
+            (Some(Credentials::Password { user, password }), Some(rules)) => {
+                let checked = self.check_password(rules, user.clone(), password).await;
+                ("Basic", checked.is_err().then_some(user), checked.map(Authenticated::from))
+            }
+            (Some(Credentials::Token(token)), Some(rules)) => ("Bearer", None, check_token(rules, &token)),
+            (Some(_), None) => ("HTTP", None, Err("the listener accepts only client certificates".to_owned())),
+            (None, _) => {
+                ("HTTP", None, Err("the Authorization header has no valid Basic or Bearer credentials".to_owned()))
+            }
+        };
+        match checked {
+            Ok(login) => Ok(login),
+            Err(reason) => {
+                // Slow down password guessing.
+                if let Some(rules) = &rules {
+                    tokio::time::sleep(rules.refusal_delay).await;
+                }
+                Err(self.reject(&reason, user.as_deref(), mechanism, connection, headers))
+            }
+        }
+    }
+
+    /// Maps a client certificate to its principal.
+    fn certificate_principal(&self, certificate: &[u8]) -> Result<Principal, String> {
+        let tls = self
+            .broker
+            .peers
+            .tls_of(&self.listener)
+            .ok_or("the listener has no TLS config to map certificates to principals")?;
+        tls.load().owner(certificate).map_err(|error| error.to_string())
+    }
+
+    async fn check_password(&self, rules: &Arc<Rules>, user: String, password: String) -> Result<Principal, String> {
+        let principal = Principal { kind: "User".to_owned(), name: user.clone() };
+        if self.passwords.are_known(&self.broker, rules, &user, &password) {
+            return Ok(principal);
+        }
+        let _permit = self.password_checks.acquire().await;
+        let (broker, rules, passwords) = (Arc::clone(&self.broker), Arc::clone(rules), Arc::clone(&self.passwords));
+        let check = move || passwords.check(&broker, &rules, &user, &password);
+        let checked =
+            tokio::task::spawn_blocking(check).await.map_err(|_| "the password could not be verified".to_owned())?;
+        checked.map(|()| principal).map_err(str::to_owned)
+    }
+
+    fn reject(
+        &self,
+        reason: &str,
+        user: Option<&str>,
+        mechanism: &str,
+        connection: &ConnectionInfo,
+        headers: &HeaderMap,
+    ) -> Response {
+        let (tally, listener) = (&self.broker.logins.tally, &self.listener);
+        tally.count(listener, Outcome::Refused);
+        tally.log(&Refused { peer: connection.peer_addr, listener, mechanism, user, why: reason });
+        self.challenge(AUTHENTICATION_FAILED, self.rules().as_deref(), headers)
+    }
+
+    /// Builds a response that tells the client how to authenticate.
+    fn challenge(&self, what: &str, rules: Option<&Rules>, headers: &HeaderMap) -> Response {
+        let schemes = rules.map(|rules| challenges(rules, headers)).unwrap_or_default();
+        if schemes.is_empty() {
+            // HTTP has no challenge scheme for client certificates.
+            let text = format!("{what}: the admin daemon requires a client certificate");
+            return Problem::new(StatusCode::FORBIDDEN, 403, text).into_response();
+        }
+        let text = format!("{what}: the admin daemon accepts the credentials of listener {}", self.listener);
+        let mut response = Problem::new(StatusCode::UNAUTHORIZED, 401, text).into_response();
+        for scheme in schemes {
+            response.headers_mut().append(WWW_AUTHENTICATE, HeaderValue::from_static(scheme));
+        }
+        response
+    }
+}
+
+/// Returns the challenges for a listener's SASL mechanisms (RFC 7235).
+///
+/// A `Basic` challenge makes a browser show its own password prompt. The web UI has a login form instead, so requests
+/// with `X-Requested-With` get a `Form` challenge.
+fn challenges(rules: &Rules, headers: &HeaderMap) -> Vec<&'static str> {
+    let has = |is_one: fn(&CredentialSource) -> bool| rules.mechanisms.iter().any(|mechanism| is_one(&mechanism.way));
+    let has_passwords = has(|way| matches!(way, CredentialSource::Plain(_) | CredentialSource::Scram(_)));
+    let has_tokens = has(|way| matches!(way, CredentialSource::Bearer(_)));
+    let basic = if headers.contains_key("x-requested-with") {
+        "Form realm=\"logbus\""
+    } else {
+        "Basic realm=\"logbus\", charset=\"UTF-8\""
+    };
+    let schemes = [has_passwords.then_some(basic), has_tokens.then_some("Bearer realm=\"logbus\"")];
+    schemes.into_iter().flatten().collect()
+}
+
+fn check_token(rules: &Rules, token: &str) -> Result<Authenticated, String> {
+    let bearer = rules.mechanisms.iter().find_map(|mechanism| match &mechanism.way {
+        CredentialSource::Bearer(bearer) => Some(bearer),
+        CredentialSource::Plain(_) | CredentialSource::Scram(_) => None,
+    });
+    let bearer = bearer.ok_or("OAUTHBEARER is not in sasl.enabled.mechanisms")?;
+    let verified = bearer.validate(token, TimestampMs::now()).map_err(|refusal| refusal.why)?;
+    let principal = Principal { kind: "User".to_owned(), name: verified.name };
+    Ok(Authenticated { principal, expires_at: Some(verified.ends) })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn parses_basic_and_bearer_credentials() {
+        let read = |text: &str| Credentials::parse(&HeaderValue::from_str(text).unwrap());
+        let password =
+            |user: &str, password: &str| Credentials::Password { user: user.into(), password: password.into() };
+        assert_eq!(read("Basic YWxpY2U6YTpi"), Some(password("alice", "a:b")));
+        assert_eq!(read("basic  w6Q6"), Some(password("ä", "")));
+        assert_eq!(read("BEARER a.b.c"), Some(Credentials::Token("a.b.c".to_owned())));
+        for bad in ["", "Basic", "Basic ?", "Basic YWxpY2U=", "Digest a", "Basic /w=="] {
+            assert_eq!(read(bad), None, "{bad}");
+        }
+    }
+}

@@ -1,0 +1,105 @@
+//! The admin daemon inside a broker. It reaches the broker without a socket, serves that node's metrics, and
+//! authenticates callers like one of the broker's listeners.
+
+mod auth;
+mod broker_metrics;
+mod callers;
+mod cluster_metrics;
+mod compat;
+mod coordinators;
+mod election_counts;
+mod exporters;
+mod exposure;
+pub mod metrics;
+mod quotas;
+mod window;
+
+use std::future::Future;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Router;
+use tokio::net::TcpListener;
+
+pub use broker_metrics::BrokerMetrics;
+pub use exposure::check_openness;
+pub use logbus_admin::metrics::MetricsSource;
+pub use logbus_admin::{AllowedHosts, Problem, document};
+
+use auth::{ListenerAuthenticator, ListenerTls};
+use logbus_admin::actions::ActionRunner;
+use logbus_admin::{ClusterConfig, Daemon, DaemonConfig, Polling};
+use logbus_broker::Broker;
+use logbus_client::Cluster;
+use logbus_model::shell_word;
+
+pub use crate::compat::root::*;
+
+/// The name of the broker's own cluster in the console.
+const CLUSTER_NAME: &str = "local";
+/// The name of the history file in the broker's first log directory.
+const HISTORY_FILE: &str = "logbus-admin-history";
+
+/// The configuration of a broker's admin daemon.
+#[derive(Clone)]
+pub struct AdminState(DaemonConfig);
+
+impl AdminState {
+    /// Creates the configuration from a cluster client and a metrics source.
+    pub fn new(cluster: Cluster, metrics: impl MetricsSource + 'static) -> AdminState {
+        let clusters = vec![ClusterConfig::new(CLUSTER_NAME, cluster)];
+        AdminState(DaemonConfig { clusters, node_metrics: Some(Arc::new(metrics)), ..DaemonConfig::default() })
+    }
+
+    /// Creates the configuration for an in-process broker, with authentication and TLS taken from its config.
+    pub fn for_broker(broker: Arc<Broker>) -> AdminState {
+        let mut cluster = ClusterConfig::new(CLUSTER_NAME, callers::own_client(&broker));
+        cluster.command_options = format!(" -b {}", shell_word(&callers::advertised_address(&broker)));
+        if let Ok(ms @ 1..) = u64::try_from(broker.config.admin_history_interval_ms()) {
+            cluster.polling = Polling::Occasional(Duration::from_millis(ms));
+            cluster.history_file = broker.config.log_dirs().first().map(|dir| dir.join(HISTORY_FILE));
+        }
+        AdminState(DaemonConfig {
+            clusters: vec![cluster],
+            authenticator: ListenerAuthenticator::from_broker(&broker),
+            tls: ListenerTls::from_broker(&broker),
+            node_metrics: Some(Arc::new(BrokerMetrics::new(broker))),
+            ..DaemonConfig::default()
+        })
+    }
+
+    /// Sets the host names that the daemon accepts.
+    #[must_use]
+    pub fn with_allowed_hosts(self, names: AllowedHosts) -> AdminState {
+        AdminState(DaemonConfig { allowed_hosts: names, ..self.0 })
+    }
+
+    /// Enables the console's actions.
+    #[must_use]
+    pub fn with_actions(self, actions: Arc<dyn ActionRunner>) -> AdminState {
+        AdminState(DaemonConfig { actions: Some(actions), ..self.0 })
+    }
+
+    /// Returns whether the daemon serves HTTPS.
+    pub const fn is_secured(&self) -> bool {
+        self.0.tls.is_some()
+    }
+}
+
+/// Builds the router with all routes of the daemon.
+pub fn router(state: AdminState) -> Router {
+    Daemon::new(state.0).router()
+}
+
+/// Serves until `shutdown` resolves, then waits for in-flight requests to finish.
+///
+/// # Errors
+/// Returns an error if the listener fails.
+pub async fn serve(
+    listener: TcpListener,
+    state: AdminState,
+    shutdown: impl Future<Output = ()> + Send + 'static,
+) -> io::Result<()> {
+    Daemon::new(state.0).serve(listener, shutdown).await
+}

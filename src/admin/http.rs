@@ -1,0 +1,12 @@
+//! The HTTP server, and the middleware that does not depend on a route.
+
+pub(crate) mod action_paths;
+pub(crate) mod allowed_hosts;
+mod connections;
+pub(crate) mod idempotency;
+pub(crate) mod listen;
+pub(crate) mod middleware;
+pub(crate) mod server;
+
+/// Maximum size of a request body in bytes. Large enough for a topic with thousands of replica assignments.
+pub(crate) const BODY_LIMIT: usize = 1 << 20;

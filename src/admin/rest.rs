@@ -1,0 +1,24 @@
+//! The REST API below `/v3`, with one module per resource. Handlers translate HTTP into `ops` calls.
+
+mod acls;
+mod client_quotas;
+mod cluster;
+mod configs;
+mod consumers;
+mod elections;
+pub(crate) mod error_statuses;
+pub(crate) mod evidence;
+mod group_offsets;
+mod groups;
+pub(crate) mod health;
+mod log_dirs;
+pub(crate) mod openapi;
+mod produce;
+mod reassignments;
+pub(crate) mod records;
+mod resource;
+pub(crate) mod routes;
+mod snapshot;
+mod topics;
+mod transactions;
+mod users;

@@ -1,0 +1,134 @@
+//! Leader election endpoints.
+
+use axum::Json;
+use axum::extract::Path;
+use axum::extract::rejection::PathRejection;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::cluster::{ClusterPath, cluster_id_of, resolve_cluster};
+use super::resource::{Base, Body, Collection, Resource, ResourcePath};
+use super::topics::{PartitionPath, partition_place};
+use crate::clusters::{Caller, ClusterContext};
+use crate::error::{ApiResult, ErrorBody, Problem};
+use logbus_client::Topics;
+use logbus_ops::elections::{self, Election, ElectionOutcome, ElectionType};
+
+/// A request to elect the leader of a partition.
+#[derive(Debug, Default, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct ElectLeaderRequest {
+    /// The type of election.
+    #[serde(default)]
+    election_type: Candidates,
+    /// If `true`, reports the expected outcome without running the election.
+    #[serde(default)]
+    validate_only: bool,
+}
+
+/// A request to elect the preferred leader of every partition.
+#[derive(Debug, Default, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct ElectLeadersRequest {
+    /// If `true`, reports the expected outcome without running the elections.
+    #[serde(default)]
+    validate_only: bool,
+}
+
+/// The type of election, which determines the replicas that may become leader.
+#[derive(Clone, Copy, Debug, Default, Deserialize, ToSchema)]
+#[serde(rename_all = "UPPERCASE")]
+pub(crate) enum Candidates {
+    /// The first assigned replica, if it is in the ISR.
+    #[default]
+    Preferred,
+    /// Any live replica, if no in-sync replica is available. Records may be lost.
+    Unclean,
+}
+
+/// The result of a leader election.
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct ElectionData {
+    cluster_id: String,
+    topic_name: String,
+    partition_id: i32,
+    /// `ELECTED`, `WOULD_ELECT` (with `validate_only`), `NOT_NEEDED` or `REFUSED`.
+    outcome: &'static str,
+    /// The reason, if the election was refused.
+    message: Option<String>,
+}
+
+fn resource(cluster: &ResourcePath, cluster_id: &str, election: Election) -> Resource<ElectionData> {
+    let (outcome, message) = match election.outcome {
+        ElectionOutcome::Elected => ("ELECTED", None),
+        ElectionOutcome::WouldElect => ("WOULD_ELECT", None),
+        ElectionOutcome::NotNeeded => ("NOT_NEEDED", None),
+        ElectionOutcome::Refused(refusal) => ("REFUSED", Some(refusal.text().to_owned())),
+    };
+    let place = partition_place(cluster, &election.topic, election.partition);
+    let cluster_id = cluster_id.to_owned();
+    let data =
+        ElectionData { cluster_id, topic_name: election.topic, partition_id: election.partition, outcome, message };
+    Resource::new("KafkaElection", &place, data)
+}
+
+async fn elect(
+    state: &ClusterContext,
+    kind: ElectionType,
+    partitions: Option<&[(String, i32)]>,
+    validate_only: bool,
+) -> ApiResult<Vec<Election>> {
+    let result = if validate_only {
+        elections::preview(&state.cluster, kind, partitions).await
+    } else {
+        elections::elect(&state.cluster, kind, partitions).await
+    };
+    Ok(result?)
+}
+
+/// Elects the leader of a partition.
+#[utoipa::path(post, path = "/v3/clusters/{cluster_id}/topics/{topic_name}/partitions/{partition_id}:elect",
+    tag = "Partition", params(PartitionPath), request_body = Option<ElectLeaderRequest>,
+    responses((status = 200, body = Resource<ElectionData>), (status = 400, body = ErrorBody),
+        (status = 404, body = ErrorBody), (status = 409, body = ErrorBody)))]
+pub(crate) async fn elect_leader(
+    Caller(state): Caller,
+    base: Base,
+    path: Result<Path<PartitionPath>, PathRejection>,
+    Body(body): Body<ElectLeaderRequest>,
+) -> ApiResult<Json<Resource<ElectionData>>> {
+    let Path(PartitionPath { cluster_id, topic_name: topic, partition_id: index }) = path?;
+    let (cluster, _) = resolve_cluster(&state, &base, &cluster_id, Topics::None).await?;
+    let kind = match body.election_type {
+        Candidates::Preferred => ElectionType::Preferred,
+        Candidates::Unclean => ElectionType::Unclean,
+    };
+    let context = format!("cannot elect a leader for {topic}-{index}");
+    let elections = elect(&state, kind, Some(&[(topic, index)]), body.validate_only).await?;
+    let first = elections.into_iter().next();
+    match first.ok_or_else(|| Problem::bad_request("the controller returned no result for the partition"))? {
+        Election { outcome: ElectionOutcome::Refused(refusal), .. } => Err(refusal.about(context).into()),
+        election => Ok(Json(resource(&cluster, &cluster_id, election))),
+    }
+}
+
+/// Elects the preferred leader of every partition.
+///
+/// The response lists only the partitions that were not already led by their preferred leader.
+#[utoipa::path(post, path = "/v3/clusters/{cluster_id}:elect", tag = "Partition", params(ClusterPath),
+    request_body = Option<ElectLeadersRequest>,
+    responses((status = 200, body = Collection<ElectionData>), (status = 400, body = ErrorBody),
+        (status = 404, body = ErrorBody)))]
+pub(crate) async fn elect_leaders(
+    Caller(state): Caller,
+    base: Base,
+    path: Result<Path<ClusterPath>, PathRejection>,
+    Body(body): Body<ElectLeadersRequest>,
+) -> ApiResult<Json<Collection<ElectionData>>> {
+    let Path(path) = path?;
+    let (cluster, _) = resolve_cluster(&state, &base, cluster_id_of(&path), Topics::None).await?;
+    let elections = elect(&state, ElectionType::Preferred, None, body.validate_only).await?;
+    let needed = elections.into_iter().filter(|election| election.outcome != ElectionOutcome::NotNeeded);
+    let list = needed.map(|election| resource(&cluster, cluster_id_of(&path), election)).collect();
+    Ok(Json(Collection::new("KafkaElectionList", &cluster, list)))
+}

@@ -1,0 +1,166 @@
+//! Liveness (`/healthz`), readiness (`/readyz`) and cluster health endpoints.
+
+use std::time::Duration;
+
+use axum::Json;
+use axum::extract::rejection::{PathRejection, QueryRejection};
+use axum::extract::{Path, Query, State};
+use axum::http::StatusCode;
+use serde::{Deserialize, Serialize};
+use utoipa::{IntoParams, ToSchema};
+
+use super::cluster::{ClusterPath, cluster_id_of, resolve_cluster};
+use super::resource::{Base, Resource};
+use crate::Daemon;
+use crate::clusters::Caller;
+use crate::error::{ApiResult, ErrorBody, Problem};
+use logbus_client::Topics;
+use logbus_model::acl::Operation;
+use logbus_ops::evidence::Evidence;
+use logbus_ops::health::{self as checks, Check, Level, Limits, Sampling};
+
+/// Timeout of the readiness check. Orchestrators probe every few seconds and time out after one to five.
+const READY_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// How long request latency and ISRs are sampled for a health check.
+const SAMPLE_DURATION: Duration = Duration::from_millis(500);
+
+/// The response to a successful probe.
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct Health {
+    /// Always `ok`. Failures have another HTTP status.
+    status: &'static str,
+}
+
+const OK: Json<Health> = Json(Health { status: "ok" });
+
+/// Checks that the process is alive.
+#[utoipa::path(get, path = "/healthz", tag = "Health", responses((status = 200, body = Health)))]
+pub(crate) async fn healthz() -> Json<Health> {
+    OK
+}
+
+/// Checks that the process is ready. In a broker, this means that its listener responds and there is an active
+/// controller. `logbus admin` is ready even while its clusters are down.
+#[utoipa::path(get, path = "/readyz", tag = "Health", responses(
+    (status = 200, body = Health), (status = 503, body = ErrorBody)))]
+pub(crate) async fn readyz(State(daemon): State<Daemon>) -> ApiResult<Json<Health>> {
+    // A daemon that runs on its own is needed most while a cluster is down.
+    let ([managed], Some(_)) = (daemon.clusters(), &daemon.config().node_metrics) else { return Ok(OK) };
+    // Probes do not authenticate, and the reason may reveal broker addresses.
+    let shows_reason = !daemon.requires_credentials();
+    let unready = |reason: &str| {
+        let text = if shows_reason { format!("not ready: {reason}") } else { "not ready".to_owned() };
+        Problem::new(StatusCode::SERVICE_UNAVAILABLE, 503, text)
+    };
+    match tokio::time::timeout(READY_TIMEOUT, Evidence::leader_now(&managed.config.client)).await {
+        Err(_) => Err(unready(&format!("no active controller responded within {} s", READY_TIMEOUT.as_secs()))),
+        Ok(Err(e)) => Err(unready(&e.to_string())),
+        Ok(Ok(Err(reason))) => Err(unready(&reason)),
+        Ok(Ok(Ok(_))) => Ok(OK),
+    }
+}
+
+/// The health of a cluster, as reported by `logbus health`.
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct ClusterHealth {
+    cluster_id: String,
+    /// The level of the worst check: `fail`, `warn`, `ok` or `unknown`.
+    level: &'static str,
+    /// The checks, worst first.
+    checks: Vec<HealthCheck>,
+}
+
+/// The result of one health check.
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct HealthCheck {
+    /// The name of the check, such as `under-replicated partitions`.
+    check: &'static str,
+    level: &'static str,
+    /// The measured value, or null if the cluster does not report it.
+    value: Option<f64>,
+    /// The threshold of the check.
+    limit: f64,
+    /// The affected resources, or the reason why there is no value.
+    detail: String,
+    /// A command that shows more detail.
+    next: Option<String>,
+}
+
+impl From<Check> for HealthCheck {
+    fn from(check: Check) -> HealthCheck {
+        HealthCheck {
+            check: check.check,
+            level: level_name(check.level),
+            value: check.value,
+            limit: check.limit,
+            detail: check.detail,
+            next: check.next,
+        }
+    }
+}
+
+const fn level_name(level: Level) -> &'static str {
+    match level {
+        Level::Fail => "fail",
+        Level::Warn => "warn",
+        Level::Ok => "ok",
+        Level::Unknown => "unknown",
+    }
+}
+
+/// Overrides for the default thresholds of `logbus health`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct LimitsQuery {
+    /// Maximum lag of a group on a topic, in records.
+    #[param(minimum = 0, example = 100_000)]
+    lag: Option<i32>,
+    /// Maximum 99th percentile of request latency, in milliseconds.
+    #[param(minimum = 0, example = 100)]
+    p99_ms: Option<i32>,
+    /// Maximum disk usage, in percent.
+    #[param(minimum = 0, example = 85)]
+    disk_percent: Option<i32>,
+}
+
+impl LimitsQuery {
+    fn limits(self) -> ApiResult<Limits> {
+        let defaults = Limits::default();
+        let all = [self.lag, self.p99_ms, self.disk_percent];
+        if let Some(limit) = all.into_iter().flatten().find(|limit| *limit < 0) {
+            return Err(Problem::bad_request(format!("invalid threshold {limit}: must be 0 or greater")));
+        }
+        Ok(Limits {
+            lag: self.lag.map_or(defaults.lag, |lag| u64::from(lag.unsigned_abs())),
+            p99_ms: self.p99_ms.map_or(defaults.p99_ms, f64::from),
+            disk_percent: self.disk_percent.map_or(defaults.disk_percent, f64::from),
+            ..defaults
+        })
+    }
+}
+
+/// Runs the cluster health checks.
+#[utoipa::path(get, path = "/v3/clusters/{cluster_id}/health", operation_id = "judge",
+    tag = "Health", params(ClusterPath, LimitsQuery),
+    responses((status = 200, body = Resource<ClusterHealth>), (status = 404, body = ErrorBody)))]
+pub(crate) async fn check_health(
+    Caller(state): Caller,
+    base: Base,
+    path: Result<Path<ClusterPath>, PathRejection>,
+    limits: Result<Query<LimitsQuery>, QueryRejection>,
+) -> ApiResult<Json<Resource<ClusterHealth>>> {
+    let (Path(path), Query(limits)) = (path?, limits?);
+    let limits = limits.limits()?;
+    let (cluster, _) = resolve_cluster(&state, &base, cluster_id_of(&path), Topics::None).await?;
+    let look = Sampling { sample: SAMPLE_DURATION, network: None };
+    let found = checks::check(&state.cluster, look, &limits).await?;
+    let judged = |check: &&Check| check.level != Level::Unknown;
+    let level = found.iter().filter(judged).map(|check| check.level).min().unwrap_or(Level::Unknown);
+    // ACLs hide problems with resources that the caller cannot describe, so finding none proves nothing.
+    let is_partial_view = state.authorize_cluster(Operation::Describe).await.is_err();
+    let level = if level == Level::Ok && is_partial_view { Level::Unknown } else { level };
+    let checks = found.into_iter().map(HealthCheck::from).collect();
+    let data = ClusterHealth { cluster_id: cluster_id_of(&path).to_owned(), level: level_name(level), checks };
+    Ok(Json(Resource::new("KafkaClusterHealth", &cluster.join("health"), data)))
+}

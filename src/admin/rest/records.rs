@@ -1,0 +1,188 @@
+//! Endpoints that read the records of a partition.
+
+use std::time::Duration;
+
+use axum::Json;
+use axum::extract::rejection::{PathRejection, QueryRejection};
+use axum::extract::{Path, Query};
+use serde::{Deserialize, Serialize};
+use utoipa::{IntoParams, ToSchema};
+
+use super::resource::{Base, Collection, Resource, ResourcePath};
+use super::topics::{PartitionPath, fetch_topic, find_partition, partition_place};
+use crate::clusters::{Caller, ClusterContext};
+use crate::error::{ApiResult, ErrorBody, Problem};
+use logbus_client::StartAt;
+use logbus_model::{ErrorCode, TimestampMs, base64_encode};
+use logbus_ops::OpsError;
+use logbus_ops::read::{self, Bounds, ReadRecord};
+use logbus_ops::times::rfc3339;
+
+/// Default number of records in a response.
+const DEFAULT_LIMIT: usize = 100;
+/// Maximum number of records in a response.
+const MAX_LIMIT: usize = 1_000;
+/// Soft limit on the bytes in a response. The record that reaches it is the last one.
+const MAX_BYTES: usize = 8 << 20;
+/// Maximum time to wait for the leader.
+const READ_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The range of records to read.
+#[derive(Debug, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct RecordsQuery {
+    /// The start position: `earliest`, `latest`, an offset, `-N` for the last N records, or a time such as
+    /// `2026-11-22T14:00:00Z` or `-1h`.
+    #[serde(default)]
+    #[param(example = "earliest")]
+    from: Option<String>,
+    /// Maximum number of records to return.
+    #[serde(default)]
+    #[param(minimum = 1, maximum = 1000, default = 100)]
+    limit: Option<usize>,
+}
+
+/// Path parameters of a record.
+#[derive(Debug, Deserialize, IntoParams)]
+#[into_params(parameter_in = Path)]
+pub(crate) struct RecordPath {
+    /// The record's offset.
+    offset: i64,
+}
+
+/// A record.
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct RecordData {
+    cluster_id: String,
+    topic_name: String,
+    partition_id: i32,
+    offset: i64,
+    /// The timestamp in RFC 3339 format.
+    timestamp: String,
+    key: Option<Content>,
+    /// The value, or null for a tombstone.
+    value: Option<Content>,
+    headers: Vec<RecordHeader>,
+}
+
+/// A header of a record.
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct RecordHeader {
+    name: String,
+    value: Option<Content>,
+}
+
+/// Bytes, as text if they are valid UTF-8.
+#[derive(Debug, PartialEq, Eq, Serialize, ToSchema)]
+pub(crate) struct Content {
+    /// `STRING` for text, `BINARY` for base64.
+    #[serde(rename = "type")]
+    kind: &'static str,
+    data: String,
+}
+
+impl From<Vec<u8>> for Content {
+    fn from(bytes: Vec<u8>) -> Content {
+        match String::from_utf8(bytes) {
+            Ok(data) => Content { kind: "STRING", data },
+            Err(e) => Content { kind: "BINARY", data: base64_encode(e.as_bytes()) },
+        }
+    }
+}
+
+fn resource(partition: &ResourcePath, path: &PartitionPath, record: ReadRecord) -> Resource<RecordData> {
+    let header = |(name, value): (Vec<u8>, Option<Vec<u8>>)| RecordHeader {
+        name: String::from_utf8_lossy(&name).into_owned(),
+        value: value.map(Content::from),
+    };
+    let data = RecordData {
+        cluster_id: path.cluster_id.clone(),
+        topic_name: path.topic_name.clone(),
+        partition_id: path.partition_id,
+        offset: record.offset,
+        timestamp: rfc3339(record.timestamp_ms),
+        key: record.key.map(Content::from),
+        value: record.value.map(Content::from),
+        headers: record.headers.into_iter().map(header).collect(),
+    };
+    Resource::new("KafkaRecord", &partition.child("records", "record", &record.offset.to_string()), data)
+}
+
+async fn read(
+    state: &ClusterContext,
+    base: &Base,
+    path: &PartitionPath,
+    from: StartAt,
+    records: usize,
+) -> ApiResult<(ResourcePath, Result<read::Read, OpsError>)> {
+    let (cluster, topic) = fetch_topic(state, base, &path.cluster_id, &path.topic_name).await?;
+    find_partition(&topic, path.partition_id)?;
+    let at = (path.topic_name.clone(), path.partition_id);
+    let read = read::read(&state.cluster, &at, from, Bounds { records, bytes: MAX_BYTES, time: READ_TIMEOUT }).await;
+    Ok((partition_place(&cluster, &at.0, at.1), read))
+}
+
+/// Lists existing records from a start position. `metadata.next` links to the next page.
+#[utoipa::path(get, path = "/v3/clusters/{cluster_id}/topics/{topic_name}/partitions/{partition_id}/records",
+    tag = "Records", params(PartitionPath, RecordsQuery),
+    responses((status = 200, body = Collection<RecordData>), (status = 400, body = ErrorBody),
+        (status = 404, body = ErrorBody)))]
+pub(crate) async fn list_records(
+    Caller(state): Caller,
+    base: Base,
+    path: Result<Path<PartitionPath>, PathRejection>,
+    query: Result<Query<RecordsQuery>, QueryRejection>,
+) -> ApiResult<Json<Collection<RecordData>>> {
+    let (Path(path), Query(query)) = (path?, query?);
+    let from = query.from.as_deref().filter(|from| !from.is_empty()).unwrap_or("earliest");
+    let from = read::parse_start(from, TimestampMs::now().0).map_err(Problem::bad_request)?;
+    let limit = query.limit.unwrap_or(DEFAULT_LIMIT);
+    if !(1..=MAX_LIMIT).contains(&limit) {
+        return Err(Problem::bad_request(format!("invalid limit {limit}: must be between 1 and {MAX_LIMIT}")));
+    }
+    let (partition, read) = read(&state, &base, &path, from, limit).await?;
+    let read = read?;
+    let list = read.records.into_iter().map(|record| resource(&partition, &path, record)).collect();
+    let records = Collection::new("KafkaRecordList", &partition.join("records"), list);
+    let is_last_page = read.next >= read.end;
+    Ok(Json(if is_last_page { records } else { records.with_next_page(&format!("from={}&limit={limit}", read.next)) }))
+}
+
+/// Returns the record at an offset.
+#[utoipa::path(get, path = "/v3/clusters/{cluster_id}/topics/{topic_name}/partitions/{partition_id}/records/{offset}",
+    tag = "Records", params(PartitionPath, RecordPath),
+    responses((status = 200, body = Resource<RecordData>), (status = 400, body = ErrorBody),
+        (status = 404, body = ErrorBody)))]
+pub(crate) async fn get_record(
+    Caller(state): Caller,
+    base: Base,
+    path: Result<Path<PartitionPath>, PathRejection>,
+    record: Result<Path<RecordPath>, PathRejection>,
+) -> ApiResult<Json<Resource<RecordData>>> {
+    let (Path(path), Path(RecordPath { offset })) = (path?, record?);
+    if offset < 0 {
+        return Err(Problem::bad_request(format!("invalid offset {offset}: must be 0 or greater")));
+    }
+    let (partition, read) = read(&state, &base, &path, StartAt::Offset(offset), 1).await?;
+    let records = match read {
+        Err(OpsError::Client(e)) if e.code() == Some(ErrorCode::OffsetOutOfRange) => Vec::new(),
+        read => read?.records,
+    };
+    let found = records.into_iter().find(|record| record.offset == offset);
+    let missing = || {
+        let text = format!("{}-{} has no record at offset {offset}.", path.topic_name, path.partition_id);
+        Problem::not_found(text)
+    };
+    Ok(Json(resource(&partition, &path, found.ok_or_else(missing)?)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn encodes_invalid_utf8_as_base64() {
+        assert_eq!(Content::from("zwölf".as_bytes().to_vec()), Content { kind: "STRING", data: "zwölf".to_owned() });
+        assert_eq!(Content::from(vec![0xff, 0]), Content { kind: "BINARY", data: "/wA=".to_owned() });
+    }
+}

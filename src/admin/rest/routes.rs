@@ -1,0 +1,177 @@
+//! The routes below `/v3`, and their part of the OpenAPI document.
+
+use axum::Router;
+use axum::routing::{get, patch, post, put};
+use utoipa::OpenApi;
+
+use super::{
+    acls, client_quotas, cluster, configs, consumers, elections, evidence, group_offsets, groups, health, log_dirs,
+    produce, reassignments, records, snapshot, topics, transactions, users,
+};
+use crate::Daemon;
+
+const ASSIGNMENT: &str = "/clusters/{cluster_id}/consumer-groups/{consumer_group_id}/consumers/{consumer_id}\
+    /assignments/{topic_name}/partitions/{partition_id}";
+
+/// Returns the routes below `/v3`.
+pub(crate) fn router() -> Router<Daemon> {
+    Router::new()
+        .route("/clusters", get(cluster::list_clusters))
+        .route("/clusters/{cluster_id}", get(cluster::get_cluster))
+        .route("/clusters/{cluster_id}/health", get(health::check_health))
+        .route("/clusters/{cluster_id}/brokers", get(cluster::list_brokers))
+        .route("/clusters/{cluster_id}/brokers/{broker_id}", get(cluster::get_broker))
+        .route("/clusters/{cluster_id}/topics", get(topics::list_topics).post(topics::create_topic))
+        .route("/clusters/{cluster_id}/topics/{topic_name}", get(topics::get_topic).delete(topics::delete_topic))
+        .route("/clusters/{cluster_id}/topics/{topic_name}/configs", get(configs::list_topic_configs))
+        .route("/clusters/{cluster_id}/topics/{topic_name}/partitions", get(topics::list_partitions))
+        .route("/clusters/{cluster_id}/topics/{topic_name}/partitions/{partition_id}", get(topics::get_partition))
+        .route(
+            "/clusters/{cluster_id}/topics/{topic_name}/partitions/{partition_id}/replicas",
+            get(topics::list_replicas),
+        )
+        .route("/clusters/{cluster_id}/consumer-groups", get(groups::list_groups))
+        .route("/clusters/{cluster_id}/consumer-groups/{consumer_group_id}", get(groups::get_group))
+        .route("/clusters/{cluster_id}/consumer-groups/{consumer_group_id}/consumers", get(consumers::list_consumers))
+        .route("/clusters/{cluster_id}/consumer-groups/{consumer_group_id}/lags", get(groups::list_lags))
+        .route("/clusters/{cluster_id}/consumer-groups/{consumer_group_id}/lag-summary", get(groups::lag_summary))
+        .route("/clusters/{cluster_id}/topics/{topic_name}", patch(topics::update_topic))
+        .route(
+            "/clusters/{cluster_id}/topics/{topic_name}/configs/{name}",
+            get(configs::get_topic_config).put(configs::update_topic_config).delete(configs::delete_topic_config),
+        )
+        .route("/clusters/{cluster_id}/topics/{topic_name}/configs:alter", post(configs::alter_topic_configs))
+        .route("/clusters/{cluster_id}/brokers/{broker_id}/configs", get(configs::list_broker_configs))
+        .route(
+            "/clusters/{cluster_id}/brokers/{broker_id}/configs/{name}",
+            get(configs::get_broker_config).put(configs::update_broker_config).delete(configs::delete_broker_config),
+        )
+        .route("/clusters/{cluster_id}/brokers/{broker_id}/configs:alter", post(configs::alter_broker_configs))
+        .route("/clusters/{cluster_id}/broker-configs", get(configs::list_cluster_configs))
+        .route(
+            "/clusters/{cluster_id}/broker-configs/{name}",
+            get(configs::get_cluster_config).put(configs::update_cluster_config).delete(configs::delete_cluster_config),
+        )
+        .route("/clusters/{cluster_id}/broker-configs:alter", post(configs::alter_cluster_configs))
+        .route(
+            "/clusters/{cluster_id}/consumer-groups/{consumer_group_id}/offsets:reset",
+            post(group_offsets::reset_offsets),
+        )
+        .route(
+            "/clusters/{cluster_id}/consumer-groups/{consumer_group_id}/offsets:undo-reset",
+            post(group_offsets::undo_reset),
+        )
+        .route(
+            "/clusters/{cluster_id}/consumer-groups/{consumer_group_id}/lags/{topic_name}/partitions/{partition_id}",
+            get(groups::get_lag),
+        )
+        .route(
+            "/clusters/{cluster_id}/consumer-groups/{consumer_group_id}/consumers/{consumer_id}",
+            get(consumers::get_consumer),
+        )
+        .route(
+            "/clusters/{cluster_id}/consumer-groups/{consumer_group_id}/consumers/{consumer_id}/assignments",
+            get(consumers::list_assignments),
+        )
+        .route(ASSIGNMENT, get(consumers::get_assignment))
+        .route("/clusters/{cluster_id}/topics/-/partitions/-/reassignment", get(reassignments::list_reassignments))
+        .route(
+            "/clusters/{cluster_id}/topics/{topic_name}/partitions/-/reassignment",
+            get(reassignments::list_topic_reassignments),
+        )
+        .route(
+            "/clusters/{cluster_id}/topics/{topic_name}/partitions/{partition_id}/reassignment",
+            get(reassignments::get_reassignment).delete(reassignments::cancel_reassignment),
+        )
+        .route("/clusters/{cluster_id}/topics/{topic_name}/records", post(produce::produce))
+        .route(
+            "/clusters/{cluster_id}/topics/{topic_name}/partitions/{partition_id}/records",
+            get(records::list_records),
+        )
+        .route(
+            "/clusters/{cluster_id}/topics/{topic_name}/partitions/{partition_id}/records/{offset}",
+            get(records::get_record),
+        )
+        .route(
+            "/clusters/{cluster_id}/topics/{topic_name}/partitions/{partition_id}/last-stable-offset",
+            get(transactions::last_stable_offset),
+        )
+        .route("/clusters/{cluster_id}/transactions", get(transactions::list_transactions))
+        .route("/clusters/{cluster_id}/brokers/{broker_id}/log-dirs", get(log_dirs::list_log_dirs))
+        .route("/clusters/{cluster_id}/transactions/{transactional_id}", get(transactions::get_transaction))
+        .route("/clusters/{cluster_id}/acls", get(acls::list_acls).post(acls::create_acl).delete(acls::delete_acls))
+        .route("/clusters/{cluster_id}/acls:batch", post(acls::create_acls))
+        .route("/clusters/{cluster_id}/users", get(users::list_users))
+        .route("/clusters/{cluster_id}/users/{user_name}", get(users::get_user).delete(users::delete_user))
+        .route(
+            "/clusters/{cluster_id}/users/{user_name}/credentials/{mechanism}",
+            put(users::set_password).delete(users::delete_password),
+        )
+        .route("/clusters/{cluster_id}/client-quotas", get(client_quotas::list_quotas))
+        .route("/clusters/{cluster_id}/client-quotas:alter", post(client_quotas::alter_quotas))
+        // `http::action_paths` rewrites paths such as `brokers/7:drain` to these routes.
+        .route("/clusters/{cluster_id}/~elect", post(elections::elect_leaders))
+        .route("/clusters/{cluster_id}/brokers/{broker_id}/~drain", post(reassignments::drain_broker))
+        .route(
+            "/clusters/{cluster_id}/topics/{topic_name}/partitions/{partition_id}/~elect",
+            post(elections::elect_leader),
+        )
+        .route("/clusters/{cluster_id}/transactions/{transactional_id}/~abort", post(transactions::abort_transaction))
+        .layer(axum::middleware::from_fn(evidence::add_warnings))
+        // These routes report unreachable nodes in their bodies, so they need no `Warning` header.
+        .route("/clusters/{cluster_id}/picture", get(snapshot::get_picture))
+        .route("/clusters/{cluster_id}/events", get(snapshot::follow_events))
+}
+
+/// The same routes, for the OpenAPI document.
+#[derive(OpenApi)]
+#[openapi(paths(
+    topics::update_topic,
+    configs::get_topic_config,
+    configs::update_topic_config,
+    configs::delete_topic_config,
+    configs::alter_topic_configs,
+    configs::list_broker_configs,
+    configs::get_broker_config,
+    configs::update_broker_config,
+    configs::delete_broker_config,
+    configs::alter_broker_configs,
+    configs::list_cluster_configs,
+    configs::get_cluster_config,
+    configs::update_cluster_config,
+    configs::delete_cluster_config,
+    configs::alter_cluster_configs,
+    group_offsets::reset_offsets,
+    group_offsets::undo_reset,
+    groups::get_lag,
+    consumers::get_consumer,
+    consumers::list_assignments,
+    consumers::get_assignment,
+    reassignments::list_reassignments,
+    reassignments::list_topic_reassignments,
+    reassignments::get_reassignment,
+    reassignments::cancel_reassignment,
+    reassignments::drain_broker,
+    produce::produce,
+    records::list_records,
+    records::get_record,
+    transactions::last_stable_offset,
+    transactions::list_transactions,
+    transactions::get_transaction,
+    transactions::abort_transaction,
+    log_dirs::list_log_dirs,
+    elections::elect_leader,
+    elections::elect_leaders,
+    acls::list_acls,
+    acls::create_acl,
+    acls::create_acls,
+    acls::delete_acls,
+    users::list_users,
+    users::get_user,
+    users::delete_user,
+    users::set_password,
+    users::delete_password,
+    client_quotas::list_quotas,
+    client_quotas::alter_quotas,
+))]
+pub(crate) struct Routes;

@@ -1,0 +1,415 @@
+//! Topic, partition and replica endpoints.
+
+use std::collections::BTreeMap;
+
+use axum::Json;
+use axum::extract::Path;
+use axum::extract::rejection::{JsonRejection, PathRejection};
+use axum::http::StatusCode;
+use axum::http::header::LOCATION;
+use axum::response::IntoResponse;
+use serde::{Deserialize, Serialize};
+use utoipa::{IntoParams, ToSchema};
+
+use super::cluster::{ClusterPath, broker_path, cluster_id_of, resolve_cluster};
+use super::resource::{Base, Collection, Relationship, Resource, ResourcePath};
+use crate::clusters::{Caller, ClusterContext};
+use crate::error::{ApiResult, ErrorBody, Problem};
+use logbus_client::{ClientError, Metadata, Partition, Topic, Topics};
+use logbus_ops::topics::{self, NewPartitions, NewTopic};
+
+/// Path parameters that identify a topic.
+#[derive(Debug, Deserialize, IntoParams)]
+#[into_params(parameter_in = Path)]
+pub(crate) struct TopicPath {
+    /// The cluster ID.
+    pub cluster_id: String,
+    /// The topic name.
+    pub topic_name: String,
+}
+
+/// Path parameters that identify a partition.
+#[derive(Debug, Deserialize, IntoParams)]
+#[into_params(parameter_in = Path)]
+pub(crate) struct PartitionPath {
+    /// The cluster ID.
+    pub cluster_id: String,
+    /// The topic name.
+    pub topic_name: String,
+    /// The partition index.
+    pub partition_id: i32,
+}
+
+/// A topic.
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct TopicData {
+    cluster_id: String,
+    topic_name: String,
+    /// Whether this is an internal topic, such as `__consumer_offsets`.
+    is_internal: bool,
+    replication_factor: usize,
+    partitions_count: usize,
+    partitions: Relationship,
+    configs: Relationship,
+}
+
+/// A partition.
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct PartitionData {
+    cluster_id: String,
+    topic_name: String,
+    partition_id: i32,
+    /// The leader replica. Null if the partition has no leader.
+    leader: Option<Relationship>,
+    replicas: Relationship,
+}
+
+/// A replica.
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct ReplicaData {
+    cluster_id: String,
+    topic_name: String,
+    partition_id: i32,
+    broker_id: i32,
+    is_leader: bool,
+    is_in_sync: bool,
+    broker: Relationship,
+}
+
+/// A request to create a topic.
+#[derive(Debug, Deserialize, ToSchema)]
+pub(crate) struct CreateTopicRequest {
+    #[schema(pattern = "^[a-zA-Z0-9._-]{1,249}$")]
+    topic_name: String,
+    /// The number of partitions. Defaults to the cluster's `num.partitions`.
+    #[serde(default)]
+    #[schema(minimum = 1)]
+    partitions_count: Option<i32>,
+    /// The replication factor. Defaults to the cluster's `default.replication.factor`.
+    #[serde(default)]
+    #[schema(minimum = 1)]
+    replication_factor: Option<i16>,
+    /// The broker IDs for each partition, keyed by partition index. Cannot be combined with `partitions_count` or
+    /// `replication_factor`.
+    #[serde(default)]
+    #[schema(value_type = BTreeMap<String, Vec<i32>>)]
+    replicas_assignments: BTreeMap<i32, Vec<i32>>,
+    /// The topic configs.
+    #[serde(default)]
+    configs: Vec<CreateTopicConfig>,
+    /// If `true`, validates the request without creating the topic.
+    #[serde(default)]
+    validate_only: bool,
+}
+
+/// A request to add partitions to a topic.
+#[derive(Debug, Deserialize, ToSchema)]
+pub(crate) struct UpdateTopicRequest {
+    /// The new total number of partitions. Must be greater than the current number.
+    #[schema(minimum = 1)]
+    partitions_count: i32,
+    /// If `true`, validates the request without adding partitions.
+    #[serde(default)]
+    validate_only: bool,
+}
+
+/// A config entry for a new topic.
+#[derive(Debug, Deserialize, ToSchema)]
+pub(crate) struct CreateTopicConfig {
+    name: String,
+    /// The value. Null keeps the default.
+    #[serde(default)]
+    value: Option<String>,
+}
+
+/// Returns the resource location of a topic.
+pub(crate) fn topic_place(cluster: &ResourcePath, name: &str) -> ResourcePath {
+    cluster.child("topics", "topic", name)
+}
+
+/// Returns the resource location of a partition.
+pub(crate) fn partition_place(cluster: &ResourcePath, topic: &str, index: i32) -> ResourcePath {
+    topic_place(cluster, topic).child("partitions", "partition", &index.to_string())
+}
+
+fn replica_place(partition: &ResourcePath, broker: i32) -> ResourcePath {
+    partition.child("replicas", "replica", &broker.to_string())
+}
+
+fn topic_resource(cluster: &ResourcePath, cluster_id: &str, topic: &Topic) -> Resource<TopicData> {
+    let replication_factor = topic.partitions.first().map_or(0, |p| p.replicas.len());
+    new_topic_resource(cluster, cluster_id, &topic.name, topic.internal, topic.partitions.len(), replication_factor)
+}
+
+fn new_topic_resource(
+    cluster: &ResourcePath,
+    cluster_id: &str,
+    name: &str,
+    is_internal: bool,
+    partitions_count: usize,
+    replication_factor: usize,
+) -> Resource<TopicData> {
+    let place = topic_place(cluster, name);
+    let data = TopicData {
+        cluster_id: cluster_id.to_owned(),
+        topic_name: name.to_owned(),
+        is_internal,
+        replication_factor,
+        partitions_count,
+        partitions: place.link_to("partitions"),
+        configs: place.link_to("configs"),
+    };
+    Resource::new("KafkaTopic", &place, data)
+}
+
+fn partition_resource(
+    cluster: &ResourcePath,
+    cluster_id: &str,
+    topic: &Topic,
+    p: &Partition,
+) -> Resource<PartitionData> {
+    let place = partition_place(cluster, &topic.name, p.index);
+    let data = PartitionData {
+        cluster_id: cluster_id.to_owned(),
+        topic_name: topic.name.clone(),
+        partition_id: p.index,
+        leader: (p.leader >= 0).then(|| replica_place(&place, p.leader).related()),
+        replicas: place.link_to("replicas"),
+    };
+    Resource::new("KafkaPartition", &place, data)
+}
+
+/// Extracts the topic from a Metadata response that was requested for that topic only.
+fn find_topic(metadata: Metadata, name: &str) -> ApiResult<Topic> {
+    let missing = || Problem::new(StatusCode::NOT_FOUND, 40403, format!("Topic {name} cannot be found."));
+    match metadata.topics.into_values().find(|t| t.name == name) {
+        Some(topic) if topic.error.is_ok() => Ok(topic),
+        Some(topic) if topic.error == logbus_model::ErrorCode::UnknownTopicOrPartition => Err(missing()),
+        Some(topic) => Err(ClientError::refused(name, topic.error, None).into()),
+        None => Err(missing()),
+    }
+}
+
+/// Returns a partition of the topic, or a 404 error.
+pub(crate) fn find_partition(topic: &Topic, index: i32) -> ApiResult<&Partition> {
+    let found = topic.partitions.iter().find(|p| p.index == index);
+    let message = || format!("Partition {index} of topic {} cannot be found.", topic.name);
+    found.ok_or_else(|| Problem::new(StatusCode::NOT_FOUND, 40402, message()))
+}
+
+/// Returns the cluster's resource location and the topic's current metadata.
+pub(crate) async fn fetch_topic(
+    state: &ClusterContext,
+    base: &Base,
+    cluster_id: &str,
+    name: &str,
+) -> ApiResult<(ResourcePath, Topic)> {
+    let names = [name.to_owned()];
+    let (cluster, metadata) = resolve_cluster(state, base, cluster_id, Topics::Named(&names)).await?;
+    Ok((cluster, find_topic(metadata, name)?))
+}
+
+/// Lists all topics, including internal topics.
+#[utoipa::path(get, path = "/v3/clusters/{cluster_id}/topics", tag = "Topic", params(ClusterPath),
+    responses((status = 200, body = Collection<TopicData>), (status = 404, body = ErrorBody)))]
+pub(crate) async fn list_topics(
+    Caller(state): Caller,
+    base: Base,
+    path: Result<Path<ClusterPath>, PathRejection>,
+) -> ApiResult<Json<Collection<TopicData>>> {
+    let Path(path) = path?;
+    let (cluster, metadata) = resolve_cluster(&state, &base, cluster_id_of(&path), Topics::All).await?;
+    let topics = metadata.topics.values().map(|t| topic_resource(&cluster, cluster_id_of(&path), t)).collect();
+    Ok(Json(Collection::new("KafkaTopicList", &cluster.join("topics"), topics)))
+}
+
+/// Creates a topic, or only validates the request if `validate_only` is `true`.
+#[utoipa::path(post, path = "/v3/clusters/{cluster_id}/topics", tag = "Topic", params(ClusterPath),
+    request_body = CreateTopicRequest,
+    responses((status = 201, body = Resource<TopicData>), (status = 200, body = Resource<TopicData>),
+        (status = 400, body = ErrorBody), (status = 404, body = ErrorBody)))]
+pub(crate) async fn create_topic(
+    Caller(state): Caller,
+    base: Base,
+    path: Result<Path<ClusterPath>, PathRejection>,
+    body: Result<Json<CreateTopicRequest>, JsonRejection>,
+) -> ApiResult<impl IntoResponse> {
+    let (Path(path), Json(body)) = (path?, body?);
+    let (cluster, _) = resolve_cluster(&state, &base, cluster_id_of(&path), Topics::None).await?;
+    let validate_only = body.validate_only;
+    let new_topic = body.into_topic()?;
+    let outcomes = topics::create(&state.cluster, std::slice::from_ref(&new_topic), validate_only).await?;
+    let outcome = outcomes.into_iter().next();
+    let created =
+        outcome.ok_or_else(|| Problem::bad_request("the controller returned no result for the topic"))?.result;
+    let created =
+        created.map_err(|refusal| Problem::from(refusal.about(format!("cannot create {}", new_topic.name))))?;
+    let count = |reported: i64, requested: Option<usize>| usize::try_from(reported).ok().or(requested).unwrap_or(0);
+    let partitions = count(created.partitions.into(), Some(new_topic.assignment.len()));
+    let replicas = count(created.replication_factor.into(), new_topic.assignment.first().map(Vec::len));
+    let topic = new_topic_resource(&cluster, cluster_id_of(&path), &new_topic.name, false, partitions, replicas);
+    let status = if validate_only { StatusCode::OK } else { StatusCode::CREATED };
+    Ok((status, [(LOCATION, topic.link().to_owned())], Json(topic)))
+}
+
+impl CreateTopicRequest {
+    fn into_topic(self) -> ApiResult<NewTopic> {
+        let has_counts = self.partitions_count.is_some() || self.replication_factor.is_some();
+        if has_counts && !self.replicas_assignments.is_empty() {
+            let message =
+                "specify either partitions_count and replication_factor, or replicas_assignments, but not both";
+            return Err(Problem::bad_request(message));
+        }
+        if let Some(gap) = (0..).zip(self.replicas_assignments.keys()).find(|(i, index)| i != *index) {
+            return Err(Problem::bad_request(format!("replicas_assignments has no partition {}", gap.0)));
+        }
+        Ok(NewTopic {
+            name: self.topic_name,
+            partitions: self.partitions_count,
+            replication_factor: self.replication_factor,
+            assignment: self.replicas_assignments.into_values().collect(),
+            configs: self.configs.into_iter().filter_map(|c| Some((c.name, c.value?))).collect(),
+        })
+    }
+}
+
+/// Returns a topic.
+#[utoipa::path(get, path = "/v3/clusters/{cluster_id}/topics/{topic_name}", tag = "Topic", params(TopicPath),
+    responses((status = 200, body = Resource<TopicData>), (status = 404, body = ErrorBody)))]
+pub(crate) async fn get_topic(
+    Caller(state): Caller,
+    base: Base,
+    path: Result<Path<TopicPath>, PathRejection>,
+) -> ApiResult<Json<Resource<TopicData>>> {
+    let Path(path) = path?;
+    let (cluster, topic) = fetch_topic(&state, &base, &path.cluster_id, &path.topic_name).await?;
+    Ok(Json(topic_resource(&cluster, &path.cluster_id, &topic)))
+}
+
+/// Adds partitions to a topic. This changes the mapping of keys to partitions.
+#[utoipa::path(patch, path = "/v3/clusters/{cluster_id}/topics/{topic_name}", tag = "Topic", params(TopicPath),
+    request_body = UpdateTopicRequest,
+    responses((status = 200, body = Resource<TopicData>), (status = 400, body = ErrorBody),
+        (status = 404, body = ErrorBody)))]
+pub(crate) async fn update_topic(
+    Caller(state): Caller,
+    base: Base,
+    path: Result<Path<TopicPath>, PathRejection>,
+    body: Result<Json<UpdateTopicRequest>, JsonRejection>,
+) -> ApiResult<Json<Resource<TopicData>>> {
+    let (Path(path), Json(body)) = (path?, body?);
+    let (cluster, topic) = fetch_topic(&state, &base, &path.cluster_id, &path.topic_name).await?;
+    let new_partitions =
+        NewPartitions { topic: topic.name.clone(), count: body.partitions_count, assignment: Vec::new() };
+    for outcome in topics::create_partitions(&state.cluster, &[new_partitions], body.validate_only).await? {
+        let context = format!("cannot add partitions to {}", topic.name);
+        outcome.result.map_err(|refusal| Problem::from(refusal.about(context)))?;
+    }
+    let replicas = topic.partitions.first().map_or(0, |p| p.replicas.len());
+    // Use the requested count, because a broker's metadata may not include the new partitions yet.
+    let partitions = usize::try_from(body.partitions_count).unwrap_or(topic.partitions.len());
+    Ok(Json(new_topic_resource(&cluster, &path.cluster_id, &topic.name, topic.internal, partitions, replicas)))
+}
+
+/// Deletes a topic and its records.
+#[utoipa::path(delete, path = "/v3/clusters/{cluster_id}/topics/{topic_name}", tag = "Topic", params(TopicPath),
+    responses((status = 204, description = "The topic was deleted."), (status = 404, body = ErrorBody)))]
+pub(crate) async fn delete_topic(
+    Caller(state): Caller,
+    base: Base,
+    path: Result<Path<TopicPath>, PathRejection>,
+) -> ApiResult<StatusCode> {
+    let Path(path) = path?;
+    resolve_cluster(&state, &base, &path.cluster_id, Topics::None).await?;
+    for outcome in topics::delete(&state.cluster, std::slice::from_ref(&path.topic_name)).await? {
+        outcome.result.map_err(|refusal| Problem::from(refusal.about(format!("cannot delete {}", path.topic_name))))?;
+    }
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// Lists the partitions of a topic.
+#[utoipa::path(get, path = "/v3/clusters/{cluster_id}/topics/{topic_name}/partitions", tag = "Partition",
+    params(TopicPath),
+    responses((status = 200, body = Collection<PartitionData>), (status = 404, body = ErrorBody)))]
+pub(crate) async fn list_partitions(
+    Caller(state): Caller,
+    base: Base,
+    path: Result<Path<TopicPath>, PathRejection>,
+) -> ApiResult<Json<Collection<PartitionData>>> {
+    let Path(path) = path?;
+    let (cluster, topic) = fetch_topic(&state, &base, &path.cluster_id, &path.topic_name).await?;
+    let partitions = topic.partitions.iter().map(|p| partition_resource(&cluster, &path.cluster_id, &topic, p));
+    let place = topic_place(&cluster, &topic.name).join("partitions");
+    Ok(Json(Collection::new("KafkaPartitionList", &place, partitions.collect())))
+}
+
+/// Returns a partition.
+#[utoipa::path(get, path = "/v3/clusters/{cluster_id}/topics/{topic_name}/partitions/{partition_id}",
+    tag = "Partition", params(PartitionPath),
+    responses((status = 200, body = Resource<PartitionData>), (status = 404, body = ErrorBody)))]
+pub(crate) async fn get_partition(
+    Caller(state): Caller,
+    base: Base,
+    path: Result<Path<PartitionPath>, PathRejection>,
+) -> ApiResult<Json<Resource<PartitionData>>> {
+    let Path(path) = path?;
+    let (cluster, topic) = fetch_topic(&state, &base, &path.cluster_id, &path.topic_name).await?;
+    let partition = find_partition(&topic, path.partition_id)?;
+    Ok(Json(partition_resource(&cluster, &path.cluster_id, &topic, partition)))
+}
+
+/// Lists the replicas of a partition, with the preferred leader first.
+#[utoipa::path(get, path = "/v3/clusters/{cluster_id}/topics/{topic_name}/partitions/{partition_id}/replicas",
+    tag = "Partition", params(PartitionPath),
+    responses((status = 200, body = Collection<ReplicaData>), (status = 404, body = ErrorBody)))]
+pub(crate) async fn list_replicas(
+    Caller(state): Caller,
+    base: Base,
+    path: Result<Path<PartitionPath>, PathRejection>,
+) -> ApiResult<Json<Collection<ReplicaData>>> {
+    let Path(path) = path?;
+    let (cluster, topic) = fetch_topic(&state, &base, &path.cluster_id, &path.topic_name).await?;
+    let partition = find_partition(&topic, path.partition_id)?;
+    let place = partition_place(&cluster, &topic.name, partition.index);
+    let replica = |&broker_id: &i32| {
+        let data = ReplicaData {
+            cluster_id: path.cluster_id.clone(),
+            topic_name: topic.name.clone(),
+            partition_id: partition.index,
+            broker_id,
+            is_leader: broker_id == partition.leader,
+            is_in_sync: partition.isr.contains(&broker_id),
+            broker: broker_path(&cluster, broker_id).related(),
+        };
+        Resource::new("KafkaReplica", &replica_place(&place, broker_id), data)
+    };
+    let replicas = partition.replicas.iter().map(replica).collect();
+    Ok(Json(Collection::new("KafkaReplicaList", &place.join("replicas"), replicas)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn wanted(json: &str) -> ApiResult<NewTopic> {
+        serde_json::from_str::<CreateTopicRequest>(json).unwrap().into_topic()
+    }
+
+    #[test]
+    fn omitted_counts_use_the_cluster_defaults() {
+        let topic =
+            wanted(r#"{"topic_name":"t","configs":[{"name":"retention.ms","value":"1"},{"name":"x"}]}"#).unwrap();
+        assert_eq!((topic.partitions, topic.replication_factor), (None, None));
+        assert_eq!(topic.configs, [("retention.ms".to_owned(), "1".to_owned())]);
+    }
+
+    #[test]
+    fn assignments_must_be_contiguous_and_exclude_counts() {
+        let topic = wanted(r#"{"topic_name":"t","replicas_assignments":{"1":[2,1],"0":[1,2]}}"#).unwrap();
+        assert_eq!(topic.assignment, [[1, 2], [2, 1]]);
+        let gap = wanted(r#"{"topic_name":"t","replicas_assignments":{"0":[1],"2":[1]}}"#).unwrap_err();
+        assert_eq!(gap, Problem::bad_request("replicas_assignments has no partition 1"));
+        let both = wanted(r#"{"topic_name":"t","partitions_count":1,"replicas_assignments":{"0":[1]}}"#);
+        assert_eq!(both.unwrap_err().status(), StatusCode::BAD_REQUEST);
+    }
+}
