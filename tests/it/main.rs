@@ -5,6 +5,7 @@
 // Tests may panic, and some helpers of the harness are not used by any current test.
 #![allow(clippy::unwrap_used, dead_code)]
 
+mod admin;
 mod broker;
 mod cluster;
 mod kafka_tools;

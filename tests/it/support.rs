@@ -1,5 +1,6 @@
 //! Test support: server processes and the clients that send requests to them.
 
+pub mod admin_daemon;
 pub mod apache_kafka;
 pub mod browser;
 pub mod faults;

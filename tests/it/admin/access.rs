@@ -1,0 +1,1 @@
+//! Authentication, roles and the audit log.

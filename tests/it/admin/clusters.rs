@@ -1,0 +1,1 @@
+//! Several clusters, and their history.

@@ -1,0 +1,1 @@
+//! The REST API as Confluent's clients use it.
