@@ -114,6 +114,25 @@ impl Guard {
         })
     }
 
+    /// Returns an error if the profile is read-only. `action` is a change outside the Kafka protocol, such as
+    /// `pausing a connector`.
+    pub fn check_change(&self, action: &str) -> Result<()> {
+        if !self.read_only {
+            return Ok(());
+        }
+        let what = format!("the profile is read-only, and {action} modifies the cluster");
+        Err(ClientError::Guarded { profile: self.profile.clone(), what })
+    }
+
+    /// Returns an error if the profile protects this name. `kind` is the type of the resource, such as `connector`.
+    pub fn check_protected(&self, kind: &str, name: &str) -> Result<()> {
+        let Some(glob) = self.matching_glob(name) else { return Ok(()) };
+        Err(ClientError::Guarded {
+            profile: self.profile.clone(),
+            what: format!("{kind} {name} is protected by {glob}"),
+        })
+    }
+
     fn read_only_error(&self, key: ApiKey) -> ClientError {
         ClientError::Guarded {
             profile: self.profile.clone(),

@@ -54,17 +54,29 @@ const JAVA_CONFIGS: &[&str] = &[
 /// Configs that only logbus has.
 const LOGBUS_CONFIGS: [&str; 3] = [Guard::PROFILE, Guard::READ_ONLY, Guard::PROTECT];
 
+/// The configs for Kafka Connect. `ssl.*` configs are valid with the same prefix.
+const CONNECT_CONFIGS: [&str; 3] = ["logbus.connect.url", "logbus.connect.username", "logbus.connect.password"];
+
+fn is_connect_config(name: &str) -> bool {
+    let is_ssl = |name: &str| name.starts_with("ssl.") && JAVA_CONFIGS.contains(&name);
+    CONNECT_CONFIGS.contains(&name) || name.strip_prefix("logbus.connect.").is_some_and(is_ssl)
+}
+
 impl Properties {
     /// Returns warnings about likely mistakes: one for each unknown config name, with the closest known name, and one
     /// for each value that Java would decode incorrectly.
     pub fn remarks(&self) -> Vec<String> {
         let unknown = self.iter().filter(|(name, _)| {
-            !JAVA_CONFIGS.contains(name) && !LOGBUS_CONFIGS.contains(name) && !is_provider_setting(name)
+            !JAVA_CONFIGS.contains(name)
+                && !LOGBUS_CONFIGS.contains(name)
+                && !is_connect_config(name)
+                && !is_provider_setting(name)
         });
-        let remark = |(name, _): (&str, &str)| match nearest_of(name, JAVA_CONFIGS.iter().copied()) {
-            Some(nearest) => format!("unknown setting {name}: did you mean {nearest}?"),
-            None => format!("unknown setting {name}: it has no effect"),
-        };
+        let remark =
+            |(name, _): (&str, &str)| match nearest_of(name, JAVA_CONFIGS.iter().copied().chain(CONNECT_CONFIGS)) {
+                Some(nearest) => format!("unknown setting {name}: did you mean {nearest}?"),
+                None => format!("unknown setting {name}: it has no effect"),
+            };
         let misread = self.iter().filter(|(_, value)| is_misread(value)).map(|(name, _)| {
             format!(
                 "{name} contains non-ASCII UTF-8 characters, which are read as ISO-8859-1, as in Java: write them as \

@@ -3,13 +3,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::connect;
 use super::format;
 use super::partition::Trust;
 use super::parts::Part;
 use super::rows::Health;
 use super::samples::{BrokerSample, BrokerStatus, Since};
 use super::snapshot::ClusterSnapshot;
-use logbus_model::{OFFSETS_TOPIC, SuggestedCommand};
+use logbus_model::{OFFSETS_TOPIC, SortRows as _, SuggestedCommand};
 use logbus_ops::causes::{self, Cause, Placed};
 use logbus_ops::evidence::{Evidence, Missing};
 
@@ -45,14 +46,18 @@ pub fn missing_data(snapshot: &ClusterSnapshot) -> Vec<MissingData> {
         let colon = if f.effects.is_empty() { "" } else { ": " };
         MissingData { text: format!("{}{colon}{}", f.cause, f.effects.join(", ")), next: f.next }
     });
-    causes
-        .chain(poll_warnings(snapshot).into_iter().map(|text| MissingData { text, next: "logbus doctor".to_owned() }))
-        .collect()
+    let polls =
+        broker_poll_warnings(snapshot).into_iter().map(|text| MissingData { text, next: "logbus doctor".to_owned() });
+    causes.chain(polls).chain(connect::missing_data(snapshot)).collect()
 }
 
 /// Describes failed polls and gaps in the last responses. Omits gaps caused by an unavailable broker, which has its own
 /// finding.
 pub fn poll_warnings(snapshot: &ClusterSnapshot) -> Vec<String> {
+    broker_poll_warnings(snapshot).into_iter().chain(snapshot.connectors_missing()).collect()
+}
+
+fn broker_poll_warnings(snapshot: &ClusterSnapshot) -> Vec<String> {
     if snapshot.seen.unreachable_since().is_some() {
         return Vec::new();
     }
@@ -140,6 +145,8 @@ pub fn findings(cluster: &ClusterSnapshot) -> Vec<Finding> {
         let out = format::plural(out, "replica out of sync", "replicas out of sync");
         add(Health::AtRisk, false, format!("{} {is}", named(&ids)), vec![out], "logbus isr");
     }
+    found.extend(connect::findings(cluster));
+    found.sort_rows_by_key(|finding| finding.health != Health::Broken);
     found
 }
 

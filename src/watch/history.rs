@@ -7,6 +7,7 @@
 use std::collections::{HashMap, VecDeque};
 use std::time::Duration;
 
+use super::connect::ConnectState;
 use super::samples::{GroupSample, PartitionSample, TopicSample};
 use logbus_model::Uuid;
 use logbus_ops::reassign::progress::Progress;
@@ -32,6 +33,8 @@ pub struct History {
     bytes: HashMap<String, Growth>,
     groups: HashMap<String, GroupSeries>,
     moves: VecDeque<Point<Progress>>,
+    /// Kept here because a new field in `ClusterSnapshot` would break code that constructs one.
+    pub(super) connect: Option<ConnectState>,
 }
 
 /// The growth of a topic since polling started.

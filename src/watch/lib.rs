@@ -6,6 +6,7 @@
 
 mod activity;
 mod compat;
+pub mod connect;
 pub mod details;
 pub mod document;
 pub mod events;

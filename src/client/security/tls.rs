@@ -110,6 +110,11 @@ impl Tls {
         Ok(())
     }
 
+    /// Returns the current configuration, for an HTTP client.
+    pub fn rustls_config(&self) -> rustls::ClientConfig {
+        rustls::ClientConfig::clone(&self.config.lock())
+    }
+
     fn config(properties: &Properties) -> Result<Arc<rustls::ClientConfig>> {
         client_config(properties, Roots::TrustStore).map(Arc::new)
     }

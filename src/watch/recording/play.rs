@@ -77,6 +77,7 @@ impl Player {
         (self.lines, self.read, self.next, self.chapter) = (found.lines(), 0, None, chapter);
         (snapshot.snapshot, snapshot.seen) = (Snapshot::default(), PollStatus::default());
         snapshot.incidents.clear();
+        snapshot.history.connect = None;
         snapshot.interval = found.interval.max(Duration::from_millis(1));
     }
 
@@ -109,6 +110,7 @@ fn apply_line(snapshot: &mut ClusterSnapshot, line: Line) -> serde_json::Result<
             "quorum" => change(&mut known.quorum, patch)?,
             "transactions" => change(&mut known.transactions, patch)?,
             "seen" => change(&mut snapshot.seen, patch)?,
+            "connect" => change(&mut snapshot.history.connect, patch)?,
             // Ignore fields added by later versions.
             _ => {}
         }

@@ -11,6 +11,7 @@ use zstd::stream::write::Encoder;
 use super::patch::{diff, diff_lists};
 use super::{ChapterHeader, Line, NAME, VERSION};
 use crate::ClusterSnapshot;
+use crate::connect::{ConnectState, ConnectorsResult};
 use crate::events::{Incident, append};
 use crate::parts::{Part, PollResult, PollStatus};
 use crate::samples::Snapshot;
@@ -56,6 +57,7 @@ pub struct Recorder {
     /// The state that the lines written so far describe.
     written: Snapshot,
     seen: PollStatus,
+    connect: Option<ConnectState>,
     /// Parts polled successfully since offsets were last written.
     updated_parts: BTreeSet<Part>,
     encoder: Encoder<'static, Vec<u8>>,
@@ -83,6 +85,7 @@ impl Recorder {
             events: VecDeque::new(),
             written: Snapshot::default(),
             seen: PollStatus::default(),
+            connect: None,
             updated_parts: BTreeSet::new(),
             encoder: encoder()?,
             chapter: None,
@@ -99,6 +102,12 @@ impl Recorder {
         }
         self.snapshot.update_snapshot(polled);
         self.write_line((!succeeded).then_some(part))
+    }
+
+    /// Records the result of a Connect poll, without configs and traces.
+    pub fn take_connectors(&mut self, result: ConnectorsResult, at: i64) -> io::Result<Vec<u8>> {
+        self.snapshot.take_connectors(result, at);
+        self.write_line(None)
     }
 
     /// Records an event that polls cannot observe, such as an operation run from `top`.
@@ -184,7 +193,9 @@ impl Recorder {
     /// Adds the changes to all other fields.
     fn diff_small_fields(&mut self, change: &mut Map<String, Value>) -> io::Result<()> {
         let (old, new) = (&mut self.written, &self.snapshot.snapshot);
+        let connect = self.snapshot.connectors().map(ConnectState::summary);
         let rest = [
+            ("connect", changed(&self.connect, &connect)?),
             ("cluster_id", changed(&old.cluster_id, &new.cluster_id)?),
             ("controller", changed(&old.controller, &new.controller)?),
             ("leaderless", changed(&old.leaderless, &new.leaderless)?),
@@ -203,6 +214,7 @@ impl Recorder {
         old.quorum.clone_from(&new.quorum);
         old.transactions.clone_from(&new.transactions);
         self.seen.clone_from(&self.snapshot.seen);
+        self.connect = connect;
         Ok(())
     }
 
@@ -222,6 +234,7 @@ impl Recorder {
         let ended = std::mem::replace(&mut self.encoder, encoder()?).finish()?;
         *self.encoder.get_mut() = ended;
         (self.written, self.seen, self.flushed_at) = (Snapshot::default(), PollStatus::default(), 0);
+        self.connect = None;
         Ok(())
     }
 }
