@@ -14,6 +14,9 @@ use std::sync::Arc;
 
 pub use jaas::JaasFile;
 pub use logbus_credentials::{Certificate, format_time};
+// For the admin daemon. Not part of the library's stable API.
+#[doc(hidden)]
+pub use oauth::Http as ProviderEndpoint;
 pub use peer::PeerInfo;
 pub use probe::{is_tls_record, speaks_plain};
 pub use sasl::{Carrier, Sasl, SaslFailure};

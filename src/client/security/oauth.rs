@@ -19,6 +19,7 @@ use super::sasl::AwsAuthenticator;
 use crate::text_file::reason;
 use crate::{ClientError, Properties, Result, read_text};
 use endpoint::Endpoint;
+pub use http::Http;
 use logbus_credentials::oauth::Bearer;
 use logbus_model::TimestampMs;
 pub use provider_keys::create_validator;

@@ -131,6 +131,15 @@ impl Sasl {
         }))
     }
 
+    /// Creates PLAIN or SCRAM credentials. Returns `None` for any other mechanism.
+    pub fn with_password(mechanism: &str, user: &str, password: &str) -> Option<Sasl> {
+        let (user, password) = (user.to_owned(), password.to_owned());
+        match ScramMechanism::from_name(mechanism) {
+            Some(mechanism) => Some(Sasl(Credentials::Scram { mechanism, user, password, by_token: false })),
+            None => (mechanism == "PLAIN").then_some(Sasl(Credentials::Plain { user, password })),
+        }
+    }
+
     /// Creates the token validator for an OAUTHBEARER listener with `sasl.oauthbearer.jwks.endpoint.url`. The
     /// provider's keys are fetched now, and refreshed until the validator is dropped.
     ///
