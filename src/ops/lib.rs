@@ -7,6 +7,7 @@ pub mod acls;
 pub mod authorization;
 pub mod bench;
 pub mod brokers;
+pub mod browse;
 pub mod causes;
 pub mod cluster;
 mod compat;

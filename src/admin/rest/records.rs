@@ -23,7 +23,7 @@ const DEFAULT_LIMIT: usize = 100;
 /// Maximum number of records in a response.
 const MAX_LIMIT: usize = 1_000;
 /// Soft limit on the bytes in a response. The record that reaches it is the last one.
-const MAX_BYTES: usize = 8 << 20;
+pub(crate) const MAX_BYTES: usize = 8 << 20;
 /// Maximum time to wait for the leader.
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -90,6 +90,14 @@ impl From<Vec<u8>> for Content {
     }
 }
 
+/// Returns the requested number of records, or the default.
+pub(crate) fn check_limit(limit: Option<usize>) -> ApiResult<usize> {
+    match limit.unwrap_or(DEFAULT_LIMIT) {
+        limit @ 1..=MAX_LIMIT => Ok(limit),
+        limit => Err(Problem::bad_request(format!("invalid limit {limit}: must be between 1 and {MAX_LIMIT}"))),
+    }
+}
+
 fn resource(partition: &ResourcePath, path: &PartitionPath, record: ReadRecord) -> Resource<RecordData> {
     let header = |(name, value): (Vec<u8>, Option<Vec<u8>>)| RecordHeader {
         name: String::from_utf8_lossy(&name).into_owned(),
@@ -136,10 +144,7 @@ pub(crate) async fn list_records(
     let (Path(path), Query(query)) = (path?, query?);
     let from = query.from.as_deref().filter(|from| !from.is_empty()).unwrap_or("earliest");
     let from = read::parse_start(from, TimestampMs::now().0).map_err(Problem::bad_request)?;
-    let limit = query.limit.unwrap_or(DEFAULT_LIMIT);
-    if !(1..=MAX_LIMIT).contains(&limit) {
-        return Err(Problem::bad_request(format!("invalid limit {limit}: must be between 1 and {MAX_LIMIT}")));
-    }
+    let limit = check_limit(query.limit)?;
     let (partition, read) = read(&state, &base, &path, from, limit).await?;
     let read = read?;
     let list = read.records.into_iter().map(|record| resource(&partition, &path, record)).collect();

@@ -1,0 +1,295 @@
+//! Pages through the committed records of a topic, with all partitions merged by timestamp.
+//!
+//! Nothing is kept between pages except the [`Cursor`]. Each leader is read independently of the others, with small
+//! fetches that grow only for the partitions that contribute to the page.
+
+mod cursor;
+mod merge;
+mod requests;
+mod scan;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use tokio::task::JoinSet;
+use tokio::time::{Instant, timeout_at};
+
+pub use self::cursor::{Cursor, Start};
+pub use self::merge::{Field, Limits, PageRecord};
+
+use self::merge::Merge;
+use self::requests::Reply;
+use self::scan::Scan;
+use crate::{OpsError, Result};
+use logbus_client::{ClientError, Cluster, StartAt, Topic};
+use logbus_model::{ErrorCode, TimestampMs};
+use logbus_wire::messages::fetch::FetchResponse;
+
+/// Maximum number of partitions that are merged. It keeps the longest possible cursor below 64 KiB, the limit of a URL.
+pub const MAX_PARTITIONS: usize = 4_000;
+/// Maximum time for one page.
+const PAGE_TIMEOUT: Duration = Duration::from_secs(5);
+/// Time after which a page stops waiting for leaders that have not responded at all, if the others are done.
+const STRAGGLER_TIMEOUT: Duration = Duration::from_millis(750);
+/// Maximum sum of the partitions' fetch sizes in one request.
+const MAX_REQUEST_BYTES: usize = 8 << 20;
+/// Maximum number of partitions that one line of [`Page::missing`] lists.
+const MAX_LISTED: usize = 10;
+
+/// A page of records.
+#[derive(Clone, Debug)]
+pub struct Page {
+    /// The records: oldest first, or newest first for [`Start::Newest`].
+    pub records: Vec<PageRecord>,
+    /// The position after this page. `None` if a backward read has reached the start of every partition.
+    pub cursor: Option<Cursor>,
+    /// Whether the next page can be read now. It says nothing about partitions that are unreachable.
+    pub has_more: bool,
+    /// The partitions whose records may be missing from this page, and why. The cursor does not skip these records.
+    pub missing: Vec<String>,
+}
+
+/// Reads the first page of one partition, or of all.
+///
+/// # Errors
+/// [`OpsError`] if the topic or partition does not exist, the caller is not authorized, or no broker responds.
+pub async fn first_page(
+    cluster: &Cluster,
+    topic: &str,
+    partition: Option<i32>,
+    start: Start,
+    limits: Limits,
+) -> Result<Page> {
+    let requested_at = TimestampMs::now();
+    let topic = cluster.topic(topic, true).await?;
+    let mut page = read(cluster, &topic, Cursor::new(&topic, partition, start), limits).await?;
+    if let Some(cursor) = page.cursor.as_mut().filter(|_| start == Start::At(StartAt::Latest)) {
+        // A partition that is unreachable now must not skip the records that arrive before it is next read.
+        cursor.start = Start::At(StartAt::Time(requested_at));
+    }
+    Ok(page)
+}
+
+/// Reads the page that follows a cursor.
+///
+/// # Errors
+/// As for [`first_page`], and [`OpsError::Invalid`] if the cursor belongs to another topic.
+pub async fn next_page(cluster: &Cluster, topic: &str, cursor: Cursor, limits: Limits) -> Result<Page> {
+    let topic = cluster.topic(topic, true).await?;
+    read(cluster, &topic, cursor.resume(&topic).map_err(OpsError::Invalid)?, limits).await
+}
+
+async fn read(cluster: &Cluster, topic: &Topic, cursor: Cursor, limits: Limits) -> Result<Page> {
+    let (name, count) = (&topic.name, topic.partitions.len());
+    if let Some(index) = cursor.partition.filter(|index| !topic.partitions.iter().any(|p| p.index == *index)) {
+        let text = format!("partition {index} does not exist: {name} has {}", logbus_model::plural(count, "partition"));
+        return Err(ClientError::refused("cannot read records", ErrorCode::UnknownTopicOrPartition, Some(text)).into());
+    }
+    if cursor.positions.len() > MAX_PARTITIONS {
+        return Err(OpsError::Invalid(format!(
+            "{name} has {count} partitions, and at most {MAX_PARTITIONS} can be merged: select one partition"
+        )));
+    }
+    let mut reader = Reader {
+        cluster,
+        topic: name,
+        merge: Merge::new(limits, cursor.start == Start::Newest),
+        cursor,
+        scans: BTreeMap::new(),
+        requests: JoinSet::new(),
+        waiting: BTreeMap::new(),
+        failed: BTreeMap::new(),
+        notes: Vec::new(),
+    };
+    let result = reader.run(topic).await;
+    // Requests that are still open detect an unresponsive broker, which the next page then skips at once.
+    reader.requests.detach_all();
+    result.map(|()| reader.into_page())
+}
+
+/// The state of reading one page.
+struct Reader<'a> {
+    cluster: &'a Cluster,
+    topic: &'a str,
+    cursor: Cursor,
+    merge: Merge,
+    /// The partitions whose offsets are known.
+    scans: BTreeMap<i32, Scan>,
+    requests: JoinSet<(i32, Result<Reply, ClientError>)>,
+    /// The partitions that still need data, by leader. Each of these leaders has one request in flight.
+    waiting: BTreeMap<i32, Vec<i32>>,
+    /// The partitions that cannot be read, with the cause. `None` means that there is no leader.
+    failed: BTreeMap<i32, Option<String>>,
+    notes: Vec<String>,
+}
+
+impl Reader<'_> {
+    async fn run(&mut self, topic: &Topic) -> Result<()> {
+        let started = Instant::now();
+        self.request_offsets(topic);
+        let mut responded = BTreeSet::new();
+        loop {
+            let only_stragglers = !responded.is_empty() && self.waiting.keys().all(|id| !responded.contains(id));
+            let deadline = started + if only_stragglers { STRAGGLER_TIMEOUT } else { PAGE_TIMEOUT };
+            let Ok(Some(Ok((leader, reply)))) = timeout_at(deadline, self.requests.join_next()).await else { break };
+            let partitions = self.waiting.remove(&leader).unwrap_or_default();
+            match reply {
+                Ok(Reply::Offsets(offsets)) => self.start_scans(&partitions, &offsets)?,
+                Ok(Reply::Records(response)) => self.read_records(response)?,
+                Err(error) => {
+                    let cause = format!("broker {leader} is unavailable ({})", error.reason());
+                    self.failed.extend(partitions.into_iter().map(|index| (index, Some(cause.clone()))));
+                    continue;
+                }
+            }
+            responded.insert(leader);
+            self.request_records(leader, partitions);
+            if started.elapsed() >= PAGE_TIMEOUT {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    fn request_offsets(&mut self, topic: &Topic) {
+        for partition in topic.partitions.iter().filter(|p| self.cursor.needs(p.index)) {
+            if partition.leader < 0 {
+                self.failed.insert(partition.index, None);
+            } else {
+                self.waiting.entry(partition.leader).or_default().push(partition.index);
+            }
+        }
+        for (&leader, partitions) in &self.waiting {
+            let is_unresolved = |index: &i32| self.cursor.position(*index).is_none();
+            let time = self.cursor.start.time().filter(|_| partitions.iter().any(is_unresolved));
+            let request = requests::offsets(self.cluster.clone(), leader, self.topic.into(), partitions.clone(), time);
+            self.requests.spawn(async move { (leader, request.await) });
+        }
+    }
+
+    fn start_scans(&mut self, partitions: &[i32], offsets: &requests::Offsets) -> Result<()> {
+        for &index in partitions {
+            let log = match offsets.of(index) {
+                Ok(log) => log,
+                Err(code) => {
+                    self.fail(index, code)?;
+                    continue;
+                }
+            };
+            let (start, saved) = (self.cursor.start, self.cursor.position(index));
+            let position = start.position_in(&log, saved);
+            if saved.is_some_and(|saved| saved > position) && start != Start::Newest {
+                self.notes.push(format!("partition {index} was truncated to offset {position}"));
+            }
+            self.scans.insert(index, Scan::new(index, position, &log, self.cursor.positions.len(), &self.merge));
+        }
+        Ok(())
+    }
+
+    fn request_records(&mut self, leader: i32, mut partitions: Vec<i32>) {
+        let needs_data = |scan: &Scan| scan.needs_data(&self.merge);
+        partitions.retain(|index| !self.failed.contains_key(index) && self.scans.get(index).is_some_and(needs_data));
+        let (mut fetches, mut bytes) = (Vec::new(), 0);
+        for scan in partitions.iter().filter_map(|index| self.scans.get(index)) {
+            bytes += scan.fetch_bytes();
+            if bytes > MAX_REQUEST_BYTES && !fetches.is_empty() {
+                break;
+            }
+            fetches.push(scan.next_fetch());
+        }
+        if fetches.is_empty() {
+            return;
+        }
+        // The partitions that did not fit come first next time.
+        partitions.rotate_left(fetches.len());
+        self.waiting.insert(leader, partitions);
+        let request = requests::records(self.cluster.clone(), leader, self.topic.into(), fetches);
+        self.requests.spawn(async move { (leader, request.await) });
+    }
+
+    fn read_records(&mut self, response: FetchResponse) -> Result<()> {
+        // Only the first partition with data is guaranteed a whole batch, whatever its fetch size (KIP-74).
+        let mut is_first = true;
+        for data in response.responses.into_iter().flat_map(|topic| topic.partitions) {
+            let index = data.partition_index;
+            let Some(scan) = self.scans.get_mut(&index) else { continue };
+            match ErrorCode::from_code(data.error_code) {
+                ErrorCode::None => {
+                    if let Err(error) = scan.read(self.topic, &data, is_first, &mut self.merge) {
+                        self.failed.insert(index, Some(error.to_string()));
+                    }
+                }
+                code => self.fail(index, code)?,
+            }
+            is_first &= data.records.is_none_or(|records| records.is_empty());
+        }
+        Ok(())
+    }
+
+    /// Records the error of a partition, or returns it if it concerns the whole topic.
+    fn fail(&mut self, index: i32, code: ErrorCode) -> Result<()> {
+        if code == ErrorCode::TopicAuthorizationFailed {
+            return Err(ClientError::refused(format!("cannot read {}", self.topic), code, None).into());
+        }
+        self.failed.insert(index, Some(code.message().trim_end_matches('.').to_owned()));
+        Ok(())
+    }
+
+    fn into_page(mut self) -> Page {
+        let mut has_more = self.merge.has_overflowed();
+        for (leader, partitions) in self.waiting {
+            for index in partitions {
+                let cause = match self.scans.get(&index) {
+                    None => format!("broker {leader} did not respond in time"),
+                    Some(scan) if scan.needs_data(&self.merge) => {
+                        has_more = true;
+                        format!("the page timed out after {} s", PAGE_TIMEOUT.as_secs())
+                    }
+                    Some(_) => continue,
+                };
+                self.failed.insert(index, Some(cause));
+            }
+        }
+        for (index, scan) in &self.scans {
+            self.cursor.set_position(*index, scan.resume_at(&self.merge));
+        }
+        let is_complete = self.cursor.start == Start::Newest && !has_more && self.failed.is_empty();
+        let mut missing = describe_failures(&self.failed);
+        missing.append(&mut self.notes);
+        Page { records: self.merge.into_records(), cursor: (!is_complete).then_some(self.cursor), has_more, missing }
+    }
+}
+
+/// Returns one line for each cause.
+fn describe_failures(failed: &BTreeMap<i32, Option<String>>) -> Vec<String> {
+    let mut by_cause: BTreeMap<Option<&str>, Vec<String>> = BTreeMap::new();
+    for (index, cause) in failed {
+        by_cause.entry(cause.as_deref()).or_default().push(index.to_string());
+    }
+    let line = |(cause, indexes): (Option<&str>, Vec<String>)| {
+        let (subject, has) = match indexes.len() {
+            1 => (format!("partition {}", indexes[0]), "has"),
+            ..=MAX_LISTED => (format!("partitions {}", indexes.join(", ")), "have"),
+            all => (format!("partitions {} and {} more", indexes[..MAX_LISTED].join(", "), all - MAX_LISTED), "have"),
+        };
+        match cause {
+            None => format!("{subject} {has} no leader"),
+            Some(cause) => format!("{subject} could not be read: {cause}"),
+        }
+    };
+    by_cause.into_iter().map(line).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn failures_are_grouped_by_cause() {
+        let mut failed = BTreeMap::from([(3, None)]);
+        failed.extend((10..22).map(|index| (index, Some("broker 2 did not respond in time".to_owned()))));
+        let many = "partitions 10, 11, 12, 13, 14, 15, 16, 17, 18, 19 and 2 more could not be read: broker 2 did not \
+             respond in time";
+        assert_eq!(describe_failures(&failed), ["partition 3 has no leader", many]);
+    }
+}

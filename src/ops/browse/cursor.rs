@@ -1,0 +1,234 @@
+//! The position between two pages, and its encoding for URLs.
+
+use std::fmt;
+use std::str::FromStr;
+
+use crc_fast::CrcAlgorithm;
+
+use super::MAX_PARTITIONS;
+use super::requests::LogOffsets;
+use logbus_client::{StartAt, Topic};
+use logbus_model::{TimestampMs, base64_decode, base64_encode};
+
+/// The version of the encoding.
+const VERSION: i64 = 1;
+/// The encoding of an absent offset or partition.
+const NONE: i64 = -1;
+
+/// The start and the direction of a read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Start {
+    /// Backward from the last committed record.
+    Newest,
+    /// Forward from this position in each partition.
+    At(StartAt),
+}
+
+impl Start {
+    pub(super) const fn time(self) -> Option<TimestampMs> {
+        match self {
+            Start::At(StartAt::Time(time)) => Some(time),
+            _ => None,
+        }
+    }
+
+    /// Returns the position in a log, given the position that a cursor has saved for it.
+    pub(super) fn position_in(self, log: &LogOffsets, saved: Option<i64>) -> i64 {
+        let position = match (self, saved) {
+            // An offset that a partition has not reached yet stays the start of that partition.
+            (Start::At(StartAt::Offset(offset)), _) if saved.is_none_or(|saved| saved == offset) => offset,
+            (_, Some(saved)) => saved.min(log.end),
+            (Start::At(StartAt::Earliest), None) => log.start,
+            (Start::At(StartAt::BeforeEnd(count)), None) => log.end.saturating_sub(count),
+            (Start::At(StartAt::Time(_)), None) => log.at_time.unwrap_or(log.end),
+            (_, None) => log.end,
+        };
+        position.max(log.start)
+    }
+}
+
+/// The position of a read in each of its partitions. Its text needs no escaping in a URL, and has about 2 to 7
+/// characters per partition.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Cursor {
+    /// A checksum of the topic's name and ID.
+    topic: i64,
+    pub(super) start: Start,
+    pub(super) partition: Option<i32>,
+    /// For each partition, the next offset to read or, going backward, the offset after it. `None` until the start has
+    /// been looked up.
+    pub(super) positions: Vec<Option<i64>>,
+}
+
+fn checksum(topic: &Topic) -> i64 {
+    crc_fast::checksum(CrcAlgorithm::Crc32Iscsi, format!("{} {}", topic.name, topic.id).as_bytes()).cast_signed()
+}
+
+impl Cursor {
+    pub(super) fn new(topic: &Topic, partition: Option<i32>, start: Start) -> Cursor {
+        let count = if partition.is_some() { 1 } else { topic.partitions.len() };
+        Cursor { topic: checksum(topic), start, partition, positions: vec![None; count] }
+    }
+
+    /// Returns the partition that is read, or `None` for all partitions.
+    pub const fn partition(&self) -> Option<i32> {
+        self.partition
+    }
+
+    /// Checks that the cursor belongs to the topic, and adds the partitions that were created since.
+    pub(super) fn resume(mut self, topic: &Topic) -> Result<Cursor, String> {
+        if self.topic != checksum(topic) {
+            return Err(format!(
+                "the cursor belongs to another topic, or {} was deleted and created again: start again without a cursor",
+                topic.name
+            ));
+        }
+        if self.partition.is_none() && self.positions.len() < topic.partitions.len() {
+            // All their records are newer than the first page: a forward read returns them, and a backward one does not.
+            self.positions.resize(topic.partitions.len(), Some(0));
+        }
+        Ok(self)
+    }
+
+    fn slot(&self, partition: i32) -> Option<usize> {
+        match self.partition {
+            Some(only) => (only == partition).then_some(0),
+            None => usize::try_from(partition).ok().filter(|slot| *slot < self.positions.len()),
+        }
+    }
+
+    /// Returns whether a partition may have records for the next page.
+    pub(super) fn needs(&self, partition: i32) -> bool {
+        self.slot(partition).is_some() && !(self.start == Start::Newest && self.position(partition) == Some(0))
+    }
+
+    pub(super) fn position(&self, partition: i32) -> Option<i64> {
+        self.positions[self.slot(partition)?]
+    }
+
+    pub(super) fn set_position(&mut self, partition: i32, position: i64) {
+        if let Some(slot) = self.slot(partition) {
+            self.positions[slot] = Some(position);
+        }
+    }
+
+    fn from_numbers(numbers: &[i64]) -> Option<Cursor> {
+        let &[VERSION, topic, kind, value @ 0..=i64::MAX, partition, count, ref deltas @ ..] = numbers else {
+            return None;
+        };
+        let start = match kind {
+            0 => Start::Newest,
+            1 => Start::At(StartAt::Earliest),
+            2 => Start::At(StartAt::Latest),
+            3 => Start::At(StartAt::Offset(value)),
+            4 => Start::At(StartAt::BeforeEnd(value)),
+            5 => Start::At(StartAt::Time(TimestampMs(value))),
+            _ => return None,
+        };
+        let partition = if partition == NONE { None } else { Some(i32::try_from(partition).ok()?) };
+        let max_count = if partition.is_some() { 1 } else { MAX_PARTITIONS };
+        if usize::try_from(count) != Ok(deltas.len()) || !(1..=max_count).contains(&deltas.len()) {
+            return None;
+        }
+        let mut position = 0_i64;
+        let positions = deltas.iter().map(|delta| {
+            position = position.wrapping_add(*delta);
+            (position >= 0).then_some(position)
+        });
+        Some(Cursor { topic, start, partition, positions: positions.collect() })
+    }
+}
+
+impl fmt::Display for Cursor {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (kind, value) = match self.start {
+            Start::Newest => (0, 0),
+            Start::At(StartAt::Earliest) => (1, 0),
+            Start::At(StartAt::Latest) => (2, 0),
+            Start::At(StartAt::Offset(offset)) => (3, offset),
+            Start::At(StartAt::BeforeEnd(count)) => (4, count),
+            Start::At(StartAt::Time(time)) => (5, time.0),
+        };
+        let (partition, count) = (self.partition.map_or(NONE, i64::from), self.positions.len() as i64);
+        let mut bytes = Vec::new();
+        for number in [VERSION, self.topic, kind, value.max(0), partition, count] {
+            write_varint(&mut bytes, number);
+        }
+        // The partitions of a topic tend to have similar offsets, so their differences are short.
+        let mut previous = 0;
+        for position in self.positions.iter().map(|position| position.unwrap_or(NONE)) {
+            write_varint(&mut bytes, position.wrapping_sub(previous));
+            previous = position;
+        }
+        f.write_str(&base64_encode(&bytes).trim_end_matches('=').replace('+', "-").replace('/', "_"))
+    }
+}
+
+impl FromStr for Cursor {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Cursor, String> {
+        let bytes = base64_decode(&text.replace('-', "+").replace('_', "/"));
+        let cursor = bytes.and_then(|bytes| Cursor::from_numbers(&read_varints(&bytes)?));
+        cursor.ok_or_else(|| "invalid cursor: send the cursor of the previous response unchanged".to_owned())
+    }
+}
+
+/// Appends a zigzag varint.
+fn write_varint(out: &mut Vec<u8>, number: i64) {
+    let mut rest = ((number << 1) ^ (number >> 63)).cast_unsigned();
+    while rest >= 0x80 {
+        out.push(rest as u8 | 0x80);
+        rest >>= 7;
+    }
+    out.push(rest as u8);
+}
+
+fn read_varints(bytes: &[u8]) -> Option<Vec<i64>> {
+    let read = |varint: &[u8]| {
+        let zigzag = varint.iter().rev().fold(0_u64, |high, byte| high << 7 | u64::from(byte & 0x7f));
+        let is_valid = varint.len() <= 10 && varint.last().is_some_and(|last| *last < 0x80);
+        is_valid.then_some((zigzag >> 1).cast_signed() ^ -(zigzag & 1).cast_signed())
+    };
+    bytes.split_inclusive(|byte| *byte < 0x80).map(read).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn a_cursor_survives_a_url_and_a_shortened_one_is_rejected(
+            positions in prop::collection::vec(prop::option::of(0..=i64::MAX), 1..20),
+            time in 0..=i64::MAX,
+        ) {
+            let cursor = Cursor { topic: 7, start: Start::At(StartAt::Time(TimestampMs(time))), partition: None, positions };
+            let text = cursor.to_string();
+            prop_assert!(text.bytes().all(|b| b.is_ascii_alphanumeric() || b"-_".contains(&b)));
+            prop_assert_eq!(text.parse(), Ok(cursor));
+            prop_assert!((0..text.len()).all(|length| text[..length].parse::<Cursor>().is_err()));
+        }
+    }
+
+    #[test]
+    fn the_longest_cursor_fits_in_a_url() {
+        let positions = (0..MAX_PARTITIONS).map(|n| Some(if n % 2 == 0 { i64::MAX } else { 0 })).collect();
+        assert!(Cursor { topic: 7, start: Start::Newest, partition: None, positions }.to_string().len() < 60_000);
+    }
+
+    #[test]
+    fn a_position_stays_within_the_log_unless_it_is_the_requested_offset() {
+        let log = LogOffsets { start: 10, end: 20, at_time: None };
+        let position = |start, saved| Start::At(start).position_in(&log, saved);
+        assert_eq!(
+            [None, Some(3), Some(15), Some(30)].map(|saved| position(StartAt::Earliest, saved)),
+            [10, 10, 15, 20]
+        );
+        assert_eq!([None, Some(30), Some(31)].map(|saved| position(StartAt::Offset(30), saved)), [30, 30, 20]);
+        assert_eq!([3, i64::MAX].map(|count| position(StartAt::BeforeEnd(count), None)), [17, 10]);
+        assert_eq!(position(StartAt::Time(TimestampMs(5)), None), 20);
+    }
+}
