@@ -49,13 +49,19 @@ impl Problem {
     }
 
     /// Creates a 500 error.
-    pub(crate) fn internal(message: impl Into<String>) -> Problem {
+    pub fn internal(message: impl Into<String>) -> Problem {
         Problem::new(StatusCode::INTERNAL_SERVER_ERROR, 50002, message)
     }
 
     /// Creates a 400 error.
-    pub(crate) fn bad_request(message: impl Into<String>) -> Problem {
+    pub fn bad_request(message: impl Into<String>) -> Problem {
         Problem::new(StatusCode::BAD_REQUEST, 400, message)
+    }
+
+    /// Replaces the message, and keeps the status and the error code.
+    #[must_use]
+    pub fn with_message(self, message: impl Into<String>) -> Problem {
+        Problem::new(self.status, self.body.error_code, message)
     }
 
     /// Returns the response body.

@@ -81,13 +81,14 @@ impl Resources {
 }
 
 /// Parses a principal such as `User:alice`.
-fn parse_principal(text: &str) -> Result<String, String> {
+pub fn parse_principal(text: &str) -> Result<String, String> {
     acls::parse_principal(text)
         .map(|_| text.to_owned())
         .map_err(|_| format!("invalid principal `{text}`: expected TYPE:NAME, such as User:alice"))
 }
 
-fn table(found: &[Acl]) -> Table {
+/// Returns a table with one row per ACL.
+pub fn table(found: &[Acl]) -> Table {
     let mut table = Table::new(&["RESOURCE", "NAME", "PATTERN", "PRINCIPAL", "HOST", "OPERATION", "PERMISSION"]);
     for Acl { pattern, entry } in found {
         table.row([
@@ -104,7 +105,7 @@ fn table(found: &[Acl]) -> Table {
 }
 
 /// Formats an ACL as one line.
-fn line(Acl { pattern, entry }: &Acl) -> String {
+pub fn line(Acl { pattern, entry }: &Acl) -> String {
     let host = if entry.host == "*" { String::new() } else { format!(" from {}", entry.host) };
     let verb = entry.permission.word().to_lowercase();
     format!("{verb} {} {} on {pattern}{host}", entry.principal, entry.operation.word())

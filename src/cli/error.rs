@@ -19,12 +19,14 @@ pub struct CliError {
     message: String,
     details: Vec<String>,
     hint: Option<String>,
+    /// The error of the operation, from which the console derives an HTTP status.
+    cause: Option<Box<OpsError>>,
 }
 
 impl CliError {
     /// Creates a general failure.
     pub fn failed(message: impl Into<String>) -> CliError {
-        CliError { exit: Exit::Failed, message: message.into(), details: Vec::new(), hint: None }
+        CliError { exit: Exit::Failed, message: message.into(), details: Vec::new(), hint: None, cause: None }
     }
 
     /// Appends a line to the details.
@@ -102,6 +104,28 @@ impl CliError {
         self.exit
     }
 
+    /// Records the Kafka error code behind the message.
+    #[must_use]
+    pub(crate) fn with_code(mut self, code: ErrorCode) -> CliError {
+        self.cause = Some(Box::new(ClientError::refused(self.message.clone(), code, None).into()));
+        self
+    }
+
+    /// Returns the error of the operation, if one failed.
+    pub(crate) fn cause(&self) -> Option<&OpsError> {
+        self.cause.as_deref()
+    }
+
+    /// Returns the lines between the message and the hint.
+    pub(crate) fn details(&self) -> &[String] {
+        &self.details
+    }
+
+    /// Returns the hint.
+    pub(crate) fn hint(&self) -> Option<&str> {
+        self.hint.as_deref()
+    }
+
     /// Returns the message, details and hint as separate lines.
     pub fn lines(&self) -> Vec<String> {
         let hint = self.hint.iter().map(|hint| format!("hint: {hint}"));
@@ -145,11 +169,11 @@ impl From<OpsError> for CliError {
             _ => Exit::Failed,
         };
         let message = error.to_string();
-        let details = match error {
-            OpsError::Blocked { details, .. } => details,
+        let details = match &error {
+            OpsError::Blocked { details, .. } => details.clone(),
             _ => Vec::new(),
         };
-        CliError { exit, message, details, hint }
+        CliError { exit, message, details, hint, cause: Some(Box::new(error)) }
     }
 }
 

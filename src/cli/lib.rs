@@ -31,6 +31,7 @@ mod explain;
 mod features;
 mod groups;
 mod health;
+mod interactive;
 mod isr;
 mod lag;
 mod links;

@@ -1,6 +1,6 @@
 //! `logbus quotas`.
 
-mod change;
+pub(super) mod change;
 mod show;
 
 use clap::{Args, Subcommand};
@@ -77,7 +77,7 @@ impl Entity {
 }
 
 /// Formats an entity as `user alice, client (default)`.
-fn entity_text(parts: &[Part]) -> String {
+pub fn entity_text(parts: &[Part]) -> String {
     let part = |part: &Part| format!("{} {}", entity_type_name(part.kind), part.name.as_deref().unwrap_or("(default)"));
     parts.iter().map(part).collect::<Vec<_>>().join(", ")
 }

@@ -1,7 +1,6 @@
 //! `logbus top`.
 
 mod actions;
-mod drain;
 
 use std::io::{ErrorKind, IsTerminal as _};
 use std::path::{Path, PathBuf};
@@ -13,6 +12,7 @@ use serde::Serialize;
 use crate::connect::Connect;
 use crate::display;
 use crate::error::{CliError, Exit};
+use crate::interactive::commands::with_connection_options;
 use crate::output::Output;
 use crate::partitions::execute;
 use crate::table::Table;
@@ -173,7 +173,7 @@ impl Args {
         if let Some(undo) = drains.running() {
             let status = SuggestedCommand::new("partitions reassign status").arg(undo.display());
             note!("The drain is still running. When it finishes, remove its throttle with:");
-            note!("  {}", actions::with_connection_options(&status, &self.connect.typed_options()));
+            note!("  {}", with_connection_options(&status, &self.connect.typed_options()));
         }
         match result {
             Ok(missing) if missing.is_empty() => Ok(Exit::Done),

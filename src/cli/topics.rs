@@ -1,7 +1,7 @@
 //! `logbus topics`.
 
-mod alter;
-mod create;
+pub(super) mod alter;
+pub(super) mod create;
 pub(super) mod delete;
 mod describe;
 mod list;
@@ -67,6 +67,7 @@ fn report_failures<T>(verb: &str, outcomes: &[Outcome<T>]) -> Exit {
 /// Converts a broker's error into a command error with a hint.
 pub(super) fn topic_error(verb: &str, name: &str, refusal: &Refusal) -> CliError {
     let error = CliError::failed(format!("cannot {verb} topic {name}: {}", first_line(refusal.text())));
+    let error = error.with_code(refusal.code);
     match hint(refusal, name) {
         Some(hint) => error.with_hint(hint),
         None => error,

@@ -27,6 +27,9 @@ pub struct Args {
     /// Only remove ACLs that deny
     #[arg(long)]
     denying: bool,
+    /// Only remove ACLs that allow
+    #[arg(long, conflicts_with = "denying")]
+    allowing: bool,
     /// Apply the change; without this flag, only show it
     #[arg(short, long, alias = "execute")]
     yes: bool,
@@ -99,7 +102,11 @@ impl Args {
             filter.principal.clone_from(&self.principal);
             filter.host.clone_from(&self.host);
             filter.operation = self.operation.unwrap_or(Operation::Any);
-            filter.permission = if self.denying { Permission::Deny } else { Permission::Any };
+            filter.permission = match (self.denying, self.allowing) {
+                (true, _) => Permission::Deny,
+                (_, true) => Permission::Allow,
+                _ => Permission::Any,
+            };
         }
         Ok(filters)
     }

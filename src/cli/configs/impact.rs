@@ -10,14 +10,22 @@ use logbus_ops::configs::{ResourceType, Source};
 /// Maximum number of topics listed in one warning. A broker default may affect thousands.
 const MAX_LISTED: usize = 20;
 
+/// The text that is shown instead of a sensitive value.
+pub const SECRET: &str = "(secret)";
+
 /// Formats a change as `retention.ms: 604800000 (7d, default) -> 1000 (1s)`.
 pub fn value_line(change: &ValueChange) -> String {
-    let show = |value: &Option<Effective>| match value {
-        _ if change.sensitive => "(secret)".to_owned(),
+    let [old, new] = old_and_new(change);
+    format!("{}: {old} -> {new}", change.name)
+}
+
+/// Formats the values before and after a change, with secrets masked.
+pub fn old_and_new(change: &ValueChange) -> [String; 2] {
+    [&change.old, &change.new].map(|value| match value {
+        _ if change.sensitive => SECRET.to_owned(),
         Some(value) => value_text(change, value),
         None => "(not set or unknown)".to_owned(),
-    };
-    format!("{}: {} -> {}", change.name, show(&change.old), show(&change.new))
+    })
 }
 
 fn value_text(change: &ValueChange, value: &Effective) -> String {
@@ -70,7 +78,7 @@ fn indented_list(mut lines: Vec<String>) -> String {
 }
 
 /// Describes the records that the changes remove, the largest loss first.
-fn removal_warning(impact: &Impact) -> Option<String> {
+pub fn removal_warning(impact: &Impact) -> Option<String> {
     let mut risks: Vec<&RecordsAtRisk> = impact.at_risk.iter().collect();
     risks.sort_rows_by_key(|risk| std::cmp::Reverse(risk.records));
     let verb = if risks.iter().any(|risk| risk.records > 0) { "deletes" } else { "may delete" };
@@ -93,19 +101,26 @@ pub fn warn(impact: &Impact, output: &Output, is_preview: bool) -> Result<(), Cl
 
 /// Warns about topics whose `min.insync.replicas` exceeds their replication factor.
 pub fn warn_min_isr(excesses: &[MinIsrExcess]) {
+    if let Some(text) = min_isr_warning(excesses) {
+        note!("{text}");
+    }
+}
+
+/// Returns the text that [`warn_min_isr`] prints.
+pub fn min_isr_warning(excesses: &[MinIsrExcess]) -> Option<String> {
     if excesses.is_empty() {
-        return;
+        return None;
     }
     let line = |excess: &MinIsrExcess| {
         let MinIsrExcess { topic, min_insync_replicas, replication_factor, .. } = excess;
         format!("{topic}: min.insync.replicas={min_insync_replicas}, replication factor {replication_factor}")
     };
-    note!(
+    Some(format!(
         "warning: min.insync.replicas exceeds the replication factor:{}\n  \
          Writes with acks=all fail while any replica is out of the ISR.\n  \
          Older Kafka versions always reject them.",
         indented_list(excesses.iter().map(line).collect())
-    );
+    ))
 }
 
 /// Returns whether to prompt before making the changes.

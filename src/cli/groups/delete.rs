@@ -123,7 +123,7 @@ pub fn delete_error(group: &str, refusal: &Refusal) -> CliError {
         }
         _ => "`logbus groups list` shows the existing groups".into(),
     };
-    CliError::failed(format!("cannot delete group {group}: {}", refusal.text())).with_hint(hint)
+    CliError::failed(format!("cannot delete group {group}: {}", refusal.text())).with_code(refusal.code).with_hint(hint)
 }
 
 impl OffsetsArgs {

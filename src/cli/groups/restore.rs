@@ -157,7 +157,8 @@ impl Common {
     }
 }
 
-fn table(rows: &[Restored], style: Style) -> Table {
+/// Returns a table of current and restored offsets, with one row per partition.
+pub fn table(rows: &[Restored], style: Style) -> Table {
     let mut table = Table::new(&["TOPIC", ">P", ">COMMITTED", ">NEW", ">CHANGE"]);
     for row in rows {
         let change = match (row.committed, row.new) {

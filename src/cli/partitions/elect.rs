@@ -71,7 +71,8 @@ pub fn election_error(election: &Election) -> Option<CliError> {
         ErrorCode::UnknownTopicOrPartition => "`logbus topics list` lists the topics".to_owned(),
         _ => format!("`{}` shows which replicas are in sync", SuggestedCommand::new("isr").arg(&election.topic)),
     };
-    Some(CliError::failed(format!("leader election failed for {at}: {}", refusal.text())).with_hint(hint))
+    let error = CliError::failed(format!("leader election failed for {at}: {}", refusal.text()));
+    Some(error.with_code(refusal.code).with_hint(hint))
 }
 
 /// Parses `TOPIC[:PARTITION]` arguments, expanding a topic to all of its partitions.

@@ -58,7 +58,7 @@ impl UnsetArgs {
 }
 
 /// Parses `NAME=VALUE`. A byte rate may be written as a size, such as `1MiB`.
-fn parse_limit(text: &str) -> Result<(String, f64), String> {
+pub fn parse_limit(text: &str) -> Result<(String, f64), String> {
     let (name, value) = crate::configs::parse_pair(text)?;
     let number = value.parse().ok().filter(|n: &f64| n.is_finite());
     let size = || display::parse_size(&value).ok().filter(|_| name.ends_with("byte_rate")).map(|bytes| bytes as f64);

@@ -12,6 +12,10 @@ use logbus_ops::Outcome;
 use logbus_ops::reassign::{apply, gather, plan};
 use logbus_ops::topics::{self, NewPartitions};
 
+/// The consequence of adding partitions.
+pub const KEY_MAPPING_NOTE: &str =
+    "adding partitions changes which partition a key maps to; records are ordered only within a partition";
+
 /// Change a topic's partition count, replication factor or configs
 #[derive(Debug, clap::Args)]
 #[command(group = clap::ArgGroup::new("what").required(true))]
@@ -65,12 +69,8 @@ impl Args {
         for Outcome { name, result } in &outcomes {
             match result {
                 Ok(()) => {
-                    let verb = if self.dry_run { "would have" } else { "now has" };
-                    actions.succeeded(name, &format!("topic {name} {verb} {}", plural(count, "partition")))?;
-                    note!(
-                        "note: adding partitions changes which partition a key maps to; records are ordered only \
-                         within a partition"
-                    );
+                    actions.succeeded(name, &partitions_summary(name, count, self.dry_run))?;
+                    note!("note: {KEY_MAPPING_NOTE}");
                 }
                 Err(refusal) => actions.failed(name, &super::topic_error("alter", name, refusal)),
             }
@@ -95,4 +95,10 @@ impl Args {
         }
         self.carrying.execute(&self.connect, &self.output, &plan, &execute::undo_file(&self.topic))
     }
+}
+
+/// Describes a topic's new partition count.
+pub fn partitions_summary(name: &str, count: i32, dry_run: bool) -> String {
+    let verb = if dry_run { "would have" } else { "now has" };
+    format!("topic {name} {verb} {}", plural(count, "partition"))
 }

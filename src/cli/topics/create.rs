@@ -77,21 +77,21 @@ impl Args {
         }
         for outcome in &outcomes {
             if let Ok(topic) = &outcome.result {
-                let verb = if dry_run { "would create" } else { "created" };
-                let shape = if topic.partitions > 0 {
-                    format!(
-                        " ({}, replication factor {})",
-                        plural(topic.partitions, "partition"),
-                        topic.replication_factor
-                    )
-                } else {
-                    String::new()
-                };
-                print_out(&format!("{verb} topic {}{shape}\n", outcome.name))?;
+                print_out(&format!("{}\n", summary(&outcome.name, topic, dry_run)))?;
             }
         }
         Ok(super::report_failures("create", &outcomes))
     }
+}
+
+/// Describes a topic that was created, or that would be created in a dry run.
+pub fn summary(name: &str, topic: &CreatedTopic, dry_run: bool) -> String {
+    let verb = if dry_run { "would create" } else { "created" };
+    if topic.partitions <= 0 {
+        return format!("{verb} topic {name}");
+    }
+    let partitions = plural(topic.partitions, "partition");
+    format!("{verb} topic {name} ({partitions}, replication factor {})", topic.replication_factor)
 }
 
 fn table(outcomes: &[Outcome<CreatedTopic>]) -> Table {

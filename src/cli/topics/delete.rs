@@ -84,7 +84,9 @@ pub fn would_delete(topic: &ListedTopic) -> String {
 
 /// Returns the error for a topic that does not exist.
 pub fn not_found(name: &str) -> CliError {
-    CliError::failed(format!("topic {name} does not exist")).with_hint("`logbus topics list` shows the existing topics")
+    CliError::failed(format!("topic {name} does not exist"))
+        .with_code(ErrorCode::UnknownTopicOrPartition)
+        .with_hint("`logbus topics list` shows the existing topics")
 }
 
 fn warn(topic: &BusyTopic) {

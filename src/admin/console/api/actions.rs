@@ -1,9 +1,224 @@
-//! Previews and runs the console's actions.
+//! Previews and runs the console's actions. A preview returns a token, with which the same caller can run it once.
 
-use axum::Router;
+mod tokens;
 
-use crate::Daemon;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use axum::extract::State;
+use axum::extract::rejection::JsonRejection;
+use axum::http::StatusCode;
+use axum::response::{IntoResponse as _, Response};
+use axum::routing::post;
+use axum::{Extension, Json, Router};
+use serde::{Deserialize, Serialize};
+
+use self::tokens::{Owner, Pending, Tokens};
+use crate::access::Role;
+use crate::access::audit::AuditNote;
+use crate::actions::{Action, ActionContext, Column, Outcome, Table};
+use crate::clusters::{Caller, ClusterContext};
+use crate::{ApiResult, Daemon, Problem};
+use logbus_model::acl::Operation;
+
+/// Maximum number of table rows in a response.
+const MAX_ROWS: usize = 500;
+/// Maximum length of an action's description in the audit log, in characters.
+const MAX_AUDIT_CHARS: usize = 4_000;
+/// Time to wait for a run. It is below the timeout of the whole request, whose response would have no audit note.
+const RUN_TIMEOUT: Duration = Duration::from_secs(25);
 
 pub(super) fn router() -> Router<Daemon> {
     Router::new()
+        .route("/clusters/{name}/actions/preview", post(serve_preview))
+        .route("/clusters/{name}/actions/run", post(serve_run))
+        .layer(Extension(Arc::<Tokens>::default()))
+}
+
+#[derive(Serialize)]
+struct PreviewResponse {
+    title: String,
+    lines: Vec<String>,
+    warnings: Vec<String>,
+    table: Option<TableResponse>,
+    command: String,
+    confirm_with: Option<String>,
+    is_destructive: bool,
+    token: Option<String>,
+}
+
+#[derive(Serialize)]
+struct TableResponse {
+    columns: Vec<Column>,
+    rows: Vec<Vec<String>>,
+    omitted_rows: usize,
+}
+
+impl From<Table> for TableResponse {
+    fn from(Table { columns, mut rows }: Table) -> TableResponse {
+        let omitted_rows = rows.len().saturating_sub(MAX_ROWS);
+        rows.truncate(MAX_ROWS);
+        TableResponse { columns, rows, omitted_rows }
+    }
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct RunRequest {
+    token: String,
+    confirmation: Option<String>,
+}
+
+async fn serve_preview(
+    State(daemon): State<Daemon>,
+    Extension(tokens): Extension<Arc<Tokens>>,
+    caller: ApiResult<Caller>,
+    body: Result<Json<Action>, JsonRejection>,
+) -> Response {
+    let previewed = async { preview(&daemon, &tokens, &caller?.0, &body?.0).await };
+    (Extension(AuditNote::Preview), previewed.await.map(Json)).into_response()
+}
+
+async fn preview(
+    daemon: &Daemon,
+    tokens: &Tokens,
+    caller: &ClusterContext,
+    action: &Action,
+) -> ApiResult<PreviewResponse> {
+    let runner = daemon.config().actions.as_ref();
+    let runner = runner.ok_or_else(|| Problem::not_found("this admin daemon offers no actions"))?;
+    action.check_limits().map_err(Problem::bad_request)?;
+    let changes_connect = matches!(action, Action::Connector { .. });
+    authorize_connect(caller, changes_connect).await?;
+    let mut preview = runner.preview(&context(caller), action).await?;
+
+    let title = action.title();
+    let role = if preview.deletes_records { Role::Admin } else { action.required_role() };
+    let token = match (check_role(caller.identity.role, role), preview.plan) {
+        (Ok(()), Some(plan)) => {
+            let description = format!("{title}: {}", preview.audit_command.as_ref().unwrap_or(&preview.command));
+            let pending = Pending {
+                plan,
+                role,
+                changes_connect,
+                confirm_with: preview.confirm_with.clone(),
+                description: shortened(description),
+                bytes: estimate_bytes(action, preview.table.as_ref()),
+            };
+            Some(tokens.issue(owner(caller), pending, Instant::now())?)
+        }
+        (Ok(()), None) => None,
+        (Err(reason), _) => {
+            preview.warnings.push(format!("You cannot run this action: {reason}."));
+            None
+        }
+    };
+    Ok(PreviewResponse {
+        title,
+        lines: preview.lines,
+        warnings: preview.warnings,
+        table: preview.table.map(TableResponse::from),
+        command: preview.command,
+        confirm_with: preview.confirm_with,
+        is_destructive: preview.is_destructive,
+        token,
+    })
+}
+
+async fn serve_run(
+    Extension(tokens): Extension<Arc<Tokens>>,
+    caller: ApiResult<Caller>,
+    body: Result<Json<RunRequest>, JsonRejection>,
+) -> Response {
+    let mut description = "Run an action without a valid preview".to_owned();
+    let outcome = async { run(&tokens, caller?.0, body?.0, &mut description).await }.await;
+    (Extension(AuditNote::Change(description)), outcome.map(Json)).into_response()
+}
+
+/// Runs the plan of a token. Sets `description` as soon as the action is known, so that refusals are audited with it.
+async fn run(
+    tokens: &Tokens,
+    caller: ClusterContext,
+    request: RunRequest,
+    description: &mut String,
+) -> ApiResult<Outcome> {
+    let pending = tokens.redeem(&request.token, &owner(&caller), Instant::now(), |pending| {
+        description.clone_from(&pending.description);
+        check_role(caller.identity.role, pending.role)
+            .map_err(|reason| Problem::forbidden(format!("you cannot run this action: {reason}")))?;
+        match &pending.confirm_with {
+            Some(name) if request.confirmation.as_ref() != Some(name) => {
+                Err(Problem::bad_request(format!("this action cannot be undone: type {name} to confirm it")))
+            }
+            _ => Ok(()),
+        }
+    })?;
+    // A task of its own continues if the client disconnects, so that no change stops halfway.
+    let task = tokio::spawn(async move {
+        authorize_connect(&caller, pending.changes_connect).await?;
+        (pending.plan)(context(&caller)).await
+    });
+    match tokio::time::timeout(RUN_TIMEOUT, task).await {
+        Ok(Ok(outcome)) => outcome,
+        Ok(Err(_)) => {
+            Err(Problem::internal("internal error: the action was interrupted; check whether it was applied"))
+        }
+        Err(_) => {
+            let message = format!(
+                "the action has not finished after {} s and is still running; check its result before you repeat it",
+                RUN_TIMEOUT.as_secs()
+            );
+            Err(Problem::new(StatusCode::GATEWAY_TIMEOUT, 50401, message))
+        }
+    }
+}
+
+/// Kafka's ACLs do not cover Connect, so a change to a connector requires Alter on the cluster.
+async fn authorize_connect(caller: &ClusterContext, changes_connect: bool) -> ApiResult<()> {
+    if changes_connect { caller.authorize_cluster(Operation::Alter).await } else { Ok(()) }
+}
+
+fn check_role(actual: Role, required: Role) -> Result<(), String> {
+    let name = |role| match role {
+        Role::Viewer => "viewer",
+        Role::Operator => "operator",
+        Role::Admin => "admin",
+    };
+    if actual >= required {
+        return Ok(());
+    }
+    Err(format!("it requires the {} role, and your role is {}", name(required), name(actual)))
+}
+
+fn context(caller: &ClusterContext) -> ActionContext {
+    let config = &caller.managed.config;
+    ActionContext {
+        cluster: caller.cluster.clone(),
+        role: caller.identity.role,
+        cluster_name: config.name.clone(),
+        properties: config.properties.clone(),
+        command_options: config.command_options.clone(),
+    }
+}
+
+fn owner(caller: &ClusterContext) -> Owner {
+    Owner {
+        cluster: caller.managed.config.name.clone(),
+        user: caller.identity.user.clone(),
+        kafka_user: caller.identity.kafka_user.as_ref().map(|user| user.cache_key()),
+    }
+}
+
+/// Estimates the memory of a plan, which holds the action's values and about as much as the preview's table.
+fn estimate_bytes(action: &Action, table: Option<&Table>) -> usize {
+    let cells = table.into_iter().flat_map(|table| table.rows.iter().flatten());
+    let action_bytes = serde_json::to_vec(action).map_or(0, |json| json.len());
+    action_bytes + cells.map(|cell| cell.len() + size_of::<String>()).sum::<usize>()
+}
+
+fn shortened(text: String) -> String {
+    match text.char_indices().nth(MAX_AUDIT_CHARS) {
+        Some((end, _)) => format!("{}…", &text[..end]),
+        None => text,
+    }
 }

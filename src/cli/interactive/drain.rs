@@ -1,4 +1,4 @@
-//! Throttled drains that are started from `top`.
+//! Throttled drains that are started from `top` or the console.
 
 use std::path::PathBuf;
 
@@ -13,20 +13,14 @@ use logbus_ops::reassign::prior_throttles::PriorThrottles;
 
 /// Monitors the latest drain in the background, to adapt its throttle and remove it when the drain finishes.
 #[derive(Default)]
-pub(super) struct DrainWatcher {
+pub struct DrainWatcher {
     /// The drain's undo file, and a sender whose drop stops the thread.
     current: Mutex<Option<(PathBuf, oneshot::Sender<()>)>>,
 }
 
 impl DrainWatcher {
     /// Starts monitoring a drain.
-    pub(super) fn watch(
-        &self,
-        cluster: &Cluster,
-        plan: Plan,
-        throttle: Throttle,
-        undo: PathBuf,
-    ) -> std::io::Result<()> {
+    pub fn watch(&self, cluster: &Cluster, plan: Plan, throttle: Throttle, undo: PathBuf) -> std::io::Result<()> {
         let (stop, stopped) = oneshot::channel();
         let config = cluster.config().clone();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
@@ -46,17 +40,17 @@ impl DrainWatcher {
     }
 
     /// Stops monitoring, so that throttles that the user removes are not set again.
-    pub(super) fn stop(&self) {
+    pub fn stop(&self) {
         self.current.lock().take();
     }
 
     /// Returns the undo file of a drain that is still running.
-    pub(super) fn running(&self) -> Option<PathBuf> {
+    pub fn running(&self) -> Option<PathBuf> {
         self.current.lock().as_ref().filter(|(_, stop)| !stop.is_closed()).map(|(undo, _)| undo.clone())
     }
 
     /// Returns the throttles that were set before the running drain.
-    pub(super) fn prior_throttles(&self) -> Option<PriorThrottles> {
+    pub fn prior_throttles(&self) -> Option<PriorThrottles> {
         execute::read_prior_throttles(&self.running()?).ok().flatten()
     }
 }
