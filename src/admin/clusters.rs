@@ -16,10 +16,12 @@ use axum::response::Response;
 pub(crate) use caller::{Caller, ClusterContext};
 
 use self::caller::{CachedData, Callers};
+use crate::history::recorder::Recorder;
 use crate::metrics::ProbeConfig;
 use crate::metrics::group_lag::LagCache;
 use crate::{ApiResult, Daemon, Problem};
-use logbus_client::{Cluster, Properties};
+use logbus_client::{Cluster, Guard, Properties};
+use logbus_connect::{ConnectClient, ConnectError};
 
 /// The configuration of one cluster.
 #[derive(Clone)]
@@ -53,6 +55,19 @@ impl ClusterConfig {
             probe: None,
         }
     }
+
+    /// Returns whether the cluster's profile forbids all changes.
+    pub(crate) fn is_read_only(&self) -> bool {
+        matches!(self.properties.flag(Guard::READ_ONLY), Ok(Some(true)))
+    }
+
+    /// Returns the client for the Connect cluster that the properties name, if they name one.
+    ///
+    /// # Errors
+    /// Fails if its URL or TLS config is invalid.
+    pub fn connect_client(&self) -> Result<Option<ConnectClient>, ConnectError> {
+        ConnectClient::from_properties(None, &self.properties)
+    }
 }
 
 /// When a cluster is polled. In every mode, it is polled about once a second while a console is open.
@@ -72,25 +87,30 @@ pub(crate) struct ManagedCluster {
     /// The data that was fetched with the daemon's own client.
     pub(crate) own: Arc<CachedData>,
     callers: Callers,
+    pub(crate) recorder: Arc<Recorder>,
     /// The lag of the groups that the local broker coordinates.
     pub(crate) node_lag: LagCache,
 }
 
 impl ManagedCluster {
     pub(crate) fn new(config: ClusterConfig) -> Arc<ManagedCluster> {
-        let own = Arc::new(CachedData::new(&config, config.client.clone()));
-        Arc::new(ManagedCluster { config, own, callers: Callers::default(), node_lag: LagCache::default() })
+        let connect = config.connect_client().map_err(|error| error.to_string()).transpose();
+        let own = Arc::new(CachedData::new(config.client.clone(), connect));
+        let recorder = Recorder::new(Arc::clone(&own.monitor), config.history_file.clone());
+        Arc::new(ManagedCluster { config, own, recorder, callers: Callers::default(), node_lag: LagCache::default() })
     }
 
     /// Starts the background work.
     pub(crate) fn start(self: &Arc<Self>) {
         self.own.monitor.start(self.config.polling);
+        self.recorder.start();
     }
 
-    /// Stops the background work and ends all event streams.
+    /// Stops the background work, ends all event streams and saves the history.
     pub(crate) async fn stop(&self) {
         self.own.monitor.stop();
         self.callers.stop();
+        self.recorder.finish().await;
     }
 
     /// Returns the cluster ID, once the cluster has reported it to any caller.

@@ -11,6 +11,7 @@ mod clusters;
 mod console;
 mod daemon;
 mod error;
+mod history;
 mod http;
 pub mod metrics;
 mod rest;

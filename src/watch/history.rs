@@ -7,6 +7,7 @@
 use std::collections::{HashMap, VecDeque};
 use std::time::Duration;
 
+use super::commit_rhythm::CommitRhythms;
 use super::connect::ConnectState;
 use super::samples::{GroupSample, PartitionSample, TopicSample};
 use logbus_model::Uuid;
@@ -32,6 +33,7 @@ pub struct History {
     records: HashMap<String, Growth>,
     bytes: HashMap<String, Growth>,
     groups: HashMap<String, GroupSeries>,
+    commit_rhythms: CommitRhythms,
     moves: VecDeque<Point<Progress>>,
     /// Kept here because a new field in `ClusterSnapshot` would break code that constructs one.
     pub(super) connect: Option<ConnectState>,
@@ -180,6 +182,7 @@ impl History {
 
     /// Records the committed offsets of groups.
     pub fn push_groups(&mut self, groups: &[GroupSample], at: i64) {
+        self.commit_rhythms.push(groups, at);
         let mut before = std::mem::take(&mut self.groups);
         for group in groups {
             let mut series = before.remove(&group.id).unwrap_or_default();
@@ -233,6 +236,17 @@ impl History {
     /// Discards the positions of groups after a failed poll, for the same reason.
     pub fn lose_groups(&mut self) {
         self.groups.values_mut().for_each(GroupSeries::mark_gap);
+        self.commit_rhythms.mark_gap();
+    }
+
+    /// Returns how long each group usually takes to commit.
+    pub const fn commit_rhythms(&self) -> &CommitRhythms {
+        &self.commit_rhythms
+    }
+
+    /// Like [`History::commit_rhythms`], for restoring them.
+    pub const fn commit_rhythms_mut(&mut self) -> &mut CommitRhythms {
+        &mut self.commit_rhythms
     }
 
     /// Returns the records per second produced to a topic, or `None` while a partition's offset is unknown.

@@ -5,6 +5,7 @@
 //! pure. `top` and the admin daemon's web UI show the same [`ClusterSnapshot`], so they describe an incident in the same words.
 
 mod activity;
+pub mod commit_rhythm;
 mod compat;
 pub mod connect;
 pub mod details;

@@ -66,6 +66,8 @@ impl Verdict {
             }
         }
         let watched = history.group(&group.id);
+        let rhythm = history.commit_rhythms().get(&group.id);
+        let activity = |o| rhythm.map_or_else(|| logged_activity(o), |rhythm| rhythm.complete(logged_activity(o), now));
         let known: Vec<(&GroupOffset, Facts)> =
             group.offsets.iter().map(|o| (o, facts(group, o, watched, now))).collect();
         let mut readers: BTreeMap<Option<usize>, Reader> = BTreeMap::new();
@@ -75,7 +77,7 @@ impl Verdict {
         let mut at_worst: Option<(GroupStatus, PartitionVerdict<'_>, &GroupOffset)> = None;
         let mut worst_count = 0;
         for (o, facts) in &known {
-            let (doing, partition_verdict) = evaluate_partition(o, facts, &readers[&o.member]);
+            let (doing, partition_verdict) = evaluate_partition(o, facts, &readers[&o.member], &activity(o));
             match &at_worst {
                 Some((worst, ..)) if *worst > doing => continue,
                 Some((worst, _, at)) if *worst == doing => {
@@ -137,15 +139,19 @@ impl PartitionVerdict<'_> {
 }
 
 /// Evaluates a group in one partition.
-fn evaluate_partition<'a>(o: &'a GroupOffset, facts: &Facts, reader: &Reader) -> (GroupStatus, PartitionVerdict<'a>) {
+fn evaluate_partition<'a>(
+    o: &'a GroupOffset,
+    facts: &Facts,
+    reader: &Reader,
+    activity: &Activity,
+) -> (GroupStatus, PartitionVerdict<'a>) {
     if let Some(reason) = &o.untold {
         return (GroupStatus::NotKnown, PartitionVerdict::Unavailable(reason));
     }
-    let activity = activity(o);
-    let verdict = lag::evaluate_with(facts, reader, &activity).0;
+    let verdict = lag::evaluate_with(facts, reader, activity).0;
     let held_by = o.waiting.as_ref().filter(|waiting| o.committed == Some(waiting.committed));
     if let Some(whose) =
-        held_by.and_then(|waiting| waiting.held_by.as_deref()).filter(|_| verdict.may_be_held_back(&activity))
+        held_by.and_then(|waiting| waiting.held_by.as_deref()).filter(|_| verdict.may_be_held_back(activity))
     {
         return (GroupStatus::Broken, PartitionVerdict::HeldBack(whose));
     }
@@ -166,7 +172,8 @@ fn evaluate_partition<'a>(o: &'a GroupOffset, facts: &Facts, reader: &Reader) ->
     (doing, PartitionVerdict::Verdict(verdict))
 }
 
-fn activity(o: &GroupOffset) -> Activity {
+/// Returns the evidence from the offsets topic.
+fn logged_activity(o: &GroupOffset) -> Activity {
     let Some(waiting) = &o.waiting else { return Activity::default() };
     let activity = waiting.activity.unwrap_or_default();
     if o.committed.unwrap_or(-1) == waiting.committed { activity } else { activity.after_commit() }

@@ -15,6 +15,7 @@ use crate::access::{Identity, KafkaUser};
 use crate::rest::evidence::EvidenceCache;
 use crate::{ApiResult, Problem};
 use logbus_client::Cluster;
+use logbus_connect::ConnectClient;
 use logbus_model::acl::{Operation, ResourceType};
 
 /// Idle time after which a caller's client and caches are dropped.
@@ -30,8 +31,8 @@ pub(crate) struct CachedData {
 }
 
 impl CachedData {
-    pub(super) fn new(config: &ClusterConfig, client: Cluster) -> CachedData {
-        CachedData { monitor: Monitor::new(config, client.clone()), client, evidence: EvidenceCache::default() }
+    pub(super) fn new(client: Cluster, connect: Option<Result<ConnectClient, String>>) -> CachedData {
+        CachedData { monitor: Monitor::new(client.clone(), connect), client, evidence: EvidenceCache::default() }
     }
 }
 
@@ -52,7 +53,7 @@ impl Callers {
             let oldest = all.iter().min_by_key(|(_, (_, last_used))| *last_used).map(|(key, _)| key.clone());
             oldest.and_then(|key| all.remove(&key)).iter().for_each(|(data, _)| data.monitor.stop());
         }
-        let data = Arc::new(CachedData::new(config, user.connect(config)?));
+        let data = Arc::new(CachedData::new(user.connect(config)?, None));
         all.insert(key, (Arc::clone(&data), now));
         Ok(data)
     }

@@ -2,6 +2,7 @@
 //!
 //! The cluster is polled quickly while someone is looking at it, and otherwise as its [`Polling`] mode says.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -10,12 +11,13 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout};
 
+use super::Polling;
 use super::health::HealthChecks;
-use super::{ClusterConfig, Polling};
 use logbus_client::Cluster;
+use logbus_connect::ConnectClient;
 use logbus_watch::parts::{Part, PollResult};
 use logbus_watch::poller::{now_ms, poll};
-use logbus_watch::{ClusterSnapshot, ClusterSource};
+use logbus_watch::{ClusterSnapshot, ClusterSource, connect};
 
 /// How long polling stays quick after the last request, so that a reloaded page has rates and verdicts immediately.
 const WATCHED_FOR: Duration = Duration::from_secs(120);
@@ -23,6 +25,8 @@ const WATCHED_FOR: Duration = Duration::from_secs(120);
 const REFRESH_TIMEOUT: Duration = Duration::from_millis(800);
 /// The same, if there is no data yet.
 const FIRST_POLL_TIMEOUT: Duration = Duration::from_secs(2);
+/// The shortest pause between two polls of Connect, each of which returns every connector's config.
+const MIN_CONNECT_PAUSE: Duration = Duration::from_secs(2);
 /// The parts without which nothing can be said about a cluster's health.
 const ESSENTIAL_PARTS: [Part; 3] = [Part::Brokers, Part::Partitions, Part::Groups];
 
@@ -42,6 +46,8 @@ fn poll_interval(polling: Polling, is_watched: bool, size: usize) -> Option<Dura
 /// The poller of one cluster.
 pub(crate) struct Monitor {
     client: Cluster,
+    /// The client for Kafka Connect, or the reason why its config is invalid.
+    connect: Option<Result<ConnectClient, String>>,
     snapshot: watch::Sender<ClusterSnapshot>,
     pub(crate) health: HealthChecks,
     state: Mutex<PollState>,
@@ -72,7 +78,9 @@ impl PollState {
 }
 
 impl Monitor {
-    pub(super) fn new(_config: &ClusterConfig, client: Cluster) -> Arc<Monitor> {
+    pub(super) fn new(client: Cluster, connect: Option<Result<ConnectClient, String>>) -> Arc<Monitor> {
+        let mut snapshot = ClusterSnapshot::default();
+        connect.iter().for_each(|_| snapshot.expect_connectors());
         let state = PollState {
             polling: Polling::OnDemand,
             last_request: None,
@@ -84,7 +92,8 @@ impl Monitor {
         Arc::new(Monitor {
             health: HealthChecks::new(client.clone()),
             client,
-            snapshot: watch::Sender::default(),
+            connect,
+            snapshot: watch::Sender::new(snapshot),
             state: Mutex::new(state),
             wake: watch::Sender::default(),
             stopped: watch::Sender::default(),
@@ -123,8 +132,13 @@ impl Monitor {
         let _ = self.stopped.subscribe().wait_for(|stopped| *stopped).await;
     }
 
-    pub(super) fn cluster_id(&self) -> Option<String> {
+    pub(crate) fn cluster_id(&self) -> Option<String> {
         self.state.lock().cluster_id.clone()
+    }
+
+    /// Restores what an earlier run learned about how long groups take to commit.
+    pub(crate) fn restore_commit_rhythms(&self, waits_ms: BTreeMap<String, Vec<i64>>) {
+        self.snapshot.send_modify(|snapshot| snapshot.history.commit_rhythms_mut().import(waits_ms, now_ms()));
     }
 
     /// Returns a receiver of snapshots, without making polls more frequent.
@@ -191,7 +205,10 @@ impl Monitor {
         let source = Arc::new(ClusterSource::new(&self.client));
         state.source = Some(Arc::clone(&source));
         for part in Part::ALL {
-            state.tasks.spawn(poll_part(Arc::downgrade(self), Arc::clone(&source), part, self.wake.subscribe()));
+            state.tasks.spawn(poll_part(Schedule::new(self, part), Arc::clone(&source)));
+        }
+        if let Some(connect) = self.connect.clone() {
+            state.tasks.spawn(poll_connect(Schedule::new(self, Part::Groups), connect));
         }
         source
     }
@@ -221,25 +238,55 @@ impl Monitor {
     }
 }
 
-/// Polls a part whenever it is due, until the monitor is dropped.
-async fn poll_part(monitor: Weak<Monitor>, source: Arc<ClusterSource>, part: Part, mut wake: watch::Receiver<()>) {
-    let mut last_poll: Option<(Instant, Instant)> = None;
-    loop {
-        let Some(interval) = monitor.upgrade().map(|monitor| monitor.interval_of(part)) else { return };
-        // A slow cluster is never polled back to back.
-        let due = interval.map(|interval| match last_poll {
-            Some((started, ended)) => (started + interval).max(ended + interval / 4),
-            None => Instant::now(),
-        });
-        tokio::select! {
-            () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {}
-            woken = wake.changed() => if woken.is_ok() { continue } else { return },
+/// The times at which one part is polled. It does not keep the monitor alive.
+struct Schedule {
+    monitor: Weak<Monitor>,
+    part: Part,
+    wake: watch::Receiver<()>,
+    last_start: Option<Instant>,
+}
+
+impl Schedule {
+    fn new(monitor: &Arc<Monitor>, part: Part) -> Schedule {
+        Schedule { monitor: Arc::downgrade(monitor), part, wake: monitor.wake.subscribe(), last_start: None }
+    }
+
+    /// Waits until the next poll is due. Returns `None` once the monitor has been dropped.
+    async fn next(&mut self) -> Option<()> {
+        let last_end = Instant::now();
+        loop {
+            let interval = self.monitor.upgrade()?.interval_of(self.part);
+            // A slow cluster is never polled back to back.
+            let after = |interval: Duration, start: Instant| (start + interval).max(last_end + interval / 4);
+            let due = interval.map(|interval| self.last_start.map_or(last_end, |start| after(interval, start)));
+            tokio::select! {
+                () = sleep_until(due.unwrap_or(last_end)), if due.is_some() => break,
+                woken = self.wake.changed() => woken.ok()?,
+            }
         }
-        let started = Instant::now();
-        let polled = poll(&*source, part).await;
-        last_poll = Some((started, Instant::now()));
-        let Some(monitor) = monitor.upgrade() else { return };
+        self.last_start = Some(Instant::now());
+        Some(())
+    }
+}
+
+async fn poll_part(mut schedule: Schedule, source: Arc<ClusterSource>) {
+    while schedule.next().await.is_some() {
+        let polled = poll(&*source, schedule.part).await;
+        let Some(monitor) = schedule.monitor.upgrade() else { return };
         monitor.update(Some(polled));
+    }
+}
+
+async fn poll_connect(mut schedule: Schedule, connect: Result<ConnectClient, String>) {
+    while schedule.next().await.is_some() {
+        let result = match &connect {
+            Ok(client) => connect::poll(client).await,
+            Err(invalid) => Err(invalid.clone()),
+        };
+        let Some(monitor) = schedule.monitor.upgrade() else { return };
+        monitor.snapshot.send_modify(|snapshot| snapshot.take_connectors(result, now_ms()));
+        drop(monitor);
+        tokio::time::sleep(MIN_CONNECT_PAUSE).await;
     }
 }
 

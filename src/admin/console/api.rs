@@ -1,13 +1,81 @@
 //! The console's API. It is shaped for the views and changes with them; scripts should use the REST API.
+//!
+//! Views are served from the monitor's snapshot, so they load at once even while the cluster does not respond. Times are
+//! in milliseconds since the epoch.
 
 mod actions;
+mod brokers;
+mod connectors;
+mod groups;
+mod history;
+mod operations;
+mod overview;
 mod records;
+mod status;
+mod topics;
+
+use std::fmt::Display;
+use std::time::Duration;
 
 use axum::Router;
+use axum::http::StatusCode;
+use axum::routing::get;
 
-use crate::Daemon;
+use crate::clusters::ClusterContext;
+use crate::{Daemon, Problem};
+use logbus_watch::ClusterSnapshot;
+use logbus_watch::findings::missing_data;
+use logbus_watch::parts::Part;
+
+/// Maximum time that a view waits for data that the snapshot does not have.
+const DETAILS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Returns the routes below `/api`.
 pub(crate) fn router() -> Router<Daemon> {
-    Router::new().merge(actions::router()).merge(records::router())
+    Router::new()
+        .route("/clusters", get(status::list_clusters))
+        .route("/clusters/{name}/status", get(status::get_status))
+        .route("/clusters/{name}/overview", get(overview::get_overview))
+        .route("/clusters/{name}/brokers", get(brokers::list_brokers))
+        .route("/clusters/{name}/brokers/{id}/log-dirs", get(brokers::list_log_dirs))
+        .route("/clusters/{name}/quorum", get(brokers::get_quorum))
+        .route("/clusters/{name}/topics", get(topics::list_topics))
+        .route("/clusters/{name}/topics/{topic}", get(topics::get_topic))
+        .route("/clusters/{name}/partitions", get(topics::list_partitions))
+        .route("/clusters/{name}/groups", get(groups::list_groups))
+        .route("/clusters/{name}/group", get(groups::get_group))
+        .route("/clusters/{name}/group/members", get(groups::list_members))
+        .route("/clusters/{name}/reassignments", get(operations::list_reassignments))
+        .route("/clusters/{name}/transactions", get(operations::list_transactions))
+        .route("/clusters/{name}/connectors", get(connectors::list_connectors))
+        .route("/clusters/{name}/history", get(history::get_history))
+        .route("/clusters/{name}/events", get(history::list_events))
+        .merge(actions::router())
+        .merge(records::router())
+}
+
+/// Builds a view from the caller's snapshot, which is kept fresh for as long as views are requested.
+async fn view<T>(state: &ClusterContext, build: impl FnOnce(&ClusterSnapshot) -> T) -> T {
+    state.data.monitor.watch().await;
+    state.data.monitor.read(build)
+}
+
+/// Fetches details directly from the cluster, with a short timeout.
+async fn details<T, E: Display>(fetch: impl Future<Output = Result<T, E>>) -> Result<T, String> {
+    match tokio::time::timeout(DETAILS_TIMEOUT, fetch).await {
+        Ok(result) => result.map_err(|error| error.to_string()),
+        Err(_) => Err(format!("no response within {} s", DETAILS_TIMEOUT.as_secs())),
+    }
+}
+
+/// Returns the error for something that is not in the snapshot. Only fresh data proves that it does not exist.
+fn not_in_snapshot(snapshot: &ClusterSnapshot, part: Part, what: &str) -> Problem {
+    if snapshot.is_fresh(part) && missing_data(snapshot).is_empty() {
+        return Problem::not_found(format!("{what} does not exist, or you are not authorized to describe it"));
+    }
+    unavailable(format!("{what} is not in the last known state, which is incomplete"))
+}
+
+fn unavailable(message: String) -> Problem {
+    Problem::new(StatusCode::SERVICE_UNAVAILABLE, 50301, message)
 }

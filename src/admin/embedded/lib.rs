@@ -32,6 +32,7 @@ use logbus_admin::actions::ActionRunner;
 use logbus_admin::{ClusterConfig, Daemon, DaemonConfig, Polling};
 use logbus_broker::Broker;
 use logbus_client::Cluster;
+use logbus_connect::URL_CONFIG;
 use logbus_model::shell_word;
 
 pub use crate::compat::root::*;
@@ -56,6 +57,7 @@ impl AdminState {
     pub fn for_broker(broker: Arc<Broker>) -> AdminState {
         let mut cluster = ClusterConfig::new(CLUSTER_NAME, callers::own_client(&broker));
         cluster.command_options = format!(" -b {}", shell_word(&callers::advertised_address(&broker)));
+        broker.config.admin_connect_url().iter().for_each(|url| cluster.properties.set(URL_CONFIG, url));
         if let Ok(ms @ 1..) = u64::try_from(broker.config.admin_history_interval_ms()) {
             cluster.polling = Polling::Occasional(Duration::from_millis(ms));
             cluster.history_file = broker.config.log_dirs().first().map(|dir| dir.join(HISTORY_FILE));

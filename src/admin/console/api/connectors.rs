@@ -1,0 +1,26 @@
+//! The connectors of a cluster's Kafka Connect. The client has already masked their secrets.
+
+use axum::Json;
+use serde_json::{Value, json};
+
+use crate::clusters::Caller;
+use crate::{ApiResult, Problem};
+use logbus_connect::{Connector, health};
+use logbus_model::acl::Operation;
+
+pub(super) async fn list_connectors(Caller(state): Caller) -> ApiResult<Json<Value>> {
+    // Kafka's ACLs do not cover Connect, so require the permission that covers the configs of brokers.
+    state.authorize_cluster(Operation::DescribeConfigs).await?;
+    let monitor = &state.managed.own.monitor;
+    monitor.keep_watching();
+    let describe = |connector: &Connector| {
+        let problem = health::problem(connector).map(|found| json!({"level": found.level, "text": found.text}));
+        json!({"connector": connector, "group": connector.group(), "problem": problem})
+    };
+    monitor.read(|snapshot| {
+        let connect = snapshot.connectors().ok_or_else(|| Problem::not_found("this cluster has no Connect URL"))?;
+        let (rows, missing): (Vec<_>, _) =
+            (connect.connectors.iter().map(describe).collect(), snapshot.connectors_missing());
+        Ok(Json(json!({"rows": rows, "is_known": missing.is_none(), "missing": missing.as_slice()})))
+    })
+}

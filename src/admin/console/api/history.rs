@@ -1,0 +1,73 @@
+//! Charts and events. The history was recorded with the daemon's own principal, so a caller whom ACLs restrict gets only
+//! the parts about what they can describe.
+
+use axum::Json;
+use axum::extract::Query;
+use axum::extract::rejection::QueryRejection;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::view;
+use crate::clusters::{Caller, ClusterContext};
+use crate::history::{MAX_SERIES, RETENTION_MS, Subject};
+use crate::{ApiResult, Problem};
+use logbus_model::acl::Operation;
+use logbus_watch::events::Incident;
+use logbus_watch::poller::now_ms;
+
+/// The subject of a chart, which defaults to the cluster.
+#[derive(Debug, Deserialize)]
+pub(super) struct HistoryQuery {
+    span_ms: i64,
+    broker: Option<i32>,
+    topic: Option<String>,
+    group: Option<String>,
+}
+
+pub(super) async fn get_history(
+    Caller(state): Caller,
+    query: Result<Query<HistoryQuery>, QueryRejection>,
+) -> ApiResult<Json<Value>> {
+    let Query(HistoryQuery { span_ms, broker, topic, group }) = query?;
+    if !(1..=RETENTION_MS).contains(&span_ms) {
+        return Err(Problem::bad_request(format!("invalid span_ms {span_ms}: must be between 1 and {RETENTION_MS}")));
+    }
+    let subject = broker.map(Subject::Broker).or(topic.map(Subject::Topic)).or(group.map(Subject::Group));
+    let subject = subject.unwrap_or(Subject::Cluster);
+    authorize(&state, &subject).await?;
+    let (recorder, now) = (&state.managed.recorder, now_ms());
+    let history = recorder.history();
+    let series = history.points(&subject, span_ms, now);
+    let warning = if series.is_empty() && history.is_full() {
+        Some(format!("There is no history for this, because the limit of {MAX_SERIES} series is reached."))
+    } else {
+        recorder
+            .save_error()
+            .map(|error| format!("A restart would lose this history, because it cannot be saved: {error}"))
+    };
+    Ok(Json(json!({"now": now, "series": series, "warning": warning})))
+}
+
+async fn authorize(state: &ClusterContext, subject: &Subject) -> ApiResult<()> {
+    let is_visible = match subject {
+        _ if state.sees_everything() => true,
+        Subject::Cluster | Subject::Broker(_) => return state.authorize_cluster(Operation::Describe).await,
+        Subject::Topic(name) => view(state, |seen| seen.snapshot.topics.iter().any(|topic| topic.name == *name)).await,
+        Subject::Group(id) => view(state, |seen| seen.snapshot.groups.iter().any(|group| group.id == *id)).await,
+    };
+    if is_visible { Ok(()) } else { Err(Problem::forbidden("you are not authorized to describe this resource")) }
+}
+
+/// Returns the latest events, newest first.
+pub(super) async fn recent_events(state: &ClusterContext, limit: usize) -> Vec<Incident> {
+    if state.sees_everything() {
+        state.data.monitor.keep_watching();
+        return state.managed.recorder.history().events().take(limit).cloned().collect();
+    }
+    // Events name topics and groups, so this caller gets only those that their own polls have observed.
+    view(state, |snapshot| snapshot.incidents.iter().rev().take(limit).cloned().collect()).await
+}
+
+pub(super) async fn list_events(Caller(state): Caller) -> Json<Vec<Incident>> {
+    Json(recent_events(&state, usize::MAX).await)
+}

@@ -1,0 +1,57 @@
+//! Work in progress: reassignments and open transactions. These are polled only while their views are open.
+
+use axum::Json;
+use serde_json::{Value, json};
+
+use crate::clusters::{Caller, ClusterContext};
+use logbus_watch::ClusterSnapshot;
+use logbus_watch::document::Level;
+use logbus_watch::findings::part_warnings;
+use logbus_watch::on_demand::{self, MoveRow, TransactionRow};
+use logbus_watch::parts::Part;
+use logbus_watch::rows::Row as _;
+
+/// Polls a part and lists its rows. An empty list proves nothing unless `is_known` is true.
+async fn list(state: &ClusterContext, part: Part, rows: impl FnOnce(&ClusterSnapshot) -> Vec<Value>) -> Json<Value> {
+    state.data.monitor.keep_watching();
+    state.data.monitor.refresh(part).await;
+    Json(state.data.monitor.read(|snapshot| {
+        let is_known = snapshot.is_fresh(part) && snapshot.seen.failing(part).is_none();
+        let is_complete = snapshot.seen.gaps_of(part).is_empty();
+        json!({"rows": rows(snapshot), "is_known": is_known && is_complete, "missing": part_warnings(snapshot, part)})
+    }))
+}
+
+pub(super) async fn list_reassignments(Caller(state): Caller) -> Json<Value> {
+    let describe = |MoveRow { progress, rate, left_ms }| {
+        json!({
+            "topic": progress.topic,
+            "partition": progress.partition,
+            "replicas": progress.replicas,
+            "adding": progress.adding,
+            "removing": progress.removing,
+            "done_bytes": progress.done_bytes,
+            "total_bytes": progress.total_bytes,
+            "bytes_per_second": rate,
+            "left_ms": left_ms,
+        })
+    };
+    list(&state, Part::Moves, |snapshot| on_demand::moves(snapshot).into_iter().map(describe).collect()).await
+}
+
+pub(super) async fn list_transactions(Caller(state): Caller) -> Json<Value> {
+    let describe = |row: TransactionRow| {
+        json!({
+            "level": Level::from(row.health()),
+            "id": row.described.transactional_id,
+            "state": row.described.state,
+            "coordinator": row.described.coordinator,
+            "producer_id": row.described.producer_id,
+            "partitions": row.described.partitions,
+            "open_ms": row.open_ms,
+            "left_ms": row.left_ms,
+        })
+    };
+    let rows = |snapshot: &ClusterSnapshot| on_demand::transactions(snapshot).into_iter().map(describe).collect();
+    list(&state, Part::Transactions, rows).await
+}
