@@ -1,62 +1,205 @@
 //! Access control: identifies the caller of each request, and decides what they may do.
+//!
+//! An [`Authenticator`] turns [`Credentials`] into an [`Identity`]. They come from the `Authorization` header or from one
+//! of the console's `sessions`. `permissions` lists what each route requires, and `audit` records changes and denials.
+//! [`AccessPolicy`] is the authenticator of `logbus admin`; a broker has its own.
 
 pub(crate) mod audit;
+mod cookies;
+mod credentials;
+mod grants;
 mod identity;
+mod kafka_login;
+mod oidc;
+mod password_file;
+mod permissions;
+mod policy;
+mod sessions;
+pub(crate) mod sign_in;
 
 use std::sync::Arc;
 
-use axum::extract::{ConnectInfo, Request, State};
-use axum::http::HeaderValue;
+use axum::extract::{ConnectInfo, MatchedPath, Request, State};
+use axum::http::header::WWW_AUTHENTICATE;
 use axum::http::request::Parts;
+use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::middleware::Next;
 use axum::response::{IntoResponse as _, Response};
 
+pub use audit::{AuditEvent, AuditFile, AuditSink, ClientChange, EventKind, Outcome};
+pub use credentials::Credentials;
+pub use grants::{Grant, Grants};
 pub use identity::{ANONYMOUS, Identity, KafkaUser, Role};
+pub use kafka_login::KafkaLogin;
+pub use oidc::{Oidc, OidcConfig};
+pub use password_file::PasswordFile;
+pub use policy::AccessPolicy;
+pub(crate) use sessions::Sessions;
 
-use crate::{ConnectionInfo, Daemon, Problem};
+use self::audit::Audit;
+use self::sessions::Proof;
+use crate::{ApiResult, ConnectionInfo, Daemon, Problem};
 use logbus_client::BoxFuture;
+
+/// The header that the console sends with every request. Another site cannot make a browser send it.
+const REQUESTED_WITH: &str = "x-requested-with";
 
 /// Identifies callers.
 pub trait Authenticator: Send + Sync {
-    /// Returns the caller of a request, or the response that rejects it.
-    fn authenticate<'a>(
-        &'a self,
-        request: &'a Parts,
-        connection: &'a ConnectionInfo,
-    ) -> BoxFuture<'a, Result<Identity, Response>>;
+    /// Returns the caller of a request. An error with status 401 ends the session that the credentials came from.
+    fn authenticate<'a>(&'a self, attempt: Attempt<'a>) -> BoxFuture<'a, ApiResult<Identity>>;
 
     /// Returns whether requests without credentials are rejected.
     fn requires_credentials(&self) -> bool;
+
+    /// Returns the ways in which a user can sign in.
+    fn methods(&self) -> Vec<SignInMethod>;
+
+    /// Returns the OpenID Connect client, if [`SignInMethod::Oidc`] is among the methods.
+    fn oidc(&self) -> Option<&Oidc> {
+        None
+    }
 }
 
-/// Returns whether a path needs no authentication: static content that reveals nothing about a cluster, and health
-/// probes.
-fn is_public(path: &str) -> bool {
-    matches!(path, "/healthz" | "/readyz" | "/openapi.json" | "/") || path.starts_with("/web/")
+/// A request to authenticate.
+#[derive(Clone, Copy)]
+pub struct Attempt<'a> {
+    /// The credentials, if the caller has any.
+    pub credentials: Option<&'a Credentials>,
+    /// The connection of the request.
+    pub connection: &'a ConnectionInfo,
+    /// The path of the request, without the daemon's prefix.
+    pub path: &'a str,
 }
 
-/// Authenticates a request and attaches its [`Identity`].
-pub(crate) async fn authenticate(State(daemon): State<Daemon>, request: Request, next: Next) -> Response {
+/// A way to sign in to the console.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum SignInMethod {
+    /// A user name and a password.
+    Password,
+    /// A bearer token.
+    Token,
+    /// A redirect to an OpenID Connect provider.
+    Oidc,
+}
+
+/// The caller of a request.
+struct Identified {
+    identity: Identity,
+    /// Whether the session cookie identified the caller.
+    has_session: bool,
+}
+
+/// Authenticates, authorizes and audits a request, and attaches its [`Identity`].
+pub(crate) async fn guard(State(daemon): State<Daemon>, request: Request, next: Next) -> Response {
+    if permissions::is_public(request.method(), request.uri().path()) {
+        return next.run(request).await;
+    }
     let (mut parts, body) = request.into_parts();
-    let identity = match &daemon.config().authenticator {
-        None => Identity::unrestricted(),
-        Some(_) if is_public(parts.uri.path()) => return next.run(Request::from_parts(parts, body)).await,
-        Some(authenticator) => {
-            let Some(ConnectInfo(connection)) = parts.extensions.get::<ConnectInfo<ConnectionInfo>>() else {
-                return Problem::internal("internal error: the client address is unknown").into_response();
-            };
-            match authenticator.authenticate(&parts, connection).await {
-                Ok(identity) => identity,
-                Err(rejection) => return rejection,
+    let Identified { identity, has_session } = match identify(&daemon, &parts).await {
+        Ok(identified) => identified,
+        Err(problem) => {
+            if !parts.method.is_safe() {
+                Audit::of_request(&daemon, &parts, None).deny(&problem);
             }
+            return reject(&daemon, &parts.headers, problem);
         }
     };
+    let route = parts.extensions.get::<MatchedPath>().map(MatchedPath::as_str);
+    let csrf = if has_session && !parts.method.is_safe() { check_requested_with(&parts.headers) } else { Ok(()) };
+    if let Err(problem) = csrf.and_then(|()| permissions::required(&parts.method, route).check(&identity)) {
+        Audit::of_request(&daemon, &parts, Some(&identity)).deny(&problem);
+        return problem.into_response();
+    }
+    let audit = (!parts.method.is_safe()).then(|| Audit::of_request(&daemon, &parts, Some(&identity)));
     let is_anonymous = identity.user.as_deref() == Some(ANONYMOUS) && !daemon.requires_credentials();
     parts.extensions.insert(Arc::new(identity));
-    let mut response = next.run(Request::from_parts(parts, body)).await;
+    let request = Request::from_parts(parts, body);
+    let mut response = match audit {
+        Some(audit) => audit.run(request, next).await,
+        None => next.run(request).await,
+    };
     if is_anonymous {
         // Lists omit what the ACLs hide, so clients need to know whose view they have.
         response.headers_mut().insert("logbus-principal", HeaderValue::from_static(ANONYMOUS));
+    }
+    response
+}
+
+/// Identifies a caller by the `Authorization` header, or else by the session cookie.
+async fn identify(daemon: &Daemon, request: &Parts) -> ApiResult<Identified> {
+    let from_header = Credentials::from_headers(&request.headers);
+    let session = daemon.sessions().find(&request.headers).filter(|_| from_header.is_none());
+    let Some(session) = session else {
+        let identity = authenticate(daemon, request, from_header.as_ref()).await?;
+        return Ok(Identified { identity, has_session: false });
+    };
+    let mut identity = match &session.proof {
+        Proof::Verified(identity) => identity.clone(),
+        Proof::Credentials(credentials) => {
+            authenticate(daemon, request, Some(credentials)).await.inspect_err(|problem| {
+                if problem.status() == StatusCode::UNAUTHORIZED {
+                    daemon.sessions().end(&request.headers);
+                }
+            })?
+        }
+    };
+    identity.expires_at = Some(identity.expires_at.map_or(session.expires_at, |at| at.min(session.expires_at)));
+    Ok(Identified { identity, has_session: true })
+}
+
+/// Verifies credentials, and audits their rejection.
+async fn authenticate(daemon: &Daemon, request: &Parts, credentials: Option<&Credentials>) -> ApiResult<Identity> {
+    let Some(authenticator) = &daemon.config().authenticator else { return Ok(Identity::unrestricted()) };
+    let Some(ConnectInfo(connection)) = request.extensions.get::<ConnectInfo<ConnectionInfo>>() else {
+        return Err(Problem::internal("internal error: the client address is unknown"));
+    };
+    let attempt = Attempt { credentials, connection, path: request.uri.path() };
+    authenticator.authenticate(attempt).await.inspect_err(|problem| {
+        if let Some(credentials) = credentials {
+            // The name is left out, because it may be a password that was typed into the wrong field.
+            Audit::of_session(daemon, request, EventKind::SignIn, credentials.kind(), None).deny(problem);
+        }
+    })
+}
+
+/// Protects a change that a cookie authenticates against cross-site request forgery.
+fn check_requested_with(headers: &HeaderMap) -> ApiResult<()> {
+    if headers.get(REQUESTED_WITH).is_some_and(|value| value == "logbus") {
+        return Ok(());
+    }
+    let text = "a change that is authenticated by a session cookie needs the header `X-Requested-With: logbus`";
+    Err(Problem::new(StatusCode::FORBIDDEN, 403, text))
+}
+
+/// Creates a 401 error.
+pub fn unauthorized(message: impl Into<String>) -> Problem {
+    Problem::new(StatusCode::UNAUTHORIZED, 401, message)
+}
+
+/// Creates the error for credentials that cannot be checked now.
+fn unavailable(message: impl Into<String>) -> Problem {
+    Problem::new(StatusCode::SERVICE_UNAVAILABLE, 50301, message)
+}
+
+fn methods(daemon: &Daemon) -> Vec<SignInMethod> {
+    daemon.config().authenticator.as_ref().map(|authenticator| authenticator.methods()).unwrap_or_default()
+}
+
+/// Builds the response to a failed authentication, with a challenge for each method (RFC 7235).
+fn reject(daemon: &Daemon, request: &HeaderMap, problem: Problem) -> Response {
+    let mut response = problem.into_response();
+    if response.status() == StatusCode::UNAUTHORIZED {
+        for method in methods(daemon) {
+            let challenge = match method {
+                // `Basic` would make the browser show its own prompt in front of the console's form.
+                SignInMethod::Password if request.contains_key(REQUESTED_WITH) => "Form realm=\"logbus\"",
+                SignInMethod::Password => "Basic realm=\"logbus\", charset=\"UTF-8\"",
+                SignInMethod::Token | SignInMethod::Oidc => "Bearer realm=\"logbus\"",
+            };
+            response.headers_mut().append(WWW_AUTHENTICATE, HeaderValue::from_static(challenge));
+        }
     }
     response
 }

@@ -3,17 +3,19 @@
 use std::future::Future;
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::Router;
 use rustix::process::{Resource, getrlimit};
 use tokio::net::TcpListener;
 
-use crate::access::Authenticator;
+use crate::access::audit::DenialLimiter;
+use crate::access::{AuditSink, Authenticator, Sessions};
 use crate::actions::ActionRunner;
 use crate::clusters::ManagedCluster;
 use crate::http::server::{self, Limits};
 use crate::metrics::MetricsSource;
-use crate::{AllowedHosts, ClusterConfig, TlsProvider, router};
+use crate::{AllowedHosts, ClusterConfig, PublicUrl, TlsProvider, router};
 
 /// The configuration of a daemon.
 #[derive(Clone, Default)]
@@ -22,6 +24,12 @@ pub struct DaemonConfig {
     pub clusters: Vec<ClusterConfig>,
     /// Identifies callers. Without one, every caller has full access.
     pub authenticator: Option<Arc<dyn Authenticator>>,
+    /// How long a user stays signed in to the console. The default is 12 hours.
+    pub session_lifetime: Option<Duration>,
+    /// Records changes, denials and sign-ins. Without one, they go to the log.
+    pub audit: Option<Arc<dyn AuditSink>>,
+    /// The daemon's location behind a reverse proxy.
+    pub public_url: PublicUrl,
     /// The TLS config. Without one, the daemon serves plain HTTP.
     pub tls: Option<Arc<dyn TlsProvider>>,
     /// The host names that the daemon accepts.
@@ -41,13 +49,16 @@ pub struct Daemon(Arc<Shared>);
 struct Shared {
     config: DaemonConfig,
     clusters: Vec<Arc<ManagedCluster>>,
+    sessions: Sessions,
+    denial_limiter: DenialLimiter,
 }
 
 impl Daemon {
     /// Creates a daemon. It contacts no cluster before [`Daemon::serve`] or the first request.
     pub fn new(config: DaemonConfig) -> Daemon {
         let clusters = config.clusters.iter().cloned().map(ManagedCluster::new).collect();
-        Daemon(Arc::new(Shared { config, clusters }))
+        let sessions = Sessions::new(config.session_lifetime);
+        Daemon(Arc::new(Shared { config, clusters, sessions, denial_limiter: DenialLimiter::default() }))
     }
 
     pub(crate) fn config(&self) -> &DaemonConfig {
@@ -56,6 +67,14 @@ impl Daemon {
 
     pub(crate) fn clusters(&self) -> &[Arc<ManagedCluster>] {
         &self.0.clusters
+    }
+
+    pub(crate) fn sessions(&self) -> &Sessions {
+        &self.0.sessions
+    }
+
+    pub(crate) fn denial_limiter(&self) -> &DenialLimiter {
+        &self.0.denial_limiter
     }
 
     /// Returns whether callers must authenticate.

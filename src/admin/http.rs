@@ -6,7 +6,9 @@ mod connections;
 pub(crate) mod idempotency;
 pub(crate) mod listen;
 pub(crate) mod middleware;
+pub(crate) mod public_url;
 pub(crate) mod server;
+pub(crate) mod tls_files;
 
 /// Maximum size of a request body in bytes. Large enough for a topic with thousands of replica assignments.
 pub(crate) const BODY_LIMIT: usize = 1 << 20;

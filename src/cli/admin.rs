@@ -1,8 +1,13 @@
 //! `logbus admin`: runs the admin daemon for any number of clusters in the foreground.
 
+mod access;
 mod actions;
+mod clusters;
+mod config;
+mod secret;
 
 use std::io::Write as _;
+use std::net::{SocketAddr, ToSocketAddrs as _};
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -12,82 +17,176 @@ use tokio::signal::unix::{SignalKind, signal};
 
 pub(crate) use actions::ConsoleActions;
 
+use self::access::{AccessArgs, Exposure};
+use self::clusters::ClusterArgs;
+use self::config::{Config, TlsSection};
 use super::broker::{LogFormat, admin_url, log, notify_service_manager};
-use super::connect::Connect;
 use super::error::{CliError, Exit};
-use logbus_admin::{AllowedHosts, ClusterConfig, Daemon, DaemonConfig, Polling};
-use logbus_client::Cluster;
+use logbus_admin::access::{AuditFile, AuditSink};
+use logbus_admin::metrics::exporters::{KAFKA_EXPORTER, KMINION};
+use logbus_admin::{AllowedHosts, Daemon, DaemonConfig, KeySource, PublicUrl, TlsFiles, TlsProvider};
+
+const DEFAULT_LISTEN: &str = "127.0.0.1:8082";
 
 /// Serve the web console, REST API and metrics for any cluster
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  logbus admin -b localhost:9092             serve http://127.0.0.1:8082
-  logbus admin -C prod -C staging            one daemon for two profiles")]
+  logbus admin                        serve http://127.0.0.1:8082 for the current cluster
+  logbus admin -C main -C backup      one daemon for two profiles
+  logbus admin --config admin.yaml    with OIDC and roles; see docs/admin-access.md
+  logbus admin --listen :8082 --password-file users.htpasswd   read-only for a team")]
 pub struct Args {
-    /// Bootstrap servers, separated by commas [env: LOGBUS_BOOTSTRAP_SERVER] [default: 127.0.0.1:9092]
-    #[arg(short = 'b', long = "bootstrap-server", value_name = "HOST:PORT,…", help_heading = "Cluster")]
-    bootstrap: Option<String>,
-    /// Connection profile to use; repeat it for several clusters [env: LOGBUS_PROFILE]
-    #[arg(short = 'C', long, value_name = "NAME", help_heading = "Cluster")]
-    profile: Vec<String>,
-    /// Client properties file, in Kafka's format
-    #[arg(long, value_name = "FILE", help_heading = "Cluster")]
-    command_config: Option<PathBuf>,
-    /// Address to listen on
-    #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:8082")]
-    listen: String,
-    /// Directory that keeps the history across restarts
+    /// YAML file with clusters, authentication and roles; options override it
+    #[arg(long, value_name = "FILE")]
+    config: Option<PathBuf>,
+    /// Directory that keeps the history across restarts [default: ~/.local/state/logbus/admin]
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
+    /// Exporters whose metric names /metrics also serves, or none [default: kafka_exporter,kminion]
+    #[arg(long, value_name = "NAME,…", value_delimiter = ',')]
+    exporters: Option<Vec<String>>,
     /// Format of the log on stderr
     #[arg(long, value_name = "FORMAT", default_value = "text")]
     log_format: LogFormat,
+    #[command(flatten)]
+    clusters: ClusterArgs,
+    /// Address to listen on; any but loopback needs authentication [default: 127.0.0.1:8082]
+    #[arg(long, value_name = "HOST:PORT", help_heading = "HTTP")]
+    listen: Option<String>,
+    /// Serve HTTPS with this PEM certificate chain, which is reloaded when it changes
+    #[arg(long, value_name = "FILE", help_heading = "HTTP")]
+    tls_certificate: Option<PathBuf>,
+    /// PEM private key [default: the certificate's file]
+    #[arg(long, value_name = "FILE", requires = "tls_certificate", help_heading = "HTTP")]
+    tls_key: Option<PathBuf>,
+    /// URL under which users reach the daemon through a reverse proxy
+    #[arg(long, value_name = "URL", help_heading = "HTTP")]
+    external_url: Option<String>,
+    /// Serve everything below this path, such as /kafka [default: the path of --external-url]
+    #[arg(long, value_name = "PATH", help_heading = "HTTP")]
+    path_prefix: Option<String>,
+    /// Further host names that requests may use; * matches any text
+    #[arg(long, value_name = "HOST,…", value_delimiter = ',', help_heading = "HTTP")]
+    allowed_hosts: Option<Vec<String>>,
+    #[command(flatten)]
+    access: AccessArgs,
+    /// Append a JSON line for every change, denial and sign-in to this file [default: the log]
+    #[arg(long, value_name = "FILE", help_heading = "Access")]
+    audit_file: Option<PathBuf>,
 }
 
 impl Args {
     /// Runs the daemon until it receives SIGTERM or SIGINT.
     pub fn run(self) -> Result<Exit, CliError> {
         log::start(self.log_format);
-        let profiles = if self.profile.is_empty() { vec![None] } else { self.profile.iter().map(Some).collect() };
-        let config = DaemonConfig {
-            clusters: profiles.into_iter().map(|profile| self.cluster(profile)).collect::<Result<_, _>>()?,
-            allowed_hosts: AllowedHosts::new([], []),
-            actions: Some(Arc::new(ConsoleActions::default())),
-            ..DaemonConfig::default()
-        };
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(2)
             .enable_all()
             .build()
             .map_err(|e| CliError::failed(format!("cannot start the runtime: {e}")))?;
-        runtime.block_on(serve(&self.listen, config))
+        let (listen, config) = self.configure()?;
+        runtime.block_on(serve(&listen, config))
     }
 
-    fn cluster(&self, profile: Option<&String>) -> Result<ClusterConfig, CliError> {
-        let connect = Connect::new(self.bootstrap.clone(), profile.cloned(), self.command_config.clone());
-        let (client, properties) = connect.settings()?;
-        let name = profile.map_or("default", String::as_str);
-        Ok(ClusterConfig {
-            properties,
-            command_options: connect.typed_options(),
-            polling: Polling::Continuous,
-            history_file: self.data_dir.as_ref().map(|dir| dir.join(format!("{name}.history"))),
-            ..ClusterConfig::new(name, Cluster::new(client.impatient()))
-        })
+    /// Combines the options with the config file. This contacts neither a cluster nor the identity provider.
+    fn configure(self) -> Result<(Listen, DaemonConfig), CliError> {
+        let file = self.config.as_deref().map(Config::load).transpose()?.unwrap_or_default();
+        let listen = Listen::resolve(self.listen.or(file.listen).as_deref().unwrap_or(DEFAULT_LISTEN))?;
+        let (external_url, prefix) = (self.external_url.or(file.external_url), self.path_prefix.or(file.path_prefix));
+        let public_url = PublicUrl::new(external_url.as_deref(), prefix.as_deref()).map_err(CliError::usage)?;
+        let exporters = exporters(self.exporters.or(file.exporters))?;
+        let tls = self.tls_certificate.map(|certificate| TlsSection {
+            certificate: Some(certificate),
+            key: self.tls_key,
+            ..TlsSection::default()
+        });
+        let tls = tls.or(file.tls).map(tls_provider).transpose()?;
+        let mut clusters = self.clusters.resolve(file.clusters)?;
+        let exposure = Exposure { listen: &listen, has_tls: tls.is_some(), public_url: &public_url };
+        let access = self.access.apply_to(file.access);
+        let session_lifetime = access::session_lifetime(&access)?;
+        let authenticator = access::authenticator(access, &clusters, &exposure)?;
+        let audit = self.audit_file.or(file.audit_file).map(audit_file).transpose()?;
+        clusters::keep_history(&mut clusters, self.data_dir.or(file.data_dir))?;
+        let allowed_hosts = self.allowed_hosts.unwrap_or(file.allowed_hosts);
+        let config = DaemonConfig {
+            clusters,
+            authenticator,
+            session_lifetime,
+            audit,
+            tls,
+            allowed_hosts: AllowedHosts::standalone(&listen.host, &public_url, allowed_hosts),
+            public_url,
+            exporters,
+            actions: Some(Arc::new(ConsoleActions::default())),
+            node_metrics: None,
+        };
+        Ok((listen, config))
     }
 }
 
-async fn serve(address: &str, config: DaemonConfig) -> Result<Exit, CliError> {
+/// The address to listen on. It is resolved once, so the address that was checked is the one that is bound.
+struct Listen {
+    text: String,
+    host: String,
+    addresses: Vec<SocketAddr>,
+}
+
+impl Listen {
+    fn resolve(text: &str) -> Result<Listen, CliError> {
+        let text = if text.starts_with(':') { format!("0.0.0.0{text}") } else { text.to_owned() };
+        let addresses = text.to_socket_addrs().map_err(|e| {
+            CliError::usage(format!("cannot listen on {text}: {e}"))
+                .with_hint(format!("write the address as HOST:PORT, such as {DEFAULT_LISTEN}"))
+        })?;
+        let host = text.rsplit_once(':').map(|(host, _)| host.to_owned()).unwrap_or_default();
+        Ok(Listen { addresses: addresses.collect(), host, text })
+    }
+
+    fn is_loopback(&self) -> bool {
+        self.addresses.iter().all(|address| address.ip().to_canonical().is_loopback())
+    }
+}
+
+fn exporters(chosen: Option<Vec<String>>) -> Result<Vec<String>, CliError> {
+    let known = [KAFKA_EXPORTER, KMINION];
+    let Some(chosen) = chosen else { return Ok(known.map(str::to_owned).into()) };
+    if chosen == ["none"] {
+        return Ok(Vec::new());
+    }
+    match chosen.iter().find(|name| !known.contains(&name.as_str())) {
+        Some(name) => Err(CliError::usage(format!("unknown exporter `{name}`"))
+            .with_hint(format!("choose from {}, or only `none`", known.join(" and ")))),
+        None => Ok(chosen),
+    }
+}
+
+fn tls_provider(section: TlsSection) -> Result<Arc<dyn TlsProvider>, CliError> {
+    let source = match (section.certificate, section.key, section.keystore) {
+        (Some(certificate), key, None) => KeySource::Pem { key: key.unwrap_or(certificate.clone()), certificate },
+        (None, None, Some(keystore)) => KeySource::Keystore(keystore),
+        _ => return Err(CliError::usage("`tls` needs either `certificate` and `key`, or `keystore`")),
+    };
+    let password = section.password.map(|secret| secret.read("tls.password")).transpose()?;
+    Ok(Arc::new(TlsFiles::open(source, password).map_err(CliError::failed)?))
+}
+
+fn audit_file(path: PathBuf) -> Result<Arc<dyn AuditSink>, CliError> {
+    Ok(Arc::new(AuditFile::open(&path).map_err(|e| CliError::file("write to", &path, &e))?))
+}
+
+async fn serve(listen: &Listen, config: DaemonConfig) -> Result<Exit, CliError> {
     let signal_error = |e: std::io::Error| CliError::failed(format!("cannot install signal handlers: {e}"));
     let mut terminate = signal(SignalKind::terminate()).map_err(signal_error)?;
     let mut interrupt = signal(SignalKind::interrupt()).map_err(signal_error)?;
     let bind_error = |e: std::io::Error| {
-        CliError::failed(format!("cannot listen on {address}: {e}")).with_hint("choose another address with --listen")
+        CliError::failed(format!("cannot listen on {}: {e}", listen.text))
+            .with_hint("choose another address with --listen")
     };
-    let listener = TcpListener::bind(address).await.map_err(bind_error)?;
+    let listener = TcpListener::bind(listen.addresses.as_slice()).await.map_err(bind_error)?;
     let url = admin_url(listener.local_addr().map_err(bind_error)?, config.tls.is_some());
-    let ready = format!("logbus admin ready: {url}");
+    let ready = format!("logbus admin ready: {url}{}", config.public_url.prefix());
     // Ignore write errors: the daemon must keep running even if stdout is closed.
     let _ = writeln!(std::io::stdout(), "{ready}");
     notify_service_manager(&[NotifyState::Ready, NotifyState::Status(&ready)]);

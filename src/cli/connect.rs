@@ -49,7 +49,7 @@ pub fn load_properties(path: &Path) -> Result<Properties, CliError> {
 }
 
 /// The default for `--timeout`. An unresponsive broker uses up a second or two of it.
-const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
+pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl Connect {
     /// Creates the options for one of several clusters.
@@ -107,6 +107,11 @@ impl Connect {
         let options = [("-b", &self.bootstrap), ("-C", &self.profile), ("--command-config", &file)];
         let given = options.iter().filter_map(|(name, value)| Some(format!(" {name} {}", shell_word(value.as_ref()?))));
         given.collect()
+    }
+
+    /// Returns the name of the profile that [`Connect::settings`] uses.
+    pub fn effective_profile(&self) -> Result<Option<String>, CliError> {
+        self.profile_name(&self.file_properties()?)
     }
 
     /// Returns the name of the effective profile. The current profile applies only if no cluster is given in another

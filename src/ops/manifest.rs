@@ -21,6 +21,6 @@ pub use names::Unknown;
 pub use spec::{Declared, DeclaredConfigs, DeclaredQuota, DeclaredTopic, DeclaredUser, Quota, Scalar};
 pub use state::{Kinds, Read, read};
 pub use validate::{Rejection, Validation, preview, validate};
-pub use yaml::MAX_BYTES;
+pub use yaml::{MAX_BYTES, describe_yaml_error};
 
 pub use crate::compat::manifest::*;

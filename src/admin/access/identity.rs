@@ -26,10 +26,20 @@ pub enum Role {
     Admin,
 }
 
+impl std::fmt::Display for Role {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(match self {
+            Role::Viewer => "viewer",
+            Role::Operator => "operator",
+            Role::Admin => "admin",
+        })
+    }
+}
+
 /// An authenticated caller.
 #[derive(Clone)]
 pub struct Identity {
-    /// The user's name, or `None` if the daemon has no authentication.
+    /// The user's name, or `None` if the caller did not authenticate.
     pub user: Option<String>,
     /// The changes that the daemon allows.
     pub role: Role,

@@ -4,22 +4,19 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use axum::http::header::{AUTHORIZATION, WWW_AUTHENTICATE};
-use axum::http::request::Parts;
-use axum::http::{HeaderMap, HeaderValue, StatusCode};
-use axum::response::{IntoResponse as _, Response};
+use axum::http::StatusCode;
 use tokio::sync::Semaphore;
 use tokio_rustls::rustls::ServerConfig;
 
 use super::callers::BrokerUser;
-use logbus_admin::access::{Authenticator, Identity};
-use logbus_admin::{ConnectionInfo, Problem, TlsProvider};
+use logbus_admin::access::{Attempt, Authenticator, Credentials, Identity, SignInMethod, unauthorized};
+use logbus_admin::{ApiResult, ConnectionInfo, Problem, TlsProvider};
 use logbus_broker::Broker;
 use logbus_broker::net::ClientIdentity;
 use logbus_broker::runtime::authentication::{CredentialSource, Outcome, Passwords, Refused, Rules};
 use logbus_client::BoxFuture;
 use logbus_config::SecurityProtocol;
-use logbus_model::{Principal, TimestampMs, base64_decode};
+use logbus_model::{Principal, TimestampMs};
 
 /// Maximum number of concurrent password checks. Each occupies a core for milliseconds.
 const MAX_CONCURRENT_PASSWORD_CHECKS: usize = 2;
@@ -38,16 +35,13 @@ pub(super) struct ListenerAuthenticator {
 }
 
 impl Authenticator for ListenerAuthenticator {
-    fn authenticate<'a>(
-        &'a self,
-        request: &'a Parts,
-        connection: &'a ConnectionInfo,
-    ) -> BoxFuture<'a, Result<Identity, Response>> {
+    fn authenticate<'a>(&'a self, attempt: Attempt<'a>) -> BoxFuture<'a, ApiResult<Identity>> {
+        let Attempt { credentials, connection, path } = attempt;
         Box::pin(async move {
-            if self.bypasses_acls(connection, request.uri.path()) {
+            if self.bypasses_acls(connection, path) {
                 return Ok(Identity::unrestricted());
             }
-            let Authenticated { principal, expires_at } = self.identify(&request.headers, connection).await?;
+            let Authenticated { principal, expires_at } = self.identify(credentials, connection).await?;
             let user = Some(principal.to_string());
             let client = ClientIdentity { principal, peer: connection.peer_addr };
             let kafka_user = Arc::new(BrokerUser::new(&self.broker, &self.listener, client));
@@ -58,6 +52,16 @@ impl Authenticator for ListenerAuthenticator {
 
     fn requires_credentials(&self) -> bool {
         !self.is_anonymous
+    }
+
+    fn methods(&self) -> Vec<SignInMethod> {
+        let Some(rules) = self.rules().filter(|_| !self.is_anonymous) else { return Vec::new() };
+        let method = |source: &CredentialSource| match source {
+            CredentialSource::Plain(_) | CredentialSource::Scram(_) => SignInMethod::Password,
+            CredentialSource::Bearer(_) => SignInMethod::Token,
+        };
+        let is_enabled = |wanted: &SignInMethod| rules.mechanisms.iter().any(|one| method(&one.way) == *wanted);
+        [SignInMethod::Password, SignInMethod::Token].into_iter().filter(is_enabled).collect()
     }
 }
 
@@ -101,27 +105,6 @@ impl From<Principal> for Authenticated {
     }
 }
 
-/// The credentials in an `Authorization` header.
-#[derive(Debug, PartialEq, Eq)]
-enum Credentials {
-    Password { user: String, password: String },
-    Token(String),
-}
-
-impl Credentials {
-    fn parse(header: &HeaderValue) -> Option<Credentials> {
-        let (scheme, encoded) = header.to_str().ok()?.trim().split_once(' ')?;
-        let encoded = encoded.trim();
-        if scheme.eq_ignore_ascii_case("bearer") {
-            return Some(Credentials::Token(encoded.to_owned()));
-        }
-        let text = base64_decode(encoded).filter(|_| scheme.eq_ignore_ascii_case("basic"))?;
-        let text = String::from_utf8(text).ok()?;
-        let (user, password) = text.split_once(':')?;
-        Some(Credentials::Password { user: user.to_owned(), password: password.to_owned() })
-    }
-}
-
 impl ListenerAuthenticator {
     /// Returns the authenticator for a broker's config, or `None` if it has neither authentication nor an authorizer.
     pub(super) fn from_broker(broker: &Arc<Broker>) -> Option<Arc<dyn Authenticator>> {
@@ -151,32 +134,30 @@ impl ListenerAuthenticator {
         self.broker.logins.of(&self.broker.in_force.load_full(), &self.listener)
     }
 
-    async fn identify(&self, headers: &HeaderMap, connection: &ConnectionInfo) -> Result<Authenticated, Response> {
+    async fn identify(
+        &self,
+        credentials: Option<&Credentials>,
+        connection: &ConnectionInfo,
+    ) -> ApiResult<Authenticated> {
         if self.is_anonymous {
             return Ok(Principal::anonymous().into());
         }
         let rules = self.rules();
-        let Some(header) = headers.get(AUTHORIZATION) else {
-            return match &connection.certificate {
-                Some(certificate) => {
-                    let owner = self.certificate_principal(certificate);
-                    owner
-                        .map(Authenticated::from)
-                        .map_err(|reason| self.reject(&reason, None, "TLS", connection, headers))
-                }
-                None => Err(self.challenge("authentication required", rules.as_deref(), headers)),
-            };
+        let Some(credentials) = credentials else {
+            let certificate = connection.certificate.as_ref().ok_or_else(|| self.problem("authentication required"))?;
+            let owner = self.certificate_principal(certificate);
+            return owner.map(Authenticated::from).map_err(|reason| self.reject(&reason, None, "TLS", connection));
         };
-        let (mechanism, user, checked) = match (Credentials::parse(header), &rules) {
-            (Some(Credentials::Password { user, password }), Some(rules)) => {
-                let checked = self.check_password(rules, user.clone(), password).await;
-                ("Basic", checked.is_err().then_some(user), checked.map(Authenticated::from))
+        let (mechanism, user, checked) = match (credentials, &rules) {
+            (Credentials::Password { user, password }, Some(rules)) => {
+                let checked = self.check_password(rules, user.clone(), password.clone()).await;
+                ("Basic", Some(user.as_str()), checked.map(Authenticated::from))
             }
-            (Some(Credentials::Token(token)), Some(rules)) => ("Bearer", None, check_token(rules, &token)),
-            (Some(_), None) => ("HTTP", None, Err("the listener accepts only client certificates".to_owned())),
-            (None, _) => {
+            (Credentials::Token(token), Some(rules)) => ("Bearer", None, check_token(rules, token)),
+            (Credentials::Malformed, _) => {
                 ("HTTP", None, Err("the Authorization header has no valid Basic or Bearer credentials".to_owned()))
             }
+            (_, None) => ("HTTP", None, Err("the listener accepts only client certificates".to_owned())),
         };
         match checked {
             Ok(login) => Ok(login),
@@ -185,7 +166,7 @@ impl ListenerAuthenticator {
                 if let Some(rules) = &rules {
                     tokio::time::sleep(rules.refusal_delay).await;
                 }
-                Err(self.reject(&reason, user.as_deref(), mechanism, connection, headers))
+                Err(self.reject(&reason, user, mechanism, connection))
             }
         }
     }
@@ -213,52 +194,22 @@ impl ListenerAuthenticator {
         checked.map(|()| principal).map_err(str::to_owned)
     }
 
-    fn reject(
-        &self,
-        reason: &str,
-        user: Option<&str>,
-        mechanism: &str,
-        connection: &ConnectionInfo,
-        headers: &HeaderMap,
-    ) -> Response {
+    fn reject(&self, reason: &str, user: Option<&str>, mechanism: &str, connection: &ConnectionInfo) -> Problem {
         let (tally, listener) = (&self.broker.logins.tally, &self.listener);
         tally.count(listener, Outcome::Refused);
         tally.log(&Refused { peer: connection.peer_addr, listener, mechanism, user, why: reason });
-        self.challenge(AUTHENTICATION_FAILED, self.rules().as_deref(), headers)
+        self.problem(AUTHENTICATION_FAILED)
     }
 
-    /// Builds a response that tells the client how to authenticate.
-    fn challenge(&self, what: &str, rules: Option<&Rules>, headers: &HeaderMap) -> Response {
-        let schemes = rules.map(|rules| challenges(rules, headers)).unwrap_or_default();
-        if schemes.is_empty() {
+    /// Builds an error that tells the client how to authenticate.
+    fn problem(&self, what: &str) -> Problem {
+        if self.methods().is_empty() {
             // HTTP has no challenge scheme for client certificates.
             let text = format!("{what}: the admin daemon requires a client certificate");
-            return Problem::new(StatusCode::FORBIDDEN, 403, text).into_response();
+            return Problem::new(StatusCode::FORBIDDEN, 403, text);
         }
-        let text = format!("{what}: the admin daemon accepts the credentials of listener {}", self.listener);
-        let mut response = Problem::new(StatusCode::UNAUTHORIZED, 401, text).into_response();
-        for scheme in schemes {
-            response.headers_mut().append(WWW_AUTHENTICATE, HeaderValue::from_static(scheme));
-        }
-        response
+        unauthorized(format!("{what}: the admin daemon accepts the credentials of listener {}", self.listener))
     }
-}
-
-/// Returns the challenges for a listener's SASL mechanisms (RFC 7235).
-///
-/// A `Basic` challenge makes a browser show its own password prompt. The web UI has a login form instead, so requests
-/// with `X-Requested-With` get a `Form` challenge.
-fn challenges(rules: &Rules, headers: &HeaderMap) -> Vec<&'static str> {
-    let has = |is_one: fn(&CredentialSource) -> bool| rules.mechanisms.iter().any(|mechanism| is_one(&mechanism.way));
-    let has_passwords = has(|way| matches!(way, CredentialSource::Plain(_) | CredentialSource::Scram(_)));
-    let has_tokens = has(|way| matches!(way, CredentialSource::Bearer(_)));
-    let basic = if headers.contains_key("x-requested-with") {
-        "Form realm=\"logbus\""
-    } else {
-        "Basic realm=\"logbus\", charset=\"UTF-8\""
-    };
-    let schemes = [has_passwords.then_some(basic), has_tokens.then_some("Bearer realm=\"logbus\"")];
-    schemes.into_iter().flatten().collect()
 }
 
 fn check_token(rules: &Rules, token: &str) -> Result<Authenticated, String> {
@@ -270,22 +221,4 @@ fn check_token(rules: &Rules, token: &str) -> Result<Authenticated, String> {
     let verified = bearer.validate(token, TimestampMs::now()).map_err(|refusal| refusal.why)?;
     let principal = Principal { kind: "User".to_owned(), name: verified.name };
     Ok(Authenticated { principal, expires_at: Some(verified.ends) })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn parses_basic_and_bearer_credentials() {
-        let read = |text: &str| Credentials::parse(&HeaderValue::from_str(text).unwrap());
-        let password =
-            |user: &str, password: &str| Credentials::Password { user: user.into(), password: password.into() };
-        assert_eq!(read("Basic YWxpY2U6YTpi"), Some(password("alice", "a:b")));
-        assert_eq!(read("basic  w6Q6"), Some(password("ä", "")));
-        assert_eq!(read("BEARER a.b.c"), Some(Credentials::Token("a.b.c".to_owned())));
-        for bad in ["", "Basic", "Basic ?", "Basic YWxpY2U=", "Digest a", "Basic /w=="] {
-            assert_eq!(read(bad), None, "{bad}");
-        }
-    }
 }

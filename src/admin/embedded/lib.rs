@@ -1,6 +1,7 @@
 //! The admin daemon inside a broker. It reaches the broker without a socket, serves that node's metrics, and
 //! authenticates callers like one of the broker's listeners.
 
+mod audit;
 mod auth;
 mod broker_metrics;
 mod callers;
@@ -27,6 +28,7 @@ pub use exposure::check_openness;
 pub use logbus_admin::metrics::MetricsSource;
 pub use logbus_admin::{AllowedHosts, Problem, document};
 
+use audit::BrokerAudit;
 use auth::{ListenerAuthenticator, ListenerTls};
 use logbus_admin::actions::ActionRunner;
 use logbus_admin::{ClusterConfig, Daemon, DaemonConfig, Polling};
@@ -65,6 +67,7 @@ impl AdminState {
         AdminState(DaemonConfig {
             clusters: vec![cluster],
             authenticator: ListenerAuthenticator::from_broker(&broker),
+            audit: Some(Arc::new(BrokerAudit(Arc::clone(&broker)))),
             tls: ListenerTls::from_broker(&broker),
             node_metrics: Some(Arc::new(BrokerMetrics::new(broker))),
             ..DaemonConfig::default()

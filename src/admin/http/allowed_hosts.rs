@@ -14,7 +14,7 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse as _, Response};
 
 use super::listen::ConnectionInfo;
-use crate::{Daemon, Problem};
+use crate::{Daemon, Problem, PublicUrl};
 use logbus_client::glob_matches;
 
 /// The host names that the daemon accepts, in addition to loopback names and the local address of the connection.
@@ -22,6 +22,10 @@ use logbus_client::glob_matches;
 pub struct AllowedHosts {
     node_names: Arc<[String]>,
     allowed: Arc<[String]>,
+    /// The origin of the external URL, which a proxy may forward with another `Host` header.
+    origin: Option<String>,
+    /// The setting that allows further hosts, if it is not the broker's.
+    setting: Option<&'static str>,
 }
 
 impl AllowedHosts {
@@ -33,6 +37,18 @@ impl AllowedHosts {
         AllowedHosts {
             node_names: own.into_iter().chain([machine]).map(plain).filter(|name| !name.is_empty()).collect(),
             allowed: allowed.into_iter().map(plain).filter(|name| !name.is_empty()).collect(),
+            origin: None,
+            setting: None,
+        }
+    }
+
+    /// Creates the set for `logbus admin`, which also accepts the host and the origin of its external URL.
+    pub fn standalone(listen_host: &str, public_url: &PublicUrl, allowed: Vec<String>) -> AllowedHosts {
+        let external = public_url.origin().and_then(|origin| Some(origin.parse::<Uri>().ok()?.host()?.to_owned()));
+        AllowedHosts {
+            origin: public_url.origin().map(str::to_owned),
+            setting: Some("--allowed-hosts (allowed_hosts in the config file)"),
+            ..AllowedHosts::new(external.into_iter().chain([listen_host.to_owned()]), allowed)
         }
     }
 
@@ -79,10 +95,10 @@ fn validate_headers(
     uri: &Uri,
     headers: &HeaderMap,
 ) -> Result<(), Problem> {
+    let setting = names.setting.unwrap_or("logbus.admin.allowed.hosts");
     let misdirected = |host: &str| {
         let text = format!(
-            "host {host} is not allowed: use an address that the daemon listens on, or add the host to \
-             logbus.admin.allowed.hosts"
+            "host {host} is not allowed: use an address that the daemon listens on, or add the host to {setting}"
         );
         Problem::new(StatusCode::MISDIRECTED_REQUEST, 421, text)
     };
@@ -103,9 +119,9 @@ fn validate_headers(
             requested.iter().any(|own| own.as_str().eq_ignore_ascii_case(site.as_str()))
                 || names.allows(&normalize_host(site.host()))
         };
-        if !site.is_some_and(is_allowed) {
-            let text = "cross-origin requests are not allowed: to allow this origin, add its host to \
-                 logbus.admin.allowed.hosts";
+        if !site.is_some_and(is_allowed) && names.origin.as_ref().is_none_or(|external| origin != external) {
+            let text =
+                format!("cross-origin requests are not allowed: to allow this origin, add its host to {setting}");
             return Err(Problem::new(StatusCode::FORBIDDEN, 403, text));
         }
     }

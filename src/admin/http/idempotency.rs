@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use axum::body::{Body, Bytes, to_bytes};
 use axum::extract::{ConnectInfo, Request, State};
-use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
+use axum::http::{Extensions, HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use axum::middleware::Next;
 use axum::response::{IntoResponse as _, Response};
 use parking_lot::Mutex;
@@ -20,7 +20,7 @@ use crate::{ConnectionInfo, Problem};
 
 const KEY: HeaderName = HeaderName::from_static("idempotency-key");
 /// The header that marks a replayed response.
-const REPLAYED: HeaderName = HeaderName::from_static("idempotent-replayed");
+pub(crate) const REPLAYED: HeaderName = HeaderName::from_static("idempotent-replayed");
 const MAX_KEY_LEN: usize = 200;
 /// How long a response is cached for retries.
 const CACHE_TTL: Duration = Duration::from_secs(600);
@@ -33,6 +33,8 @@ const MAX_BODY_BYTES: usize = 64 << 10;
 struct CachedResponse {
     status: StatusCode,
     headers: HeaderMap,
+    /// The notes for the audit log.
+    extensions: Extensions,
     body: Bytes,
 }
 
@@ -40,7 +42,7 @@ impl CachedResponse {
     async fn read(response: Response) -> Option<CachedResponse> {
         let (parts, body) = response.into_parts();
         let body = to_bytes(body, usize::MAX).await.ok()?;
-        Some(CachedResponse { status: parts.status, headers: parts.headers, body })
+        Some(CachedResponse { status: parts.status, headers: parts.headers, extensions: parts.extensions, body })
     }
 
     /// Returns the response to cache for retries, if any.
@@ -58,7 +60,7 @@ impl CachedResponse {
     }
 
     fn response(self) -> Response {
-        (self.status, self.headers, Body::from(self.body)).into_response()
+        (self.status, self.headers, self.extensions, Body::from(self.body)).into_response()
     }
 }
 

@@ -1,8 +1,9 @@
-//! Middleware for request ids and request timeouts.
+//! Middleware for request ids, security headers and request timeouts.
 
 use std::time::Duration;
 
 use axum::extract::Request;
+use axum::http::header::{CACHE_CONTROL, CONTENT_SECURITY_POLICY, REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS};
 use axum::http::{HeaderName, HeaderValue, StatusCode};
 use axum::middleware::Next;
 use axum::response::{IntoResponse as _, Response};
@@ -17,12 +18,29 @@ const MAX_REQUEST_ID_LEN: usize = 200;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Adds the client's request id to the response, or generates one.
-pub(crate) async fn add_request_id(request: Request, next: Next) -> Response {
+pub(crate) async fn add_request_id(mut request: Request, next: Next) -> Response {
     let sent = request.headers().get(REQUEST_ID).filter(|id| !id.is_empty() && id.len() <= MAX_REQUEST_ID_LEN).cloned();
     let id = sent.or_else(|| HeaderValue::from_str(&Uuid::random().to_string()).ok());
+    // The audit log reads it from the request.
+    request.headers_mut().extend(id.clone().map(|id| (REQUEST_ID, id)));
     let mut response = next.run(request).await;
     if let Some(id) = id {
         response.headers_mut().insert(REQUEST_ID, id);
+    }
+    response
+}
+
+/// Keeps browsers from storing, reinterpreting or framing a response, unless its handler chose a header itself.
+pub(crate) async fn add_security_headers(request: Request, next: Next) -> Response {
+    let mut response = next.run(request).await;
+    for (name, value) in [
+        (CACHE_CONTROL, "no-store"),
+        (CONTENT_SECURITY_POLICY, "default-src 'none'; frame-ancestors 'none'"),
+        // With `no-referrer`, browsers may send `Origin: null` even to the same origin.
+        (REFERRER_POLICY, "same-origin"),
+        (X_CONTENT_TYPE_OPTIONS, "nosniff"),
+    ] {
+        response.headers_mut().entry(name).or_insert(HeaderValue::from_static(value));
     }
     response
 }

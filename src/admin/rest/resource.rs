@@ -6,16 +6,15 @@ use std::fmt::Write as _;
 use axum::Json;
 use axum::body::Bytes;
 use axum::extract::rejection::JsonRejection;
-use axum::extract::{ConnectInfo, FromRequest, FromRequestParts, Request};
+use axum::extract::{FromRequest, FromRequestParts, Request};
 use axum::http::StatusCode;
-use axum::http::header::HOST;
 use axum::http::request::Parts;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use utoipa::ToSchema;
 
 use crate::Problem;
-use crate::http::listen::ConnectionInfo;
+use crate::http::public_url::Site;
 
 /// A resource: its kind and metadata, followed by its own fields.
 #[derive(Clone, Debug, Serialize, ToSchema)]
@@ -158,8 +157,7 @@ impl ResourcePath {
     }
 }
 
-/// The scheme and authority that the caller used, which prefix all links. Without a valid `Host` header, links are only
-/// paths.
+/// The daemon's URL as the caller sees it, which prefixes all links. Without a valid `Host` header, links are only paths.
 #[derive(Clone, Debug)]
 pub(crate) struct Base(String);
 
@@ -174,13 +172,7 @@ impl<S: Sync> FromRequestParts<S> for Base {
     type Rejection = Infallible;
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Base, Infallible> {
-        let host = parts.headers.get(HOST).and_then(|host| host.to_str().ok());
-        // The header is echoed into links, so accept only the characters of an authority.
-        let is_valid =
-            |h: &&str| h.len() <= 255 && h.bytes().all(|b| b.is_ascii_alphanumeric() || b"-._:[]".contains(&b));
-        let is_tls = parts.extensions.get::<ConnectInfo<ConnectionInfo>>().is_some_and(|info| info.0.is_tls);
-        let scheme = if is_tls { "https" } else { "http" };
-        Ok(Base(host.filter(is_valid).map(|host| format!("{scheme}://{host}")).unwrap_or_default()))
+        Ok(Base(Site::of(parts).url))
     }
 }
 

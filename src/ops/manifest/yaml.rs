@@ -103,23 +103,39 @@ fn too_many_bytes() -> String {
 }
 
 fn describe(error: &Error, max_nodes: usize) -> String {
-    let mut cause = error.without_snippet();
-    while let Error::AliasError { error, .. } = cause {
-        cause = error.without_snippet();
-    }
-    match cause {
+    match root_cause(error) {
         Error::Budget { breach: BudgetBreach::ScalarBytes { .. }, .. } => too_many_bytes(),
         Error::Budget { breach: BudgetBreach::Depth { .. }, .. } => {
             format!("the manifest exceeds the limit of {MAX_DEPTH} levels of nesting")
         }
         Error::Budget { breach: BudgetBreach::Documents { .. }, .. } => SEVERAL_DOCUMENTS.to_owned(),
-        Error::Unexpected { expected: "mapping start", location } => {
-            format!("line {}: expected `name: value` entries, or `{{}}` for none", location.line())
-        }
         Error::Budget { breach, .. } if !matches!(breach, BudgetBreach::SequenceUnbalanced) => {
             too_many_nodes(max_nodes)
         }
         Error::AliasReplayLimitExceeded { .. } => too_many_nodes(max_nodes),
+        _ => describe_content(error),
+    }
+}
+
+/// Formats an error in a YAML file that is not a manifest as one line.
+#[doc(hidden)]
+pub fn describe_yaml_error(text: &str, error: &Error) -> String {
+    pasted_text(text, error).unwrap_or_else(|| describe_content(error))
+}
+
+fn root_cause(error: &Error) -> &Error {
+    let mut cause = error.without_snippet();
+    while let Error::AliasError { error, .. } = cause {
+        cause = error.without_snippet();
+    }
+    cause
+}
+
+fn describe_content(error: &Error) -> String {
+    match root_cause(error) {
+        Error::Unexpected { expected: "mapping start", location } => {
+            format!("line {}: expected `name: value` entries, or `{{}}` for none", location.line())
+        }
         Error::DuplicateMappingKey { key: Some(key), location } => {
             format!("line {}: duplicate key `{key}`", location.line())
         }

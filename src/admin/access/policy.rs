@@ -1,0 +1,102 @@
+//! The authenticator of `logbus admin`, which combines the configured methods.
+
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep_until};
+
+use super::{Attempt, Authenticator, Credentials, Grant, Grants, Identity, KafkaLogin, Oidc, PasswordFile};
+use super::{SignInMethod, unauthorized};
+use crate::{ApiResult, Problem};
+use logbus_client::BoxFuture;
+
+/// The minimum time that a failed password check takes. It slows down guessing, and hides which method knows the user.
+const FAILURE_DELAY: Duration = Duration::from_millis(500);
+/// Maximum length of a user name or a password, in bytes.
+const MAX_LEN: usize = 1024;
+
+/// The authentication methods of a daemon, and the roles of its users.
+#[derive(Default)]
+pub struct AccessPolicy {
+    /// The roles.
+    pub grants: Grants,
+    /// Users with a password of the daemon's own. Their passwords are never sent to a cluster.
+    pub password_file: Option<PasswordFile>,
+    /// Users who sign in with their Kafka credentials.
+    pub kafka: Option<KafkaLogin>,
+    /// Users of an OpenID Connect provider.
+    pub oidc: Option<Oidc>,
+    /// Whether `/metrics` needs no credentials.
+    pub has_public_metrics: bool,
+}
+
+impl AccessPolicy {
+    async fn identify(&self, Attempt { credentials, path, .. }: Attempt<'_>) -> ApiResult<Identity> {
+        // Without any method, an Authorization header can only be meant for a proxy in front of the daemon.
+        match (credentials.filter(|_| !self.methods().is_empty()), &self.oidc) {
+            (None, _) => {
+                let for_metrics = (self.has_public_metrics && path == "/metrics").then_some(Grant::VIEWER);
+                let grant = self.grants.anonymous.or(for_metrics);
+                grant.map(|grant| grant.identity(None)).ok_or_else(|| self.not_accepted("authentication required"))
+            }
+            (Some(Credentials::Password { user, password }), _) if self.accepts_passwords() => {
+                let earliest_failure = Instant::now() + FAILURE_DELAY;
+                let checked = self.check_password(user, password).await;
+                if checked.is_err() {
+                    sleep_until(earliest_failure).await;
+                }
+                checked
+            }
+            (Some(Credentials::Token(token)), Some(oidc)) => oidc.check_bearer(token).await,
+            (Some(_), _) => Err(self.not_accepted("authentication failed")),
+        }
+    }
+
+    async fn check_password(&self, user: &str, password: &str) -> ApiResult<Identity> {
+        let wrong = || unauthorized("authentication failed: the user name or password is wrong");
+        // NUL separates the fields of SASL/PLAIN, and ends a password in other bcrypt implementations.
+        if [user, password].iter().any(|text| text.is_empty() || text.len() > MAX_LEN || text.contains('\0')) {
+            return Err(wrong());
+        }
+        if let Some(file) = &self.password_file
+            && (self.kafka.is_none() || file.has_user(user)?)
+        {
+            return if file.verify(user, password).await? { self.grants.identity(user, &[]) } else { Err(wrong()) };
+        }
+        let kafka = self.kafka.as_ref().ok_or_else(wrong)?;
+        let kafka_user = kafka.verify(user, password).await?.ok_or_else(wrong)?;
+        Ok(Identity { kafka_user: Some(kafka_user), ..self.grants.identity(user, &[])? })
+    }
+
+    /// Returns whether users can sign in with a password.
+    pub const fn accepts_passwords(&self) -> bool {
+        self.password_file.is_some() || self.kafka.is_some()
+    }
+
+    fn not_accepted(&self, what: &str) -> Problem {
+        let accepted = match (self.accepts_passwords(), self.oidc.is_some()) {
+            (true, true) => "a user name and password (HTTP Basic), or a Bearer token from the identity provider",
+            (true, false) => "a user name and password (HTTP Basic)",
+            (false, _) => "a Bearer token from the identity provider",
+        };
+        unauthorized(format!("{what}: sign in to the console, or send {accepted}"))
+    }
+}
+
+impl Authenticator for AccessPolicy {
+    fn authenticate<'a>(&'a self, attempt: Attempt<'a>) -> BoxFuture<'a, ApiResult<Identity>> {
+        Box::pin(self.identify(attempt))
+    }
+
+    fn requires_credentials(&self) -> bool {
+        self.grants.anonymous.is_none()
+    }
+
+    fn methods(&self) -> Vec<SignInMethod> {
+        let password = self.accepts_passwords().then_some(SignInMethod::Password);
+        password.into_iter().chain(self.oidc.as_ref().map(|_| SignInMethod::Oidc)).collect()
+    }
+
+    fn oidc(&self) -> Option<&Oidc> {
+        self.oidc.as_ref()
+    }
+}

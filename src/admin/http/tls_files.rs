@@ -1,0 +1,106 @@
+//! The certificate of `logbus admin`, from files that are reloaded when they change.
+
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use tokio_rustls::rustls::ServerConfig;
+
+use super::listen::TlsProvider;
+use crate::file_version::FileVersion;
+use logbus_client::text_file::{read_text, reason};
+use logbus_credentials::{ListenerTls, format_time};
+use logbus_model::{Properties, TimestampMs};
+
+/// The files with a private key and its certificate chain.
+pub enum KeySource {
+    /// PEM files. Both may be the same file.
+    Pem {
+        /// The certificate chain.
+        certificate: PathBuf,
+        /// The private key.
+        key: PathBuf,
+    },
+    /// A PKCS12 or JKS keystore.
+    Keystore(PathBuf),
+}
+
+/// A TLS config that follows its files.
+pub struct TlsFiles {
+    source: KeySource,
+    password: Option<String>,
+    loaded: Mutex<(Vec<FileVersion>, Arc<ServerConfig>)>,
+}
+
+impl TlsFiles {
+    /// Loads the key and the certificate. `password` opens the keystore or an encrypted key.
+    ///
+    /// # Errors
+    /// Returns a message that names the files and why they are unusable.
+    pub fn open(source: KeySource, password: Option<String>) -> Result<TlsFiles, String> {
+        let loaded = Mutex::new((source.versions(), source.load(password.as_deref())?));
+        Ok(TlsFiles { source, password, loaded })
+    }
+}
+
+impl KeySource {
+    fn versions(&self) -> Vec<FileVersion> {
+        match self {
+            KeySource::Pem { certificate, key } => vec![FileVersion::of(certificate), FileVersion::of(key)],
+            KeySource::Keystore(path) => vec![FileVersion::of(path)],
+        }
+    }
+
+    fn load(&self, password: Option<&str>) -> Result<Arc<ServerConfig>, String> {
+        let read = |path: &Path| read_text(path).map_err(|e| format!("cannot read {}: {}", path.display(), reason(&e)));
+        let mut properties = Properties::default();
+        let files = match self {
+            KeySource::Pem { certificate, key } => {
+                properties.set("ssl.keystore.key", &read(key)?);
+                if certificate != key {
+                    properties.set("ssl.keystore.certificate.chain", &read(certificate)?);
+                }
+                password.into_iter().for_each(|password| properties.set("ssl.key.password", password));
+                format!("{} with the key {}", certificate.display(), key.display())
+            }
+            KeySource::Keystore(path) => {
+                properties.set("ssl.keystore.location", &path.display().to_string());
+                password.into_iter().for_each(|password| properties.set("ssl.keystore.password", password));
+                format!("in {}", path.display())
+            }
+        };
+        let tls = ListenerTls::new(&properties).map_err(|error| {
+            // The loader names Kafka's configs, which the user did not write.
+            let cause = error.0.trim_start_matches("ssl.keystore.key: ").trim_start_matches("ssl.keystore.location: ");
+            format!("cannot use the TLS certificate {files}: {}", cause.replace("ssl.keystore.key", "the PEM data"))
+        })?;
+        if tls.certificate.not_after < TimestampMs::now().0 / 1000 {
+            tracing::warn!("the TLS certificate {files} expired at {}", format_time(tls.certificate.not_after));
+        }
+        Ok(tls.config)
+    }
+}
+
+impl TlsProvider for TlsFiles {
+    fn config(&self) -> Option<Arc<ServerConfig>> {
+        let mut loaded = self.loaded.lock();
+        let versions = self.source.versions();
+        if loaded.0 != versions {
+            loaded.0 = versions;
+            match self.source.load(self.password.as_deref()) {
+                Ok(config) => {
+                    loaded.1 = config;
+                    tracing::info!("reloaded the TLS certificate");
+                }
+                // This is expected between the writes of the certificate and of the key.
+                Err(error) => tracing::warn!("{error}; the previous certificate stays in use"),
+            }
+        }
+        Some(Arc::clone(&loaded.1))
+    }
+
+    fn handshake_failed(&self, peer: SocketAddr, why: &str) {
+        tracing::debug!(%peer, "{why}");
+    }
+}

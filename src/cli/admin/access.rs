@@ -1,0 +1,210 @@
+//! Builds the daemon's authenticator, and refuses to expose a daemon that has none.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::Listen;
+use super::config::{AccessSection, GrantSection, KafkaSection, OidcSection, RoleName};
+use crate::display::parse_duration;
+use crate::error::CliError;
+use logbus_admin::access::{
+    AccessPolicy, Authenticator, Grant, Grants, KafkaLogin, Oidc, OidcConfig, PasswordFile, Role,
+};
+use logbus_admin::{ClusterConfig, PublicUrl};
+
+/// The options for authentication and roles.
+#[derive(Debug, clap::Args)]
+pub(super) struct AccessArgs {
+    /// Authenticate users with this htpasswd file of bcrypt hashes, which is reloaded when it changes
+    #[arg(long, value_name = "FILE", help_heading = "Access")]
+    password_file: Option<PathBuf>,
+    /// Authenticate users with their own Kafka user name and password, so that ACLs also apply
+    #[arg(long, help_heading = "Access")]
+    kafka_login: bool,
+    /// Role of authenticated users that the config file does not list [default: viewer]
+    #[arg(long, value_name = "ROLE", help_heading = "Access")]
+    default_role: Option<RoleName>,
+    /// Let those users read records
+    #[arg(long, help_heading = "Access")]
+    default_read_records: bool,
+    /// Give this role to everyone who can reach the daemon, without authentication
+    #[arg(long, value_name = "ROLE", help_heading = "Access")]
+    anonymous_role: Option<RoleName>,
+    /// Let anonymous users read records
+    #[arg(long, requires = "anonymous_role", help_heading = "Access")]
+    anonymous_read_records: bool,
+    /// Serve /metrics without authentication
+    #[arg(long, help_heading = "Access")]
+    public_metrics: bool,
+}
+
+impl AccessArgs {
+    /// Returns the section of the config file with these options applied.
+    pub(super) fn apply_to(self, file: AccessSection) -> AccessSection {
+        let merge = |section: Option<GrantSection>, role: Option<RoleName>, read_records: bool| {
+            let is_set = section.is_some() || role.is_some() || read_records;
+            let section = section.unwrap_or_default();
+            let (role, read_records) = (role.unwrap_or(section.role), read_records || section.read_records);
+            is_set.then_some(GrantSection { role, read_records })
+        };
+        AccessSection {
+            password_file: self.password_file.or(file.password_file),
+            kafka: file.kafka.or(self.kafka_login.then(KafkaSection::default)),
+            default: merge(file.default, self.default_role, self.default_read_records),
+            anonymous: merge(file.anonymous, self.anonymous_role, self.anonymous_read_records),
+            public_metrics: self.public_metrics || file.public_metrics,
+            ..file
+        }
+    }
+}
+
+/// Who can reach the daemon, and how.
+pub(super) struct Exposure<'a> {
+    pub(super) listen: &'a Listen,
+    pub(super) has_tls: bool,
+    pub(super) public_url: &'a PublicUrl,
+}
+
+/// Returns the authenticator, or `None` for a daemon on loopback that gives everyone full access.
+pub(super) fn authenticator(
+    access: AccessSection,
+    clusters: &[ClusterConfig],
+    exposure: &Exposure<'_>,
+) -> Result<Option<Arc<dyn Authenticator>>, CliError> {
+    let grants = grants(&access)?;
+    let has_method = access.password_file.is_some() || access.kafka.is_some() || access.oidc.is_some();
+    check_combination(&access, &grants, has_method)?;
+    if !has_method && grants.anonymous.is_none() {
+        return exposure.check_open().map(|()| None);
+    }
+    let kafka = access.kafka.map(|kafka| KafkaLogin::new(clusters, kafka.mechanism.as_deref()));
+    let oidc = access.oidc.map(oidc_config).transpose()?.map(|config| Oidc::new(config, grants.clone()));
+    let password_file = access.password_file.as_deref().map(PasswordFile::open);
+    let policy = AccessPolicy {
+        password_file: password_file.transpose().map_err(CliError::failed)?,
+        kafka: kafka.transpose().map_err(CliError::usage)?,
+        oidc: oidc.transpose().map_err(CliError::usage)?,
+        has_public_metrics: access.public_metrics,
+        grants,
+    };
+    exposure.warn(&policy);
+    Ok(Some(Arc::new(policy)))
+}
+
+/// Rejects settings that would have no effect, or would undermine another.
+fn check_combination(access: &AccessSection, grants: &Grants, has_method: bool) -> Result<(), CliError> {
+    let has_roles = access.default.is_some() || !access.users.is_empty();
+    let forbids_anonymous = access.anonymous.is_some() && grants.anonymous.is_none();
+    if (has_roles || forbids_anonymous) && !has_method {
+        return Err(CliError::usage("roles are configured, but users have no way to authenticate")
+            .with_hint("add --password-file FILE or --kafka-login, or access.oidc in the config file"));
+    }
+    if !access.groups.is_empty() && access.oidc.is_none() {
+        return Err(CliError::usage("access.groups has no effect, because only an identity provider reports groups")
+            .with_hint("add access.oidc, or list the members in access.users"));
+    }
+    if access.kafka.is_some() && grants.anonymous.is_some() {
+        return Err(CliError::usage(
+            "anonymous access would bypass the ACLs of users who sign in with Kafka credentials",
+        )
+        .with_hint("remove the anonymous role; for Prometheus, use --public-metrics or --password-file"));
+    }
+    Ok(())
+}
+
+fn grants(access: &AccessSection) -> Result<Grants, CliError> {
+    let listed = |(name, section): (&String, &GrantSection)| match grant(*section) {
+        Some(grant) => Ok((name.clone(), grant)),
+        None => Err(CliError::usage(format!("the role of {name} is `none`, but an entry can only grant access"))
+            .with_hint("remove the entry, and set the role of access.default to none")),
+    };
+    Ok(Grants {
+        anonymous: access.anonymous.and_then(grant),
+        default: access.default.map_or(Some(Grant::VIEWER), grant),
+        users: access.users.iter().map(listed).collect::<Result<_, _>>()?,
+        groups: access.groups.iter().map(listed).collect::<Result<_, _>>()?,
+    })
+}
+
+fn grant(section: GrantSection) -> Option<Grant> {
+    let role = match section.role {
+        RoleName::None => return None,
+        RoleName::Viewer => Role::Viewer,
+        RoleName::Operator => Role::Operator,
+        RoleName::Admin => Role::Admin,
+    };
+    Some(Grant { role, can_read_records: section.read_records })
+}
+
+fn oidc_config(section: OidcSection) -> Result<OidcConfig, CliError> {
+    let audience = section.audience.unwrap_or_else(|| section.client_id.clone());
+    if [&section.client_id, &audience].iter().any(|text| text.trim().is_empty()) {
+        return Err(CliError::usage("access.oidc.client_id and access.oidc.audience must not be empty"));
+    }
+    Ok(OidcConfig {
+        issuer: section.issuer,
+        client_id: section.client_id,
+        client_secret: section.client_secret.map(|secret| secret.read("access.oidc.client_secret")).transpose()?,
+        scopes: section.scopes.unwrap_or_else(|| vec!["profile".to_owned(), "email".to_owned()]),
+        audience,
+        user_claim: section.user_claim,
+        groups_claim: section.groups_claim.unwrap_or_else(|| "groups".to_owned()),
+        ca_file: section.ca_file,
+    })
+}
+
+pub(super) fn session_lifetime(access: &AccessSection) -> Result<Option<Duration>, CliError> {
+    let parse = |text: &str| match parse_duration(text)? {
+        lifetime if lifetime < Duration::from_secs(1) => Err("it must be at least 1s".to_owned()),
+        lifetime => Ok(lifetime),
+    };
+    let lifetime = access.session_lifetime.as_deref().map(parse).transpose();
+    lifetime.map_err(|error| CliError::usage(format!("access.session_lifetime: {error}")))
+}
+
+impl Exposure<'_> {
+    /// Checks that a daemon without any access control may start.
+    fn check_open(&self) -> Result<(), CliError> {
+        let hint = "add --password-file FILE or --kafka-login, or access.oidc in the config file; to let everyone in, \
+                    add --anonymous-role viewer (docs/admin-access.md)";
+        if !self.listen.is_loopback() {
+            let address = &self.listen.text;
+            return Err(CliError::usage(format!(
+                "listening on {address} would give other machines full access without authentication"
+            ))
+            .with_hint(hint));
+        }
+        if let Some(origin) = self.public_url.origin() {
+            tracing::warn!(
+                "everyone who can reach {origin} has full access, unless the proxy authenticates them; {hint}"
+            );
+        }
+        Ok(())
+    }
+
+    fn warn(&self, policy: &AccessPolicy) {
+        let address = &self.listen.text;
+        let is_remote = !self.listen.is_loopback();
+        let is_exposed = match self.public_url.origin() {
+            Some(origin) => origin.starts_with("http:"),
+            None => is_remote && !self.has_tls,
+        };
+        let secrets =
+            if policy.accepts_passwords() { "passwords and session cookies" } else { "tokens and session cookies" };
+        if is_exposed && !policy.methods().is_empty() {
+            tracing::warn!(
+                "{secrets} cross the network unencrypted; add --tls-certificate and --tls-key, or an https:// \
+                 --external-url if a proxy terminates TLS"
+            );
+        } else if is_remote && !self.has_tls && !policy.methods().is_empty() {
+            tracing::warn!(
+                "{secrets} are unencrypted between the proxy and {address}; --tls-certificate encrypts them"
+            );
+        }
+        if let Some(grant) = policy.grants.anonymous.filter(|grant| is_remote && *grant != Grant::VIEWER) {
+            let records = if grant.can_read_records { " and can read records" } else { "" };
+            tracing::warn!("everyone who can reach {address} has the {} role{records}", grant.role);
+        }
+    }
+}

@@ -1,0 +1,185 @@
+//! The daemon's clusters, from the command line or the config file.
+
+use std::fs::DirBuilder;
+use std::os::unix::fs::DirBuilderExt as _;
+use std::path::PathBuf;
+
+use super::config::ClusterSection;
+use crate::connect::{Connect, DEFAULT_TIMEOUT, load_properties};
+use crate::error::CliError;
+use crate::note;
+use logbus_admin::metrics::ProbeConfig;
+use logbus_admin::{ClusterConfig, Polling};
+use logbus_client::{ClientConfig, Cluster, Properties};
+use logbus_connect::URL_CONFIG;
+use logbus_machine::profiles::{Profiles, is_secret};
+
+/// Maximum length of a cluster's name, which is part of a file name.
+const MAX_NAME_LEN: usize = 200;
+
+/// The options that select clusters.
+#[derive(Debug, clap::Args)]
+pub(super) struct ClusterArgs {
+    /// Bootstrap servers, separated by commas [env: LOGBUS_BOOTSTRAP_SERVER] [default: 127.0.0.1:9092]
+    #[arg(short = 'b', long = "bootstrap-server", value_name = "HOST:PORT,…", help_heading = "Cluster")]
+    bootstrap: Option<String>,
+    /// Connection profile to use; repeat it for several clusters [env: LOGBUS_PROFILE]
+    #[arg(short = 'C', long, value_name = "NAME", help_heading = "Cluster")]
+    profile: Vec<String>,
+    /// Client properties file, in Kafka's format
+    #[arg(long, value_name = "FILE", help_heading = "Cluster")]
+    command_config: Option<PathBuf>,
+    /// Name of the cluster in the console and in metrics [default: the profile, or the first bootstrap server]
+    #[arg(long, value_name = "NAME", help_heading = "Cluster")]
+    name: Option<String>,
+    /// URL of the cluster's Kafka Connect REST API
+    #[arg(long, value_name = "URL", help_heading = "Cluster")]
+    connect_url: Option<String>,
+    /// Measure produce-to-consume latency on every broker; this creates the topic logbus-probe
+    #[arg(long, help_heading = "Cluster")]
+    probe: bool,
+}
+
+impl ClusterArgs {
+    /// Returns the clusters of the config file, or else those of the options.
+    pub(super) fn resolve(self, sections: Vec<ClusterSection>) -> Result<Vec<ClusterConfig>, CliError> {
+        let mut clusters: Vec<ClusterConfig> = match (self.profile.as_slice(), self.option_for_one_cluster()) {
+            ([], None) if !sections.is_empty() => sections.into_iter().map(from_section).collect::<Result<_, _>>()?,
+            (_, option) if !sections.is_empty() => {
+                let option = option.unwrap_or("--profile");
+                return Err(CliError::usage(format!("{option} cannot be used with a config file that lists clusters"))
+                    .with_hint("add the cluster or its setting to the file"));
+            }
+            ([], _) => vec![self.cluster(None)?],
+            ([_, _, ..], Some(option)) => {
+                return Err(CliError::usage(format!("{option} cannot be used with several profiles"))
+                    .with_hint("put the setting into the profile, or list the clusters in a file for --config"));
+            }
+            (profiles, _) => profiles.iter().map(|name| self.cluster(Some(name))).collect::<Result<_, _>>()?,
+        };
+        check_names(&clusters)?;
+        for cluster in clusters.iter_mut().filter(|_| self.probe) {
+            cluster.probe.get_or_insert_default();
+        }
+        Ok(clusters)
+    }
+
+    /// Returns an option that was given, and that applies to only one cluster.
+    fn option_for_one_cluster(&self) -> Option<&'static str> {
+        let options = [
+            ("--bootstrap-server", self.bootstrap.is_some()),
+            ("--command-config", self.command_config.is_some()),
+            ("--name", self.name.is_some()),
+            ("--connect-url", self.connect_url.is_some()),
+        ];
+        options.into_iter().find(|(_, is_given)| *is_given).map(|(option, _)| option)
+    }
+
+    fn cluster(&self, profile: Option<&String>) -> Result<ClusterConfig, CliError> {
+        let connect = Connect::new(self.bootstrap.clone(), profile.cloned(), self.command_config.clone());
+        let (client, mut properties) = connect.settings()?;
+        self.connect_url.iter().for_each(|url| properties.set(URL_CONFIG, url));
+        let profile = connect.effective_profile()?;
+        let default_name = || url_safe(profile.as_ref().or(client.bootstrap.first()).map_or("", String::as_str));
+        let name = self.name.clone().unwrap_or_else(default_name);
+        // The console's users copy these options into shells with another environment and current profile.
+        let bootstrap = self.bootstrap.clone().or_else(|| profile.is_none().then(|| client.bootstrap.join(",")));
+        let options = Connect::new(bootstrap, profile, self.command_config.clone());
+        Ok(cluster_config(name, client, properties, &options))
+    }
+}
+
+/// Builds a cluster of the config file. The environment's profile and bootstrap servers do not apply to it, so that
+/// their credentials are never sent to another cluster.
+fn from_section(section: ClusterSection) -> Result<ClusterConfig, CliError> {
+    let subject = format!("cluster {}", section.name);
+    let build = || {
+        let mut properties = Properties::default();
+        for (key, value) in section.properties {
+            let text = if is_secret(&key) { value.read(&key)? } else { value.read_any(&key)? };
+            properties.set(key, text);
+        }
+        note::warn_about_properties(&subject, &properties);
+        if let Some(path) = &section.command_config {
+            properties = properties.over(&load_properties(path)?);
+        }
+        if let Some(name) = &section.profile {
+            properties = properties.over(&Profiles::of_user()?.load(name)?);
+        }
+        section.connect_url.iter().for_each(|url| properties.set(URL_CONFIG, url));
+        let properties = properties.resolved()?;
+        let listed = section.bootstrap_servers.map(|servers| servers.0.join(","));
+        let bootstrap = listed.as_deref().or(properties.get("bootstrap.servers")).ok_or_else(|| {
+            CliError::usage("no bootstrap servers are configured").with_hint("add `bootstrap_servers` or `profile`")
+        })?;
+        let mut client = ClientConfig::from_properties(Some(bootstrap), &properties)?;
+        client.set_timeout(DEFAULT_TIMEOUT);
+        let bootstrap = (listed.is_some() || section.profile.is_none()).then(|| bootstrap.to_owned());
+        let options = Connect::new(bootstrap, section.profile, section.command_config);
+        let probe = section.probe.then(ProbeConfig::default);
+        Ok(ClusterConfig { probe, ..cluster_config(section.name, client, properties, &options) })
+    };
+    build().map_err(|error: CliError| error.about(&subject))
+}
+
+fn cluster_config(name: String, client: ClientConfig, properties: Properties, options: &Connect) -> ClusterConfig {
+    ClusterConfig {
+        properties,
+        command_options: options.typed_options(),
+        polling: Polling::Continuous,
+        ..ClusterConfig::new(name, Cluster::new(client.impatient()))
+    }
+}
+
+fn is_name_char(c: char) -> bool {
+    c.is_ascii_alphanumeric() || "._-".contains(c)
+}
+
+/// Derives a name from an address: `[::1]:9092` becomes `1-9092`.
+fn url_safe(text: &str) -> String {
+    let words: Vec<&str> = text.split(|c| !is_name_char(c)).filter(|word| !word.is_empty()).collect();
+    words.join("-").chars().take(MAX_NAME_LEN).collect()
+}
+
+fn check_names(clusters: &[ClusterConfig]) -> Result<(), CliError> {
+    for (index, ClusterConfig { name, .. }) in clusters.iter().enumerate() {
+        if !name.chars().all(is_name_char) || name.chars().all(|c| c == '.') || name.len() > MAX_NAME_LEN {
+            return Err(CliError::usage(format!("the cluster name `{name}` is invalid"))
+                .with_hint(format!("use up to {MAX_NAME_LEN} letters, digits, `.`, `_` and `-`")));
+        }
+        if clusters[..index].iter().any(|earlier| earlier.name == *name) {
+            return Err(CliError::usage(format!("two clusters are named {name}")).with_hint("remove or rename one"));
+        }
+    }
+    Ok(())
+}
+
+/// Creates the data directory, and gives each cluster a history file in it. The default directory is optional, so that
+/// the daemon also starts on a read-only file system.
+pub(super) fn keep_history(clusters: &mut [ClusterConfig], chosen: Option<PathBuf>) -> Result<(), CliError> {
+    let create = |dir: PathBuf| match DirBuilder::new().recursive(true).mode(0o700).create(&dir) {
+        Ok(()) => Ok(dir),
+        Err(error) => Err((dir, error)),
+    };
+    let warn = |cause: &str| tracing::warn!("the history is lost at a restart, because {cause}; set --data-dir");
+    let dir = match (chosen, default_data_dir()) {
+        (Some(dir), _) => Some(create(dir).map_err(|(dir, error)| CliError::file("create", &dir, &error))?),
+        (None, Some(dir)) => {
+            create(dir).map_err(|(dir, error)| warn(&format!("{} cannot be created: {error}", dir.display()))).ok()
+        }
+        (None, None) => {
+            warn("neither XDG_STATE_HOME nor HOME is set");
+            None
+        }
+    };
+    for cluster in clusters {
+        cluster.history_file = dir.as_ref().map(|dir| dir.join(format!("{}.history", cluster.name)));
+    }
+    Ok(())
+}
+
+fn default_data_dir() -> Option<PathBuf> {
+    let absolute = |name: &str| std::env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
+    let state = absolute("XDG_STATE_HOME").or_else(|| Some(absolute("HOME")?.join(".local/state")))?;
+    Some(state.join("logbus/admin"))
+}
