@@ -8,6 +8,7 @@ pub mod certificates;
 mod checks;
 mod consumers;
 mod facts;
+mod lags;
 mod tombstones;
 
 use std::time::Duration;

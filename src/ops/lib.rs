@@ -5,6 +5,7 @@
 
 pub mod acls;
 pub mod authorization;
+pub mod batching;
 pub mod bench;
 pub mod brokers;
 pub mod browse;

@@ -1,9 +1,9 @@
 //! Caches the recent commits and rebalances of groups, because reading them means scanning the offsets topic.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
-use logbus_client::{At, Cluster};
+use logbus_client::Cluster;
 use logbus_ops::groups::{DescribedGroup, PartitionLag};
 use logbus_ops::lag::{self, Activity};
 
@@ -15,8 +15,15 @@ const IDLE_FACTOR: u32 = 100;
 #[derive(Debug, Default)]
 pub(super) struct ActivityCache {
     expires: Option<Instant>,
-    /// The evidence by group and partition, with the committed offset that it is about.
-    groups: HashMap<String, BTreeMap<At, (Option<i64>, Activity)>>,
+    /// The evidence by group, sorted by topic and partition.
+    groups: HashMap<String, Vec<TopicEvidence>>,
+}
+
+#[derive(Debug)]
+struct TopicEvidence {
+    topic: String,
+    /// Each partition's index, the committed offset that the evidence is about, and the evidence.
+    partitions: Vec<(i32, Option<i64>, Activity)>,
 }
 
 impl ActivityCache {
@@ -30,21 +37,30 @@ impl ActivityCache {
         self.groups.clear();
         for ((group, rows), activities) in groups.iter().zip(rows).zip(activities) {
             let entry = |row: &PartitionLag| {
-                let at = (row.topic.clone(), row.partition);
-                let activity = *activities.get(&at)?;
-                Some((at, (row.committed, activity)))
+                let activity = *activities.get(&(row.topic.clone(), row.partition))?;
+                // The group's state supplies the rest, so most entries need not be stored.
+                let is_evidence = activity != Activity::default().in_state_of(group);
+                is_evidence.then_some((row.partition, row.committed, activity))
             };
-            self.groups.insert(group.group.clone(), rows.iter().filter_map(entry).collect());
+            let of_topic = |rows: &[PartitionLag]| {
+                let mut partitions: Vec<_> = rows.iter().filter_map(entry).collect();
+                partitions.shrink_to_fit();
+                TopicEvidence { topic: rows[0].topic.clone(), partitions }
+            };
+            self.groups.insert(group.group.clone(), rows.chunk_by(|a, b| a.topic == b.topic).map(of_topic).collect());
         }
         self.expires = Some(Instant::now() + MIN_INTERVAL.max(started.elapsed() * IDLE_FACTOR));
     }
 
     /// Returns the evidence about a group on one partition.
     pub(super) fn get(&self, group: &DescribedGroup, row: &PartitionLag) -> Activity {
-        let cached = self.groups.get(&group.group).and_then(|all| all.get(&(row.topic.clone(), row.partition)));
+        let cached = self.groups.get(&group.group).and_then(|topics| {
+            let partitions = &topics[topics.binary_search_by(|of| of.topic.cmp(&row.topic)).ok()?].partitions;
+            Some(&partitions[partitions.binary_search_by_key(&row.partition, |(index, ..)| *index).ok()?])
+        });
         let activity = match cached {
-            Some((committed, activity)) if *committed == row.committed => *activity,
-            Some((_, activity)) => activity.after_commit(),
+            Some((_, committed, activity)) if *committed == row.committed => *activity,
+            Some((.., activity)) => activity.after_commit(),
             None => Activity::default(),
         };
         activity.in_state_of(group)

@@ -57,6 +57,7 @@ impl Growth {
             *self = Growth { id, ..Growth::default() };
         }
         let before = std::mem::take(&mut self.last);
+        self.last.reserve_exact(before.len());
         let mut is_complete = true;
         for (index, replica, value) in values {
             let Some(value) = value else {
@@ -346,6 +347,9 @@ impl GroupSeries {
             };
             self.partitions.push(&offset.topic, offset.partition, place);
         }
+        // Spare capacity adds up to megabytes with thousands of groups.
+        self.partitions.0.iter_mut().for_each(|(_, places)| places.shrink_to_fit());
+        self.partitions.0.shrink_to_fit();
         self.unbroken_since.get_or_insert(at);
         // The sum is incomplete if a partition is unavailable, so do not let the sparkline drop.
         if group.offsets.iter().any(|o| o.untold.is_some()) {

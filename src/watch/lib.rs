@@ -26,6 +26,7 @@ pub mod samples;
 pub mod snapshot;
 pub mod source;
 pub mod verdict;
+mod waiting;
 
 pub use document::Document;
 pub use snapshot::ClusterSnapshot;

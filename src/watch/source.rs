@@ -9,24 +9,27 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use super::activity::ActivityCache;
 use super::details::{self, DetailsRequest, DetailsResponse};
 use super::open_transactions;
 use super::parts::{Brokers, ByPartition, Disk, Gap, Groups, Node, Part, PartData, Sizes};
 use super::poller::Source;
 use super::samples::{BrokerStatus, GroupOffset, GroupSample, PartitionSample, Since, TopicSample, Waiting};
+use super::waiting::WaitingPoller;
 use logbus_client::{ClientConfig, Cluster, Isolation, Metadata, OffsetAt, Topics};
-use logbus_model::{SortRows as _, TimestampMs};
+use logbus_model::SortRows as _;
+use logbus_ops::batching::{PARTITIONS_PER_GROUP, batches};
 use logbus_ops::cluster::{self, Side};
 use logbus_ops::configs::{self, Resource};
 use logbus_ops::evidence::{Evidence, Missing};
 use logbus_ops::groups::{self, DescribedGroup, PartitionLag};
 use logbus_ops::in_sync::{self, AddingReplicas};
 use logbus_ops::reassign::progress;
-use logbus_ops::{Result, lag, log_dirs, quorum};
+use logbus_ops::{Result, log_dirs, quorum};
 
 /// Refresh interval of `min.insync.replicas`, which rarely changes.
 const MIN_ISR_REFRESH: Duration = Duration::from_secs(60);
+/// Maximum number of topics per DescribeConfigs request. The configs of a topic take about 10 kB of memory.
+const TOPICS_PER_CONFIG_REQUEST: usize = 250;
 /// Timeout for listing reassignments. The request hangs if there is no controller.
 const REASSIGNMENTS_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -66,12 +69,31 @@ impl<T> Shared<T> {
     }
 }
 
+/// The part of the metadata that other parts need. It takes a twentieth of the memory.
+#[derive(Default)]
+struct Leaders {
+    brokers: Vec<i32>,
+    /// Each topic's name, and the index and leader of its partitions.
+    topics: Vec<(String, Vec<(i32, i32)>)>,
+}
+
+impl Leaders {
+    fn of(metadata: &Metadata) -> Leaders {
+        let topic =
+            |t: &logbus_client::Topic| (t.name.clone(), t.partitions.iter().map(|p| (p.index, p.leader)).collect());
+        Leaders {
+            brokers: metadata.brokers.keys().copied().collect(),
+            topics: metadata.topics.values().map(topic).collect(),
+        }
+    }
+}
+
 /// A [`Source`] that polls a live cluster.
 pub struct ClusterSource {
     cluster: Cluster,
-    metadata: Shared<Metadata>,
+    metadata: Shared<Leaders>,
     groups: Shared<(Vec<DescribedGroup>, Vec<Vec<PartitionLag>>)>,
-    activity: tokio::sync::Mutex<ActivityCache>,
+    waiting: tokio::sync::Mutex<WaitingPoller>,
     unreachable_nodes: Mutex<UnreachableNodes>,
     adding_replicas: Mutex<AddingReplicas>,
     min_isr: Mutex<MinIsrCache>,
@@ -100,7 +122,7 @@ impl ClusterSource {
             cluster: Cluster::new(ClientConfig { patience: timeout, ..config }),
             metadata: Shared::default(),
             groups: Shared::default(),
-            activity: tokio::sync::Mutex::default(),
+            waiting: tokio::sync::Mutex::default(),
             unreachable_nodes: Mutex::default(),
             adding_replicas: Mutex::default(),
             min_isr: Mutex::default(),
@@ -161,7 +183,7 @@ impl ClusterSource {
     }
 
     async fn partitions(&self) -> Result<Vec<TopicSample>> {
-        let metadata = Arc::new(self.cluster.metadata(Topics::All).await?);
+        let metadata = self.cluster.metadata(Topics::All).await?;
         if !self.unreachable_nodes.lock().controller
             && let Ok(made) =
                 tokio::time::timeout(REASSIGNMENTS_TIMEOUT, in_sync::adding_replicas(&self.cluster, &metadata)).await
@@ -172,24 +194,25 @@ impl ClusterSource {
         let made_of = |name: &str, index| {
             if made.is_empty() { None } else { made.get(&(name.to_owned(), index)).cloned() }.unwrap_or_default()
         };
-        let partition = |name: &str, p: &logbus_client::Partition| PartitionSample {
+        let partition = |name: &str, p: logbus_client::Partition| PartitionSample {
             index: p.index,
             leader: (p.leader >= 0).then_some(p.leader),
             leader_epoch: p.leader_epoch,
-            replicas: p.replicas.clone(),
-            isr: p.isr.clone(),
+            replicas: p.replicas,
+            isr: p.isr,
             made: made_of(name, p.index),
             ..PartitionSample::default()
         };
-        let topic = |t: &logbus_client::Topic| TopicSample {
-            name: t.name.clone(),
+        let topic = |t: logbus_client::Topic| TopicSample {
             id: t.id,
             internal: t.internal,
             min_isr: None,
-            partitions: t.partitions.iter().map(|p| partition(&t.name, p)).collect(),
+            partitions: t.partitions.into_iter().map(|p| partition(&t.name, p)).collect(),
+            name: t.name,
         };
-        let topics = metadata.topics.values().map(topic).collect();
-        self.metadata.set(metadata);
+        let leaders = Leaders::of(&metadata);
+        let topics = metadata.topics.into_values().map(topic).collect();
+        self.metadata.set(Arc::new(leaders));
         Ok(topics)
     }
 
@@ -197,13 +220,15 @@ impl ClusterSource {
     async fn offsets(&self, at: OffsetAt) -> Result<ByPartition<i64>> {
         let metadata = self.metadata.get().await.unwrap_or_default();
         let away = self.unreachable_nodes.lock().clone();
-        let all = metadata.topics.values().flat_map(|t| t.partitions.iter().map(|p| (&t.name, p)));
-        let led = all.filter(|(_, p)| p.leader >= 0 && !away.silent.contains(&p.leader));
-        let wanted: Vec<_> = led.map(|(topic, p)| ((topic.clone(), p.index), at)).collect();
         let mut by_topic = ByPartition::new();
-        for ((topic, partition), found) in self.cluster.list_offsets(wanted, Isolation::ReadUncommitted).await? {
-            if let Some(found) = found.ok().filter(|found| found.offset >= 0) {
-                by_topic.entry(topic).or_default().insert(partition, found.offset);
+        for batch in batches(&metadata.topics, metadata.topics.iter().map(|(_, partitions)| partitions.len()).sum()) {
+            let all = batch.iter().flat_map(|(topic, partitions)| partitions.iter().map(move |p| (topic, p)));
+            let led = all.filter(|(_, (_, leader))| *leader >= 0 && !away.silent.contains(leader));
+            let wanted: Vec<_> = led.map(|(topic, (index, _))| ((topic.clone(), *index), at)).collect();
+            for ((topic, partition), found) in self.cluster.list_offsets(wanted, Isolation::ReadUncommitted).await? {
+                if let Some(found) = found.ok().filter(|found| found.offset >= 0) {
+                    by_topic.entry(topic).or_default().insert(partition, found.offset);
+                }
             }
         }
         Ok(by_topic)
@@ -218,7 +243,8 @@ impl ClusterSource {
             text: format!("groups of broker {id}: {}", why.text()),
         };
         // Connect workers and schema registries also form groups, but consume nothing.
-        let is_reader = |g: &groups::ListedGroup| matches!(g.protocol_type.as_str(), "consumer" | "");
+        let is_reader =
+            |g: &groups::ListedGroup| matches!(g.protocol_type.as_str(), "consumer" | "share" | "streams" | "");
         let readers: Vec<_> = listed.into_iter().filter(is_reader).collect();
         let coordinators: HashMap<&str, i32> = readers.iter().map(|g| (g.group.as_str(), g.coordinator)).collect();
         let name_only = |id: String, why: String| GroupSample {
@@ -235,14 +261,18 @@ impl ClusterSource {
             }
         }
         let mut positions = (Vec::new(), Vec::new());
-        for (group, result) in described.iter().zip(groups::offsets_of(&self.cluster, &described).await?) {
+        let mut results = Vec::with_capacity(described.len());
+        for batch in batches(&described, described.len() * PARTITIONS_PER_GROUP) {
+            results.extend(groups::offsets_of(&self.cluster, batch).await?);
+        }
+        for (group, result) in described.into_iter().zip(results) {
             match result {
                 Ok(rows) => {
-                    samples.push(sample(group, &rows));
-                    positions.0.push(group.clone());
+                    samples.push(sample(&group, &rows));
+                    positions.0.push(group);
                     positions.1.push(rows);
                 }
-                Err(why) => samples.push(name_only(group.group.clone(), why.to_string())),
+                Err(why) => samples.push(name_only(group.group, why.to_string())),
             }
         }
         samples.sort_rows_by(|a, b| a.id.cmp(&b.id));
@@ -253,43 +283,14 @@ impl ClusterSource {
     async fn waiting(&self) -> HashMap<String, ByPartition<Waiting>> {
         let known = self.groups.get().await.unwrap_or_default();
         let (groups, rows) = &*known;
-        let polled = TimestampMs::now().0;
-        let mut activities = self.activity.lock().await;
-        let (unread, held, ()) = tokio::join!(
-            lag::first_unread(&self.cluster, rows),
-            lag::held_back(&self.cluster, rows.iter().flatten()),
-            activities.refresh(&self.cluster, groups, rows),
-        );
-        let mut by_group = HashMap::with_capacity(groups.len());
-        for ((group, rows), unread) in groups.iter().zip(rows).zip(unread) {
-            let mut of_group = ByPartition::new();
-            for row in rows {
-                let at = (row.topic.clone(), row.partition);
-                let unread = unread.get(&at);
-                let next = unread.and_then(|unread| unread.next);
-                // If there is lag but no record timestamp, the age is unknown.
-                if next.is_some() || row.lag == Some(0) {
-                    let resumes_at = row.committed.map(|committed| unread.map_or(committed, |unread| unread.offset));
-                    let waiting = Waiting {
-                        committed: row.committed.unwrap_or(-1),
-                        written: next.and_then(lag::Next::written),
-                        looked: polled,
-                        held_by: held.get(&at).and_then(|held| held.keeps(resumes_at)),
-                        activity: Some(activities.get(group, row)),
-                    };
-                    of_group.entry(row.topic.clone()).or_insert_with(HashMap::new).insert(row.partition, waiting);
-                }
-            }
-            by_group.insert(group.group.clone(), of_group);
-        }
-        by_group
+        self.waiting.lock().await.poll(&self.cluster, groups, rows).await
     }
 
     async fn sizes(&self) -> Result<Sizes> {
         let metadata = self.metadata.get().await.unwrap_or_default();
         let away = self.unreachable_nodes.lock().clone();
         let mut tasks = JoinSet::new();
-        for id in metadata.brokers.keys().copied().filter(|id| !away.silent.contains(id)) {
+        for id in metadata.brokers.iter().copied().filter(|id| !away.silent.contains(id)) {
             let cluster = self.cluster.clone();
             tasks.spawn(async move { log_dirs::describe(&cluster, &[id]).await });
         }
@@ -317,20 +318,23 @@ impl ClusterSource {
             }
             metadata
                 .topics
-                .keys()
+                .iter()
+                .map(|(name, _)| name)
                 .filter(|name| !settings.known.contains_key(*name))
                 .map(|name| Resource::topic(name))
                 .collect()
         };
-        let described =
-            if wanted.is_empty() { Ok(Vec::new()) } else { configs::describe(&self.cluster, &wanted, false).await };
-        let mut settings = self.min_isr.lock();
-        // Without permission to read configs, only this value is missing, so the poll does not fail.
-        for described in described.unwrap_or_default() {
-            let entries = described.result.unwrap_or_default();
-            let value = entries.into_iter().find(|e| e.name == "min.insync.replicas").and_then(|e| e.value);
-            settings.known.insert(described.resource.name, value.and_then(|v| v.parse().ok()).unwrap_or(0));
+        for batch in wanted.chunks(TOPICS_PER_CONFIG_REQUEST) {
+            // Without permission to read configs, only this value is missing, so the poll does not fail.
+            let Ok(described) = configs::describe(&self.cluster, batch, false).await else { break };
+            for described in described {
+                let entries = described.result.unwrap_or_default();
+                let value = entries.into_iter().find(|e| e.name == "min.insync.replicas").and_then(|e| e.value);
+                let min_isr = value.and_then(|v| v.parse().ok()).unwrap_or(0);
+                self.min_isr.lock().known.insert(described.resource.name, min_isr);
+            }
         }
+        let settings = self.min_isr.lock();
         settings.known.iter().filter(|(_, min)| **min > 0).map(|(name, min)| (name.clone(), *min)).collect()
     }
 }

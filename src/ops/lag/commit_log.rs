@@ -21,6 +21,8 @@ const WINDOW_MS: i64 = 3_600_000;
 /// Limits on the number of records that are read, in total and per partition. A record has about 100 bytes.
 const MAX_RECORDS: i64 = 200_000;
 const MAX_RECORDS_PER_PARTITION: i64 = 50_000;
+/// Limit on a fetch response, so that the records are never all in memory at once.
+const FETCH_BYTES: i32 = 4 << 20;
 const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Record types, which are the first two bytes of a key.
@@ -71,6 +73,7 @@ async fn read_into(cluster: &Cluster, groups: &[&str], complete: &mut HashMap<St
     let config = ConsumerConfig {
         isolation: Isolation::ReadUncommitted,
         reset: None,
+        max_bytes: FETCH_BYTES,
         max_wait: Duration::from_millis(50),
         ..ConsumerConfig::default()
     };

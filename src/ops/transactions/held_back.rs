@@ -6,6 +6,7 @@ use serde::Serialize;
 
 use super::owners::{MAX_TIMEOUT_MS, Owner, owners};
 use super::{Described, Producer, describe_producers};
+use crate::batching::batches;
 use crate::{Refusal, Result};
 use logbus_client::{At, Cluster, Isolation, OffsetAt};
 use logbus_model::ErrorCode;
@@ -55,18 +56,20 @@ pub struct HeldBackReport {
 
 /// Finds the transaction that blocks `read_committed` consumers in each of `partitions`.
 pub async fn held_back(cluster: &Cluster, partitions: &[At]) -> Result<HeldBackReport> {
-    let latest = || partitions.iter().map(|at| (at.clone(), OffsetAt::Latest)).collect::<Vec<_>>();
-    // Keep this order, so that records appended between the two requests do not look blocked.
-    let ends = cluster.list_offsets(latest(), Isolation::ReadUncommitted).await?;
-    let mut stable = cluster.list_offsets(latest(), Isolation::ReadCommitted).await?;
     let mut report = HeldBackReport::default();
     let mut held = BTreeMap::new();
-    for (at, end) in ends {
-        let stable = stable.remove(&at).unwrap_or(Err(ErrorCode::UnknownServerError));
-        match end.and_then(|end| Ok((stable?.offset, end.offset))) {
-            Ok((stable, end)) if stable < end => drop(held.insert(at, (stable, end))),
-            Ok(_) => {}
-            Err(code) => report.untold.push((at, Refusal { code, message: None })),
+    for batch in batches(partitions, partitions.len()) {
+        let latest = || batch.iter().map(|at| (at.clone(), OffsetAt::Latest)).collect::<Vec<_>>();
+        // Keep this order, so that records appended between the two requests do not look blocked.
+        let ends = cluster.list_offsets(latest(), Isolation::ReadUncommitted).await?;
+        let mut stable = cluster.list_offsets(latest(), Isolation::ReadCommitted).await?;
+        for (at, end) in ends {
+            let stable = stable.remove(&at).unwrap_or(Err(ErrorCode::UnknownServerError));
+            match end.and_then(|end| Ok((stable?.offset, end.offset))) {
+                Ok((stable, end)) if stable < end => drop(held.insert(at, (stable, end))),
+                Ok(_) => {}
+                Err(code) => report.untold.push((at, Refusal { code, message: None })),
+            }
         }
     }
     if held.is_empty() {
