@@ -81,15 +81,16 @@ def string(text: str) -> bytes:
     return struct.pack(">h", len(text)) + text.encode()
 
 
-def commit(sock: object, group: str, topic: str) -> bool:
-    """Has a group stand at the beginning of some partitions; whether it is taken."""
-    partitions = b"".join(struct.pack(">iqh", index, 0, -1) for index in range(WIDE))
+def commit(sock: object, group: str, topic: str, offset: int = 0) -> bool:
+    """Commits an offset for all partitions of a topic. Returns whether the commit succeeded."""
+    partitions = b"".join(struct.pack(">iqh", index, offset, -1) for index in range(WIDE))
     body = string(group) + struct.pack(">i", -1) + string("") + struct.pack(">qi", -1, 1)
     answer = wire.exchange(sock, OFFSET_COMMIT, 2, body + string(topic) + struct.pack(">i", WIDE) + partitions)
     return answer.endswith(struct.pack(">h", 0))
 
 
-def fill(node: Node, partitions: int, groups: int) -> None:
+def fill(node: Node, partitions: int, groups: int) -> list[str]:
+    """Creates the topics and the groups, and returns the names of the topics."""
     for at in range(0, partitions, AT_ONCE):
         count = min(AT_ONCE, partitions - at)
         held = [
@@ -115,6 +116,7 @@ def fill(node: Node, partitions: int, groups: int) -> None:
             if not commit(sock, f"group-{number}", wide[number % len(wide)]):
                 raise RuntimeError(f"the offsets of group-{number} were refused")
     say(f"{groups} groups")
+    return wide
 
 
 def share(pid: int, seconds: float) -> float:
