@@ -1,4 +1,5 @@
 # Alert rules for a logbus cluster. Thresholds match the defaults of `logbus health`.
+# `logbus admin` reports some of the same metrics, so its job is excluded; admin-alerts.yml has its rules.
 # The `next` annotation is the first command to run.
 groups:
   - name: logbus
@@ -11,7 +12,7 @@ groups:
           summary: "Broker {{ $labels.instance }} is down or cannot be scraped"
           next: logbus health
       - alert: OfflinePartitions
-        expr: max(kafka_controller_kafkacontroller_offlinepartitionscount) > 0
+        expr: max(kafka_controller_kafkacontroller_offlinepartitionscount{job!="logbus-admin"}) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -19,34 +20,34 @@ groups:
           next: logbus isr
       - alert: NoActiveController
         # Remove this rule if you run controller-only nodes: they have no admin daemon to scrape.
-        expr: sum(kafka_controller_kafkacontroller_activecontrollercount) != 1
+        expr: sum(kafka_controller_kafkacontroller_activecontrollercount{job!="logbus-admin"}) != 1
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "The cluster has {{ $value }} active controllers instead of 1"
           next: logbus quorum describe
       - alert: UnderMinIsr
-        expr: sum(kafka_server_replicamanager_underminisrpartitioncount) > 0
+        expr: sum(kafka_server_replicamanager_underminisrpartitioncount{job!="logbus-admin"}) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "Partitions below min.insync.replicas, which reject acks=all writes: {{ $value }}"
           next: logbus isr
       - alert: UnderReplicated
-        expr: sum(kafka_server_replicamanager_underreplicatedpartitions) > 0
+        expr: sum(kafka_server_replicamanager_underreplicatedpartitions{job!="logbus-admin"}) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "Under-replicated partitions: {{ $value }}"
           next: logbus isr
       - alert: LogDirectoryFailed
-        expr: kafka_log_logmanager_offlinelogdirectorycount > 0
+        expr: kafka_log_logmanager_offlinelogdirectorycount{job!="logbus-admin"} > 0
         labels: {severity: critical}
         annotations:
           summary: "A log directory on {{ $labels.instance }} is offline"
           next: logbus brokers log-dirs
       - alert: DiskFills
-        expr: 1 - logbus_log_dir_free_bytes / logbus_log_dir_size_bytes > 0.85
+        expr: 1 - logbus_log_dir_free_bytes{job!="logbus-admin"} / logbus_log_dir_size_bytes{job!="logbus-admin"} > 0.85
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -62,17 +63,17 @@ groups:
       - alert: ConsumerLag
         # A lag that cannot be measured has no series. The second part keeps the alert firing during such an outage.
         expr: >-
-          max by (group, topic) (logbus_group_lag_records) > 100000
-          or (max by (group, topic) (last_over_time(logbus_group_lag_records[6h])) > 100000
-          unless on (group, topic) logbus_group_lag_records)
-          and on () (logbus_group_lag_unknown > 0 or up{job="logbus"} == 0)
+          max by (group, topic) (logbus_group_lag_records{job!="logbus-admin"}) > 100000
+          or (max by (group, topic) (last_over_time(logbus_group_lag_records{job!="logbus-admin"}[6h])) > 100000
+          unless on (group, topic) logbus_group_lag_records{job!="logbus-admin"})
+          and on () (logbus_group_lag_unknown{job!="logbus-admin"} > 0 or up{job="logbus"} == 0)
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "Group {{ $labels.group }} lags by {{ $value | humanize }} records on topic {{ $labels.topic }}"
           next: logbus lag
       - alert: LagUnknown
-        expr: logbus_group_lag_unknown > 0
+        expr: logbus_group_lag_unknown{job!="logbus-admin"} > 0
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -19,6 +19,7 @@ use self::caller::{CachedData, Callers};
 use crate::history::recorder::Recorder;
 use crate::metrics::ProbeConfig;
 use crate::metrics::group_lag::LagCache;
+use crate::metrics::probe::Probe;
 use crate::{ApiResult, Daemon, Problem};
 use logbus_client::{Cluster, Guard, Properties};
 use logbus_connect::{ConnectClient, ConnectError};
@@ -90,6 +91,7 @@ pub(crate) struct ManagedCluster {
     pub(crate) recorder: Arc<Recorder>,
     /// The lag of the groups that the local broker coordinates.
     pub(crate) node_lag: LagCache,
+    pub(crate) probe: Probe,
 }
 
 impl ManagedCluster {
@@ -97,19 +99,28 @@ impl ManagedCluster {
         let connect = config.connect_client().map_err(|error| error.to_string()).transpose();
         let own = Arc::new(CachedData::new(config.client.clone(), connect));
         let recorder = Recorder::new(Arc::clone(&own.monitor), config.history_file.clone());
-        Arc::new(ManagedCluster { config, own, recorder, callers: Callers::default(), node_lag: LagCache::default() })
+        Arc::new(ManagedCluster {
+            config,
+            own,
+            recorder,
+            callers: Callers::default(),
+            node_lag: LagCache::default(),
+            probe: Probe::default(),
+        })
     }
 
     /// Starts the background work.
     pub(crate) fn start(self: &Arc<Self>) {
         self.own.monitor.start(self.config.polling);
         self.recorder.start();
+        self.probe.start(&self.config);
     }
 
     /// Stops the background work, ends all event streams and saves the history.
     pub(crate) async fn stop(&self) {
         self.own.monitor.stop();
         self.callers.stop();
+        self.probe.stop();
         self.recorder.finish().await;
     }
 

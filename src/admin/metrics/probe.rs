@@ -1,6 +1,31 @@
 //! Measures the time from producing a record to consuming it, for each broker.
+//!
+//! `topic` keeps a partition on every broker, and `round_trip` sends one record through one of them. The probe has its
+//! own thread and connections, so that its latencies do not include the daemon's work on large responses.
 
+mod round_trip;
+mod topic;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::sync::{Notify, oneshot};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
+
+use self::topic::{ProbeTopic, Route};
+use crate::ClusterConfig;
+use logbus_client::Cluster;
+use logbus_model::Uuid;
+use logbus_model::durations::Durations;
+
+/// The time between two checks of the topic and its leaders.
+const REFRESH_INTERVAL: Duration = Duration::from_secs(5);
+/// The same after an error, which often means that a leader has moved.
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
+const MIN_RECORD_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The configuration of the latency probe.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -14,5 +39,186 @@ pub struct ProbeConfig {
 impl Default for ProbeConfig {
     fn default() -> ProbeConfig {
         ProbeConfig { topic: "logbus-probe".to_owned(), interval: Duration::from_secs(1) }
+    }
+}
+
+/// The probe of one cluster. It does nothing unless the cluster's configuration enables it.
+#[derive(Default)]
+pub(crate) struct Probe {
+    /// The state, which exists once the probe has been started.
+    state: Arc<Mutex<Option<State>>>,
+    /// Ends the probe's thread when it is dropped.
+    running: Mutex<Option<oneshot::Sender<()>>>,
+}
+
+/// The results of a probe.
+#[derive(Default)]
+pub(super) struct State {
+    /// The partition through which each broker is probed.
+    pub(super) targets: BTreeMap<i32, Route>,
+    pub(super) counts: BTreeMap<Target, Counts>,
+    /// The reason why the topic could not be checked, created or extended.
+    pub(super) topic_error: Option<String>,
+    /// The reason why the last record to a broker failed or was lost.
+    pub(super) broker_errors: BTreeMap<i32, String>,
+}
+
+/// A partition, and the broker that a record for it was sent to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Target {
+    pub(super) broker: i32,
+    pub(super) partition: i32,
+}
+
+/// The records for one target.
+#[derive(Default)]
+pub(super) struct Counts {
+    pub(super) sent: u64,
+    pub(super) in_flight: u64,
+    pub(super) failed: u64,
+    pub(super) consumed: u64,
+    pub(super) lost: u64,
+    pub(super) produce: Durations,
+    pub(super) end_to_end: Durations,
+}
+
+impl Probe {
+    pub(crate) fn start(&self, cluster: &ClusterConfig) {
+        let Some(config) = cluster.probe.clone() else { return };
+        let worker = Arc::new(Worker {
+            name: cluster.name.clone(),
+            client: Cluster::new(cluster.client.config().clone()),
+            config,
+            state: Arc::clone(&self.state),
+            failed: Notify::new(),
+        });
+        worker.update(|_| ());
+        let (running, stopped) = oneshot::channel();
+        *self.running.lock() = Some(running);
+        let on_thread = Arc::clone(&worker);
+        let report = |worker: &Worker, error| worker.set_topic_error(Some(format!("cannot start the probe: {error}")));
+        let spawned = std::thread::Builder::new().name("probe".to_owned()).spawn(move || {
+            match tokio::runtime::Builder::new_current_thread().enable_all().build() {
+                Ok(runtime) => {
+                    runtime.spawn(on_thread.run());
+                    let _ = runtime.block_on(stopped);
+                }
+                Err(error) => report(&on_thread, error),
+            }
+        });
+        if let Err(error) = spawned {
+            report(&worker, error);
+        }
+    }
+
+    pub(crate) fn stop(&self) {
+        self.running.lock().take();
+    }
+
+    /// Calls `read` if the probe is enabled.
+    pub(super) fn read(&self, read: impl FnOnce(&State)) {
+        if let Some(state) = &*self.state.lock() {
+            read(state);
+        }
+    }
+}
+
+struct Worker {
+    name: String,
+    client: Cluster,
+    config: ProbeConfig,
+    state: Arc<Mutex<Option<State>>>,
+    /// Notified when a record fails.
+    failed: Notify,
+}
+
+impl Worker {
+    fn update<T>(&self, update: impl FnOnce(&mut State) -> T) -> T {
+        update(self.state.lock().get_or_insert_default())
+    }
+
+    fn count(&self, target: Target, update: impl FnOnce(&mut Counts)) {
+        self.update(|state| update(state.counts.entry(target).or_default()));
+    }
+
+    /// Keeps the topic and the targets up to date, and one task running for each broker.
+    async fn run(self: Arc<Self>) {
+        let mut topic = ProbeTopic::new(self.config.topic.clone());
+        let (mut tasks, mut started) = (JoinSet::new(), BTreeSet::new());
+        loop {
+            let result = topic.refresh(&self.client).await;
+            let is_settled = result != Ok(topic::Refresh::Changed);
+            self.set_topic_error(result.err());
+            self.update(|state| {
+                state.targets.clone_from(topic.routes());
+                state.broker_errors.retain(|broker, _| topic.routes().contains_key(broker));
+            });
+            for &broker in topic.routes().keys().filter(|broker| started.insert(**broker)) {
+                tasks.spawn(Arc::clone(&self).probe_broker(broker));
+            }
+            sleep(RETRY_INTERVAL).await;
+            if is_settled {
+                let _ = timeout(REFRESH_INTERVAL - RETRY_INTERVAL, self.failed.notified()).await;
+            }
+        }
+    }
+
+    async fn probe_broker(self: Arc<Self>, broker: i32) {
+        let mut ticks = interval(self.config.interval.max(MIN_RECORD_INTERVAL));
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            ticks.tick().await;
+            let Some(route) = self.update(|state| state.targets.get(&broker).copied()) else { continue };
+            let error = self.send_record(Target { broker, partition: route.partition }, route.is_led).await.err();
+            if error.is_some() {
+                self.failed.notify_one();
+            }
+            let before = self.update(|state| match error.clone() {
+                Some(error) => state.broker_errors.insert(broker, error),
+                None => state.broker_errors.remove(&broker),
+            });
+            self.log_change(&format!("the probe of broker {broker}"), before, error);
+        }
+    }
+
+    async fn send_record(&self, target: Target, is_led: bool) -> Result<(), String> {
+        let (topic, value) = (&self.config.topic, Uuid::random().to_string());
+        self.count(target, |counts| counts.in_flight += 1);
+        let produced = if is_led {
+            round_trip::produce(&self.client, topic, target, &value).await
+        } else {
+            Err(format!("{topic}-{} has no leader", target.partition))
+        };
+        self.count(target, |counts| {
+            (counts.in_flight, counts.sent) = (counts.in_flight - 1, counts.sent + 1);
+            match &produced {
+                Ok((sent, _)) => counts.produce.add(sent.elapsed()),
+                Err(_) => counts.failed += 1,
+            }
+        });
+        let (sent, offset): (Instant, i64) = produced?;
+        let consumed = round_trip::consume(&self.client, topic, target, offset, &value).await;
+        self.count(target, |counts| match consumed {
+            Ok(()) => {
+                counts.consumed += 1;
+                counts.end_to_end.add(sent.elapsed());
+            }
+            Err(_) => counts.lost += 1,
+        });
+        consumed
+    }
+
+    fn set_topic_error(&self, error: Option<String>) {
+        let before = self.update(|state| std::mem::replace(&mut state.topic_error, error.clone()));
+        self.log_change("the probe", before, error);
+    }
+
+    /// Logs an error once, rather than at every attempt.
+    fn log_change(&self, subject: &str, before: Option<String>, error: Option<String>) {
+        match error {
+            error if error == before => {}
+            Some(error) => tracing::warn!(cluster = %self.name, "{subject} failed: {error}"),
+            None => tracing::info!(cluster = %self.name, "{subject} works again"),
+        }
     }
 }

@@ -60,6 +60,20 @@ pub struct Metric {
     pub kind: Kind,
 }
 
+impl Metric {
+    /// Appends the HELP and TYPE lines.
+    pub(super) fn write_header(&self, text: &mut String) {
+        let kind = match self.kind {
+            Kind::Counter => "counter",
+            Kind::Gauge => "gauge",
+            Kind::Summary => "summary",
+            Kind::Histogram => "histogram",
+            Kind::Untyped => "untyped",
+        };
+        let _ = writeln!(text, "# HELP {} {}\n# TYPE {} {kind}", self.name, self.help, self.name);
+    }
+}
+
 /// Defines a constant for each metric, and `ALL`. `Metric` and `Kind` must be in scope.
 macro_rules! metrics {
     ($($id:ident $kind:ident $name:literal $help:literal;)*) => {
@@ -85,7 +99,7 @@ pub struct Page {
 impl Page {
     /// Adds a sample of `metric` with the given labels. Values above 2^53 lose precision, as they do in Prometheus.
     pub fn add(&mut self, metric: &Metric, labels: &[(&str, &str)], value: f64) {
-        self.sample(metric, "", labels, value);
+        self.samples(metric).add(labels, value);
     }
 
     /// Adds a [`Kind::Summary`] in milliseconds: the quantiles of recent values, and the sum and count of all values.
@@ -97,61 +111,109 @@ impl Page {
         all: &DurationsSnapshot,
     ) {
         let ms = |duration: Duration| duration.as_micros() as f64 / 1e3;
+        let mut samples = self.samples(metric);
         for (text, quantile) in QUANTILES {
             if let Some(found) = recent.quantile(quantile) {
-                self.sample(metric, "", &[labels, &[("quantile", text)]].concat(), ms(found));
+                samples.add(&[labels, &[("quantile", text)]].concat(), ms(found));
             }
         }
-        self.sample(metric, "_sum", labels, ms(all.sum()));
-        self.sample(metric, "_count", labels, all.count() as f64);
+        samples.write("_sum", labels, ms(all.sum()));
+        samples.write("_count", labels, all.count() as f64);
     }
 
     /// Adds a [`Kind::Histogram`] in seconds.
     pub fn histogram(&mut self, metric: &Metric, labels: &[(&str, &str)], all: &DurationsSnapshot) {
-        for (limit, count) in all.by_limit() {
-            let limit = seconds(limit).to_string();
-            self.sample(metric, "_bucket", &[labels, &[("le", limit.as_str())]].concat(), count as f64);
-        }
-        self.sample(metric, "_bucket", &[labels, &[("le", "+Inf")]].concat(), all.count() as f64);
-        self.sample(metric, "_sum", labels, seconds(all.sum()));
-        self.sample(metric, "_count", labels, all.count() as f64);
+        self.samples(metric).histogram(labels, all);
     }
 
-    fn sample(&mut self, metric: &Metric, suffix: &str, labels: &[(&str, &str)], value: f64) {
-        let line = self.samples.entry(metric.name).or_default();
-        line.push_str(metric.name);
+    pub(super) fn samples(&mut self, metric: &Metric) -> Samples<'_> {
+        Samples { text: self.samples.entry(metric.name).or_default(), name: metric.name, cluster: None }
+    }
+
+    /// Renders every metric in `tables` that has samples, in order, with its HELP and TYPE lines.
+    pub fn text(&self, tables: &[&[Metric]]) -> String {
+        let mut text = String::new();
+        for metric in tables.iter().copied().flatten() {
+            let Some(samples) = self.samples.get(metric.name).filter(|samples| !samples.is_empty()) else { continue };
+            metric.write_header(&mut text);
+            text.push_str(samples);
+        }
+        text
+    }
+
+    /// Returns the same text in pieces, without copying the samples.
+    pub(super) fn into_chunks(mut self, tables: &[&[Metric]]) -> Vec<String> {
+        let mut chunks = Vec::new();
+        for metric in tables.iter().copied().flatten() {
+            let Some(samples) = self.samples.remove(metric.name).filter(|samples| !samples.is_empty()) else {
+                continue;
+            };
+            let mut header = String::new();
+            metric.write_header(&mut header);
+            chunks.extend([header, samples]);
+        }
+        chunks
+    }
+}
+
+/// Appends the samples of one metric to a text.
+pub(super) struct Samples<'a> {
+    pub(super) text: &'a mut String,
+    pub(super) name: &'static str,
+    /// The value of the label `cluster`, if the samples have it.
+    pub(super) cluster: Option<&'a str>,
+}
+
+impl Samples<'_> {
+    pub(super) fn add(&mut self, labels: &[(&str, &str)], value: f64) {
+        self.write("", labels, value);
+    }
+
+    /// Adds a sample unless its value is unknown.
+    pub(super) fn add_known(&mut self, labels: &[(&str, &str)], value: Option<f64>) {
+        value.into_iter().for_each(|value| self.add(labels, value));
+    }
+
+    /// Adds one sample for each possible state: 1 for the current one and 0 for the others.
+    pub(super) fn add_state(&mut self, labels: &[(&str, &str)], label: &str, states: &[&str], current: &str) {
+        for state in states {
+            self.add(&[labels, &[(label, state)]].concat(), flag(*state == current));
+        }
+    }
+
+    pub(super) fn histogram(&mut self, labels: &[(&str, &str)], all: &DurationsSnapshot) {
+        for (limit, count) in all.by_limit() {
+            let limit = seconds(limit).to_string();
+            self.write("_bucket", &[labels, &[("le", limit.as_str())]].concat(), count as f64);
+        }
+        self.write("_bucket", &[labels, &[("le", "+Inf")]].concat(), all.count() as f64);
+        self.write("_sum", labels, seconds(all.sum()));
+        self.write("_count", labels, all.count() as f64);
+    }
+
+    fn write(&mut self, suffix: &str, labels: &[(&str, &str)], value: f64) {
+        let line = &mut *self.text;
+        line.push_str(self.name);
         line.push_str(suffix);
-        for (i, (name, value)) in labels.iter().enumerate() {
-            line.push(if i == 0 { '{' } else { ',' });
+        let mut separator = '{';
+        for (name, value) in self.cluster.map(|name| ("cluster", name)).iter().chain(labels) {
+            line.push(std::mem::replace(&mut separator, ','));
             line.push_str(name);
             line.push_str("=\"");
             escape(value, line);
             line.push('"');
         }
-        line.push_str(if labels.is_empty() { " " } else { "} " });
+        line.push_str(if separator == '{' { " " } else { "} " });
         // There may be hundreds of thousands of samples, nearly all integers, and formatting a float is several times
         // slower.
         let integer = value as i64;
         let _ = if integer as f64 == value { writeln!(line, "{integer}") } else { writeln!(line, "{value}") };
     }
+}
 
-    /// Renders every metric in `tables` that has samples, in order, with its HELP and TYPE lines.
-    pub fn text(&self, tables: &[&[Metric]]) -> String {
-        let mut out = String::new();
-        for metric in tables.iter().copied().flatten() {
-            let Some(samples) = self.samples.get(metric.name) else { continue };
-            let kind = match metric.kind {
-                Kind::Counter => "counter",
-                Kind::Gauge => "gauge",
-                Kind::Summary => "summary",
-                Kind::Histogram => "histogram",
-                Kind::Untyped => "untyped",
-            };
-            let _ = writeln!(out, "# HELP {} {}\n# TYPE {} {kind}", metric.name, metric.help, metric.name);
-            out.push_str(samples);
-        }
-        out
-    }
+/// Returns the value of a metric that is true or false.
+pub(super) fn flag(is_true: bool) -> f64 {
+    f64::from(u8::from(is_true))
 }
 
 /// Converts to seconds in one division, because a second one would add rounding noise.
@@ -161,7 +223,7 @@ fn seconds(duration: Duration) -> f64 {
 
 /// Appends an escaped label value.
 fn escape(value: &str, line: &mut String) {
-    if !value.contains(['\\', '"', '\n']) {
+    if !value.bytes().any(|byte| matches!(byte, b'\\' | b'"' | b'\n')) {
         return line.push_str(value);
     }
     line.push_str(&value.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n"));
@@ -185,5 +247,6 @@ mod tests {
              bytes_total 12\n\
              bytes_total{topic=\"a\\\"b\"} 3.5\n"
         );
+        assert_eq!(page.text(&[&[BYTES]]), page.into_chunks(&[&[BYTES]]).concat());
     }
 }

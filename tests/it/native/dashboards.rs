@@ -226,7 +226,8 @@ fn promtool_accepts_the_alerts_and_the_example_config() {
     let check = |words: [&str; 3]| {
         Command::new("promtool").current_dir(repository().join("docs/monitoring")).args(words).output()
     };
-    for words in [["check", "rules", "alerts.yml"], ["check", "config", "prometheus.yml"]] {
+    let checks = [["rules", "alerts.yml"], ["config", "prometheus.yml"], ["config", "admin-prometheus.yml"]];
+    for words in checks.map(|[kind, file]| ["check", kind, file]) {
         let Ok(output) = check(words) else { return skip("alerts", "no promtool") };
         let ran = command_result(output);
         assert_eq!(ran.code, 0, "{words:?}\n{}{}", ran.out, ran.err);

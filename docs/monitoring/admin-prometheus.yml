@@ -1,0 +1,7 @@
+# Scrapes one `logbus admin`, which reports all of its clusters.
+global: {scrape_interval: 15s}
+rule_files: [admin-alerts.yml]
+scrape_configs:
+  - job_name: logbus-admin
+    static_configs:
+      - targets: ["localhost:8082"]

@@ -1,0 +1,86 @@
+//! The checks of `logbus health` as metrics.
+
+use super::Source::{Cluster, Total};
+use super::view::View;
+use super::{Family, gauge};
+use crate::metrics::prometheus::{Samples, flag};
+use logbus_ops::health::{Check, Level, Unit};
+
+pub(super) const FAMILIES: &[Family] = &[
+    gauge(
+        "logbus_health_up",
+        "1 if there is a recent result of the health checks, otherwise 0.",
+        Total(|view| Some(flag(!last_run(view).is_empty()))),
+    ),
+    gauge(
+        "logbus_health_age_seconds",
+        "Time since the health checks last ran.",
+        Total(|view| Some(view.age(view.health.as_ref()?.at))),
+    ),
+    gauge(
+        "logbus_health_check_level",
+        "1 for the level of a health check (ok, warn, fail or unknown), and 0 for the others.",
+        Cluster(levels),
+    ),
+    gauge(
+        "logbus_health_check_value",
+        "The value that a health check measured.",
+        Cluster(|view, out| checks(view).iter().for_each(|check| out.add_known(&labels(check), check.value))),
+    ),
+    gauge(
+        "logbus_health_check_limit",
+        "The threshold of a health check.",
+        Cluster(|view, out| checks(view).iter().for_each(|check| out.add(&labels(check), check.limit))),
+    ),
+    gauge(
+        "logbus_health_check_info",
+        "Always 1, for each health check that fails or warns, with its detail and the next command as labels.",
+        Cluster(details),
+    ),
+];
+
+/// Returns the checks of the last run, and that of the connectors, which is evaluated from their latest poll.
+fn checks(view: &View<'_>) -> Vec<Check> {
+    let connectors = view.cluster.connectors_check();
+    let is_other = |check: &&Check| connectors.as_ref().is_none_or(|connectors| connectors.check != check.check);
+    last_run(view).iter().filter(is_other).chain(&connectors).cloned().collect()
+}
+
+fn last_run<'a>(view: &'a View<'_>) -> &'a [Check] {
+    view.health.as_ref().and_then(|report| report.checks.as_deref().ok()).unwrap_or_default()
+}
+
+pub(super) const fn name(level: Level) -> &'static str {
+    match level {
+        Level::Ok => "ok",
+        Level::Warn => "warn",
+        Level::Fail => "fail",
+        Level::Unknown => "unknown",
+    }
+}
+
+const fn labels(check: &Check) -> [(&'static str, &'static str); 2] {
+    let unit = match check.unit {
+        Unit::Count => "count",
+        Unit::Ms => "ms",
+        Unit::Percent => "percent",
+        Unit::PerMinute => "per-minute",
+    };
+    [("check", check.check), ("unit", unit)]
+}
+
+fn levels(view: &View<'_>, out: &mut Samples<'_>) {
+    for check in checks(view) {
+        out.add_state(&[("check", check.check)], "level", &["ok", "warn", "fail", "unknown"], name(check.level));
+    }
+}
+
+fn details(view: &View<'_>, out: &mut Samples<'_>) {
+    for check in checks(view).iter().filter(|check| matches!(check.level, Level::Fail | Level::Warn)) {
+        let next = check.next.as_deref().unwrap_or_default();
+        out.add(
+            &[("check", check.check), ("level", name(check.level)), ("detail", &check.detail), ("next", next)],
+            1.0,
+        );
+    }
+}

@@ -1,0 +1,93 @@
+//! The metrics of consumer groups.
+
+use super::Source::{Cluster, Group, GroupTopic, Total};
+use super::view::View;
+use super::{Family, OWN_LABELS, gauge, like};
+use crate::metrics::broker_names as names;
+use crate::metrics::prometheus::Samples;
+use logbus_watch::parts::Part;
+use logbus_watch::rows;
+use logbus_watch::samples::{GroupOffset, GroupSample};
+use logbus_watch::verdict::{GroupStatus, Verdict};
+
+pub(super) const FAMILIES: &[Family] = &[
+    like(names::GROUP_LAG, "Lag of a group in records, by topic.", GroupTopic(OWN_LABELS, lag)),
+    like(
+        names::GROUP_LAG_SECONDS,
+        "Age of a group's oldest unconsumed record, by topic.",
+        GroupTopic(OWN_LABELS, lag_seconds),
+    ),
+    like(names::GROUPS_UNTOLD, "Groups whose lag is unknown because brokers did not respond.", Total(unknown)),
+    gauge("logbus_group_members", "Members of a group.", Group(OWN_LABELS, members)),
+    gauge("logbus_group_verdict", "Always 1, with a group's verdict and its level as labels.", Cluster(verdicts)),
+];
+
+/// The words with which the text of a verdict can start. The rest of the text has numbers and names, which would make
+/// a new series at every scrape.
+const VERDICTS: [&str; 9] =
+    ["ok", "catching up", "no commits", "stopped", "stalled", "falling behind", "rebalancing", "held back", "rewound"];
+
+pub(super) fn members(group: &GroupSample) -> Option<f64> {
+    Some(group.members as f64)
+}
+
+/// Returns a group's lag on a topic, unless that of a partition is unknown. A partial sum would understate it.
+pub(super) fn lag(_: &View<'_>, offsets: &[GroupOffset]) -> Option<f64> {
+    if offsets.iter().any(|offset| offset.untold.is_some()) {
+        return None;
+    }
+    offsets.iter().filter_map(partition_lag).reduce(|a, b| a + b)
+}
+
+pub(super) fn partition_lag(offset: &GroupOffset) -> Option<f64> {
+    Some(offset.lag? as f64)
+}
+
+/// Returns the sum of a group's committed offsets on a topic.
+pub(super) fn offset_sum(_: &View<'_>, offsets: &[GroupOffset]) -> Option<f64> {
+    if offsets.iter().any(|offset| offset.committed.is_none() && offset.untold.is_some()) {
+        return None;
+    }
+    offsets.iter().filter_map(|offset| Some(offset.committed? as f64)).reduce(|a, b| a + b)
+}
+
+fn lag_seconds(view: &View<'_>, offsets: &[GroupOffset]) -> Option<f64> {
+    if lag(view, offsets)? == 0.0 {
+        return Some(0.0);
+    }
+    let age = |offset: &GroupOffset| {
+        let waiting = offset.waiting.as_ref().filter(|_| offset.lag > Some(0))?;
+        Some(waiting.ms(offset.committed, view.cluster.now))
+    };
+    view.if_current(Part::Waiting, offsets.iter().filter_map(age).max()? as f64 / 1e3)
+}
+
+fn unknown(view: &View<'_>) -> Option<f64> {
+    let groups = &view.cluster.snapshot.groups;
+    if !view.is_current(Part::Groups) {
+        return (!groups.is_empty()).then_some(groups.len() as f64);
+    }
+    // An offset in a deleted topic has no lag, rather than an unknown one.
+    let is_unknown = |offset: &GroupOffset| offset.untold.as_deref().is_some_and(|why| why != "deleted");
+    Some(groups.iter().filter(|group| group.untold.is_some() || group.offsets.iter().any(is_unknown)).count() as f64)
+}
+
+fn verdicts(view: &View<'_>, out: &mut Samples<'_>) {
+    for row in rows::groups(view.cluster) {
+        let (verdict, level) = view.if_current(Part::Groups, &row.verdict).map_or(("unknown", "unknown"), classify);
+        out.add(&[("group", &row.id), ("verdict", verdict), ("level", level)], 1.0);
+    }
+}
+
+/// Returns the verdict as one of a few words, and its level in the terms of `logbus health`.
+pub(super) fn classify(verdict: &Verdict) -> (&'static str, &'static str) {
+    let word = VERDICTS.into_iter().find(|word| verdict.text.starts_with(word));
+    match verdict.doing {
+        GroupStatus::Ok | GroupStatus::CatchingUp => (word.unwrap_or("ok"), "ok"),
+        GroupStatus::NotKnown if verdict.text.starts_with("no offset") => ("no commits", "unknown"),
+        GroupStatus::NotKnown => (word.unwrap_or("unknown"), "unknown"),
+        GroupStatus::Stopped => ("stopped", "warn"),
+        GroupStatus::Broken if verdict.text.contains("past the log end") => ("past the log end", "fail"),
+        GroupStatus::Broken => (word.unwrap_or("broken"), "fail"),
+    }
+}
