@@ -1,21 +1,27 @@
 //! Polls [`crate::parts::Part::Waiting`]: the age of each group's next record, and the reasons why it may be unread.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
 use super::activity::ActivityCache;
 use super::parts::ByPartition;
 use super::samples::Waiting;
-use logbus_client::Cluster;
+use logbus_client::{At, Cluster};
 use logbus_model::TimestampMs;
 use logbus_ops::batching::batches;
 use logbus_ops::groups::{DescribedGroup, PartitionLag};
 use logbus_ops::lag::{self, Next, Unread};
+use logbus_ops::transactions::HeldBack;
+
+/// A position that no transaction blocks stays that way, because the last stable offset only grows. It is still checked
+/// again after this many polls, because the first check may have failed.
+const POLLS_PER_FULL_CHECK: u32 = 6;
 
 /// The data that one poll keeps for the next.
 #[derive(Debug, Default)]
 pub(super) struct WaitingPoller {
     activities: ActivityCache,
     records: RecordCache,
+    polls: u32,
 }
 
 impl WaitingPoller {
@@ -26,11 +32,17 @@ impl WaitingPoller {
         rows: &[Vec<PartitionLag>],
     ) -> HashMap<String, ByPartition<Waiting>> {
         let polled = TimestampMs::now().0;
+        self.polls = (self.polls + 1) % POLLS_PER_FULL_CHECK;
+        let (records, is_full_check) = (&self.records, self.polls == 0);
+        let may_be_held: Vec<_> =
+            rows.iter().flatten().filter(|row| is_full_check || records.get(row).is_none()).collect();
         let (unread, held, ()) = tokio::join!(
-            self.records.refresh(cluster, rows),
-            lag::held_back(cluster, rows.iter().flatten()),
+            records.first_unread(cluster, rows),
+            lag::held_back(cluster, may_be_held.into_iter()),
             self.activities.refresh(cluster, groups, rows),
         );
+        let is_settled = |(row, _): &(&PartitionLag, _)| transaction_in(&held, row).is_none();
+        self.records = RecordCache::of(rows.iter().flatten().zip(&unread).filter(is_settled));
         let mut unread = unread.into_iter();
         let mut by_group = HashMap::with_capacity(groups.len());
         for (group, rows) in groups.iter().zip(rows) {
@@ -44,12 +56,11 @@ impl WaitingPoller {
                         continue;
                     }
                     let resumes_at = row.committed.map(|committed| unread.map_or(committed, |unread| unread.offset));
-                    let held = if held.is_empty() { None } else { held.get(&(row.topic.clone(), row.partition)) };
                     let waiting = Waiting {
                         committed: row.committed.unwrap_or(-1),
                         written: next.and_then(Next::written),
                         looked: polled,
-                        held_by: held.and_then(|held| held.keeps(resumes_at)),
+                        held_by: transaction_in(&held, row).and_then(|held| held.keeps(resumes_at)),
                         activity: Some(self.activities.get(group, row)),
                     };
                     partitions.insert(row.partition, waiting);
@@ -64,14 +75,19 @@ impl WaitingPoller {
     }
 }
 
+fn transaction_in<'a>(held: &'a BTreeMap<At, HeldBack>, row: &PartitionLag) -> Option<&'a HeldBack> {
+    if held.is_empty() { None } else { held.get(&(row.topic.clone(), row.partition)) }
+}
+
 /// The timestamp of the record at each position where a group resumes, by topic, partition and offset. It does not
 /// change, and fetching it again would make the brokers read an old segment for every abandoned group.
+/// Partitions with an open transaction are left out.
 #[derive(Debug, Default)]
 struct RecordCache(HashMap<String, HashMap<(i32, i64), i64>>);
 
 impl RecordCache {
-    /// Returns the first unread record for each of the rows, in their order, and forgets all other positions.
-    async fn refresh(&mut self, cluster: &Cluster, rows: &[Vec<PartitionLag>]) -> Vec<Option<Unread>> {
+    /// Returns the first unread record for each of the rows, in their order. Fetches only those that are not cached.
+    async fn first_unread(&self, cluster: &Cluster, rows: &[Vec<PartitionLag>]) -> Vec<Option<Unread>> {
         let count = rows.iter().map(Vec::len).sum();
         let mut found = Vec::with_capacity(count);
         for batch in batches(rows, count) {
@@ -83,7 +99,6 @@ impl RecordCache {
                 found.extend(rows.iter().map(|row| position(row).and_then(|_| self.get(row).or_else(|| fetched(row)))));
             }
         }
-        *self = RecordCache::of(rows.iter().flatten().zip(&found));
         found
     }
 

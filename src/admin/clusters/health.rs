@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use tokio::sync::watch;
+use tokio::sync::{OwnedRwLockReadGuard, RwLock, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -12,6 +12,7 @@ use logbus_client::Cluster;
 use logbus_ops::health::{self, Check, Limits, Sampling};
 use logbus_watch::ClusterSnapshot;
 use logbus_watch::findings::findings;
+use logbus_watch::parts::Part;
 use logbus_watch::poller::now_ms;
 
 /// The sampling of `logbus health` without options.
@@ -25,6 +26,11 @@ const PARTITIONS_PER_SECOND: usize = 250;
 const HURRY: u32 = 10;
 /// How long on-demand checks continue after the last request.
 const WANTED_FOR: Duration = Duration::from_secs(60);
+/// The number of partitions from which the checks and the polls take turns. Together they would double the peak of
+/// memory use, and the checks would measure the polls as request latency.
+pub(super) const LARGE_CLUSTER: usize = 10_000;
+/// Maximum time to wait for a turn, so that a request that hangs delays nothing else for long.
+const TURN_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The result of one run of the checks.
 pub(crate) struct HealthReport {
@@ -46,6 +52,8 @@ struct Shared {
     client: Cluster,
     report: Mutex<Option<Arc<HealthReport>>>,
     demand: Mutex<Demand>,
+    /// Shared by the polls of a large cluster, and exclusive to a run of the checks.
+    turn: Arc<RwLock<()>>,
 }
 
 enum Demand {
@@ -56,7 +64,14 @@ enum Demand {
 impl HealthChecks {
     pub(super) fn new(client: Cluster) -> HealthChecks {
         let demand = Mutex::new(Demand::Until(Instant::now()));
-        HealthChecks { shared: Arc::new(Shared { client, report: Mutex::default(), demand }), task: Mutex::default() }
+        let shared = Shared { client, report: Mutex::default(), demand, turn: Arc::default() };
+        HealthChecks { shared: Arc::new(shared), task: Mutex::default() }
+    }
+
+    /// Waits briefly for a run to finish, and returns a guard that delays the next one.
+    pub(super) fn take_turn(&self) -> impl Future<Output = Option<OwnedRwLockReadGuard<()>>> + use<> {
+        let turn = Arc::clone(&self.shared.turn);
+        async { timeout(TURN_TIMEOUT, turn.read_owned()).await.ok() }
     }
 
     pub(super) fn run_continuously(&self, snapshots: watch::Receiver<ClusterSnapshot>) {
@@ -93,13 +108,19 @@ impl Shared {
         }
     }
 
-    async fn run(self: Arc<Self>, snapshots: watch::Receiver<ClusterSnapshot>) {
+    async fn run(self: Arc<Self>, mut snapshots: watch::Receiver<ClusterSnapshot>) {
+        // The first polls take no turns, because the size of the cluster is not known yet. This part is the last.
+        let is_polled =
+            |s: &ClusterSnapshot| s.seen.last(Part::Waiting).is_some() || s.seen.failing(Part::Waiting).is_some();
+        let _ = timeout(TURN_TIMEOUT, snapshots.wait_for(is_polled)).await;
         while self.is_wanted() {
+            let turn = timeout(TURN_TIMEOUT, self.turn.write()).await;
             let before = problems(&snapshots.borrow());
             let checks = match timeout(CHECK_TIMEOUT, health::check(&self.client, SAMPLING, &Limits::default())).await {
                 Ok(checks) => checks.map_err(|error| error.to_string()),
                 Err(_) => Err(format!("the checks did not finish within {} s", CHECK_TIMEOUT.as_secs())),
             };
+            drop(turn);
             let partitions: usize = snapshots.borrow().snapshot.topics.iter().map(|t| t.partitions.len()).sum();
             let pause = MIN_PAUSE.max(Duration::from_secs((partitions / PARTITIONS_PER_SECOND) as u64));
             let expires = Instant::now() + pause + CHECK_TIMEOUT;

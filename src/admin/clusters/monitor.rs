@@ -6,13 +6,14 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use futures_util::future::OptionFuture;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::Polling;
-use super::health::HealthChecks;
+use super::health::{HealthChecks, LARGE_CLUSTER};
 use logbus_client::Cluster;
 use logbus_connect::ConnectClient;
 use logbus_watch::parts::{Part, PollResult};
@@ -234,7 +235,14 @@ impl Monitor {
         let state = self.state.lock();
         // The list of brokers is small on any cluster, and a lost broker must be reported quickly.
         let size = if part == Part::Brokers { 0 } else { state.size };
-        poll_interval(state.polling, state.is_watched(), size).map(|interval| part.every(interval))
+        // Sizes and start offsets change slowly. They stay fresh for three intervals.
+        let is_slowed = part == Part::Sizes && size >= LARGE_CLUSTER;
+        let factor = if is_slowed { 2 } else { 1 };
+        poll_interval(state.polling, state.is_watched(), size).map(|interval| part.every(interval) * factor)
+    }
+
+    fn is_large(&self) -> bool {
+        self.state.lock().size >= LARGE_CLUSTER
     }
 }
 
@@ -271,6 +279,8 @@ impl Schedule {
 
 async fn poll_part(mut schedule: Schedule, source: Arc<ClusterSource>) {
     while schedule.next().await.is_some() {
+        let large = schedule.monitor.upgrade().filter(|monitor| schedule.part != Part::Brokers && monitor.is_large());
+        let _turn = OptionFuture::from(large.map(|monitor| monitor.health.take_turn())).await;
         let polled = poll(&*source, schedule.part).await;
         let Some(monitor) = schedule.monitor.upgrade() else { return };
         monitor.update(Some(polled));

@@ -128,9 +128,16 @@ pub(super) async fn gather_with_gaps(cluster: &Cluster, sampling: Sampling) -> R
     );
     // Probe separately, so that the latencies do not include parsing the large responses above.
     let left = sampling.sample.saturating_sub(started.elapsed());
-    let (request_ms, watched) = tokio::join!(probe(cluster, &live, left), async {
-        if sampling.sample.is_zero() { Ok(None) } else { watch_isrs(cluster, &first, left).await.map(Some) }
-    });
+    let before = &first;
+    let watch = |time| async move {
+        if sampling.sample.is_zero() { Ok(None) } else { watch_isrs(cluster, before, time).await.map(Some) }
+    };
+    let (request_ms, watched) = if left > ISR_POLL_INTERVAL {
+        tokio::join!(probe(cluster, &live, left), watch(left))
+    } else {
+        // The only poll is at the end. The probe's requests must not wait behind its large response.
+        (probe(cluster, &live, left).await, watch(Duration::ZERO).await)
+    };
     let log_dirs: BTreeMap<i32, Vec<LogDirDescription>> =
         dirs.into_iter().filter_map(|(id, d)| Some((id, d.ok()?))).collect();
     let (lags, gaps) = lags.ok().unzip();

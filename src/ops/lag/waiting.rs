@@ -8,8 +8,8 @@ use crate::groups::PartitionLag;
 use logbus_client::{At, Cluster, Consumer, ConsumerConfig, Peeked, StartAt};
 use logbus_model::SortRows as _;
 
-/// Maximum number of partitions to fetch a record from when batch headers do not give its timestamp. The largest lags
-/// come first.
+/// Maximum number of partitions to fetch a record from when batch headers do not give its timestamp. Each group's
+/// largest lag on a topic comes first, so that as many groups as possible get an age.
 const MAX_FETCHED_PARTITIONS: usize = 200;
 /// Timeout for these fetches.
 const TIMEOUT: Duration = Duration::from_secs(3);
@@ -69,9 +69,14 @@ pub async fn first_unread(cluster: &Cluster, groups: &[Vec<PartitionLag>]) -> Ve
     let mut found = peek(cluster, &behind).await;
     behind.retain(|place, _| !found.contains_key(place));
     let mut missing: Vec<(LogPosition, i64)> = behind.into_iter().collect();
+    let topics = groups.iter().filter(|_| missing.len() > MAX_FETCHED_PARTITIONS);
+    let topics = topics.flat_map(|rows| rows.chunk_by(|a, b| a.topic == b.topic));
+    let largest: BTreeSet<LogPosition> =
+        topics.filter_map(|rows| Some(resumes_at(rows.iter().max_by_key(|row| row.lag)?)?.0)).collect();
     missing.sort_rows_by_key(|(_, lag)| std::cmp::Reverse(*lag));
+    let (first, rest): (Vec<_>, Vec<_>) = missing.into_iter().partition(|(place, _)| largest.contains(place));
     let missing: BTreeSet<LogPosition> =
-        missing.into_iter().take(MAX_FETCHED_PARTITIONS).map(|(place, _)| place).collect();
+        first.into_iter().chain(rest).take(MAX_FETCHED_PARTITIONS).map(|(place, _)| place).collect();
     let deadline = Instant::now() + TIMEOUT;
     for round in rounds(missing.iter()) {
         read(cluster, round.into_iter().collect(), deadline, &mut found).await;
