@@ -4,7 +4,7 @@
     bench/admin.py                                                 40,000 partitions, 2,000 groups: ten minutes
     bench/admin.py /api/clusters /metrics                          also the response times of these paths
     bench/admin.py --partitions 4000 --groups 200 --seconds 30     a rehearsal
-    bench/admin.py -- --exporter kafka_exporter                    options for the daemon
+    bench/admin.py -- --exporters none                             options for the daemon
 
 The figures are JSON on stdout. The exit code is 1 if one misses its target. `make release` builds the binary.
 """
