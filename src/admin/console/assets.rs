@@ -1,32 +1,80 @@
-//! The read-only web UI at `/`. Its three files are embedded in the binary and load nothing external, so it works in an
+//! The console's static files. They are embedded in the binary and load nothing external, so the console works in an
 //! air-gapped network.
 
 use axum::Router;
-use axum::http::header::{CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS};
-use axum::response::IntoResponse;
+use axum::http::header::{CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, ETAG, IF_NONE_MATCH, X_CONTENT_TYPE_OPTIONS};
+use axum::http::{HeaderMap, StatusCode};
+use axum::response::{IntoResponse as _, Response};
 use axum::routing::get;
 
 use crate::Daemon;
+use logbus_model::java_string_hash;
 
-/// Allows only the daemon's own scripts, styles and data, so that a crafted topic name cannot inject anything.
-const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src 'self' data:; \
-                      base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
+/// Allows only the daemon's own scripts, styles and data, and no API that parses a string as HTML.
+const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src 'self'; \
+                      base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; \
+                      trusted-types 'none'";
 
-pub(crate) fn router() -> Router<Daemon> {
-    let file = |kind: &'static str, text: &'static str| get(move || async move { static_file(kind, text) });
-    Router::new()
-        .route("/", file("text/html; charset=utf-8", include_str!("static/index.html")))
-        .route("/web/page.js", file("text/javascript; charset=utf-8", include_str!("static/page.js")))
-        .route("/web/page.css", file("text/css; charset=utf-8", include_str!("static/page.css")))
+macro_rules! files {
+    ($($path:literal)*) => { &[$(($path, include_str!(concat!("static/", $path)))),*] };
 }
 
-fn static_file(kind: &'static str, text: &'static str) -> impl IntoResponse {
+/// The files below `/web/`, with their content.
+const FILES: &[(&str, &str)] = files!(
+    "icon.svg" "page.css" "page.js"
+    "styles/content.css" "styles/controls.css" "styles/data.css"
+    "lib/api.js" "lib/context.js" "lib/dom.js" "lib/export.js" "lib/format.js"
+    "ui/chart.js" "ui/dialog.js" "ui/forms.js" "ui/icons.js" "ui/json.js" "ui/parts.js" "ui/polled.js" "ui/search.js"
+    "ui/shell.js" "ui/table.js" "ui/verdict.js"
+    "views/brokers.js" "views/clusters.js" "views/configs.js" "views/connectors.js" "views/events.js" "views/groups.js"
+    "views/overview.js" "views/partitions.js" "views/reassignments.js" "views/records.js" "views/security.js"
+    "views/sign-in.js" "views/topics.js" "views/transactions.js"
+);
+
+pub(crate) fn router() -> Router<Daemon> {
+    let serve = |name, content| get(move |headers: HeaderMap| std::future::ready(respond(name, content, &headers)));
+    let index = Router::new().route("/", serve("index.html", include_str!("static/index.html")));
+    FILES.iter().fold(index, |router, (name, content)| router.route(&format!("/web/{name}"), serve(name, content)))
+}
+
+fn respond(name: &str, content: &'static str, request: &HeaderMap) -> Response {
+    let content_type = match name.rsplit('.').next() {
+        Some("js") => "text/javascript; charset=utf-8",
+        Some("css") => "text/css; charset=utf-8",
+        Some("svg") => "image/svg+xml",
+        _ => "text/html; charset=utf-8",
+    };
+    // Browsers revalidate each file, so that an upgrade never mixes old and new modules.
+    let tag = format!("\"{:x}-{:x}\"", content.len(), java_string_hash(content));
     let headers = [
-        (CONTENT_TYPE, kind),
+        (CONTENT_TYPE, content_type),
         (CONTENT_SECURITY_POLICY, POLICY),
         (X_CONTENT_TYPE_OPTIONS, "nosniff"),
-        // The files change with the daemon's version.
         (CACHE_CONTROL, "no-cache"),
+        (ETAG, &tag),
     ];
-    (headers, text)
+    if request.get(IF_NONE_MATCH).is_some_and(|known| known == tag.as_str()) {
+        return (StatusCode::NOT_MODIFIED, headers).into_response();
+    }
+    (headers, content).into_response()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+    use std::path::Path;
+
+    use super::*;
+
+    #[test]
+    fn every_script_and_style_sheet_is_served() {
+        let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("console/static");
+        for directory in ["", "lib/", "ui/", "views/", "styles/"] {
+            for entry in fs::read_dir(root.join(directory)).unwrap() {
+                let name = format!("{directory}{}", entry.unwrap().file_name().display());
+                let is_served = FILES.iter().any(|(served, _)| *served == name);
+                assert!(is_served || !name.ends_with(".js") && !name.ends_with(".css"), "{name}");
+            }
+        }
+    }
 }

@@ -1,0 +1,60 @@
+// Exports records to files.
+
+/** @import { Content, KafkaRecord } from "./types" */
+
+/**
+ * Returns a field of the export. Binary and truncated content is marked by further fields, so it cannot pass for text.
+ * @param {string} name
+ * @param {Content | null} content
+ */
+function fields(name, content) {
+  return {
+    [name]: content?.data ?? null,
+    ...(content?.type === "BINARY" && { [`${name}_encoding`]: "base64" }),
+    ...(content?.is_truncated && { [`${name}_truncated`]: true }),
+  };
+}
+
+/**
+ * @param {string} topic
+ * @param {KafkaRecord} record
+ * @returns {Record<string, unknown>}
+ */
+function flatten(topic, { partition, offset, timestamp, key, value, headers }) {
+  const list = headers.map((header) => ({ name: header.name, ...fields("value", header.value) }));
+  return { topic, partition, offset, timestamp, ...fields("key", key), ...fields("value", value), headers: list };
+}
+
+/**
+ * @param {string} topic
+ * @param {KafkaRecord[]} records
+ */
+export function toJsonLines(topic, records) {
+  return records.map((record) => `${JSON.stringify(flatten(topic, record))}\n`).join("");
+}
+
+/**
+ * @param {string} topic
+ * @param {KafkaRecord[]} records
+ */
+export function toCsv(topic, records) {
+  const rows = records.map((record) => flatten(topic, record));
+  const columns = [...new Set(rows.flatMap(Object.keys))];
+  const cell = (/** @type {unknown} */ value) => {
+    if (value === null || value === undefined || typeof value === "number") return value ?? "";
+    const text = typeof value === "string" ? value : JSON.stringify(value);
+    // A spreadsheet would run a cell that starts like a formula.
+    return `"${(/^\s*[=+\-@]|^[\t\r]/.test(text) ? `'${text}` : text).replaceAll('"', '""')}"`;
+  };
+  return [columns, ...rows.map((row) => columns.map((column) => cell(row[column])))].map((line) => `${line.join(",")}\r\n`).join("");
+}
+
+/**
+ * @param {string} name
+ * @param {string} text
+ */
+export function download(name, text) {
+  const href = URL.createObjectURL(new Blob([text], { type: "application/octet-stream" }));
+  Object.assign(document.createElement("a"), { href, download: name }).click();
+  setTimeout(() => URL.revokeObjectURL(href), 10_000);
+}

@@ -1,0 +1,323 @@
+// The responses of the console's API (src/admin/console/api) and of the REST API. Only the type checker reads this file.
+
+export type Level = "ok" | "not_known" | "warn" | "fail";
+export type Child = Node | string | number | false | null | undefined | Child[];
+
+export interface Session {
+  is_signed_in: boolean;
+  user: string | null;
+  role: "viewer" | "operator" | "admin" | null;
+  can_read_records: boolean;
+  can_sign_out: boolean;
+  methods: ("password" | "token" | "oidc")[];
+  version: string;
+}
+
+export interface Points {
+  start: number;
+  step_ms: number;
+  values: (number | null)[];
+}
+
+export interface History {
+  now: number;
+  series: Record<string, Points | undefined>;
+  warning: string | null;
+}
+
+export interface Problem {
+  level: Level;
+  cause: string;
+  effects: string[];
+  next: string;
+  group: string | null;
+}
+
+export interface Status {
+  level: Level;
+  problems: Problem[];
+  missing: string[];
+  polled_at: number | null;
+  is_stale: boolean;
+  cluster_id: string;
+  brokers: number;
+  brokers_down: number;
+  topics: number;
+  groups: number;
+  groups_not_known: number;
+  connectors_failed: number;
+  totals: {
+    partitions: number;
+    offline_partitions: number;
+    under_min_isr_partitions: number;
+    under_replicated_partitions: number;
+    moving_partitions: number;
+    groups_behind: number;
+    records_in_per_second: number | null;
+    bytes_in_per_second: number | null;
+    records_out_per_second: number | null;
+  };
+}
+
+export interface Cluster {
+  name: string;
+  error?: string;
+  command_options?: string;
+  is_read_only?: boolean;
+  has_connect?: boolean;
+  status?: Status;
+  history?: History["series"] | null;
+}
+
+export interface Broker {
+  broker_id: number;
+  level: Level;
+  endpoint: string;
+  rack: string | null;
+  state: "serves" | "no answer" | "fenced";
+  since: string | null;
+  is_controller: boolean;
+  leaders: number;
+  replicas: number;
+  replicas_out_of_sync: number;
+  log_bytes: number | null;
+  disk_used: number | null;
+}
+
+export interface LogDir {
+  path: string;
+  error: string | null;
+  total_bytes: number | null;
+  usable_bytes: number | null;
+  replicas: number;
+  log_bytes: number;
+}
+
+export interface Quorum {
+  leader_epoch: number | null;
+  replicas: {
+    id: number;
+    level: Level;
+    role: string;
+    address: string | null;
+    log_end_offset: number;
+    lag: number;
+    last_fetch_ms: number | null;
+  }[];
+  is_known: boolean;
+  missing: string[];
+}
+
+export interface Topic {
+  name: string;
+  is_internal: boolean;
+  level: Level;
+  state: string;
+  partitions: number;
+  replication_factor: number;
+  min_isr: number | null;
+  bytes: number | null;
+  records: number | null;
+  records_in: number | null;
+  bytes_in: number | null;
+}
+
+export interface Partition {
+  topic: string;
+  partition: number;
+  level: Level;
+  state: string;
+  leader: number | null;
+  replicas: number[];
+  out_of_sync: number[];
+  adding: number[];
+  start: number | null;
+  end: number | null;
+  bytes: number | null;
+}
+
+export interface TopicDetails {
+  topic: Topic;
+  id: string;
+  partitions: Partition[];
+  consumers: (Group & { topic_lag: number | null })[];
+}
+
+export interface Group {
+  id: string;
+  level: Level;
+  verdict: string;
+  state: string;
+  members: number;
+  topics: string[];
+  lag: number | null;
+  is_partial: boolean;
+  lag_ms: number | null;
+  records_in: number | null;
+  records_out: number | null;
+  drains_in_ms: number | null;
+  lags: number[];
+}
+
+export interface GroupDetails {
+  group: Group;
+  coordinator: number | null;
+  protocol: string;
+  commit_interval_ms: number | null;
+  offsets: {
+    topic: string;
+    partition: number;
+    committed: number | null;
+    end: number | null;
+    lag: number | null;
+    lag_ms: number | null;
+    client_id: string | null;
+    missing: string | null;
+  }[];
+}
+
+export interface Members {
+  assignor: string;
+  members: { id: string; instance_id: string | null; client_id: string; host: string; assignment: [string, number][] }[];
+}
+
+export interface ClusterEvent {
+  at: number;
+  text: string;
+  bad: boolean;
+}
+
+export interface Check {
+  check: string;
+  level: "ok" | "unknown" | "warn" | "fail";
+  value: number | null;
+  unit: "count" | "ms" | "percent" | "per-minute";
+  detail: string;
+}
+
+export interface Overview {
+  brokers: Broker[];
+  groups: Group[];
+  topics: Topic[];
+  events: ClusterEvent[];
+  health: { at: number; checks: Check[]; error: string | null } | null;
+}
+
+/** A list that is polled on demand. An empty one proves nothing unless `is_known` is true. */
+export interface Polled<T> {
+  rows: T[];
+  is_known: boolean;
+  missing: string[];
+}
+
+export interface Reassignment {
+  topic: string;
+  partition: number;
+  replicas: number[];
+  adding: number[];
+  removing: number[];
+  done_bytes: number;
+  total_bytes: number;
+  bytes_per_second: number | null;
+  left_ms: number | null;
+}
+
+export interface Transaction {
+  level: Level;
+  id: string;
+  state: string;
+  coordinator: number;
+  producer_id: number;
+  partitions: [string, number][];
+  open_ms: number | null;
+  left_ms: number | null;
+}
+
+export interface Task {
+  state: string;
+  worker: string | null;
+  cause: string | null;
+  trace: string | null;
+}
+
+export interface Connector {
+  connector: Task & {
+    name: string;
+    type: string;
+    class: string;
+    tasks: (Task & { id: number })[];
+    config: Record<string, string | null>;
+  };
+  group: string | null;
+  problem: { level: Level; text: string } | null;
+}
+
+export interface Content {
+  type: "STRING" | "BINARY";
+  data: string;
+  size: number;
+  is_truncated: boolean;
+}
+
+export interface KafkaRecord {
+  partition: number;
+  offset: number;
+  timestamp: number;
+  key: Content | null;
+  value: Content | null;
+  headers: { name: string; value: Content | null }[];
+}
+
+export interface RecordPage {
+  records: KafkaRecord[];
+  cursor: string | null;
+  has_more: boolean;
+  missing: string[];
+}
+
+export interface Config {
+  name: string;
+  value: string | null;
+  is_default: boolean;
+  is_read_only: boolean;
+  is_sensitive: boolean;
+  source: string;
+}
+
+export interface Acl {
+  principal: string;
+  host: string;
+  resource_type: string;
+  resource_name: string;
+  pattern_type: string;
+  operation: string;
+  permission: string;
+}
+
+export interface User {
+  user_name: string;
+  credentials: { mechanism: string; iterations: number }[];
+}
+
+export interface Quota {
+  entity: { entity_type: "USER" | "CLIENT_ID" | "IP"; entity_name: string | null }[];
+  quotas: { name: string; value: number }[];
+}
+
+export type Action = { type: string } & Record<string, unknown>;
+
+export interface Preview {
+  title: string;
+  lines: string[];
+  warnings: string[];
+  table: { columns: { name: string; is_numeric: boolean }[]; rows: string[][]; omitted_rows: number } | null;
+  command: string;
+  confirm_with: string | null;
+  is_destructive: boolean;
+  token: string | null;
+}
+
+export interface Outcome {
+  lines: string[];
+  undo: Action | null;
+}

@@ -1,0 +1,211 @@
+// The dialog of an action: an optional form, then the preview with the equivalent command, then the result with its undo.
+
+import { refresh, request } from "../lib/api.js";
+import { h, onSubmit, onValue, patch } from "../lib/dom.js";
+import { capitalized, plural } from "../lib/format.js";
+import { icon } from "./icons.js";
+import { button, command, notice, skeleton } from "./parts.js";
+import { plainTable } from "./table.js";
+
+/** @import { ApiError } from "../lib/api.js" */
+/** @import { Context } from "../lib/context.js" */
+/** @import { Action, Child, Outcome, Preview } from "../lib/types" */
+
+/**
+ * @typedef {object} Field
+ * @property {string} name
+ * @property {string} label
+ * @property {"text" | "number" | "password" | "lines" | "checkbox"} [type]
+ * @property {[value: string, text: string][]} [options]
+ * @property {string} [value]
+ * @property {string} [placeholder]
+ * @property {string} [help]
+ * @property {boolean} [isRequired]
+ * @property {(values: Record<string, string>) => boolean} [isShown]
+ */
+
+/**
+ * @typedef {object} Form
+ * @property {string} title
+ * @property {Field[]} fields
+ * @property {(values: Record<string, string>) => Action} toAction Throws an error if the input is invalid.
+ */
+
+class ActionDialog {
+  element = /** @type {HTMLDialogElement} */ (h("dialog.dialog", { "aria-labelledby": "dialog-title" }));
+  /** The link to go to once the dialog closes, if the action removed what the page shows. */
+  leaveTo = "";
+  isRunning = false;
+
+  /**
+   * @param {Context} context
+   * @param {string} [afterwards]
+   */
+  constructor(context, afterwards = "") {
+    this.context = context;
+    this.afterwards = afterwards;
+    this.element.addEventListener("cancel", (event) => this.isRunning && event.preventDefault());
+    this.element.addEventListener("close", () => {
+      this.element.remove();
+      if (this.leaveTo) location.hash = this.leaveTo;
+    });
+    document.body.append(this.element);
+    this.element.showModal();
+  }
+
+  /**
+   * @param {string} step Each step gets new elements, and the focus.
+   * @param {{title: string, body: Child, buttons?: Child, submit?: (values: Record<string, string>) => void}} content
+   */
+  show(step, { title, body, buttons, submit = () => {} }) {
+    const close = { type: "button", "aria-label": "Close", disabled: this.isRunning, onclick: () => this.element.close() };
+    const heading = h("h2", { id: "dialog-title", tabindex: -1 }, title);
+    const isNew = this.element.firstElementChild?.getAttribute("data-key") !== step;
+    patch(
+      this.element,
+      h(
+        "form",
+        { "data-key": step, onsubmit: onSubmit(submit) },
+        h("div.dialog-header", null, heading, h("button.icon-button", close, icon("close"))),
+        h("div.dialog-body", { tabindex: 0, role: "group", "aria-label": "Details" }, body),
+        h("div.dialog-footer", null, buttons),
+      ),
+    );
+    // The focus never starts on the button that makes the change.
+    if (isNew) /** @type {HTMLElement} */ (this.element.querySelector("input, select, textarea") ?? heading).focus();
+  }
+
+  cancelButton(label = "Cancel") {
+    return button(label, () => this.element.close());
+  }
+
+  /**
+   * @param {Form} form
+   * @param {Record<string, string>} values
+   */
+  edit(form, values, error = "") {
+    const change = (/** @type {string} */ name, /** @type {string} */ value) => this.edit(form, { ...values, [name]: value });
+    const submit = () => {
+      try {
+        this.preview(form.toAction(values), form.title, (reason) => this.edit(form, values, reason));
+      } catch (invalid) {
+        this.edit(form, values, /** @type {Error} */ (invalid).message);
+      }
+    };
+    const slot = (/** @type {Field} */ each) => h("div.slot", null, (each.isShown?.(values) ?? true) && field(each, values, change));
+    const body = [form.fields.map(slot), error && h("div", { role: "alert" }, notice("fail", capitalized(error)))];
+    this.show("form", { title: form.title, body, submit, buttons: [this.cancelButton(), h("button.button.primary", null, "Preview")] });
+  }
+
+  /**
+   * @param {Action} action
+   * @param {string} title
+   * @param {(error?: string) => void} [back] Returns to the form.
+   */
+  async preview(action, title, back) {
+    this.show("loading", { title, body: skeleton(), buttons: this.cancelButton() });
+    try {
+      this.confirm(await request(this.context.url("actions/preview"), { body: action }), back);
+    } catch (error) {
+      const { message } = /** @type {ApiError} */ (error);
+      if (back) back(message);
+      else this.fail(title, message);
+    }
+  }
+
+  /**
+   * @param {Preview} preview
+   * @param {() => void} [back]
+   */
+  confirm(preview, back, typed = "") {
+    const { title, token, confirm_with: expected } = preview;
+    const input = { name: "confirmation", autocomplete: "off", oninput: onValue((text) => this.confirm(preview, back, text)) };
+    const isReady = expected === null || typed === expected;
+    const body = [
+      preview.lines.map((line) => h("p", null, capitalized(line))),
+      preview.warnings.map((line) => notice("warn", capitalized(line))),
+      preview.table && effects(preview.table),
+      h("div.field", null, h("span.field-label", null, "Equivalent command"), command(preview.command)),
+      token && expected !== null && h("label.field", null, h("span.field-label", null, "Type ", h("code", null, expected), " to confirm"), h("input", input)),
+    ];
+    const run = h("button.button", { class: preview.is_destructive ? "danger-filled" : "primary", disabled: !isReady }, "Confirm");
+    const buttons = [back && button("Back", () => back()), this.cancelButton(token ? "Cancel" : "Close"), token && run];
+    this.show("preview", { title, body, buttons, submit: () => token && isReady && this.run(preview, typed) });
+  }
+
+  /**
+   * @param {Preview} preview
+   * @param {string} typed
+   */
+  async run({ title, token }, typed) {
+    this.isRunning = true;
+    this.show("running", { title, body: skeleton() });
+    try {
+      /** @type {Outcome} */
+      const { lines, undo } = await request(this.context.url("actions/run"), { body: { token, confirmation: typed || null } });
+      [this.isRunning, this.leaveTo, this.afterwards] = [false, this.afterwards, ""];
+      const [summary = "done", ...details] = lines;
+      const body = [h("div", { role: "status" }, notice("ok", capitalized(summary))), details.map((line) => h("p", null, capitalized(line)))];
+      const buttons = [undo && button("Undo…", () => this.preview(undo, "Undo")), button("Done", () => this.element.close(), "primary")];
+      this.show("result", { title, body, buttons });
+    } catch (error) {
+      const { status, message } = /** @type {ApiError} */ (error);
+      this.isRunning = false;
+      this.fail(title, status === 0 ? `${message}. The change may have been made: check before you try again.` : message);
+    }
+    refresh();
+  }
+
+  /**
+   * @param {string} title
+   * @param {string} message
+   */
+  fail(title, message) {
+    const body = h("div", { role: "alert" }, notice("fail", capitalized(message)));
+    this.show("error", { title, body, buttons: this.cancelButton("Close") });
+  }
+}
+
+/**
+ * @param {Field} definition
+ * @param {Record<string, string>} values
+ * @param {(name: string, value: string) => void} change
+ */
+function field({ name, label, type = "text", options, placeholder, help, isRequired }, values, change) {
+  const value = values[name] ?? "";
+  const common = { name, placeholder, required: isRequired, oninput: onValue((text) => change(name, text)) };
+  if (type === "checkbox") {
+    return h("label.check", null, h("input", { type, name, checked: Boolean(value), oninput: () => change(name, value ? "" : "on") }), label);
+  }
+  const option = (/** @type {[string, string]} */ [each, text]) => h("option", { value: each, selected: each === value }, text);
+  let control = h("input", { ...common, type, value, min: type === "number" && 0, autocomplete: "off", spellcheck: "false" });
+  if (options) control = h("select", common, options.map(option));
+  else if (type === "lines") control = h("textarea", { ...common, rows: 4, spellcheck: "false" }, value);
+  return h("label.field", null, h("span.field-label", null, label), control, help && h("span.muted", null, help));
+}
+
+/** @param {NonNullable<Preview["table"]>} table */
+function effects({ columns, rows, omitted_rows: omitted }) {
+  const list = columns.map(({ name, is_numeric: isNumeric }, index) => ({
+    title: name,
+    cell: (/** @type {string[]} */ row) => h("span.name", null, row[index]),
+    kind: isNumeric ? /** @type {const} */ ("number") : undefined,
+  }));
+  return rows.length > 0 && [plainTable("Effects", list, rows, { isCompact: true }), omitted > 0 && h("p.muted", null, `And ${plural(omitted, "more row")}.`)];
+}
+
+/**
+ * Returns a button that previews an action, or nothing if the user cannot make changes.
+ * @param {Context} context
+ * @param {string} label
+ * @param {Action | Form} what
+ * @param {{kind?: Parameters<typeof button>[2], description?: string, afterwards?: string}} [options]
+ */
+export function actionButton(context, label, what, { kind, description, afterwards } = {}) {
+  const open = () => {
+    const dialog = new ActionDialog(context, afterwards);
+    if ("type" in what) return dialog.preview(what, description ?? label);
+    return dialog.edit(what, Object.fromEntries(what.fields.map((each) => [each.name, each.value ?? each.options?.[0]?.[0] ?? ""])));
+  };
+  return context.canChange && button(label, open, kind, description);
+}

@@ -1,0 +1,133 @@
+// The frame around every view: the top bar and the navigation.
+
+import { forget, request } from "../lib/api.js";
+import { clusterLink, redraw } from "../lib/context.js";
+import { h } from "../lib/dom.js";
+import { capitalized, count } from "../lib/format.js";
+import { icon } from "./icons.js";
+import { button, segments, status } from "./parts.js";
+import { openSearch } from "./search.js";
+import { summary } from "./verdict.js";
+
+/** @import { Resource } from "../lib/api.js" */
+/** @import { Context } from "../lib/context.js" */
+/** @import { Child, Cluster, Session, Status } from "../lib/types" */
+
+/**
+ * The sections of a cluster, each with its number of problems.
+ * @type {[id: import("./icons.js").IconName, problems?: (status: Status) => number][]}
+ */
+const SECTIONS = [
+  ["overview"],
+  ["topics"],
+  ["groups", (status) => status.totals.groups_behind],
+  ["brokers", (status) => status.brokers_down],
+  ["partitions", ({ totals }) => Math.max(totals.under_replicated_partitions, totals.offline_partitions)],
+  ["reassignments"],
+  ["transactions"],
+  ["connectors", (status) => status.connectors_failed],
+  ["security"],
+  ["events"],
+];
+
+const THEME_KEY = "logbus-theme";
+
+/** Applies a theme and remembers it. Without an argument, applies the remembered one. */
+export function setTheme(/** @type {string | undefined} */ theme = undefined) {
+  try {
+    if (theme) localStorage.setItem(THEME_KEY, theme);
+    document.documentElement.dataset.theme = localStorage.getItem(THEME_KEY) ?? "system";
+  } catch {
+    // The browser blocks storage, so the choice lasts until the next reload.
+    document.documentElement.dataset.theme = theme ?? "system";
+  }
+  redraw();
+}
+
+/** Closes the open menus, except the one that contains `target`. */
+export function closeMenus(/** @type {EventTarget | null} */ target = null) {
+  for (const menu of document.querySelectorAll("details.menu[open]")) {
+    if (!(target instanceof Node && menu.contains(target))) menu.removeAttribute("open");
+  }
+}
+
+/** @param {Session} session */
+function userMenu({ user, role, can_read_records: canRead, can_sign_out: canSignOut, version }) {
+  /** @type {[string, string][]} */
+  const themes = [["system", "System"], ["light", "Light"], ["dark", "Dark"]];
+  const signOut = () => request("api/session", { method: "DELETE" }).then(forget, forget);
+  return h(
+    "details.menu.user-menu",
+    null,
+    h("summary", { "aria-label": "Account and settings" }, icon("user"), user && h("span.wide-only", null, user)),
+    h(
+      "div.menu-panel",
+      null,
+      h("p", null, h("strong", null, user ?? "Not signed in"), h("br"), h("span.muted", null, `Role ${role}`, !canRead && ", cannot read records")),
+      segments("Theme", themes, document.documentElement.dataset.theme ?? "system", setTheme),
+      h("p.muted", null, `logbus ${version} · `, h("a", { href: "openapi.json" }, "REST API"), " · ", h("a", { href: "metrics" }, "Metrics")),
+      canSignOut && button("Sign out", signOut),
+    ),
+  );
+}
+
+/**
+ * @param {Cluster[]} clusters
+ * @param {Context} context
+ */
+function clusterMenu(clusters, { cluster: current, parts: [section] }) {
+  if (clusters.length < 2) return h("span.cluster-name", null, current.name);
+  const item = ({ name, status: data } = current) => {
+    const { level, label } = data ? summary({ data }) : /** @type {const} */ ({ level: "not_known", label: "No access" });
+    const href = section ? clusterLink(name, section) : clusterLink(name);
+    return h("a.menu-item", { href, "aria-current": name === current.name && "true" }, h("span", null, name), status(level, label));
+  };
+  return h(
+    "details.menu",
+    null,
+    h("summary", { "aria-label": `Cluster ${current.name}` }, h("span.cluster-name", null, current.name), icon("chevron")),
+    h("div.menu-panel.menu-list", null, clusters.map(item), h("a.menu-item", { href: "#/" }, "All clusters")),
+  );
+}
+
+/**
+ * @param {Context} context
+ * @param {Status} [state]
+ */
+function navigation(context, state) {
+  const item = (/** @type {(typeof SECTIONS)[number]} */ [id, problems]) => {
+    const [href, n] = [id === "overview" ? context.link() : context.link(id), (state && problems?.(state)) ?? 0];
+    const badge = n > 0 && h("span.count", null, count(n), h("span.hidden", null, " with problems"));
+    return h("a", { href, "aria-current": (context.parts[0] ?? "overview") === id && "page" }, icon(id), capitalized(id), badge);
+  };
+  return h("nav.sidebar", { "aria-label": "Sections" }, SECTIONS.map(item));
+}
+
+/**
+ * Renders the frame.
+ * @param {Session} session
+ * @param {Cluster[]} clusters
+ * @param {{context: Context, status: Resource<Status>} | null} selected
+ * @param {Child} content
+ */
+export function shell(session, clusters, selected, content) {
+  const verdict = selected && summary(selected.status);
+  const shortcut = /Mac|iPhone|iPad/.test(navigator.userAgent) ? "⌘K" : "Ctrl K";
+  const search = { type: "button", "aria-label": "Search", onclick: () => selected && openSearch(selected.context) };
+  return h(
+    "div.shell",
+    { class: selected ? "" : "no-sidebar" },
+    h(
+      "header.topbar",
+      null,
+      h("a.brand", { href: "#/", "aria-label": "logbus" }, h("img", { src: "web/icon.svg", alt: "" }), h("span.wide-only", null, "logbus")),
+      selected && clusterMenu(clusters, selected.context),
+      verdict && h("a.pill", { class: verdict.level, href: selected.context.link(), "aria-live": "polite" }, status(verdict.level, verdict.label)),
+      h("span.spacer"),
+      selected && h("button.search-button", search, icon("search"), h("span.wide-only", null, "Search"), h("kbd.wide-only", null, shortcut)),
+      userMenu(session),
+    ),
+    selected && navigation(selected.context, selected.status.data),
+    h("main", null, content),
+  );
+}

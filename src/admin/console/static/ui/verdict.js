@@ -1,0 +1,75 @@
+// The verdict on a cluster, at the top of every view.
+
+import { h } from "../lib/dom.js";
+import { capitalized, clock, plural } from "../lib/format.js";
+import { icon } from "./icons.js";
+import { command } from "./parts.js";
+
+/** @import { Resource } from "../lib/api.js" */
+/** @import { Context } from "../lib/context.js" */
+/** @import { Level, Problem, Status } from "../lib/types" */
+
+const MAX_PROBLEMS = 5;
+
+/** @param {Problem} problem */
+const sentence = ({ cause, effects }) => capitalized(cause) + (effects.length ? `: ${effects.join(", ")}` : "");
+
+/**
+ * Returns the verdict in one line. It is "healthy" only while the daemon keeps confirming it.
+ * @param {Resource<Status>} source
+ * @returns {{level: Level, text: string, label: string}}
+ */
+export function summary({ data, error, at }) {
+  if (error) {
+    const text = capitalized(error.message) + (data ? `: showing the state at ${clock(at)}` : "");
+    return { level: "not_known", text, label: "Status unknown" };
+  }
+  if (!data) return { level: "not_known", text: "Checking the cluster…", label: "Checking" };
+  const [first] = data.problems;
+  if (first) return { level: data.level, text: sentence(first), label: plural(data.problems.length, "problem") };
+  if (data.level === "ok") return { level: "ok", text: "No problems found", label: "Healthy" };
+  return { level: data.level, text: `Status unknown: ${data.missing.join("; ") || "the metadata may be stale"}`, label: "Status unknown" };
+}
+
+/**
+ * Renders the worst problem in one line, or nothing if the cluster is healthy.
+ * @param {Context} context
+ * @param {Resource<Status>} source
+ */
+export function shortVerdict(context, source) {
+  const { level, text } = summary(source);
+  if (level === "ok" || !(source.data || source.error)) return null;
+  const more = source.error ? 0 : (source.data?.problems.length ?? 0) - 1;
+  const link = h("a", { href: context.link() }, more > 0 ? `${plural(more, "more problem")}` : "Details");
+  return h("div.verdict", { class: level }, h("div.problem", { class: level }, icon(level), h("p", null, text, " ", link)));
+}
+
+/**
+ * Renders every problem with the command that shows more.
+ * @param {Context} context
+ * @param {Resource<Status>} source
+ */
+export function fullVerdict(context, source) {
+  const [{ level, text }, status] = [summary(source), source.error ? undefined : source.data];
+  const row = (/** @type {Problem} */ problem) => {
+    const cause = capitalized(problem.cause);
+    const title = h("strong", null, problem.group === null ? cause : h("a", { href: context.link("groups", problem.group) }, cause));
+    const line = h("p", null, title, problem.effects.length > 0 && `: ${problem.effects.join(", ")}`);
+    return h("div.problem", { class: problem.level }, icon(problem.level), line, command(context.command(problem.next)));
+  };
+  const plain = (/** @type {Level} */ kind, /** @type {import("../lib/types").Child} */ content) =>
+    h("div.problem", { class: kind }, icon(kind), h("p", null, content));
+  if (!status?.problems.length) {
+    const unknown = level === "ok" && status?.groups_not_known;
+    const note = unknown ? `The status of ${plural(unknown, "group")} is not known yet.` : `Checked at ${clock(status?.polled_at)}.`;
+    return h("div.verdict", { class: level }, plain(level, [h("strong", null, text), level === "ok" && `. ${note}`]));
+  }
+  const rest = status.problems.slice(MAX_PROBLEMS);
+  return h(
+    "div.verdict",
+    { class: level },
+    status.problems.slice(0, MAX_PROBLEMS).map(row),
+    status.missing.length > 0 && plain("not_known", `Incomplete data: ${status.missing.join("; ")}`),
+    rest.length > 0 && h("details", null, h("summary", null, plural(rest.length, "more problem")), rest.map(row)),
+  );
+}

@@ -1,0 +1,51 @@
+// The overview of all clusters.
+
+import { clusterLink } from "../lib/context.js";
+import { h } from "../lib/dom.js";
+import { count, NONE, plural, rate } from "../lib/format.js";
+import { sparkline } from "../ui/chart.js";
+import { notice, pageHeader, status } from "../ui/parts.js";
+import { summary } from "../ui/verdict.js";
+
+/** @import { Resource } from "../lib/api.js" */
+/** @import { Cluster } from "../lib/types" */
+
+/**
+ * @param {Cluster} cluster
+ * @param {Resource<unknown>} list
+ */
+function clusterCard({ name, status: data, error, history }, list) {
+  const { level, text, label } = data ? summary({ ...list, data }) : { ...summary({}), text: error, label: "No access" };
+  const known = data?.polled_at ? data : undefined;
+  const figures = [
+    ["Brokers", known && (known.is_stale ? known.brokers : `${known.brokers - known.brokers_down} of ${known.brokers}`)],
+    ["Topics", count(known?.topics)],
+    ["Groups", count(known?.groups)],
+    ["Records/s", rate(known?.totals.records_in_per_second)],
+  ];
+  const values = history?.records_in?.values ?? [];
+  return h(
+    "a.card.cluster-card",
+    { href: clusterLink(name), class: level },
+    h("div.card-header", null, h("h2", null, name), h("span.pill", { class: level }, status(level, label))),
+    h("p", null, text),
+    h("dl", null, figures.map(([term, value]) => h("div", null, h("dt", null, term), h("dd", null, value ?? NONE)))),
+    sparkline(values.slice(values.findIndex((value) => value !== null), -1)),
+  );
+}
+
+/**
+ * @param {Cluster[]} clusters
+ * @param {Resource<unknown>} list
+ */
+export function clustersView(clusters, list) {
+  const unhealthy = clusters.filter((cluster) => list.error || cluster.status?.level !== "ok").length;
+  const note = unhealthy ? `${unhealthy} of ${plural(clusters.length, "cluster")} not confirmed healthy` : "No problems found";
+  return h(
+    "div.view",
+    null,
+    pageHeader({ title: "Clusters", note }),
+    h("div.slot", null, list.error && notice("warn", summary({ ...list, data: clusters[0]?.status }).text)),
+    h("div.cluster-cards", null, clusters.map((cluster) => clusterCard(cluster, list))),
+  );
+}

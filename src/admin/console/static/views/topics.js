@@ -1,0 +1,148 @@
+// The list of topics, and one topic.
+
+import { h } from "../lib/dom.js";
+import { byteRate, bytes, compact, count, exact, NONE, rate } from "../lib/format.js";
+import { BYTES_CEILING, charts } from "../ui/chart.js";
+import { actionButton } from "../ui/dialog.js";
+import { addPartitions, CREATE_TOPIC, produce } from "../ui/forms.js";
+import { empty, name, notice, pageHeader, SEVERITY, segments, stats, tabs, when } from "../ui/parts.js";
+import { numbers, table } from "../ui/table.js";
+import { configTable } from "./configs.js";
+import { verdictOf } from "./groups.js";
+import { partitionTable, recordCount, replicationState } from "./partitions.js";
+import { recordBrowser } from "./records.js";
+
+/** @import { Resource } from "../lib/api.js" */
+/** @import { Context } from "../lib/context.js" */
+/** @import { Child, Partition, Topic, TopicDetails } from "../lib/types" */
+
+/** A partition is reported as skewed above this multiple of the mean, once the topic has enough records to tell. */
+const SKEW = { ratio: 1.5, minRecords: 1_000 };
+
+/** @param {Context} context */
+export function topicsView(context) {
+  /** @type {Resource<Topic[]>} */
+  const topics = context.get("topics");
+  const show = context.query.get("show") ?? "";
+  const isKnown = context.get("status").data?.is_stale === false;
+  const list = (/** @type {Topic[]} */ rows) =>
+    table(context, {
+      label: "topics",
+      rows,
+      columns: [
+        { title: "Topic", cell: (topic) => name(topic.name, context.link("topics", topic.name)), sort: (topic) => topic.name },
+        { title: "State", cell: replicationState, sort: (topic) => -SEVERITY[topic.level] },
+        numbers("Partitions", (topic) => topic.partitions, exact),
+        numbers("Replicas", (topic) => topic.replication_factor, exact, true),
+        numbers("Records", (topic) => topic.records, count, true),
+        numbers("Size", (topic) => topic.bytes, bytes),
+        numbers("Records/s", (topic) => topic.records_in, rate),
+        numbers("Growth", (topic) => topic.bytes_in, byteRate, true),
+      ],
+      sort: "State",
+      text: (topic) => topic.name,
+      // A problem of an internal topic is never hidden.
+      keep: (topic) => show === "all" || !topic.is_internal || SEVERITY[topic.level] >= SEVERITY.warn,
+      controls: segments("Show", [["", "User topics"], ["all", "With internal"]], show, (value) => context.setQuery({ show: value, page: "" })),
+      empty: isKnown ? empty("No topics", "There is no topic that you may describe.", "topics") : empty("The topics are not known"),
+    });
+  return [
+    pageHeader({ title: "Topics", actions: actionButton(context, "Create topic…", CREATE_TOPIC, { kind: "primary" }) }),
+    h("div.card", null, when(topics, list)),
+  ];
+}
+
+/**
+ * Compares the partition with the most records to the mean.
+ * @param {Partition[]} partitions
+ */
+function skew(partitions) {
+  const counts = partitions.map(recordCount).filter((n) => n !== null);
+  const [total, largest] = [counts.reduce((sum, n) => sum + n, 0), counts.reduce((max, n) => Math.max(max, n), 0)];
+  if (counts.length < Math.max(partitions.length, 2) || total === 0) return undefined;
+  const ratio = largest / (total / counts.length);
+  return { ratio, partition: partitions[counts.indexOf(largest)]?.partition, isHigh: ratio > SKEW.ratio && total >= SKEW.minRecords };
+}
+
+/**
+ * @param {Context} context
+ * @param {TopicDetails} details
+ */
+function partitionsTab(context, { topic, partitions }) {
+  const found = skew(partitions);
+  const advice = found?.isHigh && [
+    `Partition ${found.partition} holds ${found.ratio.toFixed(1)} times the mean number of records. To find its hot keys, run `,
+    h("code", null, context.command(`logbus topics skew${topic.name.startsWith("-") ? " --" : ""} ${topic.name}`)),
+  ];
+  return [
+    charts(context, { topic: topic.name }, [
+      { title: "Records per second", lines: [["records_in", "Produced"]], format: compact },
+      { title: "Size", lines: [["bytes", "Leader replicas"]], format: bytes, ceiling: BYTES_CEILING },
+    ]),
+    h("div.slot", null, advice && notice("warn", advice)),
+    h("div.card", null, partitionTable(context, partitions, { isOneTopic: true })),
+  ];
+}
+
+/**
+ * @param {Context} context
+ * @param {TopicDetails} details
+ */
+function consumersTab(context, { consumers }) {
+  const list = table(context, {
+    label: "groups",
+    rows: consumers,
+    columns: [
+      { title: "Group", cell: (group) => name(group.id, context.link("groups", group.id)), sort: (group) => group.id },
+      { title: "Verdict", cell: verdictOf, kind: "prose", sort: (group) => -SEVERITY[group.level] },
+      { title: "State", cell: (group) => group.state },
+      numbers("Members", (group) => group.members, exact),
+      numbers("Lag on this topic", (group) => group.topic_lag, count),
+    ],
+    sort: "-Lag on this topic",
+    empty: empty("No consumer groups", "No group has a member or a committed offset on this topic.", "groups"),
+  });
+  return h("div.card", null, list);
+}
+
+/** @type {[id: string, label: string, render: (context: Context, details: TopicDetails) => Child][]} */
+const TABS = [
+  ["partitions", "Partitions", partitionsTab],
+  ["records", "Records", recordBrowser],
+  ["consumers", "Consumers", consumersTab],
+  ["configs", "Configs", (context, { topic }) => h("div.card", null, configTable(context, "topic", topic.name))],
+];
+
+/**
+ * @param {Context} context
+ * @param {string} topicName
+ */
+export function topicView(context, topicName) {
+  /** @type {Resource<TopicDetails>} */
+  const source = context.get(`topics/${encodeURIComponent(topicName)}`);
+  const known = source.data?.topic;
+  const actions = known && [
+    actionButton(context, "Produce…", produce(topicName)),
+    actionButton(context, "Add partitions…", addPartitions(known)),
+    actionButton(context, "Elect leaders…", { type: "elect_leaders", topic: topicName }),
+    actionButton(context, "Delete…", { type: "delete_topic", topic: topicName }, { kind: "danger", afterwards: context.link("topics") }),
+  ];
+  const body = (/** @type {TopicDetails} */ details) => {
+    const [{ topic }, found] = [details, skew(details.partitions)];
+    const current = TABS.find(([id]) => id === context.parts[2]) ?? TABS[0];
+    return [
+      stats([
+        { label: "Partitions", value: exact(topic.partitions) },
+        { label: "Replication factor", value: topic.replication_factor, note: topic.min_isr !== null && `min ISR ${topic.min_isr}` },
+        { label: "Records", value: count(topic.records), note: "by offsets" },
+        { label: "Size", value: bytes(topic.bytes), note: "of one replica" },
+        { label: "Produced", value: rate(topic.records_in), note: "records per second" },
+        { label: "Skew", value: found ? `${found.ratio.toFixed(1)}×` : NONE, note: "largest to mean", level: found?.isHigh && "warn" },
+      ]),
+      tabs("Topic", TABS.map(([id, label]) => ({ label, href: context.link("topics", topicName, id), isCurrent: id === current?.[0] }))),
+      current?.[2](context, details),
+    ];
+  };
+  const parent = /** @type {[string, string]} */ (["Topics", context.link("topics")]);
+  return [pageHeader({ title: topicName, parent, badge: known && replicationState(known), actions }), when(source, body)];
+}
