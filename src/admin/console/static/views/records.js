@@ -34,7 +34,7 @@ class Reader {
   isPaused = false;
 
   /**
-   * @param {(query: Record<string, string | number>) => string} url
+   * @param {(query: Record<string, string | number | undefined>) => string} url
    * @param {string} from
    */
   constructor(url, from) {
@@ -178,7 +178,7 @@ export function recordBrowser(context, details) {
     return h("div.card", null, empty("Not authorized", "Reading records is a separate right. Ask the daemon's administrator for it.", "lock"));
   }
   const partition = context.query.get("partition") ?? undefined;
-  const url = (/** @type {Record<string, string | number>} */ query) => context.url(`topics/${encodeURIComponent(details.topic.name)}/records`, { partition, ...query });
+  const url = (/** @type {Record<string, string | number | undefined>} */ query) => context.url(`topics/${encodeURIComponent(details.topic.name)}/records`, { partition, ...query });
   reader ??= new Reader(url, context.query.get("from") || "newest");
   const source = reader;
   const { records, page, error, from } = source;
