@@ -4,7 +4,7 @@ QUICK := $(abspath $(TARGET))/quick/logbus
 RELEASE := $(abspath $(TARGET))/release/logbus
 
 .DEFAULT_GOAL := help
-.PHONY: help run release test test-full test-release test-build parity-stored lint check unit soak flights parity parity-record runbooks contract sim chaos nightly golden package package-test deny setup bench bench-row bench-smoke bench-baseline
+.PHONY: help run release test test-full test-release test-build test-console screenshots parity-stored lint check unit soak flights parity parity-record runbooks contract sim chaos nightly golden package package-test deny setup bench bench-row bench-smoke bench-baseline
 
 help: ## List the targets
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 23
@@ -22,6 +22,7 @@ test test-release: export RUST_TEST_THREADS ?= $(shell expr $$(nproc) + 2)
 test: setup test-build ## Run the quick tier, which every change must pass; installs what the tests need
 	$(MAKE) --no-print-directory --output-sync -j2 lint parity-stored
 	cargo test --profile quick
+	$(MAKE) --no-print-directory test-console
 
 test-full: test test-release parity flights sim chaos contract package-test ## Run both tiers, as root (about two hours)
 	PROPTEST_CASES=3000 cargo test --profile quick --lib cleaner::
@@ -32,11 +33,17 @@ test-release: setup release ## Run all integration tests, the slow ones included
 test-build:
 	cargo test --profile quick --no-run
 
+test-console: ## Drive every view and action of the web console in Chromium, after `make setup test-build`
+	LOGBUS_BIN=$(QUICK) node --test --test-reporter=spec tests/console/console.test.js
+
+screenshots: setup release ## Update the screenshots in docs/images (17 minutes)
+	LOGBUS_BIN=$(RELEASE) node tests/console/screenshots.js
+
 parity-stored:
 	scripts/parity --logbus $(QUICK) --stored tests/golden/parity
 
 # The tests' profile, so that build scripts and macros are compiled only once.
-lint: ## Check formatting, and run clippy and the shell and Python linters
+lint: ## Check formatting, and run clippy and the shell, Python and JavaScript linters
 	cargo fmt --check
 	scripts/lint
 	cargo clippy --profile quick --all-targets -- -D warnings

@@ -7,12 +7,14 @@ use std::io::Write as _;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use sd_notify::NotifyState;
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::oneshot;
+use tokio::task::JoinHandle;
 
 use super::admin::ConsoleActions;
 use super::error::{CliError, Exit};
@@ -20,6 +22,9 @@ use logbus_broker::server::{Server, StartError, host_name};
 use logbus_config::{BrokerConfig, Role};
 use logbus_embedded_admin::{self as admin, AdminState, AllowedHosts};
 use logbus_model::address;
+
+/// Maximum time that a shutdown waits for the admin daemon.
+const ADMIN_STOP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Start a broker
 #[derive(Debug, Args)]
@@ -146,8 +151,15 @@ async fn serve(config: BrokerConfig) -> Result<Exit, CliError> {
         Some(reason) => Err(CliError::failed(format!("the broker stopped after a fatal error: {reason}"))),
         None => {
             notify_service_manager(&[NotifyState::Stopping]);
-            drop(stop_admin);
+            let saved = stop_admin.map(|AdminTask { stop, task }| {
+                drop(stop);
+                tokio::time::timeout(ADMIN_STOP_TIMEOUT, task)
+            });
             server.stop().await;
+            if let Some(saved) = saved {
+                // Requests that are still open by then end with the process.
+                let _ = saved.await;
+            }
             Ok(Exit::Done)
         }
     }
@@ -177,12 +189,18 @@ fn admin_allowed_hosts(config: &BrokerConfig) -> AllowedHosts {
     AllowedHosts::new(advertised.chain(bound).chain([host_name()]), config.admin_allowed_hosts().iter().cloned())
 }
 
-/// Starts the admin daemon and returns its URL. The daemon stops when the returned sender is dropped.
+/// A running admin daemon. It saves its history and stops when `stop` is dropped.
+struct AdminTask {
+    stop: oneshot::Sender<()>,
+    task: JoinHandle<()>,
+}
+
+/// Starts the admin daemon and returns its URL.
 async fn start_admin(
     server: &Server,
     address: &str,
     names: AllowedHosts,
-) -> Result<(oneshot::Sender<()>, String), CliError> {
+) -> Result<(AdminTask, String), CliError> {
     let bind_error = |e: std::io::Error| {
         CliError::failed(format!("cannot listen on {address} for the admin daemon: {e}")).with_hint(
             "choose another address with --admin-listener, or disable the daemon with `--admin-listener none`",
@@ -194,7 +212,7 @@ async fn start_admin(
     let state = state.with_actions(Arc::new(ConsoleActions::default()));
     let url = admin_url(bound, state.is_secured());
     let (stop, stopped) = oneshot::channel::<()>();
-    tokio::spawn(async move {
+    let task = tokio::spawn(async move {
         let stopped = async move {
             let _ = stopped.await;
         };
@@ -202,7 +220,7 @@ async fn start_admin(
             tracing::error!(error = %e, "the admin daemon failed");
         }
     });
-    Ok((stop, url))
+    Ok((AdminTask { stop, task }, url))
 }
 
 fn start_error(error: StartError) -> CliError {

@@ -1,9 +1,10 @@
-//! The admin daemon as a process of its own: `logbus admin`.
+//! The admin daemon and its web console.
 
 mod access;
 mod actions;
 mod clusters;
 mod connect;
+mod console;
 mod metrics;
 mod records;
 mod rest;

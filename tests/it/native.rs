@@ -27,4 +27,3 @@ mod security;
 mod text_encodings;
 mod top;
 mod transactional_producer;
-mod web_ui;

@@ -18,6 +18,7 @@ use logbus_client::Cluster;
 use logbus_connect::ConnectClient;
 use logbus_watch::parts::{Part, PollResult};
 use logbus_watch::poller::{now_ms, poll};
+use logbus_watch::samples::BrokerStatus;
 use logbus_watch::{ClusterSnapshot, ClusterSource, connect};
 
 /// How long polling stays quick after the last request, so that a reloaded page has rates and verdicts immediately.
@@ -29,7 +30,7 @@ const FIRST_POLL_TIMEOUT: Duration = Duration::from_secs(2);
 /// The shortest pause between two polls of Connect, each of which returns every connector's config.
 const MIN_CONNECT_PAUSE: Duration = Duration::from_secs(2);
 /// The parts without which nothing can be said about a cluster's health.
-const ESSENTIAL_PARTS: [Part; 3] = [Part::Brokers, Part::Partitions, Part::Groups];
+pub(crate) const ESSENTIAL_PARTS: [Part; 4] = [Part::Brokers, Part::Partitions, Part::Groups, Part::Sizes];
 
 /// Returns the poll interval for a cluster with this many partitions or committed offsets, or `None` for no polls. Large
 /// responses cost noticeable CPU time here and on the brokers.
@@ -179,7 +180,9 @@ impl Monitor {
         let is_settled = |snapshot: &ClusterSnapshot| {
             let is_settled = |part| snapshot.is_fresh(part) || snapshot.seen.failing(part).is_some();
             // Other polls may hang on a dead node for a long time.
-            let has_outage = snapshot.seen.failing(Part::Brokers).is_some() || snapshot.snapshot.leaderless.is_some();
+            let has_outage = snapshot.seen.failing(Part::Brokers).is_some()
+                || snapshot.snapshot.leaderless.is_some()
+                || snapshot.snapshot.brokers.iter().any(|broker| broker.standing == BrokerStatus::Silent);
             has_outage || ESSENTIAL_PARTS.into_iter().all(is_settled)
         };
         let _ = timeout(limit, self.snapshot.subscribe().wait_for(is_settled)).await;

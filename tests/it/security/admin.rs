@@ -371,7 +371,7 @@ fn quotas_throttle_http_requests() {
 }
 
 #[test]
-fn the_web_page_requires_authentication_and_shows_only_authorized_topics() {
+fn the_console_requires_authentication_and_shows_only_authorized_topics() {
     let (broker, admin) = secured_broker(&[]);
     for words in
         ["topics create alices", "topics create hidden", "acls add --topic alices --allow User:alice --operation read"]
@@ -379,24 +379,24 @@ fn the_web_page_requires_authentication_and_shows_only_authorized_topics() {
         let done = logbus(words.split(' ')).args(["-b", &broker.bootstrap()]).output().unwrap();
         assert!(done.status.success(), "{words}");
     }
-    let Some(mut tab) = Tab::open("authentication on the web page", &format!("http://{admin}/#/topics")) else {
+    let Some(mut tab) = Tab::open("authentication in the console", &format!("http://{admin}/#/topics")) else {
         return;
     };
     let log_in = |tab: &mut Tab, password: &str| {
-        tab.wait_for_text("Log in to see the cluster");
+        tab.wait_for_text("Sign in to logbus");
         tab.run(&format!(
-            "document.querySelector('[name=user]').value = 'alice'; \
+            "document.querySelector('[name=username]').value = 'alice'; \
              document.querySelector('[name=password]').value = '{password}'; document.querySelector('form').requestSubmit()"
         ));
     };
     log_in(&mut tab, "guessed");
-    tab.wait_for_text("authentication failed");
+    tab.wait_for_text("Authentication failed");
     log_in(&mut tab, "alice-secret");
     tab.wait_for_text("alices");
     let seen = tab.run("document.body.innerText").to_string();
-    assert!(seen.contains("Log out") && !seen.contains("hidden"), "{seen}");
-    tab.run("document.getElementById('leave').click()");
-    tab.wait_for_text("Log in to see the cluster");
+    assert!(seen.contains("User:alice") && !seen.contains("hidden"), "{seen}");
+    tab.run("document.querySelector('.user-menu .button').click()");
+    tab.wait_for_text("Sign in to logbus");
 }
 
 #[test]

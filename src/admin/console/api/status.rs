@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use crate::access::Identity;
 use crate::clusters::health::HealthReport;
+use crate::clusters::monitor::ESSENTIAL_PARTS;
 use crate::clusters::{Caller, ClusterContext};
 use crate::history::Subject;
 use crate::{Daemon, Polling};
@@ -83,11 +84,10 @@ impl Status {
         problems.extend(more);
         problems.sort_rows_by_key(|problem| std::cmp::Reverse(problem.level));
 
-        let essential = [Part::Brokers, Part::Partitions, Part::Groups];
         let mut missing = poll_warnings(snapshot);
         let is_reachable = snapshot.seen.unreachable_since().is_none();
         let is_late = |part: &Part| is_reachable && !snapshot.is_fresh(*part) && snapshot.seen.failing(*part).is_none();
-        missing.extend(essential.into_iter().filter(is_late).map(|part| format!("waiting for {}", part.name())));
+        missing.extend(ESSENTIAL_PARTS.into_iter().filter(is_late).map(|part| format!("waiting for {}", part.name())));
         missing.extend(snapshot.connectors_missing());
         let base = if missing.is_empty() { Level::Ok } else { Level::NotKnown };
         let levels = problems.iter().map(|problem| problem.level).chain(topics.iter().map(|t| t.health().into()));
@@ -183,7 +183,7 @@ pub(super) async fn list_clusters(State(daemon): State<Daemon>, identity: Identi
 #[cfg(test)]
 mod tests {
     use super::*;
-    use logbus_watch::parts::{Brokers, Groups, Node, PartData, PollResult};
+    use logbus_watch::parts::{Brokers, Groups, Node, PartData, PollResult, Sizes};
 
     #[test]
     fn a_cluster_is_healthy_only_with_fresh_data() {
@@ -194,6 +194,7 @@ mod tests {
             (Part::Brokers, PartData::Brokers(Brokers { nodes: vec![Node::default()], ..Brokers::default() })),
             (Part::Partitions, PartData::Partitions(Vec::new())),
             (Part::Groups, PartData::Groups(Groups::default())),
+            (Part::Sizes, PartData::Sizes(Sizes::default())),
         ] {
             snapshot.take(PollResult { part, begun: 0, at: 1_000, answer: Ok(data) });
         }
