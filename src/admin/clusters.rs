@@ -114,6 +114,9 @@ impl ManagedCluster {
         self.own.monitor.start(self.config.polling);
         self.recorder.start();
         self.probe.start(&self.config);
+        if self.config.polling == Polling::Continuous {
+            self.recorder.note("the admin daemon started".to_owned());
+        }
     }
 
     /// Stops the background work, ends all event streams and saves the history.

@@ -196,11 +196,7 @@ struct AdminTask {
 }
 
 /// Starts the admin daemon and returns its URL.
-async fn start_admin(
-    server: &Server,
-    address: &str,
-    names: AllowedHosts,
-) -> Result<(AdminTask, String), CliError> {
+async fn start_admin(server: &Server, address: &str, names: AllowedHosts) -> Result<(AdminTask, String), CliError> {
     let bind_error = |e: std::io::Error| {
         CliError::failed(format!("cannot listen on {address} for the admin daemon: {e}")).with_hint(
             "choose another address with --admin-listener, or disable the daemon with `--admin-listener none`",

@@ -38,7 +38,9 @@ async function checkViews(width, colorScheme, options) {
 async function preview(fields, command) {
   for (const [name, value] of Object.entries(fields ?? {})) {
     const control = dialog().locator(`[name="${name}"]`);
-    await ((await control.evaluate((element) => element.tagName)) === "SELECT" ? control.selectOption(value) : control.fill(value));
+    await ((await control.evaluate((element) => element.tagName)) === "SELECT"
+      ? control.selectOption(value)
+      : control.fill(value));
   }
   if (fields) await press("Preview", dialog());
   await dialog().locator(".command, [role=alert]").waitFor();
@@ -81,9 +83,17 @@ before(async () => {
   [shop, browser] = await Promise.all([startShop(sandbox, 0.2), launch(sandbox)]);
   await shop.openTransaction();
   await shop.run("topics create hostile -p 1");
-  await sandbox.run(["produce", "hostile", "--key", "=1+1", "-H", `${HOSTILE}=${HOSTILE}`, "-C", "production"], `${JSON.stringify({ [HOSTILE]: HOSTILE }).replace("{", '{"big":12345678901234567890,')}\n`);
+  await sandbox.run(
+    ["produce", "hostile", "--key", "=1+1", "-H", `${HOSTILE}=${HOSTILE}`, "-C", "production"],
+    `${JSON.stringify({ [HOSTILE]: HOSTILE }).replace("{", '{"big":12345678901234567890,')}\n`,
+  );
   for (const group of [HOSTILE, "idle", "g".repeat(240)]) {
-    await sandbox.run(["groups", "reset-offsets", group, ..."--topic hostile --to-earliest --execute -C production".split(" ")]);
+    await sandbox.run([
+      "groups",
+      "reset-offsets",
+      group,
+      ..."--topic hostile --to-earliest --execute -C production".split(" "),
+    ]);
   }
   daemon = await sandbox.admin(["-C", "production", "-C", "staging"]);
   page = await newPage(browser);
@@ -104,13 +114,16 @@ describe("views", () => {
     const problems = await Promise.all([
       page.evaluate(() => {
         const sheet = new CSSStyleSheet();
-        sheet.replaceSync("table { table-layout: fixed; width: 200px } .name { max-width: 4ch } main { min-width: 3000px }");
+        sheet.replaceSync(
+          "table { table-layout: fixed; width: 200px } .name { max-width: 4ch } main { min-width: 3000px }",
+        );
         document.adoptedStyleSheets = [sheet];
       }),
       layoutProblems(page),
     ]);
     await page.evaluate(() => document.adoptedStyleSheets.pop() && null);
-    for (const expected of [/the page is \d+ px wide/, /breaks "payments"/]) assert.match(problems[1].join("\n"), expected);
+    for (const expected of [/the page is \d+ px wide/, /breaks "payments"/])
+      assert.match(problems[1].join("\n"), expected);
   });
 
   test("a table's filter and order are in its URL, and survive a refresh", async () => {
@@ -123,11 +136,30 @@ describe("views", () => {
   });
 
   test("a table of 40,000 rows has one page in the DOM", async () => {
-    const partition = (n) => ({ topic: `t${n % 2000}`, partition: Math.floor(n / 2000), level: "ok", state: "ok", leader: 1, replicas: [1], out_of_sync: [], adding: [], start: 0, end: n, bytes: n });
-    await page.route(/partitions\?problems=false/, (route) => route.fulfill({ json: Array.from({ length: 40_000 }, (_, n) => partition(n)) }), { times: 1 });
+    const partition = (n) => ({
+      topic: `t${n % 2000}`,
+      partition: Math.floor(n / 2000),
+      level: "ok",
+      state: "ok",
+      leader: 1,
+      replicas: [1],
+      out_of_sync: [],
+      adding: [],
+      start: 0,
+      end: n,
+      bytes: n,
+    });
+    await page.route(
+      /partitions\?problems=false/,
+      (route) => route.fulfill({ json: Array.from({ length: 40_000 }, (_, n) => partition(n)) }),
+      { times: 1 },
+    );
     await go("/partitions?show=all&sort=-Size");
     await see("Page 1 of 400");
-    assert.deepEqual([await page.locator("tbody tr").count(), await page.locator("tbody td").first().innerText()], [100, "t1999-19"]);
+    assert.deepEqual(
+      [await page.locator("tbody tr").count(), await page.locator("tbody td").first().innerText()],
+      [100, "t1999-19"],
+    );
   });
 
   test("search jumps to a group", async () => {
@@ -158,7 +190,8 @@ describe("views", () => {
     await see('"big": 12345678901234567890');
     await see(`${HOSTILE}${HOSTILE}`);
     assert.equal(await page.locator("main img").count(), 0);
-    const exported = async (button) => readFileSync(await (await Promise.all([page.waitForEvent("download"), press(button)]))[0].path(), "utf8");
+    const exported = async (button) =>
+      readFileSync(await (await Promise.all([page.waitForEvent("download"), press(button)]))[0].path(), "utf8");
     assert.match(await exported("Export CSV"), /,"'=1\+1",/);
     assert.equal(JSON.parse(await exported("Export JSON")).key, "=1+1");
   });
@@ -192,7 +225,10 @@ describe("actions", () => {
     await assertSound("a form");
     await preview({ topic: "not valid!" }, /not valid!/);
     expectFailedRequests();
-    await preview({ topic: "scratch", partitions: "2", configs: "retention.ms=86400000" }, /logbus topics create scratch/);
+    await preview(
+      { topic: "scratch", partitions: "2", configs: "retention.ms=86400000" },
+      /logbus topics create scratch/,
+    );
     await assertSound("a preview");
     assert.doesNotMatch(await shop.run("topics list"), /scratch/, "a preview changes nothing");
     await confirm();
@@ -238,7 +274,11 @@ describe("actions", () => {
 
   test("ACLs and quotas are added and removed", async () => {
     await go("/security/acls");
-    await act("Add ACL…", { principal: "User:audit", resource_name: "orders", pattern_type: "PREFIXED" }, /logbus acls add/);
+    await act(
+      "Add ACL…",
+      { principal: "User:audit", resource_name: "orders", pattern_type: "PREFIXED" },
+      /logbus acls add/,
+    );
     await done();
     await act("Remove the ACL of User:audit on orders", null, /logbus acls remove/);
     await row("User:audit").waitFor({ state: "detached" });
@@ -254,7 +294,12 @@ describe("actions", () => {
 
   test("a connector is paused, resumed, restarted, stopped and deleted", async () => {
     await go("/connectors/inventory-changes");
-    for (const [button, state] of [["Pause", "PAUSED"], ["Resume", "RUNNING"], ["Restart", "RUNNING"], ["Stop", "STOPPED"]]) {
+    for (const [button, state] of [
+      ["Pause", "PAUSED"],
+      ["Resume", "RUNNING"],
+      ["Restart", "RUNNING"],
+      ["Stop", "STOPPED"],
+    ]) {
       await act(`${button}…`, null, new RegExp(`logbus connect ${button.toLowerCase()}`));
       await done();
       assert.equal(shop.connect.connectors.get("inventory-changes").state, state);
@@ -296,20 +341,40 @@ describe("access", () => {
     await at("/topics");
     await assertSound("sign-in");
     await page.getByLabel("User name").fill("viewer");
-    for (const [password, result] of [["wrong", /authentication failed/i], ["secret", "payments"]]) {
+    for (const [password, result] of [
+      ["wrong", /authentication failed/i],
+      ["secret", "payments"],
+    ]) {
       await page.getByLabel("Password").fill(password);
       await press("Sign in");
       await see(result);
     }
-    for (const path of ["/topics", "/topics/orders/configs", "/groups/billing", "/brokers/1", "/security", "/connectors/orders-to-warehouse"]) {
+    for (const path of [
+      "/topics",
+      "/topics/orders/configs",
+      "/groups/billing",
+      "/brokers/1",
+      "/security",
+      "/connectors/orders-to-warehouse",
+    ]) {
       await at(path);
       assert.equal(await page.getByRole("button", { name: /…$|^Edit|^Remove/ }).count(), 0, path);
     }
     await at("/topics/orders/records");
     await see("Reading records is a separate right");
     const statuses = await page.evaluate(() => {
-      const send = async (path, body) => (await fetch(path, { method: body ? "POST" : "GET", body: JSON.stringify(body), headers: { "X-Requested-With": "logbus", "Content-Type": "application/json" } })).status;
-      return Promise.all([send("api/clusters/production/actions/preview", { type: "clear_throttles" }), send("api/clusters/production/topics/orders/records")]);
+      const send = async (path, body) =>
+        (
+          await fetch(path, {
+            method: body ? "POST" : "GET",
+            body: JSON.stringify(body),
+            headers: { "X-Requested-With": "logbus", "Content-Type": "application/json" },
+          })
+        ).status;
+      return Promise.all([
+        send("api/clusters/production/actions/preview", { type: "clear_throttles" }),
+        send("api/clusters/production/topics/orders/records"),
+      ]);
     });
     assert.deepEqual(statuses, [403, 403]);
     await page.getByLabel("Account and settings").click();
@@ -328,9 +393,14 @@ describe("an incident", () => {
     await shop.killBroker(3);
     await go("");
     const verdict = page.locator(".verdict");
-    await Promise.all([/Broker 3 is fenced/, /click-analytics.*stalled/, /orders-to-warehouse.*Connection refused/].map((text) => see(text, verdict)));
+    await Promise.all(
+      [/Broker 3 is fenced/, /click-analytics.*stalled/, /orders-to-warehouse.*Connection refused/].map((text) =>
+        see(text, verdict),
+      ),
+    );
     const checks = JSON.parse(await shop.run("health --sample 0s -o json").catch((failed) => failed.out)).data;
-    for (const name of ["fenced brokers", "failed connectors"]) await see(checks.find((check) => check.check === name).detail, page.locator("main"));
+    for (const name of ["fenced brokers", "failed connectors"])
+      await see(checks.find((check) => check.check === name).detail, page.locator("main"));
     await open(page, `${daemon.url}/#/`);
     await see(/\d problems/, page.getByRole("link", { name: /production/ }));
   });
@@ -351,7 +421,12 @@ describe("an incident", () => {
     await done();
     await row("Task 1").getByText("Running").waitFor();
     await sandbox.run("cluster start -d production");
-    await until("broker 3 is in sync", () => shop.run("isr -o json").then((out) => JSON.parse(out).data.length === 0, () => false));
+    await until("broker 3 is in sync", () =>
+      shop.run("isr -o json").then(
+        (out) => JSON.parse(out).data.length === 0,
+        () => false,
+      ),
+    );
     await go("/brokers");
     await act("Elect preferred leaders…", null, /logbus partitions elect/);
     await done();

@@ -11,7 +11,9 @@ import { launch, newPage, open, VIEWS } from "./support/browser.js";
 import { ROOT, Sandbox } from "./support/processes.js";
 import { startShop } from "./support/shop.js";
 
-const { values: options } = parseArgs({ options: { all: { type: "string" }, minutes: { type: "string", default: "16" } } });
+const { values: options } = parseArgs({
+  options: { all: { type: "string" }, minutes: { type: "string", default: "16" } },
+});
 const SIZES = { 390: 844, 1280: 800, 1920: 1080 };
 
 async function shoot(browser, url, { width = 1280, height = SIZES[width], colorScheme = "light", scale = 1 }, shots) {
@@ -37,8 +39,15 @@ async function shootAll(browser, url, state) {
   for (const width of options.all ? Object.keys(SIZES).map(Number) : []) {
     for (const colorScheme of ["light", "dark"]) {
       const path = (view) => join(options.all, `${state}-${width}-${colorScheme}-${view}.png`);
-      const shots = Object.keys(VIEWS).map((view) => ({ view, path: path(view), prepare: view === "records" ? openRecord : undefined }));
-      await shoot(browser, url, { width, colorScheme }, [...shots, { view: "group", path: path("action"), prepare: previewReset }]);
+      const shots = Object.keys(VIEWS).map((view) => ({
+        view,
+        path: path(view),
+        prepare: view === "records" ? openRecord : undefined,
+      }));
+      await shoot(browser, url, { width, colorScheme }, [
+        ...shots,
+        { view: "group", path: path("action"), prepare: previewReset },
+      ]);
     }
   }
 }
@@ -51,8 +60,13 @@ try {
   const { url } = await sandbox.admin(["-C", "production", "-C", "staging"]);
   const browser = await launch(sandbox);
   const minute = 60_000;
-  await Promise.all([sleep(0.7 * options.minutes * minute), sleep(minute).then(() => shootAll(browser, url, "healthy"))]);
-  await shoot(browser, url, { colorScheme: "dark", scale: 1.5 }, [{ view: "records", path: image("records"), prepare: openRecord }]);
+  await Promise.all([
+    sleep(0.7 * options.minutes * minute),
+    sleep(minute).then(() => shootAll(browser, url, "healthy")),
+  ]);
+  await shoot(browser, url, { colorScheme: "dark", scale: 1.5 }, [
+    { view: "records", path: image("records"), prepare: openRecord },
+  ]);
 
   shop.stall("click-analytics");
   await sleep(0.2 * options.minutes * minute);

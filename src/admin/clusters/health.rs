@@ -9,7 +9,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 use logbus_client::Cluster;
-use logbus_ops::health::{self, Check, Limits, Sampling};
+use logbus_ops::health::{self, Check, Level, Limits, Sampling, Unit};
 use logbus_watch::ClusterSnapshot;
 use logbus_watch::findings::findings;
 use logbus_watch::parts::Part;
@@ -40,6 +40,20 @@ pub(crate) struct HealthReport {
     pub(crate) checks: Result<Vec<Check>, String>,
     /// When the next result is overdue.
     expires: Instant,
+    /// The checks that failed or warned in the run before.
+    failed_before: Vec<&'static str>,
+}
+
+impl HealthReport {
+    /// Returns whether a result is more than noise. One slow request fails a short sample, so those checks count only
+    /// if they fail twice in a row.
+    pub(crate) fn is_confirmed(&self, check: &Check) -> bool {
+        !matches!(check.unit, Unit::Ms | Unit::PerMinute) || self.failed_before.contains(&check.check)
+    }
+
+    fn failed(&self) -> Vec<&'static str> {
+        self.checks.iter().flatten().filter(|check| check.level <= Level::Warn).map(|check| check.check).collect()
+    }
 }
 
 /// The health checks of one cluster.
@@ -124,7 +138,8 @@ impl Shared {
             let partitions: usize = snapshots.borrow().snapshot.topics.iter().map(|t| t.partitions.len()).sum();
             let pause = MIN_PAUSE.max(Duration::from_secs((partitions / PARTITIONS_PER_SECOND) as u64));
             let expires = Instant::now() + pause + CHECK_TIMEOUT;
-            *self.report.lock() = Some(Arc::new(HealthReport { at: now_ms(), checks, expires }));
+            let failed_before = self.report.lock().as_deref().map(HealthReport::failed).unwrap_or_default();
+            *self.report.lock() = Some(Arc::new(HealthReport { at: now_ms(), checks, expires, failed_before }));
             for _ in 0..HURRY {
                 sleep(pause / HURRY).await;
                 if problems(&snapshots.borrow()) != before {

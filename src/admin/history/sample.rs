@@ -87,7 +87,7 @@ impl Conditions {
             // An unknown status is no evidence of recovery.
             let has_problem = group.verdict.is_problem() || had_problem && group.verdict.doing == GroupStatus::NotKnown;
             match (had_problem, has_problem) {
-                (false, true) => started.push(format!("group {}: {}", group.id, group.verdict.text)),
+                (false, true) => started.push(group.verdict.sentence(&group.id)),
                 (true, false) => ended.push(format!("group {} is consuming again", group.id)),
                 _ => {}
             }

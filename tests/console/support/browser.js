@@ -57,7 +57,10 @@ export async function newPage(browser, options = {}) {
   page.setDefaultTimeout(90_000);
   page.errors = [];
   page.on("pageerror", (error) => page.errors.push(error.stack));
-  page.on("console", (message) => message.type() === "error" && page.errors.push(`${message.text()} ${message.location().url}`));
+  page.on(
+    "console",
+    (message) => message.type() === "error" && page.errors.push(`${message.text()} ${message.location().url}`),
+  );
   if (process.env.LOGBUS_CONSOLE_SOURCES) {
     const source = (route) => join(ROOT, "src/admin/console/static", route.request().url().split("/web/")[1]);
     await page.route("**/web/**", (route) => route.fulfill({ path: source(route) }));
@@ -75,9 +78,11 @@ export async function open(page, url) {
 /** Runs in the page. Returns each place where content overflows or is squeezed. */
 function findLayoutProblems() {
   const problems = [];
-  const name = (element) => `${element.tagName.toLowerCase()}.${element.classList} "${element.textContent.slice(0, 40)}"`;
+  const name = (element) =>
+    `${element.tagName.toLowerCase()}.${element.classList} "${element.textContent.slice(0, 40)}"`;
   const root = document.documentElement;
-  if (root.scrollWidth > root.clientWidth) problems.push(`the page is ${root.scrollWidth} px wide in a window of ${root.clientWidth}`);
+  if (root.scrollWidth > root.clientWidth)
+    problems.push(`the page is ${root.scrollWidth} px wide in a window of ${root.clientWidth}`);
   for (const box of document.querySelectorAll(".card, .stat, .verdict, .topbar, .dialog-body")) {
     if (box.scrollWidth > box.clientWidth + 1) problems.push(`${name(box)} overflows`);
   }
@@ -93,7 +98,8 @@ function findLayoutProblems() {
         if (lines.size > 1 && cell.clientWidth < 150) problems.push(`${name(cell)} breaks "${word[0]}"`);
       }
     }
-    if (cell.matches("td, th") && cell.scrollWidth > cell.clientWidth + 1) problems.push(`${name(cell)} is narrower than its content`);
+    if (cell.matches("td, th") && cell.scrollWidth > cell.clientWidth + 1)
+      problems.push(`${name(cell)} is narrower than its content`);
   }
   return problems;
 }
@@ -107,7 +113,9 @@ export async function accessibilityProblems(page) {
   if (!(await page.evaluate(() => "axe" in window))) await page.evaluate(AXE);
   // Rows repeat the same markup, so the first few are enough.
   const exclude = [["tbody tr:nth-child(n + 8)"], [".records li:nth-child(n + 5)"]];
-  const { violations } = await page.evaluate((context) => window.axe.run(context, { resultTypes: ["violations"] }), { exclude });
+  const { violations } = await page.evaluate((context) => window.axe.run(context, { resultTypes: ["violations"] }), {
+    exclude,
+  });
   const serious = violations.filter((violation) => ["serious", "critical"].includes(violation.impact));
   return serious.map(({ id, nodes: [first] }) => `${id}: ${first.html.slice(0, 160)} ${first.failureSummary}`);
 }

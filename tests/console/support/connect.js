@@ -13,18 +13,39 @@ Caused by: java.net.ConnectException: Connection refused
 
 /** Starts a worker. `connectors` maps names to `{type, tasks, config}`. */
 export async function startConnect(sandbox, connectors) {
-  const instance = (state, id) => ({ id, state, worker_id: `connect-${(id ?? 0) + 1}:8083`, trace: state === "FAILED" ? TRACE : undefined });
+  const instance = (state, id) => ({
+    id,
+    state,
+    worker_id: `connect-${(id ?? 0) + 1}:8083`,
+    trace: state === "FAILED" ? TRACE : undefined,
+  });
   const all = new Map(
-    Object.entries(connectors).map(([name, each]) => [name, { ...each, name, state: "RUNNING", tasks: Array(each.tasks).fill("RUNNING") }]),
+    Object.entries(connectors).map(([name, each]) => [
+      name,
+      { ...each, name, state: "RUNNING", tasks: Array(each.tasks).fill("RUNNING") },
+    ]),
   );
   const info = ({ name, type, config }) => ({ name, type, config: { name, ...config }, tasks: [] });
-  const status = ({ name, type, state, tasks }) => ({ name, type, connector: instance(state), tasks: tasks.map(instance) });
+  const status = ({ name, type, state, tasks }) => ({
+    name,
+    type,
+    connector: instance(state),
+    tasks: tasks.map(instance),
+  });
   const respond = (method, [collection, name, verb]) => {
     if (collection !== "connectors") return [200, []];
-    if (name === undefined) return [200, Object.fromEntries([...all].map(([key, each]) => [key, { info: info(each), status: status(each) }]))];
+    if (name === undefined)
+      return [
+        200,
+        Object.fromEntries([...all].map(([key, each]) => [key, { info: info(each), status: status(each) }])),
+      ];
     const connector = all.get(name);
     if (!connector) return [404, { error_code: 404, message: `Connector ${name} not found` }];
-    if (method === "GET") return [200, verb === "status" ? status(connector) : verb === "config" ? info(connector).config : info(connector)];
+    if (method === "GET")
+      return [
+        200,
+        verb === "status" ? status(connector) : verb === "config" ? info(connector).config : info(connector),
+      ];
     if (method === "DELETE") all.delete(name);
     connector.state = { pause: "PAUSED", stop: "STOPPED" }[verb] ?? "RUNNING";
     connector.tasks.fill(connector.state);

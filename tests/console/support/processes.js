@@ -45,14 +45,19 @@ export class Sandbox {
   run(args, input = "") {
     return new Promise((resolve, reject) => {
       const words = typeof args === "string" ? args.split(" ") : args;
-      const child = execFile(BINARY, words, this.#options, (error, out) => (error ? reject(Object.assign(error, { out })) : resolve(out)));
+      const child = execFile(BINARY, words, this.#options, (error, out) =>
+        error ? reject(Object.assign(error, { out })) : resolve(out),
+      );
       child.stdin.on("error", () => {}).end(input);
     });
   }
 
   /** Starts a process that runs until `close`. */
   start(args, { program = BINARY, stdout = "ignore" } = {}) {
-    const child = spawn(program, typeof args === "string" ? args.split(" ") : args, { ...this.#options, stdio: ["pipe", stdout, "pipe"] });
+    const child = spawn(program, typeof args === "string" ? args.split(" ") : args, {
+      ...this.#options,
+      stdio: ["pipe", stdout, "pipe"],
+    });
     child.log = "";
     child.stderr.on("data", (chunk) => {
       child.log = (child.log + chunk).slice(-20_000);
@@ -66,9 +71,26 @@ export class Sandbox {
 
   /** Starts a local cluster, saves a profile of the same name, and returns its nodes. */
   async cluster(name, nodes, { overrides = [], profile = [] } = {}) {
-    const settings = ["offsets.topic.num.partitions=3", "transaction.state.log.num.partitions=3", "group.initial.rebalance.delay.ms=0", ...overrides];
-    this.defer(() => this.run(`cluster kill -d ${name} ${Array.from({ length: nodes }, (_, n) => n + 1).join(" ")}`).catch(() => {}));
-    const args = ["cluster", "start", "-d", name, "-n", String(nodes), "-o", "json", ...settings.flatMap((each) => ["--override", each])];
+    const settings = [
+      "offsets.topic.num.partitions=3",
+      "transaction.state.log.num.partitions=3",
+      "group.initial.rebalance.delay.ms=0",
+      ...overrides,
+    ];
+    this.defer(() =>
+      this.run(`cluster kill -d ${name} ${Array.from({ length: nodes }, (_, n) => n + 1).join(" ")}`).catch(() => {}),
+    );
+    const args = [
+      "cluster",
+      "start",
+      "-d",
+      name,
+      "-n",
+      String(nodes),
+      "-o",
+      "json",
+      ...settings.flatMap((each) => ["--override", each]),
+    ];
     const started = JSON.parse(await this.run(args)).data;
     await this.run(["profiles", "create", name, "-b", started.map((node) => node.kafka).join(","), ...profile]);
     return started;

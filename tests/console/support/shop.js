@@ -7,14 +7,45 @@ import { ROOT } from "./processes.js";
 
 const { Kafka, logLevel, Partitioners } = createRequire(join(ROOT, ".cache/clients/"))("kafkajs");
 
-const AUTHORIZER = ["authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:ANONYMOUS"];
+const AUTHORIZER = [
+  "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+  "super.users=User:ANONYMOUS",
+];
 const pick = (list, n) => list[n % list.length];
 
 /** The partitions of each topic, its records per second, and its nth record as a key and a value. */
 const TOPICS = {
-  orders: [6, 90, (n) => [`order-${48_210 + n}`, { id: 48_210 + n, customer: `c-${1_000 + ((n * 37) % 900)}`, status: pick(["placed", "paid", "shipped"], n), total: ((n * 733) % 20_000) / 100, currency: "EUR", items: [{ sku: `sku-${(n * 13) % 400}`, quantity: 1 + (n % 3) }] }]],
-  payments: [3, 35, (n) => [`payment-${n}`, { order: 48_210 + n, method: pick(["card", "invoice", "wallet"], n), approved: n % 17 > 0 }]],
-  clicks: [12, 320, (n) => [n % 6 ? `visitor-${(n * 7) % 997}` : "crawler", { page: pick(["/", "/search", "/cart", "/product"], n), ms: 20 + ((n * 31) % 400) }]],
+  orders: [
+    6,
+    90,
+    (n) => [
+      `order-${48_210 + n}`,
+      {
+        id: 48_210 + n,
+        customer: `c-${1_000 + ((n * 37) % 900)}`,
+        status: pick(["placed", "paid", "shipped"], n),
+        total: ((n * 733) % 20_000) / 100,
+        currency: "EUR",
+        items: [{ sku: `sku-${(n * 13) % 400}`, quantity: 1 + (n % 3) }],
+      },
+    ],
+  ],
+  payments: [
+    3,
+    35,
+    (n) => [
+      `payment-${n}`,
+      { order: 48_210 + n, method: pick(["card", "invoice", "wallet"], n), approved: n % 17 > 0 },
+    ],
+  ],
+  clicks: [
+    12,
+    320,
+    (n) => [
+      n % 6 ? `visitor-${(n * 7) % 997}` : "crawler",
+      { page: pick(["/", "/search", "/cart", "/product"], n), ms: 20 + ((n * 31) % 400) },
+    ],
+  ],
   inventory: [3, 8, (n) => [`sku-${n % 400}`, { in_stock: (n * 11) % 90 }]],
   "orders.dead-letter": [1, 0],
 };
@@ -37,7 +68,11 @@ function produce(sandbox, profile, topic, share) {
 
 /** Opens a transaction that stays open. */
 async function openTransaction(sandbox, brokers) {
-  const options = { transactionalId: "refund-writer-1", transactionTimeout: 900_000, createPartitioner: Partitioners.DefaultPartitioner };
+  const options = {
+    transactionalId: "refund-writer-1",
+    transactionTimeout: 900_000,
+    createPartitioner: Partitioners.DefaultPartitioner,
+  };
   const producer = new Kafka({ brokers, logLevel: logLevel.NOTHING }).producer(options);
   await producer.connect();
   sandbox.defer(() => producer.disconnect());
@@ -47,15 +82,29 @@ async function openTransaction(sandbox, brokers) {
 /** Starts the clusters `production` and `staging`. `share` scales the traffic. */
 export async function startShop(sandbox, share = 1) {
   const connect = await startConnect(sandbox, {
-    "orders-to-warehouse": { type: "sink", tasks: 2, config: { "connector.class": "example.JdbcSinkConnector", topics: "orders", "connection.url": "jdbc:postgresql://warehouse.example/shop", "connection.password": "not-for-display" } },
-    "inventory-changes": { type: "source", tasks: 1, config: { "connector.class": "example.PostgresSourceConnector", topic: "inventory" } },
+    "orders-to-warehouse": {
+      type: "sink",
+      tasks: 2,
+      config: {
+        "connector.class": "example.JdbcSinkConnector",
+        topics: "orders",
+        "connection.url": "jdbc:postgresql://warehouse.example/shop",
+        "connection.password": "not-for-display",
+      },
+    },
+    "inventory-changes": {
+      type: "source",
+      tasks: 1,
+      config: { "connector.class": "example.PostgresSourceConnector", topic: "inventory" },
+    },
   });
   const [nodes] = await Promise.all([
     sandbox.cluster("production", 3, { overrides: AUTHORIZER, profile: ["--connect-url", connect.url] }),
     sandbox.cluster("staging", 1),
   ]);
   const run = (line, input) => sandbox.run(`${line} -C production`, input);
-  for (const [topic, [partitions]] of Object.entries(TOPICS)) await run(`topics create ${topic} -p ${partitions} --replication-factor 3`);
+  for (const [topic, [partitions]] of Object.entries(TOPICS))
+    await run(`topics create ${topic} -p ${partitions} --replication-factor 3`);
   await sandbox.run("topics create orders -p 2 -C staging");
   await Promise.all([
     run("acls add --topic orders --allow User:shop --producer"),
@@ -68,7 +117,7 @@ export async function startShop(sandbox, share = 1) {
   produce(sandbox, "staging", "orders", share / 10);
   const consumers = Object.fromEntries(
     Object.entries(GROUPS).map(([group, topic]) => {
-      const args = `consume ${topic} -g ${group} --from-beginning -X client.id=${group}-1 -X auto.commit.interval.ms=1000 -X session.timeout.ms=1800000 -C production`;
+      const args = `consume ${topic} -g ${group} --from-beginning -X auto.commit.interval.ms=1000 -X session.timeout.ms=1800000 -C production`;
       return [group, sandbox.start(args)];
     }),
   );
@@ -76,7 +125,11 @@ export async function startShop(sandbox, share = 1) {
     nodes,
     connect,
     run,
-    openTransaction: () => openTransaction(sandbox, nodes.map((node) => node.kafka)),
+    openTransaction: () =>
+      openTransaction(
+        sandbox,
+        nodes.map((node) => node.kafka),
+      ),
     /** Freezes a consumer, which stays in its group but commits no more. */
     stall: (group) => consumers[group].kill("SIGSTOP"),
     failTask: (name) => connect.connectors.get(name).tasks.fill("FAILED", -1),

@@ -33,7 +33,11 @@ fn a_cluster_that_hangs_is_never_healthy_and_hides_no_other() {
 
     let status = |index: usize| daemon.get("/api/clusters").json()["clusters"][index]["status"].clone();
     assert_ne!(status(0)["level"], "ok");
-    assert!(wait_until(|| status(0)["level"] == "fail" && status(2)["topics"] == 1), "{}", daemon.get("/api/clusters").body);
+    assert!(
+        wait_until(|| status(0)["level"] == "fail" && status(2)["topics"] == 1),
+        "{}",
+        daemon.get("/api/clusters").body
+    );
     assert!(status(0)["problems"][0]["cause"].as_str().unwrap().starts_with("cluster unreachable"), "{}", status(0));
 
     let id = status(2)["cluster_id"].as_str().unwrap().to_owned();
@@ -54,7 +58,8 @@ fn history_is_recorded_without_a_browser_and_kept_across_restarts() {
     let args = ["-b", &broker.bootstrap(), "--name", "main", "--data-dir", data.path().to_str().unwrap()];
     let mut daemon = AdminDaemon::start(&args);
     // Unlike the other views, this one does not start any polls.
-    let lag = |daemon: &AdminDaemon| values(&daemon.get("/api/clusters/main/history?group=g&span_ms=86400000").json(), "lag");
+    let lag =
+        |daemon: &AdminDaemon| values(&daemon.get("/api/clusters/main/history?group=g&span_ms=86400000").json(), "lag");
     assert!(wait_until(|| lag(&daemon).contains(&3.0)));
     run(&broker, "topics create later", "");
     let has_event = |daemon: &AdminDaemon, text| daemon.get("/api/clusters/main/events").body.contains(text);

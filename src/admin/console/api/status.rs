@@ -12,10 +12,11 @@ use crate::clusters::{Caller, ClusterContext};
 use crate::history::Subject;
 use crate::{Daemon, Polling};
 use logbus_model::{SortRows as _, SuggestedCommand, plural};
-use logbus_ops::health::{self, Check};
+use logbus_ops::health::{self, Check, Unit};
 use logbus_watch::ClusterSnapshot;
 use logbus_watch::document::{Level, Totals};
 use logbus_watch::findings::{findings, poll_warnings};
+use logbus_watch::format;
 use logbus_watch::parts::Part;
 use logbus_watch::poller::now_ms;
 use logbus_watch::rows::{self, GroupRow, Row as _};
@@ -80,7 +81,9 @@ impl Status {
         }
         problems.extend(group_problems(&groups));
         let checks = report.and_then(|report| report.checks.as_deref().ok()).unwrap_or_default();
-        let more: Vec<_> = checks.iter().filter_map(|check| check_problem(check, &problems)).collect();
+        let is_confirmed = |check: &&Check| report.is_some_and(|report| report.is_confirmed(check));
+        let more: Vec<_> =
+            checks.iter().filter(is_confirmed).filter_map(|check| check_problem(check, &problems)).collect();
         problems.extend(more);
         problems.sort_rows_by_key(|problem| std::cmp::Reverse(problem.level));
 
@@ -124,8 +127,8 @@ fn group_problems(groups: &[GroupRow]) -> Vec<ClusterProblem> {
     }
     let problem = |group: &GroupRow| ClusterProblem {
         level: group.health().into(),
-        cause: format!("group {}", group.id),
-        effects: vec![group.verdict.text.clone()],
+        cause: group.verdict.sentence(&group.id),
+        effects: Vec::new(),
         next: SuggestedCommand::new("lag").arg(&group.id).to_string(),
         group: Some(group.id.clone()),
     };
@@ -136,8 +139,9 @@ fn group_problems(groups: &[GroupRow]) -> Vec<ClusterProblem> {
 fn check_problem(check: &Check, known: &[ClusterProblem]) -> Option<ClusterProblem> {
     let level = match check.level {
         health::Level::Fail => Level::Fail,
-        health::Level::Warn => Level::Warn,
-        health::Level::Ok | health::Level::Unknown => return None,
+        // During an incident, most warnings are its effects. The overview still lists them with the checks.
+        health::Level::Warn if known.is_empty() => Level::Warn,
+        health::Level::Warn | health::Level::Ok | health::Level::Unknown => return None,
     };
     let next = check.next.clone().unwrap_or_else(|| "logbus health".to_owned());
     if CHECKS_IN_SNAPSHOT.contains(&check.check) || known.iter().any(|known| known.next == next && known.level >= level)
@@ -145,7 +149,14 @@ fn check_problem(check: &Check, known: &[ClusterProblem]) -> Option<ClusterProbl
         return None;
     }
     let effects = Some(check.detail.clone()).filter(|detail| !detail.is_empty()).into_iter().collect();
-    Some(ClusterProblem { level, cause: check.check.to_owned(), effects, next, group: None })
+    let cause = match (check.value, check.unit) {
+        (Some(value), Unit::Ms) => format!("{} is {value:.0} ms", check.check),
+        (Some(value), Unit::Percent) => format!("{} is at {value:.0}%", check.check),
+        (Some(value), Unit::PerMinute) => format!("{value:.0} {} per minute", check.check),
+        (Some(value), Unit::Count) => format!("{} ({})", check.check, format::count(value as u64)),
+        (None, _) => check.check.to_owned(),
+    };
+    Some(ClusterProblem { level, cause, effects, next, group: None })
 }
 
 /// Returns the verdict on a cluster.

@@ -7,7 +7,7 @@ import { empty, failure, skeleton } from "./ui/parts.js";
 import { openSearch } from "./ui/search.js";
 import { closeMenus, setTheme, shell } from "./ui/shell.js";
 import { fullVerdict, shortVerdict } from "./ui/verdict.js";
-import { brokerView, brokersView } from "./views/brokers.js";
+import { brokersView, brokerView } from "./views/brokers.js";
 import { clustersView } from "./views/clusters.js";
 import { connectorsView, connectorView } from "./views/connectors.js";
 import { eventsView } from "./views/events.js";
@@ -46,7 +46,10 @@ let current;
 let visit = 0;
 
 /** @param {string} what */
-const notFound = (what) => [h("h1.hidden", null, "Not found"), empty("Not found", [what, " ", h("a", { href: "#/" }, "Go to the start")], "search")];
+const notFound = (what) => [
+  h("h1.hidden", null, "Not found"),
+  empty("Not found", [what, " ", h("a", { href: "#/" }, "Go to the start")], "search"),
+];
 
 /**
  * Expands a link that names no cluster, such as `#/groups/billing` or `#/topics/orders/3`.
@@ -54,7 +57,8 @@ const notFound = (what) => [h("h1.hidden", null, "Not found"), empty("Not found"
  * @param {ReturnType<typeof currentRoute>} route
  */
 function expand(cluster, { parts, query }) {
-  if (parts[0] === "topics" && /^\d+$/.test(parts[2] ?? "")) query.set("partition", parts.splice(2, 1, "records").join());
+  if (parts[0] === "topics" && /^\d+$/.test(parts[2] ?? ""))
+    query.set("partition", parts.splice(2, 1, "records").join());
   history.replaceState(null, "", clusterLink(cluster, ...parts) + (query.size ? `?${query}` : ""));
 }
 
@@ -73,7 +77,10 @@ function page() {
   if (isList && clusters.length > 1) return shell(session, clusters, null, clustersView(clusters, list));
   if (currentRoute().parts[0] !== "c") expand(clusters[0].name, currentRoute());
 
-  const { parts: [, name, ...parts], query } = currentRoute();
+  const {
+    parts: [, name, ...parts],
+    query,
+  } = currentRoute();
   const cluster = clusters.find((each) => each.name === name);
   if (!cluster) return shell(session, clusters, null, notFound(`This daemon has no cluster named ${name}.`));
   const context = new Context(session, cluster, parts, query);
@@ -82,10 +89,19 @@ function page() {
   const status = context.get("status");
   const [section, item] = parts;
   const [listView, itemView] = VIEWS.get(section ?? "") ?? [];
-  const view = section === undefined ? overviewView(context, status) : (item === undefined ? listView?.(context) : itemView?.(context, item));
+  const view =
+    section === undefined
+      ? overviewView(context, status)
+      : item === undefined
+        ? listView?.(context)
+        : itemView?.(context, item);
   const verdict = h("div.slot", null, (section === undefined ? fullVerdict : shortVerdict)(context, status));
   const isStale = status.error || (status.data?.is_stale && status.data.polled_at);
-  const content = h("div.view", { "data-key": visit, class: isStale ? "stale" : "" }, view ?? notFound("There is no such view."));
+  const content = h(
+    "div.view",
+    { "data-key": visit, class: isStale ? "stale" : "" },
+    view ?? notFound("There is no such view."),
+  );
   return shell(session, clusters, { context, status }, [verdict, content]);
 }
 

@@ -54,7 +54,9 @@ export class Context {
    * @param {Record<string, string | number | undefined>} [query]
    */
   url(path, query = {}) {
-    const pairs = Object.entries(query).flatMap(([name, value]) => (value === undefined ? [] : [[name, String(value)]]));
+    const pairs = Object.entries(query).flatMap(([name, value]) =>
+      value === undefined ? [] : [[name, String(value)]],
+    );
     const search = pairs.length ? `?${new URLSearchParams(pairs)}` : "";
     return `api/clusters/${encodeURIComponent(this.cluster.name)}/${path}${search}`;
   }

@@ -4,7 +4,14 @@
 
 const SVG_TAGS = new Set(["svg", "path"]);
 /** The event handlers that `patch` carries over. */
-const HANDLERS = /** @type {const} */ (["onclick", "oninput", "onchange", "onsubmit", "onpointermove", "onpointerleave"]);
+const HANDLERS = /** @type {const} */ ([
+  "onclick",
+  "oninput",
+  "onchange",
+  "onsubmit",
+  "onpointermove",
+  "onpointerleave",
+]);
 
 /**
  * Creates an element. Attributes that are `false`, `null` or `undefined` are left out.
@@ -86,7 +93,8 @@ function isSame(a, b) {
 function patchElement(old, fresh) {
   if (old.hasAttribute("data-keep")) return;
   // The user decides whether a <details> is open.
-  for (const name of old.getAttributeNames()) if (name !== "open" && !fresh.hasAttribute(name)) old.removeAttribute(name);
+  for (const name of old.getAttributeNames())
+    if (name !== "open" && !fresh.hasAttribute(name)) old.removeAttribute(name);
   for (const { name, value } of fresh.attributes) {
     if (name === "open" || old.getAttribute(name) === value) continue;
     if (name === "style") old.style.cssText = fresh.style.cssText;

@@ -46,7 +46,9 @@ export function toCsv(topic, records) {
     // A spreadsheet would run a cell that starts like a formula.
     return `"${(/^\s*[=+\-@]|^[\t\r]/.test(text) ? `'${text}` : text).replaceAll('"', '""')}"`;
   };
-  return [columns, ...rows.map((row) => columns.map((column) => cell(row[column])))].map((line) => `${line.join(",")}\r\n`).join("");
+  return [columns, ...rows.map((row) => columns.map((column) => cell(row[column])))]
+    .map((line) => `${line.join(",")}\r\n`)
+    .join("");
 }
 
 /**

@@ -178,7 +178,13 @@ export interface GroupDetails {
 
 export interface Members {
   assignor: string;
-  members: { id: string; instance_id: string | null; client_id: string; host: string; assignment: [string, number][] }[];
+  members: {
+    id: string;
+    instance_id: string | null;
+    client_id: string;
+    host: string;
+    assignment: [string, number][];
+  }[];
 }
 
 export interface ClusterEvent {

@@ -93,7 +93,12 @@ function plot({ title, lines, format, ceiling = roundUp }, history, tickMs) {
     if (position > 4 && position < 96) ticks.push(h("span", { style: `left: ${position.toFixed(2)}%` }, minute(at)));
   }
   const entry = (/** @type {(typeof known)[number]} */ line, /** @type {number | null | undefined} */ value) =>
-    h(`span.legend-entry.series-${line.index}`, null, line.label, h("b", null, typeof value === "number" ? format(value) : NONE));
+    h(
+      `span.legend-entry.series-${line.index}`,
+      null,
+      line.label,
+      h("b", null, typeof value === "number" ? format(value) : NONE),
+    );
 
   const showCursor = (/** @type {PointerEvent} */ event) => {
     const area = /** @type {HTMLElement} */ (event.currentTarget);
@@ -109,11 +114,24 @@ function plot({ title, lines, format, ceiling = roundUp }, history, tickMs) {
     "div.chart",
     null,
     // The current step may not have its sample yet.
-    h("div.legend", null, known.map((line) => entry(line, line.values[last] ?? line.values[last - 1]))),
-    h("div.y-axis", { "aria-hidden": "true" }, [top, top / 2, 0].map((value) => h("span", null, format(value)))),
+    h(
+      "div.legend",
+      null,
+      known.map((line) => entry(line, line.values[last] ?? line.values[last - 1])),
+    ),
+    h(
+      "div.y-axis",
+      { "aria-hidden": "true" },
+      [top, top / 2, 0].map((value) => h("span", null, format(value))),
+    ),
     h(
       "div.plot",
-      { role: "img", "aria-label": `${title}, peak ${format(peak)}`, onpointermove: showCursor, onpointerleave: showCursor },
+      {
+        role: "img",
+        "aria-label": `${title}, peak ${format(peak)}`,
+        onpointermove: showCursor,
+        onpointerleave: showCursor,
+      },
       known.map((line) => h(`svg.series-${line.index}`, box, paths(line.values, top))),
       h("div", { "data-keep": true }),
     ),
@@ -141,6 +159,11 @@ export function charts(context, subject, list, more) {
     null,
     h("div.section-header", null, h("span.muted", null, "History (UTC)"), choice),
     h("div.slot", null, history.data?.warning && notice("warn", history.data.warning)),
-    h("div.charts", null, list.map((chart) => card(chart.title, draw(chart))), more),
+    h(
+      "div.charts",
+      null,
+      list.map((chart) => card(chart.title, draw(chart))),
+      more,
+    ),
   );
 }

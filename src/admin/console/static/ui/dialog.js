@@ -2,7 +2,7 @@
 
 import { refresh, request } from "../lib/api.js";
 import { h, onSubmit, onValue, patch } from "../lib/dom.js";
-import { capitalized, plural } from "../lib/format.js";
+import { capitalized, plural, words } from "../lib/format.js";
 import { icon } from "./icons.js";
 import { button, command, notice, skeleton } from "./parts.js";
 import { plainTable } from "./table.js";
@@ -58,7 +58,12 @@ class ActionDialog {
    * @param {{title: string, body: Child, buttons?: Child, submit?: (values: Record<string, string>) => void}} content
    */
   show(step, { title, body, buttons, submit = () => {} }) {
-    const close = { type: "button", "aria-label": "Close", disabled: this.isRunning, onclick: () => this.element.close() };
+    const close = {
+      type: "button",
+      "aria-label": "Close",
+      disabled: this.isRunning,
+      onclick: () => this.element.close(),
+    };
     const heading = h("h2", { id: "dialog-title", tabindex: -1 }, title);
     const isNew = this.element.firstElementChild?.getAttribute("data-key") !== step;
     patch(
@@ -84,7 +89,8 @@ class ActionDialog {
    * @param {Record<string, string>} values
    */
   edit(form, values, error = "") {
-    const change = (/** @type {string} */ name, /** @type {string} */ value) => this.edit(form, { ...values, [name]: value });
+    const change = (/** @type {string} */ name, /** @type {string} */ value) =>
+      this.edit(form, { ...values, [name]: value });
     const submit = () => {
       try {
         this.preview(form.toAction(values), form.title, (reason) => this.edit(form, values, reason));
@@ -92,9 +98,15 @@ class ActionDialog {
         this.edit(form, values, /** @type {Error} */ (invalid).message);
       }
     };
-    const slot = (/** @type {Field} */ each) => h("div.slot", null, (each.isShown?.(values) ?? true) && field(each, values, change));
+    const slot = (/** @type {Field} */ each) =>
+      h("div.slot", null, (each.isShown?.(values) ?? true) && field(each, values, change));
     const body = [form.fields.map(slot), error && h("div", { role: "alert" }, notice("fail", capitalized(error)))];
-    this.show("form", { title: form.title, body, submit, buttons: [this.cancelButton(), h("button.button.primary", null, "Preview")] });
+    this.show("form", {
+      title: form.title,
+      body,
+      submit,
+      buttons: [this.cancelButton(), h("button.button.primary", null, "Preview")],
+    });
   }
 
   /**
@@ -119,16 +131,31 @@ class ActionDialog {
    */
   confirm(preview, back, typed = "") {
     const { title, token, confirm_with: expected } = preview;
-    const input = { name: "confirmation", autocomplete: "off", oninput: onValue((text) => this.confirm(preview, back, text)) };
+    const input = {
+      name: "confirmation",
+      autocomplete: "off",
+      oninput: onValue((text) => this.confirm(preview, back, text)),
+    };
     const isReady = expected === null || typed === expected;
     const body = [
       preview.lines.map((line) => h("p", null, capitalized(line))),
       preview.warnings.map((line) => notice("warn", capitalized(line))),
       preview.table && effects(preview.table),
       h("div.field", null, h("span.field-label", null, "Equivalent command"), command(preview.command)),
-      token && expected !== null && h("label.field", null, h("span.field-label", null, "Type ", h("code", null, expected), " to confirm"), h("input", input)),
+      token &&
+        expected !== null &&
+        h(
+          "label.field",
+          null,
+          h("span.field-label", null, "Type ", h("code", null, expected), " to confirm"),
+          h("input", input),
+        ),
     ];
-    const run = h("button.button", { class: preview.is_destructive ? "danger-filled" : "primary", disabled: !isReady }, "Confirm");
+    const run = h(
+      "button.button",
+      { class: preview.is_destructive ? "danger-filled" : "primary", disabled: !isReady },
+      "Confirm",
+    );
     const buttons = [back && button("Back", () => back()), this.cancelButton(token ? "Cancel" : "Close"), token && run];
     this.show("preview", { title, body, buttons, submit: () => token && isReady && this.run(preview, typed) });
   }
@@ -142,16 +169,27 @@ class ActionDialog {
     this.show("running", { title, body: skeleton() });
     try {
       /** @type {Outcome} */
-      const { lines, undo } = await request(this.context.url("actions/run"), { body: { token, confirmation: typed || null } });
+      const { lines, undo } = await request(this.context.url("actions/run"), {
+        body: { token, confirmation: typed || null },
+      });
       [this.isRunning, this.leaveTo, this.afterwards] = [false, this.afterwards, ""];
       const [summary = "done", ...details] = lines;
-      const body = [h("div", { role: "status" }, notice("ok", capitalized(summary))), details.map((line) => h("p", null, capitalized(line)))];
-      const buttons = [undo && button("Undo…", () => this.preview(undo, "Undo")), button("Done", () => this.element.close(), "primary")];
+      const body = [
+        h("div", { role: "status" }, notice("ok", capitalized(summary))),
+        details.map((line) => h("p", null, capitalized(line))),
+      ];
+      const buttons = [
+        undo && button("Undo…", () => this.preview(undo, "Undo")),
+        button("Done", () => this.element.close(), "primary"),
+      ];
       this.show("result", { title, body, buttons });
     } catch (error) {
       const { status, message } = /** @type {ApiError} */ (error);
       this.isRunning = false;
-      this.fail(title, status === 0 ? `${message}. The change may have been made: check before you try again.` : message);
+      this.fail(
+        title,
+        status === 0 ? `${message}. The change may have been made: check before you try again.` : message,
+      );
     }
     refresh();
   }
@@ -175,10 +213,23 @@ function field({ name, label, type = "text", options, placeholder, help, isRequi
   const value = values[name] ?? "";
   const common = { name, placeholder, required: isRequired, oninput: onValue((text) => change(name, text)) };
   if (type === "checkbox") {
-    return h("label.check", null, h("input", { type, name, checked: Boolean(value), oninput: () => change(name, value ? "" : "on") }), label);
+    return h(
+      "label.check",
+      null,
+      h("input", { type, name, checked: Boolean(value), oninput: () => change(name, value ? "" : "on") }),
+      label,
+    );
   }
-  const option = (/** @type {[string, string]} */ [each, text]) => h("option", { value: each, selected: each === value }, text);
-  let control = h("input", { ...common, type, value, min: type === "number" && 0, autocomplete: "off", spellcheck: "false" });
+  const option = (/** @type {[string, string]} */ [each, text]) =>
+    h("option", { value: each, selected: each === value }, text);
+  let control = h("input", {
+    ...common,
+    type,
+    value,
+    min: type === "number" && 0,
+    autocomplete: "off",
+    spellcheck: "false",
+  });
   if (options) control = h("select", common, options.map(option));
   else if (type === "lines") control = h("textarea", { ...common, rows: 4, spellcheck: "false" }, value);
   return h("label.field", null, h("span.field-label", null, label), control, help && h("span.muted", null, help));
@@ -187,11 +238,16 @@ function field({ name, label, type = "text", options, placeholder, help, isRequi
 /** @param {NonNullable<Preview["table"]>} table */
 function effects({ columns, rows, omitted_rows: omitted }) {
   const list = columns.map(({ name, is_numeric: isNumeric }, index) => ({
-    title: name,
+    title: words(name).replace(/\b(isr|acl)\b/i, (word) => word.toUpperCase()),
     cell: (/** @type {string[]} */ row) => h("span.name", null, row[index]),
     kind: isNumeric ? /** @type {const} */ ("number") : undefined,
   }));
-  return rows.length > 0 && [plainTable("Effects", list, rows, { isCompact: true }), omitted > 0 && h("p.muted", null, `And ${plural(omitted, "more row")}.`)];
+  return (
+    rows.length > 0 && [
+      plainTable("Effects", list, rows, { isCompact: true }),
+      omitted > 0 && h("p.muted", null, `And ${plural(omitted, "more row")}.`),
+    ]
+  );
 }
 
 /**
@@ -205,7 +261,10 @@ export function actionButton(context, label, what, { kind, description, afterwar
   const open = () => {
     const dialog = new ActionDialog(context, afterwards);
     if ("type" in what) return dialog.preview(what, description ?? label);
-    return dialog.edit(what, Object.fromEntries(what.fields.map((each) => [each.name, each.value ?? each.options?.[0]?.[0] ?? ""])));
+    return dialog.edit(
+      what,
+      Object.fromEntries(what.fields.map((each) => [each.name, each.value ?? each.options?.[0]?.[0] ?? ""])),
+    );
   };
   return context.canChange && button(label, open, kind, description);
 }

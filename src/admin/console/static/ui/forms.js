@@ -30,7 +30,13 @@ export const CREATE_TOPIC = {
     { name: "topic", label: "Name", isRequired: true },
     { name: "partitions", label: "Partitions", type: "number", placeholder: "The broker's default" },
     { name: "replication", label: "Replication factor", type: "number", placeholder: "The broker's default" },
-    { name: "configs", label: "Configs", type: "lines", placeholder: "retention.ms=86400000", help: "One NAME=VALUE per line." },
+    {
+      name: "configs",
+      label: "Configs",
+      type: "lines",
+      placeholder: "retention.ms=86400000",
+      help: "One NAME=VALUE per line.",
+    },
   ],
   toAction: (values) => ({
     type: "create_topic",
@@ -48,7 +54,15 @@ export const CREATE_TOPIC = {
 export function addPartitions({ name, partitions }) {
   return {
     title: `Add partitions to ${name}`,
-    fields: [{ name: "total", label: "New number of partitions", type: "number", value: String(partitions + 1), isRequired: true }],
+    fields: [
+      {
+        name: "total",
+        label: "New number of partitions",
+        type: "number",
+        value: String(partitions + 1),
+        isRequired: true,
+      },
+    ],
     toAction: (values) => ({ type: "add_partitions", topic: name, partitions: Number(values.total) }),
   };
 }
@@ -99,22 +113,60 @@ export function editConfig(resource, { name, value, is_sensitive: isSensitive })
 export function resetOffsets(group, topics) {
   const target = (/** @type {string} */ to) => (/** @type {Record<string, string>} */ values) => values.to === to;
   /** @type {[string, string][]} */
-  const targets = [["time", "A time"], ["earliest", "The earliest offset"], ["latest", "The latest offset"], ["offset", "An offset"], ["shift", "The committed offset, shifted"]];
+  const targets = [
+    ["time", "A time"],
+    ["earliest", "The earliest offset"],
+    ["latest", "The latest offset"],
+    ["offset", "An offset"],
+    ["shift", "The committed offset, shifted"],
+  ];
   return {
     title: `Reset the offsets of ${group}`,
     fields: [
-      { name: "topic", label: "Topic", options: [["", "All topics of the group"], ...topics.map((topic) => /** @type {[string, string]} */ ([topic, topic]))] },
-      { name: "partitions", label: "Partitions", placeholder: "All, or a list such as 0,3", isShown: (values) => Boolean(values.topic) },
+      {
+        name: "topic",
+        label: "Topic",
+        options: [
+          ["", "All topics of the group"],
+          ...topics.map((topic) => /** @type {[string, string]} */ ([topic, topic])),
+        ],
+      },
+      {
+        name: "partitions",
+        label: "Partitions",
+        placeholder: "All, or a list such as 0,3",
+        isShown: (values) => Boolean(values.topic),
+      },
       { name: "to", label: "Reset to", options: targets },
-      { name: "time", label: "Time", value: "-1h", help: "Such as -1h, yesterday 14:00Z or 2026-11-22T14:00:00Z.", isRequired: true, isShown: target("time") },
+      {
+        name: "time",
+        label: "Time",
+        value: "-1h",
+        help: "Such as -1h, yesterday 14:00Z or 2026-11-22T14:00:00Z.",
+        isRequired: true,
+        isShown: target("time"),
+      },
       { name: "offset", label: "Offset", type: "number", isRequired: true, isShown: target("offset") },
-      { name: "shift", label: "Records", help: "A negative number shifts back.", isRequired: true, isShown: target("shift") },
+      {
+        name: "shift",
+        label: "Records",
+        help: "A negative number shifts back.",
+        isRequired: true,
+        isShown: target("shift"),
+      },
     ],
     toAction: (values) => {
       const list = values.topic && values.partitions?.trim();
       if (list && !/^\d+(\s*,\s*\d+)*$/.test(list)) throw new Error("Partitions: expected numbers separated by commas");
       const partitions = list ? list.split(",").map(Number) : undefined;
-      return { type: "reset_offsets", group, topic: values.topic || undefined, partitions, to: values.to, value: values[values.to ?? ""] };
+      return {
+        type: "reset_offsets",
+        group,
+        topic: values.topic || undefined,
+        partitions,
+        to: values.to,
+        value: values[values.to ?? ""],
+      };
     },
   };
 }
@@ -126,7 +178,15 @@ export function resetOffsets(group, topics) {
 export function drain(broker) {
   return {
     title: `Drain broker ${broker}`,
-    fields: [{ name: "throttle", label: "Replication throttle", value: "50MB", help: "Bytes per second for each broker.", isRequired: true }],
+    fields: [
+      {
+        name: "throttle",
+        label: "Replication throttle",
+        value: "50MB",
+        help: "Bytes per second for each broker.",
+        isRequired: true,
+      },
+    ],
     toAction: (values) => ({ type: "drain_broker", broker, throttle: values.throttle }),
   };
 }
@@ -140,11 +200,24 @@ export const CREATE_ACL = {
     {
       name: "operation",
       label: "Operation",
-      options: constants("READ WRITE DESCRIBE CREATE DELETE ALTER DESCRIBE_CONFIGS ALTER_CONFIGS CLUSTER_ACTION IDEMPOTENT_WRITE ALL"),
+      options: constants(
+        "READ WRITE DESCRIBE CREATE DELETE ALTER DESCRIBE_CONFIGS ALTER_CONFIGS CLUSTER_ACTION IDEMPOTENT_WRITE ALL",
+      ),
     },
     { name: "resource_type", label: "Resource type", options: constants("TOPIC GROUP TRANSACTIONAL_ID CLUSTER") },
-    { name: "resource_name", label: "Resource name", help: "* matches every name.", isRequired: true, isShown: (values) => values.resource_type !== "CLUSTER" },
-    { name: "pattern_type", label: "Pattern", options: constants("LITERAL PREFIXED"), isShown: (values) => values.resource_type !== "CLUSTER" },
+    {
+      name: "resource_name",
+      label: "Resource name",
+      help: "* matches every name.",
+      isRequired: true,
+      isShown: (values) => values.resource_type !== "CLUSTER",
+    },
+    {
+      name: "pattern_type",
+      label: "Pattern",
+      options: constants("LITERAL PREFIXED"),
+      isShown: (values) => values.resource_type !== "CLUSTER",
+    },
     { name: "host", label: "Host", value: "*", isRequired: true },
   ],
   toAction: (values) => ({
@@ -163,7 +236,9 @@ export const SET_QUOTA = {
     {
       name: "quota",
       label: "Quota",
-      options: ["producer_byte_rate", "consumer_byte_rate", "request_percentage", "controller_mutation_rate"].map((name) => [name, name]),
+      options: ["producer_byte_rate", "consumer_byte_rate", "request_percentage", "controller_mutation_rate"].map(
+        (name) => [name, name],
+      ),
     },
     { name: "value", label: "Value", type: "number", isRequired: true },
   ],

@@ -6,7 +6,8 @@ const CIRCLE = "M10 2.5a7.5 7.5 0 1 0 0 15 7.5 7.5 0 0 0 0-15z";
 const PATHS = {
   overview: "M3 3h6v8H3zM12 3h5v4h-5zM12 10h5v7h-5zM3 14h6v3H3z",
   topics: "M3 5h8m3 0h3M3 10h3m3 0h8M3 15h10",
-  groups: "M7.5 9a2.75 2.75 0 1 0 0-5.5 2.75 2.75 0 0 0 0 5.5zM2 16.5c0-6 11-6 11 0M13 4a2.6 2.6 0 0 1 0 5m2 3.2c2 .6 3 2 3 4.3",
+  groups:
+    "M7.5 9a2.75 2.75 0 1 0 0-5.5 2.75 2.75 0 0 0 0 5.5zM2 16.5c0-6 11-6 11 0M13 4a2.6 2.6 0 0 1 0 5m2 3.2c2 .6 3 2 3 4.3",
   brokers: "M3 3.5h14v5H3zM3 11.5h14v5H3zM6 6h.1M6 14h.1",
   partitions: "M3 4h14v12H3zM7.7 4v12M12.3 4v12",
   reassignments: "M3 6.5h13l-3-3M17 13.5H4l3 3",

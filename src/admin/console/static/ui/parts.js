@@ -72,7 +72,9 @@ function toast(text) {
 
 /** @param {string} text */
 export function command(text) {
-  return h("div.command", null, h("code", null, text), copyButton(text, "Copy the command"));
+  // A line must not break at the hyphen in an option or a name.
+  const parts = text.split(/(\s+)/).map((part) => (part.includes("-") ? h("span", null, part) : part));
+  return h("div.command", null, h("code", null, parts), copyButton(text, "Copy the command"));
 }
 
 /**
@@ -149,7 +151,12 @@ export function segments(label, options, current, choose) {
  */
 export function meter(fraction, text, level = false) {
   const width = `width: ${(100 * Math.min(1, fraction ?? 0)).toFixed(1)}%`;
-  return h("span.meter", null, h("span.meter-track", null, h("span", { class: level, style: width })), h("span", null, text));
+  return h(
+    "span.meter",
+    null,
+    h("span.meter-track", null, h("span", { class: level, style: width })),
+    h("span", null, text),
+  );
 }
 
 /**
@@ -166,7 +173,13 @@ export function notice(level, text) {
  * @param {import("./icons.js").IconName} [symbol]
  */
 export function empty(title, text, symbol) {
-  return h("div.empty", null, symbol && icon(symbol), h("p.empty-title", null, title), text && h("div.muted", null, text));
+  return h(
+    "div.empty",
+    null,
+    symbol && icon(symbol),
+    h("p.empty-title", null, title),
+    text && h("div.muted", null, text),
+  );
 }
 
 export function skeleton() {
@@ -191,5 +204,8 @@ export function when({ data, error, at }, render) {
   if (data === undefined) return error ? failure(error) : skeleton();
   // The banner reports an unreachable daemon once for the whole page.
   const isOld = error && error.status !== 0;
-  return [h("div.slot", null, isOld && notice("warn", `Showing data from ${clock(at)}: ${error.message}`)), render(data)];
+  return [
+    h("div.slot", null, isOld && notice("warn", `Showing data from ${clock(at)}: ${error.message}`)),
+    render(data),
+  ];
 }

@@ -15,7 +15,11 @@ import { empty, notice, when } from "./parts.js";
  */
 export function whenPolled(source, render) {
   return when(source, ({ rows, missing, is_known: isKnown }) => [
-    h("div.slot", null, missing.map((reason) => notice("warn", capitalized(reason)))),
+    h(
+      "div.slot",
+      null,
+      missing.map((reason) => notice("warn", capitalized(reason))),
+    ),
     rows.length || isKnown ? render(rows) : empty("Not known", "The cluster has not fully responded.", "not_known"),
   ]);
 }

@@ -27,7 +27,9 @@ function matches(all, text) {
 /** @param {Context} context */
 export function openSearch(context) {
   if (document.querySelector("dialog[open]")) return;
-  const dialog = /** @type {HTMLDialogElement} */ (h("dialog.dialog.search", { "aria-label": "Search", closedby: "any" }));
+  const dialog = /** @type {HTMLDialogElement} */ (
+    h("dialog.dialog.search", { "aria-label": "Search", closedby: "any" })
+  );
   /** @type {Hit[]} */
   let all = [];
   let [text, selected, pending, error] = ["", 0, 0, ""];
@@ -35,9 +37,21 @@ export function openSearch(context) {
   const draw = () => {
     const hits = matches(all, text);
     const option = (/** @type {Hit} */ hit, /** @type {number} */ index) => {
-      const attributes = { href: hit.href, id: `hit-${index}`, role: "option", "aria-selected": String(index === selected), tabindex: -1 };
+      const attributes = {
+        href: hit.href,
+        id: `hit-${index}`,
+        role: "option",
+        "aria-selected": String(index === selected),
+        tabindex: -1,
+      };
       const kind = h("span.muted", null, capitalized(hit.section.slice(0, -1)));
-      return h("a.menu-item", { ...attributes, onclick: () => dialog.close() }, icon(hit.section), h("span", null, hit.name), kind);
+      return h(
+        "a.menu-item",
+        { ...attributes, onclick: () => dialog.close() },
+        icon(hit.section),
+        h("span", null, hit.name),
+        kind,
+      );
     };
     const input = h("input", {
       role: "combobox",
@@ -51,7 +65,11 @@ export function openSearch(context) {
         draw();
       }),
     });
-    const list = h("div.menu-list", { id: "hits", role: "listbox", "aria-label": "Results", hidden: !hits.length }, hits.map(option));
+    const list = h(
+      "div.menu-list",
+      { id: "hits", role: "listbox", "aria-label": "Results", hidden: !hits.length },
+      hits.map(option),
+    );
     const nothing = !hits.length && (pending ? skeleton() : empty("Nothing matches"));
     patch(dialog, [h("label.filter", null, icon("search"), input), list, nothing, error && notice("warn", error)]);
   };
@@ -63,7 +81,11 @@ export function openSearch(context) {
   const load = async (section, names) => {
     pending++;
     try {
-      const hit = (/** @type {string | number} */ id) => ({ section, name: section === "brokers" ? `broker ${id}` : String(id), href: context.link(section, id) });
+      const hit = (/** @type {string | number} */ id) => ({
+        section,
+        name: section === "brokers" ? `broker ${id}` : String(id),
+        href: context.link(section, id),
+      });
       all = all.concat(names(await request(context.url(section))).map(hit));
     } catch (failure) {
       error = `Cannot search ${section}: ${/** @type {Error} */ (failure).message}`;
@@ -74,7 +96,8 @@ export function openSearch(context) {
   load("topics", (/** @type {Topic[]} */ topics) => topics.map((topic) => topic.name));
   load("groups", (/** @type {Group[]} */ groups) => groups.map((group) => group.id));
   load("brokers", (/** @type {Broker[]} */ brokers) => brokers.map((broker) => broker.broker_id));
-  if (context.cluster.has_connect) load("connectors", (/** @type {Polled<Connector>} */ { rows }) => rows.map((row) => row.connector.name));
+  if (context.cluster.has_connect)
+    load("connectors", (/** @type {Polled<Connector>} */ { rows }) => rows.map((row) => row.connector.name));
 
   dialog.addEventListener("keydown", (event) => {
     const hits = matches(all, text);

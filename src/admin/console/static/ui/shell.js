@@ -54,7 +54,11 @@ export function closeMenus(/** @type {EventTarget | null} */ target = null) {
 /** @param {Session} session */
 function userMenu({ user, role, can_read_records: canRead, can_sign_out: canSignOut, version }) {
   /** @type {[string, string][]} */
-  const themes = [["system", "System"], ["light", "Light"], ["dark", "Dark"]];
+  const themes = [
+    ["system", "System"],
+    ["light", "Light"],
+    ["dark", "Dark"],
+  ];
   const signOut = () => request("api/session", { method: "DELETE" }).then(forget, forget);
   return h(
     "details.menu.user-menu",
@@ -63,9 +67,22 @@ function userMenu({ user, role, can_read_records: canRead, can_sign_out: canSign
     h(
       "div.menu-panel",
       null,
-      h("p", null, h("strong", null, user ?? "Not signed in"), h("br"), h("span.muted", null, `Role ${role}`, !canRead && ", cannot read records")),
+      h(
+        "p",
+        null,
+        h("strong", null, user ?? "Not signed in"),
+        h("br"),
+        h("span.muted", null, `Role ${role}`, !canRead && ", cannot read records"),
+      ),
       segments("Theme", themes, document.documentElement.dataset.theme ?? "system", setTheme),
-      h("p.muted", null, `logbus ${version} · `, h("a", { href: "openapi.json" }, "REST API"), " · ", h("a", { href: "metrics" }, "Metrics")),
+      h(
+        "p.muted",
+        null,
+        `logbus ${version} · `,
+        h("a", { href: "openapi.json" }, "REST API"),
+        " · ",
+        h("a", { href: "metrics" }, "Metrics"),
+      ),
       canSignOut && button("Sign out", signOut),
     ),
   );
@@ -78,14 +95,26 @@ function userMenu({ user, role, can_read_records: canRead, can_sign_out: canSign
 function clusterMenu(clusters, { cluster: current, parts: [section] }) {
   if (clusters.length < 2) return h("span.cluster-name", null, current.name);
   const item = ({ name, status: data } = current) => {
-    const { level, label } = data ? summary({ data }) : /** @type {const} */ ({ level: "not_known", label: "No access" });
+    const { level, label } = data
+      ? summary({ data })
+      : /** @type {const} */ ({ level: "not_known", label: "No access" });
     const href = section ? clusterLink(name, section) : clusterLink(name);
-    return h("a.menu-item", { href, "aria-current": name === current.name && "true" }, h("span", null, name), status(level, label));
+    return h(
+      "a.menu-item",
+      { href, "aria-current": name === current.name && "true" },
+      h("span", null, name),
+      status(level, label),
+    );
   };
   return h(
     "details.menu",
     null,
-    h("summary", { "aria-label": `Cluster ${current.name}` }, h("span.cluster-name", null, current.name), icon("chevron")),
+    h(
+      "summary",
+      { "aria-label": `Cluster ${current.name}` },
+      h("span.cluster-name", null, current.name),
+      icon("chevron"),
+    ),
     h("div.menu-panel.menu-list", null, clusters.map(item), h("a.menu-item", { href: "#/" }, "All clusters")),
   );
 }
@@ -98,7 +127,13 @@ function navigation(context, state) {
   const item = (/** @type {(typeof SECTIONS)[number]} */ [id, problems]) => {
     const [href, n] = [id === "overview" ? context.link() : context.link(id), (state && problems?.(state)) ?? 0];
     const badge = n > 0 && h("span.count", null, count(n), h("span.hidden", null, " with problems"));
-    return h("a", { href, "aria-current": (context.parts[0] ?? "overview") === id && "page" }, icon(id), capitalized(id), badge);
+    return h(
+      "a",
+      { href, "aria-current": (context.parts[0] ?? "overview") === id && "page" },
+      icon(id),
+      capitalized(id),
+      badge,
+    );
   };
   return h("nav.sidebar", { "aria-label": "Sections" }, SECTIONS.map(item));
 }
@@ -113,18 +148,35 @@ function navigation(context, state) {
 export function shell(session, clusters, selected, content) {
   const verdict = selected && summary(selected.status);
   const shortcut = /Mac|iPhone|iPad/.test(navigator.userAgent) ? "⌘K" : "Ctrl K";
-  const search = { type: "button", "aria-label": "Search", onclick: () => selected && openSearch(selected.context) };
+  const search = { type: "button", title: "Search", onclick: () => selected && openSearch(selected.context) };
   return h(
     "div.shell",
     { class: selected ? "" : "no-sidebar" },
     h(
       "header.topbar",
       null,
-      h("a.brand", { href: "#/", "aria-label": "logbus" }, h("img", { src: "web/icon.svg", alt: "" }), h("span.wide-only", null, "logbus")),
+      h(
+        "a.brand",
+        { href: "#/", "aria-label": "logbus" },
+        h("img", { src: "web/icon.svg", alt: "" }),
+        h("span.wide-only", null, "logbus"),
+      ),
       selected && clusterMenu(clusters, selected.context),
-      verdict && h("a.pill", { class: verdict.level, href: selected.context.link(), "aria-live": "polite" }, status(verdict.level, verdict.label)),
+      verdict &&
+        h(
+          "a.pill",
+          { class: verdict.level, href: selected.context.link(), "aria-live": "polite" },
+          status(verdict.level, verdict.label),
+        ),
       h("span.spacer"),
-      selected && h("button.search-button", search, icon("search"), h("span.wide-only", null, "Search"), h("kbd.wide-only", null, shortcut)),
+      selected &&
+        h(
+          "button.search-button",
+          search,
+          icon("search"),
+          h("span.wide-only", null, "Search "),
+          h("kbd.wide-only", null, shortcut),
+        ),
       userMenu(session),
     ),
     selected && navigation(selected.context, selected.status.data),

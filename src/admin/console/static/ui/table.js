@@ -52,7 +52,11 @@ export function plainTable(label, columns, rows, { isCompact = false, header } =
   };
   const cells = (/** @type {T} */ row) =>
     columns.map((column) => h("td", { class: classes(column), "data-label": column.title }, column.cell(row)));
-  const body = h("tbody", null, rows.map((row) => h("tr", null, cells(row))));
+  const body = h(
+    "tbody",
+    null,
+    rows.map((row) => h("tr", null, cells(row))),
+  );
   return h(
     "div.table",
     { class: isCompact ? "compact" : "stacks", role: "group", "aria-label": label, tabindex: 0 },
@@ -88,7 +92,11 @@ export function table(context, { label, rows, text, keep, prefix = "", controls,
     const terms = filter.toLowerCase().split(/\s+/).filter(Boolean);
     const matches = (/** @type {T} */ row) => terms.every((term) => text?.(row).toLowerCase().includes(term) ?? true);
     const by = columns.find((column) => column.title === sort.replace(/^-/, ""))?.sort;
-    shown = sorted(rows.filter((row) => (keep?.(row) ?? true) && matches(row)), by, sort.startsWith("-"));
+    shown = sorted(
+      rows.filter((row) => (keep?.(row) ?? true) && matches(row)),
+      by,
+      sort.startsWith("-"),
+    );
     arranged.set(rows, { key, rows: shown });
   }
 
@@ -99,10 +107,18 @@ export function table(context, { label, rows, text, keep, prefix = "", controls,
     if (!by) return { content: title };
     const order = sort === title ? "ascending" : sort === `-${title}` ? "descending" : undefined;
     const next = order === "ascending" || (!order && kind === "number") ? `-${title}` : title;
-    return { order, content: h("button", { type: "button", onclick: () => set("sort", next) }, title, icon("chevron")) };
+    return {
+      order,
+      content: h("button", { type: "button", onclick: () => set("sort", next) }, title, icon("chevron")),
+    };
   };
   const input = { type: "search", value: filter, placeholder: `Filter ${label}`, "aria-label": `Filter ${label}` };
-  const search = h("label.filter", null, icon("search"), h("input", { ...input, oninput: onValue((v) => set("filter", v)) }));
+  const search = h(
+    "label.filter",
+    null,
+    icon("search"),
+    h("input", { ...input, oninput: onValue((v) => set("filter", v)) }),
+  );
   const total = shown.length === rows.length ? exact(rows.length) : `${exact(shown.length)} of ${exact(rows.length)}`;
   const nothing = filter && rows.length ? empty(`No ${label} match the filter`, null, "search") : options.empty;
   const hasToolbar = (text && rows.length > 0) || controls;
@@ -143,5 +159,11 @@ function pager(page, pages, go) {
     element.toggleAttribute("disabled", to < 1 || to > pages);
     return element;
   };
-  return h("div.pager", null, step("Previous", page - 1), `Page ${exact(page)} of ${exact(pages)}`, step("Next", page + 1));
+  return h(
+    "div.pager",
+    null,
+    step("Previous", page - 1),
+    `Page ${exact(page)} of ${exact(pages)}`,
+    step("Next", page + 1),
+  );
 }

@@ -9,10 +9,10 @@ import { command } from "./parts.js";
 /** @import { Context } from "../lib/context.js" */
 /** @import { Level, Problem, Status } from "../lib/types" */
 
-const MAX_PROBLEMS = 5;
+const MAX_PROBLEMS = 4;
 
 /** @param {Problem} problem */
-const sentence = ({ cause, effects }) => capitalized(cause) + (effects.length ? `: ${effects.join(", ")}` : "");
+export const sentence = ({ cause, effects }) => capitalized(cause) + (effects.length ? `: ${effects.join(", ")}` : "");
 
 /**
  * Returns the verdict in one line. It is "healthy" only while the daemon keeps confirming it.
@@ -28,7 +28,11 @@ export function summary({ data, error, at }) {
   const [first] = data.problems;
   if (first) return { level: data.level, text: sentence(first), label: plural(data.problems.length, "problem") };
   if (data.level === "ok") return { level: "ok", text: "No problems found", label: "Healthy" };
-  return { level: data.level, text: `Status unknown: ${data.missing.join("; ") || "the metadata may be stale"}`, label: "Status unknown" };
+  return {
+    level: data.level,
+    text: `Status unknown: ${data.missing.join("; ") || "the metadata may be stale"}`,
+    label: "Status unknown",
+  };
 }
 
 /**
@@ -41,7 +45,11 @@ export function shortVerdict(context, source) {
   if (level === "ok" || !(source.data || source.error)) return null;
   const more = source.error ? 0 : (source.data?.problems.length ?? 0) - 1;
   const link = h("a", { href: context.link() }, more > 0 ? `${plural(more, "more problem")}` : "Details");
-  return h("div.verdict", { class: level }, h("div.problem", { class: level }, icon(level), h("p", null, text, " ", link)));
+  return h(
+    "div.verdict",
+    { class: level },
+    h("div.problem", { class: level }, icon(level), h("p", null, text, " · ", link)),
+  );
 }
 
 /**
@@ -52,16 +60,24 @@ export function shortVerdict(context, source) {
 export function fullVerdict(context, source) {
   const [{ level, text }, status] = [summary(source), source.error ? undefined : source.data];
   const row = (/** @type {Problem} */ problem) => {
-    const cause = capitalized(problem.cause);
-    const title = h("strong", null, problem.group === null ? cause : h("a", { href: context.link("groups", problem.group) }, cause));
-    const line = h("p", null, title, problem.effects.length > 0 && `: ${problem.effects.join(", ")}`);
-    return h("div.problem", { class: problem.level }, icon(problem.level), line, command(context.command(problem.next)));
+    const [, subject, details] = /^(.*?)(: .*)?$/s.exec(sentence(problem)) ?? [];
+    const title = problem.group === null ? subject : h("a", { href: context.link("groups", problem.group) }, subject);
+    const line = h("p", null, h("strong", null, title), details);
+    return h(
+      "div.problem",
+      { class: problem.level },
+      icon(problem.level),
+      line,
+      command(context.command(problem.next)),
+    );
   };
   const plain = (/** @type {Level} */ kind, /** @type {import("../lib/types").Child} */ content) =>
     h("div.problem", { class: kind }, icon(kind), h("p", null, content));
   if (!status?.problems.length) {
     const unknown = level === "ok" && status?.groups_not_known;
-    const note = unknown ? `The status of ${plural(unknown, "group")} is not known yet.` : `Checked at ${clock(status?.polled_at)}.`;
+    const note = unknown
+      ? `The status of ${plural(unknown, "group")} is not known yet.`
+      : `Checked at ${clock(status?.polled_at)}.`;
     return h("div.verdict", { class: level }, plain(level, [h("strong", null, text), level === "ok" && `. ${note}`]));
   }
   const rest = status.problems.slice(MAX_PROBLEMS);

@@ -5,7 +5,20 @@ import { bytes, capitalized, clock, duration, exact, NONE, percent } from "../li
 import { BYTES_CEILING, charts } from "../ui/chart.js";
 import { actionButton } from "../ui/dialog.js";
 import { drain } from "../ui/forms.js";
-import { card, empty, meter, muted, name, notice, pageHeader, SEVERITY, stats, status, tabs, when } from "../ui/parts.js";
+import {
+  card,
+  empty,
+  meter,
+  muted,
+  name,
+  notice,
+  pageHeader,
+  SEVERITY,
+  stats,
+  status,
+  tabs,
+  when,
+} from "../ui/parts.js";
 import { numbers, plainTable, table } from "../ui/table.js";
 import { configTable } from "./configs.js";
 import { partitionTable } from "./partitions.js";
@@ -25,8 +38,20 @@ export function diskMeter(used) {
 
 /** @param {Broker} broker */
 export function brokerState({ level, state, since, replicas_out_of_sync: outOfSync }) {
-  if (state !== "serves") return status(level, `${state === "fenced" ? "Fenced" : "Unreachable"}${since ? ` since ${clock(Date.parse(since))}` : ""}`);
-  return status(level, { ok: "Up", not_known: "Unknown", warn: `${exact(outOfSync)} out of sync`, fail: "Log directory offline" }[level]);
+  if (state !== "serves")
+    return status(
+      level,
+      `${state === "fenced" ? "Fenced" : "Unreachable"}${since ? ` since ${clock(Date.parse(since))}` : ""}`,
+    );
+  return status(
+    level,
+    { ok: "Up", not_known: "Unknown", warn: `${exact(outOfSync)} out of sync`, fail: "Log directory offline" }[level],
+  );
+}
+
+/** @param {Broker} broker */
+function whileDown({ broker_id: id, state }) {
+  return state !== "serves" && empty(`Broker ${id} is down`, "Only the broker itself can report this.", "brokers");
 }
 
 /** @param {Quorum} quorum */
@@ -35,16 +60,29 @@ function quorumTable({ replicas, missing, is_known: isKnown }) {
   /** @type {Column<Quorum["replicas"][number]>[]} */
   const columns = [
     { title: "Node", cell: (replica) => name(`Node ${replica.id}`) },
-    { title: "State", cell: ({ level, role }) => status(level, role === "leader" && level === "ok" ? "Leading" : states[level]) },
+    {
+      title: "State",
+      cell: ({ level, role }) => status(level, role === "leader" && level === "ok" ? "Leading" : states[level]),
+    },
     { title: "Role", cell: (replica) => capitalized(replica.role) },
     { title: "Address", cell: (replica) => (replica.address ? name(replica.address) : NONE), isOptional: true },
     numbers("Log end offset", (replica) => (replica.log_end_offset < 0 ? null : replica.log_end_offset), exact, true),
     numbers("Lag", (replica) => replica.lag, exact),
-    numbers("Last fetch", (replica) => replica.last_fetch_ms, (ms) => (ms === null ? NONE : ms === 0 ? "now" : `${duration(ms)} ago`)),
+    numbers(
+      "Last fetch",
+      (replica) => replica.last_fetch_ms,
+      (ms) => (ms === null ? NONE : ms === 0 ? "now" : `${duration(ms)} ago`),
+    ),
   ];
   return [
-    h("div.slot", null, missing.map((reason) => notice("warn", capitalized(reason)))),
-    replicas.length ? plainTable("quorum", columns, replicas) : !missing.length && empty(isKnown ? "No quorum" : "Waiting for the controller"),
+    h(
+      "div.slot",
+      null,
+      missing.map((reason) => notice("warn", capitalized(reason))),
+    ),
+    replicas.length
+      ? plainTable("quorum", columns, replicas)
+      : !missing.length && empty(isKnown ? "No quorum" : "Waiting for the controller"),
   ];
 }
 
@@ -64,19 +102,33 @@ export function brokersView(context) {
         { title: "Broker", cell: link, sort: (broker) => broker.broker_id },
         { title: "State", cell: brokerState, sort: (broker) => -SEVERITY[broker.level] },
         { title: "Address", cell: (broker) => name(broker.endpoint || NONE), isOptional: true },
-        rows.some((broker) => broker.rack) && { title: "Rack", cell: (broker) => name(broker.rack ?? NONE), sort: (broker) => broker.rack, isOptional: true },
+        rows.some((broker) => broker.rack) && {
+          title: "Rack",
+          cell: (broker) => name(broker.rack ?? NONE),
+          sort: (broker) => broker.rack,
+          isOptional: true,
+        },
         numbers("Leaders", (broker) => broker.leaders, exact),
         numbers("Replicas", (broker) => broker.replicas, exact),
         numbers("Logs", (broker) => broker.log_bytes, bytes),
-        { title: "Disk", cell: (broker) => diskMeter(broker.disk_used), sort: (broker) => broker.disk_used, kind: "number" },
+        {
+          title: "Disk",
+          cell: (broker) => diskMeter(broker.disk_used),
+          sort: (broker) => broker.disk_used,
+          kind: "number",
+        },
       ],
       sort: "Broker",
-      text: rows.length > 10 ? (broker) => `broker ${broker.broker_id} ${broker.endpoint} ${broker.rack ?? ""}` : undefined,
+      text:
+        rows.length > 10 ? (broker) => `broker ${broker.broker_id} ${broker.endpoint} ${broker.rack ?? ""}` : undefined,
       empty: empty("No broker has responded"),
     });
   const epoch = quorum.data?.leader_epoch;
   return [
-    pageHeader({ title: "Brokers", actions: actionButton(context, "Elect preferred leaders…", { type: "elect_leaders" }) }),
+    pageHeader({
+      title: "Brokers",
+      actions: actionButton(context, "Elect preferred leaders…", { type: "elect_leaders" }),
+    }),
     h("div.card", null, when(brokers, list)),
     card("Metadata quorum", when(quorum, quorumTable), typeof epoch === "number" && muted(`leader epoch ${epoch}`)),
   ];
@@ -84,45 +136,73 @@ export function brokersView(context) {
 
 /**
  * @param {Context} context
- * @param {number} id
+ * @param {Broker} broker
  */
-function disksTab(context, id) {
+function overviewTab(context, broker) {
+  const { broker_id: id, replicas_out_of_sync: outOfSync } = broker;
   /** @type {Resource<LogDir[]>} */
-  const dirs = context.get(`brokers/${id}/log-dirs`, {}, 10_000);
-  const used = (/** @type {LogDir} */ dir) => (dir.total_bytes && dir.usable_bytes !== null ? 1 - dir.usable_bytes / dir.total_bytes : null);
+  const dirs = broker.state === "serves" ? context.get(`brokers/${id}/log-dirs`, {}, 10_000) : {};
+  const used = (/** @type {LogDir} */ dir) =>
+    dir.total_bytes && dir.usable_bytes !== null ? 1 - dir.usable_bytes / dir.total_bytes : null;
   /** @type {Column<LogDir>[]} */
   const columns = [
     { title: "Path", cell: (dir) => h("code.name", null, dir.path) },
-    { title: "State", cell: (dir) => (dir.error ? status("fail", `Offline: ${dir.error}`) : status(dirs.error ? "not_known" : "ok", dirs.error ? "Unknown" : "Online")) },
+    {
+      title: "State",
+      cell: (dir) =>
+        dir.error
+          ? status("fail", `Offline: ${dir.error}`)
+          : status(dirs.error ? "not_known" : "ok", dirs.error ? "Unknown" : "Online"),
+    },
     numbers("Replicas", (dir) => dir.replicas, exact),
     numbers("Logs", (dir) => dir.log_bytes, bytes),
     numbers("Free", (dir) => dir.usable_bytes, bytes),
     { title: "Disk", cell: (dir) => diskMeter(used(dir)), kind: "number" },
   ];
   return [
+    stats([
+      { label: "Leaders", value: exact(broker.leaders) },
+      {
+        label: "Replicas",
+        value: exact(broker.replicas),
+        note: outOfSync > 0 && `${exact(outOfSync)} out of sync`,
+        level: "fail",
+      },
+      { label: "Logs", value: bytes(broker.log_bytes) },
+      { label: "Disk usage", value: percent(broker.disk_used) },
+    ]),
     charts(context, { broker: id }, [
       { title: "Size of the logs", lines: [["bytes", "All replicas"]], format: bytes, ceiling: BYTES_CEILING },
       { title: "Disk usage", lines: [["disk_used", "All log directories"]], format: percent, ceiling: () => 1 },
     ]),
-    card("Log directories", when(dirs, (rows) => plainTable("log directories", columns, rows))),
+    card("Log directories", whileDown(broker) || when(dirs, (rows) => plainTable("log directories", columns, rows))),
   ];
 }
 
 /**
  * @param {Context} context
- * @param {number} id
+ * @param {Broker} broker
  */
-function partitionsTab(context, id) {
+function partitionsTab(context, { broker_id: id }) {
   /** @type {Resource<Partition[]>} */
   const partitions = context.get("partitions", { broker: id }, 10_000);
-  return h("div.card", null, when(partitions, (rows) => partitionTable(context, rows)));
+  return h(
+    "div.card",
+    null,
+    when(partitions, (rows) => partitionTable(context, rows)),
+  );
 }
 
-/** @type {[id: string, label: string, render: (context: Context, id: number) => Child][]} */
+/** @type {[id: string, label: string, render: (context: Context, broker: Broker) => Child][]} */
 const TABS = [
-  ["disks", "Disks", disksTab],
+  ["overview", "Overview", overviewTab],
   ["partitions", "Partitions", partitionsTab],
-  ["configs", "Configs", (context, id) => h("div.card", null, configTable(context, "broker", String(id)))],
+  [
+    "configs",
+    "Configs",
+    (context, broker) =>
+      h("div.card", null, whileDown(broker) || configTable(context, "broker", String(broker.broker_id))),
+  ],
 ];
 
 /**
@@ -136,19 +216,23 @@ export function brokerView(context, id) {
   const current = TABS.find(([tab]) => tab === context.parts[2]) ?? TABS[0];
   const body = () => {
     if (!broker) return empty("Not found", `Broker ${id} is not in the last known list of brokers.`, "search");
-    const outOfSync = broker.replicas_out_of_sync;
     return [
-      stats([
-        { label: "Leaders", value: exact(broker.leaders) },
-        { label: "Replicas", value: exact(broker.replicas), note: outOfSync > 0 && `${exact(outOfSync)} out of sync`, level: "fail" },
-        { label: "Logs", value: bytes(broker.log_bytes) },
-        { label: "Disk usage", value: percent(broker.disk_used) },
-      ]),
-      tabs("Broker", TABS.map(([tab, label]) => ({ label, href: context.link("brokers", id, tab), isCurrent: tab === current?.[0] }))),
-      current?.[2](context, broker.broker_id),
+      tabs(
+        "Broker",
+        TABS.map(([tab, label]) => ({
+          label,
+          href: context.link("brokers", id, tab),
+          isCurrent: tab === current?.[0],
+        })),
+      ),
+      current?.[2](context, broker),
     ];
   };
-  const facts = broker && [broker.endpoint, broker.rack && `rack ${broker.rack}`, broker.is_controller && "active controller"];
+  const facts = broker && [
+    broker.endpoint,
+    broker.rack && `rack ${broker.rack}`,
+    broker.is_controller && "active controller",
+  ];
   return [
     pageHeader({
       title: `Broker ${id}`,

@@ -29,7 +29,7 @@ function describe({ name: key, value, is_sensitive: isSensitive }) {
   const number = Number(value);
   const format = key.endsWith(".ms") ? duration : key.endsWith(".bytes") ? bytes : undefined;
   const meaning = format && number >= 1024 && (number > Number.MAX_SAFE_INTEGER ? "unlimited" : format(number));
-  return [h("code.name", null, value), meaning && muted(` ${meaning}`)];
+  return [h("code", null, value), meaning && muted(` ${meaning}`)];
 }
 
 /**
@@ -44,8 +44,14 @@ export function configTable(context, kind, id) {
   const ownSource = kind === "topic" ? "DYNAMIC_TOPIC_CONFIG" : "DYNAMIC_BROKER_CONFIG";
   const actions = (/** @type {Config} */ config) => [
     config.source === ownSource &&
-      actionButton(context, "Remove…", { type: "alter_configs", ...target, delete: [config.name] }, { kind: "small", description: `Remove ${config.name}` }),
-    !config.is_read_only && actionButton(context, "Edit…", editConfig(target, config), { kind: "small", description: `Edit ${config.name}` }),
+      actionButton(
+        context,
+        "Remove…",
+        { type: "alter_configs", ...target, delete: [config.name] },
+        { kind: "small", description: `Remove ${config.name}` },
+      ),
+    !config.is_read_only &&
+      actionButton(context, "Edit…", editConfig(target, config), { kind: "small", description: `Edit ${config.name}` }),
   ];
   const source = (/** @type {Config} */ config) => SOURCES[config.source] ?? config.source;
   const isDefault = (/** @type {Config} */ config) => config.source === "DEFAULT_CONFIG";
@@ -55,7 +61,7 @@ export function configTable(context, kind, id) {
       rows: data,
       columns: [
         { title: "Name", cell: (config) => name(config.name), sort: (config) => config.name },
-        { title: "Value", cell: describe },
+        { title: "Value", cell: describe, kind: "prose" },
         {
           title: "Source",
           cell: (config) => (isDefault(config) ? muted(source(config)) : h("span.tag", null, source(config))),
@@ -66,7 +72,15 @@ export function configTable(context, kind, id) {
       sort: "Source",
       text: (config) => `${config.name} ${config.value ?? ""}`,
       keep: (config) => show !== "changed" || !isDefault(config),
-      controls: segments("Show", [["", "All"], ["changed", "Not default"]], show, (value) => context.setQuery({ show: value, page: "" })),
+      controls: segments(
+        "Show",
+        [
+          ["", "All"],
+          ["changed", "Not default"],
+        ],
+        show,
+        (value) => context.setQuery({ show: value, page: "" }),
+      ),
       empty: empty("Every config has its default value"),
     }),
   );

@@ -32,30 +32,44 @@ function overallState({ connector, problem }, isKnown) {
   return status(problem.level, problem.level === "fail" ? "Task failed" : "Needs attention");
 }
 
-/** @param {Connector} row */
-const causeOf = ({ connector }) => connector.cause ?? connector.tasks.find((task) => task.cause)?.cause;
-
 /** @param {Context} context */
 export function connectorsView(context) {
   const header = pageHeader({ title: "Connectors" });
   if (!context.cluster.has_connect) {
-    const how = ["Start ", h("code", null, "logbus admin"), " with ", h("code", null, "--connect-url"), ", or set ", h("code", null, "logbus.admin.connect.url"), " in a broker."];
+    const how = [
+      "Start ",
+      h("code", null, "logbus admin"),
+      " with ",
+      h("code", null, "--connect-url"),
+      ", or set ",
+      h("code", null, "logbus.admin.connect.url"),
+      " in a broker.",
+    ];
     return [header, h("div.card", null, empty("Kafka Connect is not configured", how, "connectors"))];
   }
   /** @type {Resource<Polled<Connector>>} */
   const source = context.get("connectors");
-  const running = (/** @type {Connector} */ { connector: { tasks } }) => `${tasks.filter((task) => task.state === "RUNNING").length} of ${tasks.length}`;
+  const running = (/** @type {Connector} */ { connector: { tasks } }) =>
+    `${tasks.filter((task) => task.state === "RUNNING").length} of ${tasks.length}`;
   const list = (/** @type {Connector[]} */ rows) =>
     table(context, {
       label: "connectors",
       rows,
       columns: [
-        { title: "Connector", cell: ({ connector }) => name(connector.name, context.link("connectors", connector.name)), sort: (row) => row.connector.name },
-        { title: "State", cell: (row) => overallState(row, source.data?.is_known ?? false), sort: (row) => -SEVERITY[row.problem?.level ?? "ok"] },
+        {
+          title: "Connector",
+          cell: ({ connector }) => name(connector.name, context.link("connectors", connector.name)),
+          sort: (row) => row.connector.name,
+        },
+        {
+          title: "State",
+          cell: (row) => overallState(row, source.data?.is_known ?? false),
+          sort: (row) => -SEVERITY[row.problem?.level ?? "ok"],
+        },
         { title: "Type", cell: (row) => capitalized(row.connector.type), sort: (row) => row.connector.type },
         { title: "Class", cell: (row) => name(row.connector.class.replace(/.*\./, "")), isOptional: true },
         { title: "Tasks running", cell: running, kind: "number" },
-        { title: "Cause", cell: (row) => causeOf(row) ?? muted(NONE), kind: "prose" },
+        { title: "Cause", cell: (row) => row.connector.cause, kind: "prose" },
       ],
       sort: "State",
       text: ({ connector }) => `${connector.name} ${connector.class} ${connector.state}`,
@@ -75,7 +89,10 @@ function operations(context, { connector: { name: id, state, tasks } }) {
   return [
     hasFailed && actionButton(context, "Restart failed…", action("restart_failed"), { kind: "primary" }),
     isIdle ? actionButton(context, "Resume…", action("resume")) : actionButton(context, "Pause…", action("pause")),
-    state !== "STOPPED" && [actionButton(context, "Restart…", action("restart")), actionButton(context, "Stop…", action("stop"))],
+    state !== "STOPPED" && [
+      actionButton(context, "Restart…", action("restart")),
+      actionButton(context, "Stop…", action("stop")),
+    ],
     actionButton(context, "Delete…", action("delete"), { kind: "danger", afterwards: context.link("connectors") }),
   ];
 }
@@ -93,7 +110,7 @@ export function connectorView(context, id) {
     { title: "Task", cell: (task) => name(`Task ${task.id}`) },
     { title: "State", cell: (task) => stateOf(task.state, isKnown) },
     { title: "Worker", cell: (task) => name(task.worker ?? NONE) },
-    { title: "Cause", cell: (task) => task.cause ?? muted(NONE), kind: "prose" },
+    { title: "Cause", cell: (task) => task.cause, kind: "prose" },
   ];
   /** @type {Column<[string, string | null]>[]} */
   const configColumns = [
@@ -107,13 +124,25 @@ export function connectorView(context, id) {
     const { tasks, config } = row.connector;
     const traces = [trace("the connector", row.connector), tasks.map((task) => trace(`task ${task.id}`, task))];
     return [
-      card("Tasks", [tasks.length ? plainTable("tasks", taskColumns, tasks) : empty("No tasks", row.connector.cause), traces]),
+      card("Tasks", [
+        tasks.length ? plainTable("tasks", taskColumns, tasks) : empty("No tasks", row.connector.cause),
+        traces,
+      ]),
       card("Config", plainTable("config", configColumns, Object.entries(config)), muted("Secrets are masked")),
     ];
   };
-  const note = row && [`${capitalized(row.connector.type)} · ${row.connector.class}`, row.group !== null && [" · ", h("a", { href: context.link("groups", row.group) }, "Consumer group")]];
+  const note = row && [
+    `${capitalized(row.connector.type)} · ${row.connector.class}`,
+    row.group !== null && [" · ", h("a", { href: context.link("groups", row.group) }, "Consumer group")],
+  ];
   return [
-    pageHeader({ title: id, parent: ["Connectors", context.link("connectors")], badge: row && overallState(row, isKnown), note, actions: row && operations(context, row) }),
+    pageHeader({
+      title: id,
+      parent: ["Connectors", context.link("connectors")],
+      badge: row && overallState(row, isKnown),
+      note,
+      actions: row && operations(context, row),
+    }),
     whenPolled(source, body),
   ];
 }

@@ -18,7 +18,8 @@ function describe({ text, bad }) {
 
 /** @param {ClusterEvent[]} events */
 export function eventList(events) {
-  const row = (/** @type {ClusterEvent} */ event) => h("li", null, h("time.muted", { title: time(event.at) }, clock(event.at)), describe(event));
+  const row = (/** @type {ClusterEvent} */ event) =>
+    h("li", null, h("time.muted", { title: time(event.at) }, clock(event.at)), describe(event));
   return events.length ? h("ul.events", null, events.map(row)) : noEvents();
 }
 
@@ -38,8 +39,19 @@ export function eventsView(context) {
       sort: "-Time",
       text: (event) => event.text,
       keep: (event) => show !== "problems" || event.bad,
-      controls: segments("Show", [["", "All"], ["problems", "Problems"]], show, (value) => context.setQuery({ show: value, page: "" })),
+      controls: segments(
+        "Show",
+        [
+          ["", "All"],
+          ["problems", "Problems"],
+        ],
+        show,
+        (value) => context.setQuery({ show: value, page: "" }),
+      ),
       empty: noEvents(),
     });
-  return [pageHeader({ title: "Events", note: "Changes in the last 24 hours." }), h("div.card.timeline", null, when(events, list))];
+  return [
+    pageHeader({ title: "Events", note: "Changes in the last 24 hours." }),
+    h("div.card.timeline", null, when(events, list)),
+  ];
 }

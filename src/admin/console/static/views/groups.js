@@ -34,8 +34,17 @@ export function groupsView(context) {
       label: "groups",
       rows,
       columns: [
-        { title: "Group", cell: (group) => name(group.id, context.link("groups", group.id)), sort: (group) => group.id },
-        { title: "Verdict", cell: verdictOf, kind: "prose", sort: (group) => (group.level === "not_known" ? 0 : -SEVERITY[group.level]) },
+        {
+          title: "Group",
+          cell: (group) => name(group.id, context.link("groups", group.id)),
+          sort: (group) => group.id,
+        },
+        {
+          title: "Verdict",
+          cell: verdictOf,
+          kind: "prose",
+          sort: (group) => (group.level === "not_known" ? 0 : -SEVERITY[group.level]),
+        },
         numbers("Members", (group) => group.members, exact),
         { title: "Lag", cell: lagText, sort: (group) => group.lag, kind: "number" },
         numbers("Lag time", (group) => group.lag_ms, duration),
@@ -45,7 +54,9 @@ export function groupsView(context) {
       ],
       sort: "Verdict",
       text: (group) => `${group.id} ${group.state} ${group.verdict} ${group.topics.join(" ")}`,
-      empty: isKnown ? empty("No consumer groups", "A group appears once a consumer joins it or commits.", "groups") : empty("The groups are not known"),
+      empty: isKnown
+        ? empty("No consumer groups", "A group appears once a consumer joins it or commits.", "groups")
+        : empty("The groups are not known"),
     });
   return [pageHeader({ title: "Consumer groups" }), h("div.card", null, when(groups, list))];
 }
@@ -63,13 +74,26 @@ function offsetTable(context, rows) {
       {
         title: "Partition",
         // The link opens the next record that the group has to consume.
-        cell: (row) => name(`${row.topic}-${row.partition}`, `${context.link("topics", row.topic, "records")}?partition=${row.partition}&from=${row.committed ?? "earliest"}`),
+        cell: (row) =>
+          name(
+            `${row.topic}-${row.partition}`,
+            `${context.link("topics", row.topic, "records")}?partition=${row.partition}&from=${row.committed ?? "earliest"}`,
+          ),
         sort: (row) => `${row.topic}-${row.partition}`,
       },
-      { title: "Consumer", cell: (row) => (row.client_id === null ? muted("none") : name(row.client_id)), sort: (row) => row.client_id },
+      {
+        title: "Consumer",
+        cell: (row) => (row.client_id === null ? muted("none") : name(row.client_id)),
+        sort: (row) => row.client_id,
+      },
       numbers("Committed offset", (row) => row.committed, exact, true),
       numbers("End offset", (row) => row.end, exact, true),
-      { title: "Lag", cell: (row) => (row.missing ? status("warn", row.missing) : meter((row.lag ?? 0) / largest, count(row.lag))), sort: (row) => row.lag, kind: "number" },
+      {
+        title: "Lag",
+        cell: (row) => (row.missing ? status("warn", row.missing) : meter((row.lag ?? 0) / largest, count(row.lag))),
+        sort: (row) => row.lag,
+        kind: "number",
+      },
       numbers("Lag time", (row) => row.lag_ms, duration),
     ],
     sort: "Partition",
@@ -91,7 +115,11 @@ function memberTable(context, { members }) {
       { title: "Client ID", cell: (member) => name(member.client_id), sort: (member) => member.client_id },
       { title: "Host", cell: (member) => member.host.replace(/^\//, ""), sort: (member) => member.host },
       { title: "Member ID", cell: (member) => muted(name(member.instance_id ?? member.id)), isOptional: true },
-      { title: "Assignment", cell: (member) => partitionsByTopic(member.assignment).join("; ") || muted("none"), kind: "prose" },
+      {
+        title: "Assignment",
+        cell: (member) => partitionsByTopic(member.assignment).join("; ") || muted("none"),
+        kind: "prose",
+      },
     ],
     sort: "Client ID",
     empty: empty("No members", "Its consumers have stopped, or they assign partitions themselves."),
@@ -108,20 +136,38 @@ export function groupView(context, id) {
   const known = source.data?.group;
   const actions = known && [
     actionButton(context, "Reset offsets…", resetOffsets(id, known.topics)),
-    actionButton(context, "Delete…", { type: "delete_group", group: id }, { kind: "danger", afterwards: context.link("groups") }),
+    actionButton(
+      context,
+      "Delete…",
+      { type: "delete_group", group: id },
+      { kind: "danger", afterwards: context.link("groups") },
+    ),
   ];
   const body = (/** @type {GroupDetails} */ { group, coordinator, commit_interval_ms: interval, offsets }) => {
     /** @type {Resource<Members>} */
     const members = context.get("group/members", { id }, 5_000);
-    const drains = group.lag === 0 ? "no lag" : group.drains_in_ms !== null && `drains in ${duration(group.drains_in_ms)}`;
+    const drains =
+      group.lag === 0 ? "no lag" : group.drains_in_ms !== null && `drains in ${duration(group.drains_in_ms)}`;
     return [
       stats([
         { label: "Lag", value: lagText(group), note: drains || "records" },
-        { label: "Lag time", value: duration(group.lag_ms), note: "oldest unread record" },
-        { label: "Produced", value: rate(group.records_in), note: "records per second" },
-        { label: "Consumed", value: rate(group.records_out), note: interval ? `commits every ${duration(interval)}` : "records per second" },
-        { label: "State", value: group.state.replace(/(?<=[a-z])Rebalance$/, "") || NONE, note: plural(group.members, "member") },
-        { label: "Coordinator", value: coordinator === null ? NONE : `Broker ${coordinator}`, note: members.data?.assignor && `${members.data.assignor} assignor` },
+        { label: "Lag time", value: duration(group.lag_ms), note: "oldest unread" },
+        { label: "Produced", value: rate(group.records_in), note: "records/s" },
+        {
+          label: "Consumed",
+          value: rate(group.records_out),
+          note: interval ? `commits every ${duration(interval)}` : "records/s",
+        },
+        {
+          label: "State",
+          value: group.state.replace(/(?<=[a-z])Rebalance$/, "") || NONE,
+          note: plural(group.members, "member"),
+        },
+        {
+          label: "Coordinator",
+          value: coordinator === null ? NONE : `Broker ${coordinator}`,
+          note: members.data?.assignor && `${members.data.assignor} assignor`,
+        },
       ]),
       charts(context, { group: id }, [
         { title: "Lag", lines: [["lag", "Records"]], format: compact },
@@ -129,7 +175,10 @@ export function groupView(context, id) {
         { title: "Records per second", lines: [["records_out", "Consumed"]], format: compact },
       ]),
       card("Offsets", offsetTable(context, offsets)),
-      card("Members", when(members, (data) => memberTable(context, data))),
+      card(
+        "Members",
+        when(members, (data) => memberTable(context, data)),
+      ),
     ];
   };
   const parent = /** @type {[string, string]} */ (["Consumer groups", context.link("groups")]);

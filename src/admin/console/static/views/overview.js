@@ -11,10 +11,11 @@ import { lagText, verdictOf } from "./groups.js";
 
 /** @import { Resource } from "../lib/api.js" */
 /** @import { Context } from "../lib/context.js" */
-/** @import { Broker, Check, Group, Overview, Status, Topic } from "../lib/types" */
+/** @import { Broker, Check, Group, Level, Overview, Status, Topic } from "../lib/types" */
 /** @import { Column } from "../ui/table.js" */
 
 const MAX_BROKERS = 5;
+const MIN_CHECKS = 5;
 
 /**
  * @param {Context} context
@@ -24,19 +25,34 @@ function figures(context, state) {
   const known = state?.polled_at ? state : undefined;
   const totals = known?.totals;
   /** Describes a count of problems. Without fresh data, a count of zero proves nothing. */
-  const problems = (n = 0, what = "", otherwise = "") =>
-    n ? { note: `${count(n)} ${what}`, level: /** @type {const} */ ("fail") } : { note: known && !known.is_stale ? otherwise : "unknown" };
+  const problems = (n = 0, what = "", otherwise = "", /** @type {Level} */ level = "fail") =>
+    n ? { note: `${count(n)} ${what}`, level } : { note: known && !known.is_stale ? otherwise : "unknown" };
   const replication = totals?.offline_partitions
     ? problems(totals.offline_partitions, "offline")
-    : problems(totals?.under_replicated_partitions, "under-replicated", "all in sync");
+    : problems(totals?.under_replicated_partitions, "under-replicated", "all in sync", "warn");
   const unknownGroups = known?.groups_not_known ? `${count(known.groups_not_known)} not known yet` : "none behind";
   return stats([
-    { label: "Brokers", value: count(known?.brokers), href: context.link("brokers"), ...problems(known?.brokers_down, "down", "all up") },
-    { label: "Topics", value: count(known?.topics), href: context.link("topics"), note: `${byteRate(totals?.bytes_in_per_second)} in` },
+    {
+      label: "Brokers",
+      value: count(known?.brokers),
+      href: context.link("brokers"),
+      ...problems(known?.brokers_down, "down", "all up"),
+    },
+    {
+      label: "Topics",
+      value: count(known?.topics),
+      href: context.link("topics"),
+      note: `${byteRate(totals?.bytes_in_per_second)} in`,
+    },
     { label: "Partitions", value: count(totals?.partitions), href: context.link("partitions"), ...replication },
-    { label: "Groups", value: count(known?.groups), href: context.link("groups"), ...problems(totals?.groups_behind, "behind", unknownGroups) },
-    { label: "Produced", value: rate(totals?.records_in_per_second), note: "records per second" },
-    { label: "Consumed", value: rate(totals?.records_out_per_second), note: "records per second" },
+    {
+      label: "Groups",
+      value: count(known?.groups),
+      href: context.link("groups"),
+      ...problems(totals?.groups_behind, "behind", unknownGroups),
+    },
+    { label: "Produced", value: rate(totals?.records_in_per_second), note: "records/s" },
+    { label: "Consumed", value: rate(totals?.records_out_per_second), note: "records/s" },
   ]);
 }
 
@@ -56,7 +72,9 @@ function disks(context, brokers) {
       broker.state === "serves" ? diskMeter(broker.disk_used) : brokerState(broker),
       muted(broker.log_bytes === null ? "" : `${bytes(broker.log_bytes)} of logs`),
     );
-  return shown.length ? h("ul.disks", null, shown.sort((a, b) => a.broker_id - b.broker_id).map(row)) : empty("No broker has responded");
+  return shown.length
+    ? h("ul.disks", null, shown.sort((a, b) => a.broker_id - b.broker_id).map(row))
+    : empty("No broker has responded");
 }
 
 /** @param {Overview["health"]} health */
@@ -74,13 +92,17 @@ function checks(health) {
       h("b", null, value(check)),
       check.detail && muted(check.detail),
     );
-  const failing = health.checks.filter((check) => check.level === "fail" || check.level === "warn");
-  const rest = health.checks.filter((check) => !failing.includes(check));
+  // The checks are sorted worst first. Every one that fails or warns is visible.
+  const visible = Math.max(
+    MIN_CHECKS,
+    health.checks.findLastIndex((check) => ["fail", "warn"].includes(check.level)) + 1,
+  );
+  const rest = health.checks.slice(visible);
   const passed = rest.filter((check) => check.level === "ok").length;
-  const label = `${passed} passed${rest.length > passed ? `, ${rest.length - passed} unknown` : ""}`;
+  const label = `${passed} more passed${rest.length > passed ? `, ${rest.length - passed} unknown` : ""}`;
   return [
     h("div.slot", null, health.error && notice("fail", `The checks cannot run: ${health.error}`)),
-    h("ul.checks", null, failing.map(row)),
+    h("ul.checks", null, health.checks.slice(0, visible).map(row)),
     rest.length > 0 && h("details.more", null, h("summary", null, label), h("ul.checks", null, rest.map(row))),
   ];
 }
@@ -107,10 +129,15 @@ export function overviewView(context, state) {
     numbers("Records/s", (topic) => topic.records_in, rate),
   ];
   const all = (/** @type {string} */ section) => h("a", { href: context.link(section) }, `All ${section}`);
-  const nothing = (/** @type {string} */ what) => empty(state.data?.is_stale === false ? `No ${what}` : `The ${what} are not known`);
+  const nothing = (/** @type {string} */ what) =>
+    empty(state.data?.is_stale === false ? `No ${what}` : `The ${what} are not known`);
   const options = { isCompact: true };
-  const groups = when(overview, (data) => (data.groups.length ? plainTable("groups", groupColumns, data.groups, options) : nothing("groups")));
-  const topics = when(overview, (data) => (data.topics.length ? plainTable("topics", topicColumns, data.topics, options) : nothing("topics")));
+  const groups = when(overview, (data) =>
+    data.groups.length ? plainTable("groups", groupColumns, data.groups, options) : nothing("groups"),
+  );
+  const topics = when(overview, (data) =>
+    data.topics.length ? plainTable("topics", topicColumns, data.topics, options) : nothing("topics"),
+  );
   const checkedAt = overview.data?.health?.at;
   return [
     h("h1.hidden", { tabindex: -1 }, "Overview"),
@@ -119,18 +146,37 @@ export function overviewView(context, state) {
       context,
       {},
       [
-        { title: "Records per second", lines: [["records_in", "Produced"], ["records_out", "Consumed"]], format: compact },
+        {
+          title: "Records per second",
+          lines: [
+            ["records_in", "Produced"],
+            ["records_out", "Consumed"],
+          ],
+          format: compact,
+        },
         { title: "Consumer lag", lines: [["lag", "All groups"]], format: compact },
       ],
-      card("Disk usage", when(overview, (data) => disks(context, data.brokers)), all("brokers")),
+      card(
+        "Disk usage",
+        when(overview, (data) => disks(context, data.brokers)),
+        all("brokers"),
+      ),
     ),
     h(
       "div.columns",
       null,
       card("Groups furthest behind", groups, all("groups")),
       card("Busiest topics", topics, all("topics")),
-      card("Health checks", when(overview, (data) => checks(data.health)), checkedAt && muted(`at ${clock(checkedAt)}`)),
-      card("Recent events", when(overview, (data) => eventList(data.events)), all("events")),
+      card(
+        "Health checks",
+        when(overview, (data) => checks(data.health)),
+        checkedAt && muted(`at ${clock(checkedAt)}`),
+      ),
+      card(
+        "Recent events",
+        when(overview, (data) => eventList(data.events)),
+        all("events"),
+      ),
     ),
   ];
 }

@@ -11,7 +11,15 @@ import { numbers, table } from "../ui/table.js";
 /** @import { Child, Level, Partition } from "../lib/types" */
 
 /** @type {Record<string, string>} */
-const STATES = { ok: "In sync", moving: "Reassigning", "not known": "Unknown", "no answer": "Leader unreachable", "under min ISR": "Under min ISR", "under-replicated": "Under-replicated", offline: "Offline" };
+const STATES = {
+  ok: "In sync",
+  moving: "Reassigning",
+  "not known": "Unknown",
+  "no answer": "Leader unreachable",
+  "under min ISR": "Under min ISR",
+  "under-replicated": "Under-replicated",
+  offline: "Offline",
+};
 
 /**
  * Shows the state of a partition, or the worst one in a topic.
@@ -50,15 +58,23 @@ export function partitionTable(context, rows, { isOneTopic = false, controls, no
     if (row.out_of_sync.includes(id)) return "out of sync";
     return row.adding.includes(id) ? "adding" : id === row.leader ? "leader" : "";
   };
-  const elect = (/** @type {Partition} */ { topic, partition, leader, replicas: [preferred = -1], out_of_sync: out, adding }) =>
+  const elect = (
+    /** @type {Partition} */ { topic, partition, leader, replicas: [preferred = -1], out_of_sync: out, adding },
+  ) =>
     leader !== preferred &&
     ![...out, ...adding].includes(preferred) &&
-    actionButton(context, "Elect…", { type: "elect_leaders", topic, partition }, { kind: "small", description: `Elect the preferred leader of ${topic}-${partition}` });
+    actionButton(
+      context,
+      "Elect…",
+      { type: "elect_leaders", topic, partition },
+      { kind: "small", description: `Elect the preferred leader of ${topic}-${partition}` },
+    );
   const link = (/** @type {Partition} */ row) =>
     isOneTopic
       ? name(String(row.partition), `${context.link("topics", row.topic, "records")}?partition=${row.partition}`)
       : name(`${row.topic}-${row.partition}`, context.link("topics", row.topic));
-  const records = (/** @type {Partition} */ row) => (isOneTopic ? meter((recordCount(row) ?? 0) / largest, count(recordCount(row))) : count(recordCount(row)));
+  const records = (/** @type {Partition} */ row) =>
+    isOneTopic ? meter((recordCount(row) ?? 0) / largest, count(recordCount(row))) : count(recordCount(row));
   return table(context, {
     label: "partitions",
     rows,
@@ -85,11 +101,27 @@ export function partitionsView(context) {
   const isAll = context.query.get("show") === "all";
   /** @type {Resource<Partition[]>} */
   const partitions = context.get("partitions", { problems: String(!isAll) }, isAll ? 10_000 : 2_000);
-  const controls = segments("Show", [["", "Problems"], ["all", "All"]], isAll ? "all" : "", (show) => context.setQuery({ show, page: "" }));
+  const controls = segments(
+    "Show",
+    [
+      ["", "Problems"],
+      ["all", "All"],
+    ],
+    isAll ? "all" : "",
+    (show) => context.setQuery({ show, page: "" }),
+  );
   const isKnown = context.get("status").data?.is_stale === false;
-  const nothing = isKnown && !isAll ? empty("Every partition is in sync", null, "ok") : empty("No partitions are known");
+  const nothing =
+    isKnown && !isAll ? empty("Every partition is in sync", null, "ok") : empty("No partitions are known");
   return [
-    pageHeader({ title: "Partitions", actions: actionButton(context, "Elect preferred leaders…", { type: "elect_leaders" }) }),
-    h("div.card", null, when(partitions, (rows) => partitionTable(context, rows, { controls, nothing }))),
+    pageHeader({
+      title: "Partitions",
+      actions: actionButton(context, "Elect preferred leaders…", { type: "elect_leaders" }),
+    }),
+    h(
+      "div.card",
+      null,
+      when(partitions, (rows) => partitionTable(context, rows, { controls, nothing })),
+    ),
   ];
 }

@@ -16,12 +16,34 @@ function acls(context) {
   /** @type {Resource<{data: Acl[]}>} */
   const source = context.rest("acls");
   if (source.error?.status === 400 && /authorizer/i.test(source.error.message)) {
-    return empty("ACLs are not enforced", "The cluster has no authorizer, so every client may do everything.", "security");
+    return empty(
+      "ACLs are not enforced",
+      "The cluster has no authorizer, so every client may do everything.",
+      "security",
+    );
   }
-  const resource = (/** @type {Acl} */ acl) => [muted(`${words(acl.resource_type)} `), name(acl.resource_name), acl.pattern_type === "PREFIXED" && h("span.tag", null, "prefix")];
-  const remove = (/** @type {Acl} */ { principal, host, resource_type, resource_name, pattern_type, operation, permission }) => {
-    const action = { type: "delete_acl", principal, host, resource_type, resource_name, pattern_type, operation, permission };
-    return actionButton(context, "Remove…", action, { kind: "small", description: `Remove the ACL of ${principal} on ${resource_name}` });
+  const resource = (/** @type {Acl} */ acl) => [
+    muted(`${words(acl.resource_type)} `),
+    name(acl.resource_name),
+    acl.pattern_type === "PREFIXED" && h("span.tag", null, "prefix"),
+  ];
+  const remove = (
+    /** @type {Acl} */ { principal, host, resource_type, resource_name, pattern_type, operation, permission },
+  ) => {
+    const action = {
+      type: "delete_acl",
+      principal,
+      host,
+      resource_type,
+      resource_name,
+      pattern_type,
+      operation,
+      permission,
+    };
+    return actionButton(context, "Remove…", action, {
+      kind: "small",
+      description: `Remove the ACL of ${principal} on ${resource_name}`,
+    });
   };
   return when(source, ({ data }) =>
     table(context, {
@@ -29,14 +51,19 @@ function acls(context) {
       rows: data,
       columns: [
         { title: "Principal", cell: (acl) => name(acl.principal), sort: (acl) => acl.principal },
-        { title: "Permission", cell: (acl) => (acl.permission === "DENY" ? h("span.tag.fail", null, "Deny") : "Allow"), sort: (acl) => acl.permission },
+        {
+          title: "Permission",
+          cell: (acl) => (acl.permission === "DENY" ? h("span.tag.fail", null, "Deny") : "Allow"),
+          sort: (acl) => acl.permission,
+        },
         { title: "Operation", cell: (acl) => words(acl.operation), sort: (acl) => acl.operation },
         { title: "Resource", cell: resource, sort: (acl) => `${acl.resource_type} ${acl.resource_name}` },
         { title: "Host", cell: (acl) => name(acl.host) },
         context.canChange && { title: "Actions", cell: remove, kind: "actions" },
       ],
       sort: "Principal",
-      text: (acl) => [acl.principal, acl.permission, acl.operation, acl.resource_type, acl.resource_name, acl.host].join(" "),
+      text: (acl) =>
+        [acl.principal, acl.permission, acl.operation, acl.resource_type, acl.resource_name, acl.host].join(" "),
       empty: empty("No ACLs", null, "security"),
     }),
   );
@@ -52,8 +79,24 @@ function users(context) {
       rows: data,
       columns: [
         { title: "User", cell: (user) => name(user.user_name), sort: (user) => user.user_name },
-        { title: "Credentials", cell: (user) => user.credentials.map((each) => `${each.mechanism} (${each.iterations} iterations)`).join(", "), kind: "prose" },
-        { title: "ACLs", cell: (user) => h("a", { href: `${context.link("security", "acls")}?${new URLSearchParams({ filter: `User:${user.user_name}` })}` }, "Show ACLs") },
+        {
+          title: "Credentials",
+          cell: (user) =>
+            user.credentials.map((each) => `${each.mechanism} (${each.iterations} iterations)`).join(", "),
+          kind: "prose",
+        },
+        {
+          title: "ACLs",
+          kind: "actions",
+          cell: (user) =>
+            h(
+              "a",
+              {
+                href: `${context.link("security", "acls")}?${new URLSearchParams({ filter: `User:${user.user_name}` })}`,
+              },
+              "Show ACLs",
+            ),
+        },
       ],
       sort: "User",
       text: (user) => user.user_name,
@@ -67,14 +110,21 @@ function quotas(context) {
   /** @type {Resource<{data: Quota[]}>} */
   const source = context.rest("client-quotas");
   const flatten = (/** @type {Quota} */ { entity, quotas: list }) => {
-    const parts = entity.map((part) => /** @type {const} */ ([part.entity_type.toLowerCase(), part.entity_name ?? "<default>"]));
+    const parts = entity.map(
+      (part) => /** @type {const} */ ([part.entity_type.toLowerCase(), part.entity_name ?? "<default>"]),
+    );
     const label = parts.map(([type, id]) => `${type === "ip" ? "IP" : words(type)} ${id}`).join(", ");
     return list.map((quota) => ({ ...quota, label, entity: Object.fromEntries(parts) }));
   };
   /** @param {ReturnType<typeof flatten>[number]} row */
   const remove = (row) =>
     !row.entity.ip &&
-    actionButton(context, "Remove…", { type: "alter_quota", ...row.entity, delete: [row.name] }, { kind: "small", description: `Remove ${row.name} of ${row.label}` });
+    actionButton(
+      context,
+      "Remove…",
+      { type: "alter_quota", ...row.entity, delete: [row.name] },
+      { kind: "small", description: `Remove ${row.name} of ${row.label}` },
+    );
   return when(source, ({ data }) =>
     table(context, {
       label: "quotas",
@@ -82,7 +132,12 @@ function quotas(context) {
       columns: [
         { title: "Client", cell: (row) => name(row.label), sort: (row) => row.label },
         { title: "Quota", cell: (row) => row.name, sort: (row) => row.name },
-        { title: "Limit", cell: (row) => (row.name.endsWith("byte_rate") ? byteRate(row.value) : row.value), sort: (row) => row.value, kind: "number" },
+        {
+          title: "Limit",
+          cell: (row) => (row.name.endsWith("byte_rate") ? byteRate(row.value) : row.value),
+          sort: (row) => row.value,
+          kind: "number",
+        },
         context.canChange && { title: "Actions", cell: remove, kind: "actions" },
       ],
       sort: "Client",
@@ -101,10 +156,14 @@ const TABS = [
 /** @param {Context} context */
 export function securityView(context) {
   const current = TABS.find(({ id }) => id === context.parts[1]) ?? TABS[0];
-  const actions = current?.action && actionButton(context, current.action.label, current.action.form, { kind: "primary" });
+  const actions =
+    current?.action && actionButton(context, current.action.label, current.action.form, { kind: "primary" });
   return [
     pageHeader({ title: "Security", actions }),
-    tabs("Security", TABS.map(({ id, label }) => ({ label, href: context.link("security", id), isCurrent: id === current?.id }))),
+    tabs(
+      "Security",
+      TABS.map(({ id, label }) => ({ label, href: context.link("security", id), isCurrent: id === current?.id })),
+    ),
     h("div.card", null, current?.render(context)),
   ];
 }

@@ -30,8 +30,18 @@ async function signIn(credentials) {
  */
 function form(submit, fields) {
   const field = (/** @type {(typeof fields)[number]} */ [name, label, type, autocomplete]) =>
-    h("label.field", null, h("span.field-label", null, label), h("input", { name, type, autocomplete, required: true }));
-  return h("form", { onsubmit: onSubmit(signIn) }, fields.map(field), h("button.button.primary", { disabled: isBusy }, submit));
+    h(
+      "label.field",
+      null,
+      h("span.field-label", null, label),
+      h("input", { name, type, autocomplete, required: true }),
+    );
+  return h(
+    "form",
+    { onsubmit: onSubmit(signIn) },
+    fields.map(field),
+    h("button.button.primary", { disabled: isBusy }, submit),
+  );
 }
 
 /**
@@ -50,11 +60,16 @@ export function signInView({ methods }, providerError) {
       h("img", { src: "web/icon.svg", alt: "" }),
       h("h1", null, "Sign in to logbus"),
       h("div.slot", { role: "alert" }, error && notice("fail", capitalized(error))),
-      methods.includes("oidc") && h("a.button.primary", { href: `api/oidc/login?${next}` }, "Continue with single sign-on"),
+      methods.includes("oidc") &&
+        h("a.button.primary", { href: `api/oidc/login?${next}` }, "Continue with single sign-on"),
       methods.includes("password") &&
-        form("Sign in", [["username", "User name", "text", "username"], ["password", "Password", "password", "current-password"]]),
+        form("Sign in", [
+          ["username", "User name", "text", "username"],
+          ["password", "Password", "password", "current-password"],
+        ]),
       methods.includes("token") && form("Sign in with the token", [["token", "Access token", "password", "off"]]),
-      methods.length === 0 && notice("warn", "This daemon accepts only client certificates. Install yours in the browser."),
+      methods.length === 0 &&
+        notice("warn", "This daemon accepts only client certificates. Install yours in the browser."),
     ),
   );
 }

@@ -5,7 +5,7 @@ import { byteRate, bytes, compact, count, exact, NONE, rate } from "../lib/forma
 import { BYTES_CEILING, charts } from "../ui/chart.js";
 import { actionButton } from "../ui/dialog.js";
 import { addPartitions, CREATE_TOPIC, produce } from "../ui/forms.js";
-import { empty, name, notice, pageHeader, SEVERITY, segments, stats, tabs, when } from "../ui/parts.js";
+import { card, empty, name, notice, pageHeader, SEVERITY, segments, stats, tabs, when } from "../ui/parts.js";
 import { numbers, table } from "../ui/table.js";
 import { configTable } from "./configs.js";
 import { verdictOf } from "./groups.js";
@@ -30,7 +30,11 @@ export function topicsView(context) {
       label: "topics",
       rows,
       columns: [
-        { title: "Topic", cell: (topic) => name(topic.name, context.link("topics", topic.name)), sort: (topic) => topic.name },
+        {
+          title: "Topic",
+          cell: (topic) => name(topic.name, context.link("topics", topic.name)),
+          sort: (topic) => topic.name,
+        },
         { title: "State", cell: replicationState, sort: (topic) => -SEVERITY[topic.level] },
         numbers("Partitions", (topic) => topic.partitions, exact),
         numbers("Replicas", (topic) => topic.replication_factor, exact, true),
@@ -43,8 +47,18 @@ export function topicsView(context) {
       text: (topic) => topic.name,
       // A problem of an internal topic is never hidden.
       keep: (topic) => show === "all" || !topic.is_internal || SEVERITY[topic.level] >= SEVERITY.warn,
-      controls: segments("Show", [["", "User topics"], ["all", "With internal"]], show, (value) => context.setQuery({ show: value, page: "" })),
-      empty: isKnown ? empty("No topics", "There is no topic that you may describe.", "topics") : empty("The topics are not known"),
+      controls: segments(
+        "Show",
+        [
+          ["", "User topics"],
+          ["all", "With internal"],
+        ],
+        show,
+        (value) => context.setQuery({ show: value, page: "" }),
+      ),
+      empty: isKnown
+        ? empty("No topics", "There is no topic that you may describe.", "topics")
+        : empty("The topics are not known"),
     });
   return [
     pageHeader({ title: "Topics", actions: actionButton(context, "Create topic…", CREATE_TOPIC, { kind: "primary" }) }),
@@ -61,26 +75,47 @@ function skew(partitions) {
   const [total, largest] = [counts.reduce((sum, n) => sum + n, 0), counts.reduce((max, n) => Math.max(max, n), 0)];
   if (counts.length < Math.max(partitions.length, 2) || total === 0) return undefined;
   const ratio = largest / (total / counts.length);
-  return { ratio, partition: partitions[counts.indexOf(largest)]?.partition, isHigh: ratio > SKEW.ratio && total >= SKEW.minRecords };
+  return {
+    ratio,
+    partition: partitions[counts.indexOf(largest)]?.partition,
+    isHigh: ratio > SKEW.ratio && total >= SKEW.minRecords,
+  };
 }
 
 /**
  * @param {Context} context
  * @param {TopicDetails} details
  */
-function partitionsTab(context, { topic, partitions }) {
+function overviewTab(context, { topic, partitions }) {
   const found = skew(partitions);
   const advice = found?.isHigh && [
     `Partition ${found.partition} holds ${found.ratio.toFixed(1)} times the mean number of records. To find its hot keys, run `,
     h("code", null, context.command(`logbus topics skew${topic.name.startsWith("-") ? " --" : ""} ${topic.name}`)),
   ];
   return [
+    stats([
+      { label: "Partitions", value: exact(topic.partitions) },
+      {
+        label: "Replication factor",
+        value: topic.replication_factor,
+        note: topic.min_isr !== null && `min ISR ${topic.min_isr}`,
+      },
+      { label: "Records", value: count(topic.records), note: "by offsets" },
+      { label: "Size", value: bytes(topic.bytes), note: "of one replica" },
+      { label: "Produced", value: rate(topic.records_in), note: "records/s" },
+      {
+        label: "Skew",
+        value: found ? `${found.ratio.toFixed(1)}×` : NONE,
+        note: "largest to mean",
+        level: found?.isHigh && "warn",
+      },
+    ]),
     charts(context, { topic: topic.name }, [
       { title: "Records per second", lines: [["records_in", "Produced"]], format: compact },
       { title: "Size", lines: [["bytes", "Leader replicas"]], format: bytes, ceiling: BYTES_CEILING },
     ]),
     h("div.slot", null, advice && notice("warn", advice)),
-    h("div.card", null, partitionTable(context, partitions, { isOneTopic: true })),
+    card("Partitions", partitionTable(context, partitions, { isOneTopic: true })),
   ];
 }
 
@@ -107,7 +142,7 @@ function consumersTab(context, { consumers }) {
 
 /** @type {[id: string, label: string, render: (context: Context, details: TopicDetails) => Child][]} */
 const TABS = [
-  ["partitions", "Partitions", partitionsTab],
+  ["overview", "Overview", overviewTab],
   ["records", "Records", recordBrowser],
   ["consumers", "Consumers", consumersTab],
   ["configs", "Configs", (context, { topic }) => h("div.card", null, configTable(context, "topic", topic.name))],
@@ -125,24 +160,30 @@ export function topicView(context, topicName) {
     actionButton(context, "Produce…", produce(topicName)),
     actionButton(context, "Add partitions…", addPartitions(known)),
     actionButton(context, "Elect leaders…", { type: "elect_leaders", topic: topicName }),
-    actionButton(context, "Delete…", { type: "delete_topic", topic: topicName }, { kind: "danger", afterwards: context.link("topics") }),
+    actionButton(
+      context,
+      "Delete…",
+      { type: "delete_topic", topic: topicName },
+      { kind: "danger", afterwards: context.link("topics") },
+    ),
   ];
   const body = (/** @type {TopicDetails} */ details) => {
-    const [{ topic }, found] = [details, skew(details.partitions)];
     const current = TABS.find(([id]) => id === context.parts[2]) ?? TABS[0];
     return [
-      stats([
-        { label: "Partitions", value: exact(topic.partitions) },
-        { label: "Replication factor", value: topic.replication_factor, note: topic.min_isr !== null && `min ISR ${topic.min_isr}` },
-        { label: "Records", value: count(topic.records), note: "by offsets" },
-        { label: "Size", value: bytes(topic.bytes), note: "of one replica" },
-        { label: "Produced", value: rate(topic.records_in), note: "records per second" },
-        { label: "Skew", value: found ? `${found.ratio.toFixed(1)}×` : NONE, note: "largest to mean", level: found?.isHigh && "warn" },
-      ]),
-      tabs("Topic", TABS.map(([id, label]) => ({ label, href: context.link("topics", topicName, id), isCurrent: id === current?.[0] }))),
+      tabs(
+        "Topic",
+        TABS.map(([id, label]) => ({
+          label,
+          href: context.link("topics", topicName, id),
+          isCurrent: id === current?.[0],
+        })),
+      ),
       current?.[2](context, details),
     ];
   };
   const parent = /** @type {[string, string]} */ (["Topics", context.link("topics")]);
-  return [pageHeader({ title: topicName, parent, badge: known && replicationState(known), actions }), when(source, body)];
+  return [
+    pageHeader({ title: topicName, parent, badge: known && replicationState(known), actions }),
+    when(source, body),
+  ];
 }

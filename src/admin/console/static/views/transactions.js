@@ -14,7 +14,8 @@ import { numbers, table } from "../ui/table.js";
 export function transactionsView(context) {
   /** @type {Resource<Polled<Transaction>>} */
   const source = context.get("transactions");
-  const timeout = (/** @type {number | null} */ ms) => (ms !== null && ms < 0 ? `${duration(-ms)} overdue` : duration(ms));
+  const timeout = (/** @type {number | null} */ ms) =>
+    ms !== null && ms < 0 ? `${duration(-ms)} overdue` : duration(ms);
   const list = (/** @type {Transaction[]} */ rows) =>
     table(context, {
       label: "transactions",
@@ -30,7 +31,14 @@ export function transactionsView(context) {
       ],
       sort: "-Open for",
       text: (row) => `${row.id} ${partitionsByTopic(row.partitions).join(" ")}`,
-      empty: empty("No open transactions", ["A hanging one is unknown to its coordinator. To search for those, run ", h("code", null, context.command("logbus transactions find-hanging"))], "transactions"),
+      empty: empty(
+        "No open transactions",
+        [
+          "A hanging one is unknown to its coordinator. To search for those, run ",
+          h("code", null, context.command("logbus transactions find-hanging")),
+        ],
+        "transactions",
+      ),
     });
   const note = "An open transaction holds back read_committed consumers of its partitions.";
   return [pageHeader({ title: "Transactions", note }), h("div.card", null, whenPolled(source, list))];
