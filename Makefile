@@ -29,6 +29,7 @@ test-full: test test-release parity flights sim chaos contract package-test ## R
 
 test-release: setup release ## Run all integration tests, the slow ones included, on the release binary
 	LOGBUS_BIN=$(RELEASE) cargo test --profile quick --test it -- --include-ignored
+	LOGBUS_BIN=$(RELEASE) node --test --test-reporter=spec --test-concurrency=1 tests/console/*.test.js
 
 test-build:
 	cargo test --profile quick --no-run

@@ -68,7 +68,10 @@ function page() {
   /** @type {Resource<Session>} */
   const { data: session, error } = resource("api/session", 60_000);
   if (!session) return h("main.alone", null, error ? failure(error) : skeleton());
-  if (!session.is_signed_in) return signInView(session, currentRoute().query.get("sign_in_error"));
+  // A daemon may accept anonymous callers and still let users sign in for more rights.
+  const wantsSignIn = currentRoute().parts[0] === "sign-in" || currentRoute().query.has("sign_in_error");
+  if (wantsSignIn && session.can_sign_out) history.replaceState(null, "", "#/");
+  else if (wantsSignIn || !session.is_signed_in) return signInView(session, currentRoute().query.get("sign_in_error"));
   const isList = currentRoute().parts.length === 0;
   /** @type {Resource<{clusters: Cluster[]}>} */
   const list = resource("api/clusters", isList ? 2_000 : 10_000);

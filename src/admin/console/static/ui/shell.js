@@ -52,7 +52,7 @@ export function closeMenus(/** @type {EventTarget | null} */ target = null) {
 }
 
 /** @param {Session} session */
-function userMenu({ user, role, can_read_records: canRead, can_sign_out: canSignOut, version }) {
+function userMenu({ user, role, can_read_records: canRead, can_sign_out: canSignOut, methods, version }) {
   /** @type {[string, string][]} */
   const themes = [
     ["system", "System"],
@@ -84,6 +84,7 @@ function userMenu({ user, role, can_read_records: canRead, can_sign_out: canSign
         h("a", { href: "metrics" }, "Metrics"),
       ),
       canSignOut && button("Sign out", signOut),
+      !user && methods.length > 0 && h("a.button", { href: "#/sign-in" }, "Sign in"),
     ),
   );
 }

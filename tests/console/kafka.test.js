@@ -1,0 +1,178 @@
+// One daemon watches a three-node Apache Kafka cluster with SASL_SSL and Kafka Connect, and a logbus cluster. Part of
+// `make test-full`.
+
+import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
+import { once } from "node:events";
+import { writeFileSync } from "node:fs";
+import { createServer } from "node:net";
+import { join } from "node:path";
+import { after, before, test } from "node:test";
+import { promisify } from "node:util";
+import { launch, layoutProblems, newPage, open } from "./support/browser.js";
+import { ROOT, Sandbox, until } from "./support/processes.js";
+
+const JAVA = ["-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", join(ROOT, ".cache/kafka-libs/*")];
+const LOGIN = 'org.apache.kafka.common.security.plain.PlainLoginModule required username="admin" password="secret"';
+const CLIENT = {
+  "security.protocol": "SASL_SSL",
+  "sasl.mechanism": "PLAIN",
+  "sasl.jaas.config": `${LOGIN};`,
+  "ssl.truststore.type": "PEM",
+};
+
+const sandbox = new Sandbox();
+const path = (name) => join(sandbox.directory, name);
+const exec = (program, args) => promisify(execFile)(program, args, { cwd: sandbox.directory });
+const run = (line, input) => sandbox.run(`${line} -C kafka`, input);
+let [brokers, daemon, page] = [];
+
+function writeProperties(name, properties) {
+  writeFileSync(
+    path(name),
+    Object.entries(properties)
+      .map(([key, value]) => `${key}=${value}\n`)
+      .join(""),
+  );
+  return path(name);
+}
+
+async function freeAddresses(count) {
+  const servers = Array.from({ length: count }, () => createServer().listen(0, "127.0.0.1"));
+  await Promise.all(servers.map((server) => once(server, "listening")));
+  const addresses = servers.map((server) => `127.0.0.1:${server.address().port}`);
+  await Promise.all(servers.map((server) => once(server.close(), "close")));
+  return addresses;
+}
+
+async function startKafka(listeners, controllers) {
+  const store = ["-keystore", "kafka.p12", "-storepass", "secret", "-alias", "kafka"];
+  await exec("keytool", ["-genkeypair", ...store, "-keyalg", "EC", "-dname", "CN=kafka", "-ext", "san=ip:127.0.0.1"]);
+  await exec("keytool", ["-exportcert", ...store, "-rfc", "-file", "kafka.pem"]);
+  CLIENT["ssl.truststore.location"] = path("kafka.pem");
+  const start = async (listener, index) => {
+    const file = writeProperties(`server-${index}.properties`, {
+      "process.roles": "broker,controller",
+      "node.id": index + 1,
+      "log.dirs": path(`kafka-${index}`),
+      listeners: `SASL_SSL://${listener},CONTROLLER://${controllers[index]}`,
+      "controller.listener.names": "CONTROLLER",
+      "listener.security.protocol.map": "SASL_SSL:SASL_SSL,CONTROLLER:PLAINTEXT",
+      "controller.quorum.voters": controllers.map((address, n) => `${n + 1}@${address}`).join(","),
+      "inter.broker.listener.name": "SASL_SSL",
+      "sasl.enabled.mechanisms": "PLAIN",
+      "sasl.mechanism.inter.broker.protocol": "PLAIN",
+      "listener.name.sasl_ssl.plain.sasl.jaas.config": `${LOGIN} user_admin="secret";`,
+      "ssl.keystore.location": path("kafka.p12"),
+      "ssl.keystore.password": "secret",
+      "ssl.truststore.type": "PEM",
+      "ssl.truststore.location": path("kafka.pem"),
+      "default.replication.factor": 3,
+      "offsets.topic.num.partitions": 3,
+      "group.initial.rebalance.delay.ms": 0,
+    });
+    await sandbox.run(["kafka-storage", "format", "-t", "MkU3OEVBNTcwNTJENDM2Qg", "-c", file]);
+    return sandbox.start([...JAVA, "kafka.Kafka", file], { program: "java" });
+  };
+  return Promise.all(listeners.map(start));
+}
+
+function startConnect(listeners, address) {
+  const withPrefix = (prefix) => Object.entries(CLIENT).map(([key, value]) => [prefix + key, value]);
+  const topics = ["config", "offset", "status"].map((kind) => [`${kind}.storage.topic`, `connect-${kind}`]);
+  const file = writeProperties("connect.properties", {
+    "bootstrap.servers": listeners.join(","),
+    "group.id": "connect",
+    listeners: `http://${address}`,
+    "offset.storage.partitions": 1,
+    "status.storage.partitions": 1,
+    "plugin.discovery": "service_load",
+    "key.converter": "org.apache.kafka.connect.storage.StringConverter",
+    "value.converter": "org.apache.kafka.connect.storage.StringConverter",
+    ...Object.fromEntries([...topics, ...["", "consumer."].flatMap(withPrefix)]),
+  });
+  sandbox.start([...JAVA, "org.apache.kafka.connect.cli.ConnectDistributed", file], { program: "java" });
+}
+
+const succeeds = (promise) =>
+  promise.then(
+    () => true,
+    () => false,
+  );
+
+before(async () => {
+  const [connect, ...addresses] = await freeAddresses(7);
+  const listeners = addresses.slice(0, 3);
+  [brokers] = await Promise.all([startKafka(listeners, addresses.slice(3)), sandbox.cluster("logbus", 1)]);
+  const client = writeProperties("client.properties", CLIENT);
+  await sandbox.run(`profiles create kafka -b ${listeners} --command-config ${client} --connect-url http://${connect}`);
+  // Kafka is still starting, which must not keep the daemon from starting.
+  daemon = await sandbox.admin(["-C", "kafka", "-C", "logbus", "--probe"]);
+  await until("Kafka is up", () => succeeds(run("topics create orders -p 3")));
+  startConnect(listeners, connect);
+  page = await newPage(await launch(sandbox));
+});
+after(() => sandbox.close());
+
+const metrics = async () => (await fetch(`${daemon.url}/metrics`)).text();
+
+test("a killed broker, a stalled group and a failed connector show up in the words of health", async () => {
+  await run("produce orders", "first\n");
+  const consumer = sandbox.start("consume orders -g billing --from-beginning -X session.timeout.ms=1800000 -C kafka");
+  await until("the group has committed", async () =>
+    /logbus_group_lag_records\{[^}]*billing[^}]*\} 0/.test(await metrics()),
+  );
+  consumer.kill("SIGSTOP");
+  await run("produce orders", "an order\n".repeat(5_000));
+  const config = { "connector.class": "FileStreamSink", topics: "orders", file: path("missing/orders.txt") };
+  writeFileSync(path("archive.json"), JSON.stringify({ name: "archive", config }));
+  await until("Connect is up", () => succeeds(run(`connect create -f ${path("archive.json")}`)));
+  await until("the task has failed", async () => (await metrics()).includes("NoSuchFileException"));
+  await brokers[2].stop();
+
+  await open(page, `${daemon.url}/#/c/kafka`);
+  for (const problem of [/Broker 3 is fenced/, /Group billing is stalled/, /connector archive failed/]) {
+    await page.locator(".verdict").getByText(problem).waitFor();
+  }
+  const { data: checks } = JSON.parse(await run("health -o json").catch((failed) => failed.out));
+  for (const name of ["fenced brokers", "consumer lag", "failed connectors"]) {
+    const { detail, level } = checks.find((check) => check.check === name);
+    assert.match(level, /warn|fail/, name);
+    await page.locator(".checks").getByText(detail).waitFor();
+    await until(`/metrics has "${detail}"`, async () => (await metrics()).includes(detail));
+  }
+  assert.match(await metrics(), /cluster="kafka",group="billing",[^}]*stalled/);
+  assert.match(await metrics(), /logbus_cluster_up\{cluster="logbus"\} 1/);
+  assert.match(await metrics(), /logbus_probe_end_to_end_latency_seconds_count\{cluster="kafka"/);
+});
+
+test("every view works on Apache Kafka during the incident", async () => {
+  const views = {
+    "/topics": "connect-config",
+    "/topics/orders": "Under-replicated",
+    "/topics/orders/records": "an order",
+    "/topics/orders/configs": "retention.ms",
+    "/groups/billing": "orders-2",
+    "/brokers": "Not following",
+    "/brokers/1": "Online",
+    "/brokers/1/configs": "advertised.listeners",
+    "/partitions": "orders-0",
+    "/reassignments": "No reassignment is in progress",
+    "/transactions": /No open transactions|Not known/,
+    "/connectors/archive": "NoSuchFileException",
+    "/security/acls": "ACLs are not enforced",
+    "/security/users": "No SCRAM users",
+    "/security/quotas": "No quotas",
+    "/events": "Broker 3 is fenced",
+  };
+  for (const [view, text] of Object.entries(views)) {
+    await open(page, `${daemon.url}/#/c/kafka${view}`);
+    await page.locator(".view").getByText(text).first().waitFor();
+    assert.deepEqual(await layoutProblems(page), [], view);
+  }
+  // The browser logs the response that says that the cluster has no authorizer.
+  assert.deepEqual(
+    page.errors.filter((error) => !error.endsWith("/acls")),
+    [],
+  );
+});
