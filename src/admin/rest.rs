@@ -1,6 +1,7 @@
 //! The REST API below `/v3`, with one module per resource. Handlers translate HTTP into `ops` calls.
 
 mod acls;
+mod audit;
 mod client_quotas;
 mod cluster;
 mod configs;
@@ -13,6 +14,7 @@ mod groups;
 pub(crate) mod health;
 mod log_dirs;
 pub(crate) mod openapi;
+mod partitions;
 mod produce;
 mod reassignments;
 pub(crate) mod records;

@@ -18,7 +18,7 @@ use super::server::BodyStatus;
 use crate::access::{ANONYMOUS, Identity};
 use crate::{ConnectionInfo, Problem};
 
-const KEY: HeaderName = HeaderName::from_static("idempotency-key");
+pub(crate) const KEY: HeaderName = HeaderName::from_static("idempotency-key");
 /// The header that marks a replayed response.
 pub(crate) const REPLAYED: HeaderName = HeaderName::from_static("idempotent-replayed");
 const MAX_KEY_LEN: usize = 200;

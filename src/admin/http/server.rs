@@ -4,6 +4,7 @@ use std::convert::Infallible;
 use std::future::Future;
 use std::io;
 use std::pin::pin;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -112,6 +113,8 @@ impl Shared {
     async fn serve(self, stream: TcpStream, info: ConnectionInfo, slot: &Arc<Slot>) {
         // Without the option, only the cap closes a client that stops reading.
         let _ = rustix::net::sockopt::set_tcp_user_timeout(&stream, SEND_TIMEOUT_MS);
+        // Otherwise a small piece of a streamed response waits for the acknowledgement of the one before.
+        let _ = stream.set_nodelay(true);
         let Some(keys) = self.tls.clone() else { return self.serve_http(stream, info, slot).await };
         let limit = self.limits.handshake_timeout;
         let timed_out = |_| Err(format!("the TLS handshake timed out after {} s", limit.as_secs()));
@@ -160,7 +163,13 @@ impl Shared {
 
 /// Whether the body of a request failed to arrive. Every request has it as an extension.
 #[derive(Clone, Default)]
-pub(crate) struct BodyStatus(Arc<OnceLock<BodyFailure>>);
+pub(crate) struct BodyStatus(Arc<BodyState>);
+
+#[derive(Default)]
+struct BodyState {
+    failure: OnceLock<BodyFailure>,
+    is_stream: AtomicBool,
+}
 
 #[derive(PartialEq, Eq)]
 enum BodyFailure {
@@ -171,7 +180,12 @@ enum BodyFailure {
 impl BodyStatus {
     /// Returns whether the body timed out or broke off.
     pub(crate) fn is_incomplete(&self) -> bool {
-        self.0.get().is_some()
+        self.0.failure.get().is_some()
+    }
+
+    /// Lets the body take any time. The handler must then enforce an idle timeout.
+    pub(crate) fn remove_deadline(&self) {
+        self.0.is_stream.store(true, Ordering::Relaxed);
     }
 }
 
@@ -181,7 +195,7 @@ async fn respond(router: Router, mut request: Request<Incoming>, body_timeout: D
     request.extensions_mut().insert(status.clone());
     let request = request.map(|body| with_deadline(Body::new(body), Instant::now() + body_timeout, status.clone()));
     let Ok(response) = TowerToHyperService::new(router).call(request).await;
-    if status.0.get() != Some(&BodyFailure::TimedOut) {
+    if status.0.failure.get() != Some(&BodyFailure::TimedOut) {
         return response;
     }
     let message = format!("the request body did not arrive within {} s; nothing was changed", body_timeout.as_secs());
@@ -197,13 +211,15 @@ fn with_deadline(body: Body, deadline: Instant, status: BodyStatus) -> Body {
     }
     Body::from_stream(stream::unfold(Some((body.into_data_stream(), status)), move |state| async move {
         let (mut chunks, status) = state?;
-        let (failure, error) = match timeout_at(deadline, chunks.next()).await {
+        let is_stream = status.0.is_stream.load(Ordering::Relaxed);
+        let next = if is_stream { Ok(chunks.next().await) } else { timeout_at(deadline, chunks.next()).await };
+        let (failure, error) = match next {
             Ok(None) => return None,
             Ok(Some(Ok(chunk))) => return Some((Ok(chunk), Some((chunks, status)))),
             Ok(Some(Err(error))) => (BodyFailure::Broken, error),
             Err(elapsed) => (BodyFailure::TimedOut, axum::Error::new(elapsed)),
         };
-        status.0.get_or_init(|| failure);
+        status.0.failure.get_or_init(|| failure);
         Some((Err(error), None))
     }))
 }

@@ -9,6 +9,7 @@ use axum::response::IntoResponse;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
+use super::audit::{self, Audit};
 use super::cluster::{ClusterPath, cluster_id_of, resolve_cluster};
 use super::resource::{Base, Collection, Resource, ResourcePath};
 use crate::clusters::{Caller, ClusterContext};
@@ -227,7 +228,15 @@ fn resource(cluster: &ResourcePath, cluster_id: &str, acl: Acl) -> Resource<AclD
     Resource::with_link("KafkaAcl", link, data)
 }
 
-async fn add(state: &ClusterContext, requested: &[Acl]) -> ApiResult<()> {
+fn summarize(acls: &[Acl]) -> String {
+    audit::list(acls.iter().map(|Acl { pattern, entry }| {
+        let (permission, operation) = (entry.permission.name(), entry.operation.name());
+        format!("{permission} {} {operation} on {pattern} from {}", entry.principal, entry.host)
+    }))
+}
+
+async fn add(state: &ClusterContext, audit: &Audit, requested: &[Acl]) -> ApiResult<()> {
+    audit.change(format!("create ACLs: {}", summarize(requested)));
     for (acl, outcome) in acls::add(&state.cluster, Side::Brokers, requested).await? {
         let about = || format!("cannot create the ACL on {} for {}", acl.pattern, acl.entry.principal);
         outcome.map_err(|refusal| Problem::from(refusal.about(about())))?;
@@ -261,13 +270,14 @@ pub(crate) async fn list_acls(
 pub(crate) async fn create_acl(
     Caller(state): Caller,
     base: Base,
+    audit: Audit,
     path: Result<Path<ClusterPath>, PathRejection>,
     body: Result<Json<CreateAclRequest>, JsonRejection>,
 ) -> ApiResult<impl IntoResponse> {
     let (Path(path), Json(body)) = (path?, body?);
     let requested = body.into_acl()?;
     let (cluster, _) = resolve_cluster(&state, &base, cluster_id_of(&path), Topics::None).await?;
-    add(&state, std::slice::from_ref(&requested)).await?;
+    add(&state, &audit, std::slice::from_ref(&requested)).await?;
     Ok((StatusCode::CREATED, [(LOCATION, link(&cluster, &requested))]))
 }
 
@@ -279,6 +289,7 @@ pub(crate) async fn create_acl(
 pub(crate) async fn create_acls(
     Caller(state): Caller,
     base: Base,
+    audit: Audit,
     path: Result<Path<ClusterPath>, PathRejection>,
     body: Result<Json<CreateAclsRequest>, JsonRejection>,
 ) -> ApiResult<StatusCode> {
@@ -292,7 +303,7 @@ pub(crate) async fn create_acls(
     let requested = body.data.into_iter().map(CreateAclRequest::into_acl).collect::<ApiResult<Vec<_>>>()?;
     resolve_cluster(&state, &base, cluster_id_of(&path), Topics::None).await?;
     if !requested.is_empty() {
-        add(&state, &requested).await?;
+        add(&state, &audit, &requested).await?;
     }
     Ok(StatusCode::CREATED)
 }
@@ -305,6 +316,7 @@ pub(crate) async fn create_acls(
 pub(crate) async fn delete_acls(
     Caller(state): Caller,
     base: Base,
+    audit: Audit,
     path: Result<Path<ClusterPath>, PathRejection>,
     query: Result<Query<DeleteAclsQuery>, QueryRejection>,
     names: Result<Query<AclNamesQuery>, QueryRejection>,
@@ -317,6 +329,7 @@ pub(crate) async fn delete_acls(
         data.extend(deleted);
     }
     data.sort_rows();
+    audit.change(format!("delete ACLs: {}", summarize(&data)));
     Ok(Json(DeleteAclsResponse {
         data: data.into_iter().map(|acl| resource(&cluster, cluster_id_of(&path), acl)).collect(),
     }))

@@ -1,5 +1,6 @@
 //! Cluster and broker endpoints under `/v3/clusters`.
 
+use std::collections::HashSet;
 use std::time::Duration;
 
 use axum::Json;
@@ -19,6 +20,8 @@ use crate::clusters::{Caller, ClusterContext};
 use crate::error::{ApiResult, ErrorBody, Problem};
 use logbus_client::{Broker, Metadata, Topics};
 
+/// The path of all reassignments, below a cluster.
+pub(super) const ALL_REASSIGNMENTS: &str = "topics/-/partitions/-/reassignment";
 /// Maximum time that the list of several clusters waits for one of them.
 const LIST_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -51,6 +54,8 @@ pub(crate) struct ClusterData {
     brokers: Relationship,
     consumer_groups: Relationship,
     topics: Relationship,
+    broker_configs: Relationship,
+    partition_reassignments: Relationship,
 }
 
 /// A broker.
@@ -65,6 +70,8 @@ pub(crate) struct BrokerData {
     port: i32,
     /// The broker's `broker.rack`.
     rack: Option<String>,
+    configs: Relationship,
+    partition_replicas: Relationship,
 }
 
 /// Fetches metadata and checks the cluster id in the path against it. Every handler below a cluster calls this first.
@@ -78,7 +85,7 @@ pub(crate) async fn resolve_cluster(
     let actual_id = metadata.cluster_id.as_deref().unwrap_or_default();
     if actual_id != cluster_id {
         return Err(Problem::not_found(format!(
-            "Cluster {cluster_id} cannot be found. This daemon belongs to cluster {actual_id}."
+            "Cluster {cluster_id} cannot be found. The brokers report the cluster ID {actual_id}."
         )));
     }
     Ok((ResourcePath::cluster(base, cluster_id), metadata))
@@ -94,6 +101,8 @@ fn cluster_resource(base: &Base, metadata: &Metadata) -> Resource<ClusterData> {
         brokers: place.link_to("brokers"),
         consumer_groups: place.link_to("consumer-groups"),
         topics: place.link_to("topics"),
+        broker_configs: place.link_to("broker-configs"),
+        partition_reassignments: place.link_to(ALL_REASSIGNMENTS),
         cluster_id: id,
     };
     Resource::new("KafkaCluster", &place, data)
@@ -105,14 +114,17 @@ pub(crate) fn broker_path(cluster: &ResourcePath, id: i32) -> ResourcePath {
 }
 
 fn broker_resource(cluster: &ResourcePath, cluster_id: &str, broker: &Broker) -> Resource<BrokerData> {
+    let place = broker_path(cluster, broker.id);
     let data = BrokerData {
         cluster_id: cluster_id.to_owned(),
         broker_id: broker.id,
         host: broker.host.clone(),
         port: broker.port,
         rack: broker.rack.clone(),
+        configs: place.link_to("configs"),
+        partition_replicas: place.link_to("partition-replicas"),
     };
-    Resource::new("KafkaBroker", &broker_path(cluster, broker.id), data)
+    Resource::new("KafkaBroker", &place, data)
 }
 
 /// Lists clusters. If the daemon manages several, one that does not respond is left out and named in a `Warning` header.
@@ -135,13 +147,15 @@ pub(crate) async fn list_clusters(
         let timed_out = |_| Problem::internal(format!("no response within {} s", LIST_TIMEOUT.as_secs()));
         Ok(timeout(LIST_TIMEOUT, state.cluster.metadata(Topics::None)).await.map_err(timed_out)??)
     };
-    let (mut clusters, mut missing) = (Vec::new(), Vec::new());
+    let (mut clusters, mut missing, mut ids) = (Vec::new(), Vec::new(), HashSet::new());
     let mut fetches = Vec::new();
     for managed in daemon.clusters() {
         fetches.push(fetch(managed));
     }
     for (managed, metadata) in daemon.clusters().iter().zip(join_all(fetches).await) {
         match metadata {
+            // Two profiles may reach the same cluster.
+            Ok(metadata) if !ids.insert(metadata.cluster_id.clone()) => {}
             Ok(metadata) => clusters.push(cluster_resource(&base, &metadata)),
             Err(problem) => missing.push(format!("cluster {}: {}", managed.config.name, problem.into_message())),
         }

@@ -1,5 +1,7 @@
 //! Config endpoints for topics, single brokers and the cluster-wide broker default. All three have the same routes.
 
+use std::collections::HashMap;
+
 use axum::Json;
 use axum::extract::Path;
 use axum::extract::rejection::{JsonRejection, PathRejection};
@@ -7,12 +9,14 @@ use axum::http::StatusCode;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
+use super::audit::{self, Audit};
 use super::cluster::{BrokerPath, ClusterPath, broker_path, cluster_id_of, resolve_cluster};
 use super::resource::{Base, Collection, Resource, ResourcePath};
 use super::topics::{TopicPath, topic_place};
 use crate::clusters::{Caller, ClusterContext};
 use crate::error::{ApiResult, ErrorBody, Problem};
 use logbus_client::Topics;
+use logbus_model::ErrorCode;
 use logbus_ops::configs::{self, Change, ConfigEntry, Source};
 
 /// Path parameters of a config.
@@ -95,9 +99,9 @@ pub(crate) struct AlterConfigsRequest {
 pub(crate) struct AlterConfig {
     #[schema(min_length = 1)]
     name: String,
-    /// The operation to apply.
+    /// The operation to apply. Defaults to `SET`.
     #[serde(default)]
-    operation: AlterOperation,
+    operation: Option<AlterOperation>,
     /// The new value, or the items to append to or subtract from a list. Not needed for `DELETE`.
     #[serde(default)]
     value: Option<String>,
@@ -124,7 +128,7 @@ impl AlterConfig {
             Problem::bad_request(format!("{} has no value: specify one, or use DELETE to remove the config", self.name))
         };
         let value = || self.value.clone().ok_or_else(missing);
-        let change = match self.operation {
+        let change = match self.operation.unwrap_or_default() {
             AlterOperation::Set => Change::Set(value()?),
             AlterOperation::Delete => Change::Unset,
             AlterOperation::Append => Change::Append(value()?),
@@ -247,10 +251,19 @@ async fn read<O: Owner>(state: &ClusterContext, base: &Base, owner: &O) -> ApiRe
 async fn change<O: Owner>(
     state: &ClusterContext,
     base: &Base,
+    audit: &Audit,
     owner: &O,
     changes: &[(String, Change)],
     validate_only: bool,
 ) -> ApiResult<StatusCode> {
+    // Values are left out, because they may be secrets.
+    let names = changes.iter().map(|(name, change)| match change {
+        Change::Set(_) => format!("set {name}"),
+        Change::Unset => format!("delete {name}"),
+        Change::Append(_) => format!("append to {name}"),
+        Change::Subtract(_) => format!("subtract from {name}"),
+    });
+    audit.change_unless(validate_only, format!("alter the configs of {}: {}", owner.resource(), audit::list(names)));
     resolve_cluster(state, base, owner.cluster_id(), Topics::None).await?;
     configs::alter(&state.cluster, &owner.resource(), changes, validate_only).await?;
     Ok(StatusCode::NO_CONTENT)
@@ -259,6 +272,56 @@ async fn change<O: Owner>(
 fn resource<O: Owner>(cluster: &ResourcePath, owner: &O, entry: ConfigEntry) -> Resource<O::Data> {
     let place = owner.place(cluster, Some(&entry.name));
     Resource::new(O::KIND.0, &place, owner.data(entry.into()))
+}
+
+/// Lists the configs of several owners, without those of topics that are hidden from the caller or were just deleted.
+async fn read_all<O: Owner>(
+    state: &ClusterContext,
+    cluster: &ResourcePath,
+    owners: &[O],
+) -> ApiResult<Vec<Resource<O::Data>>> {
+    let resources: Vec<configs::Resource> = owners.iter().map(Owner::resource).collect();
+    let by_name: HashMap<&str, &O> = resources.iter().map(|resource| resource.name.as_str()).zip(owners).collect();
+    let mut list = Vec::new();
+    for described in configs::describe(&state.cluster, &resources, true).await? {
+        let Some(owner) = by_name.get(described.resource.name.as_str()) else { continue };
+        match described.result {
+            Ok(entries) => list.extend(entries.into_iter().map(|entry| resource(cluster, *owner, entry))),
+            Err(e) if matches!(e.code, ErrorCode::UnknownTopicOrPartition | ErrorCode::TopicAuthorizationFailed) => {}
+            Err(e) => return Err(e.about(format!("cannot describe the configs of {}", described.resource)).into()),
+        }
+    }
+    Ok(list)
+}
+
+/// Lists the configs of all topics whose configs the caller may describe.
+#[utoipa::path(get, path = "/v3/clusters/{cluster_id}/topics/-/configs", tag = "Configs", params(ClusterPath),
+    responses((status = 200, body = Collection<TopicConfigData>), (status = 404, body = ErrorBody)))]
+pub(crate) async fn list_all_topic_configs(
+    Caller(state): Caller,
+    base: Base,
+    path: Result<Path<ClusterPath>, PathRejection>,
+) -> ApiResult<Json<Collection<TopicConfigData>>> {
+    let Path(path) = path?;
+    let (cluster, metadata) = resolve_cluster(&state, &base, path.cluster_id(), Topics::All).await?;
+    let owner = |topic_name| TopicPath { cluster_id: path.cluster_id().to_owned(), topic_name };
+    let list = read_all(&state, &cluster, &metadata.topics.into_keys().map(owner).collect::<Vec<_>>()).await?;
+    Ok(Json(Collection::new(TopicPath::KIND.1, &cluster.join("topics/-/configs"), list)))
+}
+
+/// Lists the configs of all brokers that are not fenced.
+#[utoipa::path(get, path = "/v3/clusters/{cluster_id}/brokers/-/configs", tag = "Configs", params(ClusterPath),
+    responses((status = 200, body = Collection<BrokerConfigData>), (status = 404, body = ErrorBody)))]
+pub(crate) async fn list_all_broker_configs(
+    Caller(state): Caller,
+    base: Base,
+    path: Result<Path<ClusterPath>, PathRejection>,
+) -> ApiResult<Json<Collection<BrokerConfigData>>> {
+    let Path(path) = path?;
+    let (cluster, metadata) = resolve_cluster(&state, &base, path.cluster_id(), Topics::None).await?;
+    let owner = |broker_id| BrokerPath { cluster_id: path.cluster_id().to_owned(), broker_id };
+    let list = read_all(&state, &cluster, &metadata.brokers.into_keys().map(owner).collect::<Vec<_>>()).await?;
+    Ok(Json(Collection::new(BrokerPath::KIND.1, &cluster.join("brokers/-/configs"), list)))
 }
 
 /// Defines the config handlers of an owner: list, get, update, delete and batch alter.
@@ -305,12 +368,13 @@ macro_rules! routes {
         pub(crate) async fn $set(
             Caller(state): Caller,
             base: Base,
+            audit: Audit,
             path: Result<Path<$owner>, PathRejection>,
             config: Result<Path<ConfigPath>, PathRejection>,
             body: Result<Json<UpdateConfigRequest>, JsonRejection>,
         ) -> Result<StatusCode, Problem> {
             let (Path(owner), Path(config), Json(body)) = (path?, config?, body?);
-            change(&state, &base, &owner, &[(config.name, Change::Set(body.value))], false).await
+            change(&state, &base, &audit, &owner, &[(config.name, Change::Set(body.value))], false).await
         }
 
         /// Deletes a config override, so that the next source in order of precedence applies.
@@ -320,11 +384,12 @@ macro_rules! routes {
         pub(crate) async fn $unset(
             Caller(state): Caller,
             base: Base,
+            audit: Audit,
             path: Result<Path<$owner>, PathRejection>,
             config: Result<Path<ConfigPath>, PathRejection>,
         ) -> Result<StatusCode, Problem> {
             let (Path(owner), Path(config)) = (path?, config?);
-            change(&state, &base, &owner, &[(config.name, Change::Unset)], false).await
+            change(&state, &base, &audit, &owner, &[(config.name, Change::Unset)], false).await
         }
 
         /// Alters several configs atomically. With `validate_only`, only validates the changes.
@@ -334,12 +399,13 @@ macro_rules! routes {
         pub(crate) async fn $alter(
             Caller(state): Caller,
             base: Base,
+            audit: Audit,
             path: Result<Path<$owner>, PathRejection>,
             body: Result<Json<AlterConfigsRequest>, JsonRejection>,
         ) -> Result<StatusCode, Problem> {
             let (Path(owner), Json(body)) = (path?, body?);
             let changes = body.data.into_iter().map(AlterConfig::into_change).collect::<Result<Vec<_>, Problem>>()?;
-            change(&state, &base, &owner, &changes, body.validate_only).await
+            change(&state, &base, &audit, &owner, &changes, body.validate_only).await
         }
     };
 }

@@ -6,6 +6,7 @@ use axum::extract::rejection::PathRejection;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use super::audit::{self, Audit};
 use super::cluster::{ClusterPath, cluster_id_of, resolve_cluster};
 use super::resource::{Base, Body, Collection, Resource, ResourcePath};
 use super::topics::{PartitionPath, partition_place};
@@ -94,15 +95,17 @@ async fn elect(
 pub(crate) async fn elect_leader(
     Caller(state): Caller,
     base: Base,
+    audit: Audit,
     path: Result<Path<PartitionPath>, PathRejection>,
     Body(body): Body<ElectLeaderRequest>,
 ) -> ApiResult<Json<Resource<ElectionData>>> {
     let Path(PartitionPath { cluster_id, topic_name: topic, partition_id: index }) = path?;
-    let (cluster, _) = resolve_cluster(&state, &base, &cluster_id, Topics::None).await?;
-    let kind = match body.election_type {
-        Candidates::Preferred => ElectionType::Preferred,
-        Candidates::Unclean => ElectionType::Unclean,
+    let (kind, leader) = match body.election_type {
+        Candidates::Preferred => (ElectionType::Preferred, "the preferred leader"),
+        Candidates::Unclean => (ElectionType::Unclean, "an unclean leader"),
     };
+    audit.change_unless(body.validate_only, format!("elect {leader} of {topic}-{index}"));
+    let (cluster, _) = resolve_cluster(&state, &base, &cluster_id, Topics::None).await?;
     let context = format!("cannot elect a leader for {topic}-{index}");
     let elections = elect(&state, kind, Some(&[(topic, index)]), body.validate_only).await?;
     let first = elections.into_iter().next();
@@ -122,12 +125,17 @@ pub(crate) async fn elect_leader(
 pub(crate) async fn elect_leaders(
     Caller(state): Caller,
     base: Base,
+    audit: Audit,
     path: Result<Path<ClusterPath>, PathRejection>,
     Body(body): Body<ElectLeadersRequest>,
 ) -> ApiResult<Json<Collection<ElectionData>>> {
     let Path(path) = path?;
+    audit.change_unless(body.validate_only, "elect all preferred leaders".to_owned());
     let (cluster, _) = resolve_cluster(&state, &base, cluster_id_of(&path), Topics::None).await?;
     let elections = elect(&state, ElectionType::Preferred, None, body.validate_only).await?;
+    let elected = elections.iter().filter(|election| election.outcome == ElectionOutcome::Elected);
+    let elected = audit::list(elected.map(|election| format!("{}-{}", election.topic, election.partition)));
+    audit.change_unless(body.validate_only, format!("elect all preferred leaders: {elected}"));
     let needed = elections.into_iter().filter(|election| election.outcome != ElectionOutcome::NotNeeded);
     let list = needed.map(|election| resource(&cluster, cluster_id_of(&path), election)).collect();
     Ok(Json(Collection::new("KafkaElectionList", &cluster, list)))

@@ -23,6 +23,7 @@ pub(crate) const ALL: &[ErrorStatus] = &[
     error_status(401, "Unauthorized", "Credentials are missing, or authentication failed.", &[401, 40101]),
     error_status(403, "Forbidden", "The caller is not authorized, or the request is cross-origin.", &[403, 40301]),
     error_status(404, "NotFound", "A resource in the path does not exist.", &[404, 40402, 40403, 40405]),
+    error_status(408, "BodyTimeout", "The request body did not arrive in time. Nothing was changed.", &[408]),
     error_status(
         409,
         "Conflict",
@@ -63,7 +64,7 @@ impl ErrorStatus {
             400 | 404 => path.contains('{'),
             // A retried change whose first response was too large to cache.
             409 => is_change,
-            413 => takes_json,
+            408 | 413 => takes_json,
             // The content type is not checked for optional bodies or for produced records.
             415 => takes_json && is_required(operation) && !path.ends_with("/records"),
             _ => false,

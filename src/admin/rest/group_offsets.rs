@@ -9,6 +9,7 @@ use axum::extract::rejection::{JsonRejection, PathRejection};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use super::audit::{self, Audit};
 use super::cluster::resolve_cluster;
 use super::groups::{GroupPath, group_path};
 use super::resource::{Base, Body, Relationship, Resource, ResourcePath, yes};
@@ -173,6 +174,15 @@ impl ResetOffsetsRequest {
     }
 }
 
+/// Lists the old and new offsets of the partitions that change.
+fn summarize(offsets: &[OffsetChange]) -> String {
+    let text = |offset: Option<i64>| offset.map_or_else(|| "none".to_owned(), |offset| offset.to_string());
+    let changed = offsets.iter().filter(|o| o.current_offset != o.new_offset);
+    audit::list(changed.map(|o| {
+        format!("{}-{} from {} to {}", o.topic_name, o.partition_id, text(o.current_offset), text(o.new_offset))
+    }))
+}
+
 /// Awaits `apply`, which writes the undo file and commits the offsets, unless this is a preview or nothing would
 /// change.
 async fn preview_or_apply(
@@ -217,16 +227,20 @@ async fn preview_or_apply(
 pub(crate) async fn reset_offsets(
     Caller(state): Caller,
     base: Base,
+    audit: Audit,
     path: Result<Path<GroupPath>, PathRejection>,
     body: Result<Json<ResetOffsetsRequest>, JsonRejection>,
 ) -> ApiResult<Json<Resource<OffsetsResetData>>> {
     let (Path(path), Json(body)) = (path?, body?);
+    let change = format!("reset the offsets of group {}", path.consumer_group_id);
+    audit.change_unless(body.validate_only, change.clone());
     let (scope, to) = (body.scope()?, body.target()?);
     let (cluster, _) = resolve_cluster(&state, &base, &path.cluster_id, Topics::None).await?;
     let mut config = state.cluster.config().clone();
     config.set_timeout(ELECTION_TIMEOUT);
     let plan = offset_reset::plan(&Cluster::new(config), &path.consumer_group_id, &scope, &to).await?;
-    let offsets = plan.moves.iter().map(OffsetChange::from).collect();
+    let offsets: Vec<_> = plan.moves.iter().map(OffsetChange::from).collect();
+    audit.change_unless(body.validate_only, format!("{change}: {}", summarize(&offsets)));
     let apply = offset_reset::apply(&state.cluster, &plan, ActiveMembers::Reject, None);
     preview_or_apply(&state, &cluster, path, body.validate_only, offsets, apply).await
 }
@@ -242,10 +256,13 @@ pub(crate) async fn reset_offsets(
 pub(crate) async fn undo_reset(
     Caller(state): Caller,
     base: Base,
+    audit: Audit,
     path: Result<Path<GroupPath>, PathRejection>,
     Body(body): Body<UndoResetRequest>,
 ) -> ApiResult<Json<Resource<OffsetsResetData>>> {
     let Path(path) = path?;
+    let change = format!("undo the last offset reset of group {}", path.consumer_group_id);
+    audit.change_unless(body.validate_only, change.clone());
     let (cluster, _) = resolve_cluster(&state, &base, &path.cluster_id, Topics::None).await?;
     let group = &path.consumer_group_id;
     // The undo file is shared by all callers, and no broker authorizes reading it.
@@ -256,7 +273,8 @@ pub(crate) async fn undo_reset(
     for offsets in saved.offsets.chunk_by(|a, b| a.topic == b.topic).collect::<Vec<_>>() {
         state.authorize_describe(ResourceType::Topic, &offsets[0].topic).await?;
     }
-    let offsets = saved::diff(&state.cluster, &saved).await?.into_iter().map(OffsetChange::from).collect();
+    let offsets: Vec<_> = saved::diff(&state.cluster, &saved).await?.into_iter().map(OffsetChange::from).collect();
+    audit.change_unless(body.validate_only, format!("{change}: {}", summarize(&offsets)));
     let apply = offset_reset::restore(&state.cluster, &saved, None);
     preview_or_apply(&state, &cluster, path, body.validate_only, offsets, apply).await
 }

@@ -49,6 +49,8 @@ pub(crate) struct ConsumerGroupData {
     /// `CLASSIC`, `CONSUMER` (KIP-848), …
     #[serde(rename = "type")]
     kind: String,
+    /// Whether a group of type `CONSUMER` still has members that use the classic protocol.
+    is_mixed_consumer_group: bool,
     coordinator: Relationship,
     consumers: Relationship,
     lag_summary: Relationship,
@@ -94,6 +96,8 @@ pub(crate) struct LagSummaryData {
     /// Number of partitions whose committed offset is past the log end offset. `auto.offset.reset` decides where the
     /// group resumes on them.
     partitions_past_end: usize,
+    /// The member in `max_lag_consumer_id`, or the list of members if the partition is unassigned.
+    max_lag_consumer: Relationship,
     max_lag_partition: Relationship,
 }
 
@@ -111,6 +115,7 @@ fn group_resource(cluster: &ResourcePath, cluster_id: &str, group: &DescribedGro
         partition_assignor: group.assignor.clone(),
         state: constant_case(&group.state),
         kind: constant_case(group.kind),
+        is_mixed_consumer_group: group.members.iter().any(|member| member.upgraded == Some(false)),
         coordinator: broker_path(cluster, group.coordinator).related(),
         consumers: place.link_to("consumers"),
         lag_summary: place.link_to("lag-summary"),
@@ -200,16 +205,10 @@ pub(crate) async fn list_groups(
         return Err(cause.about(format!("cannot list the groups of broker {id}")).into());
     }
     let is_consumer_group = |kind: &str| matches!(kind, "consumer" | "");
-    let names: Vec<String> =
-        listed.into_iter().filter(|g| is_consumer_group(&g.protocol_type)).map(|g| g.group).collect();
-    let mut list = Vec::with_capacity(names.len());
-    for (_, described) in groups::describe(&state.cluster, &names).await? {
-        match described {
-            Ok(group) => list.push(group_resource(&cluster, cluster_id_of(&path), &group)),
-            // The group was deleted after it was listed.
-            Err(e) if e.code() == Some(ErrorCode::GroupIdNotFound) => {}
-            Err(e) => return Err(e.into()),
-        }
+    let listed: Vec<_> = listed.into_iter().filter(|g| is_consumer_group(&g.protocol_type)).collect();
+    let mut list = Vec::with_capacity(listed.len());
+    for (_, described) in groups::describe_listed(&state.cluster, &listed).await? {
+        list.push(group_resource(&cluster, cluster_id_of(&path), &described?));
     }
     Ok(Json(Collection::new("KafkaConsumerGroupList", &cluster.join("consumer-groups"), list)))
 }
@@ -264,7 +263,9 @@ pub(crate) async fn get_lag(
         let subject = format!("cannot determine the lag of group {} on {}-{}", group.group, p.topic, p.partition);
         return Err(ClientError::refused(subject, code, p.reason()).into());
     }
-    let found = lags(&positions).find(|(p, ..)| p.topic == at.topic_name && p.partition == at.partition_id);
+    // A member's assignment links here even if the group has committed nothing and has no lag.
+    let known = wanted.and_then(|p| Some((p, p.position()?, p.lag?)));
+    let found = known.filter(|(p, position, lag)| p.member.is_some() || position.committed.is_some() || *lag > 0);
     let missing = || {
         Problem::not_found(format!(
             "Consumer group {} has no lag on {}-{}.",
@@ -299,7 +300,8 @@ pub(crate) async fn lag_summary(
             None => Problem::not_found(format!("Consumer group {} has committed no offsets.", group.group)),
         }
     })?;
-    let member = member(&group, worst);
+    let (member, place) = (member(&group, worst), group_path(&cluster, &group.group));
+    let consumer = member.map_or_else(|| place.join("consumers"), |m| place.child("consumers", "consumer", &m.id));
     let data = LagSummaryData {
         cluster_id: path.cluster_id.clone(),
         consumer_group_id: group.group.clone(),
@@ -312,10 +314,10 @@ pub(crate) async fn lag_summary(
         total_lag,
         unknown_partitions: positions.iter().filter(unknown).count(),
         partitions_past_end: lags(&positions).filter(|(_, position, _)| position.is_past_end()).count(),
+        max_lag_consumer: consumer.related(),
         max_lag_partition: partition_place(&cluster, &worst.topic, worst.partition).related(),
     };
-    let place = group_path(&cluster, &group.group).join("lag-summary");
-    Ok(Json(Resource::new("KafkaConsumerGroupLagSummary", &place, data)))
+    Ok(Json(Resource::new("KafkaConsumerGroupLagSummary", &place.join("lag-summary"), data)))
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use utoipa::openapi::{RefOr, Response};
 
 use super::error_statuses::{self, ErrorStatus};
 use super::routes::Routes;
-use super::{cluster, configs, consumers, groups, health, snapshot, topics};
+use super::{cluster, configs, consumers, groups, health, partitions, snapshot, topics};
 use crate::metrics::scrape;
 
 /// The documented routes. A test checks that the router has the same ones.
@@ -33,9 +33,9 @@ use crate::metrics::scrape;
         topics::get_topic,
         topics::delete_topic,
         configs::list_topic_configs,
-        topics::list_partitions,
-        topics::get_partition,
-        topics::list_replicas,
+        partitions::list_partitions,
+        partitions::get_partition,
+        partitions::list_replicas,
         groups::list_groups,
         groups::get_group,
         consumers::list_consumers,

@@ -9,7 +9,8 @@ use axum::http::StatusCode;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::cluster::{BrokerPath, ClusterPath, broker_path, cluster_id_of, resolve_cluster};
+use super::audit::{self, Audit};
+use super::cluster::{ALL_REASSIGNMENTS, BrokerPath, ClusterPath, broker_path, cluster_id_of, resolve_cluster};
 use super::resource::{Base, Body, Collection, Relationship, Resource, ResourcePath, yes};
 use super::topics::{PartitionPath, TopicPath, fetch_topic, partition_place, topic_place};
 use crate::clusters::Caller;
@@ -128,7 +129,7 @@ pub(crate) async fn list_reassignments(
     let (cluster, _) = resolve_cluster(&state, &base, cluster_id_of(&path), Topics::None).await?;
     let in_progress = progress::poll(&state.cluster, None).await?.partitions;
     let list = in_progress.into_iter().map(|p| resource(&cluster, cluster_id_of(&path), p)).collect();
-    let place = topic_place(&cluster, "-").join("partitions/-/reassignment");
+    let place = cluster.join(ALL_REASSIGNMENTS);
     Ok(Json(Collection::new("KafkaReassignmentList", &place, list)))
 }
 
@@ -213,10 +214,12 @@ fn spawn_throttle_monitor(config: ClientConfig, plan: Plan, throttle: Throttle) 
 pub(crate) async fn drain_broker(
     Caller(state): Caller,
     base: Base,
+    audit: Audit,
     path: Result<Path<BrokerPath>, PathRejection>,
     Body(body): Body<DrainBrokerRequest>,
 ) -> ApiResult<(StatusCode, Json<Resource<DrainData>>)> {
     let Path(BrokerPath { cluster_id, broker_id: id }) = path?;
+    audit.change_unless(body.validate_only, format!("drain broker {id}"));
     if body.throttle == Some(0) {
         return Err(Problem::bad_request("throttle must be at least 1: a throttle of 0 would stall the reassignment"));
     }
@@ -227,6 +230,8 @@ pub(crate) async fn drain_broker(
         }
         other => logbus_ops::OpsError::from(other).into(),
     })?;
+    let moves = plan.moves.iter().map(|m| format!("{}-{} from {:?} to {:?}", m.topic, m.partition, m.from, m.to));
+    audit.change_unless(body.validate_only, format!("drain broker {id}: {}", audit::list(moves)));
     let place = broker_path(&cluster, id);
     let mut data = DrainData {
         cluster_id,
@@ -235,7 +240,7 @@ pub(crate) async fn drain_broker(
         replicas_count: plan.replicas(),
         total_bytes: plan.bytes(),
         undo_file: None,
-        reassignment: topic_place(&cluster, "-").link_to("partitions/-/reassignment"),
+        reassignment: cluster.link_to(ALL_REASSIGNMENTS),
         partitions: plan.moves.iter().map(PlannedMove::from).collect(),
     };
     if body.validate_only || plan.moves.is_empty() {

@@ -23,7 +23,7 @@ pub(crate) struct Resource<T> {
     kind: &'static str,
     metadata: Metadata,
     #[serde(flatten)]
-    data: T,
+    pub data: T,
 }
 
 /// The location of a resource.
@@ -209,10 +209,10 @@ impl<S: Send + Sync, T: Default + DeserializeOwned> FromRequest<S> for Body<T> {
 /// Percent-encodes everything in a path segment except the unreserved characters of RFC 3986.
 fn percent_encode(segment: &str) -> String {
     let mut out = String::with_capacity(segment.len());
-    // Unescaped, these would mean the current and the parent path.
-    let is_dots = matches!(segment, "." | "..");
+    // Unescaped, these would mean the current path, the parent path and all resources.
+    let is_reserved = matches!(segment, "." | ".." | "-");
     for byte in segment.bytes() {
-        if !is_dots && (byte.is_ascii_alphanumeric() || b"-._~".contains(&byte)) {
+        if !is_reserved && (byte.is_ascii_alphanumeric() || b"-._~".contains(&byte)) {
             out.push(char::from(byte));
         } else {
             // Writing to a string does not fail.

@@ -5,8 +5,8 @@ use axum::routing::{get, patch, post, put};
 use utoipa::OpenApi;
 
 use super::{
-    acls, client_quotas, cluster, configs, consumers, elections, evidence, group_offsets, groups, health, log_dirs,
-    produce, reassignments, records, snapshot, topics, transactions, users,
+    acls, audit, client_quotas, cluster, configs, consumers, elections, evidence, group_offsets, groups, health,
+    log_dirs, partitions, produce, reassignments, records, snapshot, topics, transactions, users,
 };
 use crate::Daemon;
 
@@ -24,12 +24,21 @@ pub(crate) fn router() -> Router<Daemon> {
         .route("/clusters/{cluster_id}/topics", get(topics::list_topics).post(topics::create_topic))
         .route("/clusters/{cluster_id}/topics/{topic_name}", get(topics::get_topic).delete(topics::delete_topic))
         .route("/clusters/{cluster_id}/topics/{topic_name}/configs", get(configs::list_topic_configs))
-        .route("/clusters/{cluster_id}/topics/{topic_name}/partitions", get(topics::list_partitions))
-        .route("/clusters/{cluster_id}/topics/{topic_name}/partitions/{partition_id}", get(topics::get_partition))
+        .route("/clusters/{cluster_id}/topics/{topic_name}/partitions", get(partitions::list_partitions))
+        .route("/clusters/{cluster_id}/topics/{topic_name}/partitions/{partition_id}", get(partitions::get_partition))
         .route(
             "/clusters/{cluster_id}/topics/{topic_name}/partitions/{partition_id}/replicas",
-            get(topics::list_replicas),
+            get(partitions::list_replicas),
         )
+        .route(
+            "/clusters/{cluster_id}/topics/{topic_name}/partitions/{partition_id}/replicas/{broker_id}",
+            get(partitions::get_replica),
+        )
+        .route(
+            "/clusters/{cluster_id}/topics/{topic_name}/partitions/{partition_id}/offset",
+            get(partitions::get_partition_offsets),
+        )
+        .route("/clusters/{cluster_id}/brokers/{broker_id}/partition-replicas", get(partitions::list_broker_replicas))
         .route("/clusters/{cluster_id}/consumer-groups", get(groups::list_groups))
         .route("/clusters/{cluster_id}/consumer-groups/{consumer_group_id}", get(groups::get_group))
         .route("/clusters/{cluster_id}/consumer-groups/{consumer_group_id}/consumers", get(consumers::list_consumers))
@@ -47,6 +56,8 @@ pub(crate) fn router() -> Router<Daemon> {
             get(configs::get_broker_config).put(configs::update_broker_config).delete(configs::delete_broker_config),
         )
         .route("/clusters/{cluster_id}/brokers/{broker_id}/configs:alter", post(configs::alter_broker_configs))
+        .route("/clusters/{cluster_id}/topics/-/configs", get(configs::list_all_topic_configs))
+        .route("/clusters/{cluster_id}/brokers/-/configs", get(configs::list_all_broker_configs))
         .route("/clusters/{cluster_id}/broker-configs", get(configs::list_cluster_configs))
         .route(
             "/clusters/{cluster_id}/broker-configs/{name}",
@@ -84,6 +95,7 @@ pub(crate) fn router() -> Router<Daemon> {
             get(reassignments::get_reassignment).delete(reassignments::cancel_reassignment),
         )
         .route("/clusters/{cluster_id}/topics/{topic_name}/records", post(produce::produce))
+        .route("/clusters/{cluster_id}/topics/{topic_name}/records:batch", post(produce::batch::produce_batch))
         .route(
             "/clusters/{cluster_id}/topics/{topic_name}/partitions/{partition_id}/records",
             get(records::list_records),
@@ -117,6 +129,7 @@ pub(crate) fn router() -> Router<Daemon> {
             post(elections::elect_leader),
         )
         .route("/clusters/{cluster_id}/transactions/{transactional_id}/~abort", post(transactions::abort_transaction))
+        .layer(axum::middleware::from_fn(audit::attach_note))
         .layer(axum::middleware::from_fn(evidence::add_warnings))
         // These routes report unreachable nodes in their bodies, so they need no `Warning` header.
         .route("/clusters/{cluster_id}/picture", get(snapshot::get_picture))
@@ -153,6 +166,12 @@ pub(crate) fn router() -> Router<Daemon> {
     reassignments::cancel_reassignment,
     reassignments::drain_broker,
     produce::produce,
+    produce::batch::produce_batch,
+    configs::list_all_broker_configs,
+    configs::list_all_topic_configs,
+    partitions::list_broker_replicas,
+    partitions::get_partition_offsets,
+    partitions::get_replica,
     records::list_records,
     records::get_record,
     transactions::last_stable_offset,

@@ -3,20 +3,23 @@
 use std::collections::BTreeMap;
 
 use axum::Json;
-use axum::extract::Path;
-use axum::extract::rejection::{JsonRejection, PathRejection};
+use axum::extract::rejection::{JsonRejection, PathRejection, QueryRejection};
+use axum::extract::{Path, Query};
 use axum::http::StatusCode;
 use axum::http::header::LOCATION;
 use axum::response::IntoResponse;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
-use super::cluster::{ClusterPath, broker_path, cluster_id_of, resolve_cluster};
+use super::audit::{self, Audit};
+use super::cluster::{ClusterPath, cluster_id_of, resolve_cluster};
 use super::resource::{Base, Collection, Relationship, Resource, ResourcePath};
 use crate::clusters::{Caller, ClusterContext};
 use crate::error::{ApiResult, ErrorBody, Problem};
-use logbus_client::{ClientError, Metadata, Partition, Topic, Topics};
+use logbus_client::{ClientError, Metadata, Partition, Target, Topic, Topics};
+use logbus_model::acl::{Operation, ResourceType};
 use logbus_ops::topics::{self, NewPartitions, NewTopic};
+use logbus_wire::messages::metadata::{MetadataRequest, MetadataRequestTopic};
 
 /// Path parameters that identify a topic.
 #[derive(Debug, Deserialize, IntoParams)]
@@ -51,29 +54,19 @@ pub(crate) struct TopicData {
     partitions_count: usize,
     partitions: Relationship,
     configs: Relationship,
+    partition_reassignments: Relationship,
+    /// The operations that Kafka allows the caller on this topic. Present only if they were requested.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Vec<String>>)]
+    authorized_operations: Option<Vec<Operation>>,
 }
 
-/// A partition.
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct PartitionData {
-    cluster_id: String,
-    topic_name: String,
-    partition_id: i32,
-    /// The leader replica. Null if the partition has no leader.
-    leader: Option<Relationship>,
-    replicas: Relationship,
-}
-
-/// A replica.
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct ReplicaData {
-    cluster_id: String,
-    topic_name: String,
-    partition_id: i32,
-    broker_id: i32,
-    is_leader: bool,
-    is_in_sync: bool,
-    broker: Relationship,
+/// Options for describing a topic.
+#[derive(Debug, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct TopicQuery {
+    /// Whether to return `authorized_operations`.
+    include_authorized_operations: Option<bool>,
 }
 
 /// A request to create a topic.
@@ -132,10 +125,6 @@ pub(crate) fn partition_place(cluster: &ResourcePath, topic: &str, index: i32) -
     topic_place(cluster, topic).child("partitions", "partition", &index.to_string())
 }
 
-fn replica_place(partition: &ResourcePath, broker: i32) -> ResourcePath {
-    partition.child("replicas", "replica", &broker.to_string())
-}
-
 fn topic_resource(cluster: &ResourcePath, cluster_id: &str, topic: &Topic) -> Resource<TopicData> {
     let replication_factor = topic.partitions.first().map_or(0, |p| p.replicas.len());
     new_topic_resource(cluster, cluster_id, &topic.name, topic.internal, topic.partitions.len(), replication_factor)
@@ -158,25 +147,10 @@ fn new_topic_resource(
         partitions_count,
         partitions: place.link_to("partitions"),
         configs: place.link_to("configs"),
+        partition_reassignments: place.link_to("partitions/-/reassignment"),
+        authorized_operations: None,
     };
     Resource::new("KafkaTopic", &place, data)
-}
-
-fn partition_resource(
-    cluster: &ResourcePath,
-    cluster_id: &str,
-    topic: &Topic,
-    p: &Partition,
-) -> Resource<PartitionData> {
-    let place = partition_place(cluster, &topic.name, p.index);
-    let data = PartitionData {
-        cluster_id: cluster_id.to_owned(),
-        topic_name: topic.name.clone(),
-        partition_id: p.index,
-        leader: (p.leader >= 0).then(|| replica_place(&place, p.leader).related()),
-        replicas: place.link_to("replicas"),
-    };
-    Resource::new("KafkaPartition", &place, data)
 }
 
 /// Extracts the topic from a Metadata response that was requested for that topic only.
@@ -231,13 +205,16 @@ pub(crate) async fn list_topics(
 pub(crate) async fn create_topic(
     Caller(state): Caller,
     base: Base,
+    audit: Audit,
     path: Result<Path<ClusterPath>, PathRejection>,
     body: Result<Json<CreateTopicRequest>, JsonRejection>,
 ) -> ApiResult<impl IntoResponse> {
     let (Path(path), Json(body)) = (path?, body?);
-    let (cluster, _) = resolve_cluster(&state, &base, cluster_id_of(&path), Topics::None).await?;
     let validate_only = body.validate_only;
     let new_topic = body.into_topic()?;
+    let configs = audit::list(new_topic.configs.iter().map(|(name, _)| name.clone()));
+    audit.change_unless(validate_only, format!("create topic {} (configs: {configs})", new_topic.name));
+    let (cluster, _) = resolve_cluster(&state, &base, cluster_id_of(&path), Topics::None).await?;
     let outcomes = topics::create(&state.cluster, std::slice::from_ref(&new_topic), validate_only).await?;
     let outcome = outcomes.into_iter().next();
     let created =
@@ -247,6 +224,8 @@ pub(crate) async fn create_topic(
     let count = |reported: i64, requested: Option<usize>| usize::try_from(reported).ok().or(requested).unwrap_or(0);
     let partitions = count(created.partitions.into(), Some(new_topic.assignment.len()));
     let replicas = count(created.replication_factor.into(), new_topic.assignment.first().map(Vec::len));
+    let layout = format!("{}, replication factor {replicas}", logbus_model::plural(partitions, "partition"));
+    audit.change_unless(validate_only, format!("create topic {} ({layout}, configs: {configs})", new_topic.name));
     let topic = new_topic_resource(&cluster, cluster_id_of(&path), &new_topic.name, false, partitions, replicas);
     let status = if validate_only { StatusCode::OK } else { StatusCode::CREATED };
     Ok((status, [(LOCATION, topic.link().to_owned())], Json(topic)))
@@ -273,17 +252,41 @@ impl CreateTopicRequest {
     }
 }
 
+/// Returns the operations that the caller's Kafka principal may perform on a topic (KIP-430).
+async fn authorized_operations(state: &ClusterContext, name: &str) -> ApiResult<Vec<Operation>> {
+    let request = MetadataRequest {
+        topics: Some(vec![MetadataRequestTopic { name: Some(name.to_owned()), ..Default::default() }]),
+        allow_auto_topic_creation: false,
+        include_topic_authorized_operations: true,
+        ..Default::default()
+    };
+    let response = state.cluster.request(Target::Any, &request).await?;
+    let bits = response.topics.first().map(|topic| topic.topic_authorized_operations).filter(|bits| *bits >= 0);
+    let bits = bits.ok_or_else(|| Problem::bad_request("the cluster does not report authorized operations"))?;
+    Ok(ResourceType::Topic
+        .operations()
+        .iter()
+        .copied()
+        .filter(|operation| bits & (1 << operation.code()) != 0)
+        .collect())
+}
+
 /// Returns a topic.
-#[utoipa::path(get, path = "/v3/clusters/{cluster_id}/topics/{topic_name}", tag = "Topic", params(TopicPath),
+#[utoipa::path(get, path = "/v3/clusters/{cluster_id}/topics/{topic_name}", tag = "Topic", params(TopicPath, TopicQuery),
     responses((status = 200, body = Resource<TopicData>), (status = 404, body = ErrorBody)))]
 pub(crate) async fn get_topic(
     Caller(state): Caller,
     base: Base,
     path: Result<Path<TopicPath>, PathRejection>,
+    query: Result<Query<TopicQuery>, QueryRejection>,
 ) -> ApiResult<Json<Resource<TopicData>>> {
-    let Path(path) = path?;
+    let (Path(path), Query(query)) = (path?, query?);
     let (cluster, topic) = fetch_topic(&state, &base, &path.cluster_id, &path.topic_name).await?;
-    Ok(Json(topic_resource(&cluster, &path.cluster_id, &topic)))
+    let mut resource = topic_resource(&cluster, &path.cluster_id, &topic);
+    if query.include_authorized_operations == Some(true) {
+        resource.data.authorized_operations = Some(authorized_operations(&state, &topic.name).await?);
+    }
+    Ok(Json(resource))
 }
 
 /// Adds partitions to a topic. This changes the mapping of keys to partitions.
@@ -294,10 +297,13 @@ pub(crate) async fn get_topic(
 pub(crate) async fn update_topic(
     Caller(state): Caller,
     base: Base,
+    audit: Audit,
     path: Result<Path<TopicPath>, PathRejection>,
     body: Result<Json<UpdateTopicRequest>, JsonRejection>,
 ) -> ApiResult<Json<Resource<TopicData>>> {
     let (Path(path), Json(body)) = (path?, body?);
+    let change = format!("increase the partitions of topic {} to {}", path.topic_name, body.partitions_count);
+    audit.change_unless(body.validate_only, change);
     let (cluster, topic) = fetch_topic(&state, &base, &path.cluster_id, &path.topic_name).await?;
     let new_partitions =
         NewPartitions { topic: topic.name.clone(), count: body.partitions_count, assignment: Vec::new() };
@@ -325,66 +331,6 @@ pub(crate) async fn delete_topic(
         outcome.result.map_err(|refusal| Problem::from(refusal.about(format!("cannot delete {}", path.topic_name))))?;
     }
     Ok(StatusCode::NO_CONTENT)
-}
-
-/// Lists the partitions of a topic.
-#[utoipa::path(get, path = "/v3/clusters/{cluster_id}/topics/{topic_name}/partitions", tag = "Partition",
-    params(TopicPath),
-    responses((status = 200, body = Collection<PartitionData>), (status = 404, body = ErrorBody)))]
-pub(crate) async fn list_partitions(
-    Caller(state): Caller,
-    base: Base,
-    path: Result<Path<TopicPath>, PathRejection>,
-) -> ApiResult<Json<Collection<PartitionData>>> {
-    let Path(path) = path?;
-    let (cluster, topic) = fetch_topic(&state, &base, &path.cluster_id, &path.topic_name).await?;
-    let partitions = topic.partitions.iter().map(|p| partition_resource(&cluster, &path.cluster_id, &topic, p));
-    let place = topic_place(&cluster, &topic.name).join("partitions");
-    Ok(Json(Collection::new("KafkaPartitionList", &place, partitions.collect())))
-}
-
-/// Returns a partition.
-#[utoipa::path(get, path = "/v3/clusters/{cluster_id}/topics/{topic_name}/partitions/{partition_id}",
-    tag = "Partition", params(PartitionPath),
-    responses((status = 200, body = Resource<PartitionData>), (status = 404, body = ErrorBody)))]
-pub(crate) async fn get_partition(
-    Caller(state): Caller,
-    base: Base,
-    path: Result<Path<PartitionPath>, PathRejection>,
-) -> ApiResult<Json<Resource<PartitionData>>> {
-    let Path(path) = path?;
-    let (cluster, topic) = fetch_topic(&state, &base, &path.cluster_id, &path.topic_name).await?;
-    let partition = find_partition(&topic, path.partition_id)?;
-    Ok(Json(partition_resource(&cluster, &path.cluster_id, &topic, partition)))
-}
-
-/// Lists the replicas of a partition, with the preferred leader first.
-#[utoipa::path(get, path = "/v3/clusters/{cluster_id}/topics/{topic_name}/partitions/{partition_id}/replicas",
-    tag = "Partition", params(PartitionPath),
-    responses((status = 200, body = Collection<ReplicaData>), (status = 404, body = ErrorBody)))]
-pub(crate) async fn list_replicas(
-    Caller(state): Caller,
-    base: Base,
-    path: Result<Path<PartitionPath>, PathRejection>,
-) -> ApiResult<Json<Collection<ReplicaData>>> {
-    let Path(path) = path?;
-    let (cluster, topic) = fetch_topic(&state, &base, &path.cluster_id, &path.topic_name).await?;
-    let partition = find_partition(&topic, path.partition_id)?;
-    let place = partition_place(&cluster, &topic.name, partition.index);
-    let replica = |&broker_id: &i32| {
-        let data = ReplicaData {
-            cluster_id: path.cluster_id.clone(),
-            topic_name: topic.name.clone(),
-            partition_id: partition.index,
-            broker_id,
-            is_leader: broker_id == partition.leader,
-            is_in_sync: partition.isr.contains(&broker_id),
-            broker: broker_path(&cluster, broker_id).related(),
-        };
-        Resource::new("KafkaReplica", &replica_place(&place, broker_id), data)
-    };
-    let replicas = partition.replicas.iter().map(replica).collect();
-    Ok(Json(Collection::new("KafkaReplicaList", &place.join("replicas"), replicas)))
 }
 
 #[cfg(test)]

@@ -1,0 +1,108 @@
+//! The endpoint that produces a batch of records, each with an ID and a result of its own.
+
+use std::collections::HashSet;
+
+use axum::Json;
+use axum::extract::Path;
+use axum::extract::rejection::{JsonRejection, PathRejection};
+use axum::http::StatusCode;
+use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
+use utoipa::ToSchema;
+
+use super::request::{ProduceRequest, parse_record};
+use super::{MAX_RECORDS, Receipt, describe_change, send, too_many_records};
+use crate::clusters::Caller;
+use crate::error::{ApiResult, ErrorBody, Problem};
+use crate::rest::audit::Audit;
+use crate::rest::resource::Base;
+use crate::rest::topics::{TopicPath, fetch_topic};
+
+const MAX_ID_LEN: usize = 80;
+
+/// Records to produce.
+#[derive(Debug, Deserialize, ToSchema)]
+pub(crate) struct ProduceBatchRequest {
+    #[schema(value_type = Vec<ProduceBatchEntry>, min_items = 1, max_items = 10000)]
+    entries: Vec<Box<RawValue>>,
+}
+
+/// A record to produce, with an ID.
+#[derive(Debug, Deserialize, ToSchema)]
+pub(crate) struct ProduceBatchEntry {
+    /// An ID that is unique within the request.
+    #[schema(min_length = 1, max_length = 80)]
+    id: String,
+    // Parsed separately, so that an invalid record fails only its own entry.
+    #[serde(flatten)]
+    #[schema(value_type = ProduceRequest)]
+    _record: serde::de::IgnoredAny,
+}
+
+/// The results of a batch, each list in the order of the request.
+#[derive(Debug, Default, Serialize, ToSchema)]
+pub(crate) struct ProduceBatchData {
+    successes: Vec<ProduceBatchSuccess>,
+    failures: Vec<ProduceBatchFailure>,
+}
+
+/// A record that was written.
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct ProduceBatchSuccess {
+    id: String,
+    #[serde(flatten)]
+    receipt: Receipt,
+}
+
+/// A record that was rejected or not acknowledged.
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct ProduceBatchFailure {
+    id: String,
+    #[serde(flatten)]
+    error: ErrorBody,
+}
+
+fn entry_ids(entries: &[Box<RawValue>]) -> ApiResult<Vec<String>> {
+    match entries.len() {
+        0 => return Err(Problem::bad_request("the request has no entries")),
+        ..=MAX_RECORDS => {}
+        _ => return Err(too_many_records()),
+    }
+    let mut seen = HashSet::new();
+    let id = |(index, entry): (usize, &RawValue)| {
+        let bad = |text: String| Problem::bad_request(format!("entry {index}: {text}"));
+        let ProduceBatchEntry { id, .. } = serde_json::from_str(entry.get()).map_err(|e| bad(e.to_string()))?;
+        if !(1..=MAX_ID_LEN).contains(&id.chars().count()) {
+            return Err(bad(format!("the id must have 1 to {MAX_ID_LEN} characters")));
+        }
+        if seen.insert(id.clone()) { Ok(id) } else { Err(bad(format!("an earlier entry also has the id {id}"))) }
+    };
+    entries.iter().map(Box::as_ref).enumerate().map(id).collect()
+}
+
+/// Produces a batch of records. Each succeeds or fails on its own.
+#[utoipa::path(post, path = "/v3/clusters/{cluster_id}/topics/{topic_name}/records:batch", tag = "Records",
+    params(TopicPath), request_body = ProduceBatchRequest,
+    responses((status = 207, body = ProduceBatchData), (status = 400, body = ErrorBody), (status = 404, body = ErrorBody)))]
+pub(crate) async fn produce_batch(
+    Caller(state): Caller,
+    base: Base,
+    audit: Audit,
+    path: Result<Path<TopicPath>, PathRejection>,
+    body: Result<Json<ProduceBatchRequest>, JsonRejection>,
+) -> ApiResult<(StatusCode, Json<ProduceBatchData>)> {
+    let (Path(path), Json(body)) = (path?, body?);
+    let ids = entry_ids(&body.entries)?;
+    let records: Vec<_> = body.entries.iter().map(|entry| parse_record(entry.get().as_bytes())).collect();
+    fetch_topic(&state, &base, &path.cluster_id, &path.topic_name).await?;
+    let outcomes = send(&state, &path, &records).await;
+    audit.change(describe_change(&path, &outcomes));
+    let mut data = ProduceBatchData::default();
+    for (id, outcome) in ids.into_iter().zip(outcomes) {
+        match outcome {
+            Ok(receipt) => data.successes.push(ProduceBatchSuccess { id, receipt }),
+            Err(problem) => data.failures.push(ProduceBatchFailure { id, error: problem.into_body() }),
+        }
+    }
+    Ok((StatusCode::MULTI_STATUS, Json(data)))
+}

@@ -1,0 +1,210 @@
+//! The JSON of a record to produce, and its conversion to bytes.
+
+use serde::de::IgnoredAny;
+use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
+use utoipa::ToSchema;
+
+use super::{MAX_RECORDS, too_many_records};
+use crate::error::{ApiResult, Problem};
+use logbus_model::{TimestampMs, base64_decode};
+use logbus_ops::times::parse_time;
+
+/// A record to produce. A request body may contain several in sequence, and each gets its own result.
+#[derive(Debug, Deserialize, ToSchema)]
+pub(crate) struct ProduceRequest {
+    /// The partition. If omitted, it is chosen by the key, or arbitrarily without one.
+    #[serde(default)]
+    partition_id: Option<i32>,
+    #[serde(default)]
+    headers: Option<Vec<ProduceHeader>>,
+    #[serde(default)]
+    key: Option<Payload>,
+    #[serde(default)]
+    value: Option<Payload>,
+    /// The timestamp in RFC 3339 format. Defaults to the current time.
+    #[serde(default)]
+    timestamp: Option<String>,
+}
+
+/// A header of a record to produce.
+#[derive(Debug, Deserialize, ToSchema)]
+pub(crate) struct ProduceHeader {
+    name: String,
+    /// The base64-encoded value.
+    #[serde(default)]
+    value: Option<String>,
+}
+
+/// A key or a value.
+#[derive(Debug, Deserialize, ToSchema)]
+pub(crate) struct Payload {
+    /// The encoding of `data`. Defaults to `STRING` for a string, and to `JSON` for anything else.
+    #[serde(default, rename = "type")]
+    kind: Option<PayloadType>,
+    /// Text for `STRING`, base64 for `BINARY`, or any JSON value for `JSON`. Null produces a null key or value.
+    #[serde(default)]
+    #[schema(value_type = serde_json::Value)]
+    data: Option<Box<RawValue>>,
+    #[schema(ignore, value_type = Option<String>)]
+    subject: Option<IgnoredAny>,
+    #[schema(ignore, value_type = Option<String>)]
+    subject_name_strategy: Option<IgnoredAny>,
+    #[schema(ignore, value_type = Option<String>)]
+    schema: Option<IgnoredAny>,
+    #[schema(ignore, value_type = Option<String>)]
+    schema_id: Option<IgnoredAny>,
+    #[schema(ignore, value_type = Option<String>)]
+    schema_version: Option<IgnoredAny>,
+}
+
+/// The encoding of a key or a value.
+#[derive(Clone, Copy, Debug, Deserialize, Serialize, ToSchema)]
+#[serde(rename_all = "UPPERCASE")]
+pub(crate) enum PayloadType {
+    String,
+    Json,
+    Binary,
+}
+
+/// A decoded record, ready to send.
+pub(super) struct DecodedRecord {
+    pub(super) partition: Option<i32>,
+    pub(super) timestamp: TimestampMs,
+    pub(super) key: Option<(PayloadType, Vec<u8>)>,
+    pub(super) value: Option<(PayloadType, Vec<u8>)>,
+    pub(super) headers: Vec<(String, Option<Vec<u8>>)>,
+}
+
+fn from_base64(what: &str, text: &str) -> ApiResult<Vec<u8>> {
+    base64_decode(text).ok_or_else(|| Problem::bad_request(format!("{what} is not valid base64")))
+}
+
+impl Payload {
+    fn into_bytes(self, what: &str) -> ApiResult<Option<(PayloadType, Vec<u8>)>> {
+        let Some(data) = self.data else { return Ok(None) };
+        let json = data.get();
+        let text = || {
+            serde_json::from_str::<String>(json)
+                .map_err(|_| Problem::bad_request(format!("the data of the {what} must be a string for this type")))
+        };
+        let schema = [self.subject, self.subject_name_strategy, self.schema, self.schema_id, self.schema_version];
+        let kind = match self.kind {
+            Some(kind) => kind,
+            // Consumers would expect the schema's encoding, and fail on plain JSON.
+            None if schema.iter().any(Option::is_some) => {
+                return Err(Problem::bad_request(format!(
+                    "the {what} refers to a schema, but Schema Registry is not supported: serialize it and send it as BINARY"
+                )));
+            }
+            None if json.starts_with('"') => PayloadType::String,
+            None => PayloadType::Json,
+        };
+        let bytes = match kind {
+            // Keep the original text, because parsing numbers could lose digits.
+            PayloadType::Json => json.as_bytes().to_vec(),
+            PayloadType::String => text()?.into_bytes(),
+            PayloadType::Binary => from_base64(&format!("the data of the {what}"), &text()?)?,
+        };
+        Ok(Some((kind, bytes)))
+    }
+}
+
+impl ProduceRequest {
+    fn from_json(text: &[u8]) -> Result<ProduceRequest, String> {
+        // serde would accept an empty array as a record with all fields omitted.
+        if !text.starts_with(b"{") {
+            return Err("expected a JSON object".to_owned());
+        }
+        serde_json::from_slice(text).map_err(|e| e.to_string())
+    }
+
+    fn decode(self) -> ApiResult<DecodedRecord> {
+        let now = TimestampMs::now();
+        let time = self.timestamp.map(|text| parse_time(&text, now.0)).transpose().map_err(Problem::bad_request)?;
+        let header = |h: ProduceHeader| {
+            let value = h.value.map(|text| from_base64(&format!("header {}", h.name), &text)).transpose()?;
+            Ok((h.name, value))
+        };
+        Ok(DecodedRecord {
+            partition: self.partition_id,
+            timestamp: time.map_or(now, TimestampMs),
+            key: self.key.map(|key| key.into_bytes("key")).transpose()?.flatten(),
+            value: self.value.map(|value| value.into_bytes("value")).transpose()?.flatten(),
+            headers: self.headers.into_iter().flatten().map(header).collect::<ApiResult<_>>()?,
+        })
+    }
+}
+
+/// Parses one record.
+pub(super) fn parse_record(text: &[u8]) -> ApiResult<DecodedRecord> {
+    ProduceRequest::from_json(text).map_err(Problem::bad_request)?.decode()
+}
+
+/// Parses all records in a body. If any record is invalid, none is sent.
+pub(super) fn parse(body: &[u8]) -> ApiResult<Vec<DecodedRecord>> {
+    let mut records = Vec::new();
+    for record in serde_json::Deserializer::from_slice(body).into_iter::<&RawValue>() {
+        if records.len() == MAX_RECORDS {
+            return Err(too_many_records());
+        }
+        let bad = |e: String| Problem::bad_request(format!("record {}: {e}", records.len()));
+        let text = record.map_err(|e| bad(e.to_string()))?.get();
+        records.push(ProduceRequest::from_json(text.as_bytes()).map_err(bad)?.decode()?);
+    }
+    if records.is_empty() { Err(Problem::bad_request("the request body contains no records")) } else { Ok(records) }
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::http::StatusCode;
+
+    use super::*;
+
+    fn value(json: &str) -> ApiResult<Option<Vec<u8>>> {
+        let mut records = parse(json.as_bytes())?;
+        Ok(records.remove(0).value.map(|(_, bytes)| bytes))
+    }
+
+    #[test]
+    fn decodes_string_verbatim_json_and_base64_values() {
+        let sent = |json: &str| value(json).unwrap().unwrap();
+        assert_eq!(sent(r#"{"value":{"type":"STRING","data":"a\"b"}}"#), b"a\"b");
+        assert_eq!(
+            sent(r#"{"value":{"type":"JSON","data":{"b":1.10,"a":12345678901234567890123}}}"#),
+            br#"{"b":1.10,"a":12345678901234567890123}"#
+        );
+        assert_eq!(sent(r#"{"value":{"type":"BINARY","data":"/wA="}}"#), [0xff, 0]);
+        assert_eq!(value(r#"{"value":{"type":"JSON","data":null}}"#), Ok(None));
+    }
+
+    #[test]
+    fn data_without_a_type_is_text_or_json_unless_it_refers_to_a_schema() {
+        let sent = |json: &str| value(json).unwrap().unwrap();
+        assert_eq!(sent(r#"{"headers":null,"key":null,"value":{"data": "aGk="}}"#), b"aGk=");
+        assert_eq!(sent(r#"{"value":{"type":null,"schema_id":null,"data":{"a":1.0}}}"#), br#"{"a":1.0}"#);
+        assert_eq!(value(r#"{"value":{"schema_id":1}}"#), Ok(None));
+        assert!(value(r#"{"value":{"schema_id":1,"data":7}}"#).unwrap_err().into_message().contains("Schema Registry"));
+    }
+
+    #[test]
+    fn one_invalid_record_rejects_the_whole_request() {
+        let bad = [
+            "",
+            "[]",
+            r#"{"value":{"type":"STRING","data":1}}"#,
+            r#"{"value":{"type":"BINARY","data":"?"}}"#,
+            r#"{"value":{"type":"AVRO","data":"x"}}"#,
+            r#"{"headers":[{"name":"h","value":"?"}]}"#,
+            r#"{"timestamp":"soon"}"#,
+            r#"{} {"value":3}"#,
+        ];
+        for body in bad {
+            assert_eq!(value(body).unwrap_err().status(), StatusCode::BAD_REQUEST, "{body}");
+        }
+        assert_eq!(parse(b"{}{}").unwrap().len(), 2);
+        assert_eq!(parse("{}".repeat(MAX_RECORDS).as_bytes()).unwrap().len(), MAX_RECORDS);
+        let more = parse("{}".repeat(MAX_RECORDS + 1).as_bytes());
+        assert_eq!(more.err().map(|problem| problem.status()), Some(StatusCode::PAYLOAD_TOO_LARGE));
+    }
+}
