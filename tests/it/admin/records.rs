@@ -26,9 +26,12 @@ impl Writer {
     fn new(bootstrap: &str, transactional_id: Option<&str>) -> Writer {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         let cluster = Cluster::new(ClientConfig::new(bootstrap.split(',').map(str::to_owned).collect()));
-        let config = ProducerConfig { transactional_id: transactional_id.map(Into::into), ..ProducerConfig::default() };
+        // On a new topic, Apache Kafka may reject the first batch and accept the second, which would reorder them.
+        let (max_in_flight, transactional_id) = (1, transactional_id.map(str::to_owned));
+        let is_transactional = transactional_id.is_some();
+        let config = ProducerConfig { max_in_flight, transactional_id, ..ProducerConfig::default() };
         let mut producer = Producer::new(cluster, config);
-        if transactional_id.is_some() {
+        if is_transactional {
             runtime.block_on(producer.init_transactions()).unwrap();
         }
         Writer { runtime, producer }

@@ -277,6 +277,39 @@ fn links_resolve_and_lead_to_all_of_confluents_resources() {
 }
 
 #[test]
+fn the_audit_log_describes_changes_without_previews_or_content() {
+    let api = Api::start();
+    api.post("topics/t/records", &json!({"partition_id": 0, "value": {"data": "private"}}));
+    let reset = |to: i64, validate_only: bool| json!({"topic": "t", "to_offset": to, "validate_only": validate_only});
+    let configs = json!([{"name": "retention.ms", "value": "86400000"}, {"name": "segment.ms", "operation": "DELETE"}]);
+    let entity = json!([{"entity_type": "USER", "entity_name": "ann"}]);
+    let quota = json!({"entity": entity, "data": [{"name": "producer_byte_rate", "value": 1024}]});
+    for (path, body) in [
+        ("topics", json!({"topic_name": "previewed", "validate_only": true})),
+        ("consumer-groups/previewed/offsets:reset", reset(1, true)),
+        ("consumer-groups/g/offsets:reset", reset(0, false)),
+        ("consumer-groups/g/offsets:reset", reset(1, false)),
+        ("topics/t/configs:alter", json!({"data": configs})),
+        ("client-quotas:alter", quota),
+    ] {
+        let response = api.post(path, &body);
+        assert!(response.status < 300, "{path}: {}", response.body);
+    }
+    assert!(wait_until(|| api.daemon.log().contains("alter the quotas of user ann: set producer_byte_rate to 1024")));
+    let log = api.daemon.log();
+    for change in [
+        "create topic t (2 partitions, replication factor 1, configs: none)",
+        "produce 1 record to topic t (1 acknowledged)",
+        "reset the offsets of group g: t-0 from none to 0, t-1 from none to 0",
+        "reset the offsets of group g: t-0 from 0 to 1\"",
+        ": set retention.ms, delete segment.ms",
+    ] {
+        assert!(log.contains(change), "{change} is missing from {log}");
+    }
+    assert!(!log.contains("previewed") && !log.contains("private"), "{log}");
+}
+
+#[test]
 fn a_reset_is_undone_only_on_its_own_cluster() {
     let (one, other) = (Api::start(), Api::start());
     let undo_dir = tempfile::tempdir().unwrap();
