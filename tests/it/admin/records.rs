@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use crate::support::admin_daemon::AdminDaemon;
 use crate::support::apache_kafka::ApacheKafka;
 use crate::support::harness::{Broker, wait_until};
+use crate::support::http::HttpResponse;
 use crate::support::local_cluster::LocalCluster;
 use crate::support::test_client::TestClient;
 
@@ -51,8 +52,15 @@ impl Writer {
     }
 }
 
+/// Requests records from the daemon's only cluster.
+pub(super) fn get_records(daemon: &AdminDaemon, topic: &str, query: &str) -> HttpResponse {
+    let clusters = daemon.get("/api/clusters").json();
+    let name = clusters["clusters"][0]["name"].as_str().unwrap();
+    daemon.get(&format!("/api/clusters/{name}/topics/{topic}/records?{query}"))
+}
+
 fn page(daemon: &AdminDaemon, topic: &str, query: &str) -> Value {
-    let response = daemon.get(&format!("/api/clusters/default/topics/{topic}/records?{query}"));
+    let response = get_records(daemon, topic, query);
     assert_eq!(response.status, 200, "{}", response.body);
     response.json()
 }
@@ -191,10 +199,10 @@ fn bad_queries_are_rejected_and_create_no_topic() {
         ("t", &format!("{live}&partition=1"), 400, "other partitions"),
         ("other", &live, 400, "another topic"),
     ] {
-        let response = daemon.get(&format!("/api/clusters/default/topics/{topic}/records?{query}"));
+        let response = get_records(&daemon, topic, query);
         assert!(response.status == status && response.body.contains(message), "{query}: {}", response.body);
     }
-    assert_eq!(daemon.get("/api/clusters/default/topics/nosuch/records").status, 404);
+    assert_eq!(get_records(&daemon, "nosuch", "").status, 404);
 }
 
 #[test]
@@ -210,7 +218,7 @@ fn the_records_of_an_unreachable_partition_follow_when_it_returns() {
     cluster.run_ok(&format!("pause {node}"));
     let mut partial = Value::Null;
     assert!(wait_until(|| {
-        partial = daemon.get("/api/clusters/default/topics/t/records?from=earliest").json();
+        partial = get_records(&daemon, "t", "from=earliest").json();
         partial["records"].as_array().is_some_and(|records| records.len() == 2)
     }));
     assert!(partial["missing"][0].as_str().unwrap().starts_with(&format!("partition {down} ")), "{partial}");

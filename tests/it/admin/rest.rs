@@ -7,6 +7,7 @@ use std::process::{Child, Stdio};
 
 use serde_json::{Value, json};
 
+use super::records::get_records;
 use crate::support::admin_daemon::AdminDaemon;
 use crate::support::harness::{Broker, TEST_TIMEOUT, logbus, wait_until};
 use crate::support::http::HttpResponse;
@@ -197,7 +198,7 @@ fn each_entry_of_a_batch_succeeds_or_fails_on_its_own() {
         assert_eq!(api.post("topics/t/records:batch", &json!({"entries": bad})).status, 400, "{bad}");
     }
     assert_eq!(api.end_offset(), 2);
-    let records = api.daemon.get("/api/clusters/default/topics/t/records?partition=0").json()["records"].clone();
+    let records = get_records(&api.daemon, "t", "partition=0").json()["records"].clone();
     assert_eq!((&records[0]["value"], &records[0]["headers"]), (&Value::Null, &json!([{"name": "h", "value": null}])));
     assert_eq!(records[1]["value"], json!({"type": "BINARY", "data": "/wA=", "size": 2, "is_truncated": false}));
 }
