@@ -11,10 +11,10 @@ use clap::{ArgMatches, CommandFactory as _, FromArgMatches as _, Parser, Subcomm
 
 use super::error::{CliError, Exit};
 use super::{
-    acls, bench, broker, brokers, cluster, complete, configs, consume, copy, docs, doctor, dump_log, examples, explain,
-    features, groups, health, isr, kafka, lag, links, log_dirs, manifest, metadata, metrics, offsets, overview,
-    partitions, produce, producers, profiles, quorum, quotas, report, sim, storage, tokens, top, topics, transactions,
-    users, wait, watch,
+    acls, bench, broker, brokers, cluster, complete, configs, connectors, consume, copy, docs, doctor, dump_log,
+    examples, explain, features, groups, health, isr, kafka, lag, links, log_dirs, manifest, metadata, metrics,
+    offsets, overview, partitions, produce, producers, profiles, quorum, quotas, report, sim, storage, tokens, top,
+    topics, transactions, users, wait, watch,
 };
 
 const WELCOME: &str = "\
@@ -64,6 +64,9 @@ enum Command {
     Groups(groups::Verb),
     /// Show consumer lag and the estimated time to catch up
     Lag(lag::Args),
+    /// Manage Kafka Connect connectors
+    #[command(subcommand)]
+    Connect(connectors::Verb),
     /// Export the cluster's resources as a manifest
     Export(manifest::ExportArgs),
     /// Compare the cluster with a manifest; exit code 5 if they differ
@@ -166,6 +169,7 @@ impl Command {
             Command::Redrive(args) => args.run(),
             Command::Groups(verb) => verb.run(),
             Command::Lag(args) => args.run(),
+            Command::Connect(verb) => verb.run(),
             Command::Export(args) => args.run(),
             Command::Plan(args) => args.run(),
             Command::Apply(args) => args.run(),

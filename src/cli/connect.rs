@@ -13,6 +13,7 @@ use super::partial_result::PartialResult;
 use super::{display, note, progress};
 use logbus_cli_common::run_future::run_future;
 use logbus_client::{ClientConfig, Cluster, Properties, parse_bootstrap};
+use logbus_connect::{ConnectClient, URL_CONFIG, is_credential};
 use logbus_machine::profiles::Profiles;
 use logbus_model::{shell_quoted, shell_word};
 use logbus_ops::cluster::Side;
@@ -60,13 +61,7 @@ impl Connect {
     /// Returns the client config and the effective properties. In order of precedence, the sources are the command
     /// line, an explicitly named profile, LOGBUS_BOOTSTRAP_SERVER and the current profile.
     pub fn settings(&self) -> Result<(ClientConfig, Properties), CliError> {
-        let mut properties = self.file_properties()?;
-        if let Some(name) = self.profile_name(&properties)? {
-            let profile = Profiles::of_user()?.load(&name)?;
-            note::warn_about_properties(&format!("profile {name}"), &profile);
-            properties = properties.over(&profile);
-        }
-        let properties = properties.resolved()?;
+        let properties = self.properties()?;
         let known = properties.get("bootstrap.servers").map(str::to_owned);
         let list = self.bootstrap.clone().or(known).or_else(|| env_var("LOGBUS_BOOTSTRAP_SERVER"));
         let list = list.unwrap_or_else(|| DEFAULT_BOOTSTRAP.into());
@@ -76,6 +71,31 @@ impl Connect {
             None => config.set_timeout(DEFAULT_TIMEOUT),
         }
         Ok((config, properties))
+    }
+
+    /// Returns the properties of `--command-config` over those of the profile.
+    fn properties(&self) -> Result<Properties, CliError> {
+        let file = self.file_properties()?;
+        let Some(name) = self.profile_name(&file)? else { return Ok(file.resolved()?) };
+        let mut profile = Profiles::of_user()?.load(&name)?;
+        note::warn_about_properties(&format!("profile {name}"), &profile);
+        // The profile's Connect credentials are for its own workers only.
+        if file.get(URL_CONFIG).is_some_and(|url| Some(url) != profile.get(URL_CONFIG)) {
+            let keys: Vec<String> = profile.iter().map(|(key, _)| key.to_owned()).collect();
+            keys.iter().filter(|key| is_credential(key)).for_each(|key| profile.remove(key));
+        }
+        Ok(file.over(&profile).resolved()?)
+    }
+
+    /// Returns a client for Kafka Connect, if one is configured. The URL's sources have the same order of precedence as
+    /// those of the bootstrap servers.
+    pub fn connect_client(&self, url: Option<&str>) -> Result<Option<ConnectClient>, CliError> {
+        let properties = self.properties()?;
+        let is_profile_named = self.profile.is_some() || env_var("LOGBUS_PROFILE").is_some();
+        let is_named = is_profile_named && properties.get(URL_CONFIG).is_some()
+            || self.file_properties()?.get(URL_CONFIG).is_some();
+        let from_env = env_var("LOGBUS_CONNECT_URL").filter(|_| !is_named);
+        Ok(ConnectClient::from_properties(url.or(from_env.as_deref()), &properties)?)
     }
 
     /// Returns the timeout for the whole operation.

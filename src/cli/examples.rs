@@ -50,6 +50,51 @@ pub const EXAMPLES: &[(&str, &str)] = &[
          logbus consume clicks --from-beginning --until end -o json\n\
          logbus consume clicks --from -1h --until end -f '{partition}@{offset} {key}={value}'",
     ),
+    (
+        "connect list",
+        "logbus connect list\n\
+         logbus connect list --failed -o name",
+    ),
+    (
+        "connect describe",
+        "logbus connect describe orders-sink\n\
+         logbus connect describe orders-sink --trace      with the stack traces of failures",
+    ),
+    (
+        "connect create",
+        "logbus connect create -f clicks-sink.json\n\
+         logbus connect create audit-sink -f clicks-sink.json --set topics=audit",
+    ),
+    (
+        "connect update",
+        "logbus connect update orders-sink --set tasks.max=4          show the diff\n\
+         logbus connect update -f clicks-sink.json --yes              replace the whole config",
+    ),
+    ("connect validate", "logbus connect validate -f clicks-sink.json"),
+    ("connect pause", "logbus connect pause orders-sink"),
+    ("connect resume", "logbus connect resume orders-sink"),
+    ("connect stop", "logbus connect stop clicks-sink"),
+    (
+        "connect restart",
+        "logbus connect restart orders-sink --failed\n\
+         logbus connect restart orders-sink --task 0",
+    ),
+    (
+        "connect delete",
+        "logbus connect delete audit-sink                 show what would be deleted\n\
+         logbus connect delete audit-sink --yes",
+    ),
+    (
+        "connect offsets",
+        "logbus connect offsets orders-sink\n\
+         logbus connect offsets orders-sink --reset       show the change\n\
+         logbus connect offsets clicks-sink --set clicks:0=1200 --execute",
+    ),
+    (
+        "connect plugins",
+        "logbus connect plugins\n\
+         logbus connect plugins FileStreamSinkConnector -o wide",
+    ),
     ("groups lag", "logbus groups lag\nlogbus groups lag billing --sample 0s"),
     ("groups list", "logbus groups list\nlogbus groups list -o name"),
     ("groups describe", "logbus groups describe billing\nlogbus groups describe billing --members -o json"),

@@ -1,5 +1,6 @@
 //! `logbus groups`.
 
+mod application;
 pub(super) mod delete;
 mod describe;
 mod list;

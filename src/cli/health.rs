@@ -3,11 +3,15 @@
 use std::time::Duration;
 
 use super::connect::Connect;
+use super::connectors::ConnectUrl;
 use super::display;
 use super::error::{CliError, Exit};
 use super::output::Listing;
 use super::table::Table;
 use crate::style::Style;
+use logbus_connect::{ConnectClient, ConnectError};
+use logbus_model::SortRows as _;
+use logbus_ops::OpsError;
 use logbus_ops::health::{self, Check, Level, Limits, Sampling, Unit};
 
 /// Check cluster health; exit code 5 if a check fails
@@ -20,7 +24,7 @@ Examples:
   logbus cluster health || echo unhealthy    the same command under another name
 
 Request latency is measured from this machine. Network usage is estimated from log growth, and is checked
-only if --network is given.")]
+only if --network is given. Connectors are checked if --connect-url or the profile names Kafka Connect.")]
 pub struct Args {
     /// Fail if more than this many partitions have no leader
     #[arg(long, value_name = "N", default_value_t = Limits::default().offline, help_heading = "Limits")]
@@ -70,6 +74,8 @@ pub struct Args {
     #[command(flatten)]
     connect: Connect,
     #[command(flatten)]
+    connect_url: ConnectUrl,
+    #[command(flatten)]
     output: Listing,
 }
 
@@ -99,9 +105,15 @@ impl Args {
     fn report(self) -> Result<Exit, CliError> {
         let (limits, sampling) = (self.limits(), Sampling { sample: self.sample, network: self.network });
         let activity = format!("sampling the cluster for {}", display::duration(self.sample));
-        let checks = self
-            .connect
-            .run_with_spinner(&activity, |cluster| async move { health::check(&cluster, sampling, &limits).await })?;
+        // Connect gets the same share of the timeout as a slow broker.
+        let client =
+            self.connect_url.client(&self.connect)?.map(|client| client.with_timeout(self.connect.timeout() / 4));
+        let (checks, connect_error) = self.connect.run_with_spinner(&activity, |cluster| async move {
+            let mut checks = health::check(&cluster, sampling, &limits).await?;
+            let Some(client) = client else { return Ok::<_, OpsError>((checks, None)) };
+            let connect_error = check_connectors(&client, &mut checks).await;
+            Ok((checks, connect_error))
+        })?;
         let is_failure = |check: &&Check| check.level == Level::Fail || self.strict && check.level == Level::Warn;
         let names = || checks.iter().filter(is_failure).map(|check| check.check.to_owned()).collect();
         self.output.show_pages(
@@ -112,8 +124,10 @@ impl Args {
             |_, style| table(&checks, style),
         )?;
         let failed: Vec<&Check> = checks.iter().filter(is_failure).collect();
+        let connect_error = connect_error.map(CliError::from);
+        connect_error.iter().for_each(CliError::print);
         if failed.is_empty() {
-            return Ok(Exit::Done);
+            return Ok(if connect_error.is_some() { Exit::Partly } else { Exit::Done });
         }
         let names: Vec<&str> = failed.iter().map(|check| check.check).collect();
         let next = failed.iter().find_map(|check| check.next.as_deref());
@@ -123,6 +137,17 @@ impl Args {
             None => "`logbus brokers list` shows the brokers and their state".to_owned(),
         }))
     }
+}
+
+/// Adds the check for failed connectors. Returns the error if Connect does not return them.
+async fn check_connectors(client: &ConnectClient, checks: &mut Vec<Check>) -> Option<ConnectError> {
+    let result = client.connectors().await;
+    checks.push(match &result {
+        Ok(connectors) => logbus_connect::health::check(Ok(connectors)),
+        Err(error) => logbus_connect::health::check(Err(&error.to_string())),
+    });
+    checks.sort_rows_by_key(|check| check.level);
+    result.err()
 }
 
 fn table(checks: &[Check], style: Style) -> Table {

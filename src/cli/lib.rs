@@ -19,6 +19,7 @@ mod complete;
 mod configs;
 mod confirm;
 mod connect;
+mod connectors;
 mod consume;
 mod copy;
 mod display;

@@ -10,6 +10,7 @@ use clap::ValueEnum;
 use serde::Serialize;
 
 use crate::connect::Connect;
+use crate::connectors::ConnectUrl;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::interactive::commands::with_connection_options;
@@ -18,6 +19,7 @@ use crate::partitions::execute;
 use crate::table::Table;
 use logbus_cli_common::terminal;
 use logbus_client::{ClientError, Cluster};
+use logbus_connect::Connector;
 use logbus_model::SuggestedCommand;
 use logbus_ops::quorum::Quorum;
 use logbus_ops::reassign::progress::PartitionProgress;
@@ -35,6 +37,8 @@ use logbus_watch::{ClusterSnapshot, ClusterSource, Document};
 pub struct Args {
     #[command(flatten)]
     connect: Connect,
+    #[command(flatten)]
+    connect_url: ConnectUrl,
     /// Refresh interval
     #[arg(long, short, value_name = "TIME", default_value = "1s", value_parser = display::parse_duration)]
     interval: Duration,
@@ -110,6 +114,9 @@ struct Tabs<'a> {
     moves: Option<&'a [PartitionProgress]>,
     quorum: Option<&'a Quorum>,
     transactions: Option<&'a [Described]>,
+    /// The last known connectors. Absent without Kafka Connect.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    connectors: Option<&'a [Connector]>,
 }
 
 impl Tabs<'_> {
@@ -120,6 +127,7 @@ impl Tabs<'_> {
             moves: snapshot.moves.as_ref().map(|moves| moves.partitions.as_slice()),
             quorum: snapshot.quorum.as_ref(),
             transactions: snapshot.transactions.as_deref(),
+            connectors: cluster.connectors().map(|state| state.connectors.as_slice()),
         }
     }
 }
@@ -158,7 +166,7 @@ impl Args {
         let cluster = Cluster::new(config);
         let runner = actions::ActionRunner::new(cluster.clone(), self.connect.typed_options(), self.throttle);
         let drains = runner.drains();
-        let source = ClusterSource::new(&cluster);
+        let source = ClusterSource::new(&cluster).with_connect(self.connect_url.client(&self.connect)?);
         let result = match self.output {
             OutputFormat::Table => runtime.block_on(tui::run(source, runner, options)),
             OutputFormat::Json => match runtime.block_on(tui::poll_once(source, options)) {

@@ -53,7 +53,7 @@ impl Definition {
             return Err(ConnectError::Invalid("expected a JSON object with one connector's config".to_owned()));
         };
         // The output of `logbus connect describe -o json` is a valid input.
-        if let Some(Value::Object(described)) = outer.get_mut("connector") {
+        if let Some(Value::Object(described)) = outer.get_mut("data") {
             outer = std::mem::take(described);
         }
         let Some(Value::Object(inner)) = outer.get_mut("config") else {

@@ -76,12 +76,17 @@ impl ConnectError {
         matches!(self, ConnectError::Unreachable { .. } | ConnectError::OutcomeUnknown { .. })
     }
 
+    /// Returns whether a worker accepted the connection, but the TLS handshake failed.
+    pub fn is_tls_failure(&self) -> bool {
+        matches!(self, ConnectError::Unreachable { tried } if tried.iter().any(|(_, why)| why.starts_with("TLS")))
+    }
+
     /// Returns a hint on what the operator can do.
     pub fn hint(&self) -> Option<String> {
         let hint = match self {
             ConnectError::Client(ClientError::Security(_)) => "check the logbus.connect.ssl.* configs",
             ConnectError::Client(error) => return error.hint(),
-            ConnectError::Unreachable { tried } if tried.iter().any(|(_, why)| why.starts_with("TLS")) => {
+            _ if self.is_tls_failure() => {
                 "check the URL's scheme, logbus.connect.ssl.truststore.location and logbus.connect.ssl.keystore.location"
             }
             ConnectError::Unreachable { .. } => "check that the worker is running and that the URL is right",
@@ -95,6 +100,11 @@ impl ConnectError {
             ConnectError::UnknownConnector(_) => "`logbus connect list` shows the existing connectors",
             ConnectError::Malformed { .. } => "check that the URL is that of a Connect worker, usually on port 8083",
             ConnectError::Refused { status: 500.., .. } => "see the worker's log for the cause",
+            ConnectError::Refused { status: 409, .. } => "the workers may be rebalancing; try again",
+            ConnectError::Refused { status: 404 | 405, .. } => {
+                "check the name, and that the workers' Kafka version has this API"
+            }
+            ConnectError::Refused { .. } => "correct the input and try again",
             _ => return None,
         };
         Some(hint.to_owned())

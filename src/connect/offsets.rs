@@ -1,7 +1,10 @@
 //! Connector offsets (KIP-875).
 
+use logbus_model::text;
 use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
+
+use crate::error::{ConnectError, Result};
 
 /// A connector's offsets, in the JSON format of Connect's API.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -23,6 +26,17 @@ pub struct PartitionOffset {
 }
 
 impl PartitionOffset {
+    /// Creates the offset of a sink.
+    pub fn of_sink(topic: &str, partition: i32, offset: i64) -> PartitionOffset {
+        PartitionOffset {
+            partition: Map::from_iter([
+                ("kafka_topic".into(), json!(topic)),
+                ("kafka_partition".into(), json!(partition)),
+            ]),
+            offset: Some(Map::from_iter([("kafka_offset".into(), json!(offset))])),
+        }
+    }
+
     /// Returns the topic and partition of a sink's offset.
     pub fn topic_partition(&self) -> Option<(&str, i64)> {
         Some((self.partition.get("kafka_topic")?.as_str()?, integer(self.partition.get("kafka_partition")?)?))
@@ -45,6 +59,25 @@ fn integer(value: &Value) -> Option<i64> {
 }
 
 impl Offsets {
+    /// Parses a file in Connect's format, or the output of `logbus connect offsets -o json`.
+    ///
+    /// # Errors
+    /// [`ConnectError::Invalid`] if the file has another format or no offsets.
+    pub fn parse(bytes: &[u8]) -> Result<Offsets> {
+        #[derive(Deserialize)]
+        struct File {
+            #[serde(alias = "data")]
+            offsets: Vec<PartitionOffset>,
+        }
+        let text = text::decode(bytes).map_err(|error| ConnectError::Invalid(error.to_string()))?;
+        let File { offsets } = serde_json::from_str(&text).map_err(|error| ConnectError::Invalid(error.to_string()))?;
+        if offsets.is_empty() {
+            Err(ConnectError::Invalid("it has no offsets".to_owned()))
+        } else {
+            Ok(Offsets { offsets })
+        }
+    }
+
     /// Returns the change that resets all of these offsets.
     #[must_use]
     pub fn reset(&self) -> Offsets {
@@ -66,8 +99,6 @@ impl Offsets {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
     fn offsets(entries: &[(Value, Value)]) -> Offsets {

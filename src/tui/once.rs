@@ -10,6 +10,7 @@ use super::model::Model;
 use super::run::{Options, TopError};
 use super::update::{Event, update};
 use super::view::frame_as_text;
+use logbus_watch::connect;
 use logbus_watch::findings::{MissingData, missing_data, part_warnings};
 use logbus_watch::parts::Part;
 use logbus_watch::poller::{Source, now_ms, poll_all};
@@ -41,6 +42,7 @@ pub(super) async fn poll_twice(
     let all: Vec<Part> = Part::ALL.into_iter().chain(needs).collect();
     let again: Vec<Part> = all.iter().copied().filter(is_polled_again).collect();
     let second_poll = Instant::now() + options.interval;
+    let connectors = source.connect_client().map(|client| tokio::spawn(async move { connect::poll(&client).await }));
     for parts in [all, again] {
         let polled = poll_all(source, parts).await;
         model = polled.into_iter().fold(model, |model, polled| update(model, Event::Looked(Box::new(polled))));
@@ -52,6 +54,11 @@ pub(super) async fn poll_twice(
         tokio::time::sleep_until(second_poll).await;
     }
     model = update(model, Event::Tick(now_ms()));
+    if let Some(connectors) = connectors {
+        let result = connectors.await.unwrap_or_else(|error| Err(error.to_string()));
+        // The frame keeps its time, so that a slow Connect does not make the brokers' data look stale.
+        model.picture.take_connectors(result, model.picture.now);
+    }
     let missing_for_tab = needs.into_iter().flat_map(|part| part_warnings(&model.picture, part));
     let missing_for_tab = missing_for_tab.map(|text| MissingData { text, next: "logbus doctor".to_owned() });
     let lacks = missing_data(&model.picture).into_iter().chain(missing_for_tab).collect();

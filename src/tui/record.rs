@@ -12,9 +12,10 @@ use std::time::{Duration, Instant};
 use tokio::sync::{mpsc, watch};
 
 use super::dialog::outcome_event;
-use super::run::{TopError, spawn_pollers};
+use super::run::{TopError, spawn_connect_poller, spawn_pollers};
 use super::terminal::stop_signal;
 use super::update::Event;
+use logbus_watch::connect::ConnectorsResult;
 use logbus_watch::events::Incident;
 use logbus_watch::format;
 use logbus_watch::parts::PollResult;
@@ -26,6 +27,7 @@ const QUEUE_CAPACITY: usize = 64;
 
 enum Entry {
     Polled(Box<PollResult>),
+    Connectors(ConnectorsResult, i64),
     Done(Incident),
     Interval(Duration),
 }
@@ -57,6 +59,11 @@ impl RecordingWriter {
             _ => return,
         };
         let _ = self.entries.try_send(entry);
+    }
+
+    /// Records the result of a Connect poll.
+    pub(super) fn record_connectors(&self, result: ConnectorsResult, at: i64) {
+        let _ = self.entries.try_send(Entry::Connectors(result, at));
     }
 
     /// Records a change of the poll interval.
@@ -91,6 +98,7 @@ fn write(mut file: File, mut recorder: Recorder, inbox: &Receiver<Entry>) -> io:
     for entry in inbox {
         append(match entry {
             Entry::Polled(polled) => recorder.take(*polled)?,
+            Entry::Connectors(result, at) => recorder.take_connectors(result, at)?,
             Entry::Done(incident) => recorder.note(incident)?,
             Entry::Interval(interval) => {
                 recorder.pace(interval)?;
@@ -114,11 +122,13 @@ pub(super) async fn run_headless(
     let (events, mut inbox) = mpsc::unbounded_channel();
     let (_pace, paced) = watch::channel(interval);
     let on_result = move |polled| events.send(Event::Looked(Box::new(polled))).is_ok();
-    let pollers = spawn_pollers(source, &paced, None, on_result);
+    let mut pollers = spawn_pollers(source, &paced, None, on_result);
+    let mut connectors = spawn_connect_poller(&**source, interval, &mut pollers);
     let mut stop = std::pin::pin!(stop_signal());
     while !writer.has_failed() {
         tokio::select! {
             () = &mut stop => break,
+            Some((result, at)) = connectors.recv() => writer.record_connectors(result, at),
             event = inbox.recv() => match event {
                 Some(event) => writer.record(&event),
                 None => break,

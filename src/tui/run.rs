@@ -20,12 +20,16 @@ use super::terminal::{self, TerminalGuard, read_keys, stop_signal};
 use super::update::{Effect, Event, update};
 use super::view::{Theme, draw};
 use logbus_watch::ClusterSnapshot;
+use logbus_watch::connect::{self, ConnectorsResult};
 use logbus_watch::findings::MissingData;
 use logbus_watch::parts::{Part, PollResult};
 use logbus_watch::poller::{Source, now_ms, poll_forever, poll_while_wanted};
 
 /// Minimum time between redraws for poll results. User input redraws immediately.
 const REDRAW_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Maximum time between Connect polls, so that the connectors stay fresh if the user shortens a long interval.
+const MAX_CONNECT_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Options of `top`.
 #[derive(Clone, Debug)]
@@ -151,6 +155,20 @@ pub(super) fn spawn_pollers(
     pollers
 }
 
+/// Polls Kafka Connect, if the source has it, until `pollers` is dropped. Returns the results with their times.
+pub(super) fn spawn_connect_poller(
+    source: &impl Source,
+    interval: Duration,
+    pollers: &mut JoinSet<()>,
+) -> mpsc::UnboundedReceiver<(ConnectorsResult, i64)> {
+    let (results, inbox) = mpsc::unbounded_channel();
+    if let Some(client) = source.connect_client() {
+        let on_result = move |result, at| results.send((result, at)).is_ok();
+        pollers.spawn(connect::poll_forever(client, interval.min(MAX_CONNECT_INTERVAL), on_result));
+    }
+    inbox
+}
+
 async fn run_live(
     source: &Arc<impl Source>,
     mut model: Model,
@@ -166,7 +184,11 @@ async fn run_live(
     let polled = events.clone();
     let on_result = move |result| polled.send(Some(Event::Looked(Box::new(result)))).is_ok();
     // A recording covers every tab. Dropping the set stops the pollers on every exit path.
-    let _pollers = spawn_pollers(source, &interval_rx, Some(active_part).filter(|_| tape.is_none()), on_result);
+    let mut pollers = spawn_pollers(source, &interval_rx, Some(active_part).filter(|_| tape.is_none()), on_result);
+    let mut connectors = spawn_connect_poller(&**source, options.interval, &mut pollers);
+    if source.connect_client().is_some() {
+        model.picture.expect_connectors();
+    }
     // Data must go stale on screen even when no responses arrive.
     let mut clock = tokio::time::interval(Duration::from_secs(1));
     clock.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -195,6 +217,11 @@ async fn run_live(
                 let Some(first) = first else { break };
                 is_urgent |= !matches!(first, Some(Event::Looked(_)));
                 model = handle(model, first);
+                is_stale = true;
+            }
+            Some((result, at)) = connectors.recv() => {
+                tape.iter().for_each(|tape| tape.record_connectors(result.clone(), at));
+                model.picture.take_connectors(result, at);
                 is_stale = true;
             }
             _ = clock.tick() => {

@@ -10,6 +10,7 @@ use tokio::task::JoinSet;
 
 use super::details::{DetailsRequest, DetailsResponse};
 use super::parts::{Part, PartData, PollResult};
+use logbus_connect::ConnectClient;
 use logbus_model::SortRows as _;
 
 pub use crate::compat::poller::*;
@@ -31,6 +32,11 @@ pub trait Source: Send + Sync + 'static {
     /// Fetches the data of a detail view. A source that only polls need not implement this.
     fn inquire(&self, _question: DetailsRequest) -> impl Future<Output = Result<DetailsResponse, String>> + Send {
         async { Err("this source does not provide details".to_owned()) }
+    }
+
+    /// Returns the client for the cluster's Kafka Connect workers, if it has any.
+    fn connect_client(&self) -> Option<ConnectClient> {
+        None
     }
 }
 

@@ -16,6 +16,7 @@ use super::poller::Source;
 use super::samples::{BrokerStatus, GroupOffset, GroupSample, PartitionSample, Since, TopicSample, Waiting};
 use super::waiting::WaitingPoller;
 use logbus_client::{ClientConfig, Cluster, Isolation, Metadata, OffsetAt, Topics};
+use logbus_connect::ConnectClient;
 use logbus_model::SortRows as _;
 use logbus_ops::batching::{PARTITIONS_PER_GROUP, batches};
 use logbus_ops::cluster::{self, Side};
@@ -97,6 +98,7 @@ pub struct ClusterSource {
     unreachable_nodes: Mutex<UnreachableNodes>,
     adding_replicas: Mutex<AddingReplicas>,
     min_isr: Mutex<MinIsrCache>,
+    connect: Option<ConnectClient>,
 }
 
 /// The nodes that were unreachable at the last poll. Other parts skip them to avoid delays.
@@ -126,7 +128,14 @@ impl ClusterSource {
             unreachable_nodes: Mutex::default(),
             adding_replicas: Mutex::default(),
             min_isr: Mutex::default(),
+            connect: None,
         }
+    }
+
+    /// Sets the client for the cluster's Kafka Connect workers.
+    #[must_use]
+    pub fn with_connect(self, connect: Option<ConnectClient>) -> ClusterSource {
+        ClusterSource { connect, ..self }
     }
 
     async fn brokers(&self) -> Result<Brokers> {
@@ -385,6 +394,10 @@ fn add_log_dirs(sizes: &mut Sizes, id: i32, dirs: Vec<log_dirs::LogDirDescriptio
 }
 
 impl Source for ClusterSource {
+    fn connect_client(&self) -> Option<ConnectClient> {
+        self.connect.clone()
+    }
+
     async fn look(&self, part: Part) -> Result<PartData, String> {
         let result = match part {
             // These parts depend on another part's data.

@@ -2,6 +2,7 @@
 
 use serde::Serialize;
 
+use super::application::Application;
 use crate::connect::Connect;
 use crate::display;
 use crate::error::{CliError, Exit};
@@ -34,6 +35,9 @@ pub struct Args {
 struct GroupView {
     #[serde(flatten)]
     group: DescribedGroup,
+    /// The framework that the group belongs to.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    application: Option<Application>,
     offsets: Vec<PartitionLag>,
     /// Non-empty partitions of the group's topics that have no committed offset and are not assigned to a member.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -67,7 +71,8 @@ impl Args {
                         missing.add_partitions(&name, &all);
                         let (offsets, others): (Vec<_>, Vec<_>) = all.into_iter().partition(PartitionLag::is_of_group);
                         let uncommitted = others.into_iter().filter(|row| row.lag.is_some_and(|lag| lag > 0)).collect();
-                        shown.push(GroupView { group, offsets, uncommitted, offsets_error });
+                        let application = Application::of(&group, &offsets);
+                        shown.push(GroupView { group, application, offsets, uncommitted, offsets_error });
                     }
                     Err(e) => missing.add(&subject, e.into()),
                 }
@@ -113,6 +118,7 @@ fn details(shown: &GroupView, members: bool, wide: bool) -> String {
     if !members {
         remarks(shown).iter().for_each(|remark| text.push_str(&format!("{remark}\n")));
     }
+    text.extend(shown.application.as_ref().map(Application::description));
     text
 }
 

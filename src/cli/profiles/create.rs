@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use crate::error::{CliError, Exit};
 use crate::output::print_out;
 use logbus_client::{ClientConfig, Guard, Properties};
+use logbus_connect::{ConnectClient, URL_CONFIG};
 use logbus_machine::profiles::Profiles;
 
 /// Create a connection profile
@@ -26,9 +27,12 @@ pub struct Args {
     limits: SaveOptions,
 }
 
-/// Options shared by `create` and `import`: the profile's restrictions, and `--force`.
+/// Options shared by `create` and `import`: the Connect URL, the profile's restrictions, and `--force`.
 #[derive(Debug, clap::Args)]
 pub struct SaveOptions {
+    /// URLs of Kafka Connect workers, separated by commas
+    #[arg(long, value_name = "URL,…")]
+    connect_url: Option<String>,
     /// Reject all commands that change the cluster
     #[arg(long)]
     read_only: bool,
@@ -44,6 +48,9 @@ pub struct SaveOptions {
 impl SaveOptions {
     /// Adds the restrictions to `properties`, validates them, and saves the profile.
     pub(super) fn save(&self, name: &str, mut properties: Properties) -> Result<Exit, CliError> {
+        if let Some(url) = &self.connect_url {
+            properties.set(URL_CONFIG, url);
+        }
         if self.read_only {
             properties.set(Guard::READ_ONLY, "true");
         }
@@ -52,6 +59,7 @@ impl SaveOptions {
         }
         // Report an invalid configuration now, instead of when the profile is first used.
         ClientConfig::from_properties(None, &properties)?;
+        ConnectClient::from_properties(None, &properties)?;
         Profiles::of_user()?.save(name, &properties, self.force)?;
         print_out(&format!("saved profile {name}\n"))?;
         Ok(Exit::Done)

@@ -6,6 +6,7 @@ use crate::error::{CliError, Exit};
 use crate::output::Listing;
 use crate::table::Table;
 use logbus_client::Guard;
+use logbus_connect::{MASK, mask_inline};
 use logbus_machine::profiles::{Profiles, is_secret};
 
 /// Show a profile's configuration, with secrets hidden
@@ -29,16 +30,16 @@ impl Args {
             })?,
         };
         let properties = profiles.load(&name)?;
-        let shown: BTreeMap<&str, &str> = properties
+        let shown: BTreeMap<&str, String> = properties
             .iter()
             .filter(|(key, _)| *key != Guard::PROFILE)
-            .map(|(key, value)| (key, if is_secret(key) { "(hidden)" } else { value }))
+            .map(|(key, value)| (key, if is_secret(key) { MASK.to_owned() } else { mask_inline(value) }))
             .collect();
         let names = || shown.keys().map(|key| (*key).to_owned()).collect();
         self.output.show("profile", &shown, names, |_, _| {
             let mut table = Table::new(&["SETTING", "VALUE"]);
             for (key, value) in &shown {
-                table.row([(*key).to_owned(), (*value).to_owned()]);
+                table.row([(*key).to_owned(), value.clone()]);
             }
             table
         })?;

@@ -103,6 +103,12 @@ fn status_line(model: &Model, theme: &Theme, t: &Totals) -> (Vec<Segment>, Vec<S
     let help = vec![Segment(9, "? help  q quit".to_owned(), theme.dim())];
     let mut left: Vec<Segment> =
         unreachable_nodes(model).into_iter().map(|text| Segment(0, text, theme.health(Health::Broken))).collect();
+    let connectors = model.picture.connectors().into_iter().flat_map(|state| &state.connectors);
+    let failed = connectors.filter(|connector| connector.has_failed()).count();
+    if failed > 0 {
+        let text = format::plural(failed, "failed connector", "failed connectors");
+        left.push(Segment(0, text, theme.health(Health::Broken)));
+    }
     let tally = &t.tally;
     let is_broken = tally.offline + tally.under_min_isr > 0;
     let is_at_risk = tally.under_replicated + t.groups_behind > 0;

@@ -28,7 +28,9 @@ pub(super) fn draw(model: &Model, shown: FrameRows, theme: &Theme, area: Rect, b
     let wanted = if lines.is_empty() { 0 } else { (lines.len() as u16).saturating_add(1).min(area.height / 2) };
     let [problems_area, area] = Layout::vertical([Constraint::Length(wanted), Constraint::Fill(1)]).areas(area);
     if wanted > 0 {
-        causes::draw(&lines, found.len(), theme, problems_area, buf);
+        let is_only_connect = found.iter().all(|finding| finding.next.starts_with("logbus connect "));
+        let hint = if is_only_connect { "" } else { "press 3 then ! for the partitions" };
+        causes::draw(&lines, found.len(), hint, theme, problems_area, buf);
     }
     // A rule, a header and the rows, limited to just under half of the screen.
     let wanted = (group_rows.len().max(1) as u16).saturating_add(2);
