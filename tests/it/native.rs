@@ -6,6 +6,7 @@ mod any_cluster;
 mod bench;
 mod commands;
 mod config_changes;
+mod connect;
 mod copy;
 mod dashboards;
 mod degraded_cluster;

@@ -142,3 +142,64 @@ fn connect_copies_each_line_once_when_the_source_worker_is_killed() {
         assert!(described.contains("compact"), "{topic}: {described}");
     }
 }
+
+#[test]
+#[ignore = "slow: make test-full"]
+fn logbus_connect_finds_and_repairs_a_failed_sink_on_a_real_worker() {
+    let Some(libs) = class_path("Kafka Connect") else { return };
+    let broker = Broker::with(&["group.initial.rebalance.delay.ms=0"]);
+    let directory = tempfile::tempdir().unwrap();
+    let libs = with_classes_of(&libs, "tests/clients/java/AppInfoParser.java");
+    let worker = Worker::start(&libs, &broker, directory.path());
+    let try_run = |line: &str, input: &str| {
+        let mut command = logbus(line.split(' '));
+        command.env("LOGBUS_BOOTSTRAP_SERVER", broker.bootstrap());
+        run_with_stdin(command.env("LOGBUS_CONNECT_URL", format!("http://{}", worker.rest)), input)
+    };
+    let run = |line: &str, code: i32, expected: &str| {
+        let ran = try_run(line, "");
+        let text = ran.out + &ran.err;
+        println!("$ logbus {line}\n{text}");
+        assert!(ran.code == code && text.contains(expected) && !text.contains("s3cret\n"), "exit code {}", ran.code);
+        text
+    };
+    let wait_for = |line: &str, expected: &str| {
+        assert!(wait_until(|| try_run(line, "").out.contains(expected)), "{line}\n{}", worker.read_log());
+        run(line, 0, expected);
+    };
+    run("topics create lines -p 1", 0, "");
+    assert_eq!(try_run("produce lines", "a\nb\nc\n").code, 0);
+    wait_for("connect list", "no connectors");
+    run("connect plugins", 0, "FileStreamSinkConnector");
+    run("connect plugins FileStreamSinkConnector", 0, "file");
+    run("connect validate --set connector.class=Nope", 1, "plugin Nope is not installed");
+    let create = "connect create out+1;a --set connector.class=FileStreamSinkConnector --set topics=lines";
+    run(&format!("{create} --set tasks.max=many"), 1, "tasks.max: ");
+    run(&format!("{create} --set file=/nowhere/s3cret --set db.password=s3cret"), 0, "created");
+
+    let failure = "task 0 of connector out+1;a failed: NoSuchFileException: /nowhere/(hidden)";
+    wait_for("connect list", failure);
+    run("health --sample 0 --disk 100", 5, failure);
+    println!("{}", try_run("top --once", "").out);
+    run("connect restart out+1;a --failed", 0, "restarting");
+    let file = directory.path().join("out");
+    let updated = try_run(&format!("connect update out+1;a --set file={} --yes", file.display()), "");
+    assert_eq!(updated.code, 0, "{}", updated.err);
+    wait_for("connect offsets out+1;a", "lines-0         3");
+    run("connect describe out+1;a", 0, "db.password=(hidden)");
+    let stored = worker.request("GET", "/connectors/out%2B1%3Ba/config", &Value::Null).unwrap();
+    assert_eq!(stored["db.password"], "s3cret");
+    run("groups describe connect", 0, "workers of a Kafka Connect cluster");
+    run("groups describe connect-out+1;a", 0, "This group belongs to the Kafka Connect sink out+1;a");
+    run("connect restart out+1;a --task 0", 0, "restarting");
+    run("connect pause out+1;a", 0, "paused");
+    run("connect stop out+1;a", 0, "stopped");
+    let undo = directory.path().join("undo.json").display().to_string();
+    run(&format!("connect offsets out+1;a --reset --execute --backup {undo}"), 0, "to undo");
+    run("connect offsets out+1;a", 0, "no offsets");
+    run(&format!("connect offsets out+1;a --alter {undo} --execute"), 0, "changed");
+    run("connect offsets out+1;a --set lines:0=2 --execute", 0, "repeats 1");
+    run("connect resume out+1;a", 0, "resumed");
+    assert!(wait_until(|| std::fs::read_to_string(&file).unwrap() == "a\nb\nc\nc\n"), "{}", worker.read_log());
+    run("connect delete out+1;a --yes", 0, "deleted");
+}

@@ -49,7 +49,17 @@ const INSPECTING: &[(&str, &str)] = &[
 ];
 
 /// Read-only commands that do not query a cluster's brokers.
-const NO_BROKER: &[&str] = &["cluster status", "links list", "metrics get", "metrics list", "metrics subscriptions"];
+const NO_BROKER: &[&str] = &[
+    "cluster status",
+    "connect describe",
+    "connect list",
+    "connect offsets",
+    "connect plugins",
+    "links list",
+    "metrics get",
+    "metrics list",
+    "metrics subscriptions",
+];
 
 /// Commands that a broker without an authorizer or authentication rejects, and one that describes a missing quota.
 const NOT_SERVED: &[&str] = &["acls explain", "acls list", "quotas describe", "tokens list"];

@@ -5,6 +5,7 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use crate::support::harness::{Broker, CommandResult, command_result, free_port, logbus, logbus_bin};
+use crate::support::mock_connect::MockConnect;
 
 /// Handling of an example that does not simply exit with 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -106,6 +107,7 @@ struct Sandbox {
     admin: String,
     /// A second cluster, which the examples call `other`.
     other: Broker,
+    connect: MockConnect,
 }
 
 /// Commands that create the topics, records, groups and files that the examples use.
@@ -118,6 +120,7 @@ const SETUP: &[&str] = &[
     "logbus profiles create backup -b other:9092",
     "ln -s logbus-cluster/node-1/data logbus-data",
     "mkdir bin",
+    r#"echo '{"name":"clicks-sink","connector.class":"FileStreamSinkConnector","topics":"clicks"}' > clicks-sink.json"#,
     "logbus topics create clicks orders old-clicks -p 3",
     "logbus quotas set --user alice --client-id reports producer_byte_rate=1024",
     "logbus topics create orders.DLT orders-copy suspicious mirror -p 3",
@@ -139,7 +142,9 @@ impl Sandbox {
             bootstrap: String::new(),
             admin: String::new(),
             other: Broker::start(),
+            connect: MockConnect::start(),
         };
+        sandbox.connect.add_sink("orders-sink", &[]);
         let settings = [
             "default.replication.factor=2",
             "offsets.topic.replication.factor=2",
@@ -188,7 +193,7 @@ impl Sandbox {
             };
         }
         command.env("PATH", path).env("LOGBUS_BOOTSTRAP_SERVER", bootstrap);
-        command.env("LOGBUS_ADMIN", &self.admin);
+        command.env("LOGBUS_ADMIN", &self.admin).env("LOGBUS_CONNECT_URL", self.connect.url());
         command.env("LOGBUS_UNDO_DIR", ".").env("XDG_CONFIG_HOME", self.path().join("config"));
         command.current_dir(self.path()).stdin(Stdio::null());
         command
