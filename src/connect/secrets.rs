@@ -50,9 +50,9 @@ static HEADER_CREDENTIALS: LazyLock<Regex> =
 /// The name in `name=value`, `"name": value` or `Header-Name: value`.
 static OPTION_NAME: LazyLock<Regex> =
     LazyLock::new(|| pattern(r#"([A-Za-z0-9_.-]+)[ \t]*=[ \t]*|"([A-Za-z0-9_.-]+)"\s*:\s*|([A-Za-z]+-[A-Za-z-]+): ?"#));
-/// The value that follows: in quotes, in braces as in SQL Server's URLs, or up to a separator.
+/// The value that follows: in quotes, in braces as in SQL Server's URLs, or the start of a bare value.
 static OPTION_VALUE: LazyLock<Regex> =
-    LazyLock::new(|| pattern(r#"^(?:"((?:\\.|[^"\\])*)"|'((?:\\.|[^'\\])*)'|\{((?:\}\}|[^}])*)\}|([^\s&;]+))"#));
+    LazyLock::new(|| pattern(r#"^(?:"((?:\\.|[^"\\])*)"|'((?:\\.|[^'\\])*)'|\{((?:\}\}|[^}])*)\}|(\S))"#));
 
 /// Returns whether a key's name suggests that its value is secret.
 fn is_secret_name(key: &str) -> bool {
@@ -87,12 +87,26 @@ fn inline_secrets(text: &str) -> Vec<Range<usize>> {
         }
         let value = OPTION_VALUE.captures(&text[start..]).and_then(|value| value.iter().skip(1).flatten().next());
         if let Some(value) = value {
-            covered = start + value.end();
+            let is_bare = value.start() == 0;
+            let length =
+                if is_bare { bare_length(&text[..option.get_match().start()], &text[start..]) } else { value.end() };
+            covered = start + length;
             found.push(start + value.start()..covered);
         }
     }
     found.retain(|range| !range.is_empty() && !REFERENCE.is_match(&text[range.clone()]));
     found
+}
+
+/// Returns the length of the unquoted value at the start of `rest`. It ends at the separator that precedes its name,
+/// because a password may contain the other separators.
+fn bare_length(before_name: &str, rest: &str) -> usize {
+    let end = match before_name.chars().next_back() {
+        Some(';') => rest.find([';', '\n']),
+        Some('?' | '&') => rest.find(|c: char| c == '&' || c.is_whitespace()),
+        _ => rest.find(|c: char| c == ';' || c.is_whitespace()),
+    };
+    end.unwrap_or(rest.len())
 }
 
 /// Replaces the ranges, which may overlap, with the mask.

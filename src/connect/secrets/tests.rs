@@ -37,6 +37,8 @@ fn credentials_inside_values_are_masked() {
             "jdbc:postgresql://db:5432/x?user=a@b&password=#&ssl=1",
         ),
         ("jdbc:sqlserver://db:1433;Password={a;b}}c};x=1", "jdbc:sqlserver://db:1433;Password={#};x=1"),
+        ("jdbc:sqlserver://db;password=a&b c;x=1", "jdbc:sqlserver://db;password=#;x=1"),
+        ("jdbc:mysql://db/x?password=a;b&pwd=&x=1", "jdbc:mysql://db/x?password=#&pwd=&x=1"),
         ("jdbc:oracle:thin:ann/pw@db:1521/x", "jdbc:oracle:thin:ann/#@db:1521/x"),
         (r#"Plain required username="a" password="p \" w";"#, r##"Plain required username="a" password="#";"##),
         ("Scram required password = 'p w';", "Scram required password = '#';"),
