@@ -3,7 +3,7 @@
 mod change_offsets;
 mod config;
 mod describe;
-mod lifecycle;
+pub(super) mod lifecycle;
 mod list;
 mod offsets;
 mod options;

@@ -5,6 +5,7 @@
 
 mod acls;
 mod configs;
+mod connectors;
 mod groups;
 mod partitions;
 mod produce;
@@ -30,7 +31,6 @@ use logbus_admin::actions::{self, Action, ActionContext, ActionRunner, Column, O
 use logbus_client::BoxFuture;
 use logbus_model::SuggestedCommand;
 use logbus_ops::OpsError;
-use logbus_wire::api::ApiKey;
 
 /// Time that a broker may take to learn of a change from the controller.
 const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(3);
@@ -52,9 +52,9 @@ impl ActionRunner for ConsoleActions {
     fn preview<'a>(&'a self, context: &'a ActionContext, action: &'a Action) -> BoxFuture<'a, ApiResult<Preview>> {
         let state = Arc::clone(self.clusters.lock().entry(context.cluster_name.clone()).or_default());
         Box::pin(async move {
-            let (api, previewed) = dispatch(context, state, action.clone());
-            let mut preview = previewed.await.map_err(|error| text::problem(&error))?;
-            if let Err(error) = context.cluster.config().guard.check_key(api) {
+            let previewed = dispatch(context, state, action.clone()).await;
+            let mut preview = previewed.map_err(|error| text::problem(&error))?;
+            if let Err(error) = context.cluster.config().guard.check_change("this action") {
                 block(&mut preview, &error.into());
             }
             Ok(preview)
@@ -62,55 +62,41 @@ impl ActionRunner for ConsoleActions {
     }
 }
 
-/// Returns the request that makes an action's change, and the future that previews the action.
 fn dispatch(
     context: &ActionContext,
     state: Arc<ClusterState>,
     action: Action,
-) -> (ApiKey, BoxFuture<'_, Result<Preview, CliError>>) {
+) -> BoxFuture<'_, Result<Preview, CliError>> {
     match action {
-        Action::ElectLeaders { topic, partition } => {
-            (ApiKey::ElectLeaders, Box::pin(partitions::elect(context, topic, partition)))
-        }
+        Action::ElectLeaders { topic, partition } => Box::pin(partitions::elect(context, topic, partition)),
         Action::CreateTopic { topic, partitions, replication_factor, configs } => {
-            (ApiKey::CreateTopics, Box::pin(topics::create(context, topic, partitions, replication_factor, configs)))
+            Box::pin(topics::create(context, topic, partitions, replication_factor, configs))
         }
-        Action::AddPartitions { topic, partitions } => {
-            (ApiKey::CreatePartitions, Box::pin(topics::add_partitions(context, topic, partitions)))
-        }
-        Action::DeleteTopic { topic } => (ApiKey::DeleteTopics, Box::pin(topics::delete(context, topic))),
+        Action::AddPartitions { topic, partitions } => Box::pin(topics::add_partitions(context, topic, partitions)),
+        Action::DeleteTopic { topic } => Box::pin(topics::delete(context, topic)),
         Action::AlterConfigs { resource_type, name, set, delete } => {
-            (ApiKey::IncrementalAlterConfigs, Box::pin(configs::alter(context, resource_type, name, set, delete)))
+            Box::pin(configs::alter(context, resource_type, name, set, delete))
         }
         Action::ResetOffsets { group, topic, partitions, to, value } => {
-            (ApiKey::OffsetCommit, Box::pin(groups::reset(context, state, group, (topic, partitions), (to, value))))
+            Box::pin(groups::reset(context, state, group, (topic, partitions), (to, value)))
         }
-        Action::DeleteGroup { group } => (ApiKey::DeleteGroups, Box::pin(groups::delete(context, state, group))),
-        Action::RestoreOffsets { group, undo_id } => {
-            (ApiKey::OffsetCommit, Box::pin(groups::restore(context, state, group, undo_id)))
+        Action::DeleteGroup { group } => Box::pin(groups::delete(context, state, group)),
+        Action::RestoreOffsets { group, undo_id } => Box::pin(groups::restore(context, state, group, undo_id)),
+        Action::DrainBroker { broker, throttle } => Box::pin(partitions::drain(context, state, broker, throttle)),
+        Action::RestoreReplicas { broker, undo_id, throttle } => {
+            Box::pin(partitions::restore(context, state, broker, undo_id, throttle))
         }
-        Action::DrainBroker { broker, throttle } => {
-            (ApiKey::AlterPartitionReassignments, Box::pin(partitions::drain(context, state, broker, throttle)))
-        }
-        Action::RestoreReplicas { broker, undo_id, throttle } => (
-            ApiKey::AlterPartitionReassignments,
-            Box::pin(partitions::restore(context, state, broker, undo_id, throttle)),
-        ),
         Action::CancelReassignments { topic, partition } => {
-            (ApiKey::AlterPartitionReassignments, Box::pin(partitions::cancel(context, state, topic, partition)))
+            Box::pin(partitions::cancel(context, state, topic, partition))
         }
-        Action::ClearThrottles {} => {
-            (ApiKey::IncrementalAlterConfigs, Box::pin(partitions::clear_throttles(context, state)))
-        }
-        Action::CreateAcl(acl) => (ApiKey::CreateAcls, Box::pin(acls::create(context, acl))),
-        Action::DeleteAcl(acl) => (ApiKey::DeleteAcls, Box::pin(acls::delete(context, acl))),
+        Action::ClearThrottles {} => Box::pin(partitions::clear_throttles(context, state)),
+        Action::CreateAcl(acl) => Box::pin(acls::create(context, acl)),
+        Action::DeleteAcl(acl) => Box::pin(acls::delete(context, acl)),
         Action::AlterQuota { user, client_id, set, delete } => {
-            (ApiKey::AlterClientQuotas, Box::pin(quotas::alter(context, user, client_id, set, delete)))
+            Box::pin(quotas::alter(context, user, client_id, set, delete))
         }
-        Action::Produce(record) => (ApiKey::Produce, Box::pin(produce::produce(context, record))),
-        Action::Connector { .. } => {
-            (ApiKey::Produce, Box::pin(async { Err(CliError::usage("this daemon cannot change connectors")) }))
-        }
+        Action::Produce(record) => Box::pin(produce::produce(context, record)),
+        Action::Connector { name, operation } => Box::pin(connectors::change(context, name, operation)),
     }
 }
 

@@ -11,7 +11,7 @@ use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
 use logbus_connect::{ConnectClient, Connector, Restart, State, Transition, health};
-use logbus_model::plural;
+use logbus_model::{SuggestedCommand, plural};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -90,48 +90,70 @@ impl Targets {
 
 impl TransitionArgs {
     pub(super) fn run(self, transition: Transition) -> Result<Exit, CliError> {
-        let (verb, done) = match transition {
-            Transition::Pause => ("pause", "paused"),
-            Transition::Resume => ("resume", "resumed"),
-            Transition::Stop => ("stop", "stopped"),
-        };
-        self.targets.for_each(verb, self.dry_run, "remove --dry-run to apply", &|client, connector| {
+        let workers = &self.targets.workers;
+        self.targets.for_each(verbs(transition).0, self.dry_run, "remove --dry-run to apply", &|client, connector| {
             let name = &connector.name;
             if self.dry_run {
-                return Ok(format!("would {verb} connector {name} ({})", overall_state(connector)));
+                return Ok(would_transition(connector, transition));
             }
-            let after = wait_for(self.apply(client, name, transition))?;
-            Ok(match health::problem(&after).filter(|_| after.has_failed()) {
-                Some(problem) => format!("{done} connector {name}, but {}", problem.text),
-                None => format!("{done} connector {name}"),
-            })
+            wait_for(client.transition(name, transition))?;
+            let describe = workers.suggest("connect describe", name);
+            let after = wait_for(wait_for_transition(client, name, transition, workers.timeout, describe))?;
+            Ok(transitioned(&after, transition))
         })
-    }
-
-    /// Requests a transition and waits for it, so that the next command of a script can rely on it.
-    async fn apply(&self, client: &ConnectClient, name: &str, transition: Transition) -> Result<Connector, CliError> {
-        let workers = &self.targets.workers;
-        client.transition(name, transition).await?;
-        let deadline = Instant::now() + workers.timeout;
-        loop {
-            let connector = client.connector(name).await?;
-            if has_reached(&connector, transition) {
-                return Ok(connector);
-            }
-            if Instant::now() >= deadline {
-                let (waited, describe) =
-                    (display::duration(workers.timeout), workers.suggest("connect describe", name));
-                let message =
-                    format!("Connect accepted the change of connector {name}, but has not applied it after {waited}");
-                let hint = format!("the change still takes effect; `{describe}` shows the state");
-                return Err(CliError::failed(message).with_exit(Exit::Unreachable).with_hint(hint));
-            }
-            tokio::time::sleep(POLL_INTERVAL).await;
-        }
     }
 }
 
-fn has_reached(connector: &Connector, transition: Transition) -> bool {
+/// Returns the verb of a transition, in the infinitive and in the past tense.
+const fn verbs(transition: Transition) -> (&'static str, &'static str) {
+    match transition {
+        Transition::Pause => ("pause", "paused"),
+        Transition::Resume => ("resume", "resumed"),
+        Transition::Stop => ("stop", "stopped"),
+    }
+}
+
+/// Describes a transition in a dry run.
+pub fn would_transition(connector: &Connector, transition: Transition) -> String {
+    format!("would {} connector {} ({})", verbs(transition).0, connector.name, overall_state(connector))
+}
+
+/// Describes a connector after its transition.
+pub fn transitioned(after: &Connector, transition: Transition) -> String {
+    let (done, name) = (verbs(transition).1, &after.name);
+    match health::problem(after).filter(|_| after.has_failed()) {
+        Some(problem) => format!("{done} connector {name}, but {}", problem.text),
+        None => format!("{done} connector {name}"),
+    }
+}
+
+/// Waits until the workers have applied a transition, so that the next command of a script can rely on it.
+pub async fn wait_for_transition(
+    client: &ConnectClient,
+    name: &str,
+    transition: Transition,
+    timeout: Duration,
+    describe: SuggestedCommand,
+) -> Result<Connector, CliError> {
+    let deadline = Instant::now() + timeout;
+    loop {
+        let connector = client.connector(name).await?;
+        if has_reached(&connector, transition) {
+            return Ok(connector);
+        }
+        if Instant::now() >= deadline {
+            let waited = display::duration(timeout);
+            let message =
+                format!("Connect accepted the change of connector {name}, but has not applied it after {waited}");
+            let hint = format!("the change still takes effect; `{describe}` shows the state");
+            return Err(CliError::failed(message).with_exit(Exit::Unreachable).with_hint(hint));
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Returns whether a connector and its tasks are in the state that a transition leads to.
+pub fn has_reached(connector: &Connector, transition: Transition) -> bool {
     // A failed instance stays failed until it is restarted or stopped.
     let all_in = |target| {
         let mut states = connector.tasks.iter().map(|task| task.state).chain([connector.state]);
@@ -149,8 +171,9 @@ impl RestartArgs {
         let restart = self.task.map_or(if self.failed { Restart::Failed } else { Restart::All }, Restart::Task);
         self.targets.for_each("restart", self.dry_run, "remove --dry-run to restart", &|client, connector| {
             let name = &connector.name;
-            let Some(subject) = self.subject(connector, restart)? else {
-                return Ok(format!("connector {name} has no failure, so nothing is restarted"));
+            let suggest = |subcommand| self.targets.workers.suggest(subcommand, name);
+            let Some(subject) = restart_subject(connector, restart, &suggest)? else {
+                return Ok(nothing_to_restart(name));
             };
             if self.dry_run {
                 return Ok(format!("would restart {subject}"));
@@ -159,30 +182,44 @@ impl RestartArgs {
             Ok(format!("restarting {subject}"))
         })
     }
+}
 
-    /// Names the instances that a restart affects, if there are any.
-    fn subject(&self, connector: &Connector, restart: Restart) -> Result<Option<String>, CliError> {
-        let name = &connector.name;
-        let suggest = |subcommand| self.targets.workers.suggest(subcommand, name);
-        if connector.state == State::Stopped {
-            let error = CliError::failed(format!("connector {name} is stopped, and a restart does not start it"));
-            return Err(error.with_hint(format!("run `{}`", suggest("connect resume"))));
-        }
-        let failed = plural(connector.tasks_in(State::Failed).count(), "failed task");
-        Ok(Some(match restart {
-            Restart::All => format!("connector {name} and its {}", plural(connector.tasks.len(), "task")),
-            Restart::Failed if !connector.has_failed() => return Ok(None),
-            Restart::Failed if connector.state == State::Failed => format!("connector {name} and its {failed}"),
-            Restart::Failed => format!("{failed} of connector {name}"),
-            Restart::Task(id) if connector.tasks.iter().any(|task| task.id == id) => {
-                format!("task {id} of connector {name}")
-            }
-            Restart::Task(id) => {
-                let error = CliError::failed(format!("connector {name} has no task {id}"));
-                return Err(error.with_hint(format!("`{}` lists its tasks", suggest("connect describe"))));
-            }
-        }))
+/// Describes a restart that affects no instance.
+pub fn nothing_to_restart(name: &str) -> String {
+    format!("connector {name} has no failure, so nothing is restarted")
+}
+
+/// Names the instances that a restart affects, if there are any. `suggest` builds a command for the connector.
+pub fn restart_subject(
+    connector: &Connector,
+    restart: Restart,
+    suggest: &dyn Fn(&'static str) -> SuggestedCommand,
+) -> Result<Option<String>, CliError> {
+    let name = &connector.name;
+    if connector.state == State::Stopped {
+        let error = CliError::failed(format!("connector {name} is stopped, and a restart does not start it"));
+        return Err(error.with_hint(format!("run `{}`", suggest("connect resume"))));
     }
+    let failed = plural(connector.tasks_in(State::Failed).count(), "failed task");
+    Ok(Some(match restart {
+        Restart::All => format!("connector {name} and its {}", plural(connector.tasks.len(), "task")),
+        Restart::Failed if !connector.has_failed() => return Ok(None),
+        Restart::Failed if connector.state == State::Failed => format!("connector {name} and its {failed}"),
+        Restart::Failed => format!("{failed} of connector {name}"),
+        Restart::Task(id) if connector.tasks.iter().any(|task| task.id == id) => {
+            format!("task {id} of connector {name}")
+        }
+        Restart::Task(id) => {
+            let error = CliError::failed(format!("connector {name} has no task {id}"));
+            return Err(error.with_hint(format!("`{}` lists its tasks", suggest("connect describe"))));
+        }
+    }))
+}
+
+/// Describes a deletion in a dry run.
+pub fn would_delete(connector: &Connector) -> String {
+    let (name, state) = (&connector.name, overall_state(connector));
+    format!("would delete connector {name} ({state}) and its config, but not its offsets")
 }
 
 impl DeleteArgs {
@@ -191,8 +228,7 @@ impl DeleteArgs {
             let name = &connector.name;
             client.check_delete(name)?;
             if !self.yes {
-                let state = overall_state(connector);
-                return Ok(format!("would delete connector {name} ({state}) and its config, but not its offsets"));
+                return Ok(would_delete(connector));
             }
             wait_for(client.delete(name))?;
             Ok(format!("deleted connector {name}"))

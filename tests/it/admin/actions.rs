@@ -1,7 +1,9 @@
 //! The console's actions.
 
+mod connectors;
 mod groups;
 mod partitions;
+mod roles;
 mod security;
 mod topics;
 
@@ -13,6 +15,7 @@ use crate::support::admin_daemon::AdminDaemon;
 use crate::support::harness::{Broker, command_result, logbus, logbus_bin, run_with_stdin};
 use crate::support::http::{HttpResponse, send_to};
 
+const AUTHORIZER: &str = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 /// A name that breaks a command unless it is quoted and kept apart from the options.
 const HOSTILE: &str = "--it's $(echo x) `y` -- \"z\"; \\ <b>";
 
@@ -122,8 +125,8 @@ struct Setup {
 impl Setup {
     fn start(overrides: &[&str]) -> Setup {
         let broker = Broker::with(overrides);
-        let daemon = AdminDaemon::start(&["-b", &broker.bootstrap()]);
-        Setup { console: Console::new(daemon.authority(), "default"), daemon, broker }
+        let daemon = AdminDaemon::start(&["--name", "prod", "-b", &broker.bootstrap()]);
+        Setup { console: Console::new(daemon.authority(), "prod"), daemon, broker }
     }
 
     /// Runs a command against the broker and returns its output.
@@ -226,9 +229,16 @@ fn a_profile_blocks_what_it_forbids() {
     ] {
         let file = setup.daemon.directory().join("client.properties");
         std::fs::write(&file, line).unwrap();
-        let daemon = AdminDaemon::start(&["-b", &setup.broker.bootstrap(), "--command-config", file.to_str().unwrap()]);
+        let daemon = AdminDaemon::start(&[
+            "--name",
+            "prod",
+            "-b",
+            &setup.broker.bootstrap(),
+            "--command-config",
+            file.to_str().unwrap(),
+        ]);
         for action in actions {
-            let preview = Console::new(daemon.authority(), "default").preview(action);
+            let preview = Console::new(daemon.authority(), "prod").preview(action);
             assert_eq!(preview["token"], json!(null));
             assert_says(&preview, "warnings", reason);
         }

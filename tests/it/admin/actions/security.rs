@@ -2,9 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{HOSTILE, Setup, assert_says, paste};
-
-const AUTHORIZER: &str = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+use super::{AUTHORIZER, HOSTILE, Setup, assert_says, paste};
 
 fn acl(action: &str, permission: &str) -> Value {
     json!({
@@ -47,7 +45,8 @@ fn creates_and_deletes_exactly_one_acl_and_warns_about_surprises() {
 #[test]
 fn the_acls_of_the_cluster_apply() {
     let setup = Setup::start(&[AUTHORIZER, "allow.everyone.if.no.acl.found=true"]).with_orders();
-    setup.tool("acls add --topic orders --allow User:ANONYMOUS --operation describe");
+    // Delete on the cluster would also allow the deletion, so the cluster needs an ACL too.
+    setup.tool("acls add --topic orders --cluster --allow User:ANONYMOUS --operation describe");
     let preview = setup.console.preview(&json!({"type": "delete_topic", "topic": "orders"}));
     let response = setup.console.try_run(&preview);
     assert!(response.status == 403 && response.body.contains("cannot delete topic orders"), "{}", response.body);
