@@ -27,7 +27,7 @@ use crate::{ConnectionInfo, Daemon, Problem};
 /// Maximum number of denials per minute for callers who did not authenticate. Anyone could fill the disk with them.
 const MAX_ANONYMOUS_DENIALS: u32 = 600;
 /// Maximum length of a text in an event, in bytes.
-const MAX_TEXT_LEN: usize = 2000;
+const MAX_TEXT_LEN: usize = 8 << 10;
 
 /// A handler's description of its request, attached to the response. Without one, the route describes the change.
 #[derive(Clone, Debug)]

@@ -11,7 +11,7 @@ use crate::note;
 use logbus_admin::metrics::ProbeConfig;
 use logbus_admin::{ClusterConfig, Polling};
 use logbus_client::{ClientConfig, Cluster, Properties};
-use logbus_connect::URL_CONFIG;
+use logbus_connect::{ConnectClient, URL_CONFIG, is_credential};
 use logbus_machine::profiles::{Profiles, is_secret};
 
 /// Maximum length of a cluster's name, which is part of a file name.
@@ -78,7 +78,7 @@ impl ClusterArgs {
     fn cluster(&self, profile: Option<&String>) -> Result<ClusterConfig, CliError> {
         let connect = Connect::new(self.bootstrap.clone(), profile.cloned(), self.command_config.clone());
         let (client, mut properties) = connect.settings()?;
-        self.connect_url.iter().for_each(|url| properties.set(URL_CONFIG, url));
+        set_connect_url(&mut properties, self.connect_url.as_deref())?;
         let profile = connect.effective_profile()?;
         let default_name = || url_safe(profile.as_ref().or(client.bootstrap.first()).map_or("", String::as_str));
         let name = self.name.clone().unwrap_or_else(default_name);
@@ -106,8 +106,8 @@ fn from_section(section: ClusterSection) -> Result<ClusterConfig, CliError> {
         if let Some(name) = &section.profile {
             properties = properties.over(&Profiles::of_user()?.load(name)?);
         }
-        section.connect_url.iter().for_each(|url| properties.set(URL_CONFIG, url));
-        let properties = properties.resolved()?;
+        let mut properties = properties.resolved()?;
+        set_connect_url(&mut properties, section.connect_url.as_deref())?;
         let listed = section.bootstrap_servers.map(|servers| servers.0.join(","));
         let bootstrap = listed.as_deref().or(properties.get("bootstrap.servers")).ok_or_else(|| {
             CliError::usage("no bootstrap servers are configured").with_hint("add `bootstrap_servers` or `profile`")
@@ -120,6 +120,20 @@ fn from_section(section: ClusterSection) -> Result<ClusterConfig, CliError> {
         Ok(ClusterConfig { probe, ..cluster_config(section.name, client, properties, &options) })
     };
     build().map_err(|error: CliError| error.about(&subject))
+}
+
+/// Checks the Connect configs, and replaces their URL. Credentials for one Connect cluster are not sent to another.
+fn set_connect_url(properties: &mut Properties, url: Option<&str>) -> Result<(), CliError> {
+    let has_credentials = properties.iter().any(|(key, _)| is_credential(key));
+    if let (Some(url), Some(previous)) = (url, properties.get(URL_CONFIG))
+        && has_credentials
+        && url.trim_end_matches('/') != previous.trim_end_matches('/')
+    {
+        return Err(CliError::usage(format!("the Connect URL differs from {URL_CONFIG}, which has credentials"))
+            .with_hint(format!("change {URL_CONFIG} instead, if the credentials are also meant for the new URL")));
+    }
+    url.into_iter().for_each(|url| properties.set(URL_CONFIG, url));
+    ConnectClient::from_properties(None, properties).map(drop).map_err(|error| CliError::usage(error.to_string()))
 }
 
 fn cluster_config(name: String, client: ClientConfig, properties: Properties, options: &Connect) -> ClusterConfig {

@@ -110,7 +110,8 @@ fn every_command_has_a_row() {
 }
 
 /// Commands that connect to a cluster but change nothing, apart from the records and offsets that are their purpose.
-const NO_CHANGE: [&str; 18] = [
+const NO_CHANGE: [&str; 19] = [
+    "admin",
     "bench connections",
     "bench consume",
     "bench latency",

@@ -24,6 +24,8 @@ enum Handling {
 
 /// Handling by command prefix. The longest matching prefix wins.
 const HANDLING: &[(&str, Handling)] = &[
+    ("logbus admin ", Handling::ExtraArgs("--listen 127.0.0.1:@P --data-dir ./history")),
+    ("logbus admin --listen", Handling::ExtraArgs("--data-dir ./history")),
     ("logbus bench null-broker", Handling::LongRunning),
     (
         "logbus broker ",
@@ -118,6 +120,9 @@ const SETUP: &[&str] = &[
     "logbus storage format -c server.properties -t $(logbus storage random-uuid)",
     "logbus topics create orders -p 3 -b other:9092",
     "logbus profiles create backup -b other:9092",
+    "logbus profiles create main -b \"$LOGBUS_BOOTSTRAP_SERVER\"",
+    "echo 'clusters: [{name: backup, profile: backup}]' > admin.yaml",
+    "echo 'ann:$2y$04$.....................................................' > users.htpasswd",
     "ln -s logbus-cluster/node-1/data logbus-data",
     "mkdir bin",
     r#"echo '{"name":"clicks-sink","connector.class":"FileStreamSinkConnector","topics":"clicks"}' > clicks-sink.json"#,
@@ -181,7 +186,7 @@ impl Sandbox {
         command = Command::new("sh");
         let mut line =
             line.replace("other:9092", &self.other.bootstrap()).replace("/var/lib/logbus", "./var-lib-logbus");
-        line = line.replace(" :9092", " 127.0.0.1:@P");
+        line = line.replace(" :9092", " 127.0.0.1:@P").replace(" :8082", " 127.0.0.1:@P");
         while line.contains("@P") {
             line = line.replacen("@P", &free_port().to_string(), 1);
         }

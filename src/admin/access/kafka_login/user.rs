@@ -19,9 +19,8 @@ pub(super) struct SaslUser {
 
 impl KafkaUser for SaslUser {
     fn cache_key(&self) -> String {
-        // With the rejections in the key, connections from before a rejection are not used again.
-        let rejections: Vec<bool> = self.verdicts.iter().map(|verdict| *verdict == Verdict::Rejected).collect();
-        format!("{} {rejections:?}", self.login.digest)
+        // With the verdicts in the key, connections from before a rejection are not used again.
+        format!("{} {:?}", self.login.digest, self.verdicts)
     }
 
     fn connect(&self, cluster: &ClusterConfig) -> ApiResult<Cluster> {

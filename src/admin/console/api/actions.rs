@@ -14,8 +14,8 @@ use axum::{Extension, Json, Router};
 use serde::{Deserialize, Serialize};
 
 use self::tokens::{Owner, Pending, Tokens};
-use crate::access::Role;
 use crate::access::audit::AuditNote;
+use crate::access::{ClientChange, Role};
 use crate::actions::{Action, ActionContext, Column, Outcome, Table};
 use crate::clusters::{Caller, ClusterContext};
 use crate::{ApiResult, Daemon, Problem};
@@ -102,6 +102,7 @@ async fn preview(
                 role,
                 changes_connect,
                 confirm_with: preview.confirm_with.clone(),
+                client_change: client_change(action),
                 description: shortened(description),
                 bytes: estimate_bytes(action, preview.table.as_ref()),
             };
@@ -131,8 +132,9 @@ async fn serve_run(
     body: Result<Json<RunRequest>, JsonRejection>,
 ) -> Response {
     let mut description = "Run an action without a valid preview".to_owned();
-    let outcome = async { run(&tokens, caller?.0, body?.0, &mut description).await }.await;
-    (Extension(AuditNote::Change(description)), outcome.map(Json)).into_response()
+    let mut change = None;
+    let outcome = async { run(&tokens, caller?.0, body?.0, &mut description, &mut change).await }.await;
+    (Extension(AuditNote::Change(description)), change.map(Extension), outcome.map(Json)).into_response()
 }
 
 /// Runs the plan of a token. Sets `description` as soon as the action is known, so that refusals are audited with it.
@@ -141,9 +143,11 @@ async fn run(
     caller: ClusterContext,
     request: RunRequest,
     description: &mut String,
+    change: &mut Option<ClientChange>,
 ) -> ApiResult<Outcome> {
     let pending = tokens.redeem(&request.token, &owner(&caller), Instant::now(), |pending| {
         description.clone_from(&pending.description);
+        change.clone_from(&pending.client_change);
         check_role(caller.identity.role, pending.role)
             .map_err(|reason| Problem::forbidden(format!("you cannot run this action: {reason}")))?;
         match &pending.confirm_with {
@@ -170,6 +174,17 @@ async fn run(
             );
             Err(Problem::new(StatusCode::GATEWAY_TIMEOUT, 50401, message))
         }
+    }
+}
+
+/// Returns what an action changes, if brokers do not audit it.
+fn client_change(action: &Action) -> Option<ClientChange> {
+    match action {
+        Action::ResetOffsets { group, .. } | Action::RestoreOffsets { group, .. } => {
+            Some(ClientChange::Offsets(group.clone()))
+        }
+        Action::Produce(record) => Some(ClientChange::Records(record.topic.clone())),
+        _ => None,
     }
 }
 

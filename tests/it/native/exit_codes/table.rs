@@ -22,6 +22,7 @@ const fn row(
 }
 
 pub(crate) const TABLE: &[Row] = &[
+    row("admin", "", false, &[("--config /nowhere/admin.yaml", "cannot read /nowhere/admin.yaml: ")]),
     row(
         "broker",
         "--node-id 1",

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use axum::http::StatusCode;
 use parking_lot::Mutex;
 
-use crate::access::Role;
+use crate::access::{ClientChange, Role};
 use crate::actions::Plan;
 use crate::{ApiResult, Problem};
 use logbus_model::Uuid;
@@ -41,6 +41,7 @@ pub(super) struct Pending {
     pub(super) confirm_with: Option<String>,
     /// The title and the command, for the audit log.
     pub(super) description: String,
+    pub(super) client_change: Option<ClientChange>,
     /// The estimated memory of the plan.
     pub(super) bytes: usize,
 }
@@ -128,6 +129,7 @@ mod tests {
             changes_connect: false,
             confirm_with: None,
             description: String::new(),
+            client_change: None,
             bytes,
         }
     }

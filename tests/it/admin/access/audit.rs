@@ -1,0 +1,72 @@
+//! The audit log of changes.
+
+use std::io::{Read as _, Write as _};
+use std::net::TcpStream;
+
+use serde_json::json;
+
+use super::{HungBroker, ROLES, Setup, basic};
+use crate::support::harness::{Broker, wait_until};
+
+#[test]
+fn every_change_is_audited_without_secrets_or_records() {
+    let broker = Broker::start();
+    let setup = Setup::start(&broker.bootstrap(), ROLES);
+    let admin = setup.client(&basic("admin"));
+    admin.wait_for_cluster();
+    let path = |rest: &str| format!("/v3/clusters/prod/{rest}");
+
+    let once = admin.with("X-Request-Id: r1\r\nIdempotency-Key: k\r\n");
+    for outcome in ["done", "replayed"] {
+        assert_eq!(once.post(&path("topics"), &json!({"topic_name": "orders"})).status, 201);
+        setup.audited(&json!({"request_id": "r1", "outcome": outcome, "user": "admin", "cluster": "prod"}));
+    }
+    let failed = admin.post(&path("topics"), &json!({"topic_name": "orders"}));
+    let id = failed.header("x-request-id");
+    setup.audited(&json!({"request_id": id, "outcome": "failed", "status": 400, "details": {"topic_name": "orders"}}));
+
+    let record = json!({"value": {"type": "JSON", "data": {"name": "confidential"}}});
+    let password = json!({"password": "confidential"}).to_string();
+    let reset = json!({"topic": "orders", "to_latest": true, "validate_only": false});
+    let reset_offsets = || admin.post(&path("consumer-groups/billing/offsets:reset"), &reset);
+    let produced = admin.post(&path("topics/orders/records"), &record);
+    let user = admin.send("PUT", &path("users/ann/credentials/SCRAM-SHA-256"), &password);
+    for reply in [produced, user] {
+        assert!(reply.status < 300, "{}", reply.body);
+        setup.audited(&json!({"event": "change", "request_id": reply.header("x-request-id")}));
+    }
+    assert!(wait_until(|| reset_offsets().status == 200), "{}", reset_offsets().body);
+    setup.audited(&json!({"details": reset, "outcome": "done"}));
+    assert!(!setup.audit_text().contains("confidential"), "{}", setup.audit_text());
+}
+
+/// Requests a new topic, and disconnects without waiting for the response.
+fn create_topic_and_disconnect(setup: &Setup, cluster: &str) {
+    let (authority, body) = (setup.daemon.authority(), r#"{"topic_name":"orders"}"#);
+    let mut stream = TcpStream::connect(authority).unwrap();
+    let head = format!("POST /v3/clusters/{cluster}/topics HTTP/1.1\r\nHost: {authority}\r\nExpect: 100-continue\r\n");
+    write!(stream, "{head}Content-Type: application/json\r\nContent-Length: {}\r\n\r\n", body.len()).unwrap();
+    // The interim response shows that the handler is running.
+    stream.read_exact(&mut [0; "HTTP/1.1 100 Continue\r\n\r\n".len()]).unwrap();
+    stream.write_all(body.as_bytes()).unwrap();
+}
+
+#[test]
+fn a_change_is_completed_and_audited_after_its_client_has_disconnected() {
+    let broker = Broker::start();
+    let setup = Setup::start(&broker.bootstrap(), "");
+    setup.client("").wait_for_cluster();
+    create_topic_and_disconnect(&setup, "prod");
+    assert_eq!(setup.audited(&json!({"details": {"topic_name": "orders"}}))["outcome"], "done");
+    assert_eq!(setup.daemon.get("/v3/clusters/prod/topics/orders").status, 200);
+}
+
+#[test]
+fn a_change_that_a_shutdown_interrupts_is_audited() {
+    let broker = HungBroker::start();
+    let mut setup = Setup::start(&broker.bootstrap(), "");
+    create_topic_and_disconnect(&setup, "id");
+    setup.daemon.terminate();
+    let event = setup.audited(&json!({"request": "POST /v3/clusters/id/topics", "cluster": "prod"}));
+    assert_ne!(event["outcome"], "done");
+}

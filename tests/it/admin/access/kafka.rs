@@ -1,0 +1,85 @@
+//! Signing in with Kafka credentials.
+
+use serde_json::json;
+
+use super::{CONSOLE, HungBroker, Setup, basic, basic_with};
+use crate::security::secured_node::{ADMIN, ALICE, SecuredNode};
+use crate::support::harness::wait_until;
+
+fn cluster(name: &str, bootstrap: &str) -> String {
+    format!(
+        "  - name: {name}
+    bootstrap_servers: {bootstrap}
+    properties:
+      security.protocol: SASL_PLAINTEXT
+      sasl.mechanism: PLAIN
+      sasl.jaas.config: PlainLoginModule required username=admin password=admin-secret;
+"
+    )
+}
+
+#[test]
+fn acls_decide_and_each_cluster_judges_the_credentials_itself() {
+    let only_admin = "listener.name.sasl_plaintext.plain.sasl.jaas.config=\
+                      org.apache.kafka.common.security.plain.PlainLoginModule required user_admin=\"admin-secret\";";
+    let (prod, other, hung) =
+        (SecuredNode::start(&[], &[]), SecuredNode::start(&[only_admin], &[]), HungBroker::start());
+    for command in [
+        "topics create orders",
+        "topics create payroll",
+        "acls add --allow User:alice --operation describe --topic orders",
+    ] {
+        let done = prod.run_as(ADMIN, command, "");
+        assert_eq!(done.code, 0, "{}", done.err);
+    }
+    let setup = Setup::with(&format!(
+        "clusters:\n{}{}{}access: {{kafka: {{}}, password_file: users.htpasswd, default: {{role: admin}}}}",
+        cluster("hung", &hung.bootstrap()),
+        cluster("prod", &format!("127.0.0.1:{}", prod.sasl)),
+        cluster("other", &format!("127.0.0.1:{}", other.sasl)),
+    ));
+    let alice = setup.client(CONSOLE).sign_in(ALICE.0, ALICE.1);
+    alice.wait_for_cluster();
+    let topics = alice.get("/v3/clusters/prod/topics");
+    assert!(topics.body.contains("orders") && !topics.body.contains("payroll"), "{}", topics.body);
+
+    // The daemon's own principal is a super user, and the role would allow it.
+    assert_eq!(alice.send("DELETE", "/v3/clusters/prod/topics/orders", "").status, 403);
+    setup.audited(&json!({"user": "alice", "cluster": "prod", "outcome": "denied"}));
+    let undo = alice.post("/v3/clusters/prod/consumer-groups/billing/offsets:undo-reset", &json!({}));
+    assert!(undo.status == 403 && undo.body.contains("not authorized to describe"), "{}", undo.body);
+    assert_ne!(alice.get("/metrics").status, 200);
+
+    let status = |cluster: &str| alice.get(&format!("/api/clusters/{cluster}/topics"));
+    assert!(wait_until(|| status("other").status == 403), "{}", status("other").body);
+    assert!(status("other").body.contains("cluster other does not accept the credentials of user alice"));
+    assert_eq!(status("hung").status, 503);
+
+    // A user of the password file acts as the daemon.
+    assert!(setup.client(&basic("viewer")).get("/v3/clusters/prod/topics").body.contains("payroll"));
+}
+
+#[test]
+fn a_scram_password_is_verified_whatever_characters_it_has() {
+    let node = SecuredNode::start(&[], &[]);
+    let setup = Setup::with(&format!(
+        "clusters:\n{}access: {{kafka: {{mechanism: SCRAM-SHA-256}}, password_file: users.htpasswd, default: {{role: admin}}}}",
+        cluster("prod", &format!("127.0.0.1:{}", node.sasl)),
+    ));
+    let admin = setup.client(&basic("admin"));
+    admin.wait_for_cluster();
+    let password = r#"a" b\;${env:HOME}"#;
+    let created = admin.send(
+        "PUT",
+        "/v3/clusters/prod/users/bob/credentials/SCRAM-SHA-256",
+        &json!({"password": password}).to_string(),
+    );
+    assert!(created.status < 300, "{}", created.body);
+    let bob = setup.client(&basic_with("bob", password));
+    bob.wait_for_cluster();
+    let metrics = bob.get("/metrics");
+    assert!(metrics.status == 403 && metrics.body.contains("User:bob is not authorized"), "{}", metrics.body);
+    assert_eq!(node.run_as(ADMIN, "acls add --allow User:bob --operation describe --cluster", "").code, 0);
+    assert!(wait_until(|| bob.get("/metrics").status == 200));
+    assert_eq!(setup.client(&basic_with("bob", "wrong")).get("/v3/clusters").status, 401);
+}
