@@ -26,8 +26,8 @@ use crate::{ConnectionInfo, Daemon, Problem};
 
 /// Maximum number of denials per minute for callers who did not authenticate. Anyone could fill the disk with them.
 const MAX_ANONYMOUS_DENIALS: u32 = 600;
-/// Maximum length of a text in an event, in bytes.
-const MAX_TEXT_LEN: usize = 8 << 10;
+/// Maximum length of a text that comes from the client, in bytes.
+const MAX_TEXT_LEN: usize = 1_000;
 
 /// A handler's description of its request, attached to the response. Without one, the route describes the change.
 #[derive(Clone, Debug)]
@@ -140,7 +140,7 @@ impl Audit {
     fn finish(mut self, response: &Response) {
         match response.extensions().get::<AuditNote>() {
             Some(AuditNote::Preview) => self.is_preview = true,
-            Some(AuditNote::Change(text)) => self.event.change = truncated(text),
+            Some(AuditNote::Change(text)) => self.event.change.clone_from(text),
             None => {}
         }
         if let Some(change) = response.extensions().get::<ClientChange>() {

@@ -15,7 +15,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use self::user::SaslUser;
 use super::credentials::SecretKey;
-use super::{KafkaUser, unavailable};
+use super::{KafkaUser, unauthorized, unavailable};
 use crate::{ApiResult, ClusterConfig};
 use logbus_client::security::{Sasl, SaslFailure, Tls};
 use logbus_client::{ClientConfig, ClientError, Cluster, Security, Topics};
@@ -34,7 +34,7 @@ pub struct KafkaLogin {
     clusters: Vec<Target>,
     /// The accepted credentials by their digest, with the time of their last use.
     logins: Mutex<HashMap<String, (Arc<Login>, Instant)>>,
-    sign_ins: Semaphore,
+    sign_ins: Arc<Semaphore>,
     key: SecretKey,
 }
 
@@ -98,7 +98,7 @@ impl KafkaLogin {
         Ok(KafkaLogin {
             clusters: clusters.iter().map(|cluster| Target::new(cluster, mechanism)).collect::<Result<_, _>>()?,
             logins: Mutex::default(),
-            sign_ins: Semaphore::new(MAX_CONCURRENT_SIGN_INS),
+            sign_ins: Arc::new(Semaphore::new(MAX_CONCURRENT_SIGN_INS)),
             key: SecretKey::generate()?,
         })
     }
@@ -107,24 +107,34 @@ impl KafkaLogin {
     pub(super) async fn verify(&self, user: &str, password: &str) -> ApiResult<Option<Arc<dyn KafkaUser>>> {
         let digest = self.key.digest(&[user, password]);
         let known = self.logins.lock().get(&digest).map(|(login, _)| Arc::clone(login));
-        let (login, _permit) = match known {
-            Some(login) => (login, None),
+        let (verdicts, login) = match known {
+            Some(login) => (login.verdicts().await, login),
             None => {
-                let permit = timeout(CHECK_TIMEOUT, self.sign_ins.acquire()).await;
+                let permit = timeout(CHECK_TIMEOUT, Arc::clone(&self.sign_ins).acquire_owned()).await;
                 let permit = permit.map_err(|_| unavailable("too many users are signing in; try again"))?;
-                (self.new_login(digest, user, password)?, Some(permit))
+                let login = self.new_login(digest, user, password)?;
+                // A task owns the permit, because the checks continue if the client disconnects.
+                let task = tokio::spawn(async move {
+                    let _permit = permit;
+                    (login.verdicts().await, login)
+                });
+                task.await.map_err(|_| unavailable("the password could not be verified"))?
             }
         };
-        let verdicts = login.verdicts().await;
         if verdicts.contains(&Verdict::Accepted) {
             self.remember(&login);
             return Ok(Some(Arc::new(SaslUser { name: user.to_owned(), login, verdicts })));
         }
         self.logins.lock().remove(&login.digest);
-        if verdicts.contains(&Verdict::Rejected) {
-            return Ok(None);
+        match (verdicts.contains(&Verdict::Rejected), verdicts.contains(&Verdict::Unknown)) {
+            (true, false) => Ok(None),
+            (true, true) => Err(unauthorized(
+                "authentication failed: the user name or password is wrong, or valid only on a cluster that is down",
+            )),
+            (false, _) => Err(unavailable(
+                "the password cannot be verified, because no cluster responds; see the log of logbus admin",
+            )),
         }
-        Err(unavailable("the password cannot be verified, because no cluster responds; see the log of logbus admin"))
     }
 
     fn new_login(&self, digest: String, user: &str, password: &str) -> ApiResult<Arc<Login>> {
