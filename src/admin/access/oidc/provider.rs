@@ -155,7 +155,9 @@ impl Provider {
     /// Returns the claims from the UserInfo endpoint, if there is one.
     pub(super) async fn user_info(&self, discovered: &Discovered, tokens: &Tokens) -> ApiResult<Option<Object>> {
         let (Some(url), Some(token)) = (&discovered.userinfo_endpoint, &tokens.access_token) else { return Ok(None) };
-        self.post(url, Form { authorization: Some(format!("Bearer {token}")), body: String::new() }).await.map(Some)
+        // An empty form would have no Content-Length, which providers reject.
+        let body = form_encode(&[("client_id", &self.0.config.client_id)]);
+        self.post(url, Form { authorization: Some(format!("Bearer {token}")), body }).await.map(Some)
     }
 
     async fn post(&self, url: &str, form: Form) -> ApiResult<Object> {

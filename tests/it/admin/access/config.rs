@@ -65,7 +65,7 @@ fn mistakes_in_the_file_are_named_and_its_secrets_are_not() {
         (format!("{one}\nacess: {{}}"), "did you mean access?"),
         (format!("{one}\naccess: {{users: {{ann: {{role: root}}}}}}"), "unknown variant `root`"),
         (format!("{one}\naccess:\n  password_file:\n"), "line 3"),
-        (format!("{one}\ntls:\n"), "tls"),
+        (format!("{one}\ntls:\n"), "line 2: expected `name: value` entries"),
         (format!("{one}\n---\n{one}"), "several YAML documents"),
         (format!("clusters: [{cluster}}}, {cluster}}}]"), "two clusters are named a"),
         ("clusters: [{name: a}]".to_owned(), "cluster a: no bootstrap servers are configured"),
@@ -75,6 +75,7 @@ fn mistakes_in_the_file_are_named_and_its_secrets_are_not() {
         (oidc("{file: missing}"), "access.oidc.client_secret: cannot read"),
         (oidc("hunter2, scope: x"), "did you mean scopes?"),
         (oidc("hunter2").replace("http://", "ftp://"), "is not an https:// URL"),
+        (oidc("[hunter2]"), "line 2"),
         ("#".repeat(2 << 20), "exceeds the limit of 1 MiB"),
     ] {
         fs::write(home.path().join("admin.yaml"), &yaml).unwrap();

@@ -85,7 +85,8 @@ impl Provider {
             "/.well-known/openid-configuration" => Some(json!({"issuer": self.issuer, "jwks_uri": url("keys"),
                 "authorization_endpoint": url("auth"), "token_endpoint": url("token"), "userinfo_endpoint": url("me")})),
             "/keys" => serde_json::from_str(&keys().replace("\"first\"", &format!("\"{}\"", state.key_id))).ok(),
-            "/me" => (authorization == "Bearer opaque").then(|| json!({"sub": "17", "groups": ["support"]})),
+            "/me" => (authorization == "Bearer opaque" && !body.is_empty())
+                .then(|| json!({"sub": "17", "groups": ["support"]})),
             _ => {
                 let form = fields(body);
                 let (request, claims) = state.codes.remove(&form["code"])?;
