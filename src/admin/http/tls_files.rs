@@ -57,10 +57,9 @@ impl KeySource {
         let mut properties = Properties::default();
         let files = match self {
             KeySource::Pem { certificate, key } => {
-                properties.set("ssl.keystore.key", &read(key)?);
-                if certificate != key {
-                    properties.set("ssl.keystore.certificate.chain", &read(certificate)?);
-                }
+                // The chain comes first, so that an old certificate in the key's file is never the one that is served.
+                let chain = if certificate == key { String::new() } else { read(certificate)? };
+                properties.set("ssl.keystore.key", &format!("{chain}\n{}", read(key)?));
                 password.into_iter().for_each(|password| properties.set("ssl.key.password", password));
                 format!("{} with the key {}", certificate.display(), key.display())
             }

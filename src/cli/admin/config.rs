@@ -133,8 +133,8 @@ impl Config {
     fn parse(text: &str) -> Result<Config, String> {
         // A snippet could show a password.
         let options = serde_saphyr::options! { with_snippet: false };
-        let documents: Vec<Option<Config>> = serde_saphyr::from_multiple_with_options(text, options)
-            .map_err(|error| describe_yaml_error(text, &error))?;
+        let documents: Vec<Option<Config>> =
+            serde_saphyr::from_multiple_with_options(text, options).map_err(|error| describe(text, &error))?;
         let mut documents = documents.into_iter().flatten();
         match (documents.next(), documents.next()) {
             (Some(only), None) => Ok(only),
@@ -172,6 +172,13 @@ impl Config {
             _ => None,
         });
         paths.into_iter().flatten().chain(secret_files).for_each(|path| *path = directory.join(&*path));
+    }
+}
+
+fn describe(text: &str, error: &serde_saphyr::Error) -> String {
+    match error.without_snippet() {
+        serde_saphyr::Error::NullIntoString { location } => format!("line {}: the value is missing", location.line()),
+        _ => describe_yaml_error(text, error),
     }
 }
 

@@ -71,6 +71,10 @@ impl<'de> Visitor<'de> for SecretVisitor {
         Ok(Secret::Text(text.to_owned()))
     }
 
+    fn visit_unit<E: Error>(self) -> Result<Secret, E> {
+        Err(Error::custom("the value is missing; write \"\" for an empty one"))
+    }
+
     fn visit_bool<E: Error>(self, value: bool) -> Result<Secret, E> {
         Ok(Secret::Unquoted(value.to_string()))
     }

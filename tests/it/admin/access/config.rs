@@ -7,6 +7,7 @@ use std::process::Stdio;
 use super::{Client, HungBroker, basic, password_line};
 use crate::support::admin_daemon::AdminDaemon;
 use crate::support::harness::{Broker, command_result, logbus, wait_for_exit, wait_until};
+use crate::support::tls_proxy::fixture;
 
 /// Runs `logbus admin` in a directory, and returns the error with which it refuses to start.
 fn refusal(home: &Path, args: &str) -> String {
@@ -26,6 +27,9 @@ fn refusal(home: &Path, args: &str) -> String {
 fn options_that_are_unsafe_or_contradictory_are_refused() {
     let (home, broker) = (tempfile::tempdir().unwrap(), HungBroker::start());
     fs::write(home.path().join("md5"), "ann:$apr1$abc$def\n").unwrap();
+    for name in ["ca.pem", "broker.pem"] {
+        fs::copy(fixture(name), home.path().join(name)).unwrap();
+    }
     for (args, expected) in [
         ("--listen 0.0.0.0:0", "--anonymous-role viewer"),
         ("--listen :0 --public-metrics", "would give other machines full access"),
@@ -40,6 +44,7 @@ fn options_that_are_unsafe_or_contradictory_are_refused() {
         ("--kafka-login --anonymous-role viewer", "anonymous access would bypass the ACLs"),
         ("--password-file md5", "line 1 has no bcrypt hash; create one with `htpasswd -B`"),
         ("--tls-certificate md5", "cannot use the TLS certificate md5"),
+        ("--tls-certificate ca.pem --tls-key broker.pem", "the private key does not match the certificate"),
         ("--path-prefix /api", "the daemon has a route /api"),
         ("--connect-url ftp://connect", "ftp://connect"),
         ("--audit-file missing/audit.json", "cannot write to missing/audit.json"),
@@ -64,7 +69,7 @@ fn mistakes_in_the_file_are_named_and_its_secrets_are_not() {
     for (yaml, expected) in [
         (format!("{one}\nacess: {{}}"), "did you mean access?"),
         (format!("{one}\naccess: {{users: {{ann: {{role: root}}}}}}"), "unknown variant `root`"),
-        (format!("{one}\naccess:\n  password_file:\n"), "line 3"),
+        (format!("{one}\naccess:\n  password_file:\n"), "line 3: the value is missing"),
         (format!("{one}\ntls:\n"), "line 2: expected `name: value` entries"),
         (format!("{one}\n---\n{one}"), "several YAML documents"),
         (format!("clusters: [{cluster}}}, {cluster}}}]"), "two clusters are named a"),
