@@ -84,7 +84,7 @@ before(async () => {
   await shop.openTransaction();
   await shop.run("topics create hostile -p 1");
   await sandbox.run(
-    ["produce", "hostile", "--key", "=1+1", "-H", `${HOSTILE}=${HOSTILE}`, "-C", "production"],
+    ["produce", "hostile", "--key", "=1+1", "-H", `<b>=${HOSTILE}`, "-C", "production"],
     `${JSON.stringify({ [HOSTILE]: HOSTILE }).replace("{", '{"big":12345678901234567890,')}\n`,
   );
   for (const group of [HOSTILE, "idle", "g".repeat(240)]) {
@@ -188,8 +188,8 @@ describe("views", () => {
     await go("/topics/hostile/records");
     await page.locator("button.record").click();
     await see('"big": 12345678901234567890');
-    await see(`${HOSTILE}${HOSTILE}`);
-    assert.equal(await page.locator("main img").count(), 0);
+    await see(`<b>${HOSTILE}`);
+    assert.equal(await page.locator("main img, .records b").count(), 0);
     const exported = async (button) =>
       readFileSync(await (await Promise.all([page.waitForEvent("download"), press(button)]))[0].path(), "utf8");
     assert.match(await exported("Export CSV"), /,"'=1\+1",/);
@@ -234,7 +234,7 @@ describe("actions", () => {
     await confirm();
     await done();
     await page.getByRole("link", { name: "scratch" }).click();
-    await act("Add partitions…", { total: "3" }, /logbus topics alter/);
+    await act("Add partitions…", { total: "3" }, /logbus topics alter/, "scratch");
     await done();
     await act("Produce…", { key: "k", value: "from the console", headers: "a=b" }, /logbus produce/);
     await done();
@@ -289,7 +289,7 @@ describe("actions", () => {
     await done();
     await act("Remove producer_byte_rate of Client ID batch", null, /logbus quotas unset/);
     await done();
-    assert.doesNotMatch(await shop.run("quotas describe"), /batch/);
+    assert.doesNotMatch(await shop.run("quotas list"), /batch/);
   });
 
   test("a connector is paused, resumed, restarted, stopped and deleted", async () => {
@@ -324,7 +324,7 @@ describe("actions", () => {
     await act("Cancel all…", null, /logbus partitions reassign cancel/);
     await done();
     await see("No reassignment is in progress");
-    await run("brokers throttle 1MB");
+    await run("brokers throttle --rate 1MB");
     await act("Remove throttles…", null, /logbus brokers throttle --clear/);
     await done();
     await go("");

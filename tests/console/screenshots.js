@@ -53,7 +53,6 @@ async function shootAll(browser, url, state) {
 }
 
 const sandbox = new Sandbox();
-process.on("SIGINT", () => sandbox.close().then(() => process.exit(130)));
 try {
   const image = (name) => join(ROOT, "docs/images", `console-${name}.png`);
   const shop = await startShop(sandbox);

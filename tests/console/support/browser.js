@@ -54,7 +54,7 @@ export async function launch(sandbox) {
  */
 export async function newPage(browser, options = {}) {
   const page = await browser.newPage({ viewport: { width: 1280, height: 800 }, reducedMotion: "reduce", ...options });
-  page.setDefaultTimeout(90_000);
+  page.setDefaultTimeout(Number(process.env.LOGBUS_CONSOLE_TIMEOUT_MS ?? 120_000));
   page.errors = [];
   page.on("pageerror", (error) => page.errors.push(error.stack));
   page.on(

@@ -31,6 +31,11 @@ export class Sandbox {
     env: { PATH: process.env.PATH, HOME: this.directory },
   };
 
+  constructor() {
+    // The nodes of a local cluster would outlive an interrupted run.
+    for (const signal of ["SIGINT", "SIGTERM"]) process.once(signal, () => this.close().finally(() => process.exit(1)));
+  }
+
   /** Registers work for `close`, which does the latest first. */
   defer(cleanup) {
     this.#cleanups.unshift(cleanup);

@@ -86,7 +86,8 @@ export function openSearch(context) {
         name: section === "brokers" ? `broker ${id}` : String(id),
         href: context.link(section, id),
       });
-      all = all.concat(names(await request(context.url(section))).map(hit));
+      const found = names(await request(context.url(section))).map(hit);
+      all = all.concat(found);
     } catch (failure) {
       error = `Cannot search ${section}: ${/** @type {Error} */ (failure).message}`;
     }
