@@ -176,7 +176,8 @@ fn quorum(facts: &Facts) -> Check {
     };
     let silent: Vec<i32> =
         quorum.voters.iter().filter(|v| !quorum.is_current(v, MAX_VOTER_FETCH_AGE_MS)).map(|v| v.id).collect();
-    let mut check = count(NAME, silent.len(), 0, id_list(&silent));
+    let detail = if silent.is_empty() { String::new() } else { format!("node {}", id_list(&silent)) };
+    let mut check = count(NAME, silent.len(), 0, detail);
     // Fail only if losing one more voter would lose the majority.
     let to_spare = quorum.voters.len().saturating_sub(silent.len()) > quorum.majority();
     if check.level == Level::Fail && to_spare {

@@ -98,6 +98,7 @@ async fn preview(
         (Ok(()), Some(plan)) => {
             let description = format!("{title}: {}", preview.audit_command.as_ref().unwrap_or(&preview.command));
             let pending = Pending {
+                title: title.clone(),
                 plan,
                 role,
                 changes_connect,
@@ -160,7 +161,10 @@ async fn run(
     // A task of its own continues if the client disconnects, so that no change stops halfway.
     let task = tokio::spawn(async move {
         authorize_connect(&caller, pending.changes_connect).await?;
-        (pending.plan)(context(&caller)).await
+        let outcome = (pending.plan)(context(&caller)).await?;
+        let user = caller.identity.user.as_ref().map(|user| format!(" by {user}")).unwrap_or_default();
+        caller.managed.recorder.note(format!("{}: run in the console{user}", pending.title));
+        Ok(outcome)
     });
     match tokio::time::timeout(RUN_TIMEOUT, task).await {
         Ok(Ok(outcome)) => outcome,

@@ -67,6 +67,8 @@ pub(super) async fn reset(
     let ids = TopicIds::read(cluster, topics).await?;
 
     let mut report = interactive::preview_reset(cluster, &plan).await;
+    // The details list the members, which the group's page already shows.
+    report.problems = report.problems.into_iter().map(|problem| problem.with_details(Vec::new())).collect();
     let skips = plan.moves.iter().any(|m| m.change().is_some_and(|records| records > 0));
     report.warnings.extend(skips.then(|| SKIP_WARNING.to_owned()));
     if plan.moves.is_empty() {

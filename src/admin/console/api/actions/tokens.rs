@@ -35,6 +35,7 @@ pub(super) struct Owner {
 
 /// A plan, and the conditions for running it.
 pub(super) struct Pending {
+    pub(super) title: String,
     pub(super) plan: Plan,
     pub(super) role: Role,
     pub(super) changes_connect: bool,
@@ -124,6 +125,7 @@ mod tests {
 
     fn pending(bytes: usize) -> Pending {
         Pending {
+            title: String::new(),
             plan: Box::new(|_| Box::pin(async { Ok(Outcome::default()) })),
             role: Role::Operator,
             changes_connect: false,
