@@ -192,7 +192,7 @@ def main() -> int:
     tools = brokers.Tools(given.broker or given.logbus, "", "", "")
     with tempfile.TemporaryDirectory(prefix="admin-") as directory, watched.Node(tools, directory) as node:
         figures = measure(given, sys.argv[split + 1 :], node)
-    print(json.dumps(figures, indent=2))
+    print(json.dumps(figures, indent=2), flush=True)
     targets = TARGETS | {name: RESPONSE_TARGET_MS for name in figures if name.startswith("GET ")}
     missed = [name for name, target in targets.items() if figures[name] > target]
     for name in missed:

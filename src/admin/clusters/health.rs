@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use tokio::sync::{OwnedRwLockReadGuard, RwLock, watch};
+use tokio::sync::{OwnedMutexGuard, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -26,8 +26,8 @@ const PARTITIONS_PER_SECOND: usize = 250;
 const HURRY: u32 = 10;
 /// How long on-demand checks continue after the last request.
 const WANTED_FOR: Duration = Duration::from_secs(60);
-/// The number of partitions from which the checks and the polls take turns. Together they would double the peak of
-/// memory use, and the checks would measure the polls as request latency.
+/// The number of partitions from which the checks and the polls run one at a time. Otherwise their peaks of memory use
+/// would add up, and the checks would measure the polls as request latency.
 pub(super) const LARGE_CLUSTER: usize = 10_000;
 /// Maximum time to wait for a turn, so that a request that hangs delays nothing else for long.
 const TURN_TIMEOUT: Duration = Duration::from_secs(3);
@@ -66,8 +66,8 @@ struct Shared {
     client: Cluster,
     report: Mutex<Option<Arc<HealthReport>>>,
     demand: Mutex<Demand>,
-    /// Shared by the polls of a large cluster, and exclusive to a run of the checks.
-    turn: Arc<RwLock<()>>,
+    /// Held during a run of the checks, and during each poll of a large cluster.
+    turn: Arc<tokio::sync::Mutex<()>>,
 }
 
 enum Demand {
@@ -82,10 +82,10 @@ impl HealthChecks {
         HealthChecks { shared: Arc::new(shared), task: Mutex::default() }
     }
 
-    /// Waits briefly for a run to finish, and returns a guard that delays the next one.
-    pub(super) fn take_turn(&self) -> impl Future<Output = Option<OwnedRwLockReadGuard<()>>> + use<> {
+    /// Waits briefly for the current run or poll to finish, and returns a guard that delays the next one.
+    pub(super) fn take_turn(&self) -> impl Future<Output = Option<OwnedMutexGuard<()>>> + use<> {
         let turn = Arc::clone(&self.shared.turn);
-        async { timeout(TURN_TIMEOUT, turn.read_owned()).await.ok() }
+        async { timeout(TURN_TIMEOUT, turn.lock_owned()).await.ok() }
     }
 
     pub(super) fn run_continuously(&self, snapshots: watch::Receiver<ClusterSnapshot>) {
@@ -128,7 +128,7 @@ impl Shared {
             |s: &ClusterSnapshot| s.seen.last(Part::Waiting).is_some() || s.seen.failing(Part::Waiting).is_some();
         let _ = timeout(TURN_TIMEOUT, snapshots.wait_for(is_polled)).await;
         while self.is_wanted() {
-            let turn = timeout(TURN_TIMEOUT, self.turn.write()).await;
+            let turn = timeout(TURN_TIMEOUT, self.turn.lock()).await;
             let before = problems(&snapshots.borrow());
             let checks = match timeout(CHECK_TIMEOUT, health::check(&self.client, SAMPLING, &Limits::default())).await {
                 Ok(checks) => checks.map_err(|error| error.to_string()),

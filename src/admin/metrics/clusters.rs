@@ -211,10 +211,8 @@ impl Source {
             Source::Topics(render) => render(view, topic, out),
             Source::Topic(names, value) => out.add_known(&[(names.topic, &topic.name)], value(view, topic)),
             Source::Partition(names, value) => {
-                for partition in &topic.partitions {
-                    let labels = [(names.topic, &*topic.name), (names.partition, &partition.index.to_string())];
-                    out.add_known(&labels, value(view, topic, partition));
-                }
+                let mut values = topic.partitions.iter().map(|p| (p.index, value(view, topic, p)));
+                out.add_indexed(&[(names.topic, &topic.name)], names.partition, &mut values);
             }
             _ => {}
         }
@@ -230,10 +228,10 @@ impl Source {
                 }
             }
             Source::GroupPartition(names, value) => {
-                for offset in &group.offsets {
-                    let index = offset.partition.to_string();
-                    let labels = [(names.group, &*group.id), (names.topic, &offset.topic), (names.partition, &index)];
-                    out.add_known(&labels, value(offset));
+                for offsets in group.offsets.chunk_by(|a, b| a.topic == b.topic) {
+                    let mut values = offsets.iter().map(|offset| (offset.partition, value(offset)));
+                    let labels = [(names.group, &*group.id), (names.topic, &offsets[0].topic)];
+                    out.add_indexed(&labels, names.partition, &mut values);
                 }
             }
             _ => {}

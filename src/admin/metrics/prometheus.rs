@@ -181,6 +181,26 @@ impl Samples<'_> {
         }
     }
 
+    /// Adds a sample for each known value, with its index as one more label. This renders most lines of a large cluster,
+    /// so the text before the index is rendered only once.
+    pub(super) fn add_indexed(
+        &mut self,
+        labels: &[(&str, &str)],
+        index_label: &str,
+        values: &mut dyn Iterator<Item = (i32, Option<f64>)>,
+    ) {
+        let start = self.text.len();
+        self.write_series("", &[labels, &[(index_label, "")]].concat());
+        let prefix = self.text.split_off(start);
+        let prefix = prefix.strip_suffix("\"} ").unwrap_or(&prefix);
+        for (index, value) in values {
+            let Some(value) = value else { continue };
+            self.text.push_str(prefix);
+            let _ = write!(self.text, "{index}\"}} ");
+            self.write_value(value);
+        }
+    }
+
     pub(super) fn histogram(&mut self, labels: &[(&str, &str)], all: &DurationsSnapshot) {
         for (limit, count) in all.by_limit() {
             let limit = seconds(limit).to_string();
@@ -192,6 +212,11 @@ impl Samples<'_> {
     }
 
     fn write(&mut self, suffix: &str, labels: &[(&str, &str)], value: f64) {
+        self.write_series(suffix, labels);
+        self.write_value(value);
+    }
+
+    fn write_series(&mut self, suffix: &str, labels: &[(&str, &str)]) {
         let line = &mut *self.text;
         line.push_str(self.name);
         line.push_str(suffix);
@@ -204,6 +229,10 @@ impl Samples<'_> {
             line.push('"');
         }
         line.push_str(if separator == '{' { " " } else { "} " });
+    }
+
+    fn write_value(&mut self, value: f64) {
+        let line = &mut *self.text;
         // There may be hundreds of thousands of samples, nearly all integers, and formatting a float is several times
         // slower.
         let integer = value as i64;
