@@ -393,7 +393,7 @@ fn the_console_requires_authentication_and_shows_only_authorized_topics() {
     tab.wait_for_text("Authentication failed");
     log_in(&mut tab, "alice-secret");
     tab.wait_for_text("alices");
-    let seen = tab.run("document.body.innerText").to_string();
+    let seen = tab.run("document.body.textContent").to_string();
     assert!(seen.contains("User:alice") && !seen.contains("hidden"), "{seen}");
     tab.run("document.querySelector('.user-menu .button').click()");
     tab.wait_for_text("Sign in to logbus");

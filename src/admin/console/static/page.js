@@ -99,13 +99,16 @@ function page() {
         ? listView?.(context)
         : itemView?.(context, item);
   const verdict = h("div.slot", null, (section === undefined ? fullVerdict : shortVerdict)(context, status));
+  const anonymous =
+    session.user === "User:ANONYMOUS" &&
+    h("p.muted", null, "This shows only what the ACLs let User:ANONYMOUS describe.");
   const isStale = status.error || (status.data?.is_stale && status.data.polled_at);
   const content = h(
     "div.view",
     { "data-key": visit, class: isStale ? "stale" : "" },
     view ?? notFound("There is no such view."),
   );
-  return shell(session, clusters, { context, status }, [verdict, content]);
+  return shell(session, clusters, { context, status }, [verdict, content, anonymous]);
 }
 
 function draw() {
