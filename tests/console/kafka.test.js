@@ -77,7 +77,10 @@ async function startKafka(listeners, controllers) {
   return Promise.all(listeners.map(start));
 }
 
-function startConnect(listeners, address) {
+async function startConnect(listeners, address) {
+  // The file connectors need a class that Kafka 4.4 has moved.
+  const shim = await exec(join(ROOT, "scripts/java-classes"), [join(ROOT, "tests/clients/java/AppInfoParser.java")]);
+  const java = JAVA.with(-1, `${JAVA.at(-1)}:${shim.stdout.trim()}`);
   const withPrefix = (prefix) => Object.entries(CLIENT).map(([key, value]) => [prefix + key, value]);
   const topics = ["config", "offset", "status"].map((kind) => [`${kind}.storage.topic`, `connect-${kind}`]);
   const file = writeProperties("connect.properties", {
@@ -91,14 +94,8 @@ function startConnect(listeners, address) {
     "value.converter": "org.apache.kafka.connect.storage.StringConverter",
     ...Object.fromEntries([...topics, ...["", "consumer."].flatMap(withPrefix)]),
   });
-  sandbox.start([...JAVA, "org.apache.kafka.connect.cli.ConnectDistributed", file], { program: "java" });
+  sandbox.start([...java, "org.apache.kafka.connect.cli.ConnectDistributed", file], { program: "java" });
 }
-
-const succeeds = (promise) =>
-  promise.then(
-    () => true,
-    () => false,
-  );
 
 before(async () => {
   const [connect, ...addresses] = await freeAddresses(7);
@@ -108,8 +105,8 @@ before(async () => {
   await sandbox.run(`profiles create kafka -b ${listeners} --command-config ${client} --connect-url http://${connect}`);
   // Kafka is still starting, which must not keep the daemon from starting.
   daemon = await sandbox.admin(["-C", "kafka", "-C", "logbus", "--probe"]);
-  await until("Kafka is up", () => succeeds(run("topics create orders -p 3")));
-  startConnect(listeners, connect);
+  await until("Kafka is up", () => run("topics create orders -p 3").then(() => true));
+  await startConnect(listeners, connect);
   page = await newPage(await launch(sandbox));
 });
 after(() => sandbox.close());
@@ -126,7 +123,7 @@ test("a killed broker, a stalled group and a failed connector show up in the wor
   await run("produce orders", "an order\n".repeat(5_000));
   const config = { "connector.class": "FileStreamSink", topics: "orders", file: path("missing/orders.txt") };
   writeFileSync(path("archive.json"), JSON.stringify({ name: "archive", config }));
-  await until("Connect is up", () => succeeds(run(`connect create -f ${path("archive.json")}`)));
+  await until("Connect is up", () => run(`connect create -f ${path("archive.json")}`).then(() => true));
   await until("the task has failed", async () => (await metrics()).includes("NoSuchFileException"));
   await brokers[2].stop();
 

@@ -3,7 +3,7 @@
 import { existsSync, readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { delimiter, join } from "node:path";
-import { ROOT } from "./processes.js";
+import { ROOT, WAIT_MS } from "./processes.js";
 
 const require = createRequire(join(ROOT, ".cache/console/"));
 const { chromium } = require("playwright-core");
@@ -54,7 +54,7 @@ export async function launch(sandbox) {
  */
 export async function newPage(browser, options = {}) {
   const page = await browser.newPage({ viewport: { width: 1280, height: 800 }, reducedMotion: "reduce", ...options });
-  page.setDefaultTimeout(Number(process.env.LOGBUS_CONSOLE_TIMEOUT_MS ?? 120_000));
+  page.setDefaultTimeout(WAIT_MS);
   page.errors = [];
   page.on("pageerror", (error) => page.errors.push(error.stack));
   page.on(

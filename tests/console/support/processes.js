@@ -11,15 +11,18 @@ import { fileURLToPath } from "node:url";
 
 export const ROOT = fileURLToPath(new URL("../../..", import.meta.url));
 const BINARY = process.env.LOGBUS_BIN ?? join(ROOT, "target/quick/logbus");
-const WAIT_MS = 180_000;
+export const WAIT_MS = Number(process.env.LOGBUS_CONSOLE_TIMEOUT_MS ?? 180_000);
 
-/** Waits until `check` returns a true value, and returns that. */
+/** Waits until `check` returns a true value, and returns that. An error counts as false. */
 export async function until(what, check) {
+  let cause;
   for (const deadline = Date.now() + WAIT_MS; Date.now() < deadline; await sleep(200)) {
-    const result = await check();
+    const result = await check().catch((error) => {
+      cause = error;
+    });
     if (result) return result;
   }
-  throw new Error(`timed out waiting until ${what}`);
+  throw new Error(`timed out waiting until ${what}`, { cause });
 }
 
 /** A temporary home directory, and the processes that run in it. */
