@@ -10,5 +10,9 @@ pub(crate) mod public_url;
 pub(crate) mod server;
 pub(crate) mod tls_files;
 
+use axum::http::HeaderName;
+
+/// The header that marks a replayed response.
+pub(crate) const REPLAYED: HeaderName = HeaderName::from_static("idempotent-replayed");
 /// Maximum size of a request body in bytes. Large enough for a topic with thousands of replica assignments.
 pub(crate) const BODY_LIMIT: usize = 1 << 20;

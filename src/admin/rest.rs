@@ -8,7 +8,7 @@ mod configs;
 mod consumers;
 mod elections;
 pub(crate) mod error_statuses;
-pub(crate) mod evidence;
+mod evidence;
 mod group_offsets;
 mod groups;
 pub(crate) mod health;

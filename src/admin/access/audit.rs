@@ -20,7 +20,7 @@ pub use file::AuditFile;
 
 use self::details::Details;
 use super::{Identity, permissions};
-use crate::http::idempotency::REPLAYED;
+use crate::http::REPLAYED;
 use crate::http::middleware::REQUEST_ID;
 use crate::{ConnectionInfo, Daemon, Problem};
 

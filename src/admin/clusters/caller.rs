@@ -9,10 +9,10 @@ use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use parking_lot::Mutex;
 
+use super::evidence::EvidenceCache;
 use super::monitor::Monitor;
 use super::{ClusterConfig, ManagedCluster, Selected};
 use crate::access::{Identity, KafkaUser};
-use crate::rest::evidence::EvidenceCache;
 use crate::{ApiResult, Problem};
 use logbus_client::Cluster;
 use logbus_connect::ConnectClient;

@@ -14,13 +14,12 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse as _, Response};
 use parking_lot::Mutex;
 
+use super::REPLAYED;
 use super::server::BodyStatus;
 use crate::access::{ANONYMOUS, Identity};
 use crate::{ConnectionInfo, Problem};
 
 pub(crate) const KEY: HeaderName = HeaderName::from_static("idempotency-key");
-/// The header that marks a replayed response.
-pub(crate) const REPLAYED: HeaderName = HeaderName::from_static("idempotent-replayed");
 const MAX_KEY_LEN: usize = 200;
 /// How long a response is cached for retries.
 const CACHE_TTL: Duration = Duration::from_secs(600);

@@ -139,7 +139,7 @@ pub(crate) async fn list_clusters(
     if let [only] = daemon.clusters() {
         let state = ClusterContext::new(only, identity)?;
         let (metadata, missing) =
-            tokio::join!(state.cluster.metadata(Topics::None), state.data.evidence.missing(&state));
+            tokio::join!(state.cluster.metadata(Topics::None), state.data.evidence.missing(&state.cluster));
         return Ok((warnings(missing), list(vec![cluster_resource(&base, &metadata?)])));
     }
     let fetch = async |managed| -> ApiResult<Metadata> {

@@ -1,6 +1,7 @@
 //! The endpoints that produce records: in one request, in a batch with IDs, or in a stream.
 
 pub(super) mod batch;
+mod body;
 mod request;
 mod splitter;
 mod stream;
@@ -8,23 +9,21 @@ mod stream;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use axum::body::Bytes;
-use axum::extract::rejection::{JsonRejection, PathRejection};
-use axum::extract::{FromRequest as _, Path, Request};
-use axum::http::header::{CONTENT_TYPE, TRANSFER_ENCODING};
-use axum::http::{HeaderMap, StatusCode};
+use axum::extract::rejection::PathRejection;
+use axum::extract::{Path, Request};
+use axum::http::StatusCode;
+use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse as _, Response};
 use serde::Serialize;
 use utoipa::ToSchema;
 
+use self::body::{Received, receive};
 use self::request::{DecodedRecord, PayloadType, ProduceRequest};
 use super::audit::Audit;
 use super::resource::Base;
 use super::topics::{TopicPath, fetch_topic};
 use crate::clusters::{Caller, ClusterContext};
 use crate::error::{ApiResult, ErrorBody, Problem};
-use crate::http::idempotency;
-use crate::http::server::BodyStatus;
 use logbus_client::{Producer, ProducerConfig, ProducerRecord};
 use logbus_model::plural;
 use logbus_ops::times::rfc3339;
@@ -159,17 +158,10 @@ async fn send(
     outcomes
 }
 
-/// Returns whether a request is a stream. A response that may have to be replayed must be complete, so a request with an
-/// idempotency key is not.
-fn is_stream(headers: &HeaderMap) -> bool {
-    // The server accepts only transfer encodings that end with `chunked`.
-    headers.contains_key(TRANSFER_ENCODING) && !headers.contains_key(idempotency::KEY)
-}
-
 /// Produces records to a topic, and returns their partitions and offsets.
 ///
-/// With `Transfer-Encoding: chunked` and no `Idempotency-Key`, the request is a stream: the status is 200, and each
-/// record gets a line with its receipt or its error, in order, while the request stays open.
+/// A chunked request without an `Idempotency-Key` that stays open is a stream: the status is 200, and each record gets a
+/// line with its receipt or its error, in order.
 #[utoipa::path(post, path = "/v3/clusters/{cluster_id}/topics/{topic_name}/records", tag = "Records", params(TopicPath),
     request_body = ProduceRequest,
     responses((status = 200, body = ProduceData), (status = 400, body = ErrorBody), (status = 404, body = ErrorBody),
@@ -183,17 +175,16 @@ pub(crate) async fn produce(
 ) -> ApiResult<Response> {
     let json = [(CONTENT_TYPE, "application/json")];
     let Path(path) = path?;
-    if is_stream(request.headers()) {
-        audit.change(format!("open a produce stream to topic {}", path.topic_name));
-        fetch_topic(&state, &base, &path.cluster_id, &path.topic_name).await?;
-        if let Some(body) = request.extensions().get::<BodyStatus>() {
-            body.remove_deadline();
+    let body = match receive(request).await? {
+        Received::Whole(body) => body,
+        Received::Stream(body) => {
+            audit.change(format!("open a produce stream to topic {}", path.topic_name));
+            fetch_topic(&state, &base, &path.cluster_id, &path.topic_name).await?;
+            // Asks nginx and similar proxies not to hold back the receipts.
+            let unbuffered = [("x-accel-buffering", "no")];
+            return Ok((json, unbuffered, stream::start(state, path, body)).into_response());
         }
-        // Asks nginx and similar proxies not to hold back the receipts.
-        let unbuffered = [("x-accel-buffering", "no")];
-        return Ok((json, unbuffered, stream::start(state, path, request.into_body()).await).into_response());
-    }
-    let body = Bytes::from_request(request, &()).await.map_err(JsonRejection::from)?;
+    };
     let records: Vec<_> = request::parse(&body)?.into_iter().map(Ok).collect();
     fetch_topic(&state, &base, &path.cluster_id, &path.topic_name).await?;
     let outcomes = send(&state, &path, &records).await;

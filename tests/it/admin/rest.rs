@@ -164,6 +164,17 @@ fn a_stream_outlives_the_body_and_request_timeouts() {
 }
 
 #[test]
+fn a_chunked_request_that_arrives_whole_reports_a_bad_record_in_its_status() {
+    let api = Api::start();
+    let (authority, body) = (api.daemon.authority(), r#"{"partition_id":7}"#);
+    let head = format!("POST {}/topics/t/records HTTP/1.1\r\nHost: {authority}\r\nTransfer-Encoding: chunked", api.at);
+    let mut socket = TcpStream::connect(authority).unwrap();
+    socket.write_all(format!("{head}\r\n\r\n{:x}\r\n{body}\r\n0\r\n\r\n", body.len()).as_bytes()).unwrap();
+    let head = Stream { socket: BufReader::new(socket), lines: Vec::new() }.head();
+    assert!(head.starts_with("HTTP/1.1 404 "), "{head}");
+}
+
+#[test]
 fn a_chunked_request_with_an_idempotency_key_is_applied_once() {
     let api = Api::start();
     for is_retry in [false, true] {

@@ -5,12 +5,11 @@
 
 use std::convert::Infallible;
 use std::future::pending;
-use std::pin::Pin;
 use std::time::Duration;
 
 use axum::body::{Body, BodyDataStream};
 use axum::http::StatusCode;
-use futures_util::{FutureExt as _, StreamExt as _, stream};
+use futures_util::{StreamExt as _, stream};
 use tokio::sync::{Semaphore, SemaphorePermit, mpsc};
 use tokio::time::{sleep, timeout};
 
@@ -33,16 +32,12 @@ const MIN_RECORD_BYTES: usize = 512;
 /// and the client could lose receipts.
 const LINGER: Duration = Duration::from_secs(1);
 
-type Chunks = stream::Peekable<BodyDataStream>;
 /// A record or its error, and its share of [`MAX_PENDING_BYTES`].
 type Queued<'a> = (ApiResult<DecodedRecord>, SemaphorePermit<'a>);
 
 /// Starts producing the records of a request body, and returns the response body.
-pub(super) async fn start(state: ClusterContext, path: TopicPath, body: Body) -> Body {
-    let mut chunks = body.into_data_stream().peekable();
-    // The server sends `100 Continue` only if the body is polled before the response starts.
-    let _ = Pin::new(&mut chunks).peek().now_or_never();
-    tokio::task::yield_now().await;
+pub(super) fn start(state: ClusterContext, path: TopicPath, body: Body) -> Body {
+    let mut chunks = body.into_data_stream();
     // A client may send as many records as in an ordinary request before it reads a receipt.
     let (receipts, lines) = mpsc::channel(MAX_RECORDS);
     tokio::spawn(async move {
@@ -58,7 +53,7 @@ pub(super) async fn start(state: ClusterContext, path: TopicPath, body: Body) ->
 async fn run(
     state: &ClusterContext,
     path: &TopicPath,
-    chunks: &mut Chunks,
+    chunks: &mut BodyDataStream,
     receipts: mpsc::Sender<Vec<u8>>,
     idle_timeout: Duration,
 ) {
@@ -76,7 +71,7 @@ async fn run(
 
 /// Queues the records of the body. If it does not end cleanly, an error comes last.
 async fn read_records<'a>(
-    chunks: &mut Chunks,
+    chunks: &mut BodyDataStream,
     queue: mpsc::UnboundedSender<Queued<'a>>,
     capacity: &'a Semaphore,
     idle_timeout: Duration,
@@ -186,7 +181,7 @@ mod tests {
         let body = Body::from_stream(stream::iter([Ok::<_, Infallible>(text)]).chain(stream::pending()));
         let path = TopicPath { cluster_id: "c".into(), topic_name: "t".into() };
         let (receipts, mut lines) = mpsc::channel(10);
-        run(&state, &path, &mut body.into_data_stream().peekable(), receipts, idle_timeout).await;
+        run(&state, &path, &mut body.into_data_stream(), receipts, idle_timeout).await;
         std::iter::from_fn(|| String::from_utf8(lines.try_recv().ok()?).ok()).collect()
     }
 
