@@ -218,6 +218,8 @@ mod tests {
                 ("broker", "log.retention.disk.usage.percent"),
                 ("broker", "logbus.admin.allow.everyone"),
                 ("broker", "logbus.admin.allowed.hosts"),
+                ("broker", "logbus.admin.connect.url"),
+                ("broker", "logbus.admin.history.interval.ms"),
                 ("broker", "logbus.admin.listener"),
                 ("broker", "logbus.audit.events"),
                 ("broker", "logbus.audit.file"),

@@ -175,10 +175,6 @@ mod tests {
     #[test]
     fn a_stored_file_of_version_1_opens() {
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/fixtures/admin-history/version-1.history");
-        if !path.exists() {
-            fs::create_dir_all(path.parent().unwrap()).unwrap();
-            fs::write(&path, encoded(&example())).unwrap();
-        } //FIXTURE
         assert_eq!(read(&path).unwrap(), example());
     }
 

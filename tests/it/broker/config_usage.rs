@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use logbus::config::{Scope, Setting, table};
 
 /// Crates in which configs take effect. The tools only display them.
-const CRATES: [&str; 6] = ["config", "broker", "log", "client", "credentials", "admin"];
+const CRATES: [&str; 6] = ["config", "broker", "log", "client", "credentials", "admin/embedded"];
 
 #[test]
 fn every_config_is_read_or_marked_as_having_no_effect() {
