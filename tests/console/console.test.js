@@ -430,7 +430,7 @@ describe("an incident", () => {
     await go("/brokers");
     await act("Elect preferred leaders…", null, /logbus partitions elect/);
     await done();
-    assert.ok((await json("brokers list")).find((broker) => broker.id === 3).leaders > 0);
+    assert.ok((await json("brokers list")).brokers.find((broker) => broker.id === 3).leaders > 0);
   });
 
   test("the console stops reporting healthy when it loses the daemon", async () => {

@@ -40,7 +40,9 @@ export function muted(text) {
  * @param {string} [description] The label for screen readers, if the visible one depends on its row.
  */
 export function button(label, onclick, kind = "", description = undefined) {
-  return h("button.button", { type: "button", class: kind, onclick, "aria-label": description }, label);
+  // The key keeps a refresh that reorders rows from turning this button into another one.
+  const attributes = { type: "button", class: kind, onclick, "aria-label": description, "data-key": description };
+  return h("button.button", attributes, label);
 }
 
 /**
