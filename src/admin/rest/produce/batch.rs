@@ -65,7 +65,7 @@ pub(crate) struct ProduceBatchFailure {
 fn entry_ids(entries: &[Box<RawValue>]) -> ApiResult<Vec<String>> {
     match entries.len() {
         0 => return Err(Problem::bad_request("the request has no entries")),
-        ..=MAX_RECORDS => {}
+        1..=MAX_RECORDS => {}
         _ => return Err(too_many_records()),
     }
     let mut seen = HashSet::new();
