@@ -1,4 +1,4 @@
-//! The program: picks the face by name or first word, turns the outcome into an exit code.
+//! The `logbus` binary. The `cli` crate selects the tool or command.
 
 fn main() -> std::process::ExitCode {
     #[cfg(all(target_os = "linux", target_env = "gnu"))]

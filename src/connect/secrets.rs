@@ -192,7 +192,7 @@ impl Secrets {
         replace(text, ranges)
     }
 
-    /// Replaces each masked value in `wanted` with the value in `current` that it stands for.
+    /// Replaces each masked value in `wanted` with the value in `current` that it hides.
     ///
     /// Fails if a mask remains, because writing it would destroy the secret.
     pub fn unmask(&self, mut wanted: Config, current: &Config) -> Result<Config> {

@@ -5,7 +5,7 @@ use axum::http::Method;
 use super::{Identity, Role};
 use crate::{ApiResult, Problem};
 
-/// The changes that an operator may make, as the method and the route below a cluster. `*` stands for a path
+/// The changes that an operator may make, as the method and the route below a cluster. `*` matches a path
 /// parameter. Every other request that is not a GET needs the admin role: deleting topics and groups, ACLs, users,
 /// quotas, broker configs, aborting transactions, and any route that is added later.
 const OPERATOR_ROUTES: &[(&str, &str)] = &[

@@ -51,11 +51,11 @@ pub enum Action {
     },
     /// Deletes a group and its offsets.
     DeleteGroup { group: String },
-    /// Undoes a reset or a group's deletion. `undo_id` stands for an undo file, so that no path comes from a client.
+    /// Undoes a reset or a group's deletion. `undo_id` identifies an undo file, so that no path comes from a client.
     RestoreOffsets { group: String, undo_id: String },
     /// Moves all replicas off a broker. `throttle` is a rate such as `50MB`.
     DrainBroker { broker: i32, throttle: Option<Scalar> },
-    /// Undoes a drain. `undo_id` stands for its undo file.
+    /// Undoes a drain. `undo_id` identifies its undo file.
     RestoreReplicas { broker: i32, undo_id: String, throttle: Option<Scalar> },
     /// Cancels the reassignments of a partition, a topic or the whole cluster.
     CancelReassignments { topic: Option<String>, partition: Option<i32> },

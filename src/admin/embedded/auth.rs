@@ -201,7 +201,7 @@ impl ListenerAuthenticator {
         self.problem(AUTHENTICATION_FAILED)
     }
 
-    /// Builds an error that tells the client how to authenticate.
+    /// Builds an error that explains how to authenticate.
     fn problem(&self, what: &str) -> Problem {
         if self.methods().is_empty() {
             // HTTP has no challenge scheme for client certificates.

@@ -1,4 +1,4 @@
-//! Lists the nodes that did not respond in `Warning` headers (RFC 7234), so that clients can tell that a result may be
+//! Lists the nodes that did not respond in `Warning` headers (RFC 7234), so that clients know that a result may be
 //! incomplete.
 
 use axum::extract::Request;

@@ -40,7 +40,7 @@ pub enum Outcome {
     Unknown,
 }
 
-/// The object of a change that a broker cannot tell from the normal traffic of clients, and so does not audit itself.
+/// The object of a change that a broker cannot distinguish from the normal traffic of clients, and so does not audit itself.
 /// The route determines it, unless the handler attaches one to the response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ClientChange {

@@ -201,7 +201,7 @@ fn endpoint(config: &OidcConfig, url: &str) -> Result<ProviderEndpoint, String> 
     ProviderEndpoint::new("access.oidc.issuer", url, &setting, &BTreeMap::new()).map_err(|error| error.to_string())
 }
 
-/// Requires HTTPS for any other machine: whoever can alter the provider's responses can sign in as any user.
+/// Requires HTTPS for any other machine: altered responses would allow a sign-in as any user.
 fn check_url(url: &str) -> Result<(), String> {
     let uri = url.parse::<Uri>().ok().filter(|_| url.is_ascii());
     let is_local = |host: &str| {

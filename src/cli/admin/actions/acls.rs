@@ -126,7 +126,7 @@ async fn wait_until_changed(cluster: &Cluster, acl: &Acl, before: Situation) {
     wait_until_visible(|| async { before.check(cluster, acl).await.is_err() }).await;
 }
 
-/// Returns the condition under which everyone has access to a resource without ACLs, or `None` if nobody has.
+/// Returns the condition under which everyone has access to a resource without ACLs, or `None` if access is denied.
 async fn open_without_acls(cluster: &Cluster, pattern: &Pattern) -> Option<String> {
     let known = authorization::about(cluster, pattern, &[ALLOW_EVERYONE]).await;
     match known.ok().and_then(|known| known.settings.into_iter().next()) {
