@@ -1,0 +1,28 @@
+#![allow(unused, clippy::todo)]
+use crate::{DataError, Dependency, Incompatibility, InvalidSchema, JsonStyle};
+use serde_json::Value;
+#[derive(Debug)]
+pub struct Schema;
+impl Schema {
+    pub fn parse(text: &str, dependencies: &[Dependency]) -> Result<Schema, InvalidSchema> {
+        todo!()
+    }
+    pub fn canonical(&self) -> String {
+        todo!()
+    }
+    pub fn normalized(&self) -> String {
+        todo!()
+    }
+    pub fn incompatibilities(&self, writer: &Schema) -> Vec<Incompatibility> {
+        todo!()
+    }
+    pub fn name(&self) -> Option<String> {
+        todo!()
+    }
+    pub fn decode(&self, payload: &[u8], json: &mut Vec<u8>) -> Result<(), DataError> {
+        todo!()
+    }
+    pub fn encode(&self, value: &Value, payload: &mut Vec<u8>) -> Result<(), DataError> {
+        todo!()
+    }
+}

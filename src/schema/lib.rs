@@ -1,0 +1,217 @@
+//! Avro, Protobuf and JSON Schema: parsing, decoding to JSON, encoding from JSON, and compatibility. No I/O.
+//!
+//! Schemas and payloads are untrusted. Every function is bounded by the limits below, and returns an error past them.
+
+mod avro;
+mod error;
+mod json;
+mod protobuf;
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+pub use error::{DataError, InvalidSchema};
+
+/// Maximum size of a schema's text, without its references.
+pub const MAX_SCHEMA_BYTES: usize = 4 << 20;
+/// Maximum nesting of a value.
+pub const MAX_DEPTH: usize = 100;
+/// Maximum size of the JSON that one payload decodes to.
+pub const MAX_JSON_BYTES: usize = 64 << 20;
+
+/// A schema language. Serialized as in the registry's `schemaType`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "UPPERCASE")]
+pub enum SchemaType {
+    /// Apache Avro.
+    #[default]
+    Avro,
+    /// Protocol Buffers.
+    Protobuf,
+    /// JSON Schema.
+    Json,
+}
+
+impl SchemaType {
+    /// Returns the name that the registry uses.
+    pub const fn name(self) -> &'static str {
+        match self {
+            SchemaType::Avro => "AVRO",
+            SchemaType::Protobuf => "PROTOBUF",
+            SchemaType::Json => "JSON",
+        }
+    }
+
+    /// Parses the name that the registry uses, in any case.
+    pub fn from_name(name: &str) -> Option<SchemaType> {
+        let all = [SchemaType::Avro, SchemaType::Protobuf, SchemaType::Json];
+        all.into_iter().find(|kind| kind.name().eq_ignore_ascii_case(name))
+    }
+}
+
+impl std::fmt::Display for SchemaType {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(self.name())
+    }
+}
+
+/// A schema that another one refers to.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Dependency {
+    /// The name of the reference: an Avro type, a Protobuf import path, or the URL in a `$ref`.
+    pub name: String,
+    /// The schema.
+    pub text: String,
+}
+
+/// The way in which values are written as JSON.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum JsonStyle {
+    /// For people and `jq`: bare union values, readable logical types, and field names as in the schema.
+    #[default]
+    Readable,
+    /// The format's own JSON encoding, as Confluent's console tools read and write it.
+    Standard,
+}
+
+/// A parsed schema, with its references resolved.
+#[derive(Debug)]
+pub struct Schema(Parsed);
+
+#[derive(Debug)]
+enum Parsed {
+    Avro(avro::Schema),
+    Protobuf(protobuf::Schema),
+    Json(json::Schema),
+}
+
+impl Schema {
+    /// Parses a schema. `dependencies` has all direct and indirect references, each after those that it needs. A
+    /// Protobuf schema is either `.proto` text or a `FileDescriptorProto` in base64.
+    pub fn parse(kind: SchemaType, text: &str, dependencies: &[Dependency]) -> Result<Schema, InvalidSchema> {
+        if text.len() > MAX_SCHEMA_BYTES {
+            return Err(InvalidSchema(format!("the schema is larger than {} MiB", MAX_SCHEMA_BYTES >> 20)));
+        }
+        Ok(Schema(match kind {
+            SchemaType::Avro => Parsed::Avro(avro::Schema::parse(text, dependencies)?),
+            SchemaType::Protobuf => Parsed::Protobuf(protobuf::Schema::parse(text, dependencies)?),
+            SchemaType::Json => Parsed::Json(json::Schema::parse(text, dependencies)?),
+        }))
+    }
+
+    /// Reads a binary `FileDescriptorSet`. Its last file is the schema, and the others are dependencies.
+    pub fn from_descriptor_set(bytes: &[u8]) -> Result<Schema, InvalidSchema> {
+        protobuf::Schema::from_descriptor_set(bytes).map(Parsed::Protobuf).map(Schema)
+    }
+
+    /// Returns the schema's language.
+    pub const fn kind(&self) -> SchemaType {
+        match self.0 {
+            Parsed::Avro(_) => SchemaType::Avro,
+            Parsed::Protobuf(_) => SchemaType::Protobuf,
+            Parsed::Json(_) => SchemaType::Json,
+        }
+    }
+
+    /// Returns the text that a registry stores. Two schemas are the same if these texts are equal.
+    pub fn canonical(&self) -> String {
+        match &self.0 {
+            Parsed::Avro(schema) => schema.canonical(),
+            Parsed::Protobuf(schema) => schema.canonical(),
+            Parsed::Json(schema) => schema.canonical(),
+        }
+    }
+
+    /// Like [`Schema::canonical`], but also sorts everything whose order has no meaning.
+    pub fn normalized(&self) -> String {
+        match &self.0 {
+            Parsed::Avro(schema) => schema.normalized(),
+            Parsed::Protobuf(schema) => schema.normalized(),
+            Parsed::Json(schema) => schema.normalized(),
+        }
+    }
+
+    /// Returns the text for the registry's `format` parameter: `serialized` for Protobuf, or `resolved` for Avro.
+    pub fn formatted(&self, format: &str) -> Option<String> {
+        match (&self.0, format) {
+            (Parsed::Avro(schema), "resolved") => Some(schema.resolved()),
+            (Parsed::Protobuf(schema), "serialized") => Some(schema.serialized()),
+            _ => None,
+        }
+    }
+
+    /// Returns the full name of the Avro type or the Protobuf message, or the JSON schema's title.
+    ///
+    /// Here and below, `message` is the path of indexes to a Protobuf message. The other languages ignore it.
+    pub fn name(&self, message: &[u32]) -> Option<String> {
+        match &self.0 {
+            Parsed::Avro(schema) => schema.name(),
+            Parsed::Protobuf(schema) => schema.name(message),
+            Parsed::Json(schema) => schema.name(),
+        }
+    }
+
+    /// Returns the path to the Protobuf message with this full or simple name.
+    pub fn find_message(&self, name: &str) -> Option<Vec<u32>> {
+        match &self.0 {
+            Parsed::Protobuf(schema) => schema.find_message(name),
+            Parsed::Avro(_) | Parsed::Json(_) => None,
+        }
+    }
+
+    /// Appends a payload to `json` as one line of JSON. After an error, `json` is unchanged.
+    pub fn decode(
+        &self,
+        payload: &[u8],
+        message: &[u32],
+        style: JsonStyle,
+        json: &mut Vec<u8>,
+    ) -> Result<(), DataError> {
+        let length = json.len();
+        let decoded = match &self.0 {
+            Parsed::Avro(schema) => schema.decode(payload, style, json),
+            Parsed::Protobuf(schema) => schema.decode(payload, message, style, json),
+            Parsed::Json(schema) => schema.decode(payload, json),
+        };
+        decoded.inspect_err(|_| json.truncate(length))
+    }
+
+    /// Appends the encoding of a value to `payload`. After an error, `payload` is unchanged.
+    pub fn encode(
+        &self,
+        value: &Value,
+        message: &[u32],
+        style: JsonStyle,
+        payload: &mut Vec<u8>,
+    ) -> Result<(), DataError> {
+        let length = payload.len();
+        let encoded = match &self.0 {
+            Parsed::Avro(schema) => schema.encode(value, style, payload),
+            Parsed::Protobuf(schema) => schema.encode(value, message, payload),
+            Parsed::Json(schema) => schema.encode(value, payload),
+        };
+        encoded.inspect_err(|_| payload.truncate(length))
+    }
+
+    /// Returns the reasons why this schema cannot read what `writer` wrote. Each names its field.
+    pub fn incompatibilities(&self, writer: &Schema) -> Vec<Incompatibility> {
+        match (&self.0, &writer.0) {
+            (Parsed::Avro(reader), Parsed::Avro(writer)) => reader.incompatibilities(writer),
+            (Parsed::Protobuf(reader), Parsed::Protobuf(writer)) => reader.incompatibilities(writer),
+            (Parsed::Json(reader), Parsed::Json(writer)) => reader.incompatibilities(writer),
+            _ => vec![Incompatibility {
+                kind: "SCHEMA_TYPE_CHANGED",
+                message: format!("the reader's schema type is {}, but the writer's is {}", self.kind(), writer.kind()),
+            }],
+        }
+    }
+}
+
+/// A reason why a reader's schema cannot read a writer's data.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Incompatibility {
+    /// The name that Avro or Confluent's registry has for this kind of difference, such as `TYPE_MISMATCH`.
+    pub kind: &'static str,
+    /// A sentence that names the field, in terms of "the reader" and "the writer".
+    pub message: String,
+}
