@@ -1,31 +1,82 @@
-#![allow(unused, clippy::todo)]
-use crate::{DataError, Dependency, Incompatibility, InvalidSchema, JsonStyle};
+//! Apache Avro. Where the specification leaves room, this module behaves like Avro's Java library, which Confluent's
+//! registry and most producers use.
+//!
+//! The `apache-avro` crate does not fit a registry: it rejects schemas that existing registries hold, and its
+//! compatibility verdicts differ from Java's.
+
+mod compatibility;
+mod decimal;
+mod decode;
+mod defaults;
+mod encode;
+mod logical;
+mod parse;
+mod print;
+#[cfg(test)]
+mod tests;
+mod text;
+mod time;
+mod types;
+mod unions;
+
 use serde_json::Value;
+
+use self::print::Form;
+use self::types::{Type, TypeId};
+use crate::{DataError, Dependency, Incompatibility, InvalidSchema, JsonStyle, Parsed};
+
+/// An Avro schema, together with the types of its references.
 #[derive(Debug)]
-pub struct Schema;
+pub struct Schema {
+    types: Vec<Type>,
+    root: TypeId,
+    /// The types before this one come from references.
+    first_own_type: TypeId,
+}
+
 impl Schema {
     pub fn parse(text: &str, dependencies: &[Dependency]) -> Result<Schema, InvalidSchema> {
-        todo!()
+        parse::parse(text, dependencies)
     }
+
     pub fn canonical(&self) -> String {
-        todo!()
+        print::print(self, Form::Canonical)
     }
+
     pub fn normalized(&self) -> String {
-        todo!()
+        print::print(self, Form::Normalized)
     }
-    pub fn incompatibilities(&self, writer: &Schema) -> Vec<Incompatibility> {
-        todo!()
-    }
-    pub fn name(&self) -> Option<String> {
-        todo!()
-    }
+
     pub fn resolved(&self) -> String {
-        todo!()
+        print::print(self, Form::Resolved)
     }
+
+    pub fn name(&self) -> Option<String> {
+        self.types[self.root].name.as_ref().map(|name| name.full.clone())
+    }
+
     pub fn decode(&self, payload: &[u8], style: JsonStyle, json: &mut Vec<u8>) -> Result<(), DataError> {
-        todo!()
+        decode::decode(self, payload, style, json)
     }
+
     pub fn encode(&self, value: &Value, style: JsonStyle, payload: &mut Vec<u8>) -> Result<(), DataError> {
-        todo!()
+        encode::encode(self, value, style, payload)
+    }
+
+    pub fn incompatibilities(&self, writer: &Schema) -> Vec<Incompatibility> {
+        compatibility::check(self, writer)
+    }
+}
+
+impl crate::Schema {
+    /// Checks that the default of each Avro field has the field's type. Schemas in other languages always pass.
+    ///
+    /// Parsing accepts invalid defaults, because existing registries hold many. A registry rejects them only when it
+    /// normalizes a new schema.
+    pub fn validate_defaults(&self) -> Result<(), InvalidSchema> {
+        match &self.0 {
+            Parsed::Avro(schema) => defaults::validate(schema),
+            Parsed::Protobuf(_) | Parsed::Json(_) => Ok(()),
+        }
     }
 }
