@@ -104,6 +104,11 @@ impl Schema {
         protobuf::Schema::from_descriptor_set(bytes).map(Parsed::Protobuf).map(Schema)
     }
 
+    /// Returns the import paths of a `.proto` text, except those that are built in, such as `google/protobuf/any.proto`.
+    pub fn protobuf_imports(text: &str) -> Vec<String> {
+        protobuf::imports(text)
+    }
+
     /// Returns the schema's language.
     pub const fn kind(&self) -> SchemaType {
         match self.0 {

@@ -1,0 +1,226 @@
+//! Finds the files that a schema imports, and resolves the names in them.
+
+use std::collections::{BTreeSet, HashMap};
+
+use prost_reflect::prost::Message;
+use prost_reflect::prost_types::{
+    DescriptorProto, EnumDescriptorProto, FieldDescriptorProto, FileDescriptorProto, UninterpretedOption,
+};
+use prost_reflect::{DescriptorPool, FileDescriptor};
+
+use super::source::Source;
+use super::{builtin, wire};
+use crate::{Dependency, InvalidSchema};
+
+/// Maximum number of files in a schema, with all direct and indirect imports.
+const MAX_FILES: usize = 1000;
+/// Maximum size of a descriptor set, which can have many files and their comments.
+const MAX_SET_BYTES: usize = 64 << 20;
+
+/// A linked file, and the file as it was written.
+type Linked = (FileDescriptor, FileDescriptorProto);
+
+#[derive(Default)]
+pub struct Linker<'a> {
+    pool: DescriptorPool,
+    /// The references, which are parsed when a file imports them.
+    texts: HashMap<&'a str, &'a str>,
+    /// The files of a descriptor set that are not linked yet.
+    sources: HashMap<String, Source>,
+    /// The direct and indirect public imports of each linked file. `prost-reflect` follows only the direct ones.
+    exports: HashMap<String, BTreeSet<String>>,
+}
+
+impl<'a> Linker<'a> {
+    pub fn with_dependencies(dependencies: &'a [Dependency]) -> Linker<'a> {
+        let texts = dependencies.iter().map(|dependency| (&dependency.name[..], &dependency.text[..])).collect();
+        Linker { texts, ..Linker::default() }
+    }
+
+    /// Links all files of a `FileDescriptorSet`, and returns the last.
+    pub fn link_descriptor_set(bytes: &[u8]) -> Result<Linked, InvalidSchema> {
+        const NOT_A_SET: &str = "not a FileDescriptorSet";
+        if bytes.len() > MAX_SET_BYTES {
+            return Err(InvalidSchema(format!("the descriptor set is larger than {} MiB", MAX_SET_BYTES >> 20)));
+        }
+        let mut linker = Linker::default();
+        let mut names = Vec::new();
+        let mut reader = wire::Reader(bytes);
+        let malformed = |error| InvalidSchema(format!("the input is {NOT_A_SET}: {error}"));
+        while let Some((number, raw)) = reader.field().map_err(malformed)? {
+            if number == 1 && raw.wire_type == wire::LENGTH_DELIMITED {
+                check_file_count(names.len())?;
+                let source = Source::from_descriptor(raw.bytes, NOT_A_SET).map_err(InvalidSchema)?;
+                names.push(source.proto.name().to_owned());
+                linker.sources.insert(source.proto.name().to_owned(), source);
+            }
+        }
+        let Some(last) = names.last().and_then(|name| linker.sources.remove(name)) else {
+            return Err(InvalidSchema("the descriptor set has no files".into()));
+        };
+        let (file, written) = linker.link(last)?;
+        let name = file.name().to_owned();
+        // A descriptor shares the pool, which would then be copied when it changes.
+        drop(file);
+        for other in names {
+            if !linker.exports.contains_key(&other)
+                && let Some(source) = linker.open(&other)?
+            {
+                linker.link(source).map_err(|error| in_file(&other, &error.0))?;
+            }
+        }
+        Ok((linker.file(&name), written))
+    }
+
+    /// Links a file after everything that it imports.
+    pub fn link(&mut self, root: Source) -> Result<Linked, InvalidSchema> {
+        // The files that wait for an import, each with the index of the next one.
+        let mut importers: Vec<(Source, usize)> = Vec::new();
+        let (mut source, mut next) = (root, 0);
+        loop {
+            let is_root = importers.is_empty();
+            let fail = |source: &Source, reason: String| match is_root {
+                true => InvalidSchema(reason),
+                false => in_file(source.proto.name(), &reason),
+            };
+            let Some(path) = source.proto.dependency.get(next) else {
+                self.add(&source).map_err(|reason| fail(&source, reason))?;
+                match importers.pop() {
+                    Some(importer) => (source, next) = importer,
+                    None => return Ok((self.file(source.proto.name()), source.proto)),
+                }
+                continue;
+            };
+            let fail_import = |reason: String| fail(&source, source.error_at(&[3, next as i32], &reason));
+            if self.exports.contains_key(path) {
+                next += 1;
+                continue;
+            }
+            if importers.iter().map(|(importer, _)| importer).chain([&source]).any(|file| file.proto.name() == path) {
+                return Err(fail_import(format!("the import of {path:?} forms a cycle")));
+            }
+            check_file_count(self.exports.len() + importers.len() + 1)?;
+            let Some(imported) = self.open(path)? else {
+                return Err(fail_import(format!("the import {path:?} was not found; add a reference with this name")));
+            };
+            importers.push((source, next + 1));
+            (source, next) = (imported, 0);
+        }
+    }
+
+    fn file(&self, name: &str) -> FileDescriptor {
+        self.pool.get_file_by_name(name).expect("the file has been linked")
+    }
+
+    fn open(&mut self, path: &str) -> Result<Option<Source>, InvalidSchema> {
+        // A newer copy of descriptor.proto can use features that the linker lacks.
+        let source = if let Some(source) = builtin::open_google_protobuf(path) {
+            Some(source)
+        } else if let Some(source) = self.sources.remove(path) {
+            Some(Ok(source))
+        } else if let Some(text) = self.texts.get(path) {
+            Some(Source::parse(path, text))
+        } else {
+            builtin::open_common_type(path)
+        };
+        source.transpose().map_err(|reason| in_file(path, &reason))
+    }
+
+    /// Adds a file whose imports are in the pool.
+    fn add(&mut self, source: &Source) -> Result<(), String> {
+        let written = &source.proto;
+        let with_exports = |paths: &mut dyn Iterator<Item = &String>| -> BTreeSet<String> {
+            let all = paths.flat_map(|path| self.exports.get(path).into_iter().flatten().chain([path]));
+            all.collect::<BTreeSet<_>>().into_iter().cloned().collect()
+        };
+        let mut visible = with_exports(&mut written.dependency.iter());
+        let public: BTreeSet<usize> = written.public_dependency.iter().map(|&index| index as usize).collect();
+        let exports = with_exports(&mut public.iter().map(|&index| &written.dependency[index]));
+
+        let mut proto = match source.encoded {
+            Some(_) => FileDescriptorProto { name: written.name.clone(), ..FileDescriptorProto::default() },
+            None => FileDescriptorProto { public_dependency: vec![], weak_dependency: vec![], ..written.clone() },
+        };
+        // Kafka Connect, ksqlDB and Flink use Confluent's options without importing their definition.
+        let uses_meta = match &source.encoded {
+            Some(encoded) => encoded.windows(2).any(|bytes| bytes == builtin::META_OPTION_TAG),
+            None => qualify_meta_options(&mut proto),
+        };
+        if uses_meta && written.package() != "confluent" && self.provide_meta().map_err(|error| error.0)? {
+            visible.insert(builtin::META.to_owned());
+        }
+        proto.dependency = visible.into_iter().collect();
+
+        let added = match &source.encoded {
+            Some(encoded) => {
+                self.pool.decode_file_descriptor_proto(&[&proto.encode_to_vec(), &encoded[..]].concat()[..])
+            }
+            None => self.pool.add_file_descriptor_proto(proto),
+        };
+        added.map_err(|error| {
+            let reason = match std::error::Error::source(&error) {
+                Some(cause) => format!("{error}: {cause}"),
+                None => error.to_string(),
+            };
+            source.error_at(error.path().unwrap_or_default(), &reason)
+        })?;
+        self.exports.insert(written.name().to_owned(), exports);
+        Ok(())
+    }
+
+    /// Links the built-in `confluent/meta.proto`. Returns false if a file with another path has its definitions.
+    fn provide_meta(&mut self) -> Result<bool, InvalidSchema> {
+        if self.pool.get_message_by_name("confluent.Meta").is_none()
+            && !self.exports.contains_key(builtin::META)
+            && let Some(source) = builtin::open_common_type(builtin::META)
+        {
+            self.link(source.map_err(InvalidSchema)?)?;
+        }
+        Ok(self.exports.contains_key(builtin::META))
+    }
+}
+
+fn in_file(path: &str, reason: &str) -> InvalidSchema {
+    InvalidSchema(format!("in {path}: {reason}"))
+}
+
+fn check_file_count(count: usize) -> Result<(), InvalidSchema> {
+    if count >= MAX_FILES {
+        return Err(InvalidSchema(format!("the schema and its imports are more than {MAX_FILES} files")));
+    }
+    Ok(())
+}
+
+/// Makes the names of Confluent's options absolute, and returns whether there are any. Confluent's tools write
+/// `(confluent.field_meta)` also in packages such as `io.confluent.example`, where it would mean `io.confluent`.
+fn qualify_meta_options(file: &mut FileDescriptorProto) -> bool {
+    type Found<'a> = Vec<&'a mut UninterpretedOption>;
+    fn in_fields<'a>(fields: &'a mut [FieldDescriptorProto], found: &mut Found<'a>) {
+        found.extend(fields.iter_mut().flat_map(|field| &mut field.options).flat_map(|o| &mut o.uninterpreted_option));
+    }
+    fn in_types<'a>(messages: &'a mut [DescriptorProto], enums: &'a mut [EnumDescriptorProto], found: &mut Found<'a>) {
+        for message in messages {
+            found.extend(message.options.iter_mut().flat_map(|options| &mut options.uninterpreted_option));
+            in_fields(&mut message.field, found);
+            in_fields(&mut message.extension, found);
+            in_types(&mut message.nested_type, &mut message.enum_type, found);
+        }
+        for enumeration in enums {
+            found.extend(enumeration.options.iter_mut().flat_map(|options| &mut options.uninterpreted_option));
+            let of_values = enumeration.value.iter_mut().flat_map(|value| &mut value.options);
+            found.extend(of_values.flat_map(|options| &mut options.uninterpreted_option));
+        }
+    }
+    let mut found: Found<'_> = file.options.iter_mut().flat_map(|options| &mut options.uninterpreted_option).collect();
+    in_fields(&mut file.extension, &mut found);
+    in_types(&mut file.message_type, &mut file.enum_type, &mut found);
+    let mut uses_meta = false;
+    for name in found.into_iter().filter_map(|option| option.name.first_mut()) {
+        let relative = name.name_part.trim_start_matches('.');
+        if name.is_extension && builtin::is_meta_option(relative) {
+            name.name_part = format!(".{relative}");
+            uses_meta = true;
+        }
+    }
+    uses_meta
+}
