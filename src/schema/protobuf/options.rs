@@ -1,16 +1,15 @@
 //! Prints options and default values.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 use std::fmt::Write;
 
 use prost_reflect::prost_types::ExtensionRangeOptions;
 use prost_reflect::{DynamicMessage, FileDescriptor, Kind, MessageDescriptor, ReflectMessage, Value};
 
+use super::names::Names;
 use super::{builtin, wire};
 
 pub struct OptionPrinter {
-    /// The names that are declared inside a package or a message, and so can hide a top-level package.
-    inner_names: HashSet<String>,
     /// The encoded options of extension ranges, by the path of their message. `prost-reflect` has no accessor for them.
     range_options: HashMap<Vec<i32>, Vec<Vec<u8>>>,
     normalize: bool,
@@ -18,36 +17,30 @@ pub struct OptionPrinter {
 
 impl OptionPrinter {
     pub fn new(file: &FileDescriptor, normalize: bool) -> OptionPrinter {
-        let pool = file.parent_pool();
-        let mut inner_names = HashSet::new();
-        if pool.all_extensions().len() > 0 {
-            let mut add = |full_name: &str| inner_names.extend(full_name.split('.').skip(1).map(str::to_owned));
-            pool.files().for_each(|file| add(file.package_name()));
-            pool.all_messages().for_each(|message| add(message.full_name()));
-            pool.all_enums().for_each(|enumeration| add(enumeration.full_name()));
-            pool.all_extensions().for_each(|extension| add(extension.full_name()));
-            pool.services().for_each(|service| add(service.full_name()));
-        }
         let mut range_options = HashMap::new();
         collect_range_options(&file.encode_to_vec(), 4, &[], &mut range_options);
-        OptionPrinter { inner_names, range_options, normalize }
+        OptionPrinter { range_options, normalize }
     }
 
-    /// Returns the assignments of each extension range of a message.
-    pub fn of_extension_ranges(&self, message: &MessageDescriptor) -> Vec<Vec<String>> {
+    /// Returns the options of each extension range of a message.
+    pub fn of_extension_ranges(&self, message: &MessageDescriptor) -> Vec<DynamicMessage> {
         let all = self.range_options.get(message.path()).into_iter().flatten().map(|encoded| {
             let kind = message.parent_pool().get_message_by_name("google.protobuf.ExtensionRangeOptions");
             let kind = kind.unwrap_or_else(|| ExtensionRangeOptions::default().descriptor());
-            self.assignments(&DynamicMessage::decode(kind, &encoded[..]).expect("the linker has encoded the options"))
+            DynamicMessage::decode(kind, &encoded[..]).expect("the linker has encoded the options")
         });
         all.collect()
     }
 
     /// Returns `name = value` for each option, by number or, when normalizing, by name. A value can have several lines.
-    pub fn assignments(&self, options: &DynamicMessage) -> Vec<String> {
+    pub fn assignments(&self, options: &DynamicMessage, names: &Names, scope: &str) -> Vec<String> {
+        let extension_name = |full_name: &str| {
+            let is_hidden = names.is_hidden(full_name, scope, "") && !builtin::is_meta_option(full_name);
+            format!("({}{full_name})", if is_hidden { "." } else { "" })
+        };
         let standard = options.fields().map(|(field, value)| (field.name().to_owned(), field.kind(), value));
         let custom = (options.extensions())
-            .map(|(extension, value)| (self.extension_name(extension.full_name()), extension.kind(), value));
+            .map(|(extension, value)| (extension_name(extension.full_name()), extension.kind(), value));
         let mut all: Vec<_> = standard.chain(custom).collect();
         if self.normalize {
             all.sort_by(|a, b| a.0.trim_start_matches(['(', '.']).cmp(b.0.trim_start_matches(['(', '.'])));
@@ -64,12 +57,6 @@ impl OptionPrinter {
             }
         }
         assignments
-    }
-
-    fn extension_name(&self, full_name: &str) -> String {
-        let first = full_name.split('.').next().unwrap_or_default();
-        let can_be_hidden = self.inner_names.contains(first) && !builtin::is_meta_option(full_name);
-        format!("({}{full_name})", if can_be_hidden { "." } else { "" })
     }
 }
 

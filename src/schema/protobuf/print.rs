@@ -3,14 +3,13 @@
 use std::collections::{HashMap, HashSet};
 
 use prost_reflect::prost_types::field_descriptor_proto::Label;
-use prost_reflect::prost_types::{
-    DescriptorProto, EnumDescriptorProto, FieldDescriptorProto, FileDescriptorProto, ServiceDescriptorProto,
-};
+use prost_reflect::prost_types::{DescriptorProto, EnumDescriptorProto, FieldDescriptorProto, FileDescriptorProto};
 use prost_reflect::{
-    DynamicMessage, EnumDescriptor, ExtensionDescriptor, FileDescriptor, Kind, MessageDescriptor, ServiceDescriptor,
-    Syntax, Value,
+    DynamicMessage, EnumDescriptor, ExtensionDescriptor, FileDescriptor, Kind, MessageDescriptor, MethodDescriptor,
+    ServiceDescriptor, Syntax, Value,
 };
 
+use super::names::Names;
 use super::options::{OptionPrinter, block, constant, quoted};
 use super::validate::group_name;
 use super::wire::MAX_FIELD_NUMBER;
@@ -23,6 +22,8 @@ pub fn print(file: &FileDescriptor, written: &FileDescriptorProto, normalize: bo
         depth: 0,
         normalize,
         syntax: file.syntax(),
+        names: Names::new(file),
+        scope: file.package_name().to_owned(),
         options: OptionPrinter::new(file, normalize),
     };
     printer.line(if file.syntax() == Syntax::Proto3 { "syntax = \"proto3\";" } else { "syntax = \"proto2\";" });
@@ -31,18 +32,16 @@ pub fn print(file: &FileDescriptor, written: &FileDescriptorProto, normalize: bo
     }
     printer.imports(written);
     printer.option_section(&file.options());
-    // The linked file has the same declarations, with full type names.
-    let proto = if normalize { file.file_descriptor_proto() } else { written };
-    let extensions = extension_fields(&proto.extension, file.extensions());
-    let scope = Scope::new(&proto.message_type, file.messages(), &[], &extensions);
-    printer.types(&scope, proto.enum_type.iter().zip(file.enums()));
+    let extensions = extension_fields(&written.extension, file.extensions());
+    let scope = Scope::new(&written.message_type, file.messages(), &[], &extensions, normalize);
+    printer.types(&scope, written.enum_type.iter().zip(file.enums()));
     printer.extends(&scope, extensions);
-    printer.section(proto.service.iter().zip(file.services()), Printer::service);
+    printer.section(file.services(), Printer::service);
     printer.out
 }
 
 /// Returns a field's JSON name if it is not the default.
-pub fn custom_json_name(field: &FieldDescriptorProto) -> Option<&str> {
+fn custom_json_name(field: &FieldDescriptorProto) -> Option<&str> {
     field.json_name.as_deref().filter(|&name| name != camel_case(field.name(), false))
 }
 
@@ -64,6 +63,8 @@ struct Field<'a> {
     kind: Kind,
     options: DynamicMessage,
     default: Option<Value>,
+    /// The message that the field belongs to, or that it extends.
+    owner: MessageDescriptor,
 }
 
 fn extension_fields(
@@ -72,7 +73,7 @@ fn extension_fields(
 ) -> Vec<Field<'_>> {
     let fields = protos.iter().zip(linked).map(|(proto, linked)| {
         let default = proto.default_value.as_ref().map(|_| Value::default_value_for_extension(&linked));
-        Field { proto, kind: linked.kind(), options: linked.options(), default }
+        Field { proto, kind: linked.kind(), options: linked.options(), default, owner: linked.containing_message() }
     });
     fields.collect()
 }
@@ -93,6 +94,7 @@ impl<'a> Scope<'a> {
         linked: impl Iterator<Item = MessageDescriptor>,
         fields: &[Field<'a>],
         extensions: &[Field<'a>],
+        normalize: bool,
     ) -> Scope<'a> {
         let mut owners: HashMap<String, &Field<'a>> = HashMap::new();
         for field in fields.iter().filter(|field| field.proto.label() == Label::Repeated) {
@@ -109,7 +111,8 @@ impl<'a> Scope<'a> {
         let mut precedes_message = false;
         for (proto, message) in protos.iter().zip(linked).collect::<Vec<_>>().into_iter().rev() {
             // `map<K, V>` moves an entry to the end, which would change the indexes of the messages that follow it.
-            let can_move = !precedes_message || proto.options.as_ref().is_some_and(|options| options.map_entry());
+            let can_move =
+                normalize || !precedes_message || proto.options.as_ref().is_some_and(|options| options.map_entry());
             let map = owners.get(message.full_name()).filter(|_| can_move && is_plain_entry(&message));
             match groups.get(proto.name()).or(map) {
                 Some(field) => _ = scope.inline.insert(field.proto.name(), (proto, message)),
@@ -132,13 +135,6 @@ fn is_plain_entry(entry: &MessageDescriptor) -> bool {
         && proto.enum_type.is_empty()
         && proto.extension.is_empty()
         && proto.extension_range.is_empty()
-}
-
-fn type_name(field: &FieldDescriptorProto) -> String {
-    match field.type_name() {
-        "" => field.r#type().as_str_name().trim_start_matches("TYPE_").to_ascii_lowercase(),
-        name => name.to_owned(),
-    }
 }
 
 /// Prints an inclusive range.
@@ -165,6 +161,9 @@ struct Printer {
     depth: usize,
     normalize: bool,
     syntax: Syntax,
+    names: Names,
+    /// The full name of the package, message or service that is being printed.
+    scope: String,
     options: OptionPrinter,
 }
 
@@ -203,6 +202,25 @@ impl Printer {
         }
     }
 
+    fn type_name(&self, kind: &Kind) -> String {
+        let (full_name, package) = match kind {
+            Kind::Message(message) => (message.full_name(), message.package_name()),
+            Kind::Enum(enumeration) => (enumeration.full_name(), enumeration.package_name()),
+            scalar => return format!("{scalar:?}"),
+        };
+        if self.normalize { format!(".{full_name}") } else { self.names.relative(full_name, package, &self.scope) }
+    }
+
+    fn assignments(&self, options: &DynamicMessage) -> Vec<String> {
+        self.options.assignments(options, &self.names, &self.scope)
+    }
+
+    fn in_scope(&mut self, full_name: &str, body: impl FnOnce(&mut Printer)) {
+        let outer = std::mem::replace(&mut self.scope, full_name.to_owned());
+        body(self);
+        self.scope = outer;
+    }
+
     fn imports(&mut self, file: &FileDescriptorProto) {
         let public: HashSet<&i32> = file.public_dependency.iter().collect();
         let weak: HashSet<&i32> = file.weak_dependency.iter().collect();
@@ -219,7 +237,7 @@ impl Printer {
     }
 
     fn option_section(&mut self, options: &DynamicMessage) {
-        self.section(self.options.assignments(options), |printer, option| printer.line(&format!("option {option};")));
+        self.section(self.assignments(options), |printer, option| printer.line(&format!("option {option};")));
     }
 
     fn reserved(&mut self, mut ranges: Vec<(i32, i32)>, max: i32, names: &[String]) {
@@ -243,13 +261,19 @@ impl Printer {
 
     fn types<'a>(&mut self, scope: &Scope<'_>, enums: impl Iterator<Item = (&'a EnumDescriptorProto, EnumDescriptor)>) {
         self.section(&scope.declared, |printer, (proto, message)| {
-            printer.braces(&format!("message {}", proto.name()), "}", |printer| printer.message_body(proto, message));
+            printer.message(&format!("message {}", proto.name()), proto, message);
         });
         if scope.declared.is_empty() {
             self.section(enums, Printer::enumeration);
         } else {
             enums.for_each(|enumeration| self.enumeration(enumeration));
         }
+    }
+
+    fn message(&mut self, header: &str, proto: &DescriptorProto, message: &MessageDescriptor) {
+        self.in_scope(message.full_name(), |printer| {
+            printer.braces(header, "}", |printer| printer.message_body(proto, message));
+        });
     }
 
     fn message_body(&mut self, proto: &DescriptorProto, message: &MessageDescriptor) {
@@ -260,14 +284,14 @@ impl Printer {
         let fields = proto.field.iter().filter_map(|proto| {
             let linked = message.get_field(proto.number() as u32)?;
             let default = proto.default_value.as_ref().map(|_| Value::default_value_for_field(&linked));
-            Some(Field { proto, kind: linked.kind(), options: linked.options(), default })
+            Some(Field { proto, kind: linked.kind(), options: linked.options(), default, owner: message.clone() })
         });
         let mut fields: Vec<Field<'_>> = fields.collect();
         if self.normalize {
             fields.sort_by_key(|field| field.proto.number());
         }
         let extensions = extension_fields(&proto.extension, message.child_extensions());
-        let scope = Scope::new(&proto.nested_type, message.child_messages(), &fields, &extensions);
+        let scope = Scope::new(&proto.nested_type, message.child_messages(), &fields, &extensions, self.normalize);
 
         let mut plain = Vec::new();
         let mut oneofs: Vec<_> = message.oneofs().map(|oneof| (oneof, Vec::new())).collect();
@@ -299,6 +323,7 @@ impl Printer {
             ranges.sort_by_key(|(range, _)| range.start());
         }
         self.section(ranges, |printer, (numbers, options)| {
+            let options = printer.assignments(&options);
             let (start, end) = (numbers.start(), numbers.end() - 1);
             // The parser takes options only after a range with `to`.
             let numbers = match start == end && !options.is_empty() {
@@ -318,7 +343,7 @@ impl Printer {
             Label::Optional if self.syntax == Syntax::Proto2 && proto.oneof_index.is_none() => "optional ",
             Label::Optional => "",
         };
-        let mut options = self.options.assignments(&field.options);
+        let mut options = self.assignments(&field.options);
         match (&field.default, &field.kind) {
             // The name, because several can have the same number.
             (Some(_), Kind::Enum(_)) => options.push(format!("default = {}", proto.default_value())),
@@ -330,23 +355,24 @@ impl Printer {
         match scope.inline.get(name) {
             Some((group, message)) if group_name(proto).is_some() => {
                 let header = format!("{label}group {} {rest}", group.name());
-                self.braces(&header, "}", |printer| printer.message_body(group, message));
+                self.message(&header, group, message);
             }
-            Some((entry, _)) => {
-                let of = |number| entry.field.iter().find(|field| field.number() == number).map(type_name);
-                let (key, value) = (of(1).unwrap_or_default(), of(2).unwrap_or_default());
+            Some((_, entry)) => {
+                let key = self.type_name(&entry.map_entry_key_field().kind());
+                let value = self.type_name(&entry.map_entry_value_field().kind());
                 self.line(&format!("map<{key}, {value}> {name} {rest};"));
             }
-            None => self.line(&format!("{label}{} {name} {rest};", type_name(proto))),
+            None => self.line(&format!("{label}{} {name} {rest};", self.type_name(&field.kind))),
         }
     }
 
     fn extends(&mut self, scope: &Scope<'_>, mut fields: Vec<Field<'_>>) {
         if self.normalize {
-            fields.sort_by_key(|field| (field.proto.extendee(), field.proto.number()));
+            fields.sort_by_cached_key(|field| (field.owner.full_name().to_owned(), field.proto.number()));
         }
-        self.section(fields.chunk_by(|a, b| a.proto.extendee == b.proto.extendee), |printer, fields| {
-            printer.braces(&format!("extend {}", fields[0].proto.extendee()), "}", |printer| {
+        self.section(fields.chunk_by(|a, b| a.owner == b.owner), |printer, fields| {
+            let extendee = printer.type_name(&Kind::Message(fields[0].owner.clone()));
+            printer.braces(&format!("extend {extendee}"), "}", |printer| {
                 fields.iter().for_each(|field| printer.field(scope, field));
             });
         });
@@ -356,7 +382,7 @@ impl Printer {
         self.braces(&format!("enum {}", proto.name()), "}", |printer| {
             let reserved = proto.reserved_range.iter().map(|range| (range.start(), range.end())).collect();
             printer.reserved(reserved, i32::MAX, &proto.reserved_name);
-            let options = printer.options.assignments(&linked.options());
+            let options = printer.assignments(&linked.options());
             let mut lines: Vec<String> = options.iter().map(|option| format!("option {option};")).collect();
             let mut values: Vec<_> = proto.value.iter().filter_map(|v| linked.get_value_by_name(v.name())).collect();
             if printer.normalize {
@@ -364,28 +390,34 @@ impl Printer {
                 values[1..].sort_by_key(|value| value.number());
             }
             lines.extend(values.iter().map(|value| {
-                let options = bracketed(&printer.options.assignments(&value.options()));
+                let options = bracketed(&printer.assignments(&value.options()));
                 format!("{} = {}{options};", value.name(), value.number())
             }));
             printer.section(lines, |printer, line| printer.line(&line));
         });
     }
 
-    fn service(&mut self, (proto, linked): (&ServiceDescriptorProto, ServiceDescriptor)) {
-        self.braces(&format!("service {}", proto.name()), "}", |printer| {
-            printer.option_section(&linked.options());
-            printer.section(proto.method.iter().zip(linked.methods()), |printer, (method, linked)| {
-                let stream = |is_streaming| if is_streaming { "stream " } else { "" };
-                let input = format!("{}{}", stream(method.client_streaming()), method.input_type());
-                let output = format!("{}{}", stream(method.server_streaming()), method.output_type());
-                let header = format!("rpc {} ({input}) returns ({output})", method.name());
-                let options = linked.options();
-                if printer.options.assignments(&options).is_empty() {
-                    printer.line(&format!("{header};"));
-                } else {
-                    printer.braces(&header, "};", |printer| printer.option_section(&options));
-                }
+    fn service(&mut self, service: ServiceDescriptor) {
+        self.in_scope(service.full_name(), |printer| {
+            printer.braces(&format!("service {}", service.name()), "}", |printer| {
+                printer.option_section(&service.options());
+                printer.section(service.methods(), Printer::method);
             });
         });
+    }
+
+    fn method(&mut self, method: MethodDescriptor) {
+        let side = |is_streaming, message| {
+            format!("{}{}", if is_streaming { "stream " } else { "" }, self.type_name(&Kind::Message(message)))
+        };
+        let input = side(method.is_client_streaming(), method.input());
+        let output = side(method.is_server_streaming(), method.output());
+        let header = format!("rpc {} ({input}) returns ({output})", method.name());
+        let options = method.options();
+        if self.assignments(&options).is_empty() {
+            self.line(&format!("{header};"));
+        } else {
+            self.braces(&header, "};", |printer| printer.option_section(&options));
+        }
     }
 }

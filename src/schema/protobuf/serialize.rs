@@ -1,16 +1,20 @@
 //! The binary descriptor that the registry serves.
 //!
-//! It has the types and options of the linked file, and the names and imports as they were written, so that registering
-//! it again gives the same text. It is edited in encoded form, because `prost-types` drops custom options.
+//! It is the linked file with its original imports, and with its messages in the order of their indexes. It is edited
+//! in encoded form, because `prost-types` drops custom options.
 
 use prost_reflect::FileDescriptor;
 use prost_reflect::prost::Message;
-use prost_reflect::prost_types::{DescriptorProto, FieldDescriptorProto, FileDescriptorProto, ServiceDescriptorProto};
+use prost_reflect::prost_types::{DescriptorProto, FileDescriptorProto};
 
 use super::indexes::{nested_order, served_order};
-use super::print::custom_json_name;
 use super::source::HEADER_FIELDS;
 use super::wire;
+
+/// The field of `FileDescriptorProto` that has the messages.
+const MESSAGE_TYPE: u32 = 4;
+/// The field of `DescriptorProto` that has the messages.
+const NESTED_TYPE: u32 = 3;
 
 pub fn serialize(linked: &FileDescriptor, written: &FileDescriptorProto) -> Vec<u8> {
     let header = FileDescriptorProto {
@@ -20,80 +24,31 @@ pub fn serialize(linked: &FileDescriptor, written: &FileDescriptorProto) -> Vec<
         weak_dependency: written.weak_dependency.clone(),
         ..FileDescriptorProto::default()
     };
-    let mut file = Editor::new(&linked.encode_to_vec());
-    file.fields.retain(|(number, _)| !HEADER_FIELDS.contains(number));
-    file.fields.extend(Editor::new(&header.encode_to_vec()).fields);
-    file.edit(4, &written.message_type, message);
-    file.reorder(4, &served_order(&written.message_type, written.extension.iter()));
-    file.edit(6, &written.service, service);
-    file.edit(7, &written.extension, field);
-    file.finish()
+    let order = served_order(&written.message_type, written.extension.iter());
+    let body = reorder(&linked.encode_to_vec(), MESSAGE_TYPE, &written.message_type, &order);
+    let header = header.encode_to_vec();
+    let mut fields: Vec<_> = wire::fields(&body).filter(|field| !HEADER_FIELDS.contains(&field.0)).collect();
+    fields.extend(wire::fields(&header));
+    fields.sort_by_key(|field| field.0);
+    fields.into_iter().flat_map(|field| field.2).copied().collect()
 }
 
-fn message(editor: &mut Editor, written: &DescriptorProto) {
-    editor.edit(2, &written.field, field);
-    editor.edit(3, &written.nested_type, message);
-    editor.reorder(3, &nested_order(written));
-    editor.edit(6, &written.extension, field);
-}
-
-fn field(editor: &mut Editor, written: &FieldDescriptorProto) {
-    editor.set(2, written.extendee.as_deref());
-    editor.set(6, written.type_name.as_deref());
-    editor.set(10, custom_json_name(written));
-}
-
-fn service(editor: &mut Editor, written: &ServiceDescriptorProto) {
-    editor.edit(2, &written.method, |editor, method| {
-        editor.set(2, method.input_type.as_deref());
-        editor.set(3, method.output_type.as_deref());
-    });
-}
-
-/// The encoded fields of a message, each with its number.
-struct Editor {
-    fields: Vec<(u32, Vec<u8>)>,
-}
-
-impl Editor {
-    fn new(message: &[u8]) -> Editor {
-        Editor { fields: wire::fields(message).map(|(number, _, encoded)| (number, encoded.to_vec())).collect() }
-    }
-
-    fn items(&mut self, number: u32) -> impl Iterator<Item = &mut Vec<u8>> {
-        self.fields.iter_mut().filter(move |field| field.0 == number).map(|field| &mut field.1)
-    }
-
-    /// Edits each item of a repeated message field, together with its written counterpart.
-    fn edit<T>(&mut self, number: u32, written: &[T], edit: impl Fn(&mut Editor, &T)) {
-        for (encoded, written) in self.items(number).zip(written) {
-            let mut item = Editor::new(wire::fields(encoded).next().map_or(&[], |(_, content, _)| content));
-            edit(&mut item, written);
-            *encoded = length_delimited(number, &item.finish());
+/// Copies a file or a message, and reorders the messages in its field `number` and in those below.
+fn reorder(parent: &[u8], number: u32, written: &[DescriptorProto], order: &[usize]) -> Vec<u8> {
+    let messages: Vec<&[u8]> = wire::fields(parent).filter(|field| field.0 == number).map(|field| field.1).collect();
+    let mut positions = order.iter();
+    let mut out = Vec::with_capacity(parent.len());
+    for (found, _, encoded) in wire::fields(parent) {
+        if found == number
+            && let Some(&position) = positions.next()
+        {
+            let written = &written[position];
+            let message = reorder(messages[position], NESTED_TYPE, &written.nested_type, &nested_order(written));
+            wire::put_tag(&mut out, number, wire::LENGTH_DELIMITED);
+            wire::put_bytes(&mut out, &message);
+        } else {
+            out.extend_from_slice(encoded);
         }
     }
-
-    fn reorder(&mut self, number: u32, order: &[usize]) {
-        let mut items: Vec<Vec<u8>> = self.items(number).map(std::mem::take).collect();
-        for (slot, &position) in self.items(number).zip(order) {
-            *slot = std::mem::take(&mut items[position]);
-        }
-    }
-
-    fn set(&mut self, number: u32, text: Option<&str>) {
-        self.fields.retain(|field| field.0 != number);
-        self.fields.extend(text.map(|text| (number, length_delimited(number, text.as_bytes()))));
-    }
-
-    fn finish(mut self) -> Vec<u8> {
-        self.fields.sort_by_key(|field| field.0);
-        self.fields.into_iter().flat_map(|field| field.1).collect()
-    }
-}
-
-fn length_delimited(number: u32, content: &[u8]) -> Vec<u8> {
-    let mut encoded = Vec::new();
-    wire::put_tag(&mut encoded, number, wire::LENGTH_DELIMITED);
-    wire::put_bytes(&mut encoded, content);
-    encoded
+    out
 }

@@ -108,6 +108,25 @@ fn printing_keeps_the_descriptors_of_the_well_known_types() {
 }
 
 #[test]
+fn type_names_are_as_short_as_their_scope_allows() {
+    let schema = proto3(
+        "package a.b; import 'google/protobuf/empty.proto'; message T { message U {} } message group {}
+        message M { .a.b.T.U u = 1; .google.protobuf.Empty e = 2; b.M m = 3; a.b.group g = 4; }
+        message N { message T {} message google {} b.T outer = 1; N.T inner = 2; .google.protobuf.Empty e = 3; }
+        service S { rpc T(a.b.T) returns (a.b.M); }",
+    );
+    let text = schema.canonical();
+    for expected in [
+        "{\n  T.U u = 1;\n  google.protobuf.Empty e = 2;\n  M m = 3;\n  .a.b.group g = 4;\n",
+        "{\n  .a.b.T outer = 1;\n  T inner = 2;\n  .google.protobuf.Empty e = 3;\n",
+        "rpc T (.a.b.T) returns (M);",
+    ] {
+        assert!(text.contains(expected), "{text}");
+    }
+    assert_eq!(parse(&text).normalized(), schema.normalized());
+}
+
+#[test]
 fn confluents_options_need_no_import() {
     let schema = proto3(
         "package io.confluent.example;
