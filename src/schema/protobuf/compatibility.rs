@@ -84,7 +84,7 @@ impl Comparison<'_> {
             let (reader, writer) = (type_name(reader), type_name(writer));
             self.report(kind, format!("{name} has type {reader} in the reader, but {writer} in the writer"));
         }
-        // A proto3 field without a label can become repeated and back. Confluent's registry allows that for numbers too.
+        // Confluent's registry lets a proto3 field without a label become repeated and back, even if it is a number.
         let is_number =
             |field: &FieldDescriptor| !matches!(field.kind(), Kind::String | Kind::Bytes | Kind::Message(_));
         let kind = match (label(reader), label(writer)) {

@@ -117,7 +117,8 @@ fn any_payload_gives_valid_json_or_an_error() {
 #[test]
 fn any_schema_is_refused_or_prints_a_stable_text() {
     let mut rng = rng();
-    let small = "syntax='proto3';package p;message M{map<int32,E>m=1;oneof o{M a=2;N b=3;}optional bytes c=4[json_name='d'];\
+    let small = "syntax='proto3';package p;message M{map<int32,E>m=1;oneof o{M a=2;N b=3;}\
+        optional bytes c=4[json_name='d'];\
         message N{reserved 2 to 5;}}enum E{A=0;B=1;}service S{rpc R(M)returns(stream M.N);}";
     let small2 = "message M{repeated group G=1{required bytes b=1[default='\\1'];}extensions 5 to 9;\
         optional float f=2[default=1.5,deprecated=true];}extend M{repeated int32 e=5[packed=true];}";
