@@ -72,6 +72,7 @@ public class AvroOracle {
         }
     }
 
+    /** Returns the JSON encoding of a payload, or null if the library cannot handle the recursion in its schema. */
     @SuppressWarnings("deprecation")
     static String toJson(Schema schema, byte[] payload) throws Exception {
         GenericDatumReader<Object> reader = new GenericDatumReader<>(schema) {
@@ -92,8 +93,8 @@ public class AvroOracle {
             ((JsonGenerator) generator.get(encoder)).enable(JsonGenerator.Feature.USE_FAST_DOUBLE_WRITER);
             new GenericDatumWriter<>(schema).write(value, encoder);
             encoder.flush();
-        } catch (RuntimeException | StackOverflowError e) {
-            return "error: " + e;
+        } catch (NullPointerException | StackOverflowError e) {
+            return null;
         }
         return json.toString(StandardCharsets.UTF_8);
     }

@@ -117,7 +117,8 @@ impl Decimal {
         if self.digits.len() > MAX_DIGITS {
             return Err(too_large());
         }
-        let size = self.digits.bytes().fold(BigInt::ZERO, |sum, digit| sum * 10u8 + (digit - b'0'));
+        // Only zero, which has no digits, fails to parse.
+        let size = self.digits.parse().unwrap_or(BigInt::ZERO);
         let bytes = if self.is_negative { -size } else { size }.to_signed_bytes_be();
         if bytes.len() > MAX_BYTES { Err(too_large()) } else { Ok(bytes) }
     }

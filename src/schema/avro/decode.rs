@@ -161,10 +161,7 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    fn float<F>(&mut self, number: F) -> Decoded
-    where
-        F: Copy + Into<f64> + serde::Serialize + std::fmt::Debug + std::fmt::UpperExp,
-    {
+    fn float(&mut self, number: impl text::Float) -> Decoded {
         match number.into() {
             f64::INFINITY => self.name("Infinity"),
             f64::NEG_INFINITY => self.name("-Infinity"),

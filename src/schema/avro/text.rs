@@ -2,8 +2,9 @@
 
 use std::borrow::Cow;
 use std::fmt::{Debug, UpperExp};
+use std::str::FromStr;
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 /// Maximum nesting of a schema's JSON. An optional record within a record takes four levels.
@@ -102,14 +103,21 @@ pub fn write_integer(number: i64, out: &mut Vec<u8>) {
     out.extend_from_slice(itoa::Buffer::new().format(number).as_bytes());
 }
 
+/// `f32` or `f64`.
+pub trait Float: Copy + PartialEq + Into<f64> + FromStr + Debug + UpperExp + Serialize {}
+impl Float for f32 {}
+impl Float for f64 {}
+
 /// Formats a finite number like Java's `Float.toString` or `Double.toString`.
-pub fn java_float<F: Copy + Into<f64> + Debug + UpperExp>(number: F) -> String {
+pub fn java_float<F: Float>(number: F) -> String {
     let size = number.into().abs();
-    if size == 0.0 || (1e-3..1e7).contains(&size) {
-        return format!("{number:?}");
-    }
-    let shortest = format!("{number:E}");
-    if shortest.contains('.') { shortest } else { format!("{number:.1E}") }
+    let is_plain = size == 0.0 || (1e-3..1e7).contains(&size);
+    let shortest = if is_plain { format!("{number:?}") } else { format!("{number:E}") };
+    // Java prints at least one digit after the point, and rounds a tie to even. Rust does so only with a precision.
+    let fraction = shortest.split_once('.').map_or("0", |(_, rest)| rest);
+    let digits = fraction.bytes().take_while(u8::is_ascii_digit).count();
+    let rounded = if is_plain { format!("{number:.digits$?}") } else { format!("{number:.digits$E}") };
+    if rounded.parse().ok() == Some(number) { rounded } else { shortest }
 }
 
 /// Parses the strings that stand for the numbers that JSON lacks.

@@ -75,7 +75,8 @@ fn messages_name_the_field_also_inside_a_union() {
     assert_eq!(
         check(&order("int", ",{'name':'id','type':'int'}"), &order("long", "")),
         [
-            "READER_FIELD_MISSING_DEFAULT_VALUE: field id: the writer lacks this field, and the reader has no default for it",
+            "READER_FIELD_MISSING_DEFAULT_VALUE: field id: the writer lacks this field, \
+             and the reader has no default for it",
             "MISSING_UNION_BRANCH: field items[].prices.*: the reader's int cannot read the writer's long",
         ]
     );

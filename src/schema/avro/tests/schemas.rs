@@ -14,7 +14,8 @@ fn the_canonical_text_is_what_java_prints() {
         ),
         (
             "{'aliases':['a.F','b.G','F'],'p':1,'default':'X','symbols':['X'],'doc':'d','name':'a.E','type':'enum'}",
-            "{'type':'enum','name':'E','namespace':'a','doc':'d','symbols':['X'],'default':'X','p':1,'aliases':['F','b.G']}",
+            "{'type':'enum','name':'E','namespace':'a','doc':'d','symbols':['X'],'default':'X',\
+             'p':1,'aliases':['F','b.G']}",
         ),
         (
             &record("R", "{'p':1,'aliases':['b'],'order':'IGNORE','default':'1','doc':'d','type':'float','name':'a'}"),

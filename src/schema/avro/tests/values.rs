@@ -32,6 +32,7 @@ fn values_convert_in_both_styles_and_directions() {
         ("'bytes'", b"\x04\x00\xff", "'AP8='", "'\\u0000ÿ'"),
         ("'double'", &1e7f64.to_le_bytes(), "10000000.0", "1.0E7"),
         ("'double'", &f64::NEG_INFINITY.to_le_bytes(), "'-Infinity'", "'-Infinity'"),
+        ("'float'", &(5398.0f32 + 29.0 / 32.0).to_le_bytes(), "5398.9062", "5398.9062"),
         ("'float'", &f32::NAN.to_le_bytes(), "'NaN'", "'NaN'"),
         ("'float'", &7.038531e-26f32.to_le_bytes(), "7.038531e-26", "7.038531E-26"),
         (&format!("['null',{ENUM}]"), b"\x02\x02", "'B'", "{'a.E':'B'}"),
