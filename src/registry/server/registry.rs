@@ -172,7 +172,8 @@ impl Registry {
         attempts: &Arc<parking_lot::Mutex<Attempts>>,
         is_validated: &mut bool,
     ) -> Result<Option<Response>> {
-        self.catch_up().await?;
+        // Once a batch may have been sent, only the log can show the outcome, so every failure is worth a retry.
+        self.catch_up().await.map_err(|e| if *is_validated { Code::NoLeader.error(e.message) } else { e })?;
         let (call, attempts) = (call.clone(), attempts.clone());
         let step = self.blocking(move |shared| {
             let snapshot = shared.snapshot.read();

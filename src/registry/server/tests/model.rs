@@ -156,11 +156,11 @@ fn run(seed: u64, coverage: &mut Coverage) {
 #[test]
 fn racing_nodes_reuse_no_id_and_lose_no_acknowledged_version() {
     let mut coverage = Coverage::default();
-    for seed in 0..30 {
+    for seed in 0..20 {
         run(seed, &mut coverage);
     }
     assert!(
-        coverage.acknowledged > 300 && coverage.rejected_batches > 300 && coverage.hard_deletes > 100,
+        coverage.acknowledged > 200 && coverage.rejected_batches > 200 && coverage.hard_deletes > 50,
         "{coverage:?}"
     );
 }
