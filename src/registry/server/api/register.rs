@@ -140,7 +140,7 @@ impl<'a> Api<'a> {
         if let Some(known) = self.state.with_id(context_of(subject), id).next() {
             if self.find_same(candidate, &[known]).is_none() {
                 return Err(Code::NotPermitted.error(format!(
-                    "Id {id} already belongs to another schema, version {} of subject '{}'; import into another context",
+                    "Id {id} belongs to another schema, version {} of subject '{}'; import into another context",
                     known.number, known.subject
                 )));
             }
