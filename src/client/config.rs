@@ -21,7 +21,7 @@ pub fn set_base(properties: Properties) {
 }
 
 /// Returns the settings that a client is created from: `properties` over the base settings, with placeholders resolved.
-fn effective(properties: &Properties) -> Result<Properties> {
+pub fn effective(properties: &Properties) -> Result<Properties> {
     BASE.get().map_or_else(|| properties.resolved(), |base| properties.over(base).resolved())
 }
 

@@ -52,14 +52,26 @@ const JAVA_CONFIGS: &[&str] = &[
 ];
 
 /// Configs that only logbus has.
-const LOGBUS_CONFIGS: [&str; 3] = [Guard::PROFILE, Guard::READ_ONLY, Guard::PROTECT];
+const LOGBUS_CONFIGS: [&str; 4] = [Guard::PROFILE, Guard::READ_ONLY, Guard::PROTECT, "logbus.mask.fields"];
 
 /// The configs for Kafka Connect. `ssl.*` configs are valid with the same prefix.
 const CONNECT_CONFIGS: [&str; 3] = ["logbus.connect.url", "logbus.connect.username", "logbus.connect.password"];
 
-fn is_connect_config(name: &str) -> bool {
+/// The configs for a Schema Registry, which are also valid with the prefix `schema.registry.`, as `ssl.*` configs are.
+const REGISTRY_CONFIGS: [&str; 5] = [
+    "schema.registry.url",
+    "basic.auth.credentials.source",
+    "basic.auth.user.info",
+    "bearer.auth.credentials.source",
+    "bearer.auth.token",
+];
+
+fn is_service_config(name: &str) -> bool {
     let is_ssl = |name: &str| name.starts_with("ssl.") && JAVA_CONFIGS.contains(&name);
-    CONNECT_CONFIGS.contains(&name) || name.strip_prefix("logbus.connect.").is_some_and(is_ssl)
+    CONNECT_CONFIGS.contains(&name)
+        || REGISTRY_CONFIGS.contains(&name)
+        || name.strip_prefix("logbus.connect.").is_some_and(is_ssl)
+        || name.strip_prefix("schema.registry.").is_some_and(|name| is_ssl(name) || REGISTRY_CONFIGS.contains(&name))
 }
 
 impl Properties {
@@ -69,14 +81,16 @@ impl Properties {
         let unknown = self.iter().filter(|(name, _)| {
             !JAVA_CONFIGS.contains(name)
                 && !LOGBUS_CONFIGS.contains(name)
-                && !is_connect_config(name)
+                && !is_service_config(name)
                 && !is_provider_setting(name)
         });
-        let remark =
-            |(name, _): (&str, &str)| match nearest_of(name, JAVA_CONFIGS.iter().copied().chain(CONNECT_CONFIGS)) {
-                Some(nearest) => format!("unknown setting {name}: did you mean {nearest}?"),
-                None => format!("unknown setting {name}: it has no effect"),
-            };
+        let remark = |(name, _): (&str, &str)| match nearest_of(
+            name,
+            JAVA_CONFIGS.iter().copied().chain(CONNECT_CONFIGS).chain(REGISTRY_CONFIGS).chain(LOGBUS_CONFIGS),
+        ) {
+            Some(nearest) => format!("unknown setting {name}: did you mean {nearest}?"),
+            None => format!("unknown setting {name}: it has no effect"),
+        };
         let misread = self.iter().filter(|(_, value)| is_misread(value)).map(|(name, _)| {
             format!(
                 "{name} contains non-ASCII UTF-8 characters, which are read as ISO-8859-1, as in Java: write them as \

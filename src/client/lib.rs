@@ -37,7 +37,9 @@ mod unresponsive;
 pub use backoff::Backoff;
 pub use cluster::{Cluster, Target};
 pub use committed::{Committed, CommittedOffset};
-pub use config::{BrokerConnector, ClientConfig, InProcess, parse_bootstrap, set_base};
+pub use config::{
+    BrokerConnector, ClientConfig, InProcess, effective as effective_properties, parse_bootstrap, set_base,
+};
 pub use connection::{BrokerVersions, Connection};
 pub use consumer::{Consumer, ConsumerConfig, GroupProtocol, PartitionRecords, Rebalance, StartAt};
 pub use error::{ClientError, Result};

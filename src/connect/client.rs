@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use logbus_client::{Guard, Properties};
+use logbus_http_client::{Method, Request, Servers};
 use logbus_model::SortRows as _;
 use parking_lot::Mutex;
-use reqwest::Method;
 use serde::Deserialize;
 use serde_json::json;
 
@@ -19,7 +19,7 @@ use crate::offsets::Offsets;
 use crate::plugins::{InvalidKey, Plugin, PluginKey, Validation};
 use crate::secrets::Secrets;
 use crate::trace::shortened;
-use crate::transport::{Request, Response, Transport, path_segment};
+use crate::transport::{self, Response, path_segment};
 use crate::workers;
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -65,7 +65,7 @@ pub struct ConnectClient {
 }
 
 struct Shared {
-    transport: Transport,
+    workers: Servers,
     guard: Guard,
     /// The keys of type PASSWORD, by connector class.
     password_keys: Mutex<HashMap<String, BTreeSet<String>>>,
@@ -90,7 +90,7 @@ impl ConnectClient {
             return Ok(None);
         }
         let guard = Guard::from_properties(&properties)?;
-        let shared = Shared { transport: Transport::new(workers), guard, password_keys: Mutex::default() };
+        let shared = Shared { workers: Servers::new(workers), guard, password_keys: Mutex::default() };
         Ok(Some(ConnectClient { shared: Arc::new(shared), timeout: DEFAULT_TIMEOUT }))
     }
 
@@ -102,7 +102,7 @@ impl ConnectClient {
 
     /// Returns the workers' URLs, separated by commas. They contain no credentials.
     pub fn url(&self) -> String {
-        self.shared.transport.workers.iter().map(|worker| worker.url.as_str()).collect::<Vec<_>>().join(",")
+        self.shared.workers.urls()
     }
 
     /// Returns all connectors, sorted by name.
@@ -270,7 +270,7 @@ impl ConnectClient {
         let invalid_class = |error: String| vec![InvalidKey { key: CLASS_KEY.to_owned(), errors: vec![error] }];
         let Some(class) = class_of(config) else { return Ok((invalid_class("is required".to_owned()), secrets)) };
         let path = format!("/connector-plugins/{}/config/validate", path_segment(class)?);
-        let request = Request::new(Method::PUT, path).with_body(&json!(config)).read_only();
+        let request = Request::new(Method::PUT, path).with_body(&json!(config)).repeatable();
         let validation: Validation = match self.send(request, &secrets).await {
             Err(ConnectError::Refused { message, .. }) if message.contains("Failed to find any class") => {
                 return Ok((invalid_class(format!("plugin {class} is not installed on the worker")), secrets));
@@ -323,7 +323,7 @@ impl ConnectClient {
     }
 
     async fn send(&self, request: Request, secrets: &Secrets) -> Result<Response> {
-        Box::pin(self.shared.transport.send(&request, self.timeout)).await.map_err(|error| match error {
+        Box::pin(transport::send(&self.shared.workers, &request, self.timeout)).await.map_err(|error| match error {
             ConnectError::Refused { status, message } => {
                 ConnectError::Refused { status, message: shortened(&secrets.mask_text(&message)) }
             }

@@ -1,12 +1,7 @@
 //! The workers' URLs, and the credentials that each of them may receive.
 
-use std::time::Duration;
-
-use logbus_client::security::Tls;
 use logbus_client::{ClientError, Guard, Properties};
-use logbus_model::base64_encode;
-use reqwest::header::HeaderValue;
-use reqwest::{Client, Url, redirect};
+use logbus_http_client::{HeaderValue, Server, Url, basic_authorization, parse_url};
 
 use crate::secrets::mask_inline;
 
@@ -16,18 +11,6 @@ const USERNAME_CONFIG: &str = "logbus.connect.username";
 const PASSWORD_CONFIG: &str = "logbus.connect.password";
 const PREFIX: &str = "logbus.connect.";
 
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// A worker of a Connect cluster.
-pub struct Worker {
-    /// The base URL, without a trailing slash.
-    pub url: String,
-    pub http: Client,
-    pub authorization: Option<HeaderValue>,
-    /// Whether credentials are configured, but not for this worker.
-    pub credentials_withheld: bool,
-}
-
 /// Returns whether a client config identifies the user to Connect.
 pub fn is_credential(key: &str) -> bool {
     // The prefix covers `ssl.keystore.*` and `ssl.key.password`.
@@ -35,19 +18,19 @@ pub fn is_credential(key: &str) -> bool {
 }
 
 /// Returns the workers in `url_override`, or else those in the properties.
-pub fn from_properties(url_override: Option<&str>, properties: &Properties) -> Result<Vec<Worker>, ClientError> {
+pub fn from_properties(url_override: Option<&str>, properties: &Properties) -> Result<Vec<Server>, ClientError> {
     let configured = parse_urls(properties.get(URL_CONFIG).unwrap_or_default())?;
     let urls = url_override.map_or_else(|| Ok(configured.clone()), parse_urls)?;
     // A file without a URL was named together with the override. A profile may be in use without the user noticing.
     let is_unbound = configured.is_empty() && properties.get(Guard::PROFILE).is_none();
     let worker = |url: &Url| {
         let is_trusted = is_unbound || configured.iter().any(|known| known.origin() == url.origin());
-        Ok(Worker {
-            url: url.as_str().trim_end_matches('/').to_owned(),
-            http: http_client(url, properties, is_trusted)?,
-            authorization: authorization(properties)?.filter(|_| is_trusted),
-            credentials_withheld: !is_trusted && properties.iter().any(|(key, _)| is_credential(key)),
-        })
+        let allowed = properties.iter().filter(|(key, _)| is_trusted || !is_credential(key));
+        let tls = allowed.filter_map(|(key, value)| Some((key.strip_prefix(PREFIX)?.to_owned(), value.to_owned())));
+        let mut worker = Server::new(url, &tls.collect())?;
+        worker.authorization = authorization(properties)?.filter(|_| is_trusted);
+        worker.credentials_withheld = !is_trusted && properties.iter().any(|(key, _)| is_credential(key));
+        Ok(worker)
     };
     urls.iter().map(worker).collect()
 }
@@ -59,22 +42,10 @@ fn parse_urls(list: &str) -> Result<Vec<Url>, ClientError> {
             "the Connect URL must not contain credentials: set {USERNAME_CONFIG} and {PASSWORD_CONFIG} instead"
         )));
     }
-    list.split(',').map(str::trim).filter(|text| !text.is_empty()).map(parse_url).collect()
-}
-
-fn parse_url(text: &str) -> Result<Url, ClientError> {
-    let invalid = |why: &str| ClientError::Config(format!("invalid Connect URL {}: {why}", mask_inline(text)));
-    let has_scheme = text
-        .split_once("://")
-        .is_some_and(|(scheme, _)| scheme.eq_ignore_ascii_case("http") || scheme.eq_ignore_ascii_case("https"));
-    if !has_scheme {
-        return Err(invalid("expected http://HOST:PORT or https://HOST:PORT"));
-    }
-    let url = Url::parse(text).map_err(|error| invalid(&error.to_string()))?;
-    if url.query().is_some() || url.fragment().is_some() {
-        return Err(invalid("it must not have a query or a fragment"));
-    }
-    Ok(url)
+    let parse = |text| {
+        parse_url(text).map_err(|why| ClientError::Config(format!("invalid Connect URL {}: {why}", mask_inline(text))))
+    };
+    list.split(',').map(str::trim).filter(|text| !text.is_empty()).map(parse).collect()
 }
 
 fn authorization(properties: &Properties) -> Result<Option<HeaderValue>, ClientError> {
@@ -83,39 +54,7 @@ fn authorization(properties: &Properties) -> Result<Option<HeaderValue>, ClientE
         (Some(user), Some(password)) => (user, password),
         _ => return Err(ClientError::Config(format!("set both {USERNAME_CONFIG} and {PASSWORD_CONFIG}, or neither"))),
     };
-    let text = format!("Basic {}", base64_encode(format!("{user}:{password}").as_bytes()));
-    let mut value = HeaderValue::from_str(&text).map_err(|error| ClientError::Config(error.to_string()))?;
-    value.set_sensitive(true);
-    Ok(Some(value))
-}
-
-fn http_client(url: &Url, properties: &Properties, with_credentials: bool) -> Result<Client, ClientError> {
-    let tls = if url.scheme() == "https" {
-        let allowed = properties.iter().filter(|(key, _)| with_credentials || !is_credential(key));
-        let ssl = allowed.filter_map(|(key, value)| Some((key.strip_prefix(PREFIX)?.to_owned(), value.to_owned())));
-        Tls::from_properties(&ssl.collect())?.rustls_config()
-    } else {
-        trust_nothing().map_err(|error| ClientError::Security(format!("cannot set up TLS: {error}")))?
-    };
-    Client::builder()
-        .tls_backend_preconfigured(tls)
-        .user_agent(concat!("logbus/", env!("CARGO_PKG_VERSION")))
-        .connect_timeout(CONNECT_TIMEOUT)
-        // Workers forward requests to the leader themselves. A redirect could carry a config's secrets elsewhere.
-        .redirect(redirect::Policy::none())
-        // Workers are reached directly, as brokers are.
-        .no_proxy()
-        // The client may outlive the runtime that opened a connection, and a change must not fail on a stale one.
-        .pool_max_idle_per_host(0)
-        .build()
-        .map_err(|error| ClientError::Config(format!("cannot create an HTTP client: {error}")))
-}
-
-/// `reqwest` needs a TLS configuration even if it never uses it.
-fn trust_nothing() -> Result<rustls::ClientConfig, rustls::Error> {
-    let builder = rustls::ClientConfig::builder_with_provider(rustls::crypto::ring::default_provider().into());
-    let builder = builder.with_safe_default_protocol_versions()?;
-    Ok(builder.with_root_certificates(rustls::RootCertStore::empty()).with_no_client_auth())
+    basic_authorization(format!("{user}:{password}").as_bytes()).map(Some)
 }
 
 #[cfg(test)]

@@ -191,7 +191,7 @@ fn write(path: &Path, text: &str) -> Result<()> {
 /// Returns whether a config's value is a secret that must not be displayed.
 pub fn is_secret(key: &str) -> bool {
     let key = key.to_ascii_lowercase();
-    ["password", "secret", "jaas", "token", "keystore.key"].iter().any(|part| key.contains(part))
+    ["password", "secret", "jaas", "token", "keystore.key", "user.info"].iter().any(|part| key.contains(part))
         && !key.ends_with("endpoint.url")
 }
 

@@ -23,7 +23,7 @@ use serde_json::Value;
 
 use self::print::Form;
 use self::types::{Type, TypeId};
-use crate::{DataError, Dependency, Incompatibility, InvalidSchema, JsonStyle, Parsed};
+use crate::{DataError, Dependency, Incompatibility, InvalidSchema, JsonStyle};
 
 /// An Avro schema, together with the types of its references.
 #[derive(Debug)]
@@ -37,6 +37,10 @@ pub struct Schema {
 impl Schema {
     pub fn parse(text: &str, dependencies: &[Dependency]) -> Result<Schema, InvalidSchema> {
         parse::parse(text, dependencies)
+    }
+
+    pub fn validate_defaults(&self) -> Result<(), InvalidSchema> {
+        defaults::validate(self)
     }
 
     pub fn canonical(&self) -> String {
@@ -65,18 +69,5 @@ impl Schema {
 
     pub fn incompatibilities(&self, writer: &Schema) -> Vec<Incompatibility> {
         compatibility::check(self, writer)
-    }
-}
-
-impl crate::Schema {
-    /// Checks that the default of each Avro field has the field's type. Schemas in other languages always pass.
-    ///
-    /// Parsing accepts invalid defaults, because existing registries hold many. A registry rejects them only when it
-    /// normalizes a new schema.
-    pub fn validate_defaults(&self) -> Result<(), InvalidSchema> {
-        match &self.0 {
-            Parsed::Avro(schema) => defaults::validate(schema),
-            Parsed::Protobuf(_) | Parsed::Json(_) => Ok(()),
-        }
     }
 }

@@ -109,6 +109,17 @@ impl Schema {
         protobuf::imports(text)
     }
 
+    /// Checks that the default of each Avro field has the field's type. Schemas in other languages always pass.
+    ///
+    /// Parsing accepts invalid defaults, because existing registries hold many. A registry rejects them only when it
+    /// normalizes a new schema.
+    pub fn validate_defaults(&self) -> Result<(), InvalidSchema> {
+        match &self.0 {
+            Parsed::Avro(schema) => schema.validate_defaults(),
+            Parsed::Protobuf(_) | Parsed::Json(_) => Ok(()),
+        }
+    }
+
     /// Returns the schema's language.
     pub const fn kind(&self) -> SchemaType {
         match self.0 {

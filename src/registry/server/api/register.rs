@@ -188,6 +188,7 @@ impl<'a> Api<'a> {
         let schema = self.parser.parse(self.state, subject, &content).map_err(Error::invalid_schema)?;
         let normalize = self.call.flag("normalize") || self.setting(subject, "normalize") == Some(&Value::Bool(true));
         if normalize {
+            schema.validate_defaults().map_err(|error| Error::invalid_schema(error.to_string()))?;
             content.references.sort_by(|a, b| (&a.subject, a.version, &a.name).cmp(&(&b.subject, b.version, &b.name)));
         }
         let printed = if normalize { schema.normalized() } else { schema.canonical() };

@@ -1,0 +1,222 @@
+//! HTTP requests to a service that runs on several servers, such as Kafka Connect or a Schema Registry: TLS, failover,
+//! timeouts and a response size limit.
+
+mod server;
+
+use std::error::Error;
+use std::fmt::Write as _;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use logbus_client::security::TlsFailure;
+use logbus_model::format;
+use reqwest::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE};
+use tokio::time::Instant;
+
+pub use reqwest::header::HeaderValue;
+pub use reqwest::{Method, Url};
+pub use server::{Server, authorization, basic_authorization, parse_url};
+
+/// Maximum size of a response body.
+pub const MAX_RESPONSE_BYTES: usize = 32 << 20;
+
+/// A request to any of the servers.
+pub struct Request {
+    /// The method.
+    pub method: Method,
+    /// The path and query, percent-encoded.
+    pub path: String,
+    /// The JSON body.
+    pub body: Option<String>,
+    /// Whether the request may be sent to another server after one has received it.
+    is_repeatable: bool,
+}
+
+impl Request {
+    /// Creates a request without a body.
+    pub fn new(method: Method, path: String) -> Request {
+        Request { is_repeatable: method == Method::GET, method, path, body: None }
+    }
+
+    /// Sets the body.
+    #[must_use]
+    pub fn with_body(self, body: &serde_json::Value) -> Request {
+        Request { body: Some(body.to_string()), ..self }
+    }
+
+    /// Marks the request as safe to send twice.
+    #[must_use]
+    pub fn repeatable(self) -> Request {
+        Request { is_repeatable: true, ..self }
+    }
+}
+
+/// A server's response.
+pub struct Response {
+    /// The server's base URL.
+    pub url: String,
+    /// The HTTP status.
+    pub status: u16,
+    /// The body.
+    pub body: Vec<u8>,
+    /// Whether credentials are configured, but not for this server.
+    pub credentials_withheld: bool,
+}
+
+/// The reason why a request got no response.
+#[derive(Clone, Debug)]
+pub enum Failure {
+    /// No server responded. Lists each URL with its cause.
+    Unreachable(Vec<(String, String)>),
+    /// A change was sent, but no response arrived.
+    OutcomeUnknown {
+        /// The server.
+        url: String,
+        /// The cause.
+        why: String,
+    },
+    /// The response of this server exceeds [`MAX_RESPONSE_BYTES`].
+    TooLarge(String),
+}
+
+/// The reason why one server gave no response.
+enum Attempt {
+    NotSent(String),
+    NoResponse(String),
+    TooLarge,
+}
+
+/// The servers of one service.
+pub struct Servers {
+    servers: Vec<Server>,
+    /// The index of the server to try first.
+    preferred: AtomicUsize,
+}
+
+impl Servers {
+    /// Creates the set. The first server is tried first.
+    pub const fn new(servers: Vec<Server>) -> Servers {
+        Servers { servers, preferred: AtomicUsize::new(0) }
+    }
+
+    /// Returns the URLs, separated by commas. They contain no credentials.
+    pub fn urls(&self) -> String {
+        self.servers.iter().map(|server| server.url.as_str()).collect::<Vec<_>>().join(",")
+    }
+
+    /// Sends a request to the servers in turn, until one responds.
+    pub async fn send(&self, request: &Request, deadline: Instant) -> Result<Response, Failure> {
+        let (first, count) = (self.preferred.load(Ordering::Relaxed), self.servers.len());
+        let mut tried = Vec::new();
+        for index in (first..count).chain(0..first) {
+            let server = &self.servers[index];
+            // A hung server must leave time for the others.
+            let shares = if request.is_repeatable { count - tried.len() } else { 1 };
+            let timeout = deadline.saturating_duration_since(Instant::now()) / u32::try_from(shares).unwrap_or(1);
+            let result = tokio::time::timeout(timeout, exchange(server, request)).await.unwrap_or_else(|_| {
+                Err(Attempt::NoResponse(format!("no response within {}", format::duration(rounded(timeout)))))
+            });
+            let url = server.url.clone();
+            match result {
+                Ok(response) => {
+                    self.preferred.store(index, Ordering::Relaxed);
+                    return Ok(response);
+                }
+                Err(Attempt::TooLarge) => return Err(Failure::TooLarge(url)),
+                Err(Attempt::NoResponse(why)) if !request.is_repeatable => {
+                    return Err(Failure::OutcomeUnknown { url, why });
+                }
+                Err(Attempt::NotSent(why) | Attempt::NoResponse(why)) => tried.push((url, why)),
+            }
+        }
+        Err(Failure::Unreachable(tried))
+    }
+}
+
+/// Rounds to a tenth of a second, so that a timeout of 5s is not reported as 4s.
+fn rounded(time: Duration) -> Duration {
+    Duration::from_secs_f64((time.as_secs_f64() * 10.0).round() / 10.0)
+}
+
+async fn exchange(server: &Server, request: &Request) -> Result<Response, Attempt> {
+    let url = format!("{}{}", server.url, request.path);
+    let mut builder = server.http.request(request.method.clone(), url).header(ACCEPT, "application/json");
+    if let Some(authorization) = &server.authorization {
+        builder = builder.header(AUTHORIZATION, authorization);
+    }
+    if request.method != Method::GET {
+        builder = builder.header(CONTENT_TYPE, "application/json").body(request.body.clone().unwrap_or_default());
+    }
+    let mut response = builder.send().await.map_err(|error| classify(&error))?;
+    let status = response.status().as_u16();
+    // These come from a proxy whose server is down, or from a server that is starting.
+    if matches!(status, 502..=504) {
+        return Err(Attempt::NoResponse(format!("HTTP {status}")));
+    }
+    let mut body = Vec::new();
+    while let Some(chunk) = response.chunk().await.map_err(|error| classify(&error))? {
+        if body.len() + chunk.len() > MAX_RESPONSE_BYTES {
+            return Err(Attempt::TooLarge);
+        }
+        body.extend_from_slice(&chunk);
+    }
+    Ok(Response { url: server.url.clone(), status, body, credentials_withheld: server.credentials_withheld })
+}
+
+/// Reports the innermost cause. The outer ones say only that a request failed.
+fn classify(error: &reqwest::Error) -> Attempt {
+    let mut cause: &(dyn Error + 'static) = error;
+    while let Some(inner) = inner_error(cause) {
+        cause = inner;
+    }
+    let tls = cause.downcast_ref::<rustls::Error>().map(|tls| TlsFailure::of(&std::io::Error::other(tls.clone())));
+    let why = match tls {
+        Some(TlsFailure::Refused(alert)) => format!("TLS handshake failed: the server sent the alert \"{alert}\""),
+        Some(failure) => format!("TLS handshake failed: {failure}"),
+        None if error.is_timeout() => "connection timed out".to_owned(),
+        None => {
+            let text = cause.to_string();
+            text.split(" (os error").next().unwrap_or(&text).to_lowercase()
+        }
+    };
+    if error.is_connect() { Attempt::NotSent(why) } else { Attempt::NoResponse(why) }
+}
+
+/// Like `source`, but does not skip the error that an I/O error wraps.
+fn inner_error<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a (dyn Error + 'static)> {
+    match error.downcast_ref::<std::io::Error>() {
+        Some(io) => io.get_ref().map(|inner| inner as &(dyn Error + 'static)),
+        None => error.source(),
+    }
+}
+
+/// Percent-encodes a name as one path segment, or returns `None` if it cannot be one.
+pub fn path_segment(name: &str) -> Option<String> {
+    // URL parsers resolve these even when they are encoded, so the request would go to another resource.
+    (!matches!(name, "" | "." | "..")).then(|| percent_encoded(name))
+}
+
+/// Percent-encodes all characters that are reserved in a URL.
+pub fn percent_encoded(text: &str) -> String {
+    let mut encoded = String::new();
+    for byte in text.bytes() {
+        if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
+            encoded.push(char::from(byte));
+        } else {
+            // Writing to a `String` cannot fail.
+            _ = write!(encoded, "%{byte:02X}");
+        }
+    }
+    encoded
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_is_always_one_path_segment() {
+        assert_eq!(path_segment("a/b c;d?é+%").unwrap(), "a%2Fb%20c%3Bd%3F%C3%A9%2B%25");
+        assert!(["", ".", ".."].iter().all(|name| path_segment(name).is_none()));
+    }
+}

@@ -1,0 +1,81 @@
+//! Turns JSON into keys and values.
+
+use std::sync::Arc;
+
+use logbus_registry::{Definition, RegistryClient, RegistryError};
+use logbus_schema::{DataError, JsonStyle, Schema, SchemaType};
+use serde_json::Value;
+
+use crate::{LocalSchema, framing};
+
+/// Encodes JSON with one schema.
+#[derive(Clone, Debug)]
+pub struct Encoder {
+    schema: Arc<Schema>,
+    message: Vec<u32>,
+    /// The schema ID in front of each payload. Empty for bare payloads.
+    prefix: Vec<u8>,
+    style: JsonStyle,
+}
+
+pub(crate) fn find_message(schema: &Schema, name: &str) -> Result<Vec<u32>, RegistryError> {
+    schema.find_message(name).ok_or_else(|| {
+        RegistryError::Invalid(match schema.kind() {
+            SchemaType::Protobuf => format!("the schema has no message {name}"),
+            other => format!("a message can be selected only in a PROTOBUF schema, and this one is {other}"),
+        })
+    })
+}
+
+impl Encoder {
+    /// Creates an encoder for a schema in the registry. Payloads start with `id`, or are bare without one. `message`
+    /// defaults to the first Protobuf message.
+    pub async fn registered(
+        registry: &RegistryClient,
+        definition: &Definition,
+        id: Option<i32>,
+        message: Option<&str>,
+    ) -> Result<Encoder, RegistryError> {
+        let schema = registry.parse(definition).await?;
+        let message = message.map_or(Ok(vec![0]), |name| find_message(&schema, name))?;
+        let path = (schema.kind() == SchemaType::Protobuf).then_some(&message[..]);
+        let prefix = id.map(|id| framing::prefix(id, path)).unwrap_or_default();
+        Ok(Encoder { schema: Arc::new(schema), message, prefix, style: JsonStyle::default() })
+    }
+
+    /// Creates an encoder for payloads without a schema ID.
+    pub fn bare(LocalSchema { schema, message }: LocalSchema) -> Encoder {
+        Encoder { schema, message: message.unwrap_or(vec![0]), prefix: Vec::new(), style: JsonStyle::default() }
+    }
+
+    /// Sets the JSON style of the input.
+    #[must_use]
+    pub fn with_style(self, style: JsonStyle) -> Encoder {
+        Encoder { style, ..self }
+    }
+
+    /// Encodes one JSON document.
+    pub fn encode(&self, json: &[u8]) -> Result<Vec<u8>, DataError> {
+        let value: Value = serde_json::from_slice(json).map_err(|error| {
+            DataError::new(format!("invalid JSON: {}", error.to_string().replace(" at line 1 column", " at column")))
+        })?;
+        let mut payload = self.prefix.clone();
+        self.schema.encode(&value, &self.message, self.style, &mut payload)?;
+        if self.schema.kind() == SchemaType::Json {
+            // The parsed value has lost the digits of long numbers.
+            payload.truncate(self.prefix.len());
+            payload.extend_from_slice(json.trim_ascii());
+        }
+        Ok(payload)
+    }
+
+    /// Encodes a key, which may also be a string without quotes.
+    pub fn encode_key(&self, text: &[u8]) -> Result<Vec<u8>, DataError> {
+        self.encode(text).or_else(|error| {
+            let Some(text) = str::from_utf8(text).ok().filter(|text| !text.starts_with(['{', '['])) else {
+                return Err(error);
+            };
+            self.encode(Value::from(text).to_string().as_bytes()).map_err(|_| error)
+        })
+    }
+}

@@ -1,0 +1,325 @@
+//! The requests of the registry's REST API.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use logbus_client::{BoxFuture, Guard, Properties};
+use logbus_http_client::{Failure, Method, Request, Response, Servers, path_segment, percent_encoded};
+use logbus_schema::{Dependency, Schema};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use tokio::time::Instant;
+
+use crate::config;
+use crate::error::{RegistryError, Result};
+use crate::types::{Definition, Reference, Registered, SchemaId, Setting, Verdict};
+
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
+/// Maximum number of direct and indirect references of a schema.
+const MAX_REFERENCES: usize = 1_000;
+/// Number of requests that a listing has in flight.
+pub(crate) const CONCURRENCY: usize = 8;
+
+/// The way in which requests reach a registry.
+pub trait Exchange: Send + Sync {
+    /// Sends a request.
+    fn send<'a>(&'a self, request: &'a Request, deadline: Instant) -> BoxFuture<'a, Result<Response, Failure>>;
+}
+
+impl Exchange for Servers {
+    fn send<'a>(&'a self, request: &'a Request, deadline: Instant) -> BoxFuture<'a, Result<Response, Failure>> {
+        Box::pin(Servers::send(self, request, deadline))
+    }
+}
+
+/// Options for registering a schema.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct RegisterOptions {
+    /// Whether the registry normalizes the schema first.
+    pub normalize: bool,
+    /// The ID and the version to keep, which needs the mode `IMPORT`.
+    pub import_as: Option<(i32, i32)>,
+}
+
+/// A client for a Schema Registry. Cheap to clone. In its methods, a version of `None` selects the latest.
+#[derive(Clone)]
+pub struct RegistryClient {
+    exchange: Arc<dyn Exchange>,
+    guard: Guard,
+    timeout: Duration,
+}
+
+impl std::fmt::Debug for RegistryClient {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("RegistryClient").finish_non_exhaustive()
+    }
+}
+
+fn subject_path(subject: &str) -> Result<String> {
+    path_segment(subject).ok_or_else(|| RegistryError::Invalid(format!("`{subject}` is not a valid subject name")))
+}
+
+fn version_path(subject: &str, version: Option<i32>) -> Result<String> {
+    let version = version.map_or("latest".to_owned(), |version| version.to_string());
+    Ok(format!("/subjects/{}/versions/{version}", subject_path(subject)?))
+}
+
+fn setting_path(setting: Setting, subject: Option<&str>) -> Result<String> {
+    let base = if setting == Setting::Mode { "/mode" } else { "/config" };
+    Ok(subject.map(subject_path).transpose()?.map_or(base.to_owned(), |subject| format!("{base}/{subject}")))
+}
+
+/// Turns "not found" into `None`.
+fn optional<T>(result: Result<T>) -> Result<Option<T>> {
+    result.map(Some).or_else(|error| if error.is_not_found() { Ok(None) } else { Err(error) })
+}
+
+impl RegistryClient {
+    /// Creates a client for `url_override`, or else for the URL in the properties. Returns `None` without a URL.
+    pub fn from_properties(url_override: Option<&str>, properties: &Properties) -> Result<Option<RegistryClient>> {
+        let servers = config::servers(url_override, properties)?;
+        if servers.is_empty() {
+            return Ok(None);
+        }
+        Ok(Some(RegistryClient::new(Arc::new(Servers::new(servers)), Guard::from_properties(properties)?)))
+    }
+
+    /// Creates a client that sends its requests through `exchange`.
+    pub fn new(exchange: Arc<dyn Exchange>, guard: Guard) -> RegistryClient {
+        RegistryClient { exchange, guard, timeout: DEFAULT_TIMEOUT }
+    }
+
+    /// Sets the timeout of each request.
+    #[must_use]
+    pub fn with_timeout(self, timeout: Duration) -> RegistryClient {
+        RegistryClient { timeout, ..self }
+    }
+
+    /// Returns the subjects of all contexts, sorted.
+    pub async fn subjects(&self, with_deleted: bool) -> Result<Vec<String>> {
+        let mut subjects: BTreeSet<String> = self.get(format!("/subjects?deleted={with_deleted}")).await?;
+        // A registry without contexts takes the wildcard for a prefix, and returns nothing more.
+        let all_contexts = format!("/subjects?deleted={with_deleted}&subjectPrefix=%3A%2A%3A");
+        subjects.append(&mut self.get(all_contexts).await?);
+        Ok(subjects.into_iter().collect())
+    }
+
+    /// Returns the latest version of each of these subjects that still exists.
+    pub async fn latest_versions(&self, subjects: &[String]) -> Result<Vec<Registered>> {
+        // Some registries lack this route or limit its results, so it only saves requests.
+        let listed: Vec<Registered> = match self.get("/schemas?latestOnly=true".to_owned()).await {
+            Err(error) if error.is_unavailable() => return Err(error),
+            listed => listed.unwrap_or_default(),
+        };
+        let mut by_subject = BTreeMap::new();
+        for version in listed {
+            let known = by_subject.entry(version.subject.clone()).or_insert_with(|| version.clone());
+            *known = if version.version > known.version { version } else { continue };
+        }
+        let requests: Vec<_> =
+            subjects.iter().map(|name| self.latest_unless_known(name, by_subject.remove(name))).collect();
+        let found: Vec<_> = stream::iter(requests).buffered(CONCURRENCY).try_collect().await?;
+        Ok(found.into_iter().flatten().collect())
+    }
+
+    async fn latest_unless_known(&self, subject: &str, known: Option<Registered>) -> Result<Option<Registered>> {
+        if known.is_some() { Ok(known) } else { self.latest(subject).await }
+    }
+
+    /// Returns the version numbers of a subject, which has none if it does not exist.
+    pub async fn version_numbers(&self, subject: &str, with_deleted: bool) -> Result<Vec<i32>> {
+        let path = format!("/subjects/{}/versions?deleted={with_deleted}", subject_path(subject)?);
+        Ok(optional(self.get(path).await)?.unwrap_or_default())
+    }
+
+    /// Returns all versions of a subject, oldest first.
+    pub async fn versions(&self, subject: &str, with_deleted: bool) -> Result<Vec<Registered>> {
+        let numbers = self.version_numbers(subject, with_deleted).await?;
+        let requests: Vec<_> = numbers.into_iter().map(|number| self.version(subject, Some(number))).collect();
+        stream::iter(requests).buffered(CONCURRENCY).try_collect().await
+    }
+
+    /// Returns a version of a subject. A version that is selected by number may be soft-deleted.
+    pub async fn version(&self, subject: &str, version: Option<i32>) -> Result<Registered> {
+        self.get(format!("{}?deleted={}", version_path(subject, version)?, version.is_some())).await
+    }
+
+    /// Returns the latest version of a subject, if it exists.
+    pub async fn latest(&self, subject: &str) -> Result<Option<Registered>> {
+        optional(self.version(subject, None).await)
+    }
+
+    /// Returns the schema with an ID. Each context has its own IDs, so `subject` helps to select one.
+    pub async fn by_id(&self, id: SchemaId, subject: Option<&str>) -> Result<Option<Definition>> {
+        let path = match id {
+            SchemaId::Id(id) => format!("/schemas/ids/{id}"),
+            SchemaId::Guid(guid) => format!("/schemas/guids/{guid}"),
+        };
+        if let (SchemaId::Id(_), Some(subject)) = (id, subject) {
+            let found = optional(self.get(format!("{path}?subject={}", percent_encoded(subject))).await)?;
+            // Some registries find a schema only under a subject that has it. A named context must not be left, though.
+            if found.is_some() || subject.starts_with(":.") {
+                return Ok(found);
+            }
+        }
+        optional(self.get(path).await)
+    }
+
+    /// Returns the version under which a subject has this schema, if it does.
+    pub async fn lookup(&self, subject: &str, definition: &Definition, normalize: bool) -> Result<Option<Registered>> {
+        let path = format!("/subjects/{}?normalize={normalize}", subject_path(subject)?);
+        optional(self.send(Request::new(Method::POST, path).with_body(&json!(definition)).repeatable()).await)
+    }
+
+    /// Checks a schema against one version, or as registering it would. Returns `None` if the subject does not exist.
+    pub async fn check(&self, subject: &str, definition: &Definition, against: Option<i32>) -> Result<Option<Verdict>> {
+        if against.is_none() && self.version_numbers(subject, false).await?.is_empty() {
+            return Ok(None);
+        }
+        let version = against.map(|version| format!("/{version}")).unwrap_or_default();
+        let path = format!("/compatibility/subjects/{}/versions{version}?verbose=true", subject_path(subject)?);
+        self.send(Request::new(Method::POST, path).with_body(&json!(definition)).repeatable()).await.map(Some)
+    }
+
+    /// Registers a schema, and returns its ID. A schema that the subject already has keeps its ID and version.
+    pub async fn register(&self, subject: &str, definition: &Definition, options: RegisterOptions) -> Result<i32> {
+        #[derive(Deserialize)]
+        struct Body {
+            id: i32,
+        }
+        self.guard.check_change("registering a schema")?;
+        let mut body = json!(definition);
+        if let Some((id, version)) = options.import_as {
+            (body["id"], body["version"]) = (id.into(), version.into());
+        }
+        let path = format!("/subjects/{}/versions?normalize={}", subject_path(subject)?, options.normalize);
+        Ok(self.send::<Body>(Request::new(Method::POST, path).with_body(&body).repeatable()).await?.id)
+    }
+
+    /// Returns the IDs of the schemas that refer to a version.
+    pub async fn referenced_by(&self, subject: &str, version: i32) -> Result<Vec<i32>> {
+        self.get(format!("{}/referencedby", version_path(subject, Some(version))?)).await
+    }
+
+    /// Returns an error if the profile forbids deleting from a subject.
+    pub fn check_may_delete(&self, subject: &str) -> Result<()> {
+        self.guard.check_change("deleting a schema")?;
+        // Protecting a topic also protects the schemas that its records need.
+        let topic = subject.strip_suffix("-value").or(subject.strip_suffix("-key"));
+        topic.map_or(Ok(()), |topic| self.guard.check_protected("topic", topic))?;
+        Ok(self.guard.check_protected("subject", subject)?)
+    }
+
+    /// Deletes one version, or the whole subject. Only what is soft-deleted can be deleted permanently.
+    pub async fn delete(&self, subject: &str, version: Option<i32>, permanent: bool) -> Result<()> {
+        self.check_may_delete(subject)?;
+        let path = match version {
+            Some(_) => version_path(subject, version)?,
+            None => format!("/subjects/{}", subject_path(subject)?),
+        };
+        self.send::<Value>(Request::new(Method::DELETE, format!("{path}?permanent={permanent}"))).await.map(drop)
+    }
+
+    /// Returns the global value of a setting, or a subject's own value if it has one.
+    pub async fn setting(&self, setting: Setting, subject: Option<&str>) -> Result<Option<String>> {
+        let body: Option<Value> = optional(self.get(setting_path(setting, subject)?).await)?;
+        let field = if setting == Setting::Mode { "mode" } else { "compatibilityLevel" };
+        Ok(body.and_then(|body| Some(body.get(field)?.as_str()?.to_owned())))
+    }
+
+    /// Returns the value that applies to a subject.
+    pub async fn effective_setting(&self, setting: Setting, subject: &str) -> Result<String> {
+        let body: Value = self.get(format!("{}?defaultToGlobal=true", setting_path(setting, Some(subject))?)).await?;
+        let value = body["mode"].as_str().or(body["compatibilityLevel"].as_str());
+        let missing = || RegistryError::Invalid(format!("the registry did not return the {setting} of {subject}"));
+        value.map(str::to_owned).ok_or_else(missing)
+    }
+
+    /// Sets a setting globally or for a subject. `force` allows the mode `IMPORT` where schemas exist.
+    pub async fn set(&self, setting: Setting, subject: Option<&str>, value: &str, force: bool) -> Result<()> {
+        self.guard.check_change(&format!("changing the {setting}"))?;
+        let body = if setting == Setting::Mode { json!({"mode": value}) } else { json!({"compatibility": value}) };
+        let path = setting_path(setting, subject)? + if force { "?force=true" } else { "" };
+        self.send::<Value>(Request::new(Method::PUT, path).with_body(&body).repeatable()).await.map(drop)
+    }
+
+    /// Removes a subject's own value of a setting.
+    pub async fn unset(&self, setting: Setting, subject: &str) -> Result<()> {
+        self.guard.check_change(&format!("changing the {setting}"))?;
+        let request = Request::new(Method::DELETE, setting_path(setting, Some(subject))?).repeatable();
+        optional(self.send::<Value>(request).await).map(drop)
+    }
+
+    /// Fetches the direct and indirect references of a schema, each after those that it needs.
+    pub async fn dependencies(&self, references: &[Reference]) -> Result<Vec<Dependency>> {
+        enum Step {
+            Fetch(Reference),
+            Emit(Dependency),
+        }
+        let mut steps: Vec<Step> = references.iter().rev().cloned().map(Step::Fetch).collect();
+        let (mut seen, mut dependencies) = (BTreeSet::new(), Vec::new());
+        while let Some(step) = steps.pop() {
+            match step {
+                Step::Emit(dependency) => dependencies.push(dependency),
+                Step::Fetch(Reference { name, .. }) if seen.contains(&name) => {}
+                Step::Fetch(_) if seen.len() == MAX_REFERENCES => {
+                    return Err(RegistryError::Invalid(format!(
+                        "the schema has more than {MAX_REFERENCES} references"
+                    )));
+                }
+                Step::Fetch(Reference { name, subject, version }) => {
+                    let found = optional(self.version(&subject, (version > 0).then_some(version)).await)?;
+                    let missing =
+                        || format!("reference {name} needs version {version} of {subject}, which does not exist");
+                    let definition = found.ok_or_else(|| RegistryError::Invalid(missing()))?.definition;
+                    seen.insert(name.clone());
+                    steps.push(Step::Emit(Dependency { name, text: definition.schema }));
+                    steps.extend(definition.references.into_iter().rev().map(Step::Fetch));
+                }
+            }
+        }
+        Ok(dependencies)
+    }
+
+    /// Parses a schema with its references.
+    pub async fn parse(&self, definition: &Definition) -> Result<Schema> {
+        let dependencies = self.dependencies(&definition.references).await?;
+        Schema::parse(definition.schema_type, &definition.schema, &dependencies)
+            .map_err(|error| RegistryError::Invalid(format!("invalid {} schema: {error}", definition.schema_type)))
+    }
+
+    async fn get<T: DeserializeOwned>(&self, path: String) -> Result<T> {
+        self.send(Request::new(Method::GET, path)).await
+    }
+
+    async fn send<T: DeserializeOwned>(&self, request: Request) -> Result<T> {
+        let response = successful(self.exchange.send(&request, Instant::now() + self.timeout).await?)?;
+        let why = "the body is not the JSON that a Schema Registry sends".to_owned();
+        serde_json::from_slice(&response.body).map_err(|_| RegistryError::Malformed { url: response.url, why })
+    }
+}
+
+fn successful(response: Response) -> Result<Response> {
+    #[derive(Deserialize)]
+    struct ErrorBody {
+        error_code: u32,
+        message: String,
+    }
+    if (200..300).contains(&response.status) {
+        return Ok(response);
+    }
+    let Response { url, status, body, credentials_withheld } = response;
+    Err(match (status, serde_json::from_slice::<ErrorBody>(&body)) {
+        (401 | 403, body) => {
+            let message = body.map_or_else(|_| format!("HTTP {status}"), |body| body.message);
+            RegistryError::Denied { url, message, credentials_withheld }
+        }
+        (_, Ok(ErrorBody { error_code: code, message })) if code != 404 => {
+            RegistryError::Refused { status, code, message }
+        }
+        _ => RegistryError::Malformed { url, why: format!("HTTP {status}") },
+    })
+}
