@@ -37,9 +37,11 @@ pub use policy::AccessPolicy;
 pub(crate) use sessions::Sessions;
 
 use self::audit::Audit;
+use self::permissions::Permission;
 use self::sessions::Proof;
-use crate::{ApiResult, ConnectionInfo, Daemon, Problem};
+use crate::{ApiResult, ConnectionInfo, Daemon, Problem, schemas};
 use logbus_client::BoxFuture;
+use logbus_registry_server::Access;
 
 /// The header that the console sends with every request. Another site cannot make a browser send it.
 const REQUESTED_WITH: &str = "x-requested-with";
@@ -97,10 +99,13 @@ pub(crate) async fn guard(State(daemon): State<Daemon>, request: Request, next: 
         return next.run(request).await;
     }
     let (mut parts, body) = request.into_parts();
+    let registry_access = schemas::routes::access(&daemon, &parts.method, parts.uri.path());
+    // The registry takes lookups and compatibility checks as POST requests.
+    let is_change = !parts.method.is_safe() && registry_access != Some(Access::Read);
     let Identified { identity, has_session } = match identify(&daemon, &parts).await {
         Ok(identified) => identified,
         Err(problem) => {
-            if !parts.method.is_safe() {
+            if is_change {
                 Audit::of_request(&daemon, &parts, None).deny(&problem);
             }
             return reject(&daemon, &parts.headers, problem);
@@ -108,11 +113,12 @@ pub(crate) async fn guard(State(daemon): State<Daemon>, request: Request, next: 
     };
     let route = parts.extensions.get::<MatchedPath>().map(MatchedPath::as_str);
     let csrf = if has_session && !parts.method.is_safe() { check_requested_with(&parts.headers) } else { Ok(()) };
-    if let Err(problem) = csrf.and_then(|()| permissions::required(&parts.method, route).check(&identity)) {
+    let permission = registry_access.map_or_else(|| permissions::required(&parts.method, route), Permission::from);
+    if let Err(problem) = csrf.and_then(|()| permission.check(&identity)) {
         Audit::of_request(&daemon, &parts, Some(&identity)).deny(&problem);
         return problem.into_response();
     }
-    let audit = (!parts.method.is_safe()).then(|| Audit::of_request(&daemon, &parts, Some(&identity)));
+    let audit = is_change.then(|| Audit::of_request(&daemon, &parts, Some(&identity)));
     let is_anonymous = identity.user.as_deref() == Some(ANONYMOUS) && !daemon.requires_credentials();
     parts.extensions.insert(Arc::new(identity));
     let request = Request::from_parts(parts, body);

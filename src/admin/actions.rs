@@ -27,6 +27,8 @@ pub struct ActionContext {
     pub properties: Properties,
     /// Options that select the cluster in a command, such as ` -C prod`.
     pub command_options: String,
+    /// The cluster's Schema Registry, or the reason why its config is invalid.
+    pub registry: crate::ApiResult<Option<logbus_registry::RegistryClient>>,
 }
 
 /// Makes exactly the change that was previewed. It fails if the previewed state has changed in a way that matters.

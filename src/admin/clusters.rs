@@ -24,6 +24,11 @@ use crate::metrics::probe::Probe;
 use crate::{ApiResult, Daemon, Problem};
 use logbus_client::{Cluster, Guard, Properties};
 use logbus_connect::{ConnectClient, ConnectError};
+use logbus_registry::RegistryClient;
+use logbus_registry_server::Registry;
+
+/// Timeout of a request to another Schema Registry.
+const REGISTRY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The configuration of one cluster.
 #[derive(Clone)]
@@ -42,6 +47,8 @@ pub struct ClusterConfig {
     pub history_file: Option<PathBuf>,
     /// The end-to-end latency probe, which writes to the cluster and is therefore optional.
     pub probe: Option<ProbeConfig>,
+    /// Whether the daemon serves a Schema Registry that is stored in this cluster. Only one cluster can have it.
+    pub serves_registry: bool,
 }
 
 impl ClusterConfig {
@@ -55,6 +62,7 @@ impl ClusterConfig {
             polling: Polling::OnDemand,
             history_file: None,
             probe: None,
+            serves_registry: false,
         }
     }
 
@@ -93,6 +101,10 @@ pub(crate) struct ManagedCluster {
     /// The lag of the groups that the local broker coordinates.
     pub(crate) node_lag: LagCache,
     pub(crate) probe: Probe,
+    /// The built-in Schema Registry.
+    pub(crate) registry: Option<Registry>,
+    /// The client for the registry that the properties name.
+    pub(crate) external_registry: ApiResult<Option<RegistryClient>>,
 }
 
 impl ManagedCluster {
@@ -101,6 +113,10 @@ impl ManagedCluster {
         let own = Arc::new(CachedData::new(config.client.clone(), connect));
         let recorder = Recorder::new(Arc::clone(&own.monitor), config.history_file.clone());
         Arc::new(ManagedCluster {
+            registry: config.serves_registry.then(|| Registry::new(config.client.clone())),
+            external_registry: RegistryClient::from_properties(None, &config.properties)
+                .map(|client| client.map(|client| client.with_timeout(REGISTRY_TIMEOUT)))
+                .map_err(Problem::from),
             config,
             own,
             recorder,

@@ -92,14 +92,37 @@ impl Daemon {
     /// # Errors
     /// Returns an error if the listener fails.
     pub async fn serve(self, listener: TcpListener, shutdown: impl Future<Output = ()>) -> io::Result<()> {
+        self.serve_with_registry(listener, None, shutdown).await
+    }
+
+    /// Like [`Daemon::serve`], with a second listener that serves only the Schema Registry.
+    ///
+    /// # Errors
+    /// Returns an error if a listener fails.
+    pub async fn serve_with_registry(
+        self,
+        listener: TcpListener,
+        registry_listener: Option<TcpListener>,
+        shutdown: impl Future<Output = ()>,
+    ) -> io::Result<()> {
         self.clusters().iter().for_each(ManagedCluster::start);
+        let (stop_registry, registry_stopped) = tokio::sync::oneshot::channel::<()>();
         let shutdown = async {
             shutdown.await;
+            drop(stop_registry);
             for cluster in self.clusters() {
                 cluster.stop().await;
             }
         };
         let limits = Limits::for_open_files(getrlimit(Resource::Nofile).current);
-        server::run(listener, self.router(), self.config().tls.clone(), limits, shutdown).await
+        let tls = || self.config().tls.clone();
+        let registry = async {
+            let Some(listener) = registry_listener else { return Ok(()) };
+            server::run(listener, router::build_registry_only(&self), tls(), limits, async {
+                _ = registry_stopped.await
+            })
+            .await
+        };
+        tokio::try_join!(server::run(listener, self.router(), tls(), limits, shutdown), registry).map(drop)
     }
 }

@@ -17,6 +17,7 @@ mod http;
 pub mod metrics;
 mod rest;
 mod router;
+mod schemas;
 
 pub use clusters::{ClusterConfig, Polling};
 pub use daemon::{Daemon, DaemonConfig};

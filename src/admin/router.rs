@@ -6,12 +6,12 @@ use axum::Router;
 use axum::extract::DefaultBodyLimit;
 use axum::http::StatusCode;
 use axum::middleware::{from_fn, from_fn_with_state};
-use axum::routing::get;
+use axum::routing::{MethodRouter, any, get};
 
 use crate::http::idempotency::{self, IdempotencyCache};
 use crate::http::{BODY_LIMIT, action_paths, allowed_hosts, middleware, public_url};
 use crate::rest::{self, health, openapi};
-use crate::{Daemon, Problem, access, clusters, console, metrics};
+use crate::{Daemon, Problem, access, clusters, console, metrics, schemas};
 
 /// Builds the router. A request passes through the layers from last to first.
 pub(crate) fn build(daemon: &Daemon) -> Router {
@@ -27,20 +27,37 @@ pub(crate) fn build(daemon: &Daemon) -> Router {
         .route("/readyz", get(health::readyz))
         .route("/metrics", get(metrics::scrape::serve))
         .route("/openapi.json", get(openapi::serve))
-        .fallback(|| async { Problem::new(StatusCode::NOT_FOUND, 404, "HTTP 404 Not Found") })
+        .fallback_service(registry(daemon))
         .method_not_allowed_fallback(|| async {
             Problem::new(StatusCode::METHOD_NOT_ALLOWED, 405, "HTTP 405 Method Not Allowed")
         })
-        .layer(DefaultBodyLimit::max(BODY_LIMIT))
+        .layer(DefaultBodyLimit::max(BODY_LIMIT));
+    // These layers rewrite the path, so they must run before the route is chosen.
+    Router::new()
+        .fallback_service(guarded(routes, daemon))
+        .layer(from_fn_with_state(daemon.clone(), clusters::select))
+        .layer(from_fn(action_paths::rewrite))
+        .layer(from_fn_with_state(daemon.clone(), public_url::strip_prefix))
+}
+
+/// Builds the router for the listener that serves only the Schema Registry.
+pub(crate) fn build_registry_only(daemon: &Daemon) -> Router {
+    // Health checks of Confluent's registry request the root, which is an empty object.
+    let root = get(|| async { axum::Json(serde_json::json!({})) });
+    guarded(Router::new().route("/", root).fallback_service(registry(daemon)), daemon)
+}
+
+fn registry(daemon: &Daemon) -> MethodRouter {
+    let limited = any(schemas::routes::serve).layer(DefaultBodyLimit::max(schemas::routes::BODY_LIMIT));
+    limited.layer(from_fn(middleware::enforce_timeout)).with_state(daemon.clone())
+}
+
+/// Adds the layers that every request must pass.
+fn guarded(routes: Router<Daemon>, daemon: &Daemon) -> Router {
+    routes
         .layer(from_fn_with_state(daemon.clone(), access::guard))
         .layer(from_fn_with_state(daemon.clone(), allowed_hosts::check))
         .layer(from_fn(middleware::add_request_id))
         .layer(from_fn(middleware::add_security_headers))
-        .with_state(daemon.clone());
-    // These layers rewrite the path, so they must run before the route is chosen.
-    Router::new()
-        .fallback_service(routes)
-        .layer(from_fn_with_state(daemon.clone(), clusters::select))
-        .layer(from_fn(action_paths::rewrite))
-        .layer(from_fn_with_state(daemon.clone(), public_url::strip_prefix))
+        .with_state(daemon.clone())
 }

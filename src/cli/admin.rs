@@ -20,7 +20,7 @@ pub(crate) use actions::ConsoleActions;
 use self::access::{AccessArgs, Exposure};
 use self::clusters::ClusterArgs;
 use self::config::{Config, TlsSection};
-use super::broker::{LogFormat, admin_url, log, notify_service_manager};
+use super::broker::{LogFormat, admin_url, bind_registry, log, notify_service_manager};
 use super::error::{CliError, Exit};
 use logbus_admin::access::{AuditFile, AuditSink};
 use logbus_admin::metrics::exporters::{KAFKA_EXPORTER, KMINION};
@@ -54,6 +54,9 @@ pub struct Args {
     /// Address to listen on; any but loopback needs authentication [default: 127.0.0.1:8082]
     #[arg(long, value_name = "HOST:PORT", help_heading = "HTTP")]
     listen: Option<String>,
+    /// An additional address that serves only the Schema Registry, such as 127.0.0.1:8081
+    #[arg(long, value_name = "HOST:PORT", help_heading = "HTTP")]
+    schema_registry_listen: Option<String>,
     /// Serve HTTPS with this PEM certificate chain, which is reloaded when it changes
     #[arg(long, value_name = "FILE", help_heading = "HTTP")]
     tls_certificate: Option<PathBuf>,
@@ -85,12 +88,12 @@ impl Args {
             .enable_all()
             .build()
             .map_err(|e| CliError::failed(format!("cannot start the runtime: {e}")))?;
-        let (listen, config) = self.configure()?;
-        runtime.block_on(serve(&listen, config))
+        let (listen, registry, config) = self.configure()?;
+        runtime.block_on(serve(&listen, registry, config))
     }
 
     /// Combines the options with the config file. This contacts neither a cluster nor the identity provider.
-    fn configure(self) -> Result<(Listen, DaemonConfig), CliError> {
+    fn configure(self) -> Result<(Listen, Option<Listen>, DaemonConfig), CliError> {
         let file = self.config.as_deref().map(Config::load).transpose()?.unwrap_or_default();
         let listen = Listen::resolve(self.listen.or(file.listen).as_deref().unwrap_or(DEFAULT_LISTEN))?;
         let (external_url, prefix) = (self.external_url.or(file.external_url), self.path_prefix.or(file.path_prefix));
@@ -103,13 +106,22 @@ impl Args {
         });
         let tls = tls.or(file.tls).map(tls_provider).transpose()?;
         let mut clusters = self.clusters.resolve(file.clusters)?;
-        let exposure = Exposure { listen: &listen, has_tls: tls.is_some(), public_url: &public_url };
+        let registry =
+            self.schema_registry_listen.or(file.schema_registry_listen).as_deref().map(Listen::resolve).transpose()?;
+        if registry.is_some() && !clusters.iter().any(|cluster| cluster.serves_registry) {
+            return Err(CliError::usage("the Schema Registry has an address, but no cluster serves it")
+                .with_hint("add --serve-schema-registry"));
+        }
+        // The access rules apply to both listeners, so they must suit the more exposed one.
+        let exposed = registry.as_ref().filter(|_| listen.is_loopback()).unwrap_or(&listen);
+        let exposure = Exposure { listen: exposed, has_tls: tls.is_some(), public_url: &public_url };
         let access = self.access.apply_to(file.access);
         let session_lifetime = access::session_lifetime(&access)?;
         let authenticator = access::authenticator(access, &clusters, &exposure)?;
         let audit = self.audit_file.or(file.audit_file).map(audit_file).transpose()?;
         clusters::keep_history(&mut clusters, self.data_dir.or(file.data_dir))?;
-        let allowed_hosts = self.allowed_hosts.unwrap_or(file.allowed_hosts);
+        let mut allowed_hosts = self.allowed_hosts.unwrap_or(file.allowed_hosts);
+        allowed_hosts.extend(registry.as_ref().map(|listen| listen.host.clone()));
         let config = DaemonConfig {
             clusters,
             authenticator,
@@ -122,7 +134,7 @@ impl Args {
             actions: Some(Arc::new(ConsoleActions::default())),
             node_metrics: None,
         };
-        Ok((listen, config))
+        Ok((listen, registry, config))
     }
 }
 
@@ -176,7 +188,7 @@ fn audit_file(path: PathBuf) -> Result<Arc<dyn AuditSink>, CliError> {
     Ok(Arc::new(AuditFile::open(&path).map_err(|e| CliError::file("write to", &path, &e))?))
 }
 
-async fn serve(listen: &Listen, config: DaemonConfig) -> Result<Exit, CliError> {
+async fn serve(listen: &Listen, registry: Option<Listen>, config: DaemonConfig) -> Result<Exit, CliError> {
     let signal_error = |e: std::io::Error| CliError::failed(format!("cannot install signal handlers: {e}"));
     let mut terminate = signal(SignalKind::terminate()).map_err(signal_error)?;
     let mut interrupt = signal(SignalKind::interrupt()).map_err(signal_error)?;
@@ -185,6 +197,10 @@ async fn serve(listen: &Listen, config: DaemonConfig) -> Result<Exit, CliError> 
             .with_hint("choose another address with --listen")
     };
     let listener = TcpListener::bind(listen.addresses.as_slice()).await.map_err(bind_error)?;
+    let registry = match registry.and_then(|listen| listen.addresses.first().map(ToString::to_string)) {
+        Some(address) => Some(bind_registry(&address, "--schema-registry-listen").await?),
+        None => None,
+    };
     let url = admin_url(listener.local_addr().map_err(bind_error)?, config.tls.is_some());
     let ready = format!("logbus admin ready: {url}{}", config.public_url.prefix());
     // Ignore write errors: the daemon must keep running even if stdout is closed.
@@ -197,6 +213,6 @@ async fn serve(listen: &Listen, config: DaemonConfig) -> Result<Exit, CliError> 
         }
         notify_service_manager(&[NotifyState::Stopping]);
     };
-    let served = Daemon::new(config).serve(listener, shutdown).await;
+    let served = Daemon::new(config).serve_with_registry(listener, registry, shutdown).await;
     served.map(|()| Exit::Done).map_err(|e| CliError::failed(format!("the admin daemon failed: {e}")))
 }

@@ -13,8 +13,8 @@ use super::error::{CliError, Exit};
 use super::{
     acls, bench, broker, brokers, cluster, complete, configs, connectors, consume, copy, docs, doctor, dump_log,
     examples, explain, features, groups, health, isr, kafka, lag, links, log_dirs, manifest, metadata, metrics,
-    offsets, overview, partitions, produce, producers, profiles, quorum, quotas, report, sim, storage, tokens, top,
-    topics, transactions, users, wait, watch,
+    offsets, overview, partitions, produce, producers, profiles, quorum, quotas, report, schemas, sim, storage, tokens,
+    top, topics, transactions, users, wait, watch,
 };
 
 const WELCOME: &str = "\
@@ -64,6 +64,9 @@ enum Command {
     Groups(groups::Verb),
     /// Show consumer lag and the estimated time to catch up
     Lag(lag::Args),
+    /// Manage the schemas of a Schema Registry
+    #[command(subcommand)]
+    Schemas(schemas::Verb),
     /// Manage Kafka Connect connectors
     #[command(subcommand)]
     Connect(connectors::Verb),
@@ -169,6 +172,7 @@ impl Command {
             Command::Redrive(args) => args.run(),
             Command::Groups(verb) => verb.run(),
             Command::Lag(args) => args.run(),
+            Command::Schemas(verb) => verb.run(),
             Command::Connect(verb) => verb.run(),
             Command::Export(args) => args.run(),
             Command::Plan(args) => args.run(),

@@ -186,7 +186,11 @@ pub(crate) fn admin_url(bound: SocketAddr, is_secured: bool) -> String {
 fn admin_allowed_hosts(config: &BrokerConfig) -> AllowedHosts {
     let advertised = config.advertised_listeners().iter().map(|listener| listener.host.clone());
     let bound = config.admin_listener().map(|(host, _)| host.to_owned());
-    AllowedHosts::new(advertised.chain(bound).chain([host_name()]), config.admin_allowed_hosts().iter().cloned())
+    let registry = config.schema_registry_listener().and_then(|address| Some(address.rsplit_once(':')?.0.to_owned()));
+    AllowedHosts::new(
+        advertised.chain(bound).chain(registry).chain([host_name()]),
+        config.admin_allowed_hosts().iter().cloned(),
+    )
 }
 
 /// A running admin daemon. It saves its history and stops when `stop` is dropped.
@@ -204,6 +208,10 @@ async fn start_admin(server: &Server, address: &str, names: AllowedHosts) -> Res
     };
     let listener = TcpListener::bind(address).await.map_err(bind_error)?;
     let bound = listener.local_addr().map_err(bind_error)?;
+    let registry_listener = match server.broker().config.schema_registry_listener() {
+        Some(address) => Some(bind_registry(address, "logbus.schema.registry.listener").await?),
+        None => None,
+    };
     let state = AdminState::for_broker(Arc::clone(server.broker())).with_allowed_hosts(names);
     let state = state.with_actions(Arc::new(ConsoleActions::default()));
     let url = admin_url(bound, state.is_secured());
@@ -212,11 +220,23 @@ async fn start_admin(server: &Server, address: &str, names: AllowedHosts) -> Res
         let stopped = async move {
             let _ = stopped.await;
         };
-        if let Err(e) = admin::serve(listener, state, stopped).await {
+        if let Err(e) = admin::serve_with_registry(listener, registry_listener, state, stopped).await {
             tracing::error!(error = %e, "the admin daemon failed");
         }
     });
     Ok((AdminTask { stop, task }, url))
+}
+
+/// Opens the listener that serves only the Schema Registry. `setting` is the option or config with its address.
+pub(crate) async fn bind_registry(address: &str, setting: &str) -> Result<TcpListener, CliError> {
+    let address = if address.starts_with(':') { format!("0.0.0.0{address}") } else { address.to_owned() };
+    let failed = |e| {
+        CliError::failed(format!("cannot listen on {address} for the Schema Registry: {e}"))
+            .with_hint(format!("choose another address with {setting}"))
+    };
+    let listener = TcpListener::bind(&address).await.map_err(failed)?;
+    tracing::info!("the Schema Registry listens on {}", listener.local_addr().map_err(failed)?);
+    Ok(listener)
 }
 
 fn start_error(error: StartError) -> CliError {

@@ -18,6 +18,7 @@ use logbus_machine::profiles::Profiles;
 use logbus_model::{shell_quoted, shell_word};
 use logbus_ops::cluster::Side;
 use logbus_ops::evidence::Evidence;
+use logbus_registry::{self as registry, RegistryClient};
 
 /// The bootstrap server to use when none is configured.
 const DEFAULT_BOOTSTRAP: &str = "127.0.0.1:9092";
@@ -79,23 +80,47 @@ impl Connect {
         let Some(name) = self.profile_name(&file)? else { return Ok(file.resolved()?) };
         let mut profile = Profiles::of_user()?.load(&name)?;
         note::warn_about_properties(&format!("profile {name}"), &profile);
-        // The profile's Connect credentials are for its own workers only.
-        if file.get(URL_CONFIG).is_some_and(|url| Some(url) != profile.get(URL_CONFIG)) {
-            let keys: Vec<String> = profile.iter().map(|(key, _)| key.to_owned()).collect();
-            keys.iter().filter(|key| is_credential(key)).for_each(|key| profile.remove(key));
+        // The profile's credentials for a service are for its own servers only.
+        for (url_config, is_credential) in
+            [(URL_CONFIG, is_credential as fn(&str) -> bool), (registry::URL_CONFIG, registry::is_credential)]
+        {
+            if file.get(url_config).is_some_and(|url| Some(url) != profile.get(url_config)) {
+                let keys: Vec<String> = profile.iter().map(|(key, _)| key.to_owned()).collect();
+                keys.iter().filter(|key| is_credential(key)).for_each(|key| profile.remove(key));
+            }
         }
         Ok(file.over(&profile).resolved()?)
     }
 
-    /// Returns a client for Kafka Connect, if one is configured. The URL's sources have the same order of precedence as
-    /// those of the bootstrap servers.
+    /// Returns a client for Kafka Connect, if one is configured.
     pub fn connect_client(&self, url: Option<&str>) -> Result<Option<ConnectClient>, CliError> {
         let properties = self.properties()?;
-        let is_profile_named = self.profile.is_some() || env_var("LOGBUS_PROFILE").is_some();
-        let is_named = is_profile_named && properties.get(URL_CONFIG).is_some()
-            || self.file_properties()?.get(URL_CONFIG).is_some();
-        let from_env = env_var("LOGBUS_CONNECT_URL").filter(|_| !is_named);
+        let from_env = self.url_from_env("LOGBUS_CONNECT_URL", URL_CONFIG, &properties)?;
         Ok(ConnectClient::from_properties(url.or(from_env.as_deref()), &properties)?)
+    }
+
+    /// Returns a client for the Schema Registry, if one is configured.
+    pub(crate) fn registry_client(&self, url: Option<&str>) -> Result<Option<RegistryClient>, CliError> {
+        let properties = self.properties()?;
+        let from_env = self.url_from_env(registry::URL_VARIABLE, registry::URL_CONFIG, &properties)?;
+        let client = RegistryClient::from_properties(url.or(from_env.as_deref()), &properties)?;
+        Ok(client.map(|client| client.with_timeout(self.timeout())))
+    }
+
+    /// Returns a service's URL from the environment, unless the user named a profile or file that has one. This is the
+    /// same order of precedence as for the bootstrap servers.
+    fn url_from_env(&self, variable: &str, config: &str, properties: &Properties) -> Result<Option<String>, CliError> {
+        let is_profile_named = self.profile.is_some() || env_var("LOGBUS_PROFILE").is_some();
+        let is_named =
+            is_profile_named && properties.get(config).is_some() || self.file_properties()?.get(config).is_some();
+        Ok(env_var(variable).filter(|_| !is_named))
+    }
+
+    /// Returns whether nothing selects a cluster, so that the local broker is meant.
+    pub(crate) fn is_default(&self) -> Result<bool, CliError> {
+        let is_named =
+            self.bootstrap.is_some() || self.command_config.is_some() || env_var("LOGBUS_BOOTSTRAP_SERVER").is_some();
+        Ok(!is_named && self.effective_profile()?.is_none())
     }
 
     /// Returns the timeout for the whole operation.

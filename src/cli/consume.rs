@@ -1,19 +1,24 @@
 //! `logbus consume`.
 
 mod format;
+mod printer;
+mod search;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::{BufWriter, IsTerminal as _, Write};
+use std::io::{BufWriter, IsTerminal as _};
 use std::time::{Duration, Instant};
 
 use format::Formatter;
+use printer::{Printer, Stop, Totals};
 
 use super::connect::{Connect, block_on};
+use super::decoding::Decoding;
 use super::error::{CliError, Exit};
 use super::{display, note};
-use logbus_client::{At, Cluster, Consumer, ConsumerConfig, Isolation, OffsetAt, PartitionRecords, StartAt};
+use logbus_client::{At, Cluster, Consumer, ConsumerConfig, Isolation, OffsetAt, StartAt};
 use logbus_model::{TimestampMs, plural};
 use logbus_ops::read::parse_start;
+use logbus_records::{Decoder, Query};
 
 /// Consume records from a topic
 #[derive(Debug, clap::Args)]
@@ -56,6 +61,10 @@ pub struct Args {
     #[arg(short, long)]
     quiet: bool,
     #[command(flatten)]
+    conditions: search::Conditions,
+    #[command(flatten)]
+    decoding: Decoding,
+    #[command(flatten)]
     connect: Connect,
 }
 
@@ -78,15 +87,9 @@ fn parse_until(text: &str) -> Result<Until, String> {
     })
 }
 
-#[derive(Default)]
-struct Totals {
-    records: u64,
-    bytes: u64,
-}
-
 impl Args {
     /// Runs the command.
-    pub fn run(self) -> Result<Exit, CliError> {
+    pub fn run(mut self) -> Result<Exit, CliError> {
         let (client, mut properties) = self.connect.settings()?;
         for (key, value) in &self.properties {
             properties.set(key.as_str(), value.as_str());
@@ -102,22 +105,45 @@ impl Args {
         if self.group.is_some() {
             config.group.clone_from(&self.group);
         }
+        let (query, decoder) = (self.conditions.query(), self.decoding.decoder(&self.connect)?);
+        if !query.is_empty() && (config.group.is_none() || self.from.is_some() || !self.partitions.is_empty()) {
+            let from = *self.from.get_or_insert(StartAt::Earliest);
+            let waits_for_records = self.idle.is_some() || from == StartAt::Latest;
+            self.until = self.until.or((!waits_for_records).then_some(Until::End));
+        }
         let started = Instant::now();
         let mut totals = Totals::default();
-        let result = block_on(self.read(Cluster::new(client), config, &mut totals))?;
+        let result = block_on(self.read(Cluster::new(client), config, &query, &decoder, &mut totals))?;
         // Skip the summary if the command failed before reading anything.
         if !self.quiet && (result.is_ok() || totals.records > 0) {
-            note!(
-                "read {} ({}) in {}",
-                plural(display::grouped(totals.records as i64), "record"),
-                display::size(totals.bytes as i64),
-                display::duration(started.elapsed()),
-            );
+            let (count, elapsed) = (display::grouped(totals.records as i64), display::duration(started.elapsed()));
+            if query.is_empty() {
+                note!("read {} ({}) in {elapsed}", plural(count, "record"), display::size(totals.bytes as i64));
+            } else {
+                note!("found {count} of {} in {elapsed}", plural(display::grouped(totals.scanned as i64), "record"));
+            }
         }
-        result.map(|()| Exit::Done)
+        result?;
+        if totals.unsearchable > 0 {
+            let count = display::grouped(totals.unsearchable as i64);
+            note!("warning: matches may be missing, because {count} of the keys and values could not be decoded");
+            return Ok(Exit::Partly);
+        }
+        if decoder.has_schemas() && decoder.failures() > 0 && !self.quiet && self.format != Formatter::Json {
+            let count = display::grouped(decoder.failures() as i64);
+            note!("warning: {count} of the keys and values could not be decoded; `-f json` shows their offsets");
+        }
+        Ok(Exit::Done)
     }
 
-    async fn read(&self, cluster: Cluster, config: ConsumerConfig, totals: &mut Totals) -> Result<(), CliError> {
+    async fn read(
+        &self,
+        cluster: Cluster,
+        config: ConsumerConfig,
+        query: &Query,
+        decoder: &Decoder,
+        totals: &mut Totals,
+    ) -> Result<(), CliError> {
         let known = cluster.topic(&self.topic, true).await?;
         let mut ends = BTreeMap::new();
         let mut consumer = if config.group.is_some() && self.partitions.is_empty() && self.from.is_none() {
@@ -142,13 +168,26 @@ impl Args {
             let wanted = chosen.iter().map(|p| ((self.topic.clone(), *p), from)).collect();
             Consumer::assign(cluster, config, wanted).await?
         };
-        let mut open = self.unfinished_partitions(&mut consumer, &ends);
+        let mut printer = Printer {
+            format: &self.format,
+            decoder,
+            query,
+            max_records: self.max_messages,
+            ends,
+            open: BTreeSet::new(),
+            totals,
+            progress: indicatif::ProgressBar::hidden(),
+        };
+        let offsets = printer.start(&mut consumer);
+        if !query.is_empty() && !self.quiet {
+            printer.progress = search::progress_bar(offsets);
+        }
         let stdout = std::io::stdout();
         let mut out = BufWriter::with_capacity(64 << 10, stdout.lock());
         let mut last = Instant::now();
         let mut stop = std::pin::pin!(interrupted());
         let outcome = loop {
-            if self.max_messages.is_some_and(|max| totals.records >= max) || (self.until.is_some() && open.is_empty()) {
+            if printer.is_full() || (self.until.is_some() && printer.open.is_empty()) {
                 break Ok(());
             }
             let wait = self.idle.map_or(Duration::from_secs(1), |idle| idle.saturating_sub(last.elapsed()));
@@ -163,17 +202,18 @@ impl Args {
             if !batches.is_empty() {
                 last = Instant::now();
             }
-            if let Err(e) = self.write(&batches, &mut consumer, &ends, &mut open, totals, &mut out) {
-                break e;
+            match printer.print(&batches, &mut consumer, &mut out) {
+                Ok(()) => {}
+                Err(Stop::Closed) => break Ok(()),
+                Err(Stop::Failed(error)) => break Err(error),
             }
             if self.idle.is_some_and(|idle| last.elapsed() >= idle) {
                 break Ok(());
             }
         };
-        let flushed = out.flush();
+        printer.progress.finish_and_clear();
         let closed = consumer.close().await;
         outcome?;
-        ignore_broken_pipe(flushed)?;
         Ok(closed?)
     }
 
@@ -209,73 +249,6 @@ impl Args {
             ends.insert(at, by_time.unwrap_or(end.offset));
         }
         Ok(ends)
-    }
-
-    fn unfinished_partitions(&self, consumer: &mut Consumer, ends: &BTreeMap<At, i64>) -> BTreeSet<At> {
-        let positions: Vec<(At, i64)> = consumer.positions().map(|(at, next)| (at.clone(), next)).collect();
-        let mut open = BTreeSet::new();
-        for (at, next) in positions {
-            if ends.get(&at).is_some_and(|&end| next >= end) {
-                consumer.drop_partition(&at.0, at.1);
-            } else {
-                open.insert(at);
-            }
-        }
-        open
-    }
-
-    /// Writes records. `Err` stops the command and holds its result.
-    fn write(
-        &self,
-        batches: &[PartitionRecords],
-        consumer: &mut Consumer,
-        ends: &BTreeMap<At, i64>,
-        open: &mut BTreeSet<At>,
-        totals: &mut Totals,
-        out: &mut impl Write,
-    ) -> Result<(), Result<(), CliError>> {
-        for records in batches {
-            let at = (records.topic.clone(), records.partition);
-            let end = ends.get(&at).copied();
-            if end.is_some() && !open.contains(&at) {
-                continue;
-            }
-            if self.max_messages.is_some_and(|max| totals.records >= max) {
-                consumer.used_until(&at.0, at.1, records.start());
-                continue;
-            }
-            let mut failed = Ok(());
-            let mut finished = false;
-            let next = records.for_each(|record| {
-                if end.is_some_and(|end| record.offset.0 >= end) {
-                    finished = true;
-                    return false;
-                }
-                totals.records += 1;
-                totals.bytes += record.size_in_bytes as u64;
-                failed = self.format.write(&records.topic, records.partition, record, out);
-                failed.is_ok() && self.max_messages.is_none_or(|max| totals.records < max)
-            });
-            let next = next.map_err(|e| Err(e.into()))?;
-            consumer.used_until(&at.0, at.1, next);
-            if let Err(e) = failed {
-                return Err(ignore_broken_pipe(Err(e)).map_err(CliError::from));
-            }
-            if finished || end.is_some_and(|end| next >= end) {
-                open.remove(&at);
-                consumer.drop_partition(&at.0, at.1);
-            }
-        }
-        // Flush so that the user, or the next command in a pipe, sees records as they arrive.
-        ignore_broken_pipe(out.flush()).map_err(|e| Err(e.into()))
-    }
-}
-
-/// Ignores a broken pipe, which only means that the reader has exited.
-fn ignore_broken_pipe(result: std::io::Result<()>) -> std::io::Result<()> {
-    match result {
-        Err(e) if e.kind() == std::io::ErrorKind::BrokenPipe => Ok(()),
-        other => other,
     }
 }
 

@@ -13,6 +13,7 @@ mod summary;
 
 use std::io::{self, IsTerminal, Write};
 use std::path::{Path, PathBuf};
+use std::sync::{Arc, OnceLock};
 
 use chunks::{Chunk, ChunkedOutput};
 use clap::{Args, ValueEnum};
@@ -20,6 +21,8 @@ use progress::{FileProgress, Progress};
 use summary::Summary;
 
 use self::error::{ShowError, exception_message, print_error};
+use super::connect::Connect;
+use super::decoding::{Decoding, print_warnings};
 use super::display;
 use super::error::{CliError, Exit};
 use super::output::Output;
@@ -27,7 +30,7 @@ use logbus_cli_common::terminal::EscapingWriter;
 use logbus_java_regex::JavaRegex;
 use logbus_kafka_tools::grammar::jopt;
 use logbus_kafka_tools::grammar::usage::{Stop, Streams};
-use logbus_kafka_tools::node::dump_log::{OPTIONS, dump_files};
+use logbus_kafka_tools::node::dump_log::{OPTIONS, dump_files_with_schemas};
 use logbus_model::TimestampMs;
 use logbus_offline::dump::{Decoder, Filter, KeyMatch, Plain, cores, expand, in_order, partitions};
 
@@ -96,6 +99,17 @@ pub struct DumpLog {
     #[arg(long, value_name = "BYTES", default_value_t = 4096, requires = "rebuild_indexes")]
     index_interval_bytes: u32,
     #[command(flatten)]
+    decoding: Decoding,
+    /// Connection profile with the Schema Registry [env: LOGBUS_PROFILE]
+    #[arg(short = 'C', long, value_name = "NAME", help_heading = "Schemas")]
+    profile: Option<String>,
+    /// Properties file with schema.registry.url and credentials
+    #[arg(long, value_name = "FILE", help_heading = "Schemas")]
+    command_config: Option<PathBuf>,
+    /// The decoder that the options above select.
+    #[arg(skip)]
+    schemas: OnceLock<Arc<logbus_records::Decoder>>,
+    #[command(flatten)]
     output: Output,
 }
 
@@ -133,6 +147,11 @@ impl DumpLog {
     /// Fails if the arguments are invalid or conflict.
     pub fn run(&self) -> Result<Exit, CliError> {
         let filter = self.filter()?;
+        if self.wants_contents() {
+            let decoder =
+                self.decoding.decoder(&Connect::new(None, self.profile.clone(), self.command_config.clone()))?;
+            self.schemas.get_or_init(|| Arc::new(decoder));
+        }
         let stdout = io::stdout();
         let mut paths = Vec::new();
         let mut code = Exit::Done;
@@ -148,7 +167,9 @@ impl DumpLog {
         let done = self.dump(&paths, &filter, &progress, &mut out, &mut progress.wrap(io::stderr(), true))?;
         progress.finish();
         let code = if code == Exit::Done { done } else { code };
-        match out.flush() {
+        let flushed = out.flush();
+        self.schemas.get().into_iter().for_each(|decoder| print_warnings(decoder));
+        match flushed {
             Ok(()) => Ok(code),
             Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(code),
             Err(_) => Ok(Exit::Failed),
@@ -367,6 +388,11 @@ impl DumpLog {
         }
     }
 
+    /// Returns the decoder for schemas, unless the records belong to an internal topic.
+    fn schemas(&self, decode: Decode) -> Option<&logbus_records::Decoder> {
+        self.schemas.get().filter(|_| decode == Decode::Text).map(Arc::as_ref)
+    }
+
     fn dump_file(
         &self,
         path: &Path,
@@ -404,8 +430,15 @@ impl DumpLog {
         let file = path.to_string_lossy();
         let mut streams = Streams { out, err };
         let mut on_progress = |position| progress.set_position(position);
-        dump_files(std::iter::once(&*file), &options, filter, &mut on_progress, &mut streams).map_err(|stop| match stop
-        {
+        dump_files_with_schemas(
+            std::iter::once(&*file),
+            &options,
+            filter,
+            self.schemas(decode),
+            &mut on_progress,
+            &mut streams,
+        )
+        .map_err(|stop| match stop {
             Stop::Io(error) => ShowError::Io(error),
             Stop::Usage(text) | Stop::Failure(text) => ShowError::Message(exception_message(&text)),
             Stop::Exit(_) => ShowError::Message("the dump ended unexpectedly".to_owned()),
@@ -437,7 +470,13 @@ impl DumpLog {
                 Decode::Metadata => Decoder::ClusterMetadata,
             };
             let decoder = self.wants_contents().then_some(decoder);
-            let options = lines::DumpOptions { deep: self.wants_records(), decoder, filter, output: &self.output };
+            let options = lines::DumpOptions {
+                deep: self.wants_records(),
+                decoder,
+                schemas: self.schemas(decode),
+                filter,
+                output: &self.output,
+            };
             return lines::log(path, &options, progress, out);
         }
         if !matches!(self.output.format, super::output::Format::Json | super::output::Format::Yaml) {

@@ -42,14 +42,52 @@ pub const EXAMPLES: &[(&str, &str)] = &[
     ),
     (
         "produce",
-        "logbus produce clicks < events.jsonl\nprintf 'k1:v1\\n' | logbus produce clicks -k :\nlogbus produce clicks -f events.jsonl -z zstd",
+        "logbus produce clicks < events.jsonl\nprintf 'k1:v1\\n' | logbus produce clicks -k :\nlogbus produce clicks -f events.jsonl -z zstd\n\
+         logbus produce shipments --subject shipments-value < shipments.jsonl\n\
+         logbus consume orders --from -1 --until end -f json | logbus produce mirror --input-format json",
     ),
     (
         "consume",
         "logbus consume clicks --from-beginning --until end\nlogbus consume clicks -p 0 --from -5 --until end -f json\n\
          logbus consume clicks --from-beginning --until end -o json\n\
-         logbus consume clicks --from -1h --until end -f '{partition}@{offset} {key}={value}'",
+         logbus consume clicks --from -1h --until end -f '{partition}@{offset} {key}={value}'\n\
+         logbus consume clicks --key k1                   search the whole topic\n\
+         logbus consume shipments --field to=Oslo         decode with the Schema Registry, and search",
     ),
+    (
+        "schemas list",
+        "logbus schemas list\n\
+         logbus schemas list shipments-value --deleted",
+    ),
+    (
+        "schemas get",
+        "logbus schemas get shipments-value > shipment.avsc\n\
+         logbus schemas get --id 1",
+    ),
+    ("schemas register", "logbus schemas register shipments-value -f shipment.avsc"),
+    ("schemas check", "logbus schemas check shipments-value -f shipment.avsc"),
+    (
+        "schemas diff",
+        "logbus schemas diff shipments-value              the last two versions\n\
+         logbus schemas diff shipments-value 1 -f shipment.avsc",
+    ),
+    (
+        "schemas delete",
+        "logbus schemas delete shipments-value            show what would be deleted\n\
+         logbus schemas delete shipments-value --version 1 --yes",
+    ),
+    (
+        "schemas compatibility",
+        "logbus schemas compatibility\n\
+         logbus schemas compatibility shipments-value --set FULL_TRANSITIVE",
+    ),
+    (
+        "schemas mode",
+        "logbus schemas mode shipments-value --set READONLY\n\
+         logbus schemas mode shipments-value --unset",
+    ),
+    ("schemas export", "logbus schemas export --out schemas.json"),
+    ("schemas import", "logbus schemas import -f schemas.json --yes"),
     (
         "connect list",
         "logbus connect list\n\

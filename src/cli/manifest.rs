@@ -3,6 +3,7 @@
 mod change;
 mod export;
 mod report;
+mod subjects;
 
 pub use change::{ApplyArgs, PlanArgs};
 pub use export::Args as ExportArgs;

@@ -1,8 +1,13 @@
 //! `logbus produce`.
 
+mod encoding;
+mod json_line;
+
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
+use self::encoding::{Encoders, Lines};
+use self::json_line::JsonLine;
 use super::connect::{Connect, block_on};
 use super::error::{CliError, Exit};
 use super::{display, note};
@@ -10,9 +15,13 @@ use logbus_cli_common::lines;
 use logbus_cli_common::lines::LineTooLong;
 use logbus_client::{Cluster, Producer, ProducerConfig, ProducerRecord};
 use logbus_model::plural;
+use logbus_records::Part;
+use logbus_records::framing::header_name;
 
 /// A line's key and value; `None` is null.
 type KeyAndValue<'a> = (Option<&'a [u8]>, Option<&'a [u8]>);
+
+type Header<'a> = (&'a [u8], Option<&'a [u8]>);
 
 /// Produce records from the lines of stdin or a file
 #[derive(Debug, clap::Args)]
@@ -22,6 +31,12 @@ pub struct Args {
     /// Read this file instead of stdin; lines may end with LF, CR or CRLF
     #[arg(short, long, value_name = "FILE")]
     file: Option<PathBuf>,
+    /// Format of the lines
+    #[arg(long, value_enum, value_name = "FORMAT", default_value = "text")]
+    input_format: InputFormat,
+    /// With --input-format json, choose partitions by key instead of keeping those of the lines
+    #[arg(long, conflicts_with = "partition")]
+    repartition: bool,
     /// Separator between key and value; every line must contain it
     #[arg(short = 'k', long, value_name = "TEXT")]
     key_separator: Option<String>,
@@ -56,12 +71,25 @@ pub struct Args {
     #[arg(short, long)]
     quiet: bool,
     #[command(flatten)]
+    schemas: encoding::Options,
+    #[command(flatten)]
     connect: Connect,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+enum InputFormat {
+    /// A value, or a key and a value
+    Text,
+    /// A whole record, as `logbus consume -f json` writes it
+    Json,
 }
 
 impl Args {
     /// Runs the command.
     pub fn run(self) -> Result<Exit, CliError> {
+        if self.input_format == InputFormat::Json && (self.key_separator.is_some() || self.null.is_some()) {
+            return Err(CliError::usage("--key-separator and --null apply only to --input-format text"));
+        }
         let (client, mut properties) = self.connect.settings()?;
         // Use larger batches than the Java default. Piped input fills them, and interactive input is no slower.
         if properties.get("batch.size").is_none() {
@@ -102,7 +130,13 @@ impl Args {
         // Report a missing topic before the user types anything.
         producer.prepare(&self.topic).await?;
         let mut sent = Totals::default();
-        let read = self.send_lines(&mut producer, max_request_size, &mut sent).await;
+        let lines = match self.input_format {
+            InputFormat::Json => Lines::Records,
+            InputFormat::Text if self.key.is_some() || self.key_separator.is_some() => Lines::KeysAndValues,
+            InputFormat::Text => Lines::Values,
+        };
+        let mut encoders = self.schemas.encoders(&self.topic, lines, &self.connect, self.quiet).await?;
+        let read = self.send_lines(&mut producer, &mut encoders, max_request_size, &mut sent).await;
         // If a line cannot be sent, still deliver the lines before it.
         let flushed = producer.flush().await;
         if let Some(failure) = flushed.err().or_else(|| producer.failure().cloned()) {
@@ -128,14 +162,14 @@ impl Args {
     async fn send_lines(
         &self,
         producer: &mut Producer,
+        encoders: &mut Encoders,
         max_request_size: usize,
         sent: &mut Totals,
     ) -> Result<(), CliError> {
         let file = self.file.as_deref();
         let mut input = lines::read(file, max_request_size)
             .map_err(|e| CliError::file("open", file.unwrap_or(std::path::Path::new("stdin")), &e))?;
-        let headers: Vec<(&[u8], Option<&[u8]>)> =
-            self.headers.iter().map(|(k, v)| (k.as_bytes(), Some(v.as_bytes()))).collect();
+        let headers: Vec<Header<'_>> = self.headers.iter().map(|(k, v)| (k.as_bytes(), Some(v.as_bytes()))).collect();
         let mut all_text = true;
         loop {
             let chunk = tokio::select! {
@@ -171,20 +205,82 @@ impl Args {
                         note!("note: line {line_number} is not valid UTF-8; its bytes are sent unchanged");
                     }
                 }
-                let (key, value) = self.split(line, line_number)?;
-                let record = ProducerRecord {
-                    topic: &self.topic,
-                    partition: self.partition,
-                    timestamp: None,
-                    key,
-                    value,
-                    headers: &headers,
+                let is_json = self.input_format == InputFormat::Json || encoders.encodes_values();
+                if is_json && line.trim_ascii().is_empty() && self.null.as_deref().map(str::as_bytes) != Some(line) {
+                    continue;
+                }
+                let result = match self.input_format {
+                    InputFormat::Text => {
+                        self.send_text(self.split(line, line_number)?, &headers, producer, encoders).await
+                    }
+                    InputFormat::Json => self.send_json(line, &headers, producer, encoders).await,
                 };
-                producer.send(&record).await.map_err(|e| CliError::from(e).about(&format!("line {line_number}")))?;
+                result.map_err(|error| error.about(&format!("line {line_number}")))?;
                 sent.records += 1;
                 sent.bytes += line.len() as u64;
             }
         }
+    }
+
+    async fn send_text(
+        &self,
+        (key, value): KeyAndValue<'_>,
+        headers: &[Header<'_>],
+        producer: &mut Producer,
+        encoders: &Encoders,
+    ) -> Result<(), CliError> {
+        let encode = |part, text: Option<&[u8]>| text.map_or(Ok(None), |text| encoders.encode_text(part, text));
+        let (encoded_key, encoded_value) = (encode(Part::Key, key)?, encode(Part::Value, value)?);
+        let (key, value) = (encoded_key.as_deref().or(key), encoded_value.as_deref().or(value));
+        let record =
+            ProducerRecord { topic: &self.topic, partition: self.partition, timestamp: None, key, value, headers };
+        producer.send(&record).await?;
+        Ok(())
+    }
+
+    async fn send_json(
+        &self,
+        line: &[u8],
+        added_headers: &[Header<'_>],
+        producer: &mut Producer,
+        encoders: &mut Encoders,
+    ) -> Result<(), CliError> {
+        let invalid = |why: String| {
+            CliError::failed(why).with_hint(
+                "a line must be a record as `logbus consume -f json` writes it; omit --input-format for plain values",
+            )
+        };
+        let line = JsonLine::parse(line).map_err(invalid)?;
+        let mut headers = line.headers().map_err(invalid)?;
+        let mut encoded = [None, None];
+        for part in [Part::Key, Part::Value] {
+            let data = line.data(part).map_err(invalid)?;
+            if encoders.is_explicit(part) && matches!(data, json_line::Data::Json(..)) {
+                headers.retain(|(name, _)| name != header_name(part));
+            }
+            let in_header = headers.iter().any(|(name, _)| name == header_name(part));
+            encoded[part as usize] = encoders.encode_data(part, data, in_header).await?;
+        }
+        let key = match &self.key {
+            Some(key) => {
+                Some(encoders.encode_text(Part::Key, key.as_bytes())?.unwrap_or_else(|| key.clone().into_bytes()))
+            }
+            None => encoded[Part::Key as usize].take(),
+        };
+        let own_headers = headers.iter().map(|(name, value)| (name.as_slice(), value.as_deref()));
+        let record = ProducerRecord {
+            topic: &self.topic,
+            partition: self.partition.or(line.partition.filter(|_| !self.repartition)),
+            timestamp: line.timestamp().map_err(invalid)?,
+            key: key.as_deref(),
+            value: encoded[Part::Value as usize].as_deref(),
+            headers: &own_headers.chain(added_headers.iter().copied()).collect::<Vec<_>>(),
+        };
+        producer.send(&record).await.map(drop).map_err(|error| {
+            let is_missing = error.code() == Some(logbus_model::ErrorCode::UnknownTopicOrPartition);
+            let error = CliError::from(error);
+            if is_missing { error.with_hint("--repartition chooses partitions by key") } else { error }
+        })
     }
 
     fn split<'a>(&'a self, line: &'a [u8], number: u64) -> Result<KeyAndValue<'a>, CliError> {

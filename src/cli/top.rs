@@ -11,6 +11,7 @@ use serde::Serialize;
 
 use crate::connect::Connect;
 use crate::connectors::ConnectUrl;
+use crate::decoding::Decoding;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::interactive::commands::with_connection_options;
@@ -39,6 +40,8 @@ pub struct Args {
     connect: Connect,
     #[command(flatten)]
     connect_url: ConnectUrl,
+    #[command(flatten)]
+    decoding: Decoding,
     /// Refresh interval
     #[arg(long, short, value_name = "TIME", default_value = "1s", value_parser = display::parse_duration)]
     interval: Duration,
@@ -167,6 +170,7 @@ impl Args {
         let runner = actions::ActionRunner::new(cluster.clone(), self.connect.typed_options(), self.throttle);
         let drains = runner.drains();
         let source = ClusterSource::new(&cluster).with_connect(self.connect_url.client(&self.connect)?);
+        let source = source.with_decoder(self.decoding.decoder(&self.connect)?);
         let result = match self.output {
             OutputFormat::Table => runtime.block_on(tui::run(source, runner, options)),
             OutputFormat::Json => match runtime.block_on(tui::poll_once(source, options)) {

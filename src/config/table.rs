@@ -221,10 +221,14 @@ mod tests {
                 ("broker", "logbus.admin.connect.url"),
                 ("broker", "logbus.admin.history.interval.ms"),
                 ("broker", "logbus.admin.listener"),
+                ("broker", "logbus.admin.mask.fields"),
+                ("broker", "logbus.admin.schema.registry.url"),
                 ("broker", "logbus.audit.events"),
                 ("broker", "logbus.audit.file"),
                 ("broker", "logbus.audit.lines.per.minute"),
                 ("broker", "logbus.metrics.exporters"),
+                ("broker", "logbus.schema.registry.enable"),
+                ("broker", "logbus.schema.registry.listener"),
                 ("broker", "logbus.ssl.ktls.enable")
             ]
         );

@@ -7,6 +7,7 @@ mod cursor;
 mod merge;
 mod requests;
 mod scan;
+mod view;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -16,6 +17,7 @@ use tokio::time::{Instant, timeout_at};
 
 pub use self::cursor::{Cursor, Start};
 pub use self::merge::{Field, Limits, PageRecord};
+pub use self::view::View;
 
 use self::merge::Merge;
 use self::requests::Reply;
@@ -29,6 +31,8 @@ use logbus_wire::messages::fetch::FetchResponse;
 pub const MAX_PARTITIONS: usize = 4_000;
 /// Maximum time for one page.
 const PAGE_TIMEOUT: Duration = Duration::from_secs(5);
+/// Time after which a search returns what it has found, so that the caller can show progress or cancel.
+const SEARCH_SLICE: Duration = Duration::from_millis(500);
 /// Time after which a page stops waiting for leaders that have not responded at all, if the others are done.
 const STRAGGLER_TIMEOUT: Duration = Duration::from_millis(750);
 /// Maximum sum of the partitions' fetch sizes in one request.
@@ -47,39 +51,52 @@ pub struct Page {
     pub has_more: bool,
     /// The partitions whose records may be missing from this page, and why. The cursor does not skip these records.
     pub missing: Vec<String>,
+    /// The reasons why keys or values could not be decoded, each reported once by a decoder.
+    pub warnings: Vec<String>,
+    /// The number of offsets that this page has advanced by.
+    pub scanned: u64,
+    /// The number of offsets that are left in the reachable partitions.
+    pub remaining: u64,
 }
 
-/// Reads the first page of one partition, or of all.
+/// The position of a page.
+#[derive(Clone, Debug)]
+pub enum Position {
+    /// The first page.
+    First {
+        /// The partition, or `None` for all.
+        partition: Option<i32>,
+        /// The start, unless the search has its own.
+        start: Start,
+    },
+    /// The page that follows a cursor.
+    After(Cursor),
+}
+
+/// Reads a page.
 ///
 /// # Errors
-/// [`OpsError`] if the topic or partition does not exist, the caller is not authorized, or no broker responds.
-pub async fn first_page(
-    cluster: &Cluster,
-    topic: &str,
-    partition: Option<i32>,
-    start: Start,
-    limits: Limits,
-) -> Result<Page> {
+/// [`OpsError`] if the topic or partition does not exist, the cursor belongs to another topic, the caller is not
+/// authorized, or no broker responds.
+pub async fn page(cluster: &Cluster, topic: &str, position: Position, limits: Limits, view: &View) -> Result<Page> {
     let requested_at = TimestampMs::now();
     let topic = cluster.topic(topic, true).await?;
-    let mut page = read(cluster, &topic, Cursor::new(&topic, partition, start), limits).await?;
-    if let Some(cursor) = page.cursor.as_mut().filter(|_| start == Start::At(StartAt::Latest)) {
+    let cursor = match position {
+        Position::First { partition, start } => Cursor::new(&topic, partition, view.start(start)),
+        Position::After(cursor) => cursor.resume(&topic).map_err(OpsError::Invalid)?,
+    };
+    // Searching takes CPU time, and the decoder blocks while it fetches a schema.
+    let (cluster, view, runtime) = (cluster.clone(), view.clone(), tokio::runtime::Handle::current());
+    let page = tokio::task::spawn_blocking(move || runtime.block_on(read(&cluster, &topic, cursor, limits, view)));
+    let mut page = page.await.map_err(|error| OpsError::Invalid(format!("cannot read records: {error}")))??;
+    if let Some(cursor) = page.cursor.as_mut().filter(|cursor| cursor.start == Start::At(StartAt::Latest)) {
         // A partition that is unreachable now must not skip the records that arrive before it is next read.
         cursor.start = Start::At(StartAt::Time(requested_at));
     }
     Ok(page)
 }
 
-/// Reads the page that follows a cursor.
-///
-/// # Errors
-/// As for [`first_page`], and [`OpsError::Invalid`] if the cursor belongs to another topic.
-pub async fn next_page(cluster: &Cluster, topic: &str, cursor: Cursor, limits: Limits) -> Result<Page> {
-    let topic = cluster.topic(topic, true).await?;
-    read(cluster, &topic, cursor.resume(&topic).map_err(OpsError::Invalid)?, limits).await
-}
-
-async fn read(cluster: &Cluster, topic: &Topic, cursor: Cursor, limits: Limits) -> Result<Page> {
+async fn read(cluster: &Cluster, topic: &Topic, cursor: Cursor, limits: Limits, view: View) -> Result<Page> {
     let (name, count) = (&topic.name, topic.partitions.len());
     if let Some(index) = cursor.partition.filter(|index| !topic.partitions.iter().any(|p| p.index == *index)) {
         let text = format!("partition {index} does not exist: {name} has {}", logbus_model::plural(count, "partition"));
@@ -93,7 +110,8 @@ async fn read(cluster: &Cluster, topic: &Topic, cursor: Cursor, limits: Limits) 
     let mut reader = Reader {
         cluster,
         topic: name,
-        merge: Merge::new(limits, cursor.start == Start::Newest),
+        merge: Merge::new(limits, cursor.start == Start::Newest).with_view(view),
+        is_sliced: false,
         cursor,
         scans: BTreeMap::new(),
         requests: JoinSet::new(),
@@ -121,6 +139,8 @@ struct Reader<'a> {
     /// The partitions that cannot be read, with the cause. `None` means that there is no leader.
     failed: BTreeMap<i32, Option<String>>,
     notes: Vec<String>,
+    /// Whether a search has used up its time slice.
+    is_sliced: bool,
 }
 
 impl Reader<'_> {
@@ -133,6 +153,7 @@ impl Reader<'_> {
             let deadline = started + if only_stragglers { STRAGGLER_TIMEOUT } else { PAGE_TIMEOUT };
             let Ok(Some(Ok((leader, reply)))) = timeout_at(deadline, self.requests.join_next()).await else { break };
             let partitions = self.waiting.remove(&leader).unwrap_or_default();
+            let has_records = matches!(reply, Ok(Reply::Records(_)));
             match reply {
                 Ok(Reply::Offsets(offsets)) => self.start_scans(&partitions, &offsets)?,
                 Ok(Reply::Records(response)) => self.read_records(response)?,
@@ -144,7 +165,8 @@ impl Reader<'_> {
             }
             responded.insert(leader);
             self.request_records(leader, partitions);
-            if started.elapsed() >= PAGE_TIMEOUT {
+            self.is_sliced = has_records && self.merge.view.is_search() && started.elapsed() >= SEARCH_SLICE;
+            if self.is_sliced || started.elapsed() >= PAGE_TIMEOUT {
                 break;
             }
         }
@@ -240,6 +262,11 @@ impl Reader<'_> {
         for (leader, partitions) in self.waiting {
             for index in partitions {
                 let cause = match self.scans.get(&index) {
+                    // The next page finds out whether the leader responds.
+                    _ if self.is_sliced => {
+                        has_more = true;
+                        continue;
+                    }
                     None => format!("broker {leader} did not respond in time"),
                     Some(scan) if scan.needs_data(&self.merge) => {
                         has_more = true;
@@ -250,13 +277,17 @@ impl Reader<'_> {
                 self.failed.insert(index, Some(cause));
             }
         }
+        let (mut scanned, mut remaining) = (0, 0);
         for (index, scan) in &self.scans {
+            let (done, left) = scan.progress(&self.merge);
+            (scanned, remaining) = (scanned + done, remaining + left);
             self.cursor.set_position(*index, scan.resume_at(&self.merge));
         }
         let is_complete = self.cursor.start == Start::Newest && !has_more && self.failed.is_empty();
         let mut missing = describe_failures(&self.failed);
         missing.append(&mut self.notes);
-        Page { records: self.merge.into_records(), cursor: (!is_complete).then_some(self.cursor), has_more, missing }
+        let (cursor, warnings) = ((!is_complete).then_some(self.cursor), self.merge.view.decoder.take_warnings());
+        Page { records: self.merge.into_records(), cursor, has_more, missing, warnings, scanned, remaining }
     }
 }
 

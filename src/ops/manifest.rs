@@ -6,6 +6,7 @@
 mod acls;
 mod apply;
 mod diff;
+mod document;
 mod names;
 mod quotas;
 mod spec;
@@ -17,6 +18,7 @@ mod yaml;
 pub use acls::{DeclaredAcl, DeclaredAcls};
 pub use apply::{ChangeResult, apply};
 pub use diff::{Action, Change, Kind, diff};
+pub use document::{DeclaredSubject, Manifest};
 pub use names::Unknown;
 pub use spec::{Declared, DeclaredConfigs, DeclaredQuota, DeclaredTopic, DeclaredUser, Quota, Scalar};
 pub use state::{Kinds, Read, read};

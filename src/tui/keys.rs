@@ -22,6 +22,7 @@ pub(super) enum Action {
     OpenMenu,
     Records,
     FromOffset,
+    Search,
     EditFilter,
     NextSort,
     ReverseSort,
@@ -127,9 +128,13 @@ pub(super) const BINDINGS: &[Binding] = &[
     },
     Binding {
         mode: Mode::Live,
-        label: "m o",
-        description: "show the latest messages; show messages from an offset",
-        keys: &[(Key::Char('m'), Action::Records), (Key::Char('o'), Action::FromOffset)],
+        label: "m o F",
+        description: "messages: show the latest; read from an offset; find in the topic",
+        keys: &[
+            (Key::Char('m'), Action::Records),
+            (Key::Char('o'), Action::FromOffset),
+            (Key::Char('F'), Action::Search),
+        ],
     },
     Binding {
         mode: Mode::Always,

@@ -21,6 +21,7 @@ mod record;
 mod replay;
 mod rows;
 mod run;
+mod search;
 mod sort_keys;
 mod terminal;
 mod text;

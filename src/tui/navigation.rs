@@ -6,7 +6,7 @@ use super::text::split_by_width;
 use super::update::{Effect, move_cursor};
 use super::{replay, rows};
 use logbus_model::visible_line;
-use logbus_watch::details::{DetailsRequest, DetailsResponse, ReadRecord, Reading};
+use logbus_watch::details::{DetailsRequest, DetailsResponse, MAX_VALUE_BYTES, ReadRecord, Reading};
 use logbus_watch::format;
 
 /// Refresh interval of a detail view. Records are not refreshed.
@@ -180,7 +180,7 @@ fn format_record(record: &ReadRecord) -> Vec<String> {
     };
     texts.push(format!("value ({}):", format::bytes(record.value_bytes as u64)));
     texts.extend(value.lines().map(str::to_owned));
-    if value.len() < record.value_bytes {
+    if value.len() >= MAX_VALUE_BYTES && (value.len() > MAX_VALUE_BYTES || record.value_bytes > MAX_VALUE_BYTES) {
         texts.push(format!("… truncated to the first {}", format::bytes(value.len() as u64)));
     }
     texts.iter().flat_map(|text| wrap_line(text)).collect()

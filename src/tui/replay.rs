@@ -56,7 +56,7 @@ pub(super) fn handle_action(model: &mut Model, action: Action) -> bool {
             replay.speed = speed.clamp(1, MAX_SPEED);
             return true;
         }
-        Action::OpenMenu | Action::Records | Action::FromOffset => {
+        Action::OpenMenu | Action::Records | Action::FromOffset | Action::Search => {
             reject_live_action(model);
             return true;
         }

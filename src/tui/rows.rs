@@ -138,7 +138,8 @@ fn filter_and_sort<R: Row>(model: &Model, screen: Screen, mut rows: Vec<R>, keys
     let ui = &model.ui;
     // The filter applies only to the active tab, which includes the tables of the overview.
     if ui.screen == screen || ui.screen == Screen::Overview {
-        let is_named = |row: &R| ui.filter.is_empty() || matches(&row.text(), &ui.filter);
+        let is_named =
+            |row: &R| ui.filter.is_empty() || super::search::is_search(model) || matches(&row.text(), &ui.filter);
         rows.retain(|row| is_named(row) && (!ui.faults_only || row.health() != Health::Ok));
     }
     let active = if ui.screen == Screen::Overview { Screen::Overview } else { screen };

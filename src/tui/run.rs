@@ -16,6 +16,7 @@ use super::model::{Model, Screen, Ui};
 use super::once;
 use super::operations::Operator;
 use super::record::{self, RecordingWriter};
+use super::search::Searcher;
 use super::terminal::{self, TerminalGuard, read_keys, stop_signal};
 use super::update::{Effect, Event, update};
 use super::view::{Theme, draw};
@@ -200,6 +201,7 @@ async fn run_live(
         apply(model, event)
     };
     model.tape = tape.map(|_| true);
+    let mut searcher = Searcher::default();
     let mut next = Instant::now();
     let (mut is_urgent, mut is_stale) = (true, true);
     loop {
@@ -224,6 +226,7 @@ async fn run_live(
                 model.picture.take_connectors(result, at);
                 is_stale = true;
             }
+            () = searcher.progressed() => is_stale = true,
             _ = clock.tick() => {
                 model = update(model, Event::Tick(now_ms()));
                 is_stale = true;
@@ -236,6 +239,7 @@ async fn run_live(
             model = handle(model, more);
         }
         model.tape = tape.map(|tape| !tape.has_failed());
+        searcher.sync(&mut model, source);
         for effect in std::mem::take(&mut model.effects) {
             tasks.spawn(effect, source, events.clone());
         }

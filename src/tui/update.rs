@@ -7,7 +7,7 @@ use super::dialog::{self, Dialog, edit};
 use super::keys::{Action, action};
 use super::model::{Model, Screen};
 use super::operations::{Operation, OperationResult, Preview};
-use super::{menu, navigation, replay, rows, sort_keys};
+use super::{menu, navigation, replay, rows, search, sort_keys};
 use logbus_watch::ClusterSnapshot;
 use logbus_watch::details::{DetailsRequest, DetailsResponse};
 use logbus_watch::parts::PollResult;
@@ -178,6 +178,7 @@ fn handle_action(model: &mut Model, action: Action) {
         Action::Back => navigation::back(model),
         Action::Records => navigation::records(model),
         Action::FromOffset => navigation::prompt_offset(model),
+        Action::Search => search::prompt(model),
         Action::OpenMenu => {
             move_cursor(model, |index, _| index);
             let choices = menu::choices(model);

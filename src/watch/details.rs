@@ -2,6 +2,7 @@
 //! records.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use super::rows::{Health, Row};
@@ -9,13 +10,14 @@ use logbus_client::{At, ClientError, Cluster, Consumer, ConsumerConfig, Isolatio
 use logbus_model::SortRows as _;
 use logbus_ops::configs::{self, Resource, Source as Place};
 use logbus_ops::log_dirs::{self, LogDirDescription};
+use logbus_records::{Decoder, Encoding, Part};
 
 pub use crate::compat::details::*;
 
 /// Maximum number of records per read.
 const MAX_RECORDS: usize = 200;
 /// Maximum number of bytes kept of a value.
-const MAX_VALUE_BYTES: usize = 64 << 10;
+pub const MAX_VALUE_BYTES: usize = 64 << 10;
 /// Maximum number of bytes kept of a key or a header.
 const MAX_KEY_BYTES: usize = 4 << 10;
 const MAX_HEADERS: usize = 100;
@@ -110,7 +112,11 @@ impl Row for ReadRecord {
     }
 }
 
-pub(super) async fn fetch(cluster: &Cluster, request: DetailsRequest) -> DetailsResult<DetailsResponse> {
+pub(super) async fn fetch(
+    cluster: &Cluster,
+    decoder: Arc<Decoder>,
+    request: DetailsRequest,
+) -> DetailsResult<DetailsResponse> {
     match request {
         DetailsRequest::Broker(id) => {
             let ids = [id];
@@ -123,7 +129,7 @@ pub(super) async fn fetch(cluster: &Cluster, request: DetailsRequest) -> Details
         DetailsRequest::Records(reading) => {
             // The consumer must stay on one thread.
             let (cluster, runtime) = (cluster.clone(), tokio::runtime::Handle::current());
-            let read = tokio::task::spawn_blocking(move || runtime.block_on(read(&cluster, &reading)));
+            let read = tokio::task::spawn_blocking(move || runtime.block_on(read(&cluster, &decoder, &reading)));
             let read = read.await.map_err(|e| e.to_string())?;
             read.map(DetailsResponse::Records).map_err(|e| e.to_string())
         }
@@ -142,7 +148,7 @@ async fn settings(cluster: &Cluster, resource: Resource) -> DetailsResult<Vec<Se
 }
 
 /// Reads the latest records of each partition, or the records from an offset.
-async fn read(cluster: &Cluster, reading: &Reading) -> Result<Vec<ReadRecord>, ClientError> {
+async fn read(cluster: &Cluster, decoder: &Decoder, reading: &Reading) -> Result<Vec<ReadRecord>, ClientError> {
     let partitions = cluster.topic(&reading.topic, true).await?.partitions;
     let chosen = partitions.iter().filter(|p| p.leader >= 0 && reading.partition.is_none_or(|only| only == p.index));
     let chosen: Vec<At> = chosen.map(|p| (reading.topic.clone(), p.index)).collect();
@@ -174,7 +180,7 @@ async fn read(cluster: &Cluster, reading: &Reading) -> Result<Vec<ReadRecord>, C
             let mut remaining = if open.contains(&at) { share.saturating_sub(had) } else { 0 };
             let next = batch.for_each(|record| {
                 if remaining > 0 {
-                    found.push(truncate_record(at.1, record));
+                    found.push(truncate_record(decoder, &at, record));
                     remaining -= 1;
                 }
                 remaining > 0
@@ -190,16 +196,29 @@ async fn read(cluster: &Cluster, reading: &Reading) -> Result<Vec<ReadRecord>, C
     Ok(found)
 }
 
-fn truncate_record(partition: i32, record: &logbus_wire::batch::Record<'_>) -> ReadRecord {
-    let text =
-        |bytes: &[u8], max_bytes: usize| String::from_utf8_lossy(&bytes[..bytes.len().min(max_bytes)]).into_owned();
-    let name = |bytes: &[u8]| text(bytes, MAX_KEY_BYTES);
+/// Returns a key or value as text, followed by its schema or preceded by the reason why it was not decoded.
+pub(super) fn shown(bytes: &[u8], encoding: &Encoding, max_bytes: usize) -> String {
+    let text = String::from_utf8_lossy(&bytes[..bytes.len().min(max_bytes)]);
+    match encoding {
+        Encoding::Plain => text.into_owned(),
+        Encoding::Decoded(schema) => format!("{text}  ({schema})"),
+        Encoding::Undecodable(schema, reason) => format!("({schema}: {reason})  {text}"),
+    }
+}
+
+fn truncate_record(decoder: &Decoder, (topic, partition): &At, record: &logbus_wire::batch::Record<'_>) -> ReadRecord {
+    let name = |bytes: &[u8]| shown(bytes, &Encoding::Plain, MAX_KEY_BYTES);
+    let decode = |part, data: &[u8], max_bytes| {
+        let mut buffer = Vec::new();
+        let content = decoder.decode(topic, part, data, record.headers, &mut buffer);
+        shown(content.bytes, &content.encoding, max_bytes)
+    };
     ReadRecord {
-        partition,
+        partition: *partition,
         offset: record.offset.0,
         time: record.timestamp.0,
-        key: record.key.map(name),
-        value: record.value.map(|value| text(value, MAX_VALUE_BYTES)),
+        key: record.key.map(|key| decode(Part::Key, key, MAX_KEY_BYTES)),
+        value: record.value.map(|value| decode(Part::Value, value, MAX_VALUE_BYTES)),
         value_bytes: record.value.map_or(0, <[u8]>::len),
         headers: record
             .headers

@@ -23,6 +23,7 @@ pub mod poller;
 pub mod recording;
 pub mod rows;
 pub mod samples;
+pub mod search;
 pub mod snapshot;
 pub mod source;
 pub mod verdict;

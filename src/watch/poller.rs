@@ -10,6 +10,7 @@ use tokio::task::JoinSet;
 
 use super::details::{DetailsRequest, DetailsResponse};
 use super::parts::{Part, PartData, PollResult};
+use super::search::{Progress, SearchRequest};
 use logbus_connect::ConnectClient;
 use logbus_model::SortRows as _;
 
@@ -32,6 +33,15 @@ pub trait Source: Send + Sync + 'static {
     /// Fetches the data of a detail view. A source that only polls need not implement this.
     fn inquire(&self, _question: DetailsRequest) -> impl Future<Output = Result<DetailsResponse, String>> + Send {
         async { Err("this source does not provide details".to_owned()) }
+    }
+
+    /// Searches records, and sends the progress until the search ends or the receiver is dropped.
+    fn search(
+        &self,
+        _request: SearchRequest,
+        updates: tokio::sync::mpsc::Sender<Progress>,
+    ) -> impl Future<Output = ()> + Send {
+        async move { drop(updates.send(Progress::failed("this source cannot search records".to_owned())).await) }
     }
 
     /// Returns the client for the cluster's Kafka Connect workers, if it has any.

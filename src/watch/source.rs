@@ -14,6 +14,7 @@ use super::open_transactions;
 use super::parts::{Brokers, ByPartition, Disk, Gap, Groups, Node, Part, PartData, Sizes};
 use super::poller::Source;
 use super::samples::{BrokerStatus, GroupOffset, GroupSample, PartitionSample, Since, TopicSample, Waiting};
+use super::search::{self, Progress, SearchRequest};
 use super::waiting::WaitingPoller;
 use logbus_client::{ClientConfig, Cluster, Isolation, Metadata, OffsetAt, Topics};
 use logbus_connect::ConnectClient;
@@ -26,6 +27,7 @@ use logbus_ops::groups::{self, DescribedGroup, PartitionLag};
 use logbus_ops::in_sync::{self, AddingReplicas};
 use logbus_ops::reassign::progress;
 use logbus_ops::{Result, log_dirs, quorum};
+use logbus_records::Decoder;
 
 /// Refresh interval of `min.insync.replicas`, which rarely changes.
 const MIN_ISR_REFRESH: Duration = Duration::from_secs(60);
@@ -99,6 +101,7 @@ pub struct ClusterSource {
     adding_replicas: Mutex<AddingReplicas>,
     min_isr: Mutex<MinIsrCache>,
     connect: Option<ConnectClient>,
+    decoder: Arc<Decoder>,
 }
 
 /// The nodes that were unreachable at the last poll. Other parts skip them to avoid delays.
@@ -129,6 +132,7 @@ impl ClusterSource {
             adding_replicas: Mutex::default(),
             min_isr: Mutex::default(),
             connect: None,
+            decoder: Arc::default(),
         }
     }
 
@@ -136,6 +140,12 @@ impl ClusterSource {
     #[must_use]
     pub fn with_connect(self, connect: Option<ConnectClient>) -> ClusterSource {
         ClusterSource { connect, ..self }
+    }
+
+    /// Sets the decoder for keys and values.
+    #[must_use]
+    pub fn with_decoder(self, decoder: Decoder) -> ClusterSource {
+        ClusterSource { decoder: Arc::new(decoder), ..self }
     }
 
     async fn brokers(&self) -> Result<Brokers> {
@@ -427,6 +437,10 @@ impl Source for ClusterSource {
     }
 
     async fn inquire(&self, question: DetailsRequest) -> Result<DetailsResponse, String> {
-        details::fetch(&self.cluster, question).await
+        details::fetch(&self.cluster, Arc::clone(&self.decoder), question).await
+    }
+
+    async fn search(&self, request: SearchRequest, updates: tokio::sync::mpsc::Sender<Progress>) {
+        search::run(&self.cluster, Arc::clone(&self.decoder), request, updates).await;
     }
 }

@@ -211,6 +211,33 @@ describe("views", () => {
     await until("records arrive", async () => (await column("offset")).length > 0);
   });
 
+  test("records are decoded and searched, and masked fields are neither shown nor found", async () => {
+    const find = async (text) => {
+      await page.getByLabel("Search the records").fill(text);
+      await press("Find");
+    };
+    await go("/topics/orders/records");
+    await find("key:order-48211 field:items.quantity=2");
+    await see(/^1 found in/);
+    await page.locator("button.record").click();
+    await see(/Avro schema 2/);
+    await go("/topics/payments/records");
+    await see(/"method":"\[hidden\]"/);
+    await find("wallet");
+    await see(/^No matches$/);
+  });
+
+  test("a subject shows the changes between its versions", async () => {
+    await go("/schemas/orders-value");
+    await see("Backward compatible");
+    assert.match(await page.locator("pre.schema ins").innerText(), /^\+ +\{"name": "currency"/);
+    await page.getByLabel("Version", { exact: true }).selectOption("1");
+    await until(
+      "version 1 has no currency",
+      async () => !(await page.locator("main").innerText()).includes("currency"),
+    );
+  });
+
   test("a connector's secrets are masked", async () => {
     await go("/connectors/orders-to-warehouse");
     await see("connection.password");

@@ -24,6 +24,7 @@ mod profiles;
 mod rebalance;
 mod reports;
 mod rest;
+mod schemas;
 mod security;
 mod text_encodings;
 mod top;

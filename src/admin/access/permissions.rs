@@ -4,6 +4,7 @@ use axum::http::Method;
 
 use super::{Identity, Role};
 use crate::{ApiResult, Problem};
+use logbus_registry_server::Access;
 
 /// The changes that an operator may make, as the method and the route below a cluster. `*` matches a path
 /// parameter. Every other request that is not a GET needs the admin role: deleting topics and groups, ACLs, users,
@@ -68,6 +69,16 @@ fn below_cluster(route: &str) -> Vec<&str> {
     let rest = route.strip_prefix("/v3/clusters/").or_else(|| route.strip_prefix("/api/clusters/"));
     let segments = rest.unwrap_or_default().split('/').skip(1);
     segments.map(|segment| if segment.starts_with('{') { "*" } else { segment }).collect()
+}
+
+impl From<Access> for Permission {
+    fn from(access: Access) -> Permission {
+        Permission::Role(match access {
+            Access::Read => Role::Viewer,
+            Access::Register => Role::Operator,
+            Access::Administer => Role::Admin,
+        })
+    }
 }
 
 impl Permission {

@@ -158,6 +158,9 @@ pub struct NewRecord {
     /// The headers, in order.
     #[serde(default)]
     pub headers: Vec<Header>,
+    /// Whether to send the text unchanged, even if the topic has schemas.
+    #[serde(default)]
+    pub raw: bool,
 }
 
 /// A header of a record.

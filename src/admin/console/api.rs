@@ -11,6 +11,7 @@ mod history;
 mod operations;
 mod overview;
 mod records;
+mod schemas;
 mod status;
 mod topics;
 
@@ -48,6 +49,8 @@ pub(crate) fn router() -> Router<Daemon> {
         .route("/clusters/{name}/reassignments", get(operations::list_reassignments))
         .route("/clusters/{name}/transactions", get(operations::list_transactions))
         .route("/clusters/{name}/connectors", get(connectors::list_connectors))
+        .route("/clusters/{name}/subjects", get(schemas::list_subjects))
+        .route("/clusters/{name}/subject", get(schemas::get_subject))
         .route("/clusters/{name}/history", get(history::get_history))
         .route("/clusters/{name}/events", get(history::list_events))
         .merge(actions::router())

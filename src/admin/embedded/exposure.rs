@@ -8,7 +8,28 @@ use logbus_config::BrokerConfig;
 /// # Errors
 /// Returns the problem and a hint if the daemon would expose a secured broker to other machines.
 pub async fn check_openness(config: &BrokerConfig) -> Result<(), (String, String)> {
+    if let Some(address) = config.schema_registry_listener() {
+        let problem =
+            |what: &str, hint: &str| (format!("logbus.schema.registry.listener={address} {what}"), hint.to_owned());
+        if config.admin_listener().is_none() || !config.schema_registry_enable() {
+            return Err(problem(
+                "needs the admin daemon and its registry",
+                "set logbus.admin.listener and logbus.schema.registry.enable=true",
+            ));
+        }
+        let parsed = address
+            .rsplit_once(':')
+            .filter(|_| !address.contains('/'))
+            .and_then(|(host, port)| Some((host, port.parse().ok()?)));
+        let (host, port) =
+            parsed.ok_or_else(|| problem("is invalid", "write it as HOST:PORT, such as 127.0.0.1:8081"))?;
+        check_address(config, host.trim_start_matches('[').trim_end_matches(']'), port).await?;
+    }
     let Some((host, port)) = config.admin_listener() else { return Ok(()) };
+    check_address(config, host, port).await
+}
+
+async fn check_address(config: &BrokerConfig, host: &str, port: u16) -> Result<(), (String, String)> {
     if config.admin_requires_authentication() {
         return Ok(());
     }

@@ -60,6 +60,13 @@ impl AdminState {
         let mut cluster = ClusterConfig::new(CLUSTER_NAME, callers::own_client(&broker));
         cluster.command_options = format!(" -b {}", shell_word(&callers::advertised_address(&broker)));
         broker.config.admin_connect_url().iter().for_each(|url| cluster.properties.set(URL_CONFIG, url));
+        broker
+            .config
+            .admin_schema_registry_url()
+            .iter()
+            .for_each(|url| cluster.properties.set(logbus_registry::URL_CONFIG, url));
+        cluster.properties.set(logbus_records::MASK_CONFIG, broker.config.admin_mask_fields().join(","));
+        cluster.serves_registry = broker.config.schema_registry_enable();
         if let Ok(ms @ 1..) = u64::try_from(broker.config.admin_history_interval_ms()) {
             cluster.polling = Polling::Occasional(Duration::from_millis(ms));
             cluster.history_file = broker.config.log_dirs().first().map(|dir| dir.join(HISTORY_FILE));
@@ -107,4 +114,17 @@ pub async fn serve(
     shutdown: impl Future<Output = ()> + Send + 'static,
 ) -> io::Result<()> {
     Daemon::new(state.0).serve(listener, shutdown).await
+}
+
+/// Like [`serve`], with a second listener that serves only the Schema Registry.
+///
+/// # Errors
+/// Returns an error if a listener fails.
+pub async fn serve_with_registry(
+    listener: TcpListener,
+    registry_listener: Option<TcpListener>,
+    state: AdminState,
+    shutdown: impl Future<Output = ()> + Send + 'static,
+) -> io::Result<()> {
+    Daemon::new(state.0).serve_with_registry(listener, registry_listener, shutdown).await
 }

@@ -3,6 +3,7 @@
 pub(super) mod batch;
 mod body;
 mod request;
+mod schemas;
 mod splitter;
 mod stream;
 
@@ -18,7 +19,7 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use self::body::{Received, receive};
-use self::request::{DecodedRecord, PayloadType, ProduceRequest};
+use self::request::{DecodedRecord, EncodedPayload, PayloadType, ProduceRequest};
 use super::audit::Audit;
 use super::resource::Base;
 use super::topics::{TopicPath, fetch_topic};
@@ -63,11 +64,23 @@ pub(crate) struct SentPayload {
     kind: PayloadType,
     /// The size in bytes.
     size: usize,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    subject: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    schema_id: Option<i32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    schema_version: Option<i32>,
 }
 
 impl Receipt {
     fn new(path: &TopicPath, record: &DecodedRecord, partition_id: i32, offset: i64) -> Receipt {
-        let size = |(kind, bytes): &(PayloadType, Vec<u8>)| SentPayload { kind: *kind, size: bytes.len() };
+        let size = |EncodedPayload { kind, bytes, schema, .. }: &EncodedPayload| SentPayload {
+            kind: *kind,
+            size: bytes.len(),
+            subject: schema.as_ref().map(|schema| schema.subject.clone()),
+            schema_id: schema.as_ref().map(|schema| schema.id),
+            schema_version: schema.as_ref().map(|schema| schema.version),
+        };
         Receipt {
             cluster_id: path.cluster_id.clone(),
             topic_name: path.topic_name.clone(),
@@ -104,8 +117,9 @@ fn describe_change(path: &TopicPath, outcomes: &[ApiResult<Receipt>]) -> String 
 async fn send(
     state: &ClusterContext,
     path: &TopicPath,
-    records: &[ApiResult<DecodedRecord>],
+    mut records: Vec<ApiResult<DecodedRecord>>,
 ) -> Vec<ApiResult<Receipt>> {
+    schemas::encode(state, &path.topic_name, &mut records).await;
     let config = ProducerConfig {
         // A new producer id for each request would stay in the broker's memory for a day.
         idempotent: false,
@@ -136,8 +150,8 @@ async fn send(
             topic: &path.topic_name,
             partition: record.partition,
             timestamp: Some(record.timestamp),
-            key: record.key.as_ref().map(|(_, bytes)| bytes.as_slice()),
-            value: record.value.as_ref().map(|(_, bytes)| bytes.as_slice()),
+            key: record.key.as_ref().map(|payload| payload.bytes.as_slice()),
+            value: record.value.as_ref().map(|payload| payload.bytes.as_slice()),
             headers: &headers,
         };
         match producer.send(&to_send).await {
@@ -187,7 +201,7 @@ pub(crate) async fn produce(
     };
     let records: Vec<_> = request::parse(&body)?.into_iter().map(Ok).collect();
     fetch_topic(&state, &base, &path.cluster_id, &path.topic_name).await?;
-    let outcomes = send(&state, &path, &records).await;
+    let outcomes = send(&state, &path, records).await;
     audit.change(describe_change(&path, &outcomes));
     if let [Err(problem)] = &outcomes[..] {
         return Err(problem.clone());

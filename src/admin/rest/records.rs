@@ -6,6 +6,7 @@ use axum::Json;
 use axum::extract::rejection::{PathRejection, QueryRejection};
 use axum::extract::{Path, Query};
 use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
 use utoipa::{IntoParams, ToSchema};
 
 use super::resource::{Base, Collection, Resource, ResourcePath};
@@ -17,6 +18,10 @@ use logbus_model::{ErrorCode, TimestampMs, base64_encode};
 use logbus_ops::OpsError;
 use logbus_ops::read::{self, Bounds, ReadRecord};
 use logbus_ops::times::rfc3339;
+use logbus_records::framing::header_name;
+use logbus_records::{Decoder, Encoding, Part};
+use logbus_registry::SchemaId;
+use logbus_schema::SchemaType;
 
 /// Default number of records in a response.
 const DEFAULT_LIMIT: usize = 100;
@@ -73,20 +78,64 @@ pub(crate) struct RecordHeader {
 }
 
 /// Bytes, as text if they are valid UTF-8.
-#[derive(Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Debug, Default, Serialize, ToSchema)]
 pub(crate) struct Content {
     /// `STRING` for text, `BINARY` for base64.
     #[serde(rename = "type")]
     kind: &'static str,
     data: String,
+    /// The decoded data, if it has a schema that the daemon's Schema Registry knows.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<serde_json::Value>)]
+    decoded: Option<Box<RawValue>>,
+    /// The ID of the schema that the data refers to.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    schema_id: Option<i32>,
+    /// The GUID of the schema, if a header has it instead of an ID.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    schema_guid: Option<String>,
+    /// `AVRO`, `PROTOBUF` or `JSON`, if the data was decoded.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    schema_type: Option<&'static str>,
+    /// The reason why data with a schema ID was not decoded.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    decode_error: Option<String>,
 }
 
 impl From<Vec<u8>> for Content {
     fn from(bytes: Vec<u8>) -> Content {
         match String::from_utf8(bytes) {
-            Ok(data) => Content { kind: "STRING", data },
-            Err(e) => Content { kind: "BINARY", data: base64_encode(e.as_bytes()) },
+            Ok(data) => Content { kind: "STRING", data, ..Content::default() },
+            Err(e) => Content { kind: "BINARY", data: base64_encode(e.as_bytes()), ..Content::default() },
         }
+    }
+}
+
+impl Content {
+    /// Decodes a key or value. With masked fields, `data` is the masked JSON, because the bytes would reveal them.
+    fn decode(decoder: &Decoder, topic: &str, part: Part, record: &ReadRecord) -> Option<Content> {
+        let data = if part == Part::Key { &record.key } else { &record.value }.as_deref()?;
+        let header =
+            record.headers.iter().rfind(|(name, _)| name == header_name(part)).and_then(|(_, value)| value.as_deref());
+        let mut buffer = Vec::new();
+        let shown = decoder.decode_with_header(topic, part, data, header, &mut buffer);
+        let mut content = Content::from(if decoder.mask().is_empty() { data } else { shown.bytes }.to_vec());
+        let schema = match shown.encoding {
+            Encoding::Plain => return Some(content),
+            Encoding::Decoded(schema) => {
+                content.decoded = serde_json::from_slice(shown.bytes).ok();
+                schema
+            }
+            Encoding::Undecodable(schema, reason) => {
+                content.decode_error = Some(reason);
+                schema
+            }
+        };
+        match schema.id {
+            Some(SchemaId::Id(id)) => content.schema_id = Some(id),
+            guid => content.schema_guid = guid.map(|guid| guid.to_string()),
+        }
+        Some(Content { schema_type: schema.kind.map(SchemaType::name), ..content })
     }
 }
 
@@ -98,10 +147,27 @@ pub(crate) fn check_limit(limit: Option<usize>) -> ApiResult<usize> {
     }
 }
 
-fn resource(partition: &ResourcePath, path: &PartitionPath, record: ReadRecord) -> Resource<RecordData> {
+/// Decodes records on a thread that may block, because the decoder waits for schemas.
+async fn resources(
+    state: &ClusterContext,
+    partition: &ResourcePath,
+    path: &PartitionPath,
+    records: Vec<ReadRecord>,
+) -> ApiResult<Vec<Resource<RecordData>>> {
+    let (decoder, partition, path) = (state.decoder()?, partition.clone(), path.clone());
+    let decode = move || records.into_iter().map(|record| resource(&decoder, &partition, &path, record)).collect();
+    tokio::task::spawn_blocking(decode).await.map_err(|_| Problem::internal("internal error: decoding failed"))
+}
+
+fn resource(
+    decoder: &Decoder,
+    partition: &ResourcePath,
+    path: &PartitionPath,
+    record: ReadRecord,
+) -> Resource<RecordData> {
     let header = |(name, value): (Vec<u8>, Option<Vec<u8>>)| RecordHeader {
         name: String::from_utf8_lossy(&name).into_owned(),
-        value: value.map(Content::from),
+        value: value.map(|value| decoder.mask().header(&name, &value).to_vec().into()),
     };
     let data = RecordData {
         cluster_id: path.cluster_id.clone(),
@@ -109,8 +175,8 @@ fn resource(partition: &ResourcePath, path: &PartitionPath, record: ReadRecord) 
         partition_id: path.partition_id,
         offset: record.offset,
         timestamp: rfc3339(record.timestamp_ms),
-        key: record.key.map(Content::from),
-        value: record.value.map(Content::from),
+        key: Content::decode(decoder, &path.topic_name, Part::Key, &record),
+        value: Content::decode(decoder, &path.topic_name, Part::Value, &record),
         headers: record.headers.into_iter().map(header).collect(),
     };
     Resource::new("KafkaRecord", &partition.child("records", "record", &record.offset.to_string()), data)
@@ -147,7 +213,7 @@ pub(crate) async fn list_records(
     let limit = check_limit(query.limit)?;
     let (partition, read) = read(&state, &base, &path, from, limit).await?;
     let read = read?;
-    let list = read.records.into_iter().map(|record| resource(&partition, &path, record)).collect();
+    let list = resources(&state, &partition, &path, read.records).await?;
     let records = Collection::new("KafkaRecordList", &partition.join("records"), list);
     let is_last_page = read.next >= read.end;
     Ok(Json(if is_last_page { records } else { records.with_next_page(&format!("from={}&limit={limit}", read.next)) }))
@@ -173,12 +239,12 @@ pub(crate) async fn get_record(
         Err(OpsError::Client(e)) if e.code() == Some(ErrorCode::OffsetOutOfRange) => Vec::new(),
         read => read?.records,
     };
-    let found = records.into_iter().find(|record| record.offset == offset);
+    let found = records.into_iter().filter(|record| record.offset == offset).collect();
     let missing = || {
         let text = format!("{}-{} has no record at offset {offset}.", path.topic_name, path.partition_id);
         Problem::not_found(text)
     };
-    Ok(Json(resource(&partition, &path, found.ok_or_else(missing)?)))
+    resources(&state, &partition, &path, found).await?.pop().map(Json).ok_or_else(missing)
 }
 
 #[cfg(test)]
@@ -187,7 +253,8 @@ mod tests {
 
     #[test]
     fn encodes_invalid_utf8_as_base64() {
-        assert_eq!(Content::from("zwölf".as_bytes().to_vec()), Content { kind: "STRING", data: "zwölf".to_owned() });
-        assert_eq!(Content::from(vec![0xff, 0]), Content { kind: "BINARY", data: "/wA=".to_owned() });
+        let json = |bytes: &[u8]| serde_json::to_string(&Content::from(bytes.to_vec())).unwrap();
+        assert_eq!(json("zwölf".as_bytes()), r#"{"type":"STRING","data":"zwölf"}"#);
+        assert_eq!(json(&[0xff, 0]), r#"{"type":"BINARY","data":"/wA="}"#);
     }
 }

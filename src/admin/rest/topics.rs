@@ -32,7 +32,7 @@ pub(crate) struct TopicPath {
 }
 
 /// Path parameters that identify a partition.
-#[derive(Debug, Deserialize, IntoParams)]
+#[derive(Clone, Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Path)]
 pub(crate) struct PartitionPath {
     /// The cluster ID.

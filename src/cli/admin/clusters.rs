@@ -13,6 +13,7 @@ use logbus_admin::{ClusterConfig, Polling};
 use logbus_client::{ClientConfig, Cluster, Properties};
 use logbus_connect::{ConnectClient, URL_CONFIG, is_credential};
 use logbus_machine::profiles::{Profiles, is_secret};
+use logbus_registry::{self as registry, RegistryClient};
 
 /// Maximum length of a cluster's name, which is part of a file name.
 const MAX_NAME_LEN: usize = 200;
@@ -35,6 +36,12 @@ pub(super) struct ClusterArgs {
     /// URL of the cluster's Kafka Connect REST API
     #[arg(long, value_name = "URL", help_heading = "Cluster")]
     connect_url: Option<String>,
+    /// URL of the cluster's Schema Registry, with which records are decoded [env: LOGBUS_SCHEMA_REGISTRY]
+    #[arg(long, value_name = "URL", help_heading = "Cluster")]
+    schema_registry: Option<String>,
+    /// Serve a Schema Registry, which is stored in the cluster's topic _schemas
+    #[arg(long, help_heading = "Cluster", conflicts_with = "schema_registry")]
+    serve_schema_registry: bool,
     /// Measure produce-to-consume latency on every broker; this creates the topic logbus-probe
     #[arg(long, help_heading = "Cluster")]
     probe: bool,
@@ -58,6 +65,10 @@ impl ClusterArgs {
             (profiles, _) => profiles.iter().map(|name| self.cluster(Some(name))).collect::<Result<_, _>>()?,
         };
         check_names(&clusters)?;
+        if clusters.iter().filter(|cluster| cluster.serves_registry).count() > 1 {
+            return Err(CliError::usage("only one cluster can have serve_schema_registry")
+                .with_hint("run one daemon for each registry"));
+        }
         for cluster in clusters.iter_mut().filter(|_| self.probe) {
             cluster.probe.get_or_insert_default();
         }
@@ -71,6 +82,8 @@ impl ClusterArgs {
             ("--command-config", self.command_config.is_some()),
             ("--name", self.name.is_some()),
             ("--connect-url", self.connect_url.is_some()),
+            ("--schema-registry", self.schema_registry.is_some()),
+            ("--serve-schema-registry", self.serve_schema_registry),
         ];
         options.into_iter().find(|(_, is_given)| *is_given).map(|(option, _)| option)
     }
@@ -79,13 +92,24 @@ impl ClusterArgs {
         let connect = Connect::new(self.bootstrap.clone(), profile.cloned(), self.command_config.clone());
         let (client, mut properties) = connect.settings()?;
         set_connect_url(&mut properties, self.connect_url.as_deref())?;
+        let from_env = std::env::var(registry::URL_VARIABLE)
+            .ok()
+            .filter(|_| self.profile.len() <= 1 && properties.get(registry::URL_CONFIG).is_none());
+        set_registry_url(
+            &mut properties,
+            self.schema_registry.clone().or(from_env).as_deref(),
+            self.serve_schema_registry,
+        )?;
         let profile = connect.effective_profile()?;
         let default_name = || url_safe(profile.as_ref().or(client.bootstrap.first()).map_or("", String::as_str));
         let name = self.name.clone().unwrap_or_else(default_name);
         // The console's users copy these options into shells with another environment and current profile.
         let bootstrap = self.bootstrap.clone().or_else(|| profile.is_none().then(|| client.bootstrap.join(",")));
         let options = Connect::new(bootstrap, profile, self.command_config.clone());
-        Ok(cluster_config(name, client, properties, &options))
+        Ok(ClusterConfig {
+            serves_registry: self.serve_schema_registry,
+            ..cluster_config(name, client, properties, &options)
+        })
     }
 }
 
@@ -108,6 +132,7 @@ fn from_section(section: ClusterSection) -> Result<ClusterConfig, CliError> {
         }
         let mut properties = properties.resolved()?;
         set_connect_url(&mut properties, section.connect_url.as_deref())?;
+        set_registry_url(&mut properties, section.schema_registry.as_deref(), section.serve_schema_registry)?;
         let listed = section.bootstrap_servers.map(|servers| servers.0.join(","));
         let bootstrap = listed.as_deref().or(properties.get("bootstrap.servers")).ok_or_else(|| {
             CliError::usage("no bootstrap servers are configured").with_hint("add `bootstrap_servers` or `profile`")
@@ -117,7 +142,11 @@ fn from_section(section: ClusterSection) -> Result<ClusterConfig, CliError> {
         let bootstrap = (listed.is_some() || section.profile.is_none()).then(|| bootstrap.to_owned());
         let options = Connect::new(bootstrap, section.profile, section.command_config);
         let probe = section.probe.then(ProbeConfig::default);
-        Ok(ClusterConfig { probe, ..cluster_config(section.name, client, properties, &options) })
+        Ok(ClusterConfig {
+            probe,
+            serves_registry: section.serve_schema_registry,
+            ..cluster_config(section.name, client, properties, &options)
+        })
     };
     build().map_err(|error: CliError| error.about(&subject))
 }
@@ -134,6 +163,26 @@ fn set_connect_url(properties: &mut Properties, url: Option<&str>) -> Result<(),
     }
     url.into_iter().for_each(|url| properties.set(URL_CONFIG, url));
     ConnectClient::from_properties(None, properties).map(drop).map_err(|error| CliError::usage(error.to_string()))
+}
+
+/// Checks the registry configs, and replaces their URL. A daemon that serves the registry does not call itself.
+fn set_registry_url(properties: &mut Properties, url: Option<&str>, is_served: bool) -> Result<(), CliError> {
+    if is_served {
+        properties.remove(registry::URL_CONFIG);
+        return Ok(());
+    }
+    if let Some(url) = url.filter(|url| Some(*url) != properties.get(registry::URL_CONFIG)) {
+        if properties.get(registry::URL_CONFIG).is_some()
+            && properties.iter().any(|(key, _)| registry::is_credential(key))
+        {
+            return Err(CliError::usage(
+                "the Schema Registry URL differs from schema.registry.url, which has credentials",
+            )
+            .with_hint("change schema.registry.url instead, if the credentials are also meant for the new URL"));
+        }
+        properties.set(registry::URL_CONFIG, url);
+    }
+    RegistryClient::from_properties(None, properties).map(drop).map_err(|error| CliError::usage(error.to_string()))
 }
 
 fn cluster_config(name: String, client: ClientConfig, properties: Properties, options: &Connect) -> ClusterConfig {

@@ -21,6 +21,7 @@ const MAX_BYTES: u64 = 1 << 20;
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Config {
     pub(super) listen: Option<String>,
+    pub(super) schema_registry_listen: Option<String>,
     pub(super) external_url: Option<String>,
     pub(super) path_prefix: Option<String>,
     #[serde(deserialize_with = "list")]
@@ -54,6 +55,9 @@ pub(super) struct ClusterSection {
     #[serde(default)]
     pub(super) properties: BTreeMap<String, Secret>,
     pub(super) connect_url: Option<String>,
+    pub(super) schema_registry: Option<String>,
+    #[serde(default)]
+    pub(super) serve_schema_registry: bool,
     #[serde(default)]
     pub(super) probe: bool,
 }

@@ -5,6 +5,7 @@ use std::path::Path;
 use serde_json::{Value, json};
 
 use logbus_offline::dump::{Batch, Control, Decoder, RecordView};
+use logbus_records::{self as records, Encoding, Part, SchemaInfo};
 
 /// Returns the JSON form of a batch header.
 pub fn batch_json(partition: &str, batch: &Batch<'_>, position: u64) -> Value {
@@ -82,6 +83,38 @@ pub fn record_json(
         }
     }
     Ok(json)
+}
+
+/// Returns the schema of a key or value that has one, with its JSON or the reason why it cannot be decoded.
+pub fn decode(
+    decoder: &records::Decoder,
+    partition: &str,
+    part: Part,
+    record: &RecordView<'_>,
+) -> Option<(SchemaInfo, Result<String, String>)> {
+    let topic = partition.rsplit_once('-').map_or(partition, |(topic, _)| topic);
+    let (data, mut buffer) = (if part == Part::Key { record.key } else { record.value }?, Vec::new());
+    let content = decoder.decode(topic, part, data, record.headers, &mut buffer);
+    match content.encoding {
+        Encoding::Plain => None,
+        Encoding::Decoded(schema) => Some((schema, Ok(String::from_utf8_lossy(content.bytes).into_owned()))),
+        Encoding::Undecodable(schema, reason) => Some((schema, Err(reason))),
+    }
+}
+
+/// Replaces the key and the value in the result of [`record_json`] with their JSON, if they have a schema.
+pub fn add_decoded(json: &mut Value, decoder: &records::Decoder, partition: &str, record: &RecordView<'_>) {
+    for part in [Part::Key, Part::Value] {
+        let name = part.name();
+        let Some((schema, decoded)) = json.get(name).and_then(|_| decode(decoder, partition, part, record)) else {
+            continue;
+        };
+        json[format!("{name}_schema")] = json!(schema);
+        match decoded {
+            Ok(text) => json[name] = serde_json::from_str(&text).unwrap_or(Value::String(text)),
+            Err(reason) => json[format!("{name}_error")] = reason.into(),
+        }
+    }
 }
 
 /// Returns the name of a file's parent directory, which is the name of its partition.

@@ -3,7 +3,8 @@
 use std::io::{self, Write};
 
 use crate::display;
-use logbus_cli_common::record_json::document;
+use logbus_cli_common::record_json;
+use logbus_records::{self as records, Decoder};
 use logbus_wire::batch::Record;
 
 /// An output format for records.
@@ -46,6 +47,9 @@ pub enum Field {
     /// The headers as comma-separated `name=value` pairs.
     Headers,
 }
+
+/// A buffer for decoding, which is reused from record to record.
+pub type Scratch = Vec<u8>;
 
 impl Formatter {
     /// Parses `value`, `json` or a template. Appends a newline to a template that does not end with one.
@@ -93,21 +97,26 @@ impl Formatter {
     }
 
     /// Writes one record.
-    pub fn write(&self, topic: &str, partition: i32, record: &Record<'_>, out: &mut impl Write) -> io::Result<()> {
+    pub fn write(
+        &self,
+        topic: &str,
+        partition: i32,
+        record: &Record<'_>,
+        decoder: &Decoder,
+        scratch: &mut Scratch,
+        out: &mut impl Write,
+    ) -> io::Result<()> {
         match self {
-            Formatter::Value => {
-                out.write_all(record.value.unwrap_or_default())?;
-                out.write_all(b"\n")
+            Formatter::Value => write_field(Field::Value, topic, partition, record, decoder, scratch, out)?,
+            Formatter::Json => record_json::write(topic, partition, record, decoder, scratch, out)?,
+            Formatter::Template(parts) => {
+                return parts.iter().try_for_each(|part| match part {
+                    Part::Text(text) => out.write_all(text.as_bytes()),
+                    Part::Field(field) => write_field(*field, topic, partition, record, decoder, scratch, out),
+                });
             }
-            Formatter::Json => {
-                serde_json::to_writer(&mut *out, &document(topic, partition, record))?;
-                out.write_all(b"\n")
-            }
-            Formatter::Template(parts) => parts.iter().try_for_each(|part| match part {
-                Part::Text(text) => out.write_all(text.as_bytes()),
-                Part::Field(field) => write_field(*field, topic, partition, record, out),
-            }),
         }
+        out.write_all(b"\n")
     }
 }
 
@@ -129,15 +138,26 @@ fn field(name: &str) -> Result<Field, String> {
     })
 }
 
-fn write_field(field: Field, topic: &str, partition: i32, record: &Record<'_>, out: &mut impl Write) -> io::Result<()> {
+fn write_field(
+    field: Field,
+    topic: &str,
+    partition: i32,
+    record: &Record<'_>,
+    decoder: &Decoder,
+    scratch: &mut Scratch,
+    out: &mut impl Write,
+) -> io::Result<()> {
+    let mut write_decoded = |part, data: Option<&[u8]>| {
+        data.map_or(Ok(()), |data| out.write_all(decoder.decode(topic, part, data, record.headers, scratch).bytes))
+    };
     match field {
         Field::Topic => out.write_all(topic.as_bytes()),
         Field::Partition => write!(out, "{partition}"),
         Field::Offset => write!(out, "{}", record.offset),
         Field::Time => out.write_all(display::rfc3339(record.timestamp.0).as_bytes()),
         Field::Timestamp => write!(out, "{}", record.timestamp),
-        Field::Key => out.write_all(record.key.unwrap_or_default()),
-        Field::Value => out.write_all(record.value.unwrap_or_default()),
+        Field::Key => write_decoded(records::Part::Key, record.key),
+        Field::Value => write_decoded(records::Part::Value, record.value),
         Field::Headers => {
             for (i, header) in record.headers.enumerate() {
                 if i > 0 {
@@ -172,7 +192,7 @@ mod tests {
             size_in_bytes: 0,
         };
         let mut out = Vec::new();
-        Formatter::parse(form).unwrap().write("t", 3, &record, &mut out).unwrap();
+        Formatter::parse(form).unwrap().write("t", 3, &record, &Decoder::default(), &mut Vec::new(), &mut out).unwrap();
         String::from_utf8(out).unwrap()
     }
 

@@ -11,7 +11,7 @@ use crate::display;
 use crate::output::{Format, Output};
 use crate::table::Table;
 use crate::yaml;
-use logbus_cli_common::dump_json::{batch_json, partition_of, record_json};
+use logbus_cli_common::dump_json::{add_decoded, batch_json, partition_of, record_json};
 use logbus_offline::dump::{
     Batch, DECOMPRESSED_LIMIT, Decoder, DumpError, Entries, Filter, OffsetIndexFile, RecordView, TimeIndexFile,
     control_record, read_producer_snapshot, read_transaction_index,
@@ -23,6 +23,8 @@ pub(super) struct DumpOptions<'a> {
     pub(super) deep: bool,
     /// Decoder for keys and values, if they are printed.
     pub(super) decoder: Option<Decoder>,
+    /// Decoder for the keys and values that have a schema.
+    pub(super) schemas: Option<&'a logbus_records::Decoder>,
     pub(super) filter: &'a Filter,
     pub(super) output: &'a Output,
 }
@@ -53,7 +55,7 @@ pub(super) fn log(
     progress: &mut FileProgress<'_>,
     out: &mut dyn Write,
 ) -> Result<(), ShowError> {
-    let DumpOptions { deep, decoder, filter, output } = *options;
+    let DumpOptions { deep, decoder, schemas, filter, output } = *options;
     let partition = partition_of(path);
     let for_batches = matches!(output.format, Format::Json | Format::Yaml);
     let mut entries = Entries::open(path)?;
@@ -86,7 +88,8 @@ pub(super) fn log(
                 write_value(output, &batch_json(&partition, &batch, position), out)?;
             }
             let control = if batch.is_control() { Some(control_record(&record).map_err(batch_error)?) } else { None };
-            let json = record_json(&partition, &batch, &record, control, decoder).map_err(ShowError::Message)?;
+            let mut json = record_json(&partition, &batch, &record, control, decoder).map_err(ShowError::Message)?;
+            schemas.iter().for_each(|schemas| add_decoded(&mut json, schemas, &partition, &record));
             if for_batches {
                 return write_value(output, &json, out);
             }

@@ -5,4 +5,5 @@ pub(super) mod formatter;
 pub(super) mod line_reader;
 pub(super) mod options;
 pub mod producer;
+pub(super) mod schemas;
 pub mod share_consumer;

@@ -40,9 +40,11 @@ mod tests {
 
     #[test]
     fn every_tool_can_be_called_by_its_class() {
-        // `kafka-metadata` is an alias of the metadata shell, and `kafka-server-stop` is only a script.
+        // `kafka-metadata` is an alias of the metadata shell, and `kafka-server-stop` is only a script, as Confluent's
+        // console tools are.
         let by_name_alone = ["kafka-metadata", "kafka-server-stop"];
-        for tool in crate::tools().filter(|tool| !by_name_alone.contains(&tool.name)) {
+        let is_confluents = |name: &str| name.contains("-console-") && !name.starts_with("kafka-console-");
+        for tool in crate::tools().filter(|tool| !by_name_alone.contains(&tool.name) && !is_confluents(tool.name)) {
             assert_eq!(tool.classes.first().and_then(|class| tool_for_class(class)), Some(tool.name));
         }
     }

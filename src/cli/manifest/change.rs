@@ -4,15 +4,19 @@ use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
 use super::report::{failure_lines, show};
+use super::subjects::SubjectPlan;
 use crate::configs::impact;
 use crate::confirm;
 use crate::connect::Connect;
+use crate::decoding::RegistryUrl;
 use crate::error::{CliError, Exit};
 use crate::output::{Output, print_out};
 use logbus_client::text_file::decoded;
 use logbus_model::{SuggestedCommand, plural};
 use logbus_ops::configs::impact::Impact;
-use logbus_ops::manifest::{self, Action, Change, ChangeResult, Declared, Kinds, MAX_BYTES, Rejection, Unknown};
+use logbus_ops::manifest::{
+    self, Action, Change, ChangeResult, Declared, Kinds, MAX_BYTES, Manifest, Rejection, Unknown,
+};
 use logbus_ops::{OpsError, Result as OpsResult};
 
 /// Maximum number of rejections listed in one error.
@@ -42,6 +46,9 @@ Manifest format:
       - {allow: consume, topic: clicks, group: billing}     produce, consume: all required ACLs
       - {allow: read write, topic: team-a.*}                a trailing * matches a prefix
       - {deny: alter-configs, cluster: true, host: 10.0.0.7}
+  schemas:                              subjects of the Schema Registry; never pruned
+    orders-value: {file: order.avsc, compatibility: FULL}
+    ids-key: {schema: '\"string\"', type: AVRO}    also references: [{name, subject, version}]
 
 Anything that the manifest omits is left unchanged. Passwords cannot be compared, so only their
 presence is checked.
@@ -101,25 +108,32 @@ struct ManifestArgs {
     /// Accept config and quota names unknown to logbus and the cluster, such as those of a plugin
     #[arg(long)]
     allow_unknown: bool,
+    #[command(flatten)]
+    registry: RegistryUrl,
 }
 
 impl ManifestArgs {
-    fn read(&self) -> Result<Declared, CliError> {
+    fn read(&self) -> Result<Manifest, CliError> {
         let text = self.text().map_err(|e| CliError::file("read", &self.file, &e))?;
         let Some(text) = text else {
             let message = format!("{}: the manifest exceeds the limit of {} MiB", self.file.display(), MAX_BYTES >> 20);
             return Err(CliError::failed(message).with_hint("split it into several files"));
         };
-        let declared = Declared::parse(&text).map_err(|e| {
+        let manifest = Manifest::parse(&text).map_err(|e| {
             CliError::failed(format!("{}: {e}", self.file.display()))
                 .with_hint("`logbus plan --help` shows the manifest format")
         })?;
-        if declared.is_empty() {
-            let message = "the manifest is empty: it has no topics, configs, quotas, users or acls";
+        if manifest.cluster.is_empty() && manifest.schemas.is_none() {
+            let message = "the manifest is empty: it has no topics, configs, quotas, users, acls or schemas";
             return Err(CliError::failed(format!("{}: {message}", self.file.display()))
                 .with_hint("`logbus export` generates a manifest; `topics: {}` declares that there are no topics"));
         }
-        Ok(declared)
+        Ok(manifest)
+    }
+
+    fn compare_subjects(&self, manifest: &Manifest, connect: &Connect) -> Result<SubjectPlan, CliError> {
+        let compare = |declared| SubjectPlan::new(declared, &self.file, &self.registry, connect);
+        Ok(manifest.schemas.as_ref().map(compare).transpose()?.unwrap_or_default())
     }
 
     /// Reads the file, or returns `None` as soon as it exceeds the limit.
@@ -136,14 +150,18 @@ impl ManifestArgs {
 
     fn command(&self, subcommand: &'static str) -> SuggestedCommand {
         let command = SuggestedCommand::new(subcommand).option("-f", self.file.display());
+        let url = self.registry.schema_registry.iter().filter(|url| !url.contains('@'));
+        let command = url.fold(command, |command, url| command.option("--schema-registry", url));
         let flags = [(self.prune, "--prune"), (self.allow_unknown, "--allow-unknown")];
         flags.into_iter().filter(|(is_set, _)| *is_set).fold(command, |command, (_, flag)| command.flag(flag))
     }
 
-    fn rejection(&self, rejected: &[Rejection<'_>]) -> CliError {
+    fn rejection(&self, rejected: &[Rejection<'_>], subjects: &SubjectPlan) -> CliError {
         let message = format!("{} failed validation; nothing was changed", self.file.display());
         let hint = format!("fix the manifest, then check it again with `{}`", self.command("apply").flag("--dry-run"));
-        CliError::failed(message).with_details(rejection_lines(rejected)).with_hint(hint)
+        CliError::failed(message)
+            .with_details([rejection_lines(rejected), subjects.rejections()].concat())
+            .with_hint(hint)
     }
 
     /// Rejects the whole manifest if it contains an unknown config or quota name.
@@ -155,6 +173,9 @@ impl ManifestArgs {
     }
 
     fn compare(&self, declared: &Declared, connect: &Connect) -> Result<Vec<Change>, CliError> {
+        if declared.is_empty() && declared.cluster.is_none() {
+            return Ok(Vec::new());
+        }
         // A name close to a known one is a typo. Other names may be known to a cluster that is not logbus.
         let mut unknown = if self.allow_unknown { Vec::new() } else { declared.unknown_names() };
         self.reject_unknown(unknown.iter().filter(|unknown| unknown.nearest.is_some()))?;
@@ -216,11 +237,13 @@ fn check<'a>(changes: &'a [Change], connect: &Connect) -> Result<(Vec<Rejection<
 impl PlanArgs {
     /// Runs the command.
     pub fn run(self) -> Result<Exit, CliError> {
-        let declared = self.file.read()?;
-        let changes = self.file.compare(&declared, &self.connect)?;
+        let manifest = self.file.read()?;
+        let declared = &manifest.cluster;
+        let changes = self.file.compare(declared, &self.connect)?;
+        let subjects = self.file.compare_subjects(&manifest, &self.connect)?;
         let (rejected, effects) = check(&changes, &self.connect)?;
-        show(&changes, &effects, &self.output)?;
-        if changes.is_empty() {
+        show(&changes, &subjects.rows(), &effects, &self.output)?;
+        if changes.len() + subjects.len() == 0 {
             return Ok(Exit::Done);
         }
         impact::warn(&effects, &self.output, true)?;
@@ -236,8 +259,8 @@ impl PlanArgs {
                 rejection_lines(&unverified).join("\n  ")
             );
         }
-        if !invalid.is_empty() {
-            return Err(self.file.rejection(&invalid));
+        if !invalid.is_empty() || !subjects.rejections().is_empty() {
+            return Err(self.file.rejection(&invalid, &subjects));
         }
         let error = CliError::failed(format!("the cluster differs from {}", self.file.file.display()));
         Err(error
@@ -249,13 +272,15 @@ impl PlanArgs {
 impl ApplyArgs {
     /// Runs the command.
     pub fn run(self) -> Result<Exit, CliError> {
-        let changes = self.file.compare(&self.file.read()?, &self.connect)?;
+        let manifest = self.file.read()?;
+        let changes = self.file.compare(&manifest.cluster, &self.connect)?;
+        let subjects = self.file.compare_subjects(&manifest, &self.connect)?;
         let (rejected, effects) = check(&changes, &self.connect)?;
-        show(&changes, &effects, &self.output)?;
-        if !rejected.is_empty() {
-            return Err(self.file.rejection(&rejected));
+        show(&changes, &subjects.rows(), &effects, &self.output)?;
+        if !rejected.is_empty() || !subjects.rejections().is_empty() {
+            return Err(self.file.rejection(&rejected, &subjects));
         }
-        if changes.is_empty() {
+        if changes.len() + subjects.len() == 0 {
             return Ok(Exit::Done);
         }
         let deletes = changes.iter().filter(|change| change.action == Action::Delete).count();
@@ -263,7 +288,7 @@ impl ApplyArgs {
         impact::warn(&effects, &self.output, self.dry_run || awaits_yes)?;
         if self.dry_run {
             let impossible: Vec<_> = changes.iter().filter_map(|c| Some((c, c.impossible.as_deref()?))).collect();
-            let exit = Exit::after(impossible.len(), changes.len());
+            let exit = Exit::after(impossible.len(), changes.len() + subjects.len());
             print_failures(impossible, "`apply` skips this change and applies the others");
             print_or_note(&self.output, "Nothing was changed: leave out --dry-run to apply.\n")?;
             return Ok(exit);
@@ -277,17 +302,28 @@ impl ApplyArgs {
         }
         let to_apply = &changes;
         let apply = |cluster| async move { manifest::apply(&cluster, to_apply).await };
-        let done = self.connect.run_with_spinner("applying the changes", apply)?;
-        self.report(&done)
+        let done = if changes.is_empty() {
+            Vec::new()
+        } else {
+            self.connect.run_with_spinner("applying the changes", apply)?
+        };
+        self.report(&done, subjects.len(), subjects.apply()?)
     }
 
-    fn report(&self, done: &[ChangeResult<'_>]) -> Result<Exit, CliError> {
+    fn report(
+        &self,
+        done: &[ChangeResult<'_>],
+        subjects: usize,
+        subject_failures: Vec<String>,
+    ) -> Result<Exit, CliError> {
         let failed: Vec<_> =
             done.iter().filter_map(|(change, result)| Some((*change, result.as_ref().err()?.as_str()))).collect();
-        let count = failed.len();
-        print_failures(failed, &format!("`{}` shows the remaining changes", self.file.command("plan")));
-        print_or_note(&self.output, &format!("applied {} of {}\n", done.len() - count, plural(done.len(), "change")))?;
-        Ok(Exit::after(count, done.len()))
+        let (count, total) = (failed.len() + subject_failures.len(), done.len() + subjects);
+        let hint = format!("`{}` shows the remaining changes", self.file.command("plan"));
+        print_failures(failed, &hint);
+        subject_failures.into_iter().for_each(|line| CliError::failed(line).with_hint(&hint).print());
+        print_or_note(&self.output, &format!("applied {} of {}\n", total - count, plural(total, "change")))?;
+        Ok(Exit::after(count, total))
     }
 }
 

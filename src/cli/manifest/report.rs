@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
+use super::subjects::SubjectRow;
 use crate::configs::impact;
 use crate::error::CliError;
 use crate::output::{Output, print_out};
@@ -31,6 +32,14 @@ struct Row<'a> {
     records_at_risk: Vec<&'a RecordsAtRisk>,
     #[serde(skip)]
     value: Option<&'a ValueChange>,
+}
+
+/// A row of the JSON output.
+#[derive(Serialize)]
+#[serde(untagged)]
+enum AnyRow<'a> {
+    Cluster(&'a Row<'a>),
+    Subject(&'a SubjectRow<'a>),
 }
 
 fn rows<'a>(changes: &'a [Change], impact: &'a Impact) -> Vec<Row<'a>> {
@@ -61,17 +70,30 @@ fn rows<'a>(changes: &'a [Change], impact: &'a Impact) -> Vec<Row<'a>> {
 }
 
 /// Prints the changes in the chosen format.
-pub(super) fn show(changes: &[Change], impact: &Impact, output: &Output) -> Result<(), CliError> {
-    if changes.is_empty() && output.is_table() {
+pub(super) fn show(
+    changes: &[Change],
+    subjects: &[SubjectRow<'_>],
+    impact: &Impact,
+    output: &Output,
+) -> Result<(), CliError> {
+    if changes.is_empty() && subjects.is_empty() && output.is_table() {
         return print_out("No changes are needed.\n");
     }
     let rows = rows(changes, impact);
-    let names = || changes.iter().map(|change| change.name.clone()).collect();
-    output.show("changes", &rows, names, |wide, _| {
-        let table = table(&rows, output.is_table());
+    let names = || {
+        changes.iter().map(|change| change.name.clone()).chain(subjects.iter().map(|row| row.name.to_owned())).collect()
+    };
+    let all: Vec<_> = rows.iter().map(AnyRow::Cluster).chain(subjects.iter().map(AnyRow::Subject)).collect();
+    output.show("changes", &all, names, |wide, _| {
+        let mut table = table(&rows, output.is_table());
+        for row in subjects {
+            let (now, wanted) = (row.now.as_deref().unwrap_or_default(), row.wanted.as_deref().unwrap_or_default());
+            table.row([action(row.action), "subject", row.name, row.what, now, wanted, ""].map(str::to_owned));
+        }
         if !wide && !output.is_arranged() && terminal::can_draw() { fit_to_terminal(table, changes) } else { table }
     })?;
-    let count = |action| changes.iter().filter(|change| change.action == action).count();
+    let actions = changes.iter().map(|change| change.action).chain(subjects.iter().map(|row| row.action));
+    let count = |action| actions.clone().filter(|each| *each == action).count();
     if output.is_table() {
         let (new, other, gone) = (count(Action::Create), count(Action::Change), count(Action::Delete));
         print_out(&format!("{new} to create, {other} to change, {gone} to delete\n"))?;
@@ -98,6 +120,14 @@ pub(super) fn failure_lines<'a>(failures: impl IntoIterator<Item = (&'a Change, 
     keys.filter(|key| seen.insert(*key)).map(line).collect()
 }
 
+const fn action(action: Action) -> &'static str {
+    match action {
+        Action::Create => "+ create",
+        Action::Change => "~ change",
+        Action::Delete => "- delete",
+    }
+}
+
 const fn kind(kind: Kind) -> &'static str {
     match kind {
         Kind::Topic => "topic",
@@ -114,9 +144,9 @@ fn fit_to_terminal(table: Table, changes: &[Change]) -> Table {
     let has_notes = changes.iter().any(|change| change.impossible.is_some());
     let columns = if has_notes { COLUMNS.len() } else { COLUMNS.len() - 1 };
     let mut narrow = Table::new(&COLUMNS[..columns]);
-    for (mut cells, change) in table.into_parts().1.into_iter().zip(changes) {
+    for (index, mut cells) in table.into_parts().1.into_iter().enumerate() {
         cells.truncate(columns);
-        let properties = change.new_topic_properties();
+        let properties = changes.get(index).map(Change::new_topic_properties).unwrap_or_default();
         if properties.is_empty() {
             narrow.row(cells.clone());
         }
@@ -134,11 +164,6 @@ fn table(rows: &[Row<'_>], shows_inherited: bool) -> Table {
     let mut table = Table::new(&COLUMNS);
     for row in rows {
         let change = row.change;
-        let action = match change.action {
-            Action::Create => "+ create",
-            Action::Change => "~ change",
-            Action::Delete => "- delete",
-        };
         let cell = |own: &Option<String>, inherited: Option<&Effective>| {
             let inherited = row.value.zip(inherited).filter(|_| shows_inherited).map(|(value, inherited)| {
                 format!("{} ({})", inherited.value, impact::inherited_from(value, inherited).unwrap_or("inherited"))
@@ -146,7 +171,7 @@ fn table(rows: &[Row<'_>], shows_inherited: bool) -> Table {
             own.clone().or(inherited).unwrap_or_default()
         };
         table.row([
-            action.to_owned(),
+            action(change.action).to_owned(),
             kind(change.kind).to_owned(),
             change.name.clone(),
             change.what.clone(),

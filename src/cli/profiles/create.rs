@@ -7,6 +7,7 @@ use crate::output::print_out;
 use logbus_client::{ClientConfig, Guard, Properties};
 use logbus_connect::{ConnectClient, URL_CONFIG};
 use logbus_machine::profiles::Profiles;
+use logbus_registry::RegistryClient;
 
 /// Create a connection profile
 #[derive(Debug, clap::Args)]
@@ -27,12 +28,18 @@ pub struct Args {
     limits: SaveOptions,
 }
 
-/// Options shared by `create` and `import`: the Connect URL, the profile's restrictions, and `--force`.
+/// Options shared by `create` and `import`: the URLs of services, the profile's restrictions, and `--force`.
 #[derive(Debug, clap::Args)]
 pub struct SaveOptions {
     /// URLs of Kafka Connect workers, separated by commas
     #[arg(long, value_name = "URL,…")]
     connect_url: Option<String>,
+    /// URLs of the Schema Registry, separated by commas
+    #[arg(long, value_name = "URL,…")]
+    schema_registry: Option<String>,
+    /// Hide these fields of records in the web console, such as card.number or '*password*'
+    #[arg(long, value_name = "FIELD,…", value_delimiter = ',')]
+    mask: Vec<String>,
     /// Reject all commands that change the cluster
     #[arg(long)]
     read_only: bool,
@@ -50,6 +57,13 @@ impl SaveOptions {
     pub(super) fn save(&self, name: &str, mut properties: Properties) -> Result<Exit, CliError> {
         if let Some(url) = &self.connect_url {
             properties.set(URL_CONFIG, url);
+        }
+        if let Some(url) = &self.schema_registry {
+            properties.set(logbus_registry::URL_CONFIG, url);
+            RegistryClient::from_properties(None, &properties)?;
+        }
+        if !self.mask.is_empty() {
+            properties.set(logbus_records::MASK_CONFIG, self.mask.join(","));
         }
         if self.read_only {
             properties.set(Guard::READ_ONLY, "true");

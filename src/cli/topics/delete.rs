@@ -79,7 +79,17 @@ pub fn would_delete(topic: &ListedTopic) -> String {
     let ListedTopic { name, partitions, detail, .. } = topic;
     let records = display::or_empty(detail.records, display::count);
     let size = display::or_empty(detail.bytes, display::size);
-    format!("would delete topic {name} ({}, {}, {size})", plural(partitions, "partition"), plural(records, "record"))
+    let consequence = match name.as_str() {
+        "_schemas" => {
+            ", which erases the Schema Registry, so that records become unreadable; `logbus schemas export` saves it"
+        }
+        _ => "",
+    };
+    format!(
+        "would delete topic {name} ({}, {}, {size}){consequence}",
+        plural(partitions, "partition"),
+        plural(records, "record")
+    )
 }
 
 /// Returns the error for a topic that does not exist.

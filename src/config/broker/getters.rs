@@ -325,6 +325,26 @@ impl BrokerConfig {
         self.text("logbus.admin.connect.url").filter(|url| !url.is_empty())
     }
 
+    /// URL of the Schema Registry that the admin daemon uses instead of its own.
+    pub fn admin_schema_registry_url(&self) -> Option<&str> {
+        self.text("logbus.admin.schema.registry.url").filter(|url| !url.is_empty())
+    }
+
+    /// Fields of keys and values that the admin daemon hides.
+    pub fn admin_mask_fields(&self) -> &[String] {
+        self.list("logbus.admin.mask.fields")
+    }
+
+    /// Whether the admin daemon serves the Schema Registry API.
+    pub fn schema_registry_enable(&self) -> bool {
+        self.boolean("logbus.schema.registry.enable")
+    }
+
+    /// The address that serves only the Schema Registry API, as `host:port`.
+    pub fn schema_registry_listener(&self) -> Option<&str> {
+        self.text("logbus.schema.registry.listener").filter(|address| !address.is_empty())
+    }
+
     /// Path of the audit log; `-` means standard output, and an empty value disables it.
     pub fn audit_file(&self) -> &str {
         self.text("logbus.audit.file").unwrap_or_default()

@@ -6,6 +6,8 @@
 
 use std::collections::{BTreeMap, HashMap};
 
+use super::View;
+use logbus_records::{Content, Decoder, Encoding, Part};
 use logbus_wire::batch::Record;
 
 /// The weight of a record or header, in addition to its content.
@@ -27,15 +29,24 @@ pub struct Limits {
 /// A key, value or header value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Field {
-    /// The content, which may be truncated.
+    /// The content: JSON if it was decoded.
     pub bytes: Vec<u8>,
-    /// The size before truncation.
+    /// Whether the content was truncated.
+    pub is_truncated: bool,
+    /// The size in the record.
     pub size: usize,
+    /// How it was read.
+    pub encoding: Encoding,
 }
 
 impl Field {
-    fn new(bytes: &[u8], max_bytes: usize) -> Field {
-        Field { bytes: bytes[..bytes.len().min(max_bytes)].to_vec(), size: bytes.len() }
+    fn new(Content { bytes, encoding }: Content<'_>, size: usize, max_bytes: usize) -> Field {
+        Field {
+            bytes: bytes[..bytes.len().min(max_bytes)].to_vec(),
+            is_truncated: bytes.len() > max_bytes,
+            size,
+            encoding,
+        }
     }
 }
 
@@ -58,18 +69,32 @@ pub struct PageRecord {
 }
 
 impl PageRecord {
-    pub(super) fn new(partition: i32, record: &Record<'_>, limits: &Limits) -> PageRecord {
-        let mut weight = OVERHEAD_BYTES;
-        let mut field = |bytes: Option<&[u8]>, max_bytes| {
-            bytes.map(|bytes| Field::new(bytes, max_bytes)).inspect(|field| weight += (limits.weigh)(&field.bytes))
+    pub(super) fn new(
+        topic: &str,
+        partition: i32,
+        record: &Record<'_>,
+        limits: &Limits,
+        decoder: &Decoder,
+    ) -> PageRecord {
+        let decode = |part, data: &[u8]| {
+            Field::new(
+                decoder.decode(topic, part, data, record.headers, &mut Vec::new()),
+                data.len(),
+                limits.field_bytes,
+            )
         };
-        let (key, value) = (field(record.key, limits.field_bytes), field(record.value, limits.field_bytes));
+        let (key, value) =
+            (record.key.map(|key| decode(Part::Key, key)), record.value.map(|value| decode(Part::Value, value)));
         let (mut headers, mut left) = (Vec::new(), limits.field_bytes);
         for header in record.headers {
-            let value = field(header.value, left);
+            let content =
+                |value| Content { bytes: decoder.mask().header(header.key, value), encoding: Encoding::Plain };
+            let value = header.value.map(|value| Field::new(content(value), value.len(), left));
             left -= value.as_ref().map_or(0, |value| value.bytes.len());
             headers.push((String::from_utf8_lossy(header.key).into_owned(), value));
         }
+        let fields = [&key, &value].into_iter().chain(headers.iter().map(|(_, value)| value)).flatten();
+        let mut weight = OVERHEAD_BYTES + fields.map(|field| (limits.weigh)(&field.bytes)).sum::<usize>();
         weight += headers.iter().map(|(name, _)| OVERHEAD_BYTES + (limits.weigh)(name.as_bytes())).sum::<usize>();
         PageRecord { partition, offset: record.offset.0, timestamp_ms: record.timestamp.0, key, value, headers, weight }
     }
@@ -82,6 +107,7 @@ type Rank = (i64, i32, i64);
 pub(super) struct Merge {
     pub(super) limits: Limits,
     pub(super) is_backward: bool,
+    pub(super) view: View,
     records: BTreeMap<Rank, PageRecord>,
     weight: usize,
     /// The best rank that did not fit.
@@ -95,7 +121,32 @@ pub(super) struct Merge {
 impl Merge {
     pub(super) fn new(limits: Limits, is_backward: bool) -> Merge {
         let (times, left_out) = Default::default();
-        Merge { limits, is_backward, records: BTreeMap::new(), weight: 0, cutoff: None, times, left_out }
+        Merge {
+            limits,
+            is_backward,
+            view: View::default(),
+            records: BTreeMap::new(),
+            weight: 0,
+            cutoff: None,
+            times,
+            left_out,
+        }
+    }
+
+    pub(super) fn with_view(self, view: View) -> Merge {
+        Merge { view, ..self }
+    }
+
+    /// Decodes a record, if the view selects it.
+    pub(super) fn select(
+        &self,
+        topic: &str,
+        partition: i32,
+        record: &Record<'_>,
+        buffer: &mut Vec<u8>,
+    ) -> Option<PageRecord> {
+        let is_selected = self.view.selects(topic, record, buffer);
+        is_selected.then(|| PageRecord::new(topic, partition, record, &self.limits, &self.view.decoder))
     }
 
     /// Adds the next record of a partition, in the direction of the read. Returns whether more of them may fit.

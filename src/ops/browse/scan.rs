@@ -5,7 +5,7 @@
 
 use std::collections::VecDeque;
 
-use super::merge::{Merge, PageRecord};
+use super::merge::Merge;
 use super::requests::LogOffsets;
 use logbus_client::{AbortedTransactions, ClientError, for_each_record};
 use logbus_wire::messages::fetch::{FetchPartition, PartitionData};
@@ -20,6 +20,8 @@ const GROWTH: u8 = 4;
 #[derive(Debug)]
 pub(super) struct Scan {
     partition: i32,
+    /// The position at the start of the page.
+    start: i64,
     /// The offset between the records that were offered to the merge and the others.
     position: i64,
     /// The log start offset for a backward scan, otherwise the last stable offset.
@@ -38,6 +40,7 @@ impl Scan {
         let share = merge.limits.records / partitions.max(1) + 1;
         Scan {
             partition,
+            start: position,
             position,
             limit: if merge.is_backward { log.start } else { log.end },
             window: merge.is_backward.then_some(share as i64),
@@ -54,6 +57,13 @@ impl Scan {
     /// Returns the position for the next page.
     pub(super) fn resume_at(&self, merge: &Merge) -> i64 {
         merge.left_out(self.partition).map_or(self.position, |offset| offset + i64::from(self.window.is_some()))
+    }
+
+    /// Returns the number of offsets that this page has advanced by, and the number that are left.
+    pub(super) fn progress(&self, merge: &Merge) -> (u64, u64) {
+        let position = self.resume_at(merge);
+        let left = if self.window.is_some() { position - self.limit } else { self.limit - position };
+        (position.abs_diff(self.start), left.max(0).unsigned_abs())
     }
 
     pub(super) const fn fetch_bytes(&self) -> usize {
@@ -99,20 +109,26 @@ impl Scan {
         let name = format!("{topic}-{}", self.partition);
         let aborted = AbortedTransactions::new(data.aborted_transactions.as_deref().unwrap_or_default());
         if self.window.is_some() {
-            return self.read_backward(&name, bytes, &aborted, merge);
+            return self.read_backward(topic, &name, bytes, &aborted, merge);
         }
+        let mut buffer = Vec::new();
         let next = for_each_record(&name, bytes, self.position, &aborted, |record| {
+            if merge.view.ends_before(record) {
+                self.limit = record.offset.0;
+                return false;
+            }
             // A corrupt batch may follow, and the next page must not repeat this record.
             self.position = record.offset.0.saturating_add(1);
-            merge.offer(PageRecord::new(self.partition, record, &merge.limits))
+            merge.select(topic, self.partition, record, &mut buffer).is_none_or(|record| merge.offer(record))
         });
-        self.position = next?;
+        self.position = next?.min(self.limit.max(self.position));
         self.grow_fetch();
         Ok(())
     }
 
     fn read_backward(
         &mut self,
+        topic: &str,
         name: &str,
         bytes: &[u8],
         aborted: &AbortedTransactions,
@@ -120,9 +136,11 @@ impl Scan {
     ) -> Result<(), ClientError> {
         let (from, limits) = (self.fetch_offset(), merge.limits);
         let (mut last_records, mut weight, mut covered_from) = (VecDeque::new(), 0, from);
+        let mut buffer = Vec::new();
         let reached = for_each_record(name, bytes, from, aborted, |record| {
-            if record.offset.0 < self.position {
-                let record = PageRecord::new(self.partition, record, &limits);
+            if record.offset.0 < self.position
+                && let Some(record) = merge.select(topic, self.partition, record, &mut buffer)
+            {
                 weight += record.weight;
                 last_records.push_back(record);
             }

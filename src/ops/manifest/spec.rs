@@ -157,7 +157,7 @@ impl Declared {
     /// # Errors
     /// [`OpsError::Invalid`] with the position of a syntax error, or the name of an invalid entry.
     pub fn parse(text: &str) -> Result<Declared> {
-        let declared = yaml::parse(text).map_err(OpsError::Invalid)?;
+        let declared: Declared = yaml::parse(text).map_err(OpsError::Invalid)?;
         declared.check()?;
         Ok(declared)
     }
@@ -168,7 +168,7 @@ impl Declared {
         topics.is_none() && configs.is_none() && quotas.is_none() && users.is_none() && acls.is_none()
     }
 
-    fn check(&self) -> Result<()> {
+    pub(super) fn check(&self) -> Result<()> {
         let bad = |text: String| Err(OpsError::Invalid(text));
         if let Some(acls) = &self.acls {
             acls::check(acls).map_err(OpsError::Invalid)?;

@@ -2,12 +2,12 @@
 
 use std::collections::HashMap;
 
+use serde::de::DeserializeOwned;
 use serde_saphyr::Error;
 use serde_saphyr::budget::BudgetBreach;
 use serde_saphyr::granit_parser::{Event, Parser};
 
 use super::names;
-use super::spec::Declared;
 
 /// The size limit of a manifest.
 pub const MAX_BYTES: usize = 64 << 20;
@@ -19,11 +19,11 @@ const MAX_DEPTH: usize = 64;
 const SEVERAL_DOCUMENTS: &str = "the file has several YAML documents, separated by `---`; a manifest is one document";
 
 /// Parses one YAML or JSON document. The error is one line.
-pub(super) fn parse(text: &str) -> Result<Declared, String> {
+pub(super) fn parse<T: DeserializeOwned + Default>(text: &str) -> Result<T, String> {
     parse_within(text, MAX_NODES)
 }
 
-fn parse_within(text: &str, max_nodes: usize) -> Result<Declared, String> {
+fn parse_within<T: DeserializeOwned + Default>(text: &str, max_nodes: usize) -> Result<T, String> {
     if text.len() > MAX_BYTES {
         return Err(too_many_bytes());
     }
@@ -47,7 +47,7 @@ fn parse_within(text: &str, max_nodes: usize) -> Result<Declared, String> {
         alias_limits: serde_saphyr::alias_limits! { max_total_replayed_events: max_events },
         with_snippet: false,
     };
-    let documents: Vec<Option<Declared>> = serde_saphyr::from_multiple_with_options(text, options)
+    let documents: Vec<Option<T>> = serde_saphyr::from_multiple_with_options(text, options)
         .map_err(|error| pasted_text(text, &error).unwrap_or_else(|| describe(&error, max_nodes)))?;
     // Documents without content, as after a trailing `---`, do not count.
     let mut documents = documents.into_iter().flatten();
@@ -157,6 +157,7 @@ fn too_many_nodes(max_nodes: usize) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::manifest::Declared;
 
     fn manifest(first: &str, others: &str, topics: usize) -> String {
         let others: String = (1..topics).map(|n| format!("  t{n}: {others}\n")).collect();
@@ -166,7 +167,8 @@ mod tests {
     #[test]
     fn thousands_of_topics_may_share_an_anchor() {
         for (others, count) in [("*shared", 120), ("{<<: *shared, replication_factor: 1}", 10_500)] {
-            let topics = parse(&manifest("&shared {partitions: 6}", others, count)).unwrap().topics.unwrap();
+            let topics =
+                parse::<Declared>(&manifest("&shared {partitions: 6}", others, count)).unwrap().topics.unwrap();
             assert_eq!(topics.values().filter(|topic| topic.partitions == Some(6)).count(), count);
         }
     }
@@ -174,30 +176,39 @@ mod tests {
     #[test]
     fn the_export_of_a_large_cluster_is_read() {
         let topic = "{partitions: 6, replication_factor: 3, configs: {a: 1, b: 2, c: 3, d: 4}}";
-        assert_eq!(parse(&manifest(topic, topic, 16_500)).unwrap().topics.unwrap().len(), 16_500);
+        assert_eq!(parse::<Declared>(&manifest(topic, topic, 16_500)).unwrap().topics.unwrap().len(), 16_500);
     }
 
     #[test]
     fn a_manifest_over_a_limit_is_rejected_with_that_limit() {
         let configs: Vec<String> = (0..100).map(|n| format!("k{n}: 1")).collect();
         let text = manifest(&format!("&shared {{configs: {{{}}}}}", configs.join(", ")), "*shared", 100);
-        assert!(parse_within(&text, 30_000).is_ok() && expands_beyond(&text, 20_000));
-        assert_eq!(parse_within(&manifest("{}", "{}", 100), 50).unwrap_err(), too_many_nodes(50));
-        assert_eq!(parse_within(&text, 10_000).unwrap_err(), too_many_nodes(10_000));
-        assert_eq!(parse(&" ".repeat(MAX_BYTES + 1)).unwrap_err(), too_many_bytes());
+        assert!(parse_within::<Declared>(&text, 30_000).is_ok() && expands_beyond(&text, 20_000));
+        assert_eq!(parse_within::<Declared>(&manifest("{}", "{}", 100), 50).unwrap_err(), too_many_nodes(50));
+        assert_eq!(parse_within::<Declared>(&text, 10_000).unwrap_err(), too_many_nodes(10_000));
+        assert_eq!(parse::<Declared>(&" ".repeat(MAX_BYTES + 1)).unwrap_err(), too_many_bytes());
     }
 
     #[test]
     fn errors_name_the_cause_and_not_the_library() {
-        assert_eq!(parse("topics:\n  a: {}\n  a: {}\n").unwrap_err(), "line 3: duplicate key `a`");
-        assert!(parse("topics: {}\n---\ntopics: {}\n").unwrap_err().contains("several YAML documents"));
-        assert!(parse("topics:\n  a:\n").unwrap_err().starts_with("line 2: expected `name: value` entries"));
-        assert!(parse("topics:\n\u{a0}\u{a0}a: {}\n").unwrap_err().starts_with("line 2 has a no-break space"));
-        assert!(parse("```yaml\ntopics: {}\n```\n").unwrap_err().starts_with("line 1 is a Markdown code fence"));
+        assert_eq!(parse::<Declared>("topics:\n  a: {}\n  a: {}\n").unwrap_err(), "line 3: duplicate key `a`");
+        assert!(parse::<Declared>("topics: {}\n---\ntopics: {}\n").unwrap_err().contains("several YAML documents"));
+        assert!(
+            parse::<Declared>("topics:\n  a:\n").unwrap_err().starts_with("line 2: expected `name: value` entries")
+        );
+        assert!(
+            parse::<Declared>("topics:\n\u{a0}\u{a0}a: {}\n").unwrap_err().starts_with("line 2 has a no-break space")
+        );
+        assert!(
+            parse::<Declared>("```yaml\ntopics: {}\n```\n").unwrap_err().starts_with("line 1 is a Markdown code fence")
+        );
     }
 
     #[test]
     fn empty_documents_around_the_manifest_are_ignored() {
-        assert_eq!(parse("---\ntopics: {a: {}}\n---\n").unwrap(), parse("topics: {a: {}}").unwrap());
+        assert_eq!(
+            parse::<Declared>("---\ntopics: {a: {}}\n---\n").unwrap(),
+            parse::<Declared>("topics: {a: {}}").unwrap()
+        );
     }
 }

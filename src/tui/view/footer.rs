@@ -4,6 +4,7 @@ use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
 
 use super::super::model::{Model, Open, Screen};
+use super::super::search;
 use super::super::text::{shorten, width};
 use super::header::WIDE;
 use super::theme::Theme;
@@ -25,8 +26,11 @@ pub(super) fn draw(model: &Model, theme: &Theme, area: Rect, buf: &mut Buffer) -
     }
     let recent = model.notice.as_ref().filter(|notice| model.picture.now - notice.at < NOTICE_MS);
     let (max_width, height) = (usize::from(area.width) - 1, area.height - 1);
+    let is_search = search::is_search(model);
     let (text, style) = match recent {
+        _ if is_search && model.ui.editing_filter => (search::SYNTAX.to_owned(), theme.dim()),
         Some(notice) if notice.is_bad => (format!("⚠ {}", notice.text), theme.health(Health::Broken)),
+        Some(notice) if is_search => (notice.text.clone(), theme.heading()),
         Some(notice) => (format!("✓ {}", notice.text), theme.heading()),
         None => (key_hints(model, area.width), theme.dim()),
     };
@@ -52,7 +56,7 @@ fn key_hints(model: &Model, max_width: u16) -> String {
 fn keys(model: &Model) -> &'static str {
     match &model.ui.open {
         Some(Open::Broker(_)) => return "Esc back  a drain, remove throttles  / filter  s sort",
-        Some(Open::Records(_)) => return "Enter details  o go to offset  / search  s sort  Esc back",
+        Some(Open::Records(_)) => return "Enter details  F find  o go to offset  / filter  s sort  Esc back",
         Some(Open::Record(..)) => return "↑ ↓ scroll  Esc back",
         Some(Open::Topic(_)) => return "Esc back  Enter messages  a elect leader, cancel move, delete topic  / filter",
         Some(Open::Group(_)) | None => {}

@@ -4,7 +4,7 @@ use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
 
 use super::super::model::Model;
-use super::super::{navigation, rows};
+use super::super::{navigation, rows, search};
 use super::groups::selected;
 use super::header::{controls, section};
 use super::table::{Cell, Column, Table};
@@ -43,11 +43,13 @@ pub(super) fn draw(model: &Model, reading: &Reading, theme: &Theme, area: Rect, 
     };
     let place = reading.partition.map_or_else(|| reading.topic.clone(), |p| format!("{}-{p}", reading.topic));
     let from = reading.from.map_or_else(|| "latest".to_owned(), |from| format!("from offset {from}"));
+    let from = if search::is_search(model) && !model.ui.editing_filter { "matches".to_owned() } else { from };
     let title = format!("Messages of {place}, {from} ({})", rows.len());
     let body = section(&title, &controls(model), theme, area, buf);
     let empty = match model.details.as_ref().and_then(|details| details.answer.as_ref()) {
         None => "reading …".to_owned(),
         Some(Err(why)) => format!("cannot read: {why}"),
+        Some(Ok(_)) if search::is_search(model) => "no matches".to_owned(),
         Some(Ok(_)) if !model.ui.filter.is_empty() => "no fetched messages match the filter".to_owned(),
         Some(Ok(_)) => "no messages".to_owned(),
     };

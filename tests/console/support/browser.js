@@ -29,6 +29,8 @@ export const VIEWS = {
       partitions: "/partitions",
       reassignments: "/reassignments",
       transactions: "/transactions",
+      schemas: "/schemas",
+      subject: "/schemas/orders-value",
       connectors: "/connectors",
       connector: "/connectors/orders-to-warehouse",
       acls: "/security/acls",

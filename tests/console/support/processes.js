@@ -100,7 +100,16 @@ export class Sandbox {
       ...settings.flatMap((each) => ["--override", each]),
     ];
     const started = JSON.parse(await this.run(args)).data;
-    await this.run(["profiles", "create", name, "-b", started.map((node) => node.kafka).join(","), ...profile]);
+    const registry = ["--schema-registry", started.map((node) => `http://${node.admin}`).join(",")];
+    await this.run([
+      "profiles",
+      "create",
+      name,
+      "-b",
+      started.map((node) => node.kafka).join(","),
+      ...registry,
+      ...profile,
+    ]);
     return started;
   }
 

@@ -49,12 +49,33 @@ const TOPICS = {
   inventory: [3, 8, (n) => [`sku-${n % 400}`, { in_stock: (n * 11) % 90 }]],
   "orders.dead-letter": [1, 0],
 };
+const avro = (name, fields) => ({
+  type: "record",
+  name,
+  fields: Object.entries(fields).map(([name, type]) => ({ name, type })),
+});
+const ORDER = avro("shop.Order", {
+  id: "long",
+  customer: "string",
+  status: { type: "enum", name: "Status", symbols: ["placed", "paid", "shipped"] },
+  total: "double",
+  items: { type: "array", items: avro("Item", { sku: "string", quantity: "int" }) },
+});
+const CURRENCY = { name: "currency", type: "string", default: "EUR" };
+/** The versions of each subject. */
+const SCHEMAS = {
+  "orders-value": [ORDER, { ...ORDER, fields: ORDER.fields.toSpliced(4, 0, CURRENCY) }].map((schema) =>
+    JSON.stringify(schema),
+  ),
+  "payments-value": ['syntax = "proto3"; message Payment { int64 order = 1; string method = 2; bool approved = 3; }'],
+};
 const GROUPS = { billing: "orders", fulfilment: "orders", "fraud-detection": "payments", "click-analytics": "clicks" };
 
 /** Produces to a topic at a rate that rises and falls. */
 function produce(sandbox, profile, topic, share) {
   const [partitions, rate, record] = TOPICS[topic];
-  const producer = sandbox.start(`produce ${topic} -C ${profile} -k \t -H source=web-shop`);
+  const subject = profile === "production" && `${topic}-value` in SCHEMAS ? ` --subject ${topic}-value` : "";
+  const producer = sandbox.start(`produce ${topic} -C ${profile} -k \t -H source=web-shop${subject}`);
   let [sent, due] = [0, 0];
   const timer = setInterval(() => {
     const seconds = Date.now() / 1000;
@@ -99,12 +120,17 @@ export async function startShop(sandbox, share = 1) {
     },
   });
   const [nodes] = await Promise.all([
-    sandbox.cluster("production", 3, { overrides: AUTHORIZER, profile: ["--connect-url", connect.url] }),
+    sandbox.cluster("production", 3, {
+      overrides: AUTHORIZER,
+      profile: ["--connect-url", connect.url, "--mask", "method"],
+    }),
     sandbox.cluster("staging", 1),
   ]);
   const run = (line, input) => sandbox.run(`${line} -C production`, input);
   for (const [topic, [partitions]] of Object.entries(TOPICS))
     await run(`topics create ${topic} -p ${partitions} --replication-factor 3`);
+  for (const [subject, versions] of Object.entries(SCHEMAS))
+    for (const schema of versions) await run(`schemas register ${subject} -f -`, schema);
   await sandbox.run("topics create orders -p 2 -C staging");
   await Promise.all([
     run("acls add --topic orders --allow User:shop --producer"),

@@ -59,6 +59,8 @@ const NO_BROKER: &[&str] = &[
     "metrics get",
     "metrics list",
     "metrics subscriptions",
+    "schemas get",
+    "schemas list",
 ];
 
 /// Commands that a broker without an authorizer or authentication rejects, and one that describes a missing quota.

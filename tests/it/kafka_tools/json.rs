@@ -251,6 +251,45 @@ const CASES: &[Case] = &[
     case("kafka-share-groups @B --delete-offsets --group nobody --topic plain", 1, &["actions"]),
     case("kafka-share-groups @B --delete", 2, &[]),
     case("kafka-share-groups --list --bootstrap-server 127.0.0.1:1 --timeout 2000", 3, &[]),
+    Case {
+        input: "1\n",
+        ..case(
+            "kafka-avro-console-producer @B --topic avro --property schema.registry.url=@S --property value.schema=\"int\"",
+            0,
+            &["actions"],
+        )
+    },
+    case(
+        "kafka-avro-console-consumer @B --topic avro --property schema.registry.url=@S --from-beginning --max-messages 1",
+        0,
+        &["record"],
+    ),
+    Case {
+        input: "1\n",
+        ..case(
+            "kafka-json-schema-console-producer @B --topic json-schema --property schema.registry.url=@S --property value.schema={}",
+            0,
+            &["actions"],
+        )
+    },
+    case(
+        "kafka-json-schema-console-consumer @B --topic json-schema --property schema.registry.url=@S --from-beginning --max-messages 1",
+        0,
+        &["record"],
+    ),
+    Case {
+        input: "{}\n",
+        ..case(
+            "kafka-protobuf-console-producer @B --topic protobuf --property schema.registry.url=@S --property value.schema=message/**/A{}",
+            0,
+            &["actions"],
+        )
+    },
+    case(
+        "kafka-protobuf-console-consumer @B --topic protobuf --property schema.registry.url=@S --from-beginning --max-messages 1",
+        0,
+        &["record"],
+    ),
     case("kafka-console-share-consumer @B --topic plain --max-messages 1", 1, &[]),
     case("kafka-share-consumer-perf-test @B --topic plain --num-records 1", 1, &[]),
     case("kafka-verifiable-share-consumer @B --topic plain --group-id s --max-messages 1", 1, &["event"]),
@@ -302,6 +341,7 @@ fn every_tool_prints_json_and_exits_with_a_strict_code() {
         let typed = line
             .replace("@R", repository().to_str().unwrap())
             .replace("@D", scratch.path().to_str().unwrap())
+            .replace("@S", &broker.admin())
             .replace("@Z", &broker.bootstrap());
         let result = run(&broker.bootstrap(), &typed, input);
         assert_eq!(result.code, *exit, "{line}\n{}{}", result.out, result.err);

@@ -126,6 +126,11 @@ const SETUP: &[&str] = &[
     "ln -s logbus-cluster/node-1/data logbus-data",
     "mkdir bin",
     r#"echo '{"name":"clicks-sink","connector.class":"FileStreamSinkConnector","topics":"clicks"}' > clicks-sink.json"#,
+    r#"echo '{"type":"record","name":"Shipment","fields":[]}' | logbus schemas register shipments-value -f -"#,
+    r#"echo '{"type":"record","name":"Shipment","fields":[{"name":"to","type":"string","default":""}]}' > shipment.avsc"#,
+    "logbus schemas register shipments-value -f shipment.avsc",
+    r#"echo '{"to":"Oslo"}' > shipments.jsonl"#,
+    "logbus topics create shipments",
     "logbus topics create clicks orders old-clicks -p 3",
     "logbus quotas set --user alice --client-id reports producer_byte_rate=1024",
     "logbus topics create orders.DLT orders-copy suspicious mirror -p 3",
@@ -199,6 +204,7 @@ impl Sandbox {
         }
         command.env("PATH", path).env("LOGBUS_BOOTSTRAP_SERVER", bootstrap);
         command.env("LOGBUS_ADMIN", &self.admin).env("LOGBUS_CONNECT_URL", self.connect.url());
+        command.env("LOGBUS_SCHEMA_REGISTRY", &self.admin);
         command.env("LOGBUS_UNDO_DIR", ".").env("XDG_CONFIG_HOME", self.path().join("config"));
         command.current_dir(self.path()).stdin(Stdio::null());
         command

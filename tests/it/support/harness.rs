@@ -26,7 +26,7 @@ pub fn repository() -> &'static Path {
 pub fn logbus(args: impl IntoIterator<Item = impl AsRef<OsStr>>) -> Command {
     let mut command = Command::new(logbus_bin());
     command.args(args).env_remove("LOGBUS_BOOTSTRAP_SERVER").env_remove("LOGBUS_PROFILE");
-    command.env_remove("LOGBUS_CONNECT_URL");
+    command.env_remove("LOGBUS_CONNECT_URL").env_remove("LOGBUS_SCHEMA_REGISTRY");
     // Keep undo files out of the repository and separate from other test runs.
     command.env("LOGBUS_UNDO_DIR", format!("{}/undo-{}", env!("CARGO_TARGET_TMPDIR"), std::process::id()));
     // Ignore the user's connection profiles.

@@ -217,6 +217,7 @@ fn context(caller: &ClusterContext) -> ActionContext {
         cluster_name: config.name.clone(),
         properties: config.properties.clone(),
         command_options: config.command_options.clone(),
+        registry: caller.registry(),
     }
 }
 

@@ -11,8 +11,9 @@ use crate::rest::records::{MAX_BYTES, check_limit};
 use crate::{ApiResult, Daemon, Problem};
 use logbus_client::StartAt;
 use logbus_model::{TimestampMs, base64_encode};
-use logbus_ops::browse::{self, Cursor, Field, Limits, PageRecord, Start};
+use logbus_ops::browse::{self, Cursor, Field, Limits, PageRecord, Position, Start, View};
 use logbus_ops::read::parse_start;
+use logbus_records::{Encoding, SchemaInfo};
 
 /// The size to which a key or value is truncated.
 const MAX_FIELD_BYTES: usize = 256 << 10;
@@ -35,6 +36,8 @@ struct RecordsQuery {
     /// The cursor of the previous page. It replaces `from`.
     cursor: Option<String>,
     limit: Option<usize>,
+    /// The conditions that records must meet, as the user typed them.
+    search: Option<String>,
 }
 
 #[derive(Debug, Serialize)]
@@ -45,6 +48,12 @@ struct RecordsPage {
     has_more: bool,
     /// The partitions whose records may be missing from this page, and why.
     missing: Vec<String>,
+    /// The reasons why records could not be decoded.
+    warnings: Vec<String>,
+    /// The number of offsets that this page has advanced by.
+    scanned: u64,
+    /// The number of offsets that are left.
+    remaining: u64,
 }
 
 #[derive(Debug, Serialize)]
@@ -64,7 +73,7 @@ struct Header {
     value: Option<Content>,
 }
 
-/// Bytes, as text if they are valid UTF-8.
+/// Decoded JSON, or else bytes, as text if they are valid UTF-8.
 #[derive(Debug, Serialize)]
 struct Content {
     /// `STRING` for text, `BINARY` for base64.
@@ -74,6 +83,11 @@ struct Content {
     /// The size in bytes, before truncation.
     size: usize,
     is_truncated: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    schema: Option<SchemaInfo>,
+    /// The reason why data with a schema was not decoded.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    error: Option<String>,
 }
 
 /// Returns the bytes as text, without a last character that truncation has split.
@@ -95,13 +109,17 @@ fn json_size(bytes: &[u8]) -> usize {
 }
 
 impl From<Field> for Content {
-    fn from(Field { bytes, size }: Field) -> Content {
-        let is_truncated = bytes.len() < size;
+    fn from(Field { bytes, size, is_truncated, encoding }: Field) -> Content {
+        let (schema, error) = match encoding {
+            Encoding::Plain => (None, None),
+            Encoding::Decoded(schema) => (Some(schema), None),
+            Encoding::Undecodable(schema, reason) => (Some(schema), Some(reason)),
+        };
         let (kind, data) = match as_text(&bytes, is_truncated) {
             Some(text) => ("STRING", text.to_owned()),
             None => ("BINARY", base64_encode(&bytes)),
         };
-        Content { kind, data, size, is_truncated }
+        Content { kind, data, size, is_truncated, schema, error }
     }
 }
 
@@ -135,21 +153,27 @@ async fn list_records(
     let (Path(TopicPath { topic }), Query(query)) = (path?, query?);
     let records = check_limit(query.limit)?;
     let limits = Limits { records, bytes: MAX_BYTES, field_bytes: MAX_FIELD_BYTES, weigh: json_size };
-    let page = if let Some(cursor) = query.cursor.filter(|cursor| !cursor.is_empty()) {
+    let view = View::new(state.decoder()?, query.search.as_deref().unwrap_or_default(), TimestampMs::now().0)
+        .map_err(Problem::bad_request)?;
+    let position = if let Some(cursor) = query.cursor.filter(|cursor| !cursor.is_empty()) {
         let cursor: Cursor = cursor.parse().map_err(Problem::bad_request)?;
         if query.partition.is_some() && query.partition != cursor.partition() {
             return Err(Problem::bad_request("the cursor belongs to other partitions: start again without a cursor"));
         }
-        browse::next_page(&state.cluster, &topic, cursor, limits).await?
+        Position::After(cursor)
     } else {
         let start = parse_from(query.from.as_deref().unwrap_or_default()).map_err(Problem::bad_request)?;
-        browse::first_page(&state.cluster, &topic, query.partition, start, limits).await?
+        Position::First { partition: query.partition, start }
     };
+    let page = browse::page(&state.cluster, &topic, position, limits, &view).await?;
     Ok(Json(RecordsPage {
         records: page.records.into_iter().map(Record::from).collect(),
         cursor: page.cursor.map(|cursor| cursor.to_string()),
         has_more: page.has_more,
         missing: page.missing,
+        warnings: page.warnings,
+        scanned: page.scanned,
+        remaining: page.remaining,
     }))
 }
 
@@ -159,7 +183,14 @@ mod tests {
 
     #[test]
     fn text_that_is_truncated_within_a_character_stays_text() {
-        let content = |size| Content::from(Field { bytes: "zwölf".as_bytes()[..3].to_vec(), size });
+        let content = |size| {
+            Content::from(Field {
+                bytes: "zwölf".as_bytes()[..3].to_vec(),
+                size,
+                is_truncated: size > 3,
+                encoding: Encoding::Plain,
+            })
+        };
         assert_eq!((content(6).kind, content(6).data.as_str(), content(6).is_truncated), ("STRING", "zw", true));
         assert_eq!((content(3).kind, content(3).is_truncated), ("BINARY", false));
     }

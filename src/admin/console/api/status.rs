@@ -184,6 +184,7 @@ pub(super) async fn list_clusters(State(daemon): State<Daemon>, identity: Identi
             "command_options": managed.config.command_options,
             "is_read_only": daemon.config().actions.is_none() || managed.config.is_read_only(),
             "has_connect": managed.own.monitor.read(|snapshot| snapshot.connectors().is_some()),
+            "has_registry": managed.registry.is_some() || !matches!(managed.external_registry, Ok(None)),
             "status": Status::of(&state),
             "history": history,
         })

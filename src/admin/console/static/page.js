@@ -15,6 +15,7 @@ import { groupsView, groupView } from "./views/groups.js";
 import { overviewView } from "./views/overview.js";
 import { partitionsView } from "./views/partitions.js";
 import { reassignmentsView } from "./views/reassignments.js";
+import { schemasView, subjectView } from "./views/schemas.js";
 import { securityView } from "./views/security.js";
 import { signInView } from "./views/sign-in.js";
 import { topicsView, topicView } from "./views/topics.js";
@@ -34,6 +35,7 @@ const VIEWS = new Map([
   ["partitions", [partitionsView]],
   ["reassignments", [reassignmentsView]],
   ["transactions", [transactionsView]],
+  ["schemas", [schemasView, subjectView]],
   ["connectors", [connectorsView, connectorView]],
   ["security", [securityView, securityView]],
   ["events", [eventsView]],

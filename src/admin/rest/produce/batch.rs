@@ -95,7 +95,7 @@ pub(crate) async fn produce_batch(
     let ids = entry_ids(&body.entries)?;
     let records: Vec<_> = body.entries.iter().map(|entry| parse_record(entry.get().as_bytes())).collect();
     fetch_topic(&state, &base, &path.cluster_id, &path.topic_name).await?;
-    let outcomes = send(&state, &path, &records).await;
+    let outcomes = send(&state, &path, records).await;
     audit.change(describe_change(&path, &outcomes));
     let mut data = ProduceBatchData::default();
     for (id, outcome) in ids.into_iter().zip(outcomes) {

@@ -1,14 +1,15 @@
 //! The JSON of a record to produce, and its conversion to bytes.
 
-use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use utoipa::ToSchema;
 
+use super::schemas::{SchemaChoice, UsedSchema};
 use super::{MAX_RECORDS, too_many_records};
 use crate::error::{ApiResult, Problem};
 use logbus_model::{TimestampMs, base64_decode};
 use logbus_ops::times::parse_time;
+use logbus_schema::SchemaType;
 
 /// A record to produce. A request body may contain several in sequence, and each gets its own result.
 #[derive(Debug, Deserialize, ToSchema)]
@@ -42,20 +43,20 @@ pub(crate) struct Payload {
     /// The encoding of `data`. Defaults to `STRING` for a string, and to `JSON` for anything else.
     #[serde(default, rename = "type")]
     kind: Option<PayloadType>,
-    /// Text for `STRING`, base64 for `BINARY`, or any JSON value for `JSON`. Null produces a null key or value.
+    /// Text for `STRING`, base64 for `BINARY`, or else any JSON value. Null produces a null key or value.
     #[serde(default)]
     #[schema(value_type = serde_json::Value)]
     data: Option<Box<RawValue>>,
-    #[schema(ignore, value_type = Option<String>)]
-    subject: Option<IgnoredAny>,
-    #[schema(ignore, value_type = Option<String>)]
-    subject_name_strategy: Option<IgnoredAny>,
-    #[schema(ignore, value_type = Option<String>)]
-    schema: Option<IgnoredAny>,
-    #[schema(ignore, value_type = Option<String>)]
-    schema_id: Option<IgnoredAny>,
-    #[schema(ignore, value_type = Option<String>)]
-    schema_version: Option<IgnoredAny>,
+    /// The subject of the schema. Defaults to `TOPIC-key` or `TOPIC-value`.
+    subject: Option<String>,
+    /// `TOPIC_NAME`, `RECORD_NAME` or `TOPIC_RECORD_NAME`.
+    subject_name_strategy: Option<String>,
+    /// A schema of the given `type`, which is registered if it is new.
+    schema: Option<String>,
+    /// The ID of the schema.
+    schema_id: Option<i32>,
+    /// The version of the subject. Defaults to the latest.
+    schema_version: Option<i32>,
 }
 
 /// The encoding of a key or a value.
@@ -65,14 +66,47 @@ pub(crate) enum PayloadType {
     String,
     Json,
     Binary,
+    Avro,
+    Protobuf,
+    Jsonschema,
+}
+
+impl PayloadType {
+    const fn schema_type(self) -> Option<SchemaType> {
+        match self {
+            PayloadType::Avro => Some(SchemaType::Avro),
+            PayloadType::Protobuf => Some(SchemaType::Protobuf),
+            PayloadType::Jsonschema => Some(SchemaType::Json),
+            PayloadType::String | PayloadType::Json | PayloadType::Binary => None,
+        }
+    }
+}
+
+impl From<SchemaType> for PayloadType {
+    fn from(kind: SchemaType) -> PayloadType {
+        match kind {
+            SchemaType::Avro => PayloadType::Avro,
+            SchemaType::Protobuf => PayloadType::Protobuf,
+            SchemaType::Json => PayloadType::Jsonschema,
+        }
+    }
+}
+
+/// The bytes of a key or a value.
+pub(super) struct EncodedPayload {
+    pub(super) kind: PayloadType,
+    pub(super) bytes: Vec<u8>,
+    /// The schema that the bytes, which are still JSON, must be encoded with.
+    pub(super) choice: Option<SchemaChoice>,
+    pub(super) schema: Option<UsedSchema>,
 }
 
 /// A decoded record, ready to send.
 pub(super) struct DecodedRecord {
     pub(super) partition: Option<i32>,
     pub(super) timestamp: TimestampMs,
-    pub(super) key: Option<(PayloadType, Vec<u8>)>,
-    pub(super) value: Option<(PayloadType, Vec<u8>)>,
+    pub(super) key: Option<EncodedPayload>,
+    pub(super) value: Option<EncodedPayload>,
     pub(super) headers: Vec<(String, Option<Vec<u8>>)>,
 }
 
@@ -81,32 +115,41 @@ fn from_base64(what: &str, text: &str) -> ApiResult<Vec<u8>> {
 }
 
 impl Payload {
-    fn into_bytes(self, what: &str) -> ApiResult<Option<(PayloadType, Vec<u8>)>> {
+    fn into_bytes(self, what: &str) -> ApiResult<Option<EncodedPayload>> {
         let Some(data) = self.data else { return Ok(None) };
         let json = data.get();
         let text = || {
             serde_json::from_str::<String>(json)
                 .map_err(|_| Problem::bad_request(format!("the data of the {what} must be a string for this type")))
         };
-        let schema = [self.subject, self.subject_name_strategy, self.schema, self.schema_id, self.schema_version];
-        let kind = match self.kind {
-            Some(kind) => kind,
-            // Consumers would expect the schema's encoding, and fail on plain JSON.
-            None if schema.iter().any(Option::is_some) => {
-                return Err(Problem::bad_request(format!(
-                    "the {what} refers to a schema, but Schema Registry is not supported: serialize it and send it as BINARY"
-                )));
-            }
-            None if json.starts_with('"') => PayloadType::String,
-            None => PayloadType::Json,
+        let schema_type = self.kind.and_then(PayloadType::schema_type);
+        if self.schema.is_some() && self.kind.is_none() {
+            return Err(Problem::bad_request(format!(
+                "the {what} has a schema, so it needs the type AVRO, PROTOBUF or JSONSCHEMA"
+            )));
+        }
+        let choice = SchemaChoice {
+            subject: self.subject,
+            strategy: self.subject_name_strategy,
+            id: self.schema_id,
+            version: self.schema_version,
+            text: schema_type.zip(self.schema),
         };
+        let has_schema = schema_type.is_some() || self.kind.is_none() && choice != SchemaChoice::default();
+        let kind = self.kind.unwrap_or(if json.starts_with('"') && !has_schema {
+            PayloadType::String
+        } else {
+            PayloadType::Json
+        });
         let bytes = match kind {
             // Keep the original text, because parsing numbers could lose digits.
-            PayloadType::Json => json.as_bytes().to_vec(),
+            PayloadType::Json | PayloadType::Avro | PayloadType::Protobuf | PayloadType::Jsonschema => {
+                json.as_bytes().to_vec()
+            }
             PayloadType::String => text()?.into_bytes(),
             PayloadType::Binary => from_base64(&format!("the data of the {what}"), &text()?)?,
         };
-        Ok(Some((kind, bytes)))
+        Ok(Some(EncodedPayload { kind, bytes, choice: has_schema.then_some(choice), schema: None }))
     }
 }
 
@@ -163,7 +206,7 @@ mod tests {
 
     fn value(json: &str) -> ApiResult<Option<Vec<u8>>> {
         let mut records = parse(json.as_bytes())?;
-        Ok(records.remove(0).value.map(|(_, bytes)| bytes))
+        Ok(records.remove(0).value.map(|payload| payload.bytes))
     }
 
     #[test]
@@ -184,7 +227,8 @@ mod tests {
         assert_eq!(sent(r#"{"headers":null,"key":null,"value":{"data": "aGk="}}"#), b"aGk=");
         assert_eq!(sent(r#"{"value":{"type":null,"schema_id":null,"data":{"a":1.0}}}"#), br#"{"a":1.0}"#);
         assert_eq!(value(r#"{"value":{"schema_id":1}}"#), Ok(None));
-        assert!(value(r#"{"value":{"schema_id":1,"data":7}}"#).unwrap_err().into_message().contains("Schema Registry"));
+        let with_schema = parse_record(br#"{"value":{"schema_id":1,"data":"a"}}"#).unwrap().value.unwrap();
+        assert_eq!((with_schema.choice.unwrap().id, &with_schema.bytes[..]), (Some(1), &b"\"a\""[..]));
     }
 
     #[test]
@@ -194,7 +238,7 @@ mod tests {
             "[]",
             r#"{"value":{"type":"STRING","data":1}}"#,
             r#"{"value":{"type":"BINARY","data":"?"}}"#,
-            r#"{"value":{"type":"AVRO","data":"x"}}"#,
+            r#"{"value":{"type":"THRIFT","data":"x"}}"#,
             r#"{"headers":[{"name":"h","value":"?"}]}"#,
             r#"{"timestamp":"soon"}"#,
             r#"{} {"value":3}"#,

@@ -129,7 +129,7 @@ async fn write_records(
         let (records, _permits): (Vec<_>, Vec<_>) = batch.into_iter().unzip();
         // The producer would create a deleted topic again.
         let outcomes = match state.cluster.topic(&path.topic_name, true).await {
-            Ok(_) => send(state, path, &records).await,
+            Ok(_) => send(state, path, records).await,
             Err(error) => records.into_iter().map(|record| record.and(Err(error.clone().into()))).collect(),
         };
         for outcome in outcomes {

@@ -12,6 +12,8 @@ use crate::interactive::commands::with_connection_options;
 use logbus_admin::actions::{ActionContext, NewRecord, Preview};
 use logbus_client::{Producer, ProducerConfig, ProducerRecord};
 use logbus_model::{SuggestedCommand, plural, shell_word};
+use logbus_records::{Encoder, Part};
+use logbus_registry::Registered;
 
 /// The delivery timeout, including retries.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(10);
@@ -27,7 +29,22 @@ pub(super) async fn produce(context: &ActionContext, record: NewRecord) -> Resul
         report.warnings.push(warning.to_owned());
     }
 
-    let command = SuggestedCommand::new("produce").arg(&record.topic);
+    let mut command = SuggestedCommand::new("produce").arg(&record.topic);
+    let mut data = [None, None];
+    for (part, text, option) in [(Part::Key, &record.key, "--key-subject"), (Part::Value, &record.value, "--subject")] {
+        let Some(text) = text else { continue };
+        let encoded = if record.raw { None } else { encode(context, &record.topic, part, text).await? };
+        if let Some((schema, _)) = &encoded {
+            report.lines.push(format!(
+                "the {} is encoded with version {} of {}",
+                part.name(),
+                schema.version,
+                schema.subject
+            ));
+            command = command.option(option, &schema.subject);
+        }
+        data[part as usize] = Some(encoded.map_or_else(|| text.clone().into_bytes(), |(_, bytes)| bytes));
+    }
     let bare = record.partition.into_iter().fold(command, |command, index| command.option("--partition", index));
     let complete = with_content(bare.clone(), &record, &context.command_options);
     if complete.is_none() {
@@ -38,10 +55,29 @@ pub(super) async fn produce(context: &ActionContext, record: NewRecord) -> Resul
     let mut preview = preview(context, report, &[bare], async move |context| {
         // The producer would create a topic that no longer exists.
         ids.check(&context.cluster).await?;
-        Ok(outcome(send(&context, &record).await?, None))
+        Ok(outcome(send(&context, &record, &data).await?, None))
     });
     preview.audit_command = complete.map(|complete| std::mem::replace(&mut preview.command, complete));
     Ok(Preview { is_destructive: is_tombstone, ..preview })
+}
+
+/// Encodes JSON with the latest schema of the topic's subject, if there is one.
+async fn encode(
+    context: &ActionContext,
+    topic: &str,
+    part: Part,
+    text: &str,
+) -> Result<Option<(Registered, Vec<u8>)>, CliError> {
+    let registry =
+        context.registry.as_ref().map_err(|_| CliError::failed("the config of the Schema Registry is invalid"))?;
+    let Some(registry) = registry else { return Ok(None) };
+    let Some(schema) = registry.latest(&part.subject(topic)).await? else { return Ok(None) };
+    let encoder = Encoder::registered(registry, &schema.definition, Some(schema.id), None).await?;
+    let encoded = if part == Part::Key { encoder.encode_key(text.as_bytes()) } else { encoder.encode(text.as_bytes()) };
+    let mismatch =
+        |error| CliError::usage(format!("the {} does not fit the schema of {}: {error}", part.name(), schema.subject));
+    let bytes = encoded.map_err(mismatch)?;
+    Ok(Some((schema, bytes)))
 }
 
 fn summary(record: &NewRecord) -> String {
@@ -79,7 +115,11 @@ fn with_content(mut command: SuggestedCommand, record: &NewRecord, options: &str
     Some(format!("{} <<< {}", with_connection_options(&command, options), shell_word(input)))
 }
 
-async fn send(context: &ActionContext, record: &NewRecord) -> Result<Report, CliError> {
+async fn send(
+    context: &ActionContext,
+    record: &NewRecord,
+    [key, value]: &[Option<Vec<u8>>; 2],
+) -> Result<Report, CliError> {
     let config = ProducerConfig {
         linger: Duration::ZERO,
         delivery_timeout: DELIVERY_TIMEOUT,
@@ -93,8 +133,8 @@ async fn send(context: &ActionContext, record: &NewRecord) -> Result<Report, Cli
         topic: &record.topic,
         partition: record.partition,
         timestamp: None,
-        key: record.key.as_deref().map(str::as_bytes),
-        value: record.value.as_deref().map(str::as_bytes),
+        key: key.as_deref(),
+        value: value.as_deref(),
         headers: &headers,
     };
     producer.send(&sent).await?;

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use crate::cluster::{Failure, block_on, load, resolved, subscribed};
 use crate::console::formatter::Formatter;
-use crate::console::options as reading;
+use crate::console::{options as reading, schemas};
 use crate::grammar::jopt::{Opt, OptionError, Options, Type, parse};
 use crate::grammar::options;
 use crate::grammar::usage::{
@@ -16,6 +16,7 @@ use crate::tool::{Grammar, Tool};
 use logbus_client::{Cluster, Consumer, ConsumerConfig, Properties, StartAt};
 use logbus_java_regex::{JavaRegex, SyntaxError};
 use logbus_ops::OpsError;
+use logbus_schema::SchemaType;
 use logbus_wire::batch::{TimestampType, batches};
 
 /// `kafka-console-consumer`.
@@ -86,10 +87,16 @@ const CLASS: &str = "org.apache.kafka.tools.consumer.ConsoleConsumer";
 
 /// Runs the tool.
 pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
+    run_with(None, args, streams)
+}
+
+/// Runs the tool, or Confluent's for a schema type. Each of those decodes all types.
+pub(super) fn run_with(kind: Option<SchemaType>, args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let options = parse(OPTIONS, args).map_err(Stop::usage_option)?;
     let about = "This tool helps to read data from Kafka topics and outputs it to standard output";
+    let about = if kind.is_some() { schemas::CONSUMER_ABOUT } else { about };
     help_or_version(&options, args.is_empty(), about, streams)?;
-    let plan = Plan::from_options(&options, streams)?;
+    let plan = Plan::from_options(kind.is_some(), &options, streams)?;
     let mut count = 0;
     let done = block_on(async { Ok(consume(&plan, &options, &mut count, streams).await) })?;
     streams.out.flush()?;
@@ -135,7 +142,7 @@ struct Plan {
 }
 
 impl Plan {
-    fn from_options(options: &Options, streams: &mut Streams<'_>) -> Result<Plan, Stop> {
+    fn from_options(has_schemas: bool, options: &Options, streams: &mut Streams<'_>) -> Result<Plan, Stop> {
         let has = |name| options.has(name);
         let usage_error = |message: &str| Err(Stop::Usage(message.to_owned()));
         exactly_one_of(options, &["topic", "include"])?;
@@ -199,7 +206,7 @@ impl Plan {
         let start = start(options)?;
         let timeout: Option<i64> = options.number("timeout-ms").map_err(Stop::uncaught_option)?;
         let timeout = timeout.and_then(|ms| u64::try_from(ms).ok()).map(Duration::from_millis);
-        let formatter = Formatter::from_options(options, streams)?;
+        let formatter = Formatter::from_options(has_schemas, options, streams)?;
         Ok(Plan { properties, formatter, partition, start, timeout })
     }
 }
@@ -322,7 +329,7 @@ async fn poll_loop(
     streams: &mut Streams<'_>,
 ) -> Result<(), ConsumeError> {
     let limit_reached = |count: u64| limit.is_some_and(|limit| limit >= 0 && count >= limit.unsigned_abs());
-    let mut last = Instant::now();
+    let (mut last, raw) = (Instant::now(), logbus_records::Decoder::raw());
     let mut interrupted = std::pin::pin!(tokio::signal::ctrl_c());
     while !limit_reached(*count) {
         let poll_timeout = Duration::from_millis(100).min(plan.timeout.unwrap_or(Duration::MAX));
@@ -361,12 +368,25 @@ async fn poll_loop(
                 *count += 1;
                 let written = if report::is_json() {
                     report::line(|| {
-                        logbus_cli_common::record_json::document(&records.topic, records.partition, record)
+                        let decoder = plan.formatter.decoder().unwrap_or(&raw);
+                        logbus_cli_common::record_json::decoded_document(
+                            &records.topic,
+                            records.partition,
+                            record,
+                            decoder,
+                        )
                     });
                     if report::is_output_closed() { Err(io::ErrorKind::BrokenPipe.into()) } else { Ok(()) }
                 } else {
                     report::line(|| serde_json::Value::Null);
-                    plan.formatter.write(records.partition, timestamp_type(record.offset.0), record, streams.out)
+                    plan.formatter.write(
+                        &records.topic,
+                        records.partition,
+                        timestamp_type(record.offset.0),
+                        record,
+                        None,
+                        streams.out,
+                    )
                 };
                 match written {
                     Ok(()) => !limit_reached(*count),
@@ -387,6 +407,9 @@ async fn poll_loop(
                 Some(_) => return Err(ConsumeError::Closed),
                 None => consumer.used_until(&records.topic, records.partition, next),
             }
+        }
+        if let Some(decoder) = plan.formatter.decoder() {
+            schemas::log_warnings(decoder, streams.err)?;
         }
         last = Instant::now();
     }

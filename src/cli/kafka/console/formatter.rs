@@ -1,11 +1,14 @@
 //! Record formatters of the console consumer (`DefaultMessageFormatter` and related classes).
 
 use std::io::{self, Write};
+use std::sync::Arc;
 
 use crate::cluster::{Settings, settings_of};
+use crate::console::schemas;
 use crate::grammar::jopt::Options;
 use crate::grammar::usage::{Stop, Streams, key_values, log4j};
 use logbus_offline::dump::{CoordinatorRecord, CoordinatorTopic, GROUP_METADATA, Unreadable, jackson};
+use logbus_records::{Decoder, Encoding, Part};
 use logbus_wire::batch::{Record, TimestampType};
 
 const PACKAGE: &str = "org.apache.kafka.tools.consumer.";
@@ -31,6 +34,17 @@ pub struct Formatter {
     key_deserializer: Deserializer,
     value_deserializer: Deserializer,
     headers_deserializer: Deserializer,
+    schemas: Option<SchemaFormat>,
+}
+
+/// The additions of Confluent's formatters.
+#[derive(Clone, Debug)]
+struct SchemaFormat {
+    decoder: Arc<Decoder>,
+    /// Whether keys have a schema, rather than a deserializer.
+    decodes_keys: bool,
+    /// The text between data and its schema ID, if IDs are printed.
+    id_separator: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -147,21 +161,43 @@ impl Deserializer {
     }
 }
 
+impl SchemaFormat {
+    /// Reads the formatter's properties, and removes Confluent's deserializers from them, which it replaces.
+    fn new(settings: &mut Settings) -> Result<SchemaFormat, Stop> {
+        settings.retain(|key, class| !(DESERIALIZERS.contains(&key.as_str()) && class.starts_with("io.confluent.")));
+        let prints_ids = settings.get("print.schema.ids").is_some_and(|text| text.trim().eq_ignore_ascii_case("true"));
+        Ok(SchemaFormat {
+            decoder: Arc::new(schemas::decoder(settings)?),
+            decodes_keys: !settings.contains_key("key.deserializer"),
+            id_separator: prints_ids.then(|| settings.get("schema.id.separator").cloned().unwrap_or("\t".to_owned())),
+        })
+    }
+}
+
 impl Formatter {
-    /// Creates the formatter from `--formatter` and its properties.
+    /// Creates the formatter from `--formatter` and its properties. With `has_schemas`, the default is Confluent's.
     ///
     /// # Errors
     /// Returns a usage error if the formatter class is unknown.
-    pub fn from_options(options: &Options, streams: &mut Streams<'_>) -> Result<Formatter, Stop> {
+    pub fn from_options(has_schemas: bool, options: &Options, streams: &mut Streams<'_>) -> Result<Formatter, Stop> {
         let value = |name| options.value(name).map_err(Stop::uncaught_option);
         let class = value("formatter")?.unwrap_or_default();
-        let form = format_for_class(class).ok_or_else(|| Stop::Usage(class.to_owned()))?;
+        let has_schemas =
+            has_schemas && !options.has("formatter") || schemas::type_of_class(class, "Formatter").is_some();
+        let form = if has_schemas {
+            Format::Default
+        } else {
+            format_for_class(class).ok_or_else(|| Stop::Usage(class.to_owned()))?
+        };
         if options.has("formatter-property") && options.has("property") {
             return Err(Stop::Usage(
                 "Options --property and --formatter-property cannot be specified together.".to_owned(),
             ));
         }
-        let name = if options.has("property") {
+        let name = if options.has("property") && has_schemas {
+            // Every guide uses this spelling, and the output is piped to JSON parsers.
+            "property"
+        } else if options.has("property") {
             writeln!(
                 streams.out,
                 "Option --property is deprecated and will be removed in a future version. Use --formatter-property instead."
@@ -181,6 +217,7 @@ impl Formatter {
             }
         }
         settings.extend(key_values(&options.values(name)));
+        let schemas = has_schemas.then(|| SchemaFormat::new(&mut settings)).transpose()?;
         if form == Format::Default {
             let classes = DESERIALIZERS.iter().filter_map(|key| settings.get(*key));
             for class in classes.filter(|class| Deserializer::from_class(class).is_none()) {
@@ -190,7 +227,12 @@ impl Formatter {
                 log4j("ERROR", text, streams.err)?;
             }
         }
-        Ok(Formatter::new(form, &settings))
+        Ok(Formatter { schemas, ..Formatter::new(form, &settings) })
+    }
+
+    /// Returns the decoder of a formatter for records with schemas.
+    pub(super) fn decoder(&self) -> Option<&Decoder> {
+        self.schemas.as_ref().map(|schemas| &*schemas.decoder)
     }
 
     /// Creates a formatter from properties. An unknown deserializer falls back to raw bytes.
@@ -217,29 +259,17 @@ impl Formatter {
             key_deserializer: key_reader,
             value_deserializer: value_reader,
             headers_deserializer: headers_reader,
+            schemas: None,
         }
     }
 
-    /// Prints one record.
+    /// Prints one record, with its delivery count if it has one.
     ///
     /// # Errors
     /// Returns the write error, or [`io::ErrorKind::InvalidData`] if deserialization fails.
     pub fn write(
         &self,
-        partition: i32,
-        timestamp_type: TimestampType,
-        record: &Record<'_>,
-        out: &mut dyn Write,
-    ) -> io::Result<()> {
-        self.write_delivered(partition, timestamp_type, record, None, out)
-    }
-
-    /// Prints one record with its delivery count.
-    ///
-    /// # Errors
-    /// See [`Formatter::write`].
-    pub fn write_delivered(
-        &self,
+        topic: &str,
         partition: i32,
         timestamp_type: TimestampType,
         record: &Record<'_>,
@@ -249,12 +279,13 @@ impl Formatter {
         match self.format {
             Format::NoOp => Ok(()),
             Format::Coordinator(topic, kinds) => write_coordinator(topic, kinds, record, out),
-            Format::Default => self.write_default(partition, timestamp_type, record, delivery_count, out),
+            Format::Default => self.write_default(topic, partition, timestamp_type, record, delivery_count, out),
         }
     }
 
     fn write_default(
         &self,
+        topic: &str,
         partition: i32,
         timestamp_type: TimestampType,
         record: &Record<'_>,
@@ -308,16 +339,36 @@ impl Formatter {
         }
         if self.key {
             separate(out)?;
-            self.field(self.key_deserializer, record.key, out)?;
+            self.part(topic, Part::Key, record, out)?;
         }
         if self.value {
             separate(out)?;
-            self.field(self.value_deserializer, record.value, out)?;
+            self.part(topic, Part::Value, record, out)?;
             out.write_all(&self.line_separator)?;
         } else if !first {
             out.write_all(&self.line_separator)?;
         }
         Ok(())
+    }
+
+    fn part(&self, topic: &str, part: Part, record: &Record<'_>, out: &mut dyn Write) -> io::Result<()> {
+        let (deserializer, data) = match part {
+            Part::Key => (self.key_deserializer, record.key),
+            Part::Value => (self.value_deserializer, record.value),
+        };
+        let Some(schemas) = self.schemas.as_ref().filter(|schemas| part == Part::Value || schemas.decodes_keys) else {
+            return self.field(deserializer, data, out);
+        };
+        let mut buffer = Vec::new();
+        let content = data.map(|data| schemas.decoder.decode(topic, part, data, record.headers, &mut buffer));
+        self.field(Deserializer::Raw, content.as_ref().map(|content| content.bytes), out)?;
+        let Some(separator) = &schemas.id_separator else { return Ok(()) };
+        let id = content.and_then(|content| match content.encoding {
+            Encoding::Decoded(schema) | Encoding::Undecodable(schema, _) => schema.id,
+            Encoding::Plain => None,
+        });
+        write!(out, "{separator}")?;
+        self.field(Deserializer::Raw, id.map(|id| id.to_string()).as_deref().map(str::as_bytes), out)
     }
 
     fn field(&self, reader: Deserializer, bytes: Option<&[u8]>, out: &mut dyn Write) -> io::Result<()> {
@@ -349,7 +400,7 @@ mod tests {
             size_in_bytes: 0,
         };
         let mut out = Vec::new();
-        formatter.write(3, TimestampType::CreateTime, &record, &mut out).unwrap();
+        formatter.write("t", 3, TimestampType::CreateTime, &record, None, &mut out).unwrap();
         String::from_utf8(out).unwrap()
     }
 
@@ -406,7 +457,7 @@ mod tests {
                 size_in_bytes: 0,
             };
             let mut out = Vec::new();
-            formatter.write(3, TimestampType::CreateTime, &record, &mut out).unwrap();
+            formatter.write("t", 3, TimestampType::CreateTime, &record, None, &mut out).unwrap();
             String::from_utf8(out).unwrap()
         };
         let commits = "OffsetsMessageFormatter";

@@ -33,11 +33,12 @@ pub struct LineReader {
 }
 
 impl LineReader {
-    /// Creates the reader from `--reader-config` and the properties that were passed with `option`.
+    /// Creates the reader from `--reader-config` and the properties that were passed with `option`, and
+    /// also returns those properties.
     ///
     /// # Errors
     /// Fails if the properties conflict.
-    pub fn from_options(options: &Options, option: &str) -> Result<LineReader, Stop> {
+    pub fn from_options(options: &Options, option: &str) -> Result<(LineReader, Settings), Stop> {
         let failed = |failure: Failure| Stop::Failure(failure.to_string());
         let mut settings = match options.value("reader-config").map_err(|e| Stop::Failure(e.to_string()))? {
             Some(file) => settings_of(file).map_err(failed)?,
@@ -45,6 +46,7 @@ impl LineReader {
         };
         settings.extend(key_values(&options.values(option)));
         LineReader::new(&settings)
+            .map(|reader| (reader, settings))
             .map_err(|message| failed(Failure::new("org.apache.kafka.common.KafkaException", message)))
     }
 

@@ -4,6 +4,7 @@ use std::io::IsTerminal;
 
 use crate::cluster::{Failure, block_on, load, resolved};
 use crate::console::line_reader::{LineReader, ParsedLine};
+use crate::console::schemas::{self, LineSchemas};
 use crate::grammar::jopt::{Opt, OptionError, Options, Type, parse};
 use crate::grammar::options;
 use crate::grammar::usage::{HELP, Stop, Streams, VERSION, help_or_version, key_values, log4j, name_in_use, require};
@@ -12,6 +13,8 @@ use crate::tool::{Grammar, Tool};
 use logbus_cli_common::lines;
 use logbus_client::{ClientError, Cluster, Producer, ProducerConfig, ProducerRecord, Properties, parse_bootstrap};
 use logbus_ops::OpsError;
+use logbus_records::Part;
+use logbus_schema::SchemaType;
 
 /// `kafka-console-producer`.
 pub(crate) const TOOL: Tool = Tool {
@@ -151,15 +154,21 @@ fn option_error(error: OptionError) -> Stop {
 
 /// Runs the tool.
 pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
+    run_with(None, args, streams)
+}
+
+/// Runs the tool, or Confluent's for a schema type.
+pub(super) fn run_with(kind: Option<SchemaType>, args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let options = parse(OPTIONS, args).map_err(Stop::usage_option)?;
     let about = "This tool helps to read data from standard input and publish it to Kafka.";
+    let about = if kind.is_some() { schemas::PRODUCER_ABOUT } else { about };
     help_or_version(&options, args.is_empty(), about, streams)?;
     require(&options, &["topic"])?;
     let file = name_in_use(&options, "command-config", "producer.config")?;
     let pairs = name_in_use(&options, "command-property", "producer-property")?;
     let reader_pairs = name_in_use(&options, "reader-property", "property")?;
     for (new, used) in [("command-property", pairs), ("command-config", file), ("reader-property", reader_pairs)] {
-        if used != new {
+        if used != new && !(kind.is_some() && used == "property") {
             writeln!(
                 streams.out,
                 "Warning: --{used} is deprecated and will be removed in a future version. Use --{new} instead."
@@ -180,10 +189,11 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
         return Err(Stop::Usage("Please provide valid host:port like host1:9091,host2:9092\n".to_owned()));
     }
     let class = options.value("line-reader").map_err(option_error)?.unwrap_or(READER);
-    if class != READER {
+    let kind = if options.has("line-reader") { schemas::type_of_class(class, "Reader") } else { kind };
+    if class != READER && kind.is_none() {
         return Err(Stop::Failure(format!("java.lang.ClassNotFoundException: {class}")));
     }
-    let reader = LineReader::from_options(&options, reader_pairs)?;
+    let (reader, settings) = LineReader::from_options(&options, reader_pairs)?;
     let properties = properties(&options, file, pairs)?;
     let mut client = resolved(Some(bootstrap), &properties).map_err(config_error)?.patient();
     client.api_timeout = properties.millis("max.block.ms").map_err(config_error)?.unwrap_or(client.api_timeout);
@@ -192,7 +202,13 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     streams.out.flush()?;
     let max_request_size = producer.max_request_size;
     let producer = Producer::new(Cluster::new(client), producer);
-    block_on(send(producer, max_request_size, topic, &reader, options.has("sync"), streams))
+    block_on(async {
+        let schemas = match kind {
+            Some(kind) => Some(LineSchemas::new(kind, topic, &settings).await?),
+            None => None,
+        };
+        send(producer, max_request_size, topic, &reader, schemas.as_ref(), options.has("sync"), streams).await
+    })
 }
 
 fn config_error(error: ClientError) -> Stop {
@@ -240,6 +256,7 @@ async fn send(
     max_request_size: usize,
     topic: &str,
     reader: &LineReader,
+    schemas: Option<&LineSchemas>,
     sync: bool,
     streams: &mut Streams<'_>,
 ) -> Result<(), Stop> {
@@ -289,10 +306,18 @@ async fn send(
                     break 'input;
                 }
             };
+            let encode = |part, text| schemas.map_or(Ok(None), |schemas| schemas.encode(part, text, number));
+            let (key, value) = match (encode(Part::Key, parsed.key), encode(Part::Value, parsed.value)) {
+                (Ok(key), Ok(value)) => (key, value),
+                (Err(stop), _) | (_, Err(stop)) => {
+                    stopped = Err(stop);
+                    break 'input;
+                }
+            };
             let record = ProducerRecord {
                 topic,
-                key: parsed.key,
-                value: parsed.value,
+                key: key.as_deref().or(parsed.key),
+                value: value.as_deref().or(parsed.value),
                 headers: &parsed.headers,
                 ..ProducerRecord::default()
             };

@@ -163,7 +163,7 @@ impl Plan {
             () if options.has("release") => Acknowledge::Release,
             () => Acknowledge::Accept,
         };
-        let formatter = Formatter::from_options(options, streams)?;
+        let formatter = Formatter::from_options(false, options, streams)?;
         let topic = options.value("topic").map_err(Stop::uncaught_option)?.unwrap_or_default().to_owned();
         Ok(Plan { properties, formatter, ack_type, topic })
     }
@@ -308,7 +308,7 @@ impl Reader<'_> {
                 if report::is_output_closed() { Err(io::ErrorKind::BrokenPipe.into()) } else { Ok(()) }
             } else {
                 report::count_success();
-                self.plan.formatter.write_delivered(partition, delivery.times, delivery.record, delivered, streams.out)
+                self.plan.formatter.write(topic, partition, delivery.times, delivery.record, delivered, streams.out)
             };
             let ack_type = match written {
                 Ok(()) => self.plan.ack_type,

@@ -15,6 +15,7 @@ use logbus_cli_common::dump_json::{self, partition_of};
 use logbus_offline::dump::{
     Batch, Control, DECOMPRESSED_LIMIT, Decoder, DumpError, Entries, Filter, Plain, RecordView, control_record,
 };
+use logbus_records::Part;
 use logbus_wire::batch::{BatchError, ControlRecordType};
 
 /// `kafka-dump-log`.
@@ -94,6 +95,18 @@ pub fn dump_files<'a>(
     progress: &mut dyn FnMut(u64),
     streams: &mut Streams<'_>,
 ) -> Result<(), Stop> {
+    dump_files_with_schemas(files, options, filter, None, progress, streams)
+}
+
+/// Like [`dump_files`], and prints the keys and values that `schemas` can decode as JSON.
+pub fn dump_files_with_schemas<'a>(
+    files: impl Iterator<Item = &'a str>,
+    options: &Options,
+    filter: &Filter,
+    schemas: Option<&logbus_records::Decoder>,
+    progress: &mut dyn FnMut(u64),
+    streams: &mut Streams<'_>,
+) -> Result<(), Stop> {
     let mut findings = Findings::default();
     for file in files {
         writeln!(streams.out, "Dumping {file}")?;
@@ -101,7 +114,7 @@ pub fn dump_files<'a>(
         let mut text = Vec::new();
         let done = match name.rsplit_once('.').map(|(_, suffix)| suffix) {
             Some("log" | "checkpoint") => {
-                let log_options = LogOptions::from_options(options, filter, file)?;
+                let log_options = LogOptions { schemas, ..LogOptions::from_options(options, filter, file)? };
                 dump_log(file, name, &log_options, &mut findings, progress, streams.out)
             }
             Some("index") => dump_index(file, name, options, &mut findings, &mut text),
@@ -136,6 +149,7 @@ struct LogOptions<'a> {
     contents: bool,
     metadata: bool,
     decoder: Decoder,
+    schemas: Option<&'a logbus_records::Decoder>,
     max_bytes: i32,
     filter: &'a Filter,
 }
@@ -172,6 +186,7 @@ impl LogOptions<'_> {
             contents,
             metadata: !has_option("skip-record-metadata"),
             decoder,
+            schemas: None,
             max_bytes,
             filter,
         })
@@ -401,12 +416,22 @@ fn print_record(
     if log_options.contents && !batch.is_control() {
         let decoded =
             log_options.decoder.decode(record).map_err(|text| Stop::uncaught("java.lang.RuntimeException", text))?;
-        if let Some(key) = decoded.key {
-            write!(out, "{prefix}key: {key}")?;
+        for (part, label, text) in [(Part::Key, "key", decoded.key), (Part::Value, "payload", decoded.payload)] {
+            let Some(mut text) = text else { continue };
+            let found = log_options
+                .schemas
+                .and_then(|schemas| dump_json::decode(schemas, &log_options.partition, part, record));
+            if let Some((schema, json)) = found {
+                write!(
+                    out,
+                    "{prefix}{}Schema: {}",
+                    part.name(),
+                    schema.id.map_or("file".to_owned(), |id| id.to_string())
+                )?;
+                (prefix, text) = (" ", json.unwrap_or(text));
+            }
+            write!(out, "{prefix}{label}: {text}")?;
             prefix = " ";
-        }
-        if let Some(payload) = decoded.payload {
-            write!(out, "{prefix}payload: {payload}")?;
         }
     }
     writeln!(out)?;

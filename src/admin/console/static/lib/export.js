@@ -11,6 +11,7 @@ function fields(name, content) {
   return {
     [name]: content?.data ?? null,
     ...(content?.type === "BINARY" && { [`${name}_encoding`]: "base64" }),
+    ...(content?.schema && { [`${name}_schema`]: content.schema }),
     ...(content?.is_truncated && { [`${name}_truncated`]: true }),
   };
 }
@@ -30,7 +31,15 @@ function flatten(topic, { partition, offset, timestamp, key, value, headers }) {
  * @param {KafkaRecord[]} records
  */
 export function toJsonLines(topic, records) {
-  return records.map((record) => `${JSON.stringify(flatten(topic, record))}\n`).join("");
+  const line = (/** @type {KafkaRecord} */ record) => {
+    // Decoded JSON is inserted as text, because parsing it would round large numbers.
+    const member = (/** @type {[string, unknown]} */ [name, value]) => {
+      const content = name === "key" || name === "value" ? record[name] : null;
+      return `"${name}":${content?.schema?.type && !content.is_truncated ? content.data : JSON.stringify(value)}`;
+    };
+    return `{${Object.entries(flatten(topic, record)).map(member).join(",")}}\n`;
+  };
+  return records.map(line).join("");
 }
 
 /**

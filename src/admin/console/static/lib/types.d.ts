@@ -65,6 +65,7 @@ export interface Cluster {
   command_options?: string;
   is_read_only?: boolean;
   has_connect?: boolean;
+  has_registry?: boolean;
   status?: Status;
   history?: History["series"] | null;
 }
@@ -263,6 +264,9 @@ export interface Content {
   data: string;
   size: number;
   is_truncated: boolean;
+  /** The schema that the data refers to. It has a type only if the data was decoded to JSON. */
+  schema?: { id?: number; guid?: string; type?: SchemaType; message?: string };
+  error?: string;
 }
 
 export interface KafkaRecord {
@@ -279,6 +283,30 @@ export interface RecordPage {
   cursor: string | null;
   has_more: boolean;
   missing: string[];
+  warnings: string[];
+  scanned: number;
+  remaining: number;
+}
+
+export type SchemaType = "AVRO" | "PROTOBUF" | "JSON";
+
+export interface SubjectRow {
+  subject: string;
+  version: number;
+  id: number;
+  type: SchemaType;
+}
+
+export interface Subject {
+  version: number;
+  id: number;
+  type: SchemaType;
+  text: string;
+  references: { name: string; subject: string; version: number }[];
+  versions: number[];
+  compatibility: string;
+  against: number | null;
+  comparison: { diff: string; backward: string[]; forward: string[] } | { error: string } | null;
 }
 
 export interface Config {

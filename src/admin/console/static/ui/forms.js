@@ -80,11 +80,13 @@ export function produce(topic) {
       { name: "tombstone", label: "Send a null value (a tombstone)", type: "checkbox" },
       { name: "headers", label: "Headers", type: "lines", help: "One NAME=VALUE per line." },
       { name: "partition", label: "Partition", type: "number", placeholder: "Chosen by the key" },
+      { name: "raw", label: "Send as plain text, even if the topic has a schema", type: "checkbox" },
     ],
     toAction: (values) => ({
       type: "produce",
       topic,
       partition: optionalNumber(values.partition),
+      raw: Boolean(values.raw),
       key: values.key || null,
       value: values.tombstone ? null : values.value,
       headers: pairs("Headers", values.headers).map(([name, value]) => ({ name, value })),

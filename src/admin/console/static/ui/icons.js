@@ -12,6 +12,8 @@ const PATHS = {
   partitions: "M3 4h14v12H3zM7.7 4v12M12.3 4v12",
   reassignments: "M3 6.5h13l-3-3M17 13.5H4l3 3",
   transactions: "M6.5 3H4v14h2.5M13.5 3H16v14h-2.5M7.5 10l2 2 3-4",
+  schemas:
+    "M7 3C5 3 5 4.5 5 6.5S4.5 10 3 10c1.5 0 2 1.5 2 3.5S5 17 7 17M13 3c2 0 2 1.5 2 3.5s.5 3.5 2 3.5c-1.5 0-2 1.5-2 3.5S15 17 13 17",
   connectors: "M7 2.5V6m6-3.5V6M5 6h10v3a5 5 0 0 1-10 0zM10 14v3.5",
   security: "M10 2.5l6 2v5c0 4-3 6.5-6 8-3-1.5-6-4-6-8v-5z",
   events: `${CIRCLE}M10 6v4l2.5 2`,

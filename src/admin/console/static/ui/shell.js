@@ -25,6 +25,7 @@ const SECTIONS = [
   ["partitions", ({ totals }) => Math.max(totals.under_replicated_partitions, totals.offline_partitions)],
   ["reassignments"],
   ["transactions"],
+  ["schemas"],
   ["connectors", (status) => status.connectors_failed],
   ["security"],
   ["events"],

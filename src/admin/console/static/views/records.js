@@ -1,85 +1,39 @@
 // The record browser.
 
-import { request } from "../lib/api.js";
 import { redraw } from "../lib/context.js";
 import { h, onSubmit, onValue } from "../lib/dom.js";
 import { download, toCsv, toJsonLines } from "../lib/export.js";
-import { bytes, exact, plural, preciseTime } from "../lib/format.js";
+import { bytes, capitalized, exact, plural, preciseTime } from "../lib/format.js";
+import { Reader } from "../lib/reader.js";
 import { icon } from "../ui/icons.js";
 import { formatJson } from "../ui/json.js";
-import { button, copyButton, empty, failure, muted, notice, segments, skeleton } from "../ui/parts.js";
+import { button, copyButton, empty, failure, meter, muted, notice, segments, skeleton } from "../ui/parts.js";
+import { typeName } from "./schemas.js";
 
-/** @import { ApiError } from "../lib/api.js" */
 /** @import { Context } from "../lib/context.js" */
-/** @import { Content, KafkaRecord, RecordPage, TopicDetails } from "../lib/types" */
+/** @import { Content, KafkaRecord, TopicDetails } from "../lib/types" */
 
-const PAGE_SIZE = 50;
-/** Maximum number of records on the page. Beyond it, the ones that were loaded first are dropped. */
-const MAX_RECORDS = 500;
-const LIVE_INTERVAL_MS = 1_000;
 /** Number of characters of a key or value in a closed row. */
 const PREVIEW_LENGTH = 300;
 
-/** The records that were read from one position. */
-class Reader {
-  /** @type {KafkaRecord[]} */
-  records = [];
-  /** @type {RecordPage | undefined} */
-  page;
-  /** @type {ApiError | undefined} */
-  error;
-  /** @type {Set<KafkaRecord>} */
-  open = new Set();
-  isLoading = false;
-  isPaused = false;
-
-  /**
-   * @param {(query: Record<string, string | number | undefined>) => string} url
-   * @param {string} from
-   */
-  constructor(url, from) {
-    this.url = url;
-    this.from = from;
-    this.load();
-  }
-
-  async load() {
-    if (this.isLoading) return;
-    this.isLoading = true;
-    try {
-      const position = this.page?.cursor ? { cursor: this.page.cursor } : { from: this.from };
-      /** @type {RecordPage} */
-      const page = await request(this.url({ ...position, limit: this.from === "live" ? MAX_RECORDS : PAGE_SIZE }));
-      const isLive = this.from === "live";
-      this.records = isLive
-        ? [...page.records.toReversed(), ...this.records].slice(0, MAX_RECORDS)
-        : [...this.records, ...page.records].slice(-MAX_RECORDS);
-      [this.page, this.error] = [page, undefined];
-    } catch (error) {
-      this.error = /** @type {ApiError} */ (error);
-    }
-    this.isLoading = false;
-    if (this.from === "live") setTimeout(() => this.follow(), LIVE_INTERVAL_MS);
-    redraw();
-  }
-
-  follow() {
-    if (reader !== this) return;
-    // An open record must not scroll away while it is being read.
-    if (this.isPaused || this.open.size || document.hidden) setTimeout(() => this.follow(), LIVE_INTERVAL_MS);
-    else this.load();
-  }
-}
-
 /** @type {Reader | undefined} */
 let reader;
-addEventListener("hashchange", () => {
+
+function closeReader() {
+  if (reader) reader.isClosed = true;
   reader = undefined;
-});
+}
+addEventListener("hashchange", closeReader);
+
+/** @param {NonNullable<Content["schema"]>} schema */
+function schemaName({ type, id, guid, message }) {
+  return `${type ? typeName(type).replace(" Schema", "") : "Undecoded,"} schema ${id ?? guid}${message ? `, ${message}` : ""}`;
+}
 
 /** @param {Content | null} content */
 function preview(content) {
   if (content === null) return muted("null");
+  if (content.schema && content.error) return muted(`${schemaName(content.schema)}, ${bytes(content.size)}`);
   return content.type === "BINARY"
     ? muted(`${bytes(content.size)} of binary data`)
     : content.data.slice(0, PREVIEW_LENGTH);
@@ -96,9 +50,10 @@ function contentBlock(title, content) {
   return h(
     "div.content",
     null,
-    h("h3", null, title, muted(note)),
+    h("h3", null, title, muted(content.schema ? `${schemaName(content.schema)}, ${note}` : note)),
     text,
     copyButton(content.data, `Copy the ${title.toLowerCase()}`),
+    content.error && h("p.muted", null, `Not decoded: ${content.error}`),
   );
 }
 
@@ -160,7 +115,7 @@ function row(source, record) {
 function controls(context, { topic, partitions }, source) {
   const [{ from }, partition] = [source, context.query.get("partition") ?? ""];
   const restart = (/** @type {Record<string, string>} */ changes) => {
-    reader = undefined;
+    closeReader();
     context.setQuery(changes);
   };
   const option = (/** @type {string} */ value, /** @type {string} */ text) =>
@@ -208,6 +163,52 @@ function controls(context, { topic, partitions }, source) {
   );
 }
 
+/**
+ * @param {Context} context
+ * @param {Reader} source
+ */
+function searchForm(context, { search }) {
+  const submit = (/** @type {string} */ text) => {
+    closeReader();
+    context.setQuery({ search: text });
+  };
+  const input = {
+    name: "search",
+    value: search,
+    type: "search",
+    placeholder: "Find text, or key:K  header:NAME=V  field:PATH=V  grep:REGEX  from:-1h  until:-5m",
+    "aria-label": "Search the records",
+    spellcheck: "false",
+  };
+  return h(
+    "form.inline.record-search",
+    { "data-key": search, onsubmit: onSubmit((fields) => submit(fields.search?.trim() ?? "")) },
+    h("input", input),
+    h("button.button", null, "Find"),
+    search && button("Clear", () => submit("")),
+  );
+}
+
+/** @param {Reader} source */
+function searchStatus(source) {
+  const { scanned, page, isLoading, records } = source;
+  const stop = () => {
+    source.isPaused = true;
+  };
+  const text = `${exact(records.length)} found in ${plural(scanned, "record")}`;
+  const rest = page?.has_more ? `; about ${exact(page.remaining)} more to search` : "";
+  return h(
+    "div.live",
+    null,
+    h(
+      "span",
+      { role: "status" },
+      isLoading ? meter(scanned / (scanned + (page?.remaining ?? 1) || 1), `Searching: ${text}`) : text + rest,
+    ),
+    isLoading && button("Stop", stop, "small"),
+  );
+}
+
 /** @param {Reader} source */
 function liveStatus(source) {
   const toggle = () => {
@@ -241,9 +242,9 @@ export function recordBrowser(context, details) {
   const partition = context.query.get("partition") ?? undefined;
   const url = (/** @type {Record<string, string | number | undefined>} */ query) =>
     context.url(`topics/${encodeURIComponent(details.topic.name)}/records`, { partition, ...query });
-  reader ??= new Reader(url, context.query.get("from") || "newest");
+  reader ??= new Reader(url, context.query.get("from") || "newest", context.query.get("search") ?? "");
   const source = reader;
-  const { records, page, error, from } = source;
+  const { records, page, error, from, search, isLoading } = source;
   const heading = h(
     "div.record.record-heading",
     { "aria-hidden": "true" },
@@ -257,21 +258,30 @@ export function recordBrowser(context, details) {
       ? "Waiting for records"
       : page?.missing.length
         ? "No records could be read"
-        : "No records at this position",
+        : search
+          ? `No matches${page?.has_more ? " so far" : ""}`
+          : "No records at this position",
   );
   const more =
     from !== "live" &&
     page?.has_more &&
-    button(from === "newest" ? "Load older records" : "Load newer records", () => source.load(), "small");
+    !(search && isLoading) &&
+    button(
+      search ? "Continue the search" : from === "newest" ? "Load older records" : "Load newer records",
+      () => source.load(),
+      "small",
+    );
   return h(
     "div.card.records",
     null,
     controls(context, details, source),
-    h("div.slot", null, from === "live" && liveStatus(source)),
+    searchForm(context, source),
+    h("div.slot", null, from === "live" ? liveStatus(source) : search && (page || !error) && searchStatus(source)),
     h(
       "div.slot",
       null,
       page?.missing.map((reason) => notice("warn", `Incomplete: ${reason}`)),
+      [...source.warnings].slice(0, 1).map((warning) => notice("warn", capitalized(warning))),
       page && error && notice("warn", error.message),
     ),
     records.length > 0 && [

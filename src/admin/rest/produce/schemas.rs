@@ -1,0 +1,113 @@
+//! Encodes the keys and values of a request that refer to a schema.
+
+use std::collections::HashMap;
+
+use super::request::{DecodedRecord, EncodedPayload, PayloadType};
+use crate::clusters::ClusterContext;
+use crate::error::{ApiResult, Problem};
+use logbus_records::{Encoder, Part};
+use logbus_registry::{Definition, RegisterOptions, RegistryClient, SchemaId};
+use logbus_schema::{JsonStyle, SchemaType};
+
+/// The fields of a payload that select its schema.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub(super) struct SchemaChoice {
+    pub(super) subject: Option<String>,
+    pub(super) strategy: Option<String>,
+    pub(super) id: Option<i32>,
+    pub(super) version: Option<i32>,
+    /// A schema to register.
+    pub(super) text: Option<(SchemaType, String)>,
+}
+
+/// The schema that a payload was encoded with.
+#[derive(Clone, Debug)]
+pub(super) struct UsedSchema {
+    pub(super) subject: String,
+    pub(super) id: i32,
+    pub(super) version: i32,
+}
+
+type Resolved = ApiResult<(Encoder, PayloadType, UsedSchema)>;
+
+/// Replaces JSON with its encoding. Each schema is resolved once.
+pub(super) async fn encode(state: &ClusterContext, topic: &str, records: &mut [ApiResult<DecodedRecord>]) {
+    let mut resolved: HashMap<(usize, SchemaChoice), Resolved> = HashMap::new();
+    for result in records {
+        for part in [Part::Key, Part::Value] {
+            let Ok(record) = result else { continue };
+            let payload = if part == Part::Key { &mut record.key } else { &mut record.value };
+            let Some((payload, choice)) =
+                payload.as_mut().and_then(|payload| payload.choice.take().map(|choice| (payload, choice)))
+            else {
+                continue;
+            };
+            let key = (part as usize, choice);
+            if !resolved.contains_key(&key) {
+                let found = resolve(state, topic, part, &key.1).await;
+                resolved.insert(key.clone(), found);
+            }
+            if let Err(problem) = apply(&resolved[&key], part, payload) {
+                *result = Err(problem);
+            }
+        }
+    }
+}
+
+fn apply(resolved: &Resolved, part: Part, payload: &mut EncodedPayload) -> ApiResult<()> {
+    let (encoder, kind, schema) = resolved.as_ref().map_err(Problem::clone)?;
+    let mismatch =
+        |error| Problem::bad_request(format!("the {} does not fit schema {}: {error}", part.name(), schema.id));
+    payload.bytes = encoder.encode(&payload.bytes).map_err(mismatch)?;
+    (payload.kind, payload.schema) = (*kind, Some(schema.clone()));
+    Ok(())
+}
+
+async fn resolve(state: &ClusterContext, topic: &str, part: Part, choice: &SchemaChoice) -> Resolved {
+    let missing = || {
+        Problem::bad_request(format!("the {} refers to a schema, but no Schema Registry is configured", part.name()))
+    };
+    let registry = state.registry()?.ok_or_else(missing)?;
+    let given = match (&choice.text, choice.id) {
+        (Some((kind, text)), _) => {
+            Some(Definition { schema_type: *kind, schema: text.clone(), ..Definition::default() })
+        }
+        (None, Some(id)) => {
+            let found = registry.by_id(SchemaId::Id(id), choice.subject.as_deref()).await?;
+            Some(found.ok_or_else(|| Problem::bad_request(format!("the registry has no schema {id}")))?)
+        }
+        (None, None) => None,
+    };
+    let subject = subject(&registry, topic, part, choice, given.as_ref()).await?;
+    let found = match &given {
+        None => registry.version(&subject, choice.version).await?,
+        Some(definition) => {
+            if choice.text.is_some() {
+                registry.register(&subject, definition, RegisterOptions::default()).await?;
+            }
+            let found = registry.lookup(&subject, definition, false).await?;
+            found.ok_or_else(|| Problem::bad_request(format!("subject {subject} does not have this schema")))?
+        }
+    };
+    let encoder = Encoder::registered(&registry, &found.definition, Some(found.id), None).await?;
+    let used = UsedSchema { subject, id: found.id, version: found.version };
+    Ok((encoder.with_style(JsonStyle::Standard), found.definition.schema_type.into(), used))
+}
+
+async fn subject(
+    registry: &RegistryClient,
+    topic: &str,
+    part: Part,
+    choice: &SchemaChoice,
+    given: Option<&Definition>,
+) -> ApiResult<String> {
+    let prefix = match (&choice.subject, choice.strategy.as_deref()) {
+        (Some(subject), _) => return Ok(subject.clone()),
+        (None, None | Some("TOPIC_NAME")) => return Ok(part.subject(topic)),
+        (None, Some("RECORD_NAME")) => String::new(),
+        (None, Some("TOPIC_RECORD_NAME")) => format!("{topic}-"),
+        (None, Some(other)) => return Err(Problem::bad_request(format!("unknown subject_name_strategy {other}"))),
+    };
+    let unnamed = || Problem::bad_request("this subject_name_strategy needs `schema` or `schema_id` of a named type");
+    Ok(prefix + &registry.parse(given.ok_or_else(unnamed)?).await?.name(&[0]).ok_or_else(unnamed)?)
+}

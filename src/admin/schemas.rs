@@ -1,0 +1,87 @@
+//! The Schema Registry of a cluster: the built-in one, or a client for another.
+
+pub(crate) mod routes;
+
+use std::sync::Arc;
+
+use tokio::runtime::Handle;
+use tokio::time::{Instant, timeout_at};
+
+use crate::clusters::ClusterContext;
+use crate::{ApiResult, Problem};
+use axum::http::StatusCode;
+use logbus_client::{BoxFuture, Cluster, Guard};
+use logbus_http_client::{Failure, Request, Response};
+use logbus_records::{Decoder, Mask};
+use logbus_registry::{Exchange, RegistryClient, RegistryError};
+use logbus_registry_server::{self as server, Registry};
+
+/// The name of the built-in registry in errors.
+const BUILT_IN: &str = "this daemon";
+
+/// Passes a client's requests to the built-in registry.
+struct InProcess {
+    registry: Registry,
+    /// The caller's client, which makes the changes.
+    writer: Cluster,
+    /// The runtime that owns the registry's connections. A decoder waits for responses on another one.
+    runtime: Handle,
+}
+
+impl Exchange for InProcess {
+    fn send<'a>(&'a self, request: &'a Request, deadline: Instant) -> BoxFuture<'a, Result<Response, Failure>> {
+        let (registry, writer) = (self.registry.clone(), self.writer.clone());
+        let (method, target, body) =
+            (request.method.clone(), request.path.clone(), request.body.clone().unwrap_or_default());
+        let handled = self.runtime.spawn(async move {
+            let (path, query) = target.split_once('?').unwrap_or((&target, ""));
+            registry
+                .handle(server::Request { method: method.as_str(), path, query, body: body.as_bytes() }, &writer)
+                .await
+        });
+        Box::pin(async move {
+            let Ok(Ok(server::Response { status, body })) = timeout_at(deadline, handled).await else {
+                return Err(Failure::Unreachable(vec![(
+                    BUILT_IN.to_owned(),
+                    "its topic could not be read in time".to_owned(),
+                )]));
+            };
+            Ok(Response { url: BUILT_IN.to_owned(), status, body, credentials_withheld: false })
+        })
+    }
+}
+
+impl ClusterContext {
+    /// Returns a client for the configured registry, or else for the built-in one if the daemon serves it.
+    pub(crate) fn registry(&self) -> ApiResult<Option<RegistryClient>> {
+        if let Some(external) = self.managed.external_registry.clone()? {
+            return Ok(Some(external));
+        }
+        let built_in = |registry: &Registry| {
+            let exchange =
+                InProcess { registry: registry.clone(), writer: self.cluster.clone(), runtime: Handle::current() };
+            // The writer enforces the profile's restrictions.
+            RegistryClient::new(Arc::new(exchange), Guard::default())
+        };
+        Ok(self.managed.registry.as_ref().map(built_in))
+    }
+
+    /// Returns the decoder for the records that this caller reads.
+    pub(crate) fn decoder(&self) -> ApiResult<Arc<Decoder>> {
+        Ok(Arc::new(Decoder::new(self.registry()?).with_mask(Mask::from_properties(&self.managed.config.properties))))
+    }
+}
+
+impl From<RegistryError> for Problem {
+    fn from(error: RegistryError) -> Problem {
+        let message = error.to_string();
+        match error {
+            RegistryError::Client(error) => error.into(),
+            RegistryError::Denied { .. } => Problem::forbidden(message),
+            _ if error.is_unavailable() => Problem::new(StatusCode::SERVICE_UNAVAILABLE, 50301, message),
+            _ if error.is_not_found() => Problem::not_found(message),
+            RegistryError::Invalid(_) | RegistryError::Refused { .. } => Problem::bad_request(message),
+            _ => Problem::internal(message),
+        }
+    }
+}

@@ -1,0 +1,112 @@
+//! The options that select a Schema Registry and the schemas of records.
+
+use std::path::PathBuf;
+
+use crate::connect::Connect;
+use crate::error::{CliError, Exit};
+use logbus_cli_common::terminal::line_for_err;
+use logbus_records::{Decoder, LocalSchema, Part};
+use logbus_registry::{RegistryClient, RegistryError};
+
+/// The `--schema-registry` option.
+#[derive(Clone, Debug, Default, clap::Args)]
+pub struct RegistryUrl {
+    /// URLs of the Schema Registry, separated by commas [env: LOGBUS_SCHEMA_REGISTRY] [default: from the profile]
+    #[arg(long, value_name = "URL,…", help_heading = "Schemas", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    pub schema_registry: Option<String>,
+}
+
+impl RegistryUrl {
+    /// Returns a client, or `None` if no URL is configured.
+    pub fn client(&self, connection: &Connect) -> Result<Option<RegistryClient>, CliError> {
+        connection.registry_client(self.schema_registry.as_deref())
+    }
+}
+
+/// The options that take schemas from files.
+#[derive(Clone, Debug, Default, clap::Args)]
+pub struct SchemaFiles {
+    /// Schema of the values: an .avsc, .proto or JSON Schema file, or a Protobuf descriptor set (.desc)
+    #[arg(long, value_name = "FILE", help_heading = "Schemas")]
+    pub schema_file: Option<PathBuf>,
+    /// Schema of the keys
+    #[arg(long, value_name = "FILE", help_heading = "Schemas")]
+    pub key_schema_file: Option<PathBuf>,
+    /// Protobuf message of the values [default: the first in the schema]
+    #[arg(long, value_name = "NAME", help_heading = "Schemas")]
+    pub message: Option<String>,
+    /// Protobuf message of the keys
+    #[arg(long, value_name = "NAME", help_heading = "Schemas")]
+    pub key_message: Option<String>,
+    /// Treat keys and values as plain bytes, even with a Schema Registry
+    #[arg(long, help_heading = "Schemas", conflicts_with_all = ["schema_file", "key_schema_file", "message", "key_message"])]
+    pub raw: bool,
+}
+
+impl SchemaFiles {
+    /// Returns the file and the Protobuf message for keys or for values.
+    pub fn of(&self, part: Part) -> (Option<&PathBuf>, Option<&str>) {
+        match part {
+            Part::Key => (self.key_schema_file.as_ref(), self.key_message.as_deref()),
+            Part::Value => (self.schema_file.as_ref(), self.message.as_deref()),
+        }
+    }
+}
+
+/// The options of every command that shows records.
+#[derive(Clone, Debug, Default, clap::Args)]
+pub struct Decoding {
+    #[command(flatten)]
+    registry: RegistryUrl,
+    #[command(flatten)]
+    files: SchemaFiles,
+}
+
+impl Decoding {
+    /// Returns the decoder that the options and the connection's properties select.
+    pub fn decoder(&self, connection: &Connect) -> Result<Decoder, CliError> {
+        if self.files.raw {
+            return Ok(Decoder::raw());
+        }
+        let registry = match self.registry.client(connection) {
+            // A client file may have registry configs for other programs, which must not keep records from being read.
+            Err(error) if self.registry.schema_registry.is_none() => {
+                note!("warning: records are not decoded: {error}");
+                return self.with_files(Decoder::raw());
+            }
+            registry => registry?,
+        };
+        self.with_files(Decoder::new(registry))
+    }
+
+    fn with_files(&self, decoder: Decoder) -> Result<Decoder, CliError> {
+        [Part::Key, Part::Value].into_iter().try_fold(decoder, |decoder, part| match self.files.of(part) {
+            (None, Some(_)) => Err(CliError::usage(format!("a message for the {}s needs a schema file", part.name()))
+                .with_hint("records with a schema ID name their message themselves")),
+            (path, message) => {
+                Ok(decoder.with_file(part, path.map(|path| LocalSchema::load(path, message)).transpose()?))
+            }
+        })
+    }
+}
+
+/// Prints the causes of decoding failures that have not been printed yet.
+pub fn print_warnings(decoder: &Decoder) {
+    for warning in decoder.take_warnings() {
+        note!("warning: {}", line_for_err(&warning));
+        if !decoder.has_schemas() {
+            note!("hint: add --schema-registry URL or --schema-file FILE, or --raw for plain bytes");
+        }
+    }
+}
+
+impl From<RegistryError> for CliError {
+    fn from(error: RegistryError) -> CliError {
+        let failed = match &error {
+            RegistryError::Client(error) => error.clone().into(),
+            _ if error.is_unavailable() => CliError::failed(error.to_string()).with_exit(Exit::Unreachable),
+            _ => CliError::failed(error.to_string()),
+        };
+        error.hint().into_iter().fold(failed, CliError::with_hint)
+    }
+}

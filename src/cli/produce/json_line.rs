@@ -1,0 +1,163 @@
+//! Reads a record from a line that `consume -f json` or the console's export wrote.
+
+use logbus_model::{TimestampMs, base64_decode};
+use logbus_records::Part;
+use logbus_registry::SchemaId;
+use serde::de::IgnoredAny;
+use serde::{Deserialize, Deserializer};
+use serde_json::value::RawValue;
+
+/// A record. Unknown fields are errors, so that a line of plain data is not sent as a record without a value.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct JsonLine<'a> {
+    pub partition: Option<i32>,
+    timestamp: Option<i64>,
+    time: Option<String>,
+    #[serde(borrow, default, deserialize_with = "present")]
+    key: Option<&'a RawValue>,
+    key_hex: Option<String>,
+    key_encoding: Option<Base64>,
+    key_schema: Option<LineSchema>,
+    #[serde(borrow, default, deserialize_with = "present")]
+    value: Option<&'a RawValue>,
+    value_hex: Option<String>,
+    value_encoding: Option<Base64>,
+    value_schema: Option<LineSchema>,
+    #[serde(default)]
+    headers: Vec<LineHeader>,
+    #[serde(rename = "topic")]
+    _topic: Option<IgnoredAny>,
+    #[serde(rename = "offset")]
+    _offset: Option<IgnoredAny>,
+    #[serde(rename = "key_error")]
+    _key_error: Option<IgnoredAny>,
+    #[serde(rename = "value_error")]
+    _value_error: Option<IgnoredAny>,
+}
+
+/// Keeps an explicit null apart from a missing field.
+fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<&'de RawValue>, D::Error> {
+    Deserialize::deserialize(deserializer).map(Some)
+}
+
+#[derive(Clone, Copy, Deserialize)]
+enum Base64 {
+    #[serde(rename = "base64")]
+    Base64,
+}
+
+/// The schema that a key or value was decoded with.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Deserialize)]
+pub struct LineSchema {
+    id: Option<i32>,
+    guid: Option<String>,
+    /// Present only if the data was decoded.
+    #[serde(rename = "type")]
+    kind: Option<String>,
+    pub message: Option<String>,
+}
+
+impl LineSchema {
+    pub fn id(&self) -> Result<Option<SchemaId>, String> {
+        let guid = self.guid.as_deref().map(str::parse).transpose()?;
+        Ok(guid.map(SchemaId::Guid).or(self.id.map(SchemaId::Id)))
+    }
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct LineHeader {
+    name: String,
+    name_hex: Option<String>,
+    value: Option<String>,
+    value_hex: Option<String>,
+    value_encoding: Option<Base64>,
+}
+
+/// A key or a value.
+pub enum Data<'a> {
+    Null,
+    /// Bytes that are sent as they are.
+    Bytes(Vec<u8>),
+    /// A string, with its JSON. It is encoded only if the user names a schema.
+    Text(String, &'a str),
+    /// JSON, with the schema that it was decoded with.
+    Json(&'a str, Option<&'a LineSchema>),
+}
+
+/// A header's name and value.
+pub type Header = (Vec<u8>, Option<Vec<u8>>);
+
+fn from_hex(field: &str, text: &str) -> Result<Vec<u8>, String> {
+    let digit = |byte: &u8| char::from(*byte).to_digit(16);
+    let byte = |pair: &[u8]| u8::try_from(digit(pair.first()?)? << 4 | digit(pair.get(1)?)?).ok();
+    text.as_bytes().chunks(2).map(byte).collect::<Option<_>>().ok_or(format!("{field}_hex is not hexadecimal"))
+}
+
+fn from_base64(field: &str, text: &str) -> Result<Vec<u8>, String> {
+    base64_decode(text).ok_or(format!("{field} is not valid base64"))
+}
+
+impl<'a> JsonLine<'a> {
+    pub fn parse(line: &'a [u8]) -> Result<JsonLine<'a>, String> {
+        // serde would also accept an array.
+        if !line.trim_ascii_start().starts_with(b"{") {
+            return Err("expected a JSON object".to_owned());
+        }
+        let parsed: JsonLine<'_> = serde_json::from_slice(line).map_err(|error| {
+            let text = error.to_string().replace(" at line 1 column", " at column");
+            text.split(", expected one of").next().unwrap_or_default().to_owned()
+        })?;
+        if parsed.value.is_none() && parsed.value_hex.is_none() {
+            return Err("the field `value` is missing; write null for a tombstone".to_owned());
+        }
+        Ok(parsed)
+    }
+
+    pub fn timestamp(&self) -> Result<Option<TimestampMs>, String> {
+        let ms = match (self.timestamp, &self.time) {
+            (None, Some(time)) => Some(crate::display::parse_time(time, TimestampMs::now().0)?),
+            (ms, _) => ms,
+        };
+        Ok(ms.map(TimestampMs))
+    }
+
+    pub fn data(&self, part: Part) -> Result<Data<'_>, String> {
+        let (json, hex, encoding, schema) = match part {
+            Part::Key => (self.key, &self.key_hex, self.key_encoding, &self.key_schema),
+            Part::Value => (self.value, &self.value_hex, self.value_encoding, &self.value_schema),
+        };
+        let (name, json) = (part.name(), json.map_or("null", RawValue::get));
+        match (hex, schema) {
+            (Some(_), _) if json != "null" => Err(format!("the line has both {name} and {name}_hex")),
+            (Some(hex), _) => from_hex(name, hex).map(Data::Bytes),
+            (None, Some(schema)) if schema.kind.is_some() => Ok(Data::Json(json, Some(schema))),
+            _ if json == "null" => Ok(Data::Null),
+            _ if !json.starts_with('"') => Ok(Data::Json(json, None)),
+            _ => {
+                let text: String = serde_json::from_str(json).map_err(|error| format!("invalid {name}: {error}"))?;
+                match (encoding, schema) {
+                    (Some(Base64::Base64), _) => from_base64(name, &text).map(Data::Bytes),
+                    (None, Some(_)) => Ok(Data::Bytes(text.into_bytes())),
+                    (None, None) => Ok(Data::Text(text, json)),
+                }
+            }
+        }
+    }
+
+    pub fn headers(&self) -> Result<Vec<Header>, String> {
+        let header = |header: &LineHeader| {
+            let name =
+                header.name_hex.as_ref().map_or(Ok(header.name.clone().into_bytes()), |hex| from_hex("name", hex))?;
+            let value = match (&header.value_hex, &header.value, header.value_encoding) {
+                (Some(hex), ..) => Some(from_hex("value", hex)?),
+                (None, Some(text), Some(Base64::Base64)) => Some(from_base64("value", text)?),
+                (None, text, _) => text.clone().map(String::into_bytes),
+            };
+            Ok((name, value))
+        };
+        let named = |each: &LineHeader| header(each).map_err(|why: String| format!("header {}: {why}", each.name));
+        self.headers.iter().map(named).collect()
+    }
+}

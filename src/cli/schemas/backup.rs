@@ -1,0 +1,114 @@
+//! `logbus schemas export` and `import`.
+
+use std::io::Read as _;
+use std::path::{Path, PathBuf};
+
+use super::options::{Registry, wait_for};
+use crate::actions::Actions;
+use crate::error::{CliError, Exit};
+use crate::output::{Output, print_out};
+use logbus_client::text_file::decoded;
+use logbus_model::plural;
+use logbus_registry::backup::{self, Backup, Import};
+
+const MAX_FILE_BYTES: u64 = 1 << 30;
+/// Maximum number of conflicts that an error lists.
+const MAX_LISTED: usize = 20;
+
+/// Write subjects with all versions and IDs to a file
+#[derive(Debug, clap::Args)]
+pub struct ExportArgs {
+    /// Subjects to export, with those that they refer to [default: all]
+    #[arg(value_name = "SUBJECT")]
+    subjects: Vec<String>,
+    /// Output file, or `-` for stdout
+    #[arg(long, value_name = "FILE", default_value = "-")]
+    out: PathBuf,
+    #[command(flatten)]
+    registry: Registry,
+}
+
+/// Import an export with its IDs; shows it unless --yes is given
+#[derive(Debug, clap::Args)]
+pub struct ImportArgs {
+    /// File that `logbus schemas export` wrote, or `-` for stdin
+    #[arg(short, long, value_name = "FILE")]
+    file: PathBuf,
+    /// Apply the changes; without this flag, only show them
+    #[arg(short, long, alias = "execute")]
+    yes: bool,
+    /// Only show the changes (the default)
+    #[arg(long, conflicts_with = "yes")]
+    dry_run: bool,
+    #[command(flatten)]
+    registry: Registry,
+    #[command(flatten)]
+    output: Output,
+}
+
+impl ExportArgs {
+    pub(super) fn run(self) -> Result<Exit, CliError> {
+        let client = self.registry.client()?;
+        let subjects = if self.subjects.is_empty() { wait_for(client.subjects(true))? } else { self.subjects };
+        let backup = wait_for(backup::export(&client, subjects))?;
+        let json = serde_json::to_string_pretty(&backup).map_err(|error| CliError::failed(error.to_string()))? + "\n";
+        if self.out == Path::new("-") {
+            print_out(&json)?;
+        } else {
+            std::fs::write(&self.out, json).map_err(|error| CliError::file("write", &self.out, &error))?;
+        }
+        let versions: usize = backup.subjects.values().map(|subject| subject.versions.len()).sum();
+        note!("exported {} with {}", plural(backup.subjects.len(), "subject"), plural(versions, "version"));
+        Ok(Exit::Done)
+    }
+}
+
+impl ImportArgs {
+    pub(super) fn run(self) -> Result<Exit, CliError> {
+        let mut actions = Actions::new(&self.output, "import", "subject", !self.yes)?;
+        let text = self.read().map_err(|error| CliError::file("read", &self.file, &error))?;
+        let backup =
+            Backup::parse(&text).map_err(|error| CliError::from(error).about(&self.file.display().to_string()))?;
+        let client = self.registry.client()?;
+        let import = wait_for(Import::plan(&client, &backup))?;
+        if !import.conflicts.is_empty() {
+            let message = format!(
+                "the registry has {} with the file; nothing was changed",
+                plural(import.conflicts.len(), "conflict")
+            );
+            return Err(CliError::failed(message)
+                .with_details(import.conflicts.iter().take(MAX_LISTED).cloned().collect())
+                .with_hint("import into an empty registry, because records would be decoded with the wrong schemas"));
+        }
+        if import.is_empty() {
+            actions.print("the registry already has everything in the file")?;
+        }
+        if self.yes {
+            wait_for(import.run(&client))
+                .map_err(|error| error.with_extra_detail("run the command again to continue".to_owned()))?;
+        }
+        let (imports, sets) = if self.yes { ("imported", "set") } else { ("would import", "would set") };
+        for (subject, count) in import.versions_by_subject() {
+            actions.succeeded(subject, &format!("{imports} {} of {subject}", plural(count, "version")))?;
+        }
+        for (subject, setting, value) in &import.settings {
+            let message = format!("{sets} the {setting} of {} to {value}", subject.unwrap_or("the registry"));
+            actions.succeeded(subject.unwrap_or_default(), &message)?;
+        }
+        actions.finish(if import.is_empty() { "there is nothing to import" } else { "add --yes to import" })
+    }
+
+    fn read(&self) -> std::io::Result<String> {
+        let input: Box<dyn std::io::Read> = if self.file == Path::new("-") {
+            Box::new(std::io::stdin())
+        } else {
+            Box::new(std::fs::File::open(&self.file)?)
+        };
+        let mut bytes = Vec::new();
+        input.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes)?;
+        if bytes.len() as u64 > MAX_FILE_BYTES {
+            return Err(std::io::Error::other("it is larger than 1 GiB; export the subjects in parts"));
+        }
+        decoded(bytes)
+    }
+}

@@ -1,0 +1,105 @@
+//! `logbus schemas compatibility` and `mode`.
+
+use clap::builder::PossibleValuesParser;
+use serde_json::json;
+
+use super::options::{Registry, wait_for};
+use crate::actions::Actions;
+use crate::error::{CliError, Exit};
+use crate::output::Output;
+use crate::table::Table;
+use logbus_registry::{Compatibility, RegistryClient, Setting};
+
+const MODES: [&str; 4] = ["READWRITE", "READONLY", "READONLY_OVERRIDE", "IMPORT"];
+
+/// Show or set the compatibility level
+#[derive(Debug, clap::Args)]
+pub struct CompatibilityArgs {
+    /// Set this level
+    #[arg(long, value_name = "LEVEL", ignore_case = true, conflicts_with = "unset", value_parser = PossibleValuesParser::new(Compatibility::NAMES))]
+    pub(super) set: Option<String>,
+    #[command(flatten)]
+    pub(super) target: Target,
+}
+
+/// Show or set the mode, such as READONLY
+#[derive(Debug, clap::Args)]
+pub struct ModeArgs {
+    /// Set this mode
+    #[arg(long, value_name = "MODE", ignore_case = true, conflicts_with = "unset", value_parser = MODES)]
+    pub(super) set: Option<String>,
+    /// Set IMPORT even if there are schemas
+    #[arg(long, requires = "set")]
+    pub(super) force: bool,
+    #[command(flatten)]
+    pub(super) target: Target,
+}
+
+#[derive(Debug, clap::Args)]
+pub(super) struct Target {
+    /// Subject [default: the whole registry]
+    subject: Option<String>,
+    /// Remove the subject's own value, so that the global one applies
+    #[arg(long, requires = "subject")]
+    unset: bool,
+    /// Show the change without applying it
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    registry: Registry,
+    #[command(flatten)]
+    output: Output,
+}
+
+impl Target {
+    pub(super) fn run(&self, setting: Setting, value: Option<String>, force: bool) -> Result<Exit, CliError> {
+        let client = self.registry.client()?;
+        let (now, is_inherited) = self.current(&client, setting)?;
+        let subject = self.subject.as_deref();
+        if let Some(subject) = subject.filter(|_| is_inherited)
+            && wait_for(client.version_numbers(subject, true))?.is_empty()
+        {
+            if Compatibility::NAMES.iter().chain(&MODES).any(|name| name.eq_ignore_ascii_case(subject)) {
+                let error = CliError::usage(format!("subject {subject} does not exist"));
+                return Err(error.with_hint(format!("to change the {setting}, use --set {subject}")));
+            }
+            note!("note: subject {subject} has no versions yet");
+        }
+        if value.is_none() && !self.unset {
+            let document = json!({"subject": subject, "value": now, "is_inherited": is_inherited});
+            let source = if is_inherited || subject.is_none() { "global" } else { "subject" };
+            let table = |_, _| {
+                let mut table = Table::new(&["SUBJECT", "VALUE", "SOURCE"]);
+                table.row([subject.unwrap_or_default().to_owned(), now.clone(), source.to_owned()]);
+                table
+            };
+            let page = |_| if is_inherited { format!("{now} (the global {setting})\n") } else { format!("{now}\n") };
+            self.output.show_pages("schema_setting", &document, || vec![now.clone()], page, table)?;
+            return Ok(Exit::Done);
+        }
+        let mut actions = Actions::new(&self.output, &format!("set {setting}"), "subject", self.dry_run)?;
+        let value = value.map(|value| value.to_ascii_uppercase());
+        match (&value, subject) {
+            _ if self.dry_run => {}
+            (Some(value), _) => wait_for(client.set(setting, subject, value, force)).map_err(|error| {
+                let needs_force = value == "IMPORT" && !force && error.exit() == Exit::Failed;
+                if needs_force { error.with_hint("--force sets IMPORT even if there are schemas") } else { error }
+            })?,
+            (None, subject) => wait_for(client.unset(setting, subject.unwrap_or_default()))?,
+        }
+        let verb = if self.dry_run { "would change" } else { "changed" };
+        let what = subject.map_or(format!("the global {setting}"), |subject| format!("the {setting} of {subject}"));
+        let message = format!("{verb} {what} from {now} to {}", value.as_deref().unwrap_or("the global one"));
+        actions.succeeded(subject.unwrap_or_default(), &message)?;
+        actions.finish("remove --dry-run to apply")
+    }
+
+    /// Returns the value that applies, and whether a subject inherits it.
+    fn current(&self, client: &RegistryClient, setting: Setting) -> Result<(String, bool), CliError> {
+        match (wait_for(client.setting(setting, self.subject.as_deref()))?, &self.subject) {
+            (Some(own), _) => Ok((own, false)),
+            (None, Some(subject)) => Ok((wait_for(client.effective_setting(setting, subject))?, true)),
+            (None, None) => Err(CliError::failed(format!("the registry did not return its {setting}"))),
+        }
+    }
+}

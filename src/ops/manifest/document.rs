@@ -1,0 +1,68 @@
+//! A whole manifest: the sections for the cluster, and the subjects for its Schema Registry.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use serde::Deserialize;
+
+use super::acls::DeclaredAcls;
+use super::spec::{Declared, DeclaredConfigs, DeclaredQuota, DeclaredTopic, DeclaredUser};
+use super::yaml;
+use crate::{OpsError, Result};
+use logbus_registry::Reference;
+
+/// A manifest.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Manifest {
+    /// The sections that describe the cluster.
+    pub cluster: Declared,
+    /// Subjects by name.
+    pub schemas: Option<BTreeMap<String, DeclaredSubject>>,
+}
+
+/// A subject.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[non_exhaustive]
+pub struct DeclaredSubject {
+    /// The file with the schema, relative to the manifest.
+    pub file: Option<PathBuf>,
+    /// The text of the schema, instead of a file.
+    pub schema: Option<String>,
+    /// `AVRO`, `PROTOBUF` or `JSON`. If omitted, the extension or the text decides.
+    #[serde(rename = "type")]
+    pub kind: Option<String>,
+    /// References to other subjects.
+    pub references: Vec<Reference>,
+    /// The compatibility level.
+    pub compatibility: Option<String>,
+}
+
+/// The keys of the file. `#[serde(flatten)]` on [`Declared`] would lose the line numbers of errors.
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct Sections {
+    cluster: Option<String>,
+    owns: Vec<String>,
+    topics: Option<BTreeMap<String, DeclaredTopic>>,
+    configs: Option<DeclaredConfigs>,
+    quotas: Option<Vec<DeclaredQuota>>,
+    users: Option<BTreeMap<String, BTreeMap<String, DeclaredUser>>>,
+    acls: Option<DeclaredAcls>,
+    schemas: Option<BTreeMap<String, DeclaredSubject>>,
+}
+
+impl Manifest {
+    /// Parses and validates a manifest.
+    ///
+    /// # Errors
+    /// As for [`Declared::parse`].
+    pub fn parse(text: &str) -> Result<Manifest> {
+        let Sections { cluster, owns, topics, configs, quotas, users, acls, schemas } =
+            yaml::parse(text).map_err(OpsError::Invalid)?;
+        let cluster = Declared { cluster, owns, topics, configs, quotas, users, acls };
+        cluster.check()?;
+        Ok(Manifest { cluster, schemas })
+    }
+}
