@@ -223,6 +223,10 @@ pub const EXAMPLES: &[(&str, &str)] = &[
     ("transactions list", "logbus transactions list\nlogbus transactions list --state Ongoing"),
     ("transactions describe", "logbus transactions describe payments-1"),
     ("transactions find-hanging", "logbus transactions find-hanging --older-than 30m"),
+    (
+        "explain group",
+        "logbus explain group billing\nlogbus explain group billing -o wide             with every rebalance",
+    ),
     ("explain lso", "logbus explain lso clicks\nlogbus explain lso clicks:0 -o json"),
     ("explain throttle", "logbus explain throttle reports\nlogbus explain throttle reports --user alice -o json"),
     (

@@ -124,6 +124,10 @@ impl Args {
         if let Some(row) = rows.iter().find(|row| matches!(row.verdict, Verdict::Rebalancing { .. })) {
             note!("hint: consumers of {} may exceed max.poll.interval.ms, or keep restarting", cell(&row.group));
         }
+        if let Some(row) = rows.iter().find(|row| matches!(row.verdict, Verdict::Stalled | Verdict::Rebalancing { .. }))
+        {
+            note!("next: {}", SuggestedCommand::new("explain group").arg(&row.group));
+        }
         let needs_longer_sample = |row: &&TopicLag| row.verdict.is_standstill() && row.verdict != Verdict::Stalled;
         if let Some(row) = rows.iter().find(needs_longer_sample).filter(|_| self.sample.is_none()) {
             note!("next: {}", SuggestedCommand::new("lag").arg(&row.group).flag("--sample 1m"));

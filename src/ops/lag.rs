@@ -1,9 +1,11 @@
 //! Consumer lag in records and seconds, with rates, the time to drain, and a verdict with its reason.
 
 mod commit_log;
+pub mod diagnosis;
 mod held;
 mod history;
 mod position;
+pub mod rebalances;
 mod sample;
 mod standstill;
 mod unread;
@@ -16,6 +18,7 @@ use std::time::{Duration, Instant};
 
 use serde::Serialize;
 
+pub use commit_log::timeline;
 pub use held::held_back;
 pub use history::{Activity, Commits, RebalanceLoop};
 pub use position::GroupPosition;

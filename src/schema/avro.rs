@@ -1,4 +1,4 @@
-//! Apache Avro. Where the specification leaves room, this module behaves like Avro's Java library, which Confluent's
+//! Apache Avro. Where the specification is ambiguous, this module behaves like Avro's Java library, which Confluent's
 //! registry and most producers use.
 //!
 //! The `apache-avro` crate does not fit a registry: it rejects schemas that existing registries hold, and its

@@ -36,7 +36,7 @@ use types::Types;
 #[derive(Debug)]
 pub struct Schema {
     file: FileDescriptor,
-    /// The file before linking, which has the imports as they were written, and tells `map<K, V>` from an entry.
+    /// The file before linking, which has the imports as they were written, and distinguishes `map<K, V>` from an entry.
     written: Box<FileDescriptorProto>,
     is_descriptor_set: bool,
     /// Built on first use, because a registry never converts a payload.

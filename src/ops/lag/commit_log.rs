@@ -10,6 +10,7 @@ use bytes::Bytes;
 use tokio::time::{Instant, timeout_at};
 
 use super::history::GroupHistory;
+use super::rebalances::Timeline;
 use logbus_client::{At, Cluster, Consumer, ConsumerConfig, Isolation, OffsetAt, StartAt, Topics, assignor};
 use logbus_model::{OFFSETS_TOPIC, TimestampMs, partition_for_coordinator};
 use logbus_wire::codec::Reader;
@@ -45,12 +46,34 @@ pub(super) async fn read(cluster: &Cluster, groups: &[&str]) -> HashMap<String, 
     let mut complete = HashMap::new();
     if !groups.is_empty() {
         // A group without a history is evaluated from the sample alone, so a failure here only makes verdicts unknown.
-        let _ = timeout_at(Instant::now() + TIMEOUT, read_into(cluster, groups, &mut complete)).await;
+        let _ =
+            timeout_at(Instant::now() + TIMEOUT, read_into(cluster, groups, &mut complete, &mut |_, _, _| {})).await;
     }
     complete
 }
 
-async fn read_into(cluster: &Cluster, groups: &[&str], complete: &mut HashMap<String, GroupHistory>) -> Option<()> {
+/// Returns the recent rebalances of a group that reads `topics`, or `None` if its records cannot all be read.
+pub async fn timeline(cluster: &Cluster, group: &str, topics: &[String]) -> Option<Timeline> {
+    let metadata = cluster.metadata(Topics::Named(topics)).await.ok()?;
+    let names = metadata.topics.into_values().map(|topic| (topic.id, topic.name)).collect();
+    let (mut timeline, mut is_decoded, mut complete) = (Timeline::default(), true, HashMap::new());
+    let mut visit = |time_ms, key: &[u8], value: Option<&[u8]>| {
+        is_decoded &= timeline.apply(group, &names, time_ms, key, value).is_some();
+    };
+    timeout_at(Instant::now() + TIMEOUT, read_into(cluster, &[group], &mut complete, &mut visit)).await.ok()??;
+    timeline.covered_from_ms = complete.get(group).filter(|_| is_decoded)?.covered_from_ms()?;
+    Some(timeline)
+}
+
+/// A function that gets the time, the key and the value of each record.
+type Visitor<'a> = &'a mut (dyn FnMut(i64, &[u8], Option<&[u8]>) + Send);
+
+async fn read_into(
+    cluster: &Cluster,
+    groups: &[&str],
+    complete: &mut HashMap<String, GroupHistory>,
+    visit: Visitor<'_>,
+) -> Option<()> {
     let metadata = cluster.metadata(Topics::Named(&[OFFSETS_TOPIC.to_owned()])).await.ok()?;
     let partitions = &metadata.topics.get(OFFSETS_TOPIC)?.partitions;
     let count = i32::try_from(partitions.len()).ok()?;
@@ -85,6 +108,7 @@ async fn read_into(cluster: &Cluster, groups: &[&str], complete: &mut HashMap<St
             let mut is_decoded = true;
             let visited = records.for_each(|record| {
                 scan.covered_from_ms.get_or_insert(record.timestamp.0);
+                visit(record.timestamp.0, record.key.unwrap_or_default(), record.value);
                 is_decoded &= apply(groups, record.timestamp.0, record.key.unwrap_or_default(), record.value).is_some();
                 true
             });
@@ -171,7 +195,7 @@ fn apply(groups: &mut HashMap<String, GroupHistory>, time_ms: i64, key: &[u8], v
 }
 
 /// Decodes a value that starts with its version.
-fn decode<M: Message>(value: &[u8]) -> Option<M> {
+pub(super) fn decode<M: Message>(value: &[u8]) -> Option<M> {
     let mut reader = Reader::new(Bytes::copy_from_slice(value));
     let version = reader.i16().ok().filter(|version| M::VERSIONS.contains(version))?;
     M::read(&mut reader, version).ok()

@@ -131,6 +131,10 @@ impl GroupHistory {
         GroupHistory { covered_from_ms, ..self }
     }
 
+    pub(super) const fn covered_from_ms(&self) -> Option<i64> {
+        self.covered_from_ms
+    }
+
     pub(super) fn commit(&mut self, at: At, time_ms: i64, offset: i64) {
         self.left_after_commit = false;
         self.commits.entry(at).or_default().push(Commit { time_ms, offset });

@@ -1,4 +1,4 @@
-//! The content that a schema id stands for, and its GUID.
+//! The content that a schema id identifies, and its GUID.
 
 use md5::{Digest as _, Md5};
 use serde::{Deserialize, Serialize};

@@ -272,7 +272,7 @@ fn aliases(name: &Name) -> impl Iterator<Item = &str> {
     name.aliases.iter().map(String::as_str).filter(|alias| alias.contains('.') || name.namespace().is_empty())
 }
 
-/// Formats a path such as `orders[].prices.*.amount`, where `*` stands for the keys of a map.
+/// Formats a path such as `orders[].prices.*.amount`, where `*` represents the keys of a map.
 fn format_path(path: &[Segment]) -> String {
     let (skipped, shown) = path.split_at(path.len().saturating_sub(MAX_PATH_SEGMENTS));
     let mut text = String::from(if skipped.is_empty() { "" } else { ".." });

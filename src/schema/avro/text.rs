@@ -120,7 +120,7 @@ pub fn java_float<F: Float>(number: F) -> String {
     if rounded.parse().ok() == Some(number) { rounded } else { shortest }
 }
 
-/// Parses the strings that stand for the numbers that JSON lacks.
+/// Parses the strings that represent the numbers that JSON lacks.
 pub fn non_finite(text: &str) -> Option<f64> {
     match text {
         "NaN" => Some(f64::NAN),

@@ -1,7 +1,7 @@
 //! Chooses the branch of a union for a bare JSON value.
 //!
 //! The choice depends only on a scalar itself, or on the keys of an object. So the encoder never backtracks, and the
-//! decoder can tell while streaming whether a value must be wrapped as `{"branch": value}` to keep its branch.
+//! decoder can decide while streaming whether a value must be wrapped as `{"branch": value}` to keep its branch.
 
 use std::collections::{HashMap, HashSet};
 

@@ -41,7 +41,7 @@ pub struct Field {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Shape {
-    /// A single value whose default cannot be told from its absence.
+    /// A single value whose default cannot be distinguished from its absence.
     Implicit,
     Optional,
     Required,

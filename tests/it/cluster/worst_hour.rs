@@ -29,6 +29,7 @@ const INSPECTING: &[(&str, &str)] = &[
     ("health", ""),
     ("isr", ""),
     ("lag", "--sample 0s"),
+    ("explain group", "billing --sample 0s"),
     ("explain lso", "clicks"),
     ("explain throttle", "loader"),
     ("log-dirs describe", ""),

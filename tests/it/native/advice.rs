@@ -1,4 +1,4 @@
-//! Verdicts and advice of `lag`, `health` and `explain lso`: each needs evidence, and none loses data.
+//! Verdicts and advice of `lag`, `health` and `explain`: each needs evidence, and none loses data.
 
 mod runbooks;
 
@@ -82,6 +82,22 @@ fn a_rebalance_loop_is_named_although_the_group_is_empty_and_has_no_offsets() {
     assert_eq!(row["verdict"]["why"]["rejoins"], 3);
     let found = check(&run(&broker, "health --sample 10ms -o json"), "groups in a rebalance loop");
     assert_eq!((&found["level"], &found["next"]), (&"warn".into(), &"logbus lag g".into()));
+}
+
+#[test]
+fn a_group_that_keeps_restarting_is_explained_with_the_record_that_it_is_stuck_at() {
+    let broker = with_backlog();
+    commit(&broker, 0, 2);
+    (0..4).for_each(|_| join_and_leave(&broker));
+    let explained = data(&run(&broker, "explain group g --sample 0s -o json"));
+    let rebalances = explained["rebalances"].as_array().unwrap();
+    let reasons: Vec<_> =
+        rebalances.iter().flat_map(|each| each["left"].as_array().unwrap()).map(|left| &left["reason"]).collect();
+    assert!(rebalances.len() == 8 && reasons == ["closed"; 4], "{explained}");
+    let stuck = &explained["stuck_partitions"][0];
+    assert_eq!((&stuck["offset"], &stuck["value"]), (&2.into(), &"x".into()), "{explained}");
+    assert_eq!(explained["next"], "logbus consume t -p 0 --from 2 -n 1 -f json");
+    assert!(run(&broker, "explain group g --sample 0s").out.contains("It rebalanced 8 times in"));
 }
 
 #[test]
