@@ -421,7 +421,8 @@ fn print_record(
             let found = log_options
                 .schemas
                 .and_then(|schemas| dump_json::decode(schemas, &log_options.partition, part, record));
-            if let Some((schema, json)) = found {
+            // Without schemas, the line stays as Kafka's tool prints it, and only a warning gives the ID.
+            if let Some((schema, json)) = found.filter(|_| log_options.schemas.is_some_and(|all| all.has_schemas())) {
                 write!(
                     out,
                     "{prefix}{}Schema: {}",

@@ -35,6 +35,8 @@ fn all_three_formats_are_encoded_and_decoded() {
     let segment = sandbox.broker.data().join("a-0");
     let dump = sandbox.out(&format!("dump-log {} -p --schema-registry @R", segment.display()));
     assert!(dump.contains(r#"valueSchema: 2 payload: {"id":1,"to":"Oslo","note":"ring"}"#), "{dump}");
+    let plain = sandbox.exits(0, &format!("dump-log {} -p", segment.display()));
+    assert!(plain.out.contains("headerKeys: [] payload: ") && plain.err.contains("(schema 2)"), "{}", plain.err);
 
     let error =
         sandbox.feed(1, "produce a --schema-registry @R", "{\"id\":1,\"to\":\"\"}\n{\"id\":\"x\",\"to\":\"\"}\n").err;
