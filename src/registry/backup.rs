@@ -249,3 +249,30 @@ fn in_dependency_order<'a>(mut left: Vec<(&'a str, &'a Version)>) -> Result<Vec<
     }
     Ok(ordered)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Files that users have saved must keep loading.
+    const FORMAT_1: &str = r#"{"format": 1, "compatibility": "BACKWARD", "subjects": {
+        "a": {"mode": "READONLY", "versions": [{"version": 1, "id": 9, "schemaType": "JSON", "schema": "{}",
+            "references": [{"name": "z.json", "subject": "z", "version": 2}]}]},
+        "z": {"compatibility": "NONE", "versions": [
+            {"version": 1, "id": 1, "deleted": true, "schemaType": "JSON", "schema": "true"},
+            {"version": 2, "id": 2, "schemaType": "JSON", "schema": "false"}]}}}"#;
+
+    #[test]
+    fn an_export_of_format_1_is_imported_with_references_first() {
+        let backup = Backup::parse(FORMAT_1).unwrap();
+        let all = backup
+            .subjects
+            .iter()
+            .flat_map(|(name, subject)| subject.versions.iter().map(|each| (name.as_str(), each)));
+        let ordered = in_dependency_order(all.collect()).unwrap();
+        assert_eq!(
+            ordered.iter().map(|(_, each)| (each.id, each.deleted)).collect::<Vec<_>>(),
+            [(1, true), (2, false), (9, false)]
+        );
+    }
+}
