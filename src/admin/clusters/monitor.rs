@@ -41,7 +41,7 @@ fn poll_interval(polling: Polling, is_watched: bool, size: usize) -> Option<Dura
         Polling::OnDemand => None,
         Polling::Occasional(interval) => Some(interval),
         // A group's commit rate needs three polls within 30 seconds.
-        Polling::Continuous => Some(seconds(4_000, 5, 10)),
+        Polling::Continuous => Some(seconds(3_000, 5, 12)),
     }
 }
 
@@ -238,8 +238,8 @@ impl Monitor {
         let state = self.state.lock();
         // The list of brokers is small on any cluster, and a lost broker must be reported quickly.
         let size = if part == Part::Brokers { 0 } else { state.size };
-        // Sizes and start offsets change slowly. They stay fresh for three intervals.
-        let is_slowed = part == Part::Sizes && size >= LARGE_CLUSTER;
+        // Sizes change slowly, and lag times keep counting between polls. They stay fresh for three intervals.
+        let is_slowed = matches!(part, Part::Sizes | Part::Waiting) && size >= LARGE_CLUSTER;
         let factor = if is_slowed { 2 } else { 1 };
         poll_interval(state.polling, state.is_watched(), size).map(|interval| part.every(interval) * factor)
     }
@@ -311,7 +311,7 @@ mod tests {
     fn large_and_unwatched_clusters_are_polled_less_often() {
         let seconds = |polling, is_watched, size| poll_interval(polling, is_watched, size).map(|i| i.as_secs());
         assert_eq!([100, 40_000, 900_000].map(|size| seconds(Polling::OnDemand, true, size)), [1, 4, 5].map(Some));
-        assert_eq!([100, 40_000].map(|size| seconds(Polling::Continuous, false, size)), [5, 10].map(Some));
+        assert_eq!([100, 40_000].map(|size| seconds(Polling::Continuous, false, size)), [5, 12].map(Some));
         assert_eq!(seconds(Polling::Occasional(Duration::from_secs(60)), false, 100), Some(60));
         assert_eq!(seconds(Polling::OnDemand, false, 100), None);
     }

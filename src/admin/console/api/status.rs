@@ -1,7 +1,7 @@
 //! The verdict on a cluster, which every view shows first.
 
 use axum::Json;
-use axum::extract::State;
+use axum::extract::{RawQuery, State};
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -168,7 +168,14 @@ pub(super) async fn get_status(Caller(state): Caller) -> Json<Status> {
 }
 
 /// Lists the clusters with their verdicts. It never waits for one.
-pub(super) async fn list_clusters(State(daemon): State<Daemon>, identity: Identity) -> Json<Value> {
+///
+/// Every view needs this list first. `?brief` omits the verdicts, which take a while on a large cluster.
+pub(super) async fn list_clusters(
+    State(daemon): State<Daemon>,
+    identity: Identity,
+    RawQuery(query): RawQuery,
+) -> Json<Value> {
+    let is_brief = query.as_deref() == Some("brief");
     let describe = |managed| {
         let state = match ClusterContext::new(managed, identity.clone()) {
             Ok(state) => state,
@@ -177,15 +184,15 @@ pub(super) async fn list_clusters(State(daemon): State<Daemon>, identity: Identi
         if managed.config.polling != Polling::Continuous || !state.sees_everything() {
             state.data.monitor.keep_watching();
         }
-        let history =
-            state.sees_everything().then(|| managed.recorder.history().points(&Subject::Cluster, 3_600_000, now_ms()));
+        let history = (state.sees_everything() && !is_brief)
+            .then(|| managed.recorder.history().points(&Subject::Cluster, 3_600_000, now_ms()));
         json!({
             "name": managed.config.name,
             "command_options": managed.config.command_options,
             "is_read_only": daemon.config().actions.is_none() || managed.config.is_read_only(),
             "has_connect": managed.own.monitor.read(|snapshot| snapshot.connectors().is_some()),
             "has_registry": managed.registry.is_some() || !matches!(managed.external_registry, Ok(None)),
-            "status": Status::of(&state),
+            "status": (!is_brief).then(|| Status::of(&state)),
             "history": history,
         })
     };

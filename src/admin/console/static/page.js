@@ -76,9 +76,13 @@ function page() {
   else if (wantsSignIn || !session.is_signed_in) return signInView(session, currentRoute().query.get("sign_in_error"));
   const isList = currentRoute().parts.length === 0;
   /** @type {Resource<{clusters: Cluster[]}>} */
-  const list = resource("api/clusters", isList ? 2_000 : 10_000);
-  const clusters = list.data?.clusters ?? [];
-  if (!clusters[0]) return shell(session, [], null, list.error ? failure(list.error) : skeleton());
+  const brief = resource("api/clusters?brief", 10_000);
+  // The verdicts take longer, and only a choice among several clusters shows them.
+  const list = brief.data && brief.data.clusters.length > 1 ? resource("api/clusters", isList ? 2_000 : 10_000) : brief;
+  /** @type {Cluster[]} */
+  const clusters = (list.data ?? brief.data)?.clusters ?? [];
+  if (!clusters[0] || (isList && !list.data))
+    return shell(session, [], null, list.error ? failure(list.error) : skeleton());
   if (isList && clusters.length > 1) return shell(session, clusters, null, clustersView(clusters, list));
   if (currentRoute().parts[0] !== "c") expand(clusters[0].name, currentRoute());
 

@@ -96,8 +96,8 @@ function userMenu({ user, role, can_read_records: canRead, can_sign_out: canSign
  */
 function clusterMenu(clusters, { cluster: current, parts: [section] }) {
   if (clusters.length < 2) return h("span.cluster-name", null, current.name);
-  const item = ({ name, status: data } = current) => {
-    const { level, label } = data
+  const item = ({ name, status: data, error } = current) => {
+    const { level, label } = !error
       ? summary({ data })
       : /** @type {const} */ ({ level: "not_known", label: "No access" });
     const href = section ? clusterLink(name, section) : clusterLink(name);
