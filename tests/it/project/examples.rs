@@ -129,6 +129,8 @@ const SETUP: &[&str] = &[
     r#"echo '{"type":"record","name":"Shipment","fields":[]}' | logbus schemas register shipments-value -f -"#,
     r#"echo '{"type":"record","name":"Shipment","fields":[{"name":"to","type":"string","default":""}]}' > shipment.avsc"#,
     "logbus schemas register shipments-value -f shipment.avsc",
+    // With three replicas, no broker could be drained.
+    "logbus topics alter _schemas --replication-factor 2",
     r#"echo '{"to":"Oslo"}' > shipments.jsonl"#,
     "logbus topics create shipments",
     "logbus topics create clicks orders old-clicks -p 3",

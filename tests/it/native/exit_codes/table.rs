@@ -147,7 +147,7 @@ pub(crate) const TABLE: &[Row] = &[
     row("transactions list", "", true, &[]),
     row("transactions describe", "x", true, &[]),
     row("transactions find-hanging", "", true, &[("--topic nothing", "nothing: ")]),
-    row("explain group", "billing", true, &[("nothing", "group nothing: ")]),
+    row("explain group", "billing", true, &[("nothing", "cannot describe group nothing: ")]),
     row("explain throttle", "clicks", true, &[]),
     row("explain lso", "", true, &[("nothing", "nothing: "), ("clicks:99", "partition clicks:99 does not exist")]),
     row(
