@@ -12,6 +12,7 @@ mod compat;
 mod constraints;
 pub mod describe;
 mod docs;
+mod group;
 mod listener;
 mod providers;
 mod setting;
@@ -23,6 +24,7 @@ mod value;
 
 pub use broker::{BrokerConfig, ConfigError, Role, Warning};
 pub use docs::settings_markdown;
+pub use group::EffectiveGroupConfig;
 pub use listener::{Listener, ListenerError, SecurityProtocol};
 pub use providers::{Providers, UnresolvedPlaceholder, has_placeholder, is_provider_setting};
 pub use setting::{Importance, Scope, Setting, Type, Update, Valid};

@@ -21,9 +21,6 @@ use logbus_wire::messages::leave_group::{LeaveGroupRequest, LeaveGroupResponse, 
 use logbus_wire::messages::list_groups::{ListGroupsRequest, ListGroupsResponse, ListedGroup};
 use logbus_wire::messages::sync_group::{SyncGroupRequest, SyncGroupResponse};
 
-/// The only group type that this coordinator supports.
-const CLASSIC: &str = "classic";
-
 /// Checks that the client is authorized to be a member of a group.
 fn authorize_member(cx: &RequestContext, group: &str) -> Result<(), ErrorCode> {
     cx.rights.check(Operation::Read, ResourceType::Group, group)
@@ -264,20 +261,13 @@ pub fn list_groups(
         filter.is_empty() || filter.iter().any(|wanted| wanted.eq_ignore_ascii_case(value))
     };
     let mut response = ListGroupsResponse::default();
-    match coordinator.list() {
-        Ok(_) if !wanted(&request.types_filter, CLASSIC) => {}
-        Ok(groups) => {
-            response.groups = groups
-                .into_iter()
-                .filter(|group| wanted(&request.states_filter, group.state.name()) && may_see(&group.group))
-                .map(|group| ListedGroup {
-                    group_id: text(group.group),
-                    protocol_type: text(group.protocol_type),
-                    group_state: group.state.name().to_owned(),
-                    group_type: CLASSIC.to_owned(),
-                })
-                .collect();
-        }
+    let is_listed = |group: &ListedGroup| {
+        wanted(&request.types_filter, &group.group_type)
+            && wanted(&request.states_filter, &group.group_state)
+            && may_see(&group.group_id)
+    };
+    match coordinator.list_all() {
+        Ok(groups) => response.groups = groups.into_iter().filter(is_listed).collect(),
         Err(error) => response.error_code = error as i16,
     }
     response

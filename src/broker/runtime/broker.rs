@@ -306,6 +306,7 @@ impl Broker {
             .into_iter()
             .for_each(|count| self.transactions.engine().set_partition_count(count));
         self.transactions.set_level(&self.in_force.load(), update.new.features().level(TRANSACTION_FEATURE));
+        self.groups.on_metadata(&self.in_force.load(), update);
         // Apply configs before starting fetchers, so that replication throttles apply from the first fetch.
         let lower_min_isr = self.configure(update, has_new_defaults, &mut config_of);
         for change in update.changes.for_broker(self.id, &update.old, &update.new) {

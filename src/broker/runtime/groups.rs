@@ -9,11 +9,13 @@
 //! which loads it, runs its timers and unloads it when leadership is lost.
 
 mod codec;
+mod configs;
 mod coordinator;
 
 #[cfg(test)]
 mod tests;
 
+pub(crate) use coordinator::MAX_STRING_BYTES;
 pub use coordinator::{CoordinatorSettings, FetchedOffset, GroupCoordinator};
 
 pub use crate::compat::runtime_groups::*;

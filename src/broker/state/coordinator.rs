@@ -1,17 +1,24 @@
 //! Interface between a coordinator's state machine and the runtime that runs it on the partitions of an internal topic.
 //!
 //! A [`Machine`] holds the state of one partition. It takes commands and the current time, and returns records to
-//! append and replies to send once those records are committed. Persistent state changes only in [`Machine::apply`], so
-//! replaying the log rebuilds the previous coordinator's state.
+//! append and replies to send once those records are committed. Replaying the log rebuilds the previous coordinator's
+//! state.
+//!
+//! There are two ways to change persistent state. The records of an [`Outcome`] take effect in [`Machine::apply`], once
+//! they are committed; offsets, classic groups and transactions work this way. The records of a [`Journal`] describe
+//! changes that are already made, so the next request sees them; consumer, share and streams groups work this way.
 
+mod journal;
 mod outcome;
 mod timers;
 
 use std::sync::Arc;
 
 use logbus_model::{ErrorCode, ProducerId};
+use logbus_wire::codec::DecodeError;
 
-pub use outcome::{Outcome, Replies, Reply, Token};
+pub use journal::{EncodedRecord, Job, JobResult, Journal};
+pub use outcome::{Outcome, Replies, Reply, Token, write_error};
 pub use timers::{Due, Lease, Millis, Now, Timers};
 
 /// The [`Outcome`] type of state machine `M`.
@@ -52,6 +59,19 @@ pub trait Machine: Sized + Send + 'static {
     /// Applies a producer's commit or abort marker.
     fn end_transaction(&mut self, _producer: ProducerId, _is_committed: bool, _now: Now) -> Replies<Self::Answer> {
         Replies::new()
+    }
+
+    /// Applies a [`Journal`] record during loading. Returns `false` if its type is unknown.
+    ///
+    /// # Errors
+    /// [`DecodeError`] if the record is malformed.
+    fn replay(&mut self, _key: &[u8], _value: Option<&[u8]>) -> Result<bool, DecodeError> {
+        Ok(false)
+    }
+
+    /// Returns the journal of the last call, and starts a new one.
+    fn take_journal(&mut self) -> Journal<Self> {
+        Journal::default()
     }
 
     /// Completes loading and starts the timers.

@@ -11,7 +11,7 @@ pub(super) const ROWS: &[Setting] = &[
     int("compression.lz4.level").default("9").range(1, 17).synonym("compression.lz4.level").doc("lz4 level to use when the broker recompresses a batch."),
     int("compression.zstd.level").default("3").range(-131072, 22).synonym("compression.zstd.level").doc("zstd level to use when the broker recompresses a batch."),
     long("delete.retention.ms").default("86400000").at_least(0).synonym("log.cleaner.delete.retention.ms").doc("How long a tombstone stays readable in a compacted topic, in milliseconds."),
-    boolean("errors.deadletterqueue.group.enable").default("false").awaits("share groups").doc("Allows share groups to use this topic as a dead-letter queue."),
+    boolean("errors.deadletterqueue.group.enable").default("false").doc("Allows share groups to use this topic as a dead-letter queue."),
     long("file.delete.delay.ms").default("60000").at_least(0).synonym("log.segment.delete.delay.ms").doc("Delay between removing a segment from the log and deleting its files, in milliseconds."),
     long("flush.messages").default("9223372036854775807").at_least(1).synonym("log.flush.interval.messages").doc("Number of records appended to a partition before it is synced to disk. With 1, an append is acknowledged and visible to consumers only once it is on disk, and concurrent appends share one sync."),
     long("flush.ms").default("9223372036854775807").at_least(0).synonym("log.flush.interval.ms").doc("Maximum time before an appended record is synced to disk, in milliseconds."),

@@ -15,6 +15,7 @@ use super::load;
 use super::log::CoordinatorLog;
 use super::pack::Transaction;
 use logbus_model::{ErrorCode, LeaderEpoch, PartitionId, partition_for_coordinator};
+use logbus_state::coordinator::Now;
 
 /// Config of the engine itself, as opposed to that of its state machines.
 #[derive(Clone, Copy, Debug)]
@@ -36,10 +37,13 @@ struct Inner<M: Persisted> {
     shards: RwLock<HashMap<PartitionId, Slot<M>>>,
     partitions: AtomicI32,
     config: RwLock<Arc<M::Config>>,
-    write_timeout: Duration,
-    max_batch_bytes: usize,
+    settings: EngineSettings,
+    input: RwLock<Option<Input<M>>>,
     on_loaded: OnceLock<LoadCallback<M>>,
 }
+
+/// Passes the latest input to a state machine. See [`Engine::set_input`].
+type Input<M> = Arc<dyn Fn(&mut M) + Send + Sync>;
 
 /// Callback for each shard that finishes loading.
 type LoadCallback<M> = Box<dyn Fn(Arc<LiveShard<M>>) + Send + Sync>;
@@ -76,8 +80,8 @@ impl<M: Persisted> Engine<M> {
             shards: RwLock::new(HashMap::new()),
             partitions: AtomicI32::new(settings.partitions.max(1)),
             config: RwLock::new(Arc::new(config)),
-            write_timeout: settings.write_timeout,
-            max_batch_bytes: settings.max_batch_bytes,
+            settings,
+            input: RwLock::new(None),
             on_loaded: OnceLock::new(),
         }))
     }
@@ -104,8 +108,23 @@ impl<M: Persisted> Engine<M> {
         let config = Arc::new(config);
         *self.0.config.write() = Arc::clone(&config);
         for shard in self.live_shards().1 {
-            shard.configure(&config);
+            shard.update(|machine| machine.configure(Arc::clone(&config)));
         }
+    }
+
+    /// Passes an input, such as cluster metadata, to all state machines, and to each one that finishes loading from now
+    /// on. It replaces the previous input, and must not change persistent state.
+    pub fn set_input(&self, input: impl Fn(&mut M) + Send + Sync + 'static) {
+        let input: Input<M> = Arc::new(input);
+        *self.0.input.write() = Some(Arc::clone(&input));
+        for shard in self.live_shards().1 {
+            shard.update(&*input);
+        }
+    }
+
+    /// Returns the maximum size of a batch.
+    pub fn max_batch_bytes(&self) -> usize {
+        self.0.settings.max_batch_bytes
     }
 
     /// Returns the partition that a group id or transactional id maps to.
@@ -207,21 +226,39 @@ impl<M: Persisted> Engine<M> {
         self.with_timeout(shard.submit_in(transaction, command)).await
     }
 
+    /// Runs an operation on the shard that its key maps to. See [`LiveShard::execute`].
+    ///
+    /// # Errors
+    /// The errors of [`Engine::shard`] and [`LiveShard::execute`].
+    pub async fn execute<T>(&self, key: &str, operation: impl FnOnce(&mut M, Now) -> T) -> Result<T, ErrorCode> {
+        self.shard(key)?.execute(operation).await
+    }
+
     /// Waits for a response for at most the write timeout.
     pub(crate) async fn with_timeout<A>(
         &self,
         response: impl Future<Output = Result<A, ErrorCode>>,
     ) -> Result<A, ErrorCode> {
-        tokio::time::timeout(self.0.write_timeout, response).await.unwrap_or(Err(ErrorCode::CoordinatorNotAvailable))
+        tokio::time::timeout(self.0.settings.write_timeout, response)
+            .await
+            .unwrap_or(Err(ErrorCode::CoordinatorNotAvailable))
     }
 
     /// Waits for a shard's in-flight writes to complete, for at most the write timeout. Returns false on timeout.
     pub async fn settled(&self, shard: &LiveShard<M>) -> bool {
-        tokio::time::timeout(self.0.write_timeout, shard.settled()).await.is_ok()
+        tokio::time::timeout(self.0.settings.write_timeout, shard.settled()).await.is_ok()
     }
 }
 
 impl<M: Persisted> Inner<M> {
+    /// Loads a partition again, unless its leadership has changed. Its shard must have stopped.
+    fn reload(self: Arc<Self>, partition: PartitionId, epoch: LeaderEpoch) {
+        if let Some(slot) = self.shards.write().get_mut(&partition).filter(|slot| slot.epoch == epoch) {
+            slot.phase = Phase::Loading;
+            tokio::spawn(Arc::clone(&self).load(partition, epoch));
+        }
+    }
+
     async fn load(self: Arc<Self>, partition: PartitionId, epoch: LeaderEpoch) {
         let config = Arc::clone(&self.config.read());
         let mut machine = M::new(config);
@@ -244,16 +281,13 @@ impl<M: Persisted> Inner<M> {
                 } else {
                     tracing::info!(topic, partition, records, foreign, broken, took_ms, "coordinator finished loading");
                 }
+                if let Some(input) = &*self.input.read() {
+                    input(&mut machine);
+                }
+                let engine = Arc::downgrade(&self);
+                let reload = Box::new(move || engine.upgrade().into_iter().for_each(|e| e.reload(partition, epoch)));
                 let log = Arc::clone(&self.log);
-                let shard = LiveShard::start(
-                    machine,
-                    partition,
-                    epoch,
-                    log,
-                    self.clock,
-                    self.max_batch_bytes,
-                    self.write_timeout,
-                );
+                let shard = LiveShard::start(machine, partition, epoch, log, self.clock, self.settings, reload);
                 if let Some(callback) = self.on_loaded.get() {
                     callback(Arc::clone(&shard));
                 }

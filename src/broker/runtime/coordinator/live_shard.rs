@@ -1,5 +1,6 @@
 //! A running state machine. Requests take its lock, one task writes its records, and another runs its timers.
 
+mod journal;
 mod writer;
 
 use std::collections::HashMap;
@@ -10,8 +11,10 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot, watch};
 
+use self::journal::{Held, JournalProgress};
 use super::Persisted;
 use super::clock::Clock;
+use super::engine::EngineSettings;
 use super::log::CoordinatorLog;
 use super::pack::{Transaction, Write};
 use logbus_model::{ErrorCode, LeaderEpoch, PartitionId};
@@ -31,6 +34,8 @@ pub struct LiveShard<M: Persisted> {
     epoch: LeaderEpoch,
     log: Arc<dyn CoordinatorLog>,
     clock: Clock,
+    /// Makes the engine replace this shard with one that is loaded from the log.
+    reload: Box<dyn Fn() + Send + Sync>,
     /// Maximum batch size in bytes.
     max_batch: usize,
     /// How long requests wait for a batch that is not committed.
@@ -48,7 +53,8 @@ struct State<M: Persisted> {
     machine: Option<M>,
     waiting: HashMap<Token, oneshot::Sender<M::Answer>>,
     queue: Vec<Write<M>>,
-    /// Total number of writes queued. The first `finished` of them are complete.
+    journal: JournalProgress<M>,
+    /// Total number of writes queued, apart from the journal's. The first `finished` of them are complete.
     queued: u64,
     writing: bool,
     /// The time at which the timer task will next wake up.
@@ -74,15 +80,15 @@ impl<M: Persisted> LiveShard<M> {
         epoch: LeaderEpoch,
         log: Arc<dyn CoordinatorLog>,
         clock: Clock,
-        max_batch: usize,
-        write_timeout: Duration,
+        settings: EngineSettings,
+        reload: Box<dyn Fn() + Send + Sync>,
     ) -> Arc<LiveShard<M>> {
         let outcome = machine.loaded(clock.now());
-        machine.log_events();
         let state = State {
             machine: Some(machine),
             waiting: HashMap::new(),
             queue: Vec::new(),
+            journal: JournalProgress::default(),
             queued: 0,
             writing: false,
             next_wakeup: None,
@@ -92,8 +98,9 @@ impl<M: Persisted> LiveShard<M> {
             epoch,
             log,
             clock,
-            max_batch,
-            write_timeout,
+            reload,
+            max_batch: settings.max_batch_bytes,
+            write_timeout: settings.write_timeout,
             state: Mutex::new(state),
             timer: Notify::new(),
             finished: watch::Sender::new(0),
@@ -149,16 +156,19 @@ impl<M: Persisted> LiveShard<M> {
             let token = Token(self.tokens.fetch_add(1, Ordering::Relaxed));
             let machine = state.machine.as_mut().ok_or(ErrorCode::NotCoordinator)?;
             let mut outcome = handle(machine, token, self.clock.now());
-            machine.log_events();
+            let is_held = self.drain(&mut state);
             // Fast path: a single reply and nothing to write needs no channel.
             let simple = outcome.records.is_empty() && outcome.replies.len() == 1 && outcome.replies[0].to == token;
-            if let Some(reply) = simple.then(|| outcome.replies.pop()).flatten() {
-                self.wake_timer(&state);
+            if let Some(reply) = (simple && !is_held).then(|| outcome.replies.pop()).flatten() {
                 return Ok(reply.answer);
             }
             let (sender, waiter) = oneshot::channel();
             state.waiting.insert(token, sender);
-            self.process_outcome(&mut state, outcome, transaction);
+            if is_held && outcome.records.is_empty() {
+                state.journal.hold(Held::Replies(outcome.replies));
+            } else {
+                self.process_outcome(&mut state, outcome, transaction);
+            }
             waiter
         };
         waiter.await.map_err(|_| ErrorCode::NotCoordinator)
@@ -194,7 +204,7 @@ impl<M: Persisted> LiveShard<M> {
         self.finished.subscribe()
     }
 
-    /// Reads the committed state.
+    /// Reads the state: the committed records, and all journal records.
     ///
     /// # Errors
     /// NOT_COORDINATOR if leadership is lost.
@@ -210,9 +220,10 @@ impl<M: Persisted> LiveShard<M> {
         let _ = finished.wait_for(|done| *done >= target).await;
     }
 
-    pub(super) fn configure(&self, config: &Arc<M::Config>) {
+    /// Passes an input to the state machine. It must not change persistent state.
+    pub(super) fn update(&self, input: impl FnOnce(&mut M)) {
         if let Some(machine) = &mut self.state.lock().machine {
-            machine.configure(Arc::clone(config));
+            input(machine);
         }
     }
 
@@ -225,6 +236,7 @@ impl<M: Persisted> LiveShard<M> {
         // Requests with a write in flight fail when their channel is dropped.
         state.waiting.clear();
         state.queue.clear();
+        state.journal = JournalProgress::default();
         let queued = state.queued;
         drop(state);
         self.finished.send_replace(queued);
@@ -237,17 +249,17 @@ impl<M: Persisted> LiveShard<M> {
         outcome: OutcomeOf<M>,
         transaction: Option<Transaction>,
     ) {
+        self.drain(state);
         if outcome.records.is_empty() {
             state.send_replies(outcome.replies);
         } else {
             self.enqueue(state, Write::Outcome(outcome, transaction));
         }
-        self.wake_timer(state);
     }
 
     fn enqueue(self: &Arc<Self>, state: &mut State<M>, write: Write<M>) {
+        state.queued += u64::from(!matches!(write, Write::Journal(_)));
         state.queue.push(write);
-        state.queued += 1;
         if !state.writing {
             state.writing = true;
             tokio::spawn(Arc::clone(self).write());
@@ -267,9 +279,9 @@ impl<M: Persisted> LiveShard<M> {
                 let mut state = self.state.lock();
                 let Some(machine) = &mut state.machine else { return };
                 let outcomes = machine.tick(self.clock.now());
-                machine.log_events();
                 let deadline = machine.next_deadline();
                 state.next_wakeup = deadline;
+                self.drain(&mut state);
                 for outcome in outcomes {
                     self.process_outcome(&mut state, outcome, None);
                 }

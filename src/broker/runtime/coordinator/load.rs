@@ -7,6 +7,7 @@ use super::log::CoordinatorLog;
 use logbus_model::{ErrorCode, Offset, PartitionId};
 use logbus_state::coordinator::Now;
 use logbus_wire::batch::{BatchError, BatchHeader, EndTxnMarker, RecordsIter, batches};
+use logbus_wire::codec::DecodeError;
 
 /// Maximum decompressed size of a batch. A coordinator writes batches of up to `message.max.bytes`.
 const DECOMPRESSED_LIMIT: usize = 256 << 20;
@@ -84,12 +85,9 @@ impl<M: Persisted> Replay<'_, M> {
                 continue;
             }
             self.stats.records += 1;
-            match record.key.map(|key| M::decode(key, record.value)) {
-                Some(Ok(Some(decoded))) if header.is_transactional() => {
-                    let _ = self.machine.apply_in_transaction(header.producer_id, decoded, self.now);
-                }
-                Some(Ok(Some(decoded))) => drop(self.machine.apply(decoded, self.now)),
-                Some(Ok(None)) => self.stats.unknown_type += 1,
+            match record.key.map(|key| self.record(header, key, record.value)) {
+                Some(Ok(true)) => {}
+                Some(Ok(false)) => self.stats.unknown_type += 1,
                 // One bad record must not make the whole partition unavailable.
                 Some(Err(error)) => {
                     self.stats.malformed += 1;
@@ -103,5 +101,16 @@ impl<M: Persisted> Replay<'_, M> {
         }
         self.scratch = scratch;
         Ok(())
+    }
+
+    /// Replays one record. Returns `false` if its type is unknown.
+    fn record(&mut self, header: &BatchHeader, key: &[u8], value: Option<&[u8]>) -> Result<bool, DecodeError> {
+        let Some(decoded) = M::decode(key, value)? else { return self.machine.replay(key, value) };
+        if header.is_transactional() {
+            self.machine.apply_in_transaction(header.producer_id, decoded, self.now);
+        } else {
+            self.machine.apply(decoded, self.now);
+        }
+        Ok(true)
     }
 }

@@ -7,9 +7,9 @@ use tokio::sync::oneshot;
 
 use super::Persisted;
 use logbus_model::{ErrorCode, LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
-use logbus_state::coordinator::{OutcomeOf, Replies};
+use logbus_state::coordinator::{EncodedRecord, OutcomeOf, Replies};
 use logbus_state::produce::TransactionTerms;
-use logbus_wire::batch::{BatchBuilder, BuilderOptions, EndTxnMarker, RecordToWrite, end_txn_batch};
+use logbus_wire::batch::{BatchBuilder, BuilderOptions, EndTxnMarker, HEADER_LEN, RecordToWrite, end_txn_batch};
 
 /// The producer transaction that records are written in.
 #[derive(Clone, Copy, Debug)]
@@ -28,6 +28,31 @@ pub(super) enum Write<M: Persisted> {
     Outcome(OutcomeOf<M>, Option<Transaction>),
     /// A transaction marker, and the channel for its result.
     End(Transaction, EndTxnMarker, oneshot::Sender<Result<(), ErrorCode>>),
+    /// Records that are already applied.
+    Journal(JournalWrite),
+}
+
+/// Journal records that go into the same batch.
+pub(super) struct JournalWrite {
+    pub(super) number: u64,
+    pub(super) records: Vec<EncodedRecord>,
+}
+
+/// Splits journal records into as few runs as possible that each fit into a batch of `max` bytes.
+pub(super) fn split_to_fit(records: Vec<EncodedRecord>, max: usize) -> Vec<Vec<EncodedRecord>> {
+    let mut runs: Vec<Vec<EncodedRecord>> = Vec::new();
+    let mut size = 0;
+    for record in records {
+        size += record.size_bound();
+        match runs.last_mut() {
+            Some(run) if size + HEADER_LEN <= max => run.push(record),
+            _ => {
+                size = record.size_bound();
+                runs.push(vec![record]);
+            }
+        }
+    }
+    runs
 }
 
 /// The action to take when a batch is committed or fails.
@@ -42,7 +67,9 @@ pub(super) enum Completion<M: Persisted> {
 pub(super) struct Batch<M: Persisted> {
     pub(super) bytes: Bytes,
     pub(super) completion: Completion<M>,
-    /// Number of writes that this batch completes.
+    /// The journal writes in this batch, kept in case they must be retried.
+    pub(super) journal: Vec<JournalWrite>,
+    /// Number of other writes that this batch completes.
     pub(super) write_count: u64,
 }
 
@@ -67,12 +94,14 @@ pub(super) fn pack<M: Persisted>(writes: Vec<Write<M>>, max: usize, now: Timesta
         transaction: None,
         records: Vec::new(),
         replies: Replies::new(),
+        journal: Vec::new(),
         write_count: 0,
     };
     for write in writes {
         match write {
             Write::Outcome(outcome, transaction) => packer.outcome(outcome, transaction),
             Write::End(transaction, marker, done) => packer.end(transaction, marker, done),
+            Write::Journal(write) => packer.journal(write),
         }
     }
     packer.close();
@@ -95,6 +124,7 @@ struct Packer<M: Persisted> {
     transaction: Option<Transaction>,
     records: Vec<M::Record>,
     replies: Replies<M::Answer>,
+    journal: Vec<JournalWrite>,
     write_count: u64,
 }
 
@@ -107,10 +137,26 @@ impl<M: Persisted> Packer<M> {
         }
         self.transaction = transaction;
         for (record, (key, value)) in outcome.records.into_iter().zip(encoded) {
-            self.push(record, &key, value.as_ref());
+            if self.size() + record_size_bound(&key, value.as_ref()) > self.max {
+                self.close();
+            }
+            self.append(&key, value.as_ref());
+            self.records.push(record);
         }
         self.replies.extend(outcome.replies);
         self.write_count += 1;
+    }
+
+    fn journal(&mut self, write: JournalWrite) {
+        let size: usize = write.records.iter().map(EncodedRecord::size_bound).sum();
+        if self.size() + size > self.max || self.transaction.is_some() {
+            self.close();
+        }
+        self.transaction = None;
+        for record in &write.records {
+            self.append(&record.key, record.value.as_ref());
+        }
+        self.journal.push(write);
     }
 
     fn end(&mut self, transaction: Transaction, marker: EndTxnMarker, done: oneshot::Sender<Result<(), ErrorCode>>) {
@@ -120,6 +166,7 @@ impl<M: Persisted> Packer<M> {
         self.batches.push(Batch {
             bytes: bytes.into(),
             completion: Completion::End(transaction, marker, done),
+            journal: Vec::new(),
             write_count: 1,
         });
     }
@@ -142,10 +189,7 @@ impl<M: Persisted> Packer<M> {
         }
     }
 
-    fn push(&mut self, record: M::Record, key: &Bytes, value: Option<&Bytes>) {
-        if self.size() + record_size_bound(key, value) > self.max {
-            self.close();
-        }
+    fn append(&mut self, key: &Bytes, value: Option<&Bytes>) {
         let options = self.options();
         let builder = self.builder.get_or_insert_with(|| BatchBuilder::new(options));
         builder.append(&RecordToWrite {
@@ -154,7 +198,6 @@ impl<M: Persisted> Packer<M> {
             value: value.map(|v| &v[..]),
             headers: &[],
         });
-        self.records.push(record);
     }
 
     fn close(&mut self) {
@@ -165,6 +208,7 @@ impl<M: Persisted> Packer<M> {
         self.batches.push(Batch {
             bytes: bytes.into(),
             completion: Completion::Apply(records, replies, self.transaction),
+            journal: mem::take(&mut self.journal),
             write_count: mem::take(&mut self.write_count),
         });
     }

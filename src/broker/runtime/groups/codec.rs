@@ -10,11 +10,9 @@ use bytes::Bytes;
 
 use crate::runtime::coordinator::Persisted;
 use logbus_model::{LeaderEpoch, OFFSETS_TOPIC, Offset, TimestampMs};
-use logbus_state::groups::{CommittedOffset, GroupMetadata, MemberMetadata, Record, Shard};
+use logbus_state::groups::{CommittedOffset, GroupMetadata, MemberMetadata, Record, Shard, classic_group_record};
 use logbus_wire::codec::{DecodeError, Reader};
-use logbus_wire::records::offsets::{
-    GroupMetadataKey, GroupMetadataValue, MemberMetadata as MemberRecord, OffsetCommitKey, OffsetCommitValue,
-};
+use logbus_wire::records::offsets::{GroupMetadataKey, GroupMetadataValue, OffsetCommitKey, OffsetCommitValue};
 use logbus_wire::schema::Message;
 
 const OFFSET_KEYS: std::ops::RangeInclusive<i16> = 0..=1;
@@ -23,7 +21,6 @@ const GROUP_KEY: i16 = 2;
 
 const OFFSET_VALUE: i16 = 4;
 const OFFSET_VALUE_WITH_EXPIRY: i16 = 1;
-const GROUP_VALUE: i16 = 3;
 
 fn tagged(tag: i16, message: &impl Message, version: i16) -> Bytes {
     let mut out = Vec::with_capacity(64);
@@ -58,8 +55,8 @@ pub(super) fn encode(record: &Record) -> (Bytes, Option<Bytes>) {
             (tagged(OFFSET_KEY, &key, 0), value.as_ref().map(encode_offset))
         }
         Record::Group { group, value } => {
-            let key = GroupMetadataKey { group: group.to_string() };
-            (tagged(GROUP_KEY, &key, 0), value.as_ref().map(encode_group))
+            let record = classic_group_record(group, value.as_ref());
+            (record.key, record.value)
         }
     }
 }
@@ -77,33 +74,7 @@ fn encode_offset(offset: &CommittedOffset) -> Bytes {
     tagged(version, &value, version)
 }
 
-fn encode_group(group: &GroupMetadata) -> Bytes {
-    let text = |t: &Arc<str>| t.to_string();
-    let value = GroupMetadataValue {
-        protocol_type: text(&group.protocol_type),
-        generation: group.generation,
-        protocol: group.protocol.as_ref().map(text),
-        leader: group.leader.as_ref().map(text),
-        current_state_timestamp: group.state_since.get(),
-        members: group
-            .members
-            .iter()
-            .map(|m| MemberRecord {
-                member_id: text(&m.member_id),
-                group_instance_id: m.instance_id.as_ref().map(text),
-                client_id: text(&m.client_id),
-                client_host: text(&m.client_host),
-                rebalance_timeout: m.rebalance_timeout_ms,
-                session_timeout: m.session_timeout_ms,
-                subscription: m.subscription.clone(),
-                assignment: m.assignment.clone(),
-            })
-            .collect(),
-    };
-    tagged(GROUP_VALUE, &value, GROUP_VALUE)
-}
-
-/// Returns `None` for records of KIP-848 and later group types.
+/// Returns `None` for records of consumer, share and streams groups, which the state machine decodes itself.
 fn decode(key: &[u8], value: Option<&[u8]>) -> Result<Option<Record>, DecodeError> {
     let mut key = Reader::new(Bytes::copy_from_slice(key));
     let kind = key.i16()?;

@@ -4,14 +4,19 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use arc_swap::ArcSwapOption;
+
+use super::configs;
 use crate::runtime::coordinator::{CoordinatorLog, Engine, EngineSettings, LiveShard, Transaction};
 use logbus_config::BrokerConfig;
 use logbus_model::{ErrorCode, PartitionId, TopicName, Uuid};
 use logbus_state::groups::{
-    Command, Commit, CommittedOffset, DeleteOffsets, GroupConfig, GroupDescription, GroupListing, GroupResponse,
-    Heartbeat, Join, JoinResult, Leave, LeaveResult, Shard, Sync, SyncResult,
+    Command, Commit, CommittedOffset, DeleteOffsets, Environment, GroupConfig, GroupConfigs, GroupDescription,
+    GroupListing, GroupResponse, Heartbeat, Join, JoinResult, Leave, LeaveResult, Shard, Sync, SyncResult,
 };
+use logbus_state::metadata::{ConfigKind, MetadataUpdate};
 use logbus_wire::batch::EndTxnMarker;
+use logbus_wire::messages::list_groups::ListedGroup;
 
 /// Config of the group coordinator.
 #[derive(Clone, Debug)]
@@ -61,11 +66,15 @@ impl Default for CoordinatorSettings {
 }
 
 /// Maximum length of a string in a stored key or member. These strings have int16 lengths.
-const MAX_STRING_BYTES: usize = 32_000;
+pub(crate) const MAX_STRING_BYTES: usize = 32_000;
 
 /// The group coordinator. Cheap to clone.
 #[derive(Clone)]
-pub struct GroupCoordinator(Engine<Shard>);
+pub struct GroupCoordinator {
+    engine: Engine<Shard>,
+    /// The configs of consumer, share and streams groups. `None` before the first metadata update.
+    configs: Arc<ArcSwapOption<GroupConfigs>>,
+}
 
 /// A committed offset, as OffsetFetch returns it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -90,22 +99,35 @@ impl GroupCoordinator {
     /// Creates a coordinator that does not lead any partition yet.
     pub fn new(log: Arc<dyn CoordinatorLog>, settings: CoordinatorSettings) -> GroupCoordinator {
         let CoordinatorSettings { groups, commit_timeout, max_batch_bytes, partitions } = settings;
-        GroupCoordinator(Engine::new(
-            log,
-            groups,
-            EngineSettings { write_timeout: commit_timeout, max_batch_bytes, partitions },
-        ))
+        let settings = EngineSettings { write_timeout: commit_timeout, max_batch_bytes, partitions };
+        GroupCoordinator { engine: Engine::new(log, groups, settings), configs: Arc::default() }
     }
 
     /// Returns the engine that runs the group state machines.
     pub const fn engine(&self) -> &Engine<Shard> {
-        &self.0
+        &self.engine
+    }
+
+    /// Passes a new metadata image, and the group configs in it, to the groups.
+    pub(crate) fn on_metadata(&self, config: &BrokerConfig, update: &MetadataUpdate) {
+        let mut changed = update.changes.configs.iter();
+        let has_changed = changed.any(|resource| matches!(resource.kind, ConfigKind::Group | ConfigKind::Broker));
+        let current = self.configs.load_full().filter(|_| !has_changed);
+        let configs = current.unwrap_or_else(|| Arc::new(configs::read(config, &update.new)));
+        self.configs.store(Some(Arc::clone(&configs)));
+        let environment = Environment { image: Arc::clone(&update.new), configs };
+        self.engine.set_input(move |shard| shard.set_environment(environment.clone()));
+    }
+
+    /// Returns the configs of consumer, share and streams groups.
+    pub(crate) fn configs(&self) -> Arc<GroupConfigs> {
+        self.configs.load_full().unwrap_or_default()
     }
 
     /// Writes tombstones for all groups' offsets of deleted topics, in the background.
     pub fn on_topics_deleted(&self, topics: HashMap<TopicName, Uuid>) {
         let topics = Arc::new(topics);
-        for shard in self.0.live_shards().1 {
+        for shard in self.engine.live_shards().1 {
             let topics = Arc::clone(&topics);
             tokio::spawn(async move {
                 // Wait for in-flight commits, whose offsets the state machine does not have yet.
@@ -117,14 +139,14 @@ impl GroupCoordinator {
 
     /// Returns the number of groups that this broker coordinates.
     pub fn group_count(&self) -> usize {
-        self.0.live_shards().1.iter().filter_map(|shard| shard.read(Shard::group_count).ok()).sum()
+        self.engine.live_shards().1.iter().filter_map(|shard| shard.read(Shard::group_count).ok()).sum()
     }
 
     /// Returns how many rebalances each group has started since this broker became its coordinator.
     pub fn rebalance_counts(&self) -> Vec<(Arc<str>, u64)> {
         let of_shard =
             |machine: &Shard| machine.rebalance_counts().map(|(id, n)| (Arc::clone(id), n)).collect::<Vec<_>>();
-        self.0.live_shards().1.iter().filter_map(|shard| shard.read(of_shard).ok()).flatten().collect()
+        self.engine.live_shards().1.iter().filter_map(|shard| shard.read(of_shard).ok()).flatten().collect()
     }
 
     /// Waits for a shard's in-flight writes to complete.
@@ -133,7 +155,7 @@ impl GroupCoordinator {
     /// NOT_COORDINATOR on timeout, as in Kafka (`handleOffsetFetchException`), because older consumers do not retry
     /// OffsetFetch after COORDINATOR_NOT_AVAILABLE.
     async fn wait_for_writes(&self, shard: &LiveShard<Shard>) -> Result<(), ErrorCode> {
-        if self.0.settled(shard).await { Ok(()) } else { Err(ErrorCode::NotCoordinator) }
+        if self.engine.settled(shard).await { Ok(()) } else { Err(ErrorCode::NotCoordinator) }
     }
 
     /// Handles JoinGroup.
@@ -152,7 +174,7 @@ impl GroupCoordinator {
 
     async fn try_join(&self, join: Join, reason: Option<&str>) -> Result<JoinResult, ErrorCode> {
         validate_group_id(&join.group)?;
-        let config = self.0.config();
+        let config = self.engine.config();
         if join.session_timeout_ms < config.min_session_timeout_ms
             || join.session_timeout_ms > config.max_session_timeout_ms
         {
@@ -163,7 +185,7 @@ impl GroupCoordinator {
         if texts.into_iter().chain(names).any(|text| text.len() > MAX_STRING_BYTES) {
             return Err(ErrorCode::InvalidRequest);
         }
-        let shard = self.0.shard(&join.group)?;
+        let shard = self.engine.shard(&join.group)?;
         match shard.submit_with(|machine, to, now| machine.join(to, join, reason, now)).await? {
             GroupResponse::Join(response) => Ok(response),
             _ => Err(ErrorCode::UnknownServerError),
@@ -174,7 +196,7 @@ impl GroupCoordinator {
     pub async fn sync(&self, sync: Sync) -> SyncResult {
         let group = sync.group.clone();
         let response = match validate_group_id(&group) {
-            Ok(()) => self.0.submit(&group, Command::Sync(sync)).await,
+            Ok(()) => self.engine.submit(&group, Command::Sync(sync)).await,
             Err(error) => Err(error),
         };
         match response {
@@ -190,7 +212,7 @@ impl GroupCoordinator {
             return error;
         }
         let group = request.group.clone();
-        match self.0.submit(&group, Command::Heartbeat(request)).await {
+        match self.engine.submit(&group, Command::Heartbeat(request)).await {
             Ok(GroupResponse::Heartbeat(code)) => code,
             Ok(_) => ErrorCode::UnknownServerError,
             Err(ErrorCode::CoordinatorLoadInProgress) => ErrorCode::None,
@@ -205,9 +227,11 @@ impl GroupCoordinator {
 
     /// Handles LeaveGroup, with the reasons that the client sent, in member order (KIP-800).
     pub(crate) async fn leave_with_reasons(&self, leave: Leave, reasons: &[Option<String>]) -> LeaveResult {
-        let response = match validate_group_id(&leave.group).and_then(|()| self.0.shard(&leave.group)) {
+        let response = match validate_group_id(&leave.group).and_then(|()| self.engine.shard(&leave.group)) {
             Ok(shard) => {
-                self.0.with_timeout(shard.submit_with(|machine, to, now| machine.leave(to, &leave, reasons, now))).await
+                self.engine
+                    .with_timeout(shard.submit_with(|machine, to, now| machine.leave(to, &leave, reasons, now)))
+                    .await
             }
             Err(error) => Err(error),
         };
@@ -226,7 +250,7 @@ impl GroupCoordinator {
         if group.len() > MAX_STRING_BYTES {
             return vec![ErrorCode::InvalidGroupId; count];
         }
-        match self.0.write(&group, Command::Commit(commit)).await {
+        match self.engine.write(&group, Command::Commit(commit)).await {
             Ok(GroupResponse::Commit(codes)) => codes,
             Ok(_) => vec![ErrorCode::UnknownServerError; count],
             Err(error) => vec![error; count],
@@ -240,7 +264,7 @@ impl GroupCoordinator {
         if let Err(error) = validate_group_id(&group) {
             return vec![error; count];
         }
-        match self.0.write_in(transaction, &group, Command::CommitInTransaction(commit)).await {
+        match self.engine.write_in(transaction, &group, Command::CommitInTransaction(commit)).await {
             Ok(GroupResponse::Commit(codes)) => codes,
             Ok(_) => vec![ErrorCode::UnknownServerError; count],
             Err(error) => vec![error; count],
@@ -257,8 +281,8 @@ impl GroupCoordinator {
         transaction: Transaction,
         marker: EndTxnMarker,
     ) -> Result<(), ErrorCode> {
-        let shard = self.0.shard_at(partition)?;
-        self.0.with_timeout(shard.end_transaction(transaction, marker)).await
+        let shard = self.engine.shard_at(partition)?;
+        self.engine.with_timeout(shard.end_transaction(transaction, marker)).await
     }
 
     /// Handles OffsetFetch for the given partitions, in order. A partition without a committed offset gets `None`. With
@@ -274,7 +298,7 @@ impl GroupCoordinator {
         partitions: &[(Arc<str>, PartitionId)],
         stable: bool,
     ) -> Result<Vec<Result<Option<CommittedOffset>, ErrorCode>>, ErrorCode> {
-        let shard = self.0.shard(group)?;
+        let shard = self.engine.shard(group)?;
         if stable {
             self.wait_for_writes(&shard).await?;
         }
@@ -297,7 +321,7 @@ impl GroupCoordinator {
     /// Fails if this broker is not the group's coordinator, is still loading, or times out waiting for in-flight
     /// writes.
     pub async fn all_offsets(&self, group: &str, stable: bool) -> Result<Vec<FetchedOffset>, ErrorCode> {
-        let shard = self.0.shard(group)?;
+        let shard = self.engine.shard(group)?;
         if stable {
             self.wait_for_writes(&shard).await?;
         }
@@ -319,7 +343,7 @@ impl GroupCoordinator {
     pub async fn delete_offsets(&self, delete: DeleteOffsets) -> Result<Vec<ErrorCode>, ErrorCode> {
         validate_group_id(&delete.group)?;
         let group = delete.group.clone();
-        match self.0.write(&group, Command::DeleteOffsets(delete)).await? {
+        match self.engine.write(&group, Command::DeleteOffsets(delete)).await? {
             GroupResponse::DeleteOffsets(response) => response,
             _ => Err(ErrorCode::UnknownServerError),
         }
@@ -327,26 +351,35 @@ impl GroupCoordinator {
 
     /// Handles DeleteGroups for one group.
     pub async fn delete_group(&self, group: &str) -> ErrorCode {
-        match self.0.write(group, Command::DeleteGroups(vec![group.to_owned()])).await {
+        match self.engine.write(group, Command::DeleteGroups(vec![group.to_owned()])).await {
             Ok(GroupResponse::DeleteGroups(codes)) => codes.first().copied().unwrap_or(ErrorCode::UnknownServerError),
             Ok(_) => ErrorCode::UnknownServerError,
             Err(error) => error,
         }
     }
 
-    /// Handles ListGroups, returning every group that this broker coordinates.
+    /// Returns the classic groups that this broker coordinates.
     ///
     /// # Errors
     /// COORDINATOR_LOAD_IN_PROGRESS while any shard is loading.
     pub fn list(&self) -> Result<Vec<GroupListing>, ErrorCode> {
-        let (loading, shards) = self.0.live_shards();
+        self.collect(|machine, groups| groups.extend(machine.list()))
+    }
+
+    /// Handles ListGroups, returning every group that this broker coordinates.
+    pub(crate) fn list_all(&self) -> Result<Vec<ListedGroup>, ErrorCode> {
+        self.collect(|machine, groups| groups.extend(machine.list_all()))
+    }
+
+    fn collect<T>(&self, add: impl Fn(&Shard, &mut Vec<T>)) -> Result<Vec<T>, ErrorCode> {
+        let (loading, shards) = self.engine.live_shards();
         if loading {
             return Err(ErrorCode::CoordinatorLoadInProgress);
         }
         let mut groups = Vec::new();
         for shard in shards {
             // A shard that has just stopped has no groups on this broker.
-            let _ = shard.read(|machine| groups.extend(machine.list()));
+            let _ = shard.read(|machine| add(machine, &mut groups));
         }
         Ok(groups)
     }
@@ -357,7 +390,7 @@ impl GroupCoordinator {
     /// # Errors
     /// Fails if this broker is not the group's coordinator or is still loading.
     pub fn describe(&self, group: &str) -> Result<Option<GroupDescription>, ErrorCode> {
-        self.0.shard(group)?.read(|machine| machine.describe(group))
+        self.engine.shard(group)?.read(|machine| machine.describe(group))
     }
 }
 

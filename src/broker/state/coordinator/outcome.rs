@@ -2,6 +2,8 @@
 
 use smallvec::SmallVec;
 
+use logbus_model::ErrorCode;
+
 /// Identifies a request that waits for its [`Reply`]. The runtime assigns a unique token to each request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Token(pub u64);
@@ -43,5 +45,23 @@ impl<R, A> Outcome<R, A> {
     /// Returns whether there are no records and no replies.
     pub fn is_empty(&self) -> bool {
         self.records.is_empty() && self.replies.is_empty()
+    }
+}
+
+/// Maps an append error to a coordinator error that clients can handle (Kafka's
+/// `appendGroupMetadataErrorToResponseError`).
+pub fn write_error(error: ErrorCode) -> ErrorCode {
+    match error {
+        ErrorCode::UnknownTopicOrPartition
+        | ErrorCode::NotEnoughReplicas
+        | ErrorCode::NotEnoughReplicasAfterAppend
+        | ErrorCode::RequestTimedOut => ErrorCode::CoordinatorNotAvailable,
+        ErrorCode::NotLeaderOrFollower | ErrorCode::KafkaStorageError | ErrorCode::FencedLeaderEpoch => {
+            ErrorCode::NotCoordinator
+        }
+        ErrorCode::MessageTooLarge | ErrorCode::RecordListTooLarge | ErrorCode::InvalidFetchSize => {
+            ErrorCode::UnknownServerError
+        }
+        other => other,
     }
 }

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use super::record::Record;
-use crate::coordinator;
+use crate::coordinator::{self, write_error};
 use bytes::Bytes;
 use logbus_model::{ErrorCode, LeaderEpoch, Offset, PartitionId, TopicName, Uuid};
 
@@ -141,6 +141,13 @@ pub struct Commit {
     pub offsets: Vec<PartitionCommit>,
 }
 
+impl Commit {
+    /// Returns whether the request's version has member epochs: OffsetCommit from 9, and TxnOffsetCommit from 6.
+    pub(super) fn has_member_epochs(&self) -> bool {
+        self.unknown_group == ErrorCode::GroupIdNotFound
+    }
+}
+
 /// One partition's offset in a [`Commit`].
 #[derive(Clone, Debug)]
 pub struct PartitionCommit {
@@ -216,24 +223,6 @@ impl GroupResponse {
             GroupResponse::DeleteGroups(codes) => GroupResponse::DeleteGroups(fail(codes, code)),
             GroupResponse::Forgotten => GroupResponse::Forgotten,
         }
-    }
-}
-
-/// Maps an append error to a coordinator error that clients can handle (Kafka's
-/// `appendGroupMetadataErrorToResponseError`).
-pub(super) fn write_error(error: ErrorCode) -> ErrorCode {
-    match error {
-        ErrorCode::UnknownTopicOrPartition
-        | ErrorCode::NotEnoughReplicas
-        | ErrorCode::NotEnoughReplicasAfterAppend
-        | ErrorCode::RequestTimedOut => ErrorCode::CoordinatorNotAvailable,
-        ErrorCode::NotLeaderOrFollower | ErrorCode::KafkaStorageError | ErrorCode::FencedLeaderEpoch => {
-            ErrorCode::NotCoordinator
-        }
-        ErrorCode::MessageTooLarge | ErrorCode::RecordListTooLarge | ErrorCode::InvalidFetchSize => {
-            ErrorCode::UnknownServerError
-        }
-        other => other,
     }
 }
 

@@ -17,7 +17,7 @@ const MAX_PENDING_EVENTS: usize = 10_000;
 pub struct GroupEvent {
     /// The group id.
     pub group: Arc<str>,
-    /// The generation of the group at the time of the event.
+    /// The generation or epoch of the group at the time of the event.
     pub generation: i32,
     /// The member that caused the event, if there is one.
     pub member: Option<Arc<str>>,
@@ -52,18 +52,28 @@ impl Cause {
 impl Group {
     /// Records an event of this group.
     pub(super) fn log(&self, member: Option<&str>, message: &str, cx: &mut GroupContext<'_>) {
-        if cx.events.len() >= MAX_PENDING_EVENTS {
-            return;
-        }
-        let mut line = String::with_capacity(message.len());
-        for c in message.chars() {
-            if c.is_control() {
-                line.extend(c.escape_default());
-            } else {
-                line.push(c);
-            }
-        }
-        let (group, generation) = (self.id.clone(), self.generation);
-        cx.events.push(GroupEvent { group, generation, member: member.map(Arc::from), message: line });
+        record(cx.events, &self.id, self.generation, member, message);
     }
+}
+
+/// Adds an event to `events`.
+pub(super) fn record(
+    events: &mut Vec<GroupEvent>,
+    group: &Arc<str>,
+    generation: i32,
+    member: Option<&str>,
+    text: &str,
+) {
+    if events.len() >= MAX_PENDING_EVENTS {
+        return;
+    }
+    let mut message = String::with_capacity(text.len());
+    for c in text.chars() {
+        if c.is_control() {
+            message.extend(c.escape_default());
+        } else {
+            message.push(c);
+        }
+    }
+    events.push(GroupEvent { group: Arc::clone(group), generation, member: member.map(Arc::from), message });
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-use super::command::{Commit, DeleteOffsets};
+use super::command::{Commit, DeleteOffsets, Outcome};
 use super::group::{Group, GroupContext, GroupState};
 use super::open_transactions::OpenTransactions;
 use super::record::{CommittedOffset, Record};
@@ -187,21 +187,22 @@ pub(super) fn commit(group: &Arc<str>, commit: Commit, cx: &mut GroupContext<'_>
 
 /// Handles OffsetDelete. Writes tombstones for existing offsets and for those that may be in flight.
 pub(super) fn delete(
-    group: &Group,
+    id: &Arc<str>,
+    subscribes_to: impl Fn(&str) -> bool,
     offsets: Option<&GroupOffsets>,
     open: &OpenTransactions,
     delete: DeleteOffsets,
-    cx: &mut GroupContext<'_>,
+    out: &mut Outcome,
 ) -> Vec<ErrorCode> {
     let mut codes = Vec::with_capacity(delete.partitions.len());
     for (topic, partition) in delete.partitions {
-        if group.subscribes_to(&topic) {
+        if subscribes_to(&topic) {
             codes.push(ErrorCode::GroupSubscribedToTopic);
             continue;
         }
         let is_known = offsets.is_some_and(|o| o.has_pending_writes() || o.get(&topic, partition).is_some());
-        if is_known || open.is_pending(&group.id, &topic, partition) {
-            cx.out.records.push(tombstone(&group.id, &topic, partition));
+        if is_known || open.is_pending(id, &topic, partition) {
+            out.records.push(tombstone(id, &topic, partition));
         }
         codes.push(ErrorCode::None);
     }
@@ -211,26 +212,21 @@ pub(super) fn delete(
 /// Writes tombstones for a group's expired offsets. Returns `true` if no offset remains.
 pub(super) fn expire(
     id: &Arc<str>,
-    group: Option<&Group>,
+    retained_since: impl Fn(&str, &CommittedOffset) -> Option<TimestampMs>,
     offsets: &GroupOffsets,
     open: &OpenTransactions,
-    cx: &mut GroupContext<'_>,
+    retention_ms: i64,
+    now: TimestampMs,
+    out: &mut Outcome,
 ) -> bool {
-    let now = cx.now.wall;
     let mut all_expired = true;
     for (topic, partition, offset) in offsets.iter() {
-        // Offsets without group metadata belong to a simple consumer.
-        let base = match group {
-            Some(group) if group.subscribes_to(topic) => None,
-            Some(group) => group.retention_base(offset),
-            None => Some(offset.committed_at),
-        };
-        let expired = base.is_some_and(|base| match offset.expires_at {
+        let expired = retained_since(topic, offset).is_some_and(|base| match offset.expires_at {
             Some(at) => now >= at,
-            None => now - base >= cx.config.offsets_retention_ms,
+            None => now - base >= retention_ms,
         }) && !open.is_pending(id, topic, partition);
         if expired {
-            cx.out.records.push(tombstone(id, topic, partition));
+            out.records.push(tombstone(id, topic, partition));
         }
         all_expired &= expired;
     }

@@ -1,13 +1,16 @@
-//! Read-only queries for OffsetFetch, ListGroups and DescribeGroups. They see committed state.
+//! Read-only queries for OffsetFetch, ListGroups and DescribeGroups. They see committed offsets, and the latest state
+//! of the groups.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 
 use super::group::{Group, GroupState};
+use super::modern::GroupType;
 use super::record::CommittedOffset;
 use super::shard::Shard;
-use logbus_model::PartitionId;
+use logbus_model::{ErrorCode, PartitionId};
+use logbus_wire::messages::list_groups::ListedGroup;
 
 /// A group in a ListGroups response.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -66,7 +69,34 @@ impl Shard {
         self.offsets.get(group).into_iter().flat_map(|offsets| offsets.iter())
     }
 
-    /// Lists all groups.
+    /// Validates the member and epoch of an OffsetFetch (version 9 and later). Only modern groups check them.
+    ///
+    /// # Errors
+    /// UNKNOWN_MEMBER_ID or STALE_MEMBER_EPOCH.
+    pub fn validate_fetch(&self, group: &str, member_id: Option<&str>, epoch: i32) -> Result<(), ErrorCode> {
+        self.modern.get(group).map_or(Ok(()), |group| group.validate_fetch(member_id, epoch))
+    }
+
+    /// Returns the type of a group, or `None` if it is a classic group or does not exist.
+    pub fn modern_type(&self, group: &str) -> Option<GroupType> {
+        self.modern.get(group).map(|group| group.group_type())
+    }
+
+    /// Lists the groups of all types.
+    pub fn list_all(&self) -> impl Iterator<Item = ListedGroup> {
+        let listed = |id: &str, protocol_type: &str, state: &str, group_type: &str| ListedGroup {
+            group_id: id.to_owned(),
+            protocol_type: protocol_type.to_owned(),
+            group_state: state.to_owned(),
+            group_type: group_type.to_owned(),
+        };
+        let classic = self.list().map(move |g| listed(&g.group, &g.protocol_type, g.state.name(), "classic"));
+        classic.chain(self.modern.iter().map(move |(id, group)| {
+            listed(id, group.group_type().name(), group.state_name(), group.group_type().name())
+        }))
+    }
+
+    /// Lists the classic groups.
     pub fn list(&self) -> impl Iterator<Item = GroupListing> {
         self.groups.values().map(|group| GroupListing {
             group: group.id.clone(),
@@ -83,12 +113,14 @@ impl Shard {
     /// Returns how many rebalances each group has started since this shard was loaded. Groups that only store offsets are
     /// left out.
     pub fn rebalance_counts(&self) -> impl Iterator<Item = (&Arc<str>, u64)> {
-        self.groups.values().filter(|group| group.protocol_type.is_some()).map(|group| (&group.id, group.rebalances))
+        let classic = self.groups.values().filter(|group| group.protocol_type.is_some());
+        let modern = self.modern.iter().map(|(id, group)| (id, group.rebalances()));
+        classic.map(|group| (&group.id, group.rebalances)).chain(modern)
     }
 
     /// Returns the number of groups.
     pub fn group_count(&self) -> usize {
-        self.groups.len()
+        self.groups.len() + self.modern.len()
     }
 }
 

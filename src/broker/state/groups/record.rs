@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use crate::coordinator::EncodedRecord;
 use logbus_model::{LeaderEpoch, Offset, PartitionId, TimestampMs, Uuid};
+use logbus_wire::records::offsets::{GroupMetadataKey, GroupMetadataValue, MemberMetadata as MemberRecord};
 
 /// A `__consumer_offsets` record.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -99,4 +101,34 @@ pub struct MemberMetadata {
     pub subscription: Bytes,
     /// The member's assignment.
     pub assignment: Bytes,
+}
+
+/// Encodes the metadata record of a classic group at version 3, as Kafka does, or its tombstone.
+pub fn classic_group_record(id: &str, group: Option<&GroupMetadata>) -> EncodedRecord {
+    const KEY_TYPE: i16 = 2;
+    let key = GroupMetadataKey { group: id.to_owned() };
+    let Some(group) = group else { return EncodedRecord::tombstone(KEY_TYPE, &key) };
+    let text = |t: &Arc<str>| t.to_string();
+    let value = GroupMetadataValue {
+        protocol_type: text(&group.protocol_type),
+        generation: group.generation,
+        protocol: group.protocol.as_ref().map(text),
+        leader: group.leader.as_ref().map(text),
+        current_state_timestamp: group.state_since.get(),
+        members: group
+            .members
+            .iter()
+            .map(|m| MemberRecord {
+                member_id: text(&m.member_id),
+                group_instance_id: m.instance_id.as_ref().map(text),
+                client_id: text(&m.client_id),
+                client_host: text(&m.client_host),
+                rebalance_timeout: m.rebalance_timeout_ms,
+                session_timeout: m.session_timeout_ms,
+                subscription: m.subscription.clone(),
+                assignment: m.assignment.clone(),
+            })
+            .collect(),
+    };
+    EncodedRecord::versioned(KEY_TYPE, &key, &value, 3)
 }

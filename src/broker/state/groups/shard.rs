@@ -3,29 +3,35 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use super::command::{
-    Command, Commit, DeleteOffsets, GroupResponse, Join, JoinResult, Leave, LeaveResult, Outcome, Reply, SyncResult,
-    write_error,
-};
+use super::command::{Command, GroupResponse, Join, JoinResult, Leave, LeaveResult, Outcome, Reply, SyncResult};
 use super::config::GroupConfig;
+use super::environment::Environment;
 use super::events::{Cause, ClientReason, GroupEvent};
 use super::group::{Group, GroupContext, GroupState};
-use super::offsets::{self, Offsets};
+use super::modern::{ModernGroup, TopicHashes};
+use super::offsets::Offsets;
 use super::open_transactions::OpenTransactions;
 use super::record::{GroupMetadata, Record};
 use super::timer::{Timer, Timers};
-use crate::coordinator::{Due, Machine, Millis, Now, Replies, Token};
-use logbus_model::{ErrorCode, ProducerId, TimestampMs, TopicName, Uuid};
+use crate::coordinator::{Due, Journal, Machine, Millis, Now, Replies, Token, write_error};
+use logbus_model::{ErrorCode, ProducerId, TimestampMs};
+use logbus_wire::codec::DecodeError;
 
-/// The classic groups and committed offsets of one `__consumer_offsets` partition.
+/// The groups and committed offsets of one `__consumer_offsets` partition.
 #[derive(Debug)]
 pub struct Shard {
     pub(super) config: Arc<GroupConfig>,
+    pub(super) environment: Environment,
+    pub(super) topic_hashes: TopicHashes,
+    /// The classic groups.
     pub(super) groups: HashMap<Arc<str>, Group>,
+    /// The consumer, share and streams groups. No ID is in both maps.
+    pub(super) modern: HashMap<Arc<str>, Box<dyn ModernGroup>>,
+    pub(super) journal: Journal<Shard>,
     pub(super) offsets: Offsets,
     pub(super) open_txns: OpenTransactions,
     pub(super) timers: Timers,
-    events: Vec<GroupEvent>,
+    pub(super) events: Vec<GroupEvent>,
     loading: bool,
 }
 
@@ -38,7 +44,11 @@ impl Machine for Shard {
     fn new(config: Arc<GroupConfig>) -> Shard {
         Shard {
             config,
+            environment: Environment::default(),
+            topic_hashes: TopicHashes::new(),
             groups: HashMap::new(),
+            modern: HashMap::new(),
+            journal: Journal::default(),
             offsets: Offsets::default(),
             open_txns: OpenTransactions::default(),
             timers: Timers::default(),
@@ -96,9 +106,20 @@ impl Machine for Shard {
         Replies::new()
     }
 
+    fn replay(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<bool, DecodeError> {
+        self.replay_modern(key, value)
+    }
+
+    fn take_journal(&mut self) -> Journal<Shard> {
+        std::mem::take(&mut self.journal)
+    }
+
     fn loaded(&mut self, now: Now) -> Outcome {
         self.loading = false;
         self.adopt_orphaned_offsets(now);
+        for id in self.modern.keys().cloned().collect::<Vec<_>>() {
+            self.with_any_modern_group(&id, now, |group, cx| group.loaded(cx));
+        }
         let mut out = Outcome::default();
         let Shard { config, groups, timers, events, .. } = self;
         for group in groups.values_mut() {
@@ -148,11 +169,11 @@ impl Machine for Shard {
             }
             Command::Leave(leave) => return self.leave(to, &leave, &[], now),
             Command::DeleteOffsets(delete) => {
-                let response = self.delete_offsets(delete, now, &mut out);
+                let response = self.delete_offsets(delete, &mut out);
                 out.reply(to, GroupResponse::DeleteOffsets(response));
             }
             Command::DeleteGroups(groups) => {
-                let codes = groups.iter().map(|group| self.delete_group(group, &mut out)).collect();
+                let codes = groups.iter().map(|group| self.delete_group(group, now, &mut out)).collect();
                 out.reply(to, GroupResponse::DeleteGroups(codes));
             }
             Command::ForgetTopics(topics) => {
@@ -178,6 +199,9 @@ impl Machine for Shard {
                 }
                 Timer::Sync(group) => {
                     self.with_group(&group, now, &mut out, |group, cx| group.on_sync_timeout(at, cx));
+                }
+                Timer::Modern(group, timer) => {
+                    self.with_any_modern_group(&group, now, |group, cx| group.on_timer(at, timer, cx));
                 }
                 Timer::Expiry => {
                     self.expire_offsets(now, &mut out);
@@ -237,6 +261,12 @@ impl Machine for Shard {
 }
 
 impl Shard {
+    /// Replaces the metadata image and the group configs. Each group notices a change at its next heartbeat.
+    pub fn set_environment(&mut self, environment: Environment) {
+        self.topic_hashes.clear();
+        self.environment = environment;
+    }
+
     /// Handles [`Command::Join`] with the reason that the client sent (KIP-800).
     pub fn join(&mut self, to: Token, join: Join, reason: Option<&str>, now: Now) -> Outcome {
         let mut out = Outcome::default();
@@ -281,11 +311,12 @@ impl Shard {
         std::mem::take(&mut self.events)
     }
 
-    /// Creates a simple group for offsets whose group has no classic metadata. When Kafka converts a classic group to another
-    /// protocol (KIP-848, KIP-1071), it writes a classic tombstone and keeps the offsets.
+    /// Creates a simple group for offsets that outlived the records of their group.
     fn adopt_orphaned_offsets(&mut self, now: Now) {
         for id in self.offsets.groups().chain(self.open_txns.iter().map(|pending| &pending.group)) {
-            self.groups.entry(id.clone()).or_insert_with(|| Group::new(id.clone(), now.wall));
+            if !self.modern.contains_key(id) {
+                self.groups.entry(id.clone()).or_insert_with(|| Group::new(id.clone(), now.wall));
+            }
         }
     }
 
@@ -295,23 +326,24 @@ impl Shard {
         if !self.loading {
             self.offsets.complete_write(group);
         }
-        if !self.groups.contains_key(group) {
+        if !self.has_group(group) {
             self.groups.insert(group.clone(), Group::new(group.clone(), committed_at));
         }
     }
 
     fn apply_group(&mut self, group: Arc<str>, saved: GroupMetadata, now: Now, out: &mut Outcome) {
         if self.loading {
+            self.modern.remove(&group);
             self.groups.insert(group.clone(), Group::from_metadata(group, saved));
             return;
         }
-        let Shard { config, groups, timers, events, .. } = self;
+        let Shard { config, groups, modern, timers, events, .. } = self;
         match groups.get_mut(&group) {
             Some(live) => {
                 live.confirm_replacements(&saved);
                 live.assignment_committed(&saved, &mut GroupContext { config, timers, events, now, out });
             }
-            None if saved.members.is_empty() => {
+            None if saved.members.is_empty() && !modern.contains_key(&group) => {
                 groups.insert(group.clone(), Group::from_metadata(group, saved));
             }
             None => {}
@@ -327,74 +359,6 @@ impl Shard {
     ) -> Option<T> {
         let Shard { config, groups, timers, events, .. } = self;
         groups.get_mut(group).map(|group| act(group, &mut GroupContext { config, timers, events, now, out }))
-    }
-
-    fn commit(&mut self, commit: Commit, is_transactional: bool, now: Now, out: &mut Outcome) -> Vec<ErrorCode> {
-        let reject = |error| vec![error; commit.offsets.len()];
-        let Shard { config, groups, timers, events, offsets, .. } = self;
-        let cx = &mut GroupContext { config, timers, events, now, out };
-        let id = match groups.get_mut(commit.group.as_str()) {
-            Some(group) => {
-                if let Err(error) = group.validate_commit(&commit, is_transactional) {
-                    return reject(error);
-                }
-                if !is_transactional {
-                    group.on_commit(&commit.member_id, cx);
-                }
-                group.id.clone()
-            }
-            None if commit.generation >= 0 => return reject(commit.unknown_group),
-            None => commit.group.as_str().into(),
-        };
-        let codes = offsets::commit(&id, commit, cx);
-        offsets.begin_writes(&id, cx.out.records.len());
-        codes
-    }
-
-    fn delete_offsets(
-        &mut self,
-        delete: DeleteOffsets,
-        now: Now,
-        out: &mut Outcome,
-    ) -> Result<Vec<ErrorCode>, ErrorCode> {
-        let Shard { config, groups, timers, events, offsets, open_txns: open, .. } = self;
-        let group = groups.get(delete.group.as_str()).ok_or(ErrorCode::GroupIdNotFound)?;
-        group.validate_offset_delete()?;
-        let offsets = offsets.get(&group.id);
-        Ok(offsets::delete(group, offsets, open, delete, &mut GroupContext { config, timers, events, now, out }))
-    }
-
-    fn delete_group(&self, group: &str, out: &mut Outcome) -> ErrorCode {
-        let Some(group) = self.groups.get(group) else { return ErrorCode::GroupIdNotFound };
-        let offsets = self.offsets.get(&group.id);
-        // A commit in flight would outlive the group, and shows that the group is in use.
-        if group.state != GroupState::Empty || offsets.is_some_and(|o| o.has_pending_writes()) {
-            return ErrorCode::NonEmptyGroup;
-        }
-        for (topic, partition, _) in offsets.into_iter().flat_map(|o| o.iter()) {
-            out.records.push(offsets::tombstone(&group.id, topic, partition));
-        }
-        for (topic, partition) in self.open_txns.pending_partitions(&group.id) {
-            out.records.push(offsets::tombstone(&group.id, topic, partition));
-        }
-        out.records.push(Record::Group { group: group.id.clone(), value: None });
-        ErrorCode::None
-    }
-
-    fn on_topics_deleted(&self, topics: &HashMap<TopicName, Uuid>, out: &mut Outcome) {
-        for group in self.offsets.groups() {
-            for (topic, partition, offset) in self.offsets.get(group).into_iter().flat_map(|o| o.iter()) {
-                if topics.get(&**topic).is_some_and(|deleted_id| offset.is_of(*deleted_id)) {
-                    out.records.push(offsets::tombstone(group, topic, partition));
-                }
-            }
-        }
-        for pending in self.open_txns.iter() {
-            let is_of = |deleted_id: &Uuid| pending.value.as_ref().is_none_or(|offset| offset.is_of(*deleted_id));
-            if topics.get(&*pending.topic).is_some_and(is_of) {
-                out.records.push(offsets::tombstone(&pending.group, &pending.topic, pending.partition));
-            }
-        }
     }
 
     fn on_session_timer(&mut self, at: Millis, group: &Arc<str>, member: &Arc<str>, now: Now, out: &mut Outcome) {
@@ -415,31 +379,11 @@ impl Shard {
     fn schedule_expiry(&mut self, now: Now) {
         self.timers.push(now.after(self.config.offsets_retention_check_interval_ms.max(1)), Timer::Expiry);
     }
-
-    /// Writes tombstones for expired offsets, and for groups with no members and no offsets left.
-    fn expire_offsets(&mut self, now: Now, out: &mut Outcome) {
-        let Shard { config, groups, timers, events, offsets, open_txns: open, .. } = self;
-        let cx = &mut GroupContext { config, timers, events, now, out };
-        for id in offsets.groups() {
-            let (group, Some(stored)) = (groups.get(id), offsets.get(id)) else { continue };
-            if stored.has_pending_writes() {
-                continue;
-            }
-            let none_left = offsets::expire(id, group, stored, open, cx);
-            if none_left && group.is_some_and(Group::is_abandoned) {
-                cx.out.records.push(Record::Group { group: id.clone(), value: None });
-            }
-        }
-        let is_empty = |id: &str| offsets.get(id).is_none() && !open.has_pending(id);
-        for group in groups.values().filter(|g| g.is_abandoned() && is_empty(&g.id)) {
-            cx.out.records.push(Record::Group { group: group.id.clone(), value: None });
-        }
-    }
 }
 
 impl Group {
     /// Returns whether the group has no members and no pending members.
-    fn is_abandoned(&self) -> bool {
+    pub(super) fn is_abandoned(&self) -> bool {
         self.state == GroupState::Empty && self.pending_joins.is_empty()
     }
 

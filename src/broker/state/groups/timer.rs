@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use super::modern::GroupTimer;
 use crate::coordinator;
 
 /// The deadlines of one shard.
@@ -16,6 +17,8 @@ pub(super) enum Timer {
     Join(Arc<str>),
     /// The end of the wait for SyncGroup.
     Sync(Arc<str>),
+    /// A deadline of a consumer, share or streams group.
+    Modern(Arc<str>, GroupTimer),
     /// The next check for expired offsets.
     Expiry,
 }

@@ -1,7 +1,7 @@
 //! The task that appends the writes of a shard, one batch at a time.
 //!
 //! A batch that is in the log may still be committed, so the writer has to wait for its result. Requests do not: they fail
-//! after the write timeout, and so do the writes that are queued behind the batch.
+//! after the write timeout, and so do the writes that are queued behind the batch. Only journal writes stay queued.
 
 use std::collections::VecDeque;
 use std::mem;
@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::super::Persisted;
-use super::super::pack::{Batch, Completion, Transaction, Write, pack};
+use super::super::pack::{Batch, Completion, JournalWrite, Transaction, Write, pack};
 use super::LiveShard;
 use logbus_model::ErrorCode;
 use logbus_state::coordinator::Replies;
@@ -17,9 +17,13 @@ use logbus_state::coordinator::Replies;
 /// Keeps a write timeout of zero from turning the wait into a busy loop.
 const MIN_WRITE_TIMEOUT: Duration = Duration::from_millis(10);
 
+/// Delay before journal records are appended again after a failure.
+const RETRY_DELAY: Duration = Duration::from_millis(100);
+
 impl<M: Persisted> LiveShard<M> {
     /// Writes until the queue is empty.
     pub(super) async fn write(self: Arc<Self>) {
+        let mut is_retry = false;
         loop {
             let writes = {
                 let mut state = self.state.lock();
@@ -30,7 +34,7 @@ impl<M: Persisted> LiveShard<M> {
                 mem::take(&mut state.queue)
             };
             let mut batches = VecDeque::from(pack::<M>(writes, self.max_batch, self.clock.now().wall));
-            let mut failed = None;
+            let (mut failed, mut unwritten) = (None, Vec::new());
             while let Some(mut batch) = batches.pop_front() {
                 let result = match failed {
                     None => self.append(&mut batch, &mut batches).await,
@@ -39,14 +43,40 @@ impl<M: Persisted> LiveShard<M> {
                 };
                 // Later writes do not depend on the transactional offsets of a producer.
                 if let (None, Err(error)) = (batch.transaction(), result) {
-                    failed = Some(error);
-                    let (topic, partition, error) = (M::TOPIC, self.partition, error.name());
-                    tracing::warn!(topic, partition, error, "coordinator failed to write to its partition");
+                    if failed.replace(error).is_none() && !is_retry {
+                        let (topic, partition, error) = (M::TOPIC, self.partition, error.name());
+                        tracing::warn!(topic, partition, error, "coordinator failed to write to its partition");
+                    }
+                    unwritten.append(&mut batch.journal);
+                }
+                if let Some(last) = batch.journal.last() {
+                    self.journal_committed(last.number);
                 }
                 self.finish(batch.completion, result);
                 self.finished.send_modify(|done| *done += batch.write_count);
             }
+            is_retry = !unwritten.is_empty();
+            if let Some(error) = failed.filter(|_| is_retry) {
+                self.journal_failed(unwritten, error).await;
+            }
         }
+    }
+
+    /// Retries journal writes that are not in the log. If they can never be written, the state is reloaded without them.
+    async fn journal_failed(self: &Arc<Self>, unwritten: Vec<JournalWrite>, error: ErrorCode) {
+        self.fail_held(error);
+        if matches!(error, ErrorCode::MessageTooLarge | ErrorCode::RecordListTooLarge) {
+            tracing::error!(
+                topic = M::TOPIC,
+                partition = self.partition,
+                "reloading the coordinator's state, because a record is larger than the topic's max.message.bytes"
+            );
+            self.stop();
+            (self.reload)();
+            return;
+        }
+        self.state.lock().queue.splice(0..0, unwritten.into_iter().map(Write::Journal));
+        tokio::time::sleep(RETRY_DELAY).await;
     }
 
     /// Appends a batch and waits for its result. Each time the write timeout passes, `later` and the queue are failed.
@@ -72,6 +102,7 @@ impl<M: Persisted> LiveShard<M> {
                 );
                 self.fail_requests(&mut batch.completion);
             }
+            self.fail_held(ErrorCode::RequestTimedOut);
             // `finished` counts writes in order, so these count only once the batch before them has its result.
             batch.write_count += self.fail_unwritten(mem::take(later));
         }
@@ -85,24 +116,31 @@ impl<M: Persisted> LiveShard<M> {
         let Some(machine) = &mut state.machine else { return };
         let failed = machine.write_failed(Vec::new(), mem::take(replies), ErrorCode::RequestTimedOut, now);
         let parked = machine.write_timed_out(records, now);
-        machine.log_events();
         self.process_outcome(&mut state, failed, None);
         self.process_outcome(&mut state, parked, None);
     }
 
     /// Fails `batches` and the queue, none of which is in the log. Returns the number of writes.
     fn fail_unwritten(self: &Arc<Self>, batches: VecDeque<Batch<M>>) -> u64 {
-        let queue = mem::take(&mut self.state.lock().queue);
-        let queued = queue.into_iter().map(|write| match write {
-            Write::Outcome(outcome, transaction) => {
-                (Completion::Apply(outcome.records, outcome.replies, transaction), 1)
+        let (mut failed, mut journal) = (Vec::new(), Vec::new());
+        for batch in batches {
+            failed.push((batch.completion, batch.write_count));
+            journal.extend(batch.journal.into_iter().map(Write::Journal));
+        }
+        let mut state = self.state.lock();
+        for write in mem::take(&mut state.queue) {
+            match write {
+                Write::Outcome(outcome, transaction) => {
+                    failed.push((Completion::Apply(outcome.records, outcome.replies, transaction), 1));
+                }
+                Write::End(transaction, marker, done) => failed.push((Completion::End(transaction, marker, done), 1)),
+                Write::Journal(_) => journal.push(write),
             }
-            Write::End(transaction, marker, done) => (Completion::End(transaction, marker, done), 1),
-        });
+        }
+        state.queue = journal;
+        drop(state);
         let mut writes = 0;
-        for (completion, write_count) in
-            batches.into_iter().map(|batch| (batch.completion, batch.write_count)).chain(queued)
-        {
+        for (completion, write_count) in failed {
             self.finish(completion, Err(ErrorCode::RequestTimedOut));
             writes += write_count;
         }
@@ -129,7 +167,6 @@ impl<M: Persisted> LiveShard<M> {
             }
             (Completion::Apply(records, replies, _), Err(error)) => {
                 let outcome = machine.write_failed(records, replies, error, now);
-                machine.log_events();
                 self.process_outcome(&mut state, outcome, None);
             }
             (Completion::End(Transaction { producer, .. }, marker, done), result) => {

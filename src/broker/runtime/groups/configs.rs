@@ -1,0 +1,31 @@
+//! Reads the configs of consumer, share and streams groups from the broker config and the metadata image.
+
+use logbus_config::{BrokerConfig, EffectiveGroupConfig};
+use logbus_state::groups::consumer::ConsumerGroupConfig;
+use logbus_state::groups::{GroupConfigs, ProtocolConfigs};
+use logbus_state::metadata::{ConfigKind, MetadataImage};
+
+/// Returns the configs of all groups.
+pub(super) fn read(broker: &BrokerConfig, image: &MetadataImage) -> GroupConfigs {
+    let overridden = image.configs().filter(|(resource, _)| resource.kind == ConfigKind::Group).map(|(group, map)| {
+        let overrides = map.iter().map(|(name, value)| (name.as_str(), value.as_str()));
+        (group.name.clone(), protocols(&EffectiveGroupConfig::new(broker, overrides)))
+    });
+    GroupConfigs { defaults: protocols(&EffectiveGroupConfig::new(broker, [])), overridden: overridden.collect() }
+}
+
+fn protocols(config: &EffectiveGroupConfig<'_>) -> ProtocolConfigs {
+    ProtocolConfigs { consumer: consumer(config), share: share(config), streams: streams(config) }
+}
+
+fn consumer(_config: &EffectiveGroupConfig<'_>) -> ConsumerGroupConfig {
+    ConsumerGroupConfig {}
+}
+
+fn share(_config: &EffectiveGroupConfig<'_>) -> logbus_state::groups::share::ShareGroupConfig {
+    logbus_state::groups::share::ShareGroupConfig {}
+}
+
+fn streams(_config: &EffectiveGroupConfig<'_>) -> logbus_state::groups::streams::StreamsGroupConfig {
+    logbus_state::groups::streams::StreamsGroupConfig {}
+}
