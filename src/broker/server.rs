@@ -55,6 +55,7 @@ use super::runtime::quotas::Quotas;
 use super::runtime::replicas::Replicas;
 use super::runtime::replication::{Replication, ReplicationSettings, isr};
 use super::runtime::response_cache::ResponseCache;
+use super::runtime::share_state::ShareCoordinator;
 use super::runtime::transactions::{TransactionCoordinator, end_decided};
 use crate::runtime::peers::security::PeerKind;
 use logbus_config::{BrokerConfig, Role};
@@ -233,6 +234,7 @@ impl Server {
             config: Arc::clone(&config),
         });
         broker.configure_directories(&broker.metadata.peek());
+        ShareCoordinator::start(&broker);
         let weak_broker = Arc::downgrade(&broker);
         broker
             .transactions
@@ -368,6 +370,9 @@ impl Server {
         self.broker.replication.shutdown().await;
         self.broker.groups.engine().shutdown();
         self.broker.transactions.engine().shutdown();
+        if let Ok(coordinator) = self.broker.groups.share_coordinator() {
+            coordinator.shutdown();
+        }
         self.broker.replicas.maintenance().stop();
         self.broker.replicas.futures().stop();
         self.broker.cleaner.stop();

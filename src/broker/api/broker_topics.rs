@@ -2,19 +2,12 @@
 
 use std::sync::Arc;
 
-use tracing::info;
-
 use super::call::Call;
 use super::group_context::{Endpoint, InternalTopics, RequestContext, TopicLookup};
-use super::log_limit::limited;
 use crate::runtime::broker::Broker;
 use crate::runtime::internal_topics;
 use crate::runtime::origin::Origin;
-use logbus_model::{ErrorCode, PartitionId, Uuid};
-use logbus_wire::messages::create_topics::CreateTopicsRequest;
-
-/// Timeout for the controller to create an internal topic.
-const CREATE_TIMEOUT_MS: i32 = 30_000;
+use logbus_model::{PartitionId, Uuid};
 
 /// Builds the group coordinator's context for a request.
 pub fn context(broker: &Broker, call: &Call) -> RequestContext {
@@ -56,29 +49,6 @@ impl InternalTopics for CoordinatorTopics<'_> {
     }
 
     fn request_creation(&self, topic: &str) {
-        let Some(spec) = internal_topics::spec(topic, &self.broker.config) else { return };
-        // The broker creates the topic on its own authority, whatever the client's ACLs.
-        let origin = Origin { is_own: true, ..(**self.origin).clone() };
-        let (broker, topic) = (Arc::clone(self.broker), topic.to_owned());
-        tokio::spawn(async move {
-            let request =
-                CreateTopicsRequest { topics: vec![spec], timeout_ms: CREATE_TIMEOUT_MS, ..Default::default() };
-            let result = broker.controller.forward(&origin, request).await;
-            match result.map(|a| a.answer.topics.into_iter().next()) {
-                Ok(Some(created)) => match ErrorCode::from_code(created.error_code) {
-                    ErrorCode::None => info!(topic, "created internal topic"),
-                    ErrorCode::TopicAlreadyExists => {}
-                    code => {
-                        limited!(warn, topic, %code, message = created.error_message, "cannot create the internal topic")
-                    }
-                },
-                Ok(None) => {}
-                // There is no active controller. That is logged elsewhere, and the client retries.
-                Err(refusal) if refusal.code == ErrorCode::RequestTimedOut => {}
-                Err(refusal) => {
-                    limited!(warn, topic, reason = %refusal.text(), "cannot create the internal topic")
-                }
-            }
-        });
+        internal_topics::request_creation(self.broker, topic);
     }
 }

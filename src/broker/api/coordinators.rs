@@ -2,7 +2,8 @@
 
 use super::group_context::{Endpoint, InternalTopics, RequestContext};
 use logbus_model::acl::{Operation, ResourceType};
-use logbus_model::{ErrorCode, OFFSETS_TOPIC, TRANSACTIONS_TOPIC, partition_for_coordinator};
+use logbus_model::{ErrorCode, OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC, partition_for_coordinator};
+use logbus_state::share_state::SharePartitionKey;
 use logbus_wire::messages::find_coordinator::{Coordinator, FindCoordinatorRequest, FindCoordinatorResponse};
 
 /// The first version that supports multiple keys (KIP-699).
@@ -10,6 +11,10 @@ const BATCHED: i16 = 4;
 
 /// The key type of a transactional id.
 const TRANSACTION: i8 = 1;
+
+/// The key type of a share partition, and the first version that has it (KIP-932).
+const SHARE: i8 = 2;
+const SHARE_VERSION: i16 = 6;
 
 /// Handles FindCoordinator. If the internal topic does not exist yet, requests its creation and returns a retriable
 /// error.
@@ -38,23 +43,36 @@ pub fn find_coordinator(
 
 fn locate(topics: &dyn InternalTopics, cx: &RequestContext, key_type: i8, key: &str) -> (ErrorCode, Endpoint) {
     let no_node = Endpoint { node_id: -1, host: String::new(), port: -1 };
-    let (topic, kind) = match key_type {
-        0 => (OFFSETS_TOPIC, ResourceType::Group),
-        TRANSACTION => (TRANSACTIONS_TOPIC, ResourceType::TransactionalId),
-        _ => return (ErrorCode::InvalidRequest, no_node),
+    let (topic, key) = match resolve(cx, key_type, key) {
+        Ok(resolved) => resolved,
+        Err(code) => return (code, no_node),
     };
-    if let Err(code) = cx.rights.check(Operation::Describe, kind, key) {
-        return (code, no_node);
-    }
     let Some(partitions) = topics.partitions(topic) else {
         topics.request_creation(topic);
         return (ErrorCode::CoordinatorNotAvailable, no_node);
     };
-    let partition = partition_for_coordinator(key, partitions);
+    let partition = partition_for_coordinator(&key, partitions);
     match topics.leader(topic, partition) {
         Some(node) => (ErrorCode::None, node),
         None => (ErrorCode::CoordinatorNotAvailable, no_node),
     }
+}
+
+/// Authorizes a lookup, and returns the internal topic and the text to hash.
+fn resolve(cx: &RequestContext, key_type: i8, key: &str) -> Result<(&'static str, String), ErrorCode> {
+    let (topic, kind) = match key_type {
+        0 => (OFFSETS_TOPIC, ResourceType::Group),
+        TRANSACTION => (TRANSACTIONS_TOPIC, ResourceType::TransactionalId),
+        SHARE if cx.api_version >= SHARE_VERSION => {
+            if !cx.rights.grant_cluster(Operation::ClusterAction) {
+                return Err(ErrorCode::ClusterAuthorizationFailed);
+            }
+            let key = SharePartitionKey::parse(key).ok_or(ErrorCode::InvalidRequest)?;
+            return Ok((SHARE_STATE_TOPIC, key.to_string()));
+        }
+        _ => return Err(ErrorCode::InvalidRequest),
+    };
+    cx.rights.check(Operation::Describe, kind, key).map(|()| (topic, key.to_owned()))
 }
 
 #[cfg(test)]
@@ -63,6 +81,7 @@ mod tests {
 
     use super::*;
     use crate::api::group_context::testing::context;
+    use crate::runtime::access::testing::{image_with, permissions_for};
 
     #[derive(Default)]
     struct Cluster {
@@ -109,6 +128,17 @@ mod tests {
     }
 
     #[test]
+    fn share_partitions_map_to_the_share_state_topic_for_brokers_only() {
+        let cluster = Cluster { partitions: Some(50), ..Cluster::default() };
+        let key = "a:b:AAAAAAAAAAAAAAAAAAAABw:3";
+        let found = &find(&cluster, 6, SHARE, &[key]).coordinators[0];
+        assert_eq!((found.node_id, &*found.host), (partition_for_coordinator(key, 50), SHARE_STATE_TOPIC));
+        assert_eq!(find(&cluster, 5, SHARE, &[key]).coordinators[0].error_code, 42);
+        let client = RequestContext { rights: permissions_for(&image_with(&[], &[])), ..context(6) };
+        assert_eq!(resolve(&client, SHARE, key), Err(ErrorCode::ClusterAuthorizationFailed));
+    }
+
+    #[test]
     fn requests_creation_of_a_missing_topic() {
         let cluster = Cluster::default();
         let response = find(&cluster, 6, 0, &["g"]);
@@ -124,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn rejects_other_key_types() {
+    fn rejects_malformed_share_keys_and_other_key_types() {
         let cluster = Cluster { partitions: Some(1), ..Cluster::default() };
         assert_eq!(find(&cluster, 6, 2, &["g:t:0"]).coordinators[0].error_code, 42);
         assert_eq!(find(&cluster, 1, 9, &["g"]).error_code, 42);

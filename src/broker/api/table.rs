@@ -14,7 +14,7 @@ use super::pipeline::rewrite;
 use super::{
     acls, api_versions, brokers, changes, client_quotas, cluster, configs, coordinators, elections, envelopes,
     features, fetch, groups, log_dirs, metadata, metadata_log, offsets, on_behalf, partitions, produce, reassignments,
-    refusals, registration, sasl, tokens, topics, transactional_offsets, transactions, users, voters,
+    refusals, registration, sasl, share_state, tokens, topics, transactional_offsets, transactions, users, voters,
 };
 use crate::runtime::broker::Broker;
 use crate::runtime::origin::ListenerRole;
@@ -340,6 +340,26 @@ pub const TABLE: &[Api] = apis! {
     update_raft_voter::UpdateRaftVoterRequest on CONTROLLER {
         acls: pipeline[ClusterAction Cluster], quota: Exempt, audit: none, route: local,
         serve: later voters::update,
+    }
+    initialize_share_group_state::InitializeShareGroupStateRequest on BROKER {
+        acls: pipeline[ClusterAction Cluster], quota: Exempt, audit: none, route: local,
+        serve: later share_state::serve,
+    }
+    read_share_group_state::ReadShareGroupStateRequest on BROKER {
+        acls: pipeline[ClusterAction Cluster], quota: Exempt, audit: none, route: local,
+        serve: later share_state::serve,
+    }
+    write_share_group_state::WriteShareGroupStateRequest on BROKER {
+        acls: pipeline[ClusterAction Cluster], quota: Exempt, audit: none, route: local,
+        serve: later share_state::serve,
+    }
+    delete_share_group_state::DeleteShareGroupStateRequest on BROKER {
+        acls: pipeline[ClusterAction Cluster], quota: Exempt, audit: none, route: local,
+        serve: later share_state::serve,
+    }
+    read_share_group_state_summary::ReadShareGroupStateSummaryRequest on BROKER {
+        acls: pipeline[ClusterAction Cluster], quota: Exempt, audit: none, route: local,
+        serve: later share_state::serve,
     }
     unregister_controller::UnregisterControllerRequest on BOTH {
         acls: pipeline[Alter Cluster], quota: Time first(0), audit: changes, route: controller,

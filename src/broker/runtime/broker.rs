@@ -26,7 +26,9 @@ use super::response_cache::{ResponseCache, Stamp};
 use super::session_changes::SessionChanges;
 use super::transactions::TransactionCoordinator;
 use logbus_config::{BrokerConfig, TopicConfig};
-use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, TRANSACTIONS_TOPIC, TimestampMs, TopicPartition, Uuid};
+use logbus_model::{
+    BrokerId, ErrorCode, LeaderEpoch, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC, TimestampMs, TopicPartition, Uuid,
+};
 use logbus_state::fetch_session::FetchSessions;
 use logbus_state::metadata::{
     ConfigKind, ConfigResource, DirectoryId, KRAFT_FEATURE, LocalChange, MetadataImage, MetadataUpdate, PartitionImage,
@@ -276,6 +278,11 @@ impl Broker {
             (OFFSETS_TOPIC, None) => self.groups.engine().on_resign(partition),
             (TRANSACTIONS_TOPIC, Some(epoch)) => self.transactions.engine().on_leadership(partition, epoch),
             (TRANSACTIONS_TOPIC, None) => self.transactions.engine().on_resign(partition),
+            (SHARE_STATE_TOPIC, _) => {
+                if let Ok(coordinator) = self.groups.share_coordinator() {
+                    coordinator.on_leader_change(partition, leader_epoch);
+                }
+            }
             _ => {}
         }
     }
@@ -305,6 +312,9 @@ impl Broker {
         partitions(TRANSACTIONS_TOPIC)
             .into_iter()
             .for_each(|count| self.transactions.engine().set_partition_count(count));
+        if let Ok(coordinator) = self.groups.share_coordinator() {
+            coordinator.on_metadata(update);
+        }
         self.transactions.set_level(&self.in_force.load(), update.new.features().level(TRANSACTION_FEATURE));
         self.groups.on_metadata(&self.in_force.load(), update);
         // Apply configs before starting fetchers, so that replication throttles apply from the first fetch.

@@ -1,8 +1,18 @@
-//! Definitions of the internal topics in which coordinators store their state (`AutoTopicCreationManager`).
+//! Definitions and creation of the internal topics in which coordinators store their state (`AutoTopicCreationManager`).
 
-use logbus_config::BrokerConfig;
-use logbus_model::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
-use logbus_wire::messages::create_topics::{CreatableTopic, CreatableTopicConfig};
+use std::sync::Arc;
+
+use tracing::info;
+
+use super::broker::Broker;
+use super::origin::{ListenerRole, Origin};
+use crate::runtime::log_limit::limited;
+use logbus_config::{BrokerConfig, EffectiveGroupConfig};
+use logbus_model::{ErrorCode, OFFSETS_TOPIC, Principal, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
+use logbus_wire::messages::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
+
+/// Timeout for the controller to create an internal topic.
+const CREATE_TIMEOUT_MS: i32 = 30_000;
 
 /// Returns the definition used to create the internal topic `name`, or `None` if it is not a coordinator's topic.
 pub fn spec(name: &str, config: &BrokerConfig) -> Option<CreatableTopic> {
@@ -35,6 +45,56 @@ pub fn spec(name: &str, config: &BrokerConfig) -> Option<CreatableTopic> {
                 set("min.insync.replicas", &config.transaction_topic_min_isr().to_string()),
             ],
         )),
+        SHARE_STATE_TOPIC => {
+            let config = EffectiveGroupConfig::new(config, []);
+            let int = |name: &str| config.int(&format!("share.coordinator.state.topic.{name}"));
+            Some(topic(
+                int("num.partitions"),
+                int("replication.factor"),
+                vec![
+                    set("compression.type", "producer"),
+                    set("cleanup.policy", "delete"),
+                    set("retention.ms", "-1"),
+                    set("segment.bytes", &int("segment.bytes").to_string()),
+                    set("min.insync.replicas", &int("min.isr").to_string()),
+                ],
+            ))
+        }
         _ => None,
     }
+}
+
+/// Requests the creation of an internal topic in the background.
+pub(crate) fn request_creation(broker: &Arc<Broker>, topic: &str) {
+    let Some(spec) = spec(topic, &broker.config) else { return };
+    // The broker creates the topic on its own authority, whatever the client's ACLs.
+    let origin = Origin {
+        principal: Principal::anonymous(),
+        client_id: None,
+        peer: ([127, 0, 0, 1], 0).into(),
+        listener: broker.config.inter_broker_listener_name().into(),
+        face: ListenerRole::Broker,
+        is_own: true,
+        api: None,
+    };
+    let (broker, topic) = (Arc::clone(broker), topic.to_owned());
+    tokio::spawn(async move {
+        let request = CreateTopicsRequest { topics: vec![spec], timeout_ms: CREATE_TIMEOUT_MS, ..Default::default() };
+        let result = broker.controller.forward(&origin, request).await;
+        match result.map(|a| a.answer.topics.into_iter().next()) {
+            Ok(Some(created)) => match ErrorCode::from_code(created.error_code) {
+                ErrorCode::None => info!(topic, "created internal topic"),
+                ErrorCode::TopicAlreadyExists => {}
+                code => {
+                    limited!(warn, topic, %code, message = created.error_message, "cannot create the internal topic")
+                }
+            },
+            Ok(None) => {}
+            // There is no active controller. That is logged elsewhere, and the client retries.
+            Err(refusal) if refusal.code == ErrorCode::RequestTimedOut => {}
+            Err(refusal) => {
+                limited!(warn, topic, reason = %refusal.text(), "cannot create the internal topic")
+            }
+        }
+    });
 }

@@ -16,5 +16,6 @@ pub mod partition;
 pub mod produce;
 pub mod quotas;
 pub mod replication;
+pub mod share_state;
 pub mod transactions;
 pub mod voters;

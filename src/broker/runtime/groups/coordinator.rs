@@ -1,13 +1,14 @@
 //! This broker's group coordinator, which converts client requests to state machine commands.
 
 use std::collections::HashMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
 
 use super::configs;
 use crate::runtime::coordinator::{CoordinatorLog, Engine, EngineSettings, LiveShard, Transaction};
+use crate::runtime::share_state::ShareCoordinator;
 use logbus_config::BrokerConfig;
 use logbus_model::{ErrorCode, PartitionId, TopicName, Uuid};
 use logbus_state::groups::{
@@ -72,6 +73,7 @@ pub(crate) const MAX_STRING_BYTES: usize = 32_000;
 #[derive(Clone)]
 pub struct GroupCoordinator {
     engine: Engine<Shard>,
+    share_coordinator: Arc<OnceLock<ShareCoordinator>>,
     /// The configs of consumer, share and streams groups. `None` before the first metadata update.
     configs: Arc<ArcSwapOption<GroupConfigs>>,
 }
@@ -100,12 +102,26 @@ impl GroupCoordinator {
     pub fn new(log: Arc<dyn CoordinatorLog>, settings: CoordinatorSettings) -> GroupCoordinator {
         let CoordinatorSettings { groups, commit_timeout, max_batch_bytes, partitions } = settings;
         let settings = EngineSettings { write_timeout: commit_timeout, max_batch_bytes, partitions };
-        GroupCoordinator { engine: Engine::new(log, groups, settings), configs: Arc::default() }
+        GroupCoordinator {
+            engine: Engine::new(log, groups, settings),
+            share_coordinator: Arc::default(),
+            configs: Arc::default(),
+        }
     }
 
     /// Returns the engine that runs the group state machines.
     pub const fn engine(&self) -> &Engine<Shard> {
         &self.engine
+    }
+
+    /// Sets this broker's share coordinator. Only the first call takes effect.
+    pub(crate) fn set_share_coordinator(&self, coordinator: ShareCoordinator) {
+        let _ = self.share_coordinator.set(coordinator);
+    }
+
+    /// Returns this broker's share coordinator, or COORDINATOR_NOT_AVAILABLE if it has not started.
+    pub(crate) fn share_coordinator(&self) -> Result<&ShareCoordinator, ErrorCode> {
+        self.share_coordinator.get().ok_or(ErrorCode::CoordinatorNotAvailable)
     }
 
     /// Passes a new metadata image, and the group configs in it, to the groups.

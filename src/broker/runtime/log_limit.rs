@@ -24,7 +24,7 @@ impl LogLimit {
 /// Logs like the `tracing` macro that it names, within a [`LogLimit`] for this statement.
 macro_rules! limited {
     ($level:ident, $($line:tt)+) => {{
-        static LIMIT: $crate::api::log_limit::LogLimit = $crate::api::log_limit::LogLimit::new();
+        static LIMIT: $crate::runtime::log_limit::LogLimit = $crate::runtime::log_limit::LogLimit::new();
         if let Some(count) = LIMIT.admit() {
             tracing::$level!(suppressed = (count > 0).then_some(count), $($line)+);
         }
