@@ -40,6 +40,8 @@ mod registration;
 pub mod response;
 pub mod sasl;
 mod screening;
+mod share_groups;
+mod share_offsets;
 mod share_state;
 pub mod table;
 mod tokens;

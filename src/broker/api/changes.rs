@@ -6,6 +6,7 @@
 //! This module and `call` depend on each other, because every request decoded there is audited here.
 
 mod security;
+mod share_offsets;
 mod topics;
 
 use std::any::Any;

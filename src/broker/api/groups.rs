@@ -8,6 +8,7 @@ use bytes::Bytes;
 
 use super::group_context::RequestContext;
 use crate::runtime::groups::GroupCoordinator;
+use crate::runtime::share_state;
 use logbus_model::ErrorCode;
 use logbus_model::acl::{Operation, ResourceType};
 use logbus_state::groups::{Heartbeat, Join, JoinResult, Leave, Leaving, Protocol, Sync};
@@ -291,7 +292,7 @@ pub async fn delete_groups(
             continue;
         }
         let (coordinator, id) = (coordinator.clone(), group.clone());
-        deletions.push((group, tokio::spawn(async move { coordinator.delete_group(&id).await })));
+        deletions.push((group, tokio::spawn(async move { delete_group(&coordinator, &id).await })));
     }
     let mut results = Vec::with_capacity(deletions.len());
     for (group_id, deletion) in deletions {
@@ -300,6 +301,14 @@ pub async fn delete_groups(
     }
     results.append(&mut refused);
     DeleteGroupsResponse { throttle_time_ms: 0, results }
+}
+
+/// Deletes a group. The state of a share group goes first, because only the group knows where it is.
+async fn delete_group(coordinator: &GroupCoordinator, id: &str) -> ErrorCode {
+    match share_state::groups::delete_all(coordinator, id).await {
+        Ok(()) => coordinator.delete_group(id).await,
+        Err(code) => code,
+    }
 }
 
 #[cfg(test)]

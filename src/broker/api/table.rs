@@ -14,7 +14,8 @@ use super::pipeline::rewrite;
 use super::{
     acls, api_versions, brokers, changes, client_quotas, cluster, configs, coordinators, elections, envelopes,
     features, fetch, groups, log_dirs, metadata, metadata_log, offsets, on_behalf, partitions, produce, reassignments,
-    refusals, registration, sasl, share_state, tokens, topics, transactional_offsets, transactions, users, voters,
+    refusals, registration, sasl, share_groups, share_offsets, share_state, tokens, topics, transactional_offsets,
+    transactions, users, voters,
 };
 use crate::runtime::broker::Broker;
 use crate::runtime::origin::ListenerRole;
@@ -63,7 +64,8 @@ pub const TABLE: &[Api] = apis! {
         },
     }
     find_coordinator::FindCoordinatorRequest on BROKER {
-        acls: handler[Describe Group, Describe TransactionalId], quota: Time first(1), audit: none, route: local,
+        acls: handler[Describe Group, Describe TransactionalId, ClusterAction Cluster],
+        quota: Time first(1), audit: none, route: local,
         serve: later async |broker: Arc<Broker>, call: Call, request| {
             let topics = CoordinatorTopics { broker: &broker, origin: &call.origin };
             coordinators::find_coordinator(&topics, &context(&broker, &call), request)
@@ -329,6 +331,14 @@ pub const TABLE: &[Api] = apis! {
         acls: handler[Describe Topic], quota: Time first(0), audit: none, route: local,
         serve: later metadata::describe_topic_partitions,
     }
+    share_group_heartbeat::ShareGroupHeartbeatRequest on BROKER {
+        acls: handler[Read Group, Describe Topic], quota: Time first(0), audit: none, route: local,
+        serve: later share_groups::heartbeat,
+    }
+    share_group_describe::ShareGroupDescribeRequest on BROKER {
+        acls: handler[Describe Group, Describe Topic], quota: Time first(0), audit: none, route: local,
+        serve: later share_groups::describe,
+    }
     add_raft_voter::AddRaftVoterRequest on BOTH {
         acls: pipeline[Alter Cluster], quota: Time first(0), audit: changes, route: local,
         serve: later voters::add,
@@ -360,6 +370,18 @@ pub const TABLE: &[Api] = apis! {
     read_share_group_state_summary::ReadShareGroupStateSummaryRequest on BROKER {
         acls: pipeline[ClusterAction Cluster], quota: Exempt, audit: none, route: local,
         serve: later share_state::serve,
+    }
+    describe_share_group_offsets::DescribeShareGroupOffsetsRequest on BROKER {
+        acls: handler[Describe Group, Describe Topic], quota: Time first(0), audit: none, route: local,
+        serve: later share_offsets::describe,
+    }
+    alter_share_group_offsets::AlterShareGroupOffsetsRequest on BROKER {
+        acls: handler[Read Group, Read Topic], quota: Time first(0), audit: changes, route: local,
+        serve: later share_offsets::alter,
+    }
+    delete_share_group_offsets::DeleteShareGroupOffsetsRequest on BROKER {
+        acls: handler[Delete Group, Read Topic], quota: Time first(0), audit: changes, route: local,
+        serve: later share_offsets::delete,
     }
     unregister_controller::UnregisterControllerRequest on BOTH {
         acls: pipeline[Alter Cluster], quota: Time first(0), audit: changes, route: controller,

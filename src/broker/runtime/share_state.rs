@@ -4,6 +4,8 @@
 //! is another broker, the request arrives there through `api/share_state`. Both paths end in
 //! [`ShareCoordinator::execute`], which resolves when the change is committed.
 
+pub(crate) mod groups;
+pub(crate) mod lag;
 pub(crate) mod persister;
 mod pruning;
 mod requests;

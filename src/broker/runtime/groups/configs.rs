@@ -22,8 +22,14 @@ fn consumer(_config: &EffectiveGroupConfig<'_>) -> ConsumerGroupConfig {
     ConsumerGroupConfig {}
 }
 
-fn share(_config: &EffectiveGroupConfig<'_>) -> logbus_state::groups::share::ShareGroupConfig {
-    logbus_state::groups::share::ShareGroupConfig {}
+fn share(config: &EffectiveGroupConfig<'_>) -> logbus_state::groups::share::ShareGroupConfig {
+    logbus_state::groups::share::ShareGroupConfig {
+        session_timeout_ms: config.int("share.session.timeout.ms"),
+        heartbeat_interval_ms: config.int("share.heartbeat.interval.ms"),
+        assignment_interval_ms: config.int("share.assignment.interval.ms"),
+        initialize_retry_interval_ms: config.int("group.share.initialize.retry.interval.ms"),
+        max_size: usize::try_from(config.int("group.share.max.size")).unwrap_or(0),
+    }
 }
 
 fn streams(_config: &EffectiveGroupConfig<'_>) -> logbus_state::groups::streams::StreamsGroupConfig {

@@ -59,7 +59,7 @@ fn new_group(group_type: GroupType, id: Arc<str>) -> Option<Box<dyn ModernGroup>
     match group_type {
         GroupType::Consumer => None,
 
-        GroupType::Share => None,
+        GroupType::Share => Some(Box::new(crate::groups::share::ShareGroup::new(id))),
 
         GroupType::Streams => None,
     }

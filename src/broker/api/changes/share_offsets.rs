@@ -1,0 +1,41 @@
+//! Audit entries for changes to the offsets of share groups.
+
+use std::collections::BTreeSet;
+
+use serde_json::{Map, Value, json};
+
+use super::{Audited, change, first_error};
+use crate::runtime::audit::Change;
+use logbus_model::acl::{Operation, ResourceType};
+use logbus_wire::messages::alter_share_group_offsets::{AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse};
+use logbus_wire::messages::delete_share_group_offsets::{
+    DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse,
+};
+
+const GROUP: &str = ResourceType::Group.name();
+
+/// The response lists topics and partitions in the order of the request.
+impl Audited for AlterShareGroupOffsetsRequest {
+    fn changes(&self, response: &AlterShareGroupOffsetsResponse) -> Vec<Change> {
+        let topics = self.topics.iter().zip(&response.responses).map(|(requested, topic)| {
+            let altered =
+                requested.partitions.iter().zip(&topic.partitions).filter(|(_, result)| result.error_code == 0);
+            let offsets = altered.map(|(new, _)| (new.partition_index.to_string(), new.start_offset.into()));
+            (topic.topic_name.clone(), Value::Object(offsets.collect()))
+        });
+        let errors = response.responses.iter().flat_map(|topic| &topic.partitions).map(|result| result.error_code);
+        let error = first_error([response.error_code].into_iter().chain(errors));
+        let details = json!({ "start_offsets": topics.collect::<Map<String, Value>>() });
+        vec![change(Operation::Alter, GROUP, &self.group_id, error, details)]
+    }
+}
+
+impl Audited for DeleteShareGroupOffsetsRequest {
+    fn changes(&self, response: &DeleteShareGroupOffsetsResponse) -> Vec<Change> {
+        let deleted = response.responses.iter().filter(|topic| topic.error_code == 0);
+        let details = json!({ "share_offsets_of": deleted.map(|topic| &topic.topic_name).collect::<BTreeSet<_>>() });
+        let errors = response.responses.iter().map(|topic| topic.error_code);
+        let error = first_error([response.error_code].into_iter().chain(errors));
+        vec![change(Operation::Delete, GROUP, &self.group_id, error, details)]
+    }
+}
