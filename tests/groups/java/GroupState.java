@@ -1,0 +1,82 @@
+import java.util.Arrays;
+import java.util.List;
+import java.util.Map;
+import java.util.TreeSet;
+import org.apache.kafka.clients.admin.Admin;
+import org.apache.kafka.clients.admin.ListShareGroupOffsetsSpec;
+import org.apache.kafka.clients.admin.ListStreamsGroupOffsetsSpec;
+import org.apache.kafka.clients.admin.StreamsGroupMemberAssignment.TaskIds;
+
+/**
+ * Prints the state of all groups as sorted lines, with one fact per line.
+ *
+ * usage: GroupState BOOTSTRAP
+ */
+public class GroupState {
+    static final TreeSet<String> LINES = new TreeSet<>();
+
+    public static void main(String[] args) throws Exception {
+        var stdout = System.out;
+        // The client logs to System.out.
+        System.setOut(System.err);
+        try (Admin admin = Admin.create(Map.of("bootstrap.servers", args[0]))) {
+            for (var listing : admin.listGroups().all().get()) {
+                String group = listing.groupId();
+                add(group, "type", listing.type().orElseThrow(), "protocol", listing.protocol());
+                switch (listing.type().orElseThrow()) {
+                    case SHARE -> share(admin, group);
+                    case STREAMS -> streams(admin, group);
+                    default -> consumer(admin, group);
+                }
+            }
+        }
+        LINES.forEach(stdout::println);
+    }
+
+    static void consumer(Admin admin, String group) throws Exception {
+        var description = admin.describeConsumerGroups(List.of(group)).all().get().get(group);
+        add(group, "state", description.groupState(), "assignor", description.partitionAssignor());
+        add(group, "epochs", description.groupEpoch(), description.targetAssignmentEpoch());
+        for (var member : description.members()) {
+            String id = member.consumerId();
+            add(group, "member", id, member.memberEpoch(), member.groupInstanceId(), member.clientId(), member.host());
+            member.assignment().topicPartitions().forEach(partition -> add(group, "assigned", id, partition));
+        }
+        admin.listConsumerGroupOffsets(group).partitionsToOffsetAndMetadata().get()
+                .forEach((partition, offset) -> add(group, "offset", partition, offset));
+    }
+
+    static void share(Admin admin, String group) throws Exception {
+        var description = admin.describeShareGroups(List.of(group)).all().get().get(group);
+        add(group, "state", description.groupState());
+        add(group, "epochs", description.groupEpoch(), description.targetAssignmentEpoch());
+        for (var member : description.members()) {
+            add(group, "member", member.consumerId(), member.memberEpoch(), member.clientId(), member.host());
+            member.assignment().topicPartitions().forEach(partition -> add(group, "assigned", member.consumerId(), partition));
+        }
+        admin.listShareGroupOffsets(Map.of(group, new ListShareGroupOffsetsSpec())).partitionsToOffsetInfo(group).get()
+                .forEach((partition, info) -> add(group, "offset", partition, info.startOffset(), "lag", info.lag()));
+    }
+
+    static void streams(Admin admin, String group) throws Exception {
+        var description = admin.describeStreamsGroups(List.of(group)).all().get().get(group);
+        add(group, "state", description.groupState());
+        add(group, "epochs", description.groupEpoch(), description.targetAssignmentEpoch(), description.topologyEpoch());
+        description.subtopologies().forEach(subtopology -> add(group, "subtopology", subtopology));
+        for (var member : description.members()) {
+            add(group, "member", member.memberId(), member.memberEpoch(), member.processId(), member.clientId());
+            tasks(group, "active", member.memberId(), member.assignment().activeTasks());
+            tasks(group, "standby", member.memberId(), member.assignment().standbyTasks());
+        }
+        admin.listStreamsGroupOffsets(Map.of(group, new ListStreamsGroupOffsetsSpec())).partitionsToOffsetAndMetadata(group).get()
+                .forEach((partition, offset) -> add(group, "offset", partition, offset.offset()));
+    }
+
+    static void tasks(String group, String role, String member, List<TaskIds> tasks) {
+        tasks.forEach(ids -> ids.partitions().forEach(index -> add(group, role, member, ids.subtopologyId() + "_" + index)));
+    }
+
+    static void add(Object... fields) {
+        LINES.add(String.join(" ", Arrays.stream(fields).map(String::valueOf).toList()));
+    }
+}
