@@ -14,6 +14,8 @@ mod partition;
 mod shard;
 
 #[cfg(test)]
+pub(crate) mod testing;
+#[cfg(test)]
 mod tests;
 
 pub use key::SharePartitionKey;

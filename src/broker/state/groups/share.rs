@@ -12,6 +12,8 @@ mod records;
 mod topics;
 
 #[cfg(test)]
+mod model;
+#[cfg(test)]
 mod tests;
 
 pub(super) use group::ShareGroup;
