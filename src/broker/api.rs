@@ -40,6 +40,7 @@ mod registration;
 pub mod response;
 pub mod sasl;
 mod screening;
+mod share_fetch;
 mod share_groups;
 mod share_offsets;
 mod share_state;

@@ -38,6 +38,7 @@ pub mod replication;
 pub mod request_times;
 pub mod response_cache;
 pub mod session_changes;
+pub mod share_fetch;
 pub(crate) mod share_state;
 pub mod transactions;
 pub mod waiters;

@@ -367,6 +367,7 @@ impl Server {
         for listener in self.listeners.drain(..) {
             let _ = listener.await;
         }
+        self.broker.groups.share_leader().shutdown();
         self.broker.replication.shutdown().await;
         self.broker.groups.engine().shutdown();
         self.broker.transactions.engine().shutdown();

@@ -19,6 +19,7 @@ use super::{api_versions, peers, table};
 use crate::runtime::broker::Broker;
 use crate::runtime::origin::{ListenerRole, Origin};
 use crate::runtime::quorum::PEER_API_KEY;
+use crate::runtime::share_fetch::ShareConnection;
 use logbus_model::Principal;
 use logbus_model::acl::{Operation, ResourceType};
 use logbus_state::access::CLUSTER;
@@ -35,6 +36,8 @@ pub struct Session {
     service: Service,
     /// The SASL state, or `None` if the listener does not use SASL.
     sasl: Option<Box<Authenticator>>,
+    /// Set if the connection may have share sessions, which end with it.
+    share_connection: Option<ShareConnection>,
 }
 
 impl Session {
@@ -66,7 +69,12 @@ impl Session {
         let role = if is_controller_listener { ListenerRole::Controller } else { ListenerRole::Broker };
         let origin = Origin { face: role, ..origin };
         let login = sasl::begin(&broker, &origin).filter(|_| !origin.is_own);
-        Session { sasl: login, origin: Arc::new(origin), service: Service { broker, lifeline: None } }
+        Session {
+            sasl: login,
+            origin: Arc::new(origin),
+            service: Service { broker, lifeline: None },
+            share_connection: None,
+        }
     }
 
     /// Starts the authentication timeout at accept time, so that it includes the TLS handshake.
@@ -144,6 +152,9 @@ impl Session {
         }
         if let Some(refuse) = self.denial(api) {
             return refuse(&call, input);
+        }
+        if api.key == ApiKey::ShareFetch {
+            self.share_connection.get_or_insert_with(|| ShareConnection::new(&self.service.broker, &self.origin));
         }
         (api.serve)(&mut self.service, call, input)
     }

@@ -14,8 +14,8 @@ use super::pipeline::rewrite;
 use super::{
     acls, api_versions, brokers, changes, client_quotas, cluster, configs, coordinators, elections, envelopes,
     features, fetch, groups, log_dirs, metadata, metadata_log, offsets, on_behalf, partitions, produce, reassignments,
-    refusals, registration, sasl, share_groups, share_offsets, share_state, tokens, topics, transactional_offsets,
-    transactions, users, voters,
+    refusals, registration, sasl, share_fetch, share_groups, share_offsets, share_state, tokens, topics,
+    transactional_offsets, transactions, users, voters,
 };
 use crate::runtime::broker::Broker;
 use crate::runtime::origin::ListenerRole;
@@ -338,6 +338,14 @@ pub const TABLE: &[Api] = apis! {
     share_group_describe::ShareGroupDescribeRequest on BROKER {
         acls: handler[Describe Group, Describe Topic], quota: Time first(0), audit: none, route: local,
         serve: later share_groups::describe,
+    }
+    share_fetch::ShareFetchRequest on BROKER {
+        acls: handler[Read Group, Read Topic], quota: Fetched first(0), audit: none, route: local,
+        serve: direct share_fetch::serve,
+    }
+    share_acknowledge::ShareAcknowledgeRequest on BROKER {
+        acls: handler[Read Group, Read Topic], quota: Time first(0), audit: none, route: local,
+        serve: later share_fetch::acknowledge,
     }
     add_raft_voter::AddRaftVoterRequest on BOTH {
         acls: pipeline[Alter Cluster], quota: Time first(0), audit: changes, route: local,

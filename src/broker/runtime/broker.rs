@@ -354,6 +354,7 @@ impl Broker {
         if !deleted.is_empty() && self.replicas.has_started() {
             self.groups.on_topics_deleted(deleted);
         }
+        self.groups.share_leader().on_metadata(self, update);
         self.notify_broker_changes(update);
         if update.changes.quotas {
             self.quotas.update(&update.new);

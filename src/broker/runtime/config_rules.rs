@@ -207,6 +207,9 @@ fn check_client_metrics(name: &str, value: &str) -> Result<(), ConfigValidationE
     invalid.map_or(Ok(()), |entry| Err(ConfigValidationError::MetricsPattern(entry.to_owned())))
 }
 
+/// The group config that names a dead-letter topic, which must not be an internal topic.
+const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
+
 impl ConfigRules for TableRules {
     fn validate(
         &self,
@@ -217,6 +220,10 @@ impl ConfigRules for TableRules {
         let checked = match resource.kind {
             ConfigKind::Broker => return check_broker(&self.config, image, self.node_id, resource, values),
             ConfigKind::Topic => check_topic(&self.effective_config(image), image, resource, values),
+            ConfigKind::Group if values.get(DEAD_LETTER_TOPIC).is_some_and(|topic| topic.trim().starts_with("__")) => {
+                let message = format!("{DEAD_LETTER_TOPIC}: DLQ topic name must not start with '__'");
+                return Err(Refusal::new(ErrorCode::InvalidConfig, message));
+            }
             ConfigKind::Group => validate_group_configs(&self.effective_config(image), pairs(values)),
             ConfigKind::ClientMetrics => pairs(values).try_for_each(|(name, value)| check_client_metrics(name, value)),
         };

@@ -150,6 +150,11 @@ impl Quotas {
         if self.hold_anybody() { self.charge_fetch(origin, bytes() as f64) } else { Share::Whole(0) }
     }
 
+    /// Records a share fetch of `bytes` bytes, which is always sent, and returns the throttle time in milliseconds.
+    pub(crate) fn share_fetched(&self, origin: &Origin, bytes: usize) -> u32 {
+        if self.hold(Resource::Fetch) { self.charge(Resource::Fetch, origin, bytes as f64) } else { 0 }
+    }
+
     fn charge_fetch(&self, origin: &Origin, bytes: f64) -> Share {
         let owed = |accounts: &mut Accounts, hash, _: QuotaKey<'_>, limit, now| accounts.owed(hash, limit, now);
         let request_throttle_ms =

@@ -63,7 +63,7 @@ impl FetchWaiter {
         self.high_watermark_changed.notified().await;
     }
 
-    fn is_done(&self) -> bool {
+    pub(super) fn is_done(&self) -> bool {
         self.done.load(Ordering::Acquire)
     }
 }

@@ -16,6 +16,7 @@ pub mod partition;
 pub mod produce;
 pub mod quotas;
 pub mod replication;
+pub mod share_partition;
 pub mod share_state;
 pub mod transactions;
 pub mod voters;

@@ -8,6 +8,7 @@ use arc_swap::ArcSwapOption;
 
 use super::configs;
 use crate::runtime::coordinator::{CoordinatorLog, Engine, EngineSettings, LiveShard, Transaction};
+use crate::runtime::share_fetch::ShareLeader;
 use crate::runtime::share_state::ShareCoordinator;
 use logbus_config::BrokerConfig;
 use logbus_model::{ErrorCode, PartitionId, TopicName, Uuid};
@@ -74,6 +75,7 @@ pub(crate) const MAX_STRING_BYTES: usize = 32_000;
 pub struct GroupCoordinator {
     engine: Engine<Shard>,
     share_coordinator: Arc<OnceLock<ShareCoordinator>>,
+    share_leader: Arc<ShareLeader>,
     /// The configs of consumer, share and streams groups. `None` before the first metadata update.
     configs: Arc<ArcSwapOption<GroupConfigs>>,
 }
@@ -105,6 +107,7 @@ impl GroupCoordinator {
         GroupCoordinator {
             engine: Engine::new(log, groups, settings),
             share_coordinator: Arc::default(),
+            share_leader: Arc::default(),
             configs: Arc::default(),
         }
     }
@@ -112,6 +115,11 @@ impl GroupCoordinator {
     /// Returns the engine that runs the group state machines.
     pub const fn engine(&self) -> &Engine<Shard> {
         &self.engine
+    }
+
+    /// Returns this broker's share sessions and share partitions.
+    pub(crate) const fn share_leader(&self) -> &Arc<ShareLeader> {
+        &self.share_leader
     }
 
     /// Sets this broker's share coordinator. Only the first call takes effect.

@@ -107,8 +107,22 @@ impl Partition {
     /// # Errors
     /// Returns the error code for this partition in the fetch response.
     pub fn read(&self, request: &ReadRequest) -> Result<ReadResult, ErrorCode> {
+        self.read_checked(request, request.isolation != Isolation::Replica)
+    }
+
+    /// Like [`Partition::read`], for a caller that sends only a part of the range and then calls [`Partition::count_read`].
+    pub(crate) fn read_uncounted(&self, request: &ReadRequest) -> Result<ReadResult, ErrorCode> {
+        self.read_checked(request, false)
+    }
+
+    /// Adds a read to the partition's client traffic.
+    pub(crate) fn count_read(&self, bytes: usize) {
+        self.inner.lock().clients.get_or_insert_default().traffic.record_read(bytes);
+    }
+
+    fn read_checked(&self, request: &ReadRequest, is_counted: bool) -> Result<ReadResult, ErrorCode> {
         loop {
-            let (mut result, truncations) = self.read_unchecked(request)?;
+            let (mut result, truncations) = self.read_unchecked(request, is_counted)?;
             let Some(slice) = result.records.as_ref().filter(|slice| slice.is_unchecked()) else { return Ok(result) };
             if let Some(valid) = self.validate_range(slice, truncations)? {
                 result.records = Some(valid);
@@ -118,10 +132,15 @@ impl Partition {
     }
 
     /// Returns the result without validating its records, and the log's truncation count at that time.
-    pub(super) fn read_unchecked(&self, request: &ReadRequest) -> Result<(ReadResult, u64), ErrorCode> {
+    pub(super) fn read_unchecked(
+        &self,
+        request: &ReadRequest,
+        is_counted: bool,
+    ) -> Result<(ReadResult, u64), ErrorCode> {
         let (mut request, mut warmed) = (*request, 0);
         loop {
-            match self.look_up(&request, if warmed < MAX_WARMED_POSITIONS { Source::PageCache } else { Source::Disk }) {
+            let source = if warmed < MAX_WARMED_POSITIONS { Source::PageCache } else { Source::Disk };
+            match self.look_up(&request, source, is_counted) {
                 Ok(found) => return Ok(found),
                 Err(LookupError::Failed(code)) => return Err(code),
                 Err(LookupError::NotCached(path, position)) => run_blocking(|| warm(&path, position)),
@@ -131,7 +150,12 @@ impl Partition {
         }
     }
 
-    fn look_up(&self, request: &ReadRequest, source: Source) -> Result<(ReadResult, u64), LookupError> {
+    fn look_up(
+        &self,
+        request: &ReadRequest,
+        source: Source,
+        is_counted: bool,
+    ) -> Result<(ReadResult, u64), LookupError> {
         self.check_online()?;
         let mut inner = self.inner.lock();
         if request.leader_only {
@@ -173,7 +197,7 @@ impl Partition {
                     let found = inner.log.aborted_transactions(request.offset, slice.upper_bound);
                     *aborted = found.map_err(|error| self.handle_read_error(&mut inner, slice.segment_base, &error))?;
                 }
-                if let (Some(slice), true) = (&slice, request.isolation != Isolation::Replica) {
+                if let (Some(slice), true) = (&slice, is_counted) {
                     inner.clients.get_or_insert_default().traffic.record_read(slice.len);
                 }
                 // With a page cache limit, pages are evicted on purpose, so residency is checked on every read.

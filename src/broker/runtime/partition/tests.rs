@@ -283,7 +283,7 @@ fn rereads_a_range_that_is_truncated_during_validation() {
     let t = fixture(1000, &[1]);
     (0..2).for_each(|_| drop(t.produce(Acks::Leader).unwrap()));
     let t = t.restart();
-    let (response, cuts) = t.partition.read_unchecked(&FROM_THE_START).unwrap();
+    let (response, cuts) = t.partition.read_unchecked(&FROM_THE_START, true).unwrap();
     let slice = response.records.unwrap();
     assert!(slice.is_unchecked());
     t.partition.lock().log.truncate_to(Offset(1), NOW).unwrap();

@@ -1,0 +1,172 @@
+//! The task that loads a share partition from the share coordinator and writes its changes, one request at a time.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tracing::debug;
+
+use super::config::OffsetReset;
+use super::live::{Confirmation, Inner, LiveSharePartition, Phase};
+use crate::runtime::broker::Broker;
+use crate::runtime::log_limit::limited;
+use crate::runtime::partition::run_blocking;
+use crate::runtime::share_state::persister;
+use logbus_model::{ErrorCode, Offset, TimestampMs};
+use logbus_state::share_partition::{ShareError, SharePartition};
+use logbus_wire::messages::write_share_group_state::PartitionData;
+
+/// The pause after a failed load or write. The persister has already retried.
+const BACKOFF: Duration = Duration::from_millis(100);
+
+enum Job {
+    Load,
+    Write(PartitionData, Vec<Confirmation>),
+}
+
+/// Converts an error of the share coordinator to the one that the client gets.
+fn client_error(code: ErrorCode) -> ShareError {
+    match code {
+        ErrorCode::FencedLeaderEpoch | ErrorCode::FencedStateEpoch => {
+            ShareError::new(ErrorCode::NotLeaderOrFollower, code.message())
+        }
+        ErrorCode::GroupIdNotFound | ErrorCode::UnknownTopicOrPartition => code.into(),
+        ErrorCode::InvalidRequest => {
+            ShareError::new(ErrorCode::UnknownServerError, "The share partition is not initialized for this group.")
+        }
+        _ if code.is_retriable() => ErrorCode::CoordinatorNotAvailable.into(),
+        _ => ShareError::new(ErrorCode::UnknownServerError, code.message()),
+    }
+}
+
+impl LiveSharePartition {
+    pub(super) fn start_persisting(self: &Arc<Self>, inner: &mut Inner) {
+        if !std::mem::replace(&mut inner.is_persisting, true) {
+            tokio::spawn(Arc::clone(self).persist());
+        }
+    }
+
+    async fn persist(self: Arc<Self>) {
+        while let Some(broker) = self.broker.upgrade() {
+            match self.next_job() {
+                Some(Job::Load) => self.load(&broker).await,
+                Some(Job::Write(data, confirmations)) => self.write(&broker, data, confirmations).await,
+                None => return broker.groups.share_leader().evict(&self),
+            }
+        }
+    }
+
+    fn next_job(&self) -> Option<Job> {
+        let inner = &mut *self.inner.lock();
+        let job = match &mut inner.phase {
+            Phase::Loading => Some(Job::Load),
+            Phase::Loaded(state) => {
+                let confirmations = std::mem::take(&mut inner.confirmations);
+                match state.begin_write(self.partition.name().partition, self.leader_epoch) {
+                    Some(data) => Some(Job::Write(data, confirmations)),
+                    None => {
+                        confirm(confirmations, Ok(()));
+                        None
+                    }
+                }
+            }
+            Phase::Unloaded | Phase::Failed(_) | Phase::Closed => None,
+        };
+        inner.is_persisting = job.is_some();
+        job
+    }
+
+    async fn write(self: &Arc<Self>, broker: &Arc<Broker>, data: PartitionData, confirmations: Vec<Confirmation>) {
+        let written = persister::write(broker, &self.group, self.partition.topic_id(), data).await;
+        let (result, rules) = (written.map_err(client_error), self.config().rules);
+        {
+            let inner = &mut self.inner.lock();
+            match result.map_err(|error| error.code) {
+                Ok(()) => _ = self.change(inner, &rules, SharePartition::write_succeeded),
+                Err(ErrorCode::CoordinatorNotAvailable) => _ = self.change(inner, &rules, SharePartition::write_failed),
+                // There is a newer leader, or the group's offsets were reset or deleted, so this state is obsolete.
+                Err(_) => inner.set_phase(Phase::Unloaded),
+            }
+        }
+        confirm(confirmations, result);
+        if let Err(code) = written {
+            let (group, partition) = (&*self.group, self.partition.name());
+            limited!(warn, group, %partition, %code, "cannot write the state of a share partition");
+            tokio::time::sleep(BACKOFF).await;
+        }
+    }
+
+    async fn load(self: &Arc<Self>, broker: &Arc<Broker>) {
+        let (group, partition) = (&*self.group, self.partition.name());
+        match self.read_state(broker).await {
+            Ok(state) => {
+                debug!(group, %partition, start_offset = %state.start_offset(), "loaded share partition");
+                let (rules, inner) = (self.config().rules, &mut self.inner.lock());
+                inner.set_phase(Phase::Loaded(state));
+                // Resume the dead-letter writes of the previous leader.
+                self.change(inner, &rules, |_| ());
+            }
+            Err(error) => {
+                limited!(warn, group, %partition, code = %error.code, "cannot load a share partition: {}", error.message);
+                // The Java consumer throws on a coordinator error in a fetch, so fetches wait for the next attempt.
+                if error.code != ErrorCode::CoordinatorNotAvailable {
+                    self.inner.lock().set_phase(Phase::Failed(error));
+                }
+                tokio::time::sleep(BACKOFF).await;
+                self.inner.lock().set_phase(Phase::Unloaded);
+            }
+        }
+    }
+
+    async fn read_state(&self, broker: &Arc<Broker>) -> Result<SharePartition, ShareError> {
+        let (topic_id, partition) = self.partition.key();
+        let stored = persister::read(broker, &self.group, topic_id, partition, self.leader_epoch).await;
+        let mut stored = stored.map_err(client_error)?;
+        let config = self.config();
+        if stored.start_offset < 0 {
+            // Store the offset before delivering anything. Otherwise the next leader would choose a later one, and skip
+            // the records in between.
+            stored.start_offset = run_blocking(|| self.initial_offset(config.offset_reset))?.get();
+            let data = PartitionData {
+                partition,
+                state_epoch: stored.state_epoch,
+                leader_epoch: self.leader_epoch.get(),
+                start_offset: stored.start_offset,
+                delivery_complete_count: 0,
+                state_batches: Vec::new(),
+            };
+            persister::write(broker, &self.group, topic_id, data).await.map_err(client_error)?;
+        }
+        SharePartition::load(&stored, &config.rules)
+    }
+
+    /// Returns the offset at which a group starts that has never read the partition.
+    fn initial_offset(&self, reset: OffsetReset) -> Result<Offset, ShareError> {
+        self.partition.check_online()?;
+        let inner = self.partition.lock();
+        inner.state.check_leader(self.leader_epoch).map_err(|_| ErrorCode::NotLeaderOrFollower)?;
+        let latest = inner.state.high_watermark();
+        let found = match reset {
+            OffsetReset::Earliest => return Ok(inner.log.start_offset()),
+            OffsetReset::Invalid => {
+                let message = "The group's share.auto.offset.reset has an invalid ISO 8601 duration.";
+                return Err(ShareError::new(ErrorCode::UnknownServerError, message));
+            }
+            _ if !inner.state.knows_high_watermark() => return Err(ErrorCode::OffsetNotAvailable.into()),
+            OffsetReset::Latest => return Ok(latest),
+            OffsetReset::ByDuration(ms) => {
+                inner.log.offset_for_timestamp(TimestampMs(TimestampMs::now().get().saturating_sub(ms).max(0)))
+            }
+        };
+        // Release the lock, which an error needs in order to take the partition offline.
+        drop(inner);
+        let found = found.map_err(|error| self.partition.on_storage_error(&error))?;
+        Ok(found.map_or(latest, |found| found.offset.min(latest)))
+    }
+}
+
+fn confirm(confirmations: Vec<Confirmation>, result: Result<(), ShareError>) {
+    for confirmation in confirmations {
+        // The receiver is dropped if the client has disconnected.
+        let _ = confirmation.send(result);
+    }
+}
