@@ -1,4 +1,4 @@
-//! Metrics of the group coordinator, the transaction coordinator and the log cleaner.
+//! Metrics of the group coordinator, share partitions, the transaction coordinator and the log cleaner.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
@@ -7,6 +7,7 @@ use super::metrics;
 use logbus_admin::metrics::Page;
 use logbus_broker::Broker;
 use logbus_broker::runtime::durations::DurationsSnapshot;
+use logbus_broker::runtime::share_fetch::ShareStats;
 
 pub(super) fn collect(broker: &Broker, page: &mut Page) {
     // While a shard is loading the counts would be too low, so they are omitted.
@@ -23,6 +24,7 @@ pub(super) fn collect(broker: &Broker, page: &mut Page) {
             page.add(&metrics::TRANSACTIONS, &[("state", state)], n);
         }
     }
+    share_partitions(broker, page);
     cleaner(broker, page);
 }
 
@@ -31,6 +33,24 @@ fn count_by_state(states: impl Iterator<Item = &'static str>) -> BTreeMap<&'stat
         *counts.entry(state).or_default() += 1.0;
         counts
     })
+}
+
+fn share_partitions(broker: &Broker, page: &mut Page) {
+    let stats = ShareStats::of(broker);
+    page.add(&metrics::SHARE_SESSIONS, &[], stats.sessions as f64);
+    for (kind, records) in stats.acknowledged {
+        page.add(&metrics::SHARE_ACKNOWLEDGEMENTS, &[("acktype", kind)], records as f64);
+    }
+    page.add(&metrics::SHARE_LOCK_TIMEOUTS, &[], stats.lock_timeouts as f64);
+    page.add(&metrics::SHARE_DEAD_LETTERS, &[], stats.dead_lettered as f64);
+    page.add(&metrics::SHARE_DEAD_LETTER_FAILURES, &[], stats.dead_letters_failed as f64);
+    for share in &stats.partitions {
+        let index = share.partition.partition.to_string();
+        let labels = [("group", &*share.group), ("topic", share.partition.topic.as_str()), ("partition", &*index)];
+        page.add(&metrics::SHARE_IN_FLIGHT, &labels, share.in_flight as f64);
+        page.add(&metrics::SHARE_ACQUIRED, &labels, share.acquired as f64);
+        page.add(&metrics::SHARE_REDELIVERED, &labels, share.redelivered as f64);
+    }
 }
 
 fn cleaner(broker: &Broker, page: &mut Page) {

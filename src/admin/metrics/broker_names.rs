@@ -75,6 +75,14 @@ metrics! {
     GROUP_LAG Gauge "logbus_group_lag_records" "Lag in records of a group coordinated by this broker, by topic.";
     GROUP_LAG_SECONDS Gauge "logbus_group_lag_seconds" "Age of the oldest unconsumed record of a group coordinated by this broker, by topic.";
     GROUPS_UNTOLD Gauge "logbus_group_lag_unknown" "Groups coordinated by this broker whose lag is unknown because brokers did not respond.";
+    SHARE_SESSIONS Gauge "kafka_server_sharesessioncache_sharesessionscount" "Open share sessions.";
+    SHARE_ACKNOWLEDGEMENTS Counter "kafka_server_sharegroupmetrics_recordacknowledgements_total" "Records that share consumers acknowledged, by acknowledgement type.";
+    SHARE_LOCK_TIMEOUTS Counter "logbus_share_lock_timeouts_total" "Records whose acquisition lock expired before a share consumer acknowledged them.";
+    SHARE_DEAD_LETTERS Counter "logbus_share_dead_letter_records_total" "Records that share groups wrote to dead-letter topics.";
+    SHARE_DEAD_LETTER_FAILURES Counter "logbus_share_dead_letter_failed_records_total" "Records that were archived although they could not be written to their dead-letter topic.";
+    SHARE_IN_FLIGHT Gauge "kafka_server_sharepartitionmetrics_inflightmessagecount" "Offsets from a share partition's start offset up to the last one that was delivered.";
+    SHARE_ACQUIRED Gauge "logbus_share_partition_acquired_records" "Records of a share partition that consumers have locked.";
+    SHARE_REDELIVERED Counter "logbus_share_partition_redelivered_records_total" "Deliveries from a share partition that were not a record's first.";
     CLEANER_RUNS Histogram "logbus_log_cleaner_duration_seconds" "Time to compact the dirty section of a partition's log.";
     CLEANER_BYTES_BEFORE Counter "logbus_log_cleaner_read_bytes_total" "Size of the cleaned segments before compaction, in bytes.";
     CLEANER_BYTES_AFTER Counter "logbus_log_cleaner_kept_bytes_total" "Size of the cleaned segments after compaction, in bytes.";
