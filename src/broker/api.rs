@@ -12,6 +12,7 @@ mod changes;
 mod client_quotas;
 pub mod cluster;
 pub mod configs;
+mod consumer_groups;
 pub mod coordinators;
 #[cfg(test)]
 mod docs;

@@ -238,7 +238,8 @@ fn describe_group(coordinator: &GroupCoordinator, version: i16, group_id: String
         // Before KIP-1043 an unknown group was reported as dead, without an error.
         Ok(None) => {
             let (error_code, error_message) = if version >= 6 {
-                (ErrorCode::GroupIdNotFound as i16, Some(format!("Group {group_id} not found.")))
+                let problem = if coordinator.is_modern(&group_id) { "is not a classic group" } else { "not found" };
+                (ErrorCode::GroupIdNotFound as i16, Some(format!("Group {group_id} {problem}.")))
             } else {
                 (0, None)
             };

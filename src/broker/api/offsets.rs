@@ -19,6 +19,8 @@ use logbus_wire::messages::offset_fetch::{
     OffsetFetchResponseTopics,
 };
 
+/// The first version of OffsetCommit and OffsetFetch that has member epochs (KIP-848).
+const WITH_MEMBER_EPOCH: i16 = 9;
 /// The first version of OffsetCommit and OffsetFetch that identifies topics by id.
 const BY_ID: i16 = 10;
 /// The first version of OffsetFetch that supports multiple groups.
@@ -84,7 +86,11 @@ pub async fn offset_commit(
             member_id: request.member_id,
             instance_id: request.group_instance_id,
             retention_ms: Some(request.retention_time_ms).filter(|ms| *ms >= 0),
-            unknown_group: if cx.api_version >= 9 { ErrorCode::GroupIdNotFound } else { ErrorCode::IllegalGeneration },
+            unknown_group: if cx.api_version >= WITH_MEMBER_EPOCH {
+                ErrorCode::GroupIdNotFound
+            } else {
+                ErrorCode::IllegalGeneration
+            },
             offsets,
         })
         .await;
@@ -158,10 +164,16 @@ async fn fetch_group(
 ) -> OffsetFetchResponseGroup {
     let version = cx.api_version;
     let may_describe = |topic: &str| cx.rights.check(Operation::Describe, ResourceType::Topic, topic);
-    let OffsetFetchRequestGroup { group_id, topics: requested, .. } = request;
+    let OffsetFetchRequestGroup { group_id, topics: requested, member_id, member_epoch } = request;
     let mut response = OffsetFetchResponseGroup { group_id, ..OffsetFetchResponseGroup::default() };
     let denied = cx.rights.check(Operation::Describe, ResourceType::Group, &response.group_id).err();
     if let Some(code) = denied.filter(|_| version >= TOP_LEVEL_ERROR || requested.is_none()) {
+        response.error_code = code.code();
+        return response;
+    }
+    if version >= WITH_MEMBER_EPOCH
+        && let Err(code) = coordinator.validate_fetch(&response.group_id, member_id.as_deref(), member_epoch)
+    {
         response.error_code = code.code();
         return response;
     }

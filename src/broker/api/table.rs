@@ -10,6 +10,7 @@ pub use self::row::{Api, Quota};
 pub(super) use self::row::{Authorization, ThrottleField};
 use super::broker_topics::{CoordinatorTopics, context};
 use super::call::{Call, later};
+use super::consumer_groups;
 use super::pipeline::rewrite;
 use super::{
     acls, api_versions, brokers, changes, client_quotas, cluster, configs, coordinators, elections, envelopes,
@@ -314,6 +315,14 @@ pub const TABLE: &[Api] = apis! {
     allocate_producer_ids::AllocateProducerIdsRequest on CONTROLLER {
         acls: pipeline[ClusterAction Cluster], quota: Exempt, audit: none, route: local,
         serve: later registration::allocate_producer_ids,
+    }
+    consumer_group_heartbeat::ConsumerGroupHeartbeatRequest on BROKER {
+        acls: handler[Read Group, Describe Topic], quota: Time first(0), audit: none, route: local,
+        serve: later consumer_groups::heartbeat,
+    }
+    consumer_group_describe::ConsumerGroupDescribeRequest on BROKER {
+        acls: handler[Describe Group, Describe Topic], quota: Time first(0), audit: none, route: local,
+        serve: later consumer_groups::describe,
     }
     controller_registration::ControllerRegistrationRequest on CONTROLLER {
         acls: pipeline[ClusterAction Cluster], quota: Exempt, audit: none, route: local,

@@ -13,6 +13,8 @@ mod configs;
 mod coordinator;
 
 #[cfg(test)]
+mod journal_tests;
+#[cfg(test)]
 mod tests;
 
 pub(crate) use coordinator::MAX_STRING_BYTES;

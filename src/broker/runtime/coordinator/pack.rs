@@ -9,7 +9,7 @@ use super::Persisted;
 use logbus_model::{ErrorCode, LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
 use logbus_state::coordinator::{EncodedRecord, OutcomeOf, Replies};
 use logbus_state::produce::TransactionTerms;
-use logbus_wire::batch::{BatchBuilder, BuilderOptions, EndTxnMarker, HEADER_LEN, RecordToWrite, end_txn_batch};
+use logbus_wire::batch::{BatchBuilder, BuilderOptions, EndTxnMarker, RecordToWrite, end_txn_batch};
 
 /// The producer transaction that records are written in.
 #[derive(Clone, Copy, Debug)]
@@ -36,23 +36,6 @@ pub(super) enum Write<M: Persisted> {
 pub(super) struct JournalWrite {
     pub(super) number: u64,
     pub(super) records: Vec<EncodedRecord>,
-}
-
-/// Splits journal records into as few runs as possible that each fit into a batch of `max` bytes.
-pub(super) fn split_to_fit(records: Vec<EncodedRecord>, max: usize) -> Vec<Vec<EncodedRecord>> {
-    let mut runs: Vec<Vec<EncodedRecord>> = Vec::new();
-    let mut size = 0;
-    for record in records {
-        size += record.size_bound();
-        match runs.last_mut() {
-            Some(run) if size + HEADER_LEN <= max => run.push(record),
-            _ => {
-                size = record.size_bound();
-                runs.push(vec![record]);
-            }
-        }
-    }
-    runs
 }
 
 /// The action to take when a batch is committed or fails.

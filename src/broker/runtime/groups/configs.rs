@@ -1,7 +1,7 @@
 //! Reads the configs of consumer, share and streams groups from the broker config and the metadata image.
 
 use logbus_config::{BrokerConfig, EffectiveGroupConfig};
-use logbus_state::groups::consumer::ConsumerGroupConfig;
+use logbus_state::groups::consumer::{Assignor, ConsumerGroupConfig};
 use logbus_state::groups::{GroupConfigs, ProtocolConfigs};
 use logbus_state::metadata::{ConfigKind, MetadataImage};
 
@@ -18,8 +18,21 @@ fn protocols(config: &EffectiveGroupConfig<'_>) -> ProtocolConfigs {
     ProtocolConfigs { consumer: consumer(config), share: share(config), streams: streams(config) }
 }
 
-fn consumer(_config: &EffectiveGroupConfig<'_>) -> ConsumerGroupConfig {
-    ConsumerGroupConfig {}
+fn consumer(config: &EffectiveGroupConfig<'_>) -> ConsumerGroupConfig {
+    let size = |name| usize::try_from(config.int(name)).unwrap_or(0);
+    let policy = config.text("group.consumer.migration.policy").unwrap_or_default().to_ascii_lowercase();
+    let mut consumer = ConsumerGroupConfig::default();
+    consumer.session_timeout_ms = config.int("consumer.session.timeout.ms");
+    consumer.heartbeat_interval_ms = config.int("consumer.heartbeat.interval.ms");
+    consumer.assignment_interval_ms = config.int("consumer.assignment.interval.ms");
+    consumer.max_size = size("group.consumer.max.size");
+    consumer.assignors =
+        config.list("group.consumer.assignors").iter().filter_map(|name| Assignor::named(name)).collect();
+    consumer.regex_refresh_interval_ms = config.int("group.consumer.regex.refresh.interval.ms");
+    consumer.allows_upgrade = matches!(&*policy, "upgrade" | "bidirectional");
+    consumer.allows_downgrade = matches!(&*policy, "downgrade" | "bidirectional");
+    consumer.max_batch_bytes = size("message.max.bytes");
+    consumer
 }
 
 fn share(config: &EffectiveGroupConfig<'_>) -> logbus_state::groups::share::ShareGroupConfig {

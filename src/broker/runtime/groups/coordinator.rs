@@ -134,6 +134,9 @@ impl GroupCoordinator {
 
     /// Passes a new metadata image, and the group configs in it, to the groups.
     pub(crate) fn on_metadata(&self, config: &BrokerConfig, update: &MetadataUpdate) {
+        if update.changes.is_empty() {
+            return;
+        }
         let mut changed = update.changes.configs.iter();
         let has_changed = changed.any(|resource| matches!(resource.kind, ConfigKind::Group | ConfigKind::Broker));
         let current = self.configs.load_full().filter(|_| !has_changed);
@@ -307,6 +310,17 @@ impl GroupCoordinator {
     ) -> Result<(), ErrorCode> {
         let shard = self.engine.shard_at(partition)?;
         self.engine.with_timeout(shard.end_transaction(transaction, marker)).await
+    }
+
+    /// Validates the member and epoch of an OffsetFetch.
+    pub(crate) fn validate_fetch(&self, group: &str, member_id: Option<&str>, epoch: i32) -> Result<(), ErrorCode> {
+        self.engine.shard(group)?.read(|machine| machine.validate_fetch(group, member_id, epoch))?
+    }
+
+    /// Returns whether a group exists and is not a classic group.
+    pub(crate) fn is_modern(&self, group: &str) -> bool {
+        let group_type = self.engine.shard(group).and_then(|shard| shard.read(|machine| machine.modern_type(group)));
+        matches!(group_type, Ok(Some(_)))
     }
 
     /// Handles OffsetFetch for the given partitions, in order. A partition without a committed offset gets `None`. With

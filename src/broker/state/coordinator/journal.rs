@@ -11,7 +11,8 @@ use std::fmt;
 
 use bytes::Bytes;
 
-use super::Now;
+use super::{Machine, Now, Replies};
+use logbus_wire::batch::HEADER_LEN;
 use logbus_wire::schema::Message;
 
 /// A record of an internal topic: the int16 type and fields of the key, and the int16 version and fields of the value.
@@ -61,22 +62,58 @@ pub type JobResult<M> = Box<dyn FnOnce(&mut M, Now) + Send>;
 
 /// The effects of one call into state machine `M`, apart from its [`Outcome`](super::Outcome).
 #[non_exhaustive]
-pub struct Journal<M> {
+pub struct Journal<M: Machine> {
     /// Records that are already applied. They are appended as one batch if they fit, before those of the outcome.
     pub records: Vec<EncodedRecord>,
+    /// Indexes of the records that start a batch of their own.
+    batch_starts: Vec<usize>,
+    /// Errors for requests that were parked on state that is gone. They are sent at once.
+    pub replies: Replies<M::Answer>,
     /// Whether the replies of the outcome depend on journal records, of this call or of earlier ones.
     pub holds_replies: bool,
     /// Jobs to run in the background.
     pub jobs: Vec<Job<M>>,
 }
 
-impl<M> Default for Journal<M> {
-    fn default() -> Journal<M> {
-        Journal { records: Vec::new(), holds_replies: false, jobs: Vec::new() }
+impl<M: Machine> Journal<M> {
+    /// Starts a new batch, so that the next records are appended atomically if they fit into one. Returns the index of
+    /// the next record.
+    pub fn start_batch(&mut self) -> usize {
+        self.batch_starts.push(self.records.len());
+        self.records.len()
+    }
+
+    /// Removes the records, as runs that each fit into a batch of `max_bytes`.
+    pub fn take_batches(&mut self, max_bytes: usize) -> Vec<Vec<EncodedRecord>> {
+        let mut batches: Vec<Vec<EncodedRecord>> = Vec::new();
+        let mut size = 0;
+        for (index, record) in self.records.drain(..).enumerate() {
+            size += record.size_bound();
+            match batches.last_mut() {
+                Some(batch) if size <= max_bytes && !self.batch_starts.contains(&index) => batch.push(record),
+                _ => {
+                    size = HEADER_LEN + record.size_bound();
+                    batches.push(vec![record]);
+                }
+            }
+        }
+        batches
     }
 }
 
-impl<M> fmt::Debug for Journal<M> {
+impl<M: Machine> Default for Journal<M> {
+    fn default() -> Journal<M> {
+        Journal {
+            records: Vec::new(),
+            batch_starts: Vec::new(),
+            replies: Replies::new(),
+            holds_replies: false,
+            jobs: Vec::new(),
+        }
+    }
+}
+
+impl<M: Machine> fmt::Debug for Journal<M> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Journal").field("records", &self.records).field("jobs", &self.jobs.len()).finish()
     }

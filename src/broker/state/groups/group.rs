@@ -164,15 +164,18 @@ impl Group {
 
     /// Returns the group's metadata record with the given assignments.
     pub(super) fn record_with(&self, assignment: impl Fn(&Member) -> Bytes) -> Record {
-        let value = GroupMetadata {
+        Record::Group { group: self.id.clone(), value: Some(self.metadata_with(assignment)) }
+    }
+
+    pub(super) fn metadata_with(&self, assignment: impl Fn(&Member) -> Bytes) -> GroupMetadata {
+        GroupMetadata {
             protocol_type: self.protocol_type.clone().unwrap_or_else(|| Arc::from("")),
             generation: self.generation,
             protocol: self.protocol.clone(),
             leader: self.leader.clone(),
             state_since: self.state_since,
             members: self.members.values().map(|m| m.to_metadata(self.protocol.as_deref(), assignment(m))).collect(),
-        };
-        Record::Group { group: self.id.clone(), value: Some(value) }
+        }
     }
 
     pub(super) fn is_consumer_group(&self) -> bool {
@@ -333,7 +336,7 @@ impl Group {
         self.transition_to(state, now);
     }
 
-    fn read_subscriptions(&self) -> Option<BTreeSet<String>> {
+    pub(super) fn read_subscriptions(&self) -> Option<BTreeSet<String>> {
         if !self.is_consumer_group() {
             return None;
         }

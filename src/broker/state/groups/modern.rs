@@ -190,6 +190,11 @@ impl Shard {
         if self.groups.remove(id).is_some() {
             self.journal.records.push(super::record::classic_group_record(id, None));
         }
+        self.remove_modern_group(id, now);
+    }
+
+    /// Removes a modern group, if there is one, and writes its tombstones.
+    pub(super) fn remove_modern_group(&mut self, id: &str, now: Now) {
         self.with_any_modern_group(id, now, |group, cx| group.write_tombstones(cx));
         self.modern.remove(id);
     }

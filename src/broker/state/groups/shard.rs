@@ -8,7 +8,7 @@ use super::config::GroupConfig;
 use super::environment::Environment;
 use super::events::{Cause, ClientReason, GroupEvent};
 use super::group::{Group, GroupContext, GroupState};
-use super::modern::{ModernGroup, TopicHashes};
+use super::modern::{GroupType, ModernGroup, TopicHashes};
 use super::offsets::Offsets;
 use super::open_transactions::OpenTransactions;
 use super::record::{GroupMetadata, Record};
@@ -150,6 +150,7 @@ impl Machine for Shard {
             Command::Heartbeat(heartbeat) => {
                 let code =
                     self.with_group(&heartbeat.group, now, &mut out, |group, cx| group.heartbeat(&heartbeat, cx));
+                let code = code.or_else(|| self.classic_heartbeat_to_consumer_group(&heartbeat, now));
                 out.reply(to, GroupResponse::Heartbeat(code.unwrap_or(ErrorCode::UnknownMemberId)));
             }
             Command::Commit(commit) => {
@@ -163,7 +164,9 @@ impl Machine for Shard {
             Command::Join(join) => return self.join(to, join, None, now),
             Command::Sync(sync) => {
                 let group_id = sync.group.clone();
-                if self.with_group(&group_id, now, &mut out, |group, cx| group.sync(to, sync, cx)).is_none() {
+                if let Some(response) = self.sync_consumer_group(&sync, now) {
+                    out.reply(to, GroupResponse::Sync(response));
+                } else if self.with_group(&group_id, now, &mut out, |group, cx| group.sync(to, sync, cx)).is_none() {
                     out.reply(to, GroupResponse::Sync(SyncResult::error(ErrorCode::UnknownMemberId)));
                 }
             }
@@ -202,6 +205,7 @@ impl Machine for Shard {
                 }
                 Timer::Modern(group, timer) => {
                     self.with_any_modern_group(&group, now, |group, cx| group.on_timer(at, timer, cx));
+                    self.downgrade_after_departure(&group, now);
                 }
                 Timer::Expiry => {
                     self.expire_offsets(now, &mut out);
@@ -270,6 +274,12 @@ impl Shard {
     /// Handles [`Command::Join`] with the reason that the client sent (KIP-800).
     pub fn join(&mut self, to: Token, join: Join, reason: Option<&str>, now: Now) -> Outcome {
         let mut out = Outcome::default();
+        // An empty consumer or streams group gives way to a classic group.
+        let modern = self.modern.get(join.group.as_str());
+        if modern.is_some_and(|group| !group.is_empty() || group.group_type() == GroupType::Share) {
+            out.reply(to, GroupResponse::Join(self.join_consumer_group(join, now)));
+            return out;
+        }
         let is_new = !self.groups.contains_key(join.group.as_str());
         if is_new {
             if !join.member_id.is_empty() {
@@ -292,6 +302,8 @@ impl Shard {
         });
         if kept == Some(false) {
             self.groups.remove(group_id.as_str());
+        } else if is_new {
+            self.remove_modern_group(&group_id, now);
         }
         out
     }
@@ -302,6 +314,7 @@ impl Shard {
         let unknown =
             || LeaveResult { error: ErrorCode::None, members: vec![ErrorCode::UnknownMemberId; leave.members.len()] };
         let response = self.with_group(&leave.group, now, &mut out, |group, cx| group.leave(leave, reasons, cx));
+        let response = response.or_else(|| self.leave_consumer_group(leave, now));
         out.reply(to, GroupResponse::Leave(response.unwrap_or_else(unknown)));
         out
     }

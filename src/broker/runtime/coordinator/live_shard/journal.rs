@@ -7,7 +7,7 @@ use std::sync::Arc;
 use tokio::sync::oneshot;
 
 use super::super::Persisted;
-use super::super::pack::{JournalWrite, Write, split_to_fit};
+use super::super::pack::{JournalWrite, Write};
 use super::{LiveShard, MAX_QUEUED, State};
 use logbus_model::ErrorCode;
 use logbus_state::coordinator::{Job, Now, Replies, write_error};
@@ -74,12 +74,13 @@ impl<M: Persisted> LiveShard<M> {
     pub(super) fn drain(self: &Arc<Self>, state: &mut State<M>) -> bool {
         let Some(machine) = &mut state.machine else { return false };
         machine.log_events();
-        let journal = machine.take_journal();
-        for records in split_to_fit(journal.records, self.max_batch) {
+        let mut journal = machine.take_journal();
+        for records in journal.take_batches(self.max_batch) {
             state.journal.queued += 1;
             let number = state.journal.queued;
             self.enqueue(state, Write::Journal(JournalWrite { number, records }));
         }
+        state.send_replies(journal.replies);
         for job in journal.jobs {
             self.spawn_job(job);
         }

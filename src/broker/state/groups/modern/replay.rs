@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use super::super::consumer::ConsumerGroup;
 use super::super::shard::Shard;
 use super::{GroupType, ModernGroup};
 use logbus_wire::codec::{DecodeError, Reader};
@@ -57,7 +58,7 @@ const fn classify(key_type: i16) -> Option<(GroupType, KeyKind)> {
 
 fn new_group(group_type: GroupType, id: Arc<str>) -> Option<Box<dyn ModernGroup>> {
     match group_type {
-        GroupType::Consumer => None,
+        GroupType::Consumer => Some(Box::new(ConsumerGroup::new(id))),
 
         GroupType::Share => Some(Box::new(crate::groups::share::ShareGroup::new(id))),
 

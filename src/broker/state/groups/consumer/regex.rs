@@ -1,0 +1,212 @@
+//! Subscriptions by regular expression. A background job resolves them to the topics that the member who triggered it
+//! may describe.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use ::regex::bytes::{Regex, RegexBuilder};
+
+use super::super::modern::{Context, GroupError};
+use super::super::shard::Shard;
+use super::group::ConsumerGroup;
+use super::member::topic_names;
+use super::records::RESOLVED_REGEX;
+use crate::coordinator::Millis;
+use logbus_model::ErrorCode;
+use logbus_wire::records::consumer_group::ConsumerGroupRegularExpressionValue;
+
+/// Minimum time between two resolutions that a metadata change triggers, as in Kafka.
+const MIN_REFRESH_INTERVAL_MS: Millis = 10_000;
+
+/// Limits the memory and time that one pattern can take.
+const MAX_COMPILED_BYTES: usize = 4 << 20;
+
+/// Returns whether a client may describe a topic.
+pub type TopicFilter = Box<dyn Fn(&str) -> bool + Send>;
+
+/// Compiles an RE2 pattern that must match a whole topic name.
+pub(super) fn compile(pattern: &str) -> Result<Regex, GroupError> {
+    let build = |pattern: &str| RegexBuilder::new(pattern).size_limit(MAX_COMPILED_BYTES).build();
+    let unquoted = unquote(pattern);
+    // The pattern is checked alone first, because the added parentheses could balance its own.
+    build(&unquoted).and_then(|_| build(&format!(r"\A(?:{unquoted})\z"))).map_err(|error| {
+        let text = error.to_string();
+        let cause = text.lines().last().unwrap_or_default().trim_start_matches("error: ").trim_end_matches('.');
+        let message = format!("SubscribedTopicRegex `{pattern}` is not a valid regular expression: {cause}.");
+        GroupError::new(ErrorCode::InvalidRegularExpression, message)
+    })
+}
+
+/// Replaces RE2's `\Q…\E`, which the regex crate lacks, with escaped text.
+fn unquote(pattern: &str) -> String {
+    let (mut out, mut rest) = (String::new(), pattern);
+    while let Some((before, escaped)) = rest.split_once('\\') {
+        out.push_str(before);
+        if let Some(quoted) = escaped.strip_prefix('Q') {
+            let (literal, after) = quoted.split_once(r"\E").unwrap_or((quoted, ""));
+            out.push_str(&::regex::escape(literal));
+            rest = after;
+        } else {
+            let mut chars = escaped.chars();
+            out.push('\\');
+            out.extend(chars.next());
+            rest = chars.as_str();
+        }
+    }
+    out + rest
+}
+
+/// The regular expressions of a group.
+#[derive(Debug, Default)]
+pub(super) struct Regexes {
+    patterns: BTreeMap<Arc<str>, Pattern>,
+    /// The time and metadata offset of the last resolution by this coordinator.
+    refreshed: Option<(Millis, i64)>,
+    is_resolving: bool,
+}
+
+#[derive(Debug, Default)]
+struct Pattern {
+    members: usize,
+    /// Sorted topic names, or `None` until the pattern is resolved.
+    topics: Option<Arc<[Arc<str>]>>,
+}
+
+impl Regexes {
+    pub(super) fn subscribe(&mut self, pattern: &Arc<str>) {
+        self.patterns.entry(Arc::clone(pattern)).or_default().members += 1;
+    }
+
+    pub(super) fn unsubscribe(&mut self, pattern: &str) {
+        if let Some(pattern) = self.patterns.get_mut(pattern) {
+            pattern.members = pattern.members.saturating_sub(1);
+        }
+    }
+
+    /// Deletes the patterns that no member subscribes to.
+    pub(super) fn delete_unused(&mut self, cx: &mut Context<'_>) {
+        self.patterns.retain(|text, pattern| {
+            if pattern.members == 0 && pattern.topics.is_some() {
+                cx.delete_member(RESOLVED_REGEX, text);
+            }
+            pattern.members > 0
+        });
+    }
+
+    pub(super) fn write_tombstones(&self, cx: &mut Context<'_>) {
+        self.patterns.keys().for_each(|text| cx.delete_member(RESOLVED_REGEX, text));
+    }
+
+    pub(super) fn replay(&mut self, text: Arc<str>, value: Option<ConsumerGroupRegularExpressionValue>) {
+        match value {
+            Some(value) => self.patterns.insert(text, Pattern { members: 0, topics: Some(topic_names(value.topics)) }),
+            None => self.patterns.remove(&text),
+        };
+    }
+
+    /// Returns the topics of one pattern.
+    pub(super) fn resolved(&self, text: Option<&str>) -> Arc<[Arc<str>]> {
+        text.and_then(|text| self.patterns.get(text)?.topics.clone()).unwrap_or_default()
+    }
+
+    /// Returns the topics of all patterns.
+    pub(super) fn topics(&self) -> BTreeSet<&str> {
+        self.patterns.values().filter_map(|pattern| pattern.topics.as_deref()).flatten().map(|name| &**name).collect()
+    }
+
+    pub(super) fn matches(&self, text: &str, topic: &str) -> bool {
+        let topics = self.patterns.get(text).and_then(|pattern| pattern.topics.as_ref());
+        topics.is_some_and(|topics| topics.binary_search_by(|name| (**name).cmp(topic)).is_ok())
+    }
+
+    pub(super) fn any_matches(&self, topic: &str) -> bool {
+        self.patterns.keys().any(|text| self.matches(text, topic))
+    }
+
+    pub(super) fn has_unresolved(&self) -> bool {
+        self.patterns.values().any(|pattern| pattern.topics.is_none())
+    }
+
+    /// Starts a job that resolves all patterns, if one is new, the metadata changed, or the refresh interval has passed.
+    pub(super) fn refresh(&mut self, may_describe: TopicFilter, cx: &mut Context<'_>) {
+        let (now, version) = (cx.now.monotonic, cx.image.offset().get());
+        let interval_ms = Millis::try_from(cx.config.consumer.regex_refresh_interval_ms).unwrap_or(0);
+        let is_due = self.refreshed.is_none_or(|(at, resolved_version)| {
+            now >= at + if version == resolved_version { interval_ms } else { MIN_REFRESH_INTERVAL_MS }
+        });
+        if self.patterns.is_empty() || self.is_resolving || !(is_due || self.has_unresolved()) {
+            return;
+        }
+        (self.is_resolving, self.refreshed) = (true, Some((now, version)));
+        let texts: Vec<Arc<str>> = self.patterns.keys().cloned().collect();
+        let (group_id, image) = (Arc::clone(&cx.group_id), Arc::clone(cx.image));
+        cx.journal.jobs.push(Box::new(move || {
+            let resolve = |text: Arc<str>| {
+                // A pattern that Kafka stored and that does not compile here keeps the topics that Kafka resolved.
+                let topics = compile(&text).ok().map(|regex| {
+                    let names = image.topics().map(|topic| topic.name.as_str());
+                    let matching = names.filter(|name| regex.is_match(name.as_bytes()) && may_describe(name));
+                    topic_names(matching.map(str::to_owned))
+                });
+                (text, topics)
+            };
+            let resolved: Vec<_> = texts.into_iter().map(resolve).collect();
+            Box::new(move |shard: &mut Shard, now| {
+                shard.with_modern_group(&group_id, now, |group: &mut ConsumerGroup, cx| {
+                    if group.regexes.store(resolved, version, cx) {
+                        group.bump_epoch(None, "the topics that match its regular expressions changed", cx);
+                    }
+                });
+            })
+        }));
+    }
+
+    /// Stores the result of a job. Returns whether any pattern has different topics now.
+    fn store(&mut self, resolved: Vec<Resolution>, version: i64, cx: &mut Context<'_>) -> bool {
+        self.is_resolving = false;
+        let mut has_changed = false;
+        for (text, topics) in resolved {
+            let Some(pattern) = self.patterns.get_mut(&text) else { continue };
+            let topics = topics.or_else(|| pattern.topics.clone()).unwrap_or_default();
+            if pattern.topics.as_ref() == Some(&topics) {
+                continue;
+            }
+            has_changed |= pattern.topics.is_some() || !topics.is_empty();
+            let names = topics.iter().map(ToString::to_string).collect();
+            let value = ConsumerGroupRegularExpressionValue { topics: names, version, timestamp: cx.now.wall.get() };
+            cx.write_member(RESOLVED_REGEX, &text, &value);
+            pattern.topics = Some(topics);
+        }
+        has_changed
+    }
+}
+
+/// A pattern, and its topics if it compiles.
+type Resolution = (Arc<str>, Option<Arc<[Arc<str>]>>);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pattern_must_match_the_whole_name() {
+        for (pattern, topic, expected) in [
+            ("orders.*", "orders-eu", true),
+            ("orders", "orders-eu", false),
+            ("a|orders", "my-orders", false),
+            ("(^a.*)|(^b.*)", "b1", true),
+            (r"\Qa.b\E\d+", "a.b12", true),
+            (r"\Qa.b\E\d+", "axb12", false),
+            (r"a\\Q", r"a\Q", true),
+        ] {
+            assert_eq!(compile(pattern).unwrap().is_match(topic.as_bytes()), expected, "{pattern} on {topic}");
+        }
+    }
+
+    #[test]
+    fn rejects_what_re2_rejects() {
+        for pattern in ["[", "a)(b", "(?=a)b", r"(a)\1", "\\", "(((a{1000}){1000}){1000})"] {
+            assert_eq!(compile(pattern).unwrap_err().code, ErrorCode::InvalidRegularExpression, "{pattern}");
+        }
+    }
+}
