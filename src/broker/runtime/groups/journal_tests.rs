@@ -12,16 +12,22 @@ use logbus_state::groups::consumer::Client;
 use logbus_wire::messages::consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
 
 async fn start(log: &MemoryLog) -> GroupCoordinator {
-    let settings = CoordinatorSettings { partitions: 1, ..CoordinatorSettings::default() };
+    start_with_timeout(log, Duration::from_secs(60)).await
+}
+
+async fn start_with_timeout(log: &MemoryLog, commit_timeout: Duration) -> GroupCoordinator {
+    let settings = CoordinatorSettings { partitions: 1, commit_timeout, ..CoordinatorSettings::default() };
     let coordinator = GroupCoordinator::new(Arc::new(log.clone()), settings);
     coordinator.engine().on_leadership(0, LeaderEpoch(0));
     idle().await;
     coordinator
 }
 
-/// Waits until no task can make progress. The tests run on a paused clock.
+/// Lets the other tasks run until they wait. They share this thread.
 async fn idle() {
-    tokio::time::sleep(Duration::from_millis(1)).await;
+    for _ in 0..50 {
+        tokio::task::yield_now().await;
+    }
 }
 
 /// Sends a first heartbeat, or repeats it. The task returns the member epoch.
@@ -46,7 +52,7 @@ fn members(coordinator: &GroupCoordinator) -> Vec<String> {
     group.into_iter().flat_map(|group| group.members).map(|member| member.member_id).collect()
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test]
 async fn requests_see_uncommitted_changes_and_wait_for_them() {
     let log = MemoryLog::with_manual_commit();
     let coordinator = start(&log).await;
@@ -62,7 +68,7 @@ async fn requests_see_uncommitted_changes_and_wait_for_them() {
     assert_eq!(log.appends(), 2);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test]
 async fn a_failed_append_fails_the_request_and_is_retried() {
     let log = MemoryLog::new();
     let coordinator = start(&log).await;
@@ -75,10 +81,10 @@ async fn a_failed_append_fails_the_request_and_is_retried() {
     assert_eq!(members(&start(&log).await), ["a", "b"]);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test]
 async fn writes_behind_a_slow_commit_are_kept_when_their_requests_time_out() {
     let log = MemoryLog::with_manual_commit();
-    let coordinator = start(&log).await;
+    let coordinator = start_with_timeout(&log, Duration::from_millis(10)).await;
     for task in [join(&coordinator, "a").await, join(&coordinator, "b").await] {
         assert_eq!(task.await.unwrap(), Err(ErrorCode::CoordinatorNotAvailable));
     }
@@ -87,7 +93,7 @@ async fn writes_behind_a_slow_commit_are_kept_when_their_requests_time_out() {
     assert_eq!(members(&start(&log).await), ["a", "b"]);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test]
 async fn a_record_that_can_never_be_written_is_undone_by_a_reload() {
     let log = MemoryLog::new();
     let coordinator = start(&log).await;
@@ -98,7 +104,7 @@ async fn a_record_that_can_never_be_written_is_undone_by_a_reload() {
     assert_eq!(members(&coordinator), ["a"]);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test]
 async fn losing_the_partition_fails_held_responses() {
     let coordinator = start(&MemoryLog::with_manual_commit()).await;
     let held = join(&coordinator, "a").await;

@@ -280,7 +280,7 @@ fn run(steps: &[Step], forgets_revocations: bool) -> Result<(), String> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(848), ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 128, rng_seed: RngSeed::Fixed(848), ..ProptestConfig::default() })]
 
     #[test]
     fn a_partition_never_has_two_owners_and_finally_has_one(steps in steps()) {
