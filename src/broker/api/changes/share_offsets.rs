@@ -39,3 +39,25 @@ impl Audited for DeleteShareGroupOffsetsRequest {
         vec![change(Operation::Delete, GROUP, &self.group_id, error, details)]
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use logbus_model::ErrorCode;
+    use logbus_wire::messages::alter_share_group_offsets::{
+        AlterShareGroupOffsetsRequestPartition as NewOffset, AlterShareGroupOffsetsRequestTopic as NewOffsets,
+        AlterShareGroupOffsetsResponsePartition as PartitionResult, AlterShareGroupOffsetsResponseTopic as TopicResult,
+    };
+
+    #[test]
+    fn lists_only_the_start_offsets_that_were_altered() {
+        let partitions = [0, 9].map(|partition_index| NewOffset { partition_index, start_offset: 5 }).into();
+        let topics = vec![NewOffsets { topic_name: "t".into(), partitions }];
+        let partitions = [0, 3].map(|error_code| PartitionResult { error_code, ..Default::default() }).into();
+        let responses = vec![TopicResult { topic_name: "t".into(), partitions, ..Default::default() }];
+        let request = AlterShareGroupOffsetsRequest { group_id: "g".into(), topics };
+        let change = request.changes(&AlterShareGroupOffsetsResponse { responses, ..Default::default() }).remove(0);
+        assert_eq!(change.error, ErrorCode::UnknownTopicOrPartition);
+        assert_eq!(Value::Object(change.changes), json!({ "start_offsets": { "t": { "0": 5 } } }));
+    }
+}

@@ -1,12 +1,12 @@
 //! The client of the share coordinators. It calls this broker's coordinator in process, and others over the network.
 //!
-//! A call is retried while the coordinator is moving, loading or unreachable, for at most [`TIMEOUT`]. A change may take
+//! A call is retried while the coordinator is moving, loading or unreachable, for [`RETRY_PERIOD`]. A change may take
 //! effect although the call fails. Concurrent calls are not ordered.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::{ShareCoordinator, StateRequest};
 use crate::runtime::broker::Broker;
@@ -17,8 +17,10 @@ use logbus_wire::api::ApiKey;
 use logbus_wire::messages::read_share_group_state::{self, ReadShareGroupStateRequest};
 use logbus_wire::messages::write_share_group_state::{self, WriteShareGroupStateRequest};
 
-/// The maximum duration of a call. It covers the fencing of a failed broker, and is about the sum of Kafka's backoffs.
-const TIMEOUT: Duration = Duration::from_secs(15);
+/// How long a call is retried. It covers the fencing of a failed broker, and is about the sum of Kafka's backoffs.
+const RETRY_PERIOD: Duration = Duration::from_secs(15);
+/// How long another broker may take to respond: a little more than the default `share.coordinator.write.timeout.ms`.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(6);
 const INITIAL_BACKOFF: Duration = Duration::from_millis(5);
 const MAX_BACKOFF: Duration = Duration::from_millis(250);
 /// The minimum time between two requests to create the topic.
@@ -55,11 +57,10 @@ pub(crate) async fn call<R: StateRequest>(
 ) -> Result<R::Output, ErrorCode> {
     let coordinator = broker.groups.share_coordinator()?;
     let key = SharePartitionKey { group: group.into(), topic_id, partition: R::partition(&data) };
-    let deadline = Instant::now() + TIMEOUT;
+    let deadline = Instant::now() + RETRY_PERIOD;
     let mut backoff = INITIAL_BACKOFF;
     loop {
-        let result = timeout_at(deadline, send::<R>(broker, coordinator, &key, &data)).await;
-        match result.unwrap_or(Err(ErrorCode::CoordinatorNotAvailable)) {
+        match send::<R>(broker, coordinator, &key, &data).await {
             Err(error) if is_retriable(broker, &key, error) && Instant::now() + backoff < deadline => {}
             result => return result,
         }
@@ -98,8 +99,8 @@ async fn send<R: StateRequest>(
             let subject = (R::KEY == ApiKey::WriteShareGroupState).then_some(shard);
             let request = R::for_partition(key, data.clone());
             // Boxed, so that local calls do not pay for the size of this future.
-            let response = Box::pin(broker.peers.send_keyed(leader, subject, &request)).await;
-            R::only_result(response.map_err(|_| ErrorCode::CoordinatorNotAvailable)?)
+            let response = Box::pin(timeout(REQUEST_TIMEOUT, broker.peers.send_keyed(leader, subject, &request))).await;
+            R::only_result(response.ok().and_then(Result::ok).ok_or(ErrorCode::CoordinatorNotAvailable)?)
         }
     }
 }
