@@ -45,6 +45,7 @@ mod share_fetch;
 mod share_groups;
 mod share_offsets;
 mod share_state;
+mod streams_groups;
 pub mod table;
 mod tokens;
 pub mod topics;

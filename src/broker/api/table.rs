@@ -15,8 +15,8 @@ use super::pipeline::rewrite;
 use super::{
     acls, api_versions, brokers, changes, client_quotas, cluster, configs, coordinators, elections, envelopes,
     features, fetch, groups, log_dirs, metadata, metadata_log, offsets, on_behalf, partitions, produce, reassignments,
-    refusals, registration, sasl, share_fetch, share_groups, share_offsets, share_state, tokens, topics,
-    transactional_offsets, transactions, users, voters,
+    refusals, registration, sasl, share_fetch, share_groups, share_offsets, share_state, streams_groups, tokens,
+    topics, transactional_offsets, transactions, users, voters,
 };
 use crate::runtime::broker::Broker;
 use crate::runtime::origin::ListenerRole;
@@ -388,6 +388,15 @@ pub const TABLE: &[Api] = apis! {
         acls: pipeline[ClusterAction Cluster], quota: Exempt, audit: none, route: local,
         serve: later share_state::serve,
     }
+    streams_group_heartbeat::StreamsGroupHeartbeatRequest on BROKER {
+        acls: handler[Read Group, Describe Topic, Create Topic, Create Cluster],
+        quota: Time first(0), audit: created_topics, route: local,
+        serve: later streams_groups::heartbeat,
+    }
+    streams_group_describe::StreamsGroupDescribeRequest on BROKER {
+        acls: handler[Describe Group, Describe Topic], quota: Time first(0), audit: none, route: local,
+        serve: later streams_groups::describe,
+    }
     describe_share_group_offsets::DescribeShareGroupOffsetsRequest on BROKER {
         acls: handler[Describe Group, Describe Topic], quota: Time first(0), audit: none, route: local,
         serve: later share_offsets::describe,
@@ -399,6 +408,10 @@ pub const TABLE: &[Api] = apis! {
     delete_share_group_offsets::DeleteShareGroupOffsetsRequest on BROKER {
         acls: handler[Delete Group, Read Topic], quota: Time first(0), audit: changes, route: local,
         serve: later share_offsets::delete,
+    }
+    streams_group_topology_description_update::StreamsGroupTopologyDescriptionUpdateRequest on BROKER {
+        acls: handler[Read Group], quota: Time first(0), audit: none, route: local,
+        serve: later streams_groups::update_topology_description,
     }
     unregister_controller::UnregisterControllerRequest on BOTH {
         acls: pipeline[Alter Cluster], quota: Time first(0), audit: changes, route: controller,

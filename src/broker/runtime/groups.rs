@@ -11,6 +11,7 @@
 mod codec;
 mod configs;
 mod coordinator;
+mod topic_creations;
 
 #[cfg(test)]
 mod journal_tests;

@@ -45,6 +45,17 @@ fn share(config: &EffectiveGroupConfig<'_>) -> logbus_state::groups::share::Shar
     }
 }
 
-fn streams(_config: &EffectiveGroupConfig<'_>) -> logbus_state::groups::streams::StreamsGroupConfig {
-    logbus_state::groups::streams::StreamsGroupConfig {}
+fn streams(config: &EffectiveGroupConfig<'_>) -> logbus_state::groups::streams::StreamsGroupConfig {
+    let count = |name| usize::try_from(config.int(name)).unwrap_or(0);
+    logbus_state::groups::streams::StreamsGroupConfig {
+        session_timeout_ms: config.int("streams.session.timeout.ms"),
+        heartbeat_interval_ms: config.int("streams.heartbeat.interval.ms"),
+        assignment_interval_ms: config.int("streams.assignment.interval.ms"),
+        initial_rebalance_delay_ms: config.int("streams.initial.rebalance.delay.ms"),
+        num_standby_replicas: count("streams.num.standby.replicas"),
+        rack_aware_assignment_tags: config.list("streams.rack.aware.assignment.tags"),
+        task_offset_interval_ms: config.int("streams.task.offset.interval.ms"),
+        acceptable_recovery_lag: config.long("streams.acceptable.recovery.lag"),
+        max_size: count("group.streams.max.size"),
+    }
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use arc_swap::ArcSwapOption;
 
 use super::configs;
+use super::topic_creations::TopicCreations;
 use crate::runtime::coordinator::{CoordinatorLog, Engine, EngineSettings, LiveShard, Transaction};
 use crate::runtime::share_fetch::ShareLeader;
 use crate::runtime::share_state::ShareCoordinator;
@@ -78,6 +79,7 @@ pub struct GroupCoordinator {
     share_leader: Arc<ShareLeader>,
     /// The configs of consumer, share and streams groups. `None` before the first metadata update.
     configs: Arc<ArcSwapOption<GroupConfigs>>,
+    topic_creations: Arc<TopicCreations>,
 }
 
 /// A committed offset, as OffsetFetch returns it.
@@ -109,6 +111,7 @@ impl GroupCoordinator {
             share_coordinator: Arc::default(),
             share_leader: Arc::default(),
             configs: Arc::default(),
+            topic_creations: Arc::default(),
         }
     }
 
@@ -149,6 +152,11 @@ impl GroupCoordinator {
     /// Returns the configs of consumer, share and streams groups.
     pub(crate) fn configs(&self) -> Arc<GroupConfigs> {
         self.configs.load_full().unwrap_or_default()
+    }
+
+    /// Returns the attempts to create the internal topics of streams groups.
+    pub(crate) fn topic_creations(&self) -> &TopicCreations {
+        &self.topic_creations
     }
 
     /// Writes tombstones for all groups' offsets of deleted topics, in the background.

@@ -62,7 +62,7 @@ fn new_group(group_type: GroupType, id: Arc<str>) -> Option<Box<dyn ModernGroup>
 
         GroupType::Share => Some(Box::new(crate::groups::share::ShareGroup::new(id))),
 
-        GroupType::Streams => None,
+        GroupType::Streams => Some(Box::new(super::super::streams::StreamsGroup::new(id))),
     }
 }
 
