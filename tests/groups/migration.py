@@ -22,7 +22,7 @@ from workload import Environment, Failure, Workload, broker_config, summarize
 # isort: split
 from support import run
 
-# Several heartbeats and assignment intervals, in which a broker that disagrees with the stored state would change it.
+# Several heartbeat and assignment intervals.
 SETTLE_SECONDS = 3
 
 
@@ -74,6 +74,15 @@ def settled_state(environment: Environment, groups: list[Workload]) -> set[str]:
     return states[-1]
 
 
+def membership(state: set[str]) -> set[str]:
+    """Returns the lines that do not change when members process records."""
+    return {line for line in state if line.startswith("flights-") and line.split()[1] != "offset"}
+
+
+def differences(when: str, before: set[str], after: set[str]) -> list[str]:
+    return [f"{when}, {'missing' if line in before else 'new'}: {line}" for line in sorted(before ^ after)]
+
+
 def move_directories(given: argparse.Namespace, directory: Path) -> list[str]:
     problems: list[str] = []
     with ExitStack() as stack:
@@ -95,15 +104,16 @@ def move_directories(given: argparse.Namespace, directory: Path) -> list[str]:
                 group.wait_for_members()
             before = settled_state(environment, groups)
             cluster.restart_as(is_kafka)
-            # The first request waits until the coordinators have loaded.
-            group_state(environment)
-            after, software = group_state(environment), "Apache Kafka" if is_kafka else "logbus"
-            problems += [f"{software} lost: {line}" for line in sorted(before - after)]
-            problems += [f"{software} added: {line}" for line in sorted(after - before)]
+            software, after = "Apache Kafka" if is_kafka else "logbus", group_state(environment)
             print(f"     {software} has {len(before & after)} of {len(before)} lines of group state", flush=True)
+            problems += differences(f"after the start of {software}", before, after)
             unfinished.deliver()
             for group in groups:
                 group.feed.resume()
+            for group in groups:
+                group.wait_for_members()
+            working = membership(group_state(environment))
+            problems += differences(f"after the members resumed on {software}", membership(before), working)
         for group in groups:
             problems += group.finish()
             print(f"     {group.summary()}")

@@ -22,6 +22,7 @@ DELIVERY_LIMIT = 5
 PARTITIONS = 6
 # The exit code of a static member that got UNRELEASED_INSTANCE_ID.
 EXIT_UNRELEASED = 75
+UNRELEASED_BACKOFF_SECONDS = 3
 
 
 def broker_config(session_seconds: int = 10) -> dict[str, str]:
@@ -155,6 +156,7 @@ class Workload(ABC):
             if member.has_exited() and not member.is_stopping:
                 if member.process.returncode != EXIT_UNRELEASED or client not in self._killed_clients:
                     raise Failure(member.describe_exit())
+                time.sleep(UNRELEASED_BACKOFF_SECONDS)
                 self.start_member(client)
 
     def holds_in_time(self, condition: Callable[[], object]) -> bool:

@@ -62,7 +62,10 @@ public class GroupState {
         var description = admin.describeStreamsGroups(List.of(group)).all().get().get(group);
         add(group, "state", description.groupState());
         add(group, "epochs", description.groupEpoch(), description.targetAssignmentEpoch(), description.topologyEpoch());
-        description.subtopologies().forEach(subtopology -> add(group, "subtopology", subtopology));
+        for (var subtopology : description.subtopologies()) {
+            // The partition counts of internal topics are not stored, and Apache Kafka returns 0 after a restart.
+            add(group, "subtopology", subtopology.toString().replaceAll("partitions=\\d+, ", ""));
+        }
         for (var member : description.members()) {
             add(group, "member", member.memberId(), member.memberEpoch(), member.processId(), member.clientId());
             tasks(group, "active", member.memberId(), member.assignment().activeTasks());

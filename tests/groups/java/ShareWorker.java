@@ -7,6 +7,7 @@ import java.util.concurrent.Executors;
 import org.apache.kafka.clients.consumer.AcknowledgeType;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.clients.consumer.KafkaShareConsumer;
+import org.apache.kafka.common.errors.TimeoutException;
 import org.apache.kafka.common.serialization.StringDeserializer;
 
 /** The Java member of a share group. share_groups.py describes its arguments and events. */
@@ -55,7 +56,13 @@ public class ShareWorker {
                         + action.name().toLowerCase(Locale.ROOT));
                 consumer.acknowledge(record, action);
             }
-            commit();
+            try {
+                commit();
+            } catch (TimeoutException e) {
+                emit("error TimeoutException");
+                held = null;
+            }
+            emit("polled");
             // A poll returns a renewed record at once.
             if (held != null) Thread.sleep(200);
         }
@@ -85,7 +92,6 @@ public class ShareWorker {
                 held = null;
             }
         });
-        emit("polled");
     }
 
     static void emit(String event) {
