@@ -52,10 +52,11 @@ def options():
     parser.add_argument("--partitions", type=int, default=50, help="partitions of each topic")
     parser.add_argument("--rate", type=float, default=100, help="records a second of each of the four producers")
     parser.add_argument("--copies", type=float, default=None, help="records a second that are copied twice, exactly once each (default: as --rate)")
+    parser.add_argument("--groups", default="consumer,share,streams", help="workloads of tests/groups/clients.py, or '' for none (default: %(default)s)")
     parser.add_argument("--mib", type=int, default=None, help="size of each of a node's two disks (default: by the minutes)")
     parser.add_argument("--only", action="append", help="one kind of fault; may be repeated (docs/chaos.md has all)")
     parser.add_argument("--synced", action="store_true", help="nothing is acknowledged before it is on disk")
-    parser.add_argument("--without-java", action="store_true", help="load from librdkafka alone, and no hand-back to Apache Kafka")
+    parser.add_argument("--without-java", action="store_true", help="load from librdkafka alone, no --groups, and no hand-back to Apache Kafka")
     parser.add_argument("--keep", metavar="DIR", help="leave logs and histories here; kept anyway when the run is red")
     given = parser.parse_args()
     given.seed = int(time.time()) if given.seed is None else given.seed
@@ -63,6 +64,8 @@ def options():
     if "power cut of all" in (given.only or []) and not given.synced:
         # What a copy was made of may be gone, and the copy not.
         given.copies = 0
+        given.groups = ""
+    given.groups = given.groups.split(",") if given.groups and not given.without_java else []
     # A disk that the load itself fills is a fault that nobody injected and nobody heals.
     given.mib = given.mib or 512 + int(128 * given.minutes)
     return given
@@ -77,6 +80,7 @@ class Run:
         # Imported late: the clients' library is not needed to say what is missing.
         import brief
         import copies
+        import group_load
         from cluster import Cluster
         from events import Recorder
         from network import Network
@@ -104,6 +108,7 @@ class Run:
             "replica.lag.time.max.ms": 10000 if given.minutes >= 5 else 4000,
             "metadata.log.max.snapshot.interval.ms": 3000,
             **({"log.flush.interval.messages": 1} if given.synced else {}),
+            **(group_load.BROKER_CONFIG if given.groups else {}),
         }
         images = os.path.join(home, "images")
         os.makedirs(images)
@@ -118,6 +123,7 @@ class Run:
         self.cluster = Cluster(self.nodes, {**self.topics, **copied, brief.TOPIC: brief.PARTITIONS})
         self.clients = None
         self.copies = None
+        self.groups = None
         self.brief = None
         # What clients cannot know and their histories must tell: power cuts.
         self.events = Recorder(os.path.join(home, "run.events"))
@@ -167,6 +173,7 @@ class Run:
         from clients import Clients
         from clock import Clock
         from copies import Copies
+        from group_load import GroupLoad
 
         self.cluster_id = subprocess.run(
             [self.given.logbus, "storage", "random-uuid"], capture_output=True, text=True, check=True
@@ -180,6 +187,10 @@ class Run:
         self.wait_until_in_sync()
         self.brief = brief.Brief(self.cluster, self.events)
         self.say(f"{len(self.nodes)} nodes, {len(self.topics)} topics of {self.given.partitions} partitions")
+        self.groups = GroupLoad(self.given.groups, self.given.logbus, self.cluster.bootstrap, self.cluster.replicas, self.home, self.given.seed)
+        self.groups.start()
+        if self.groups.problems:
+            raise Red(self.groups.problems[0])
         self.clients = Clients(self.cluster.bootstrap, self.topics, self.home, self.given.seed, self.given.rate, java)
         if self.given.copies:
             self.copies = Copies(self.cluster.bootstrap, self.events, self.home, self.given.seed, self.given.copies, java)
@@ -202,12 +213,12 @@ class Run:
     def wait_for_progress(self, after):
         from clients import stand_still
 
-        stuck = stand_still(lambda: {**self.clients.progress(), **(self.copies.progress() if self.copies else {})})
+        stuck = stand_still(lambda: {**self.clients.progress(), **(self.copies.progress() if self.copies else {}), **self.groups.progress()})
         if stuck:
             self.clients.ask_where()
             time.sleep(1)
             # A client library that crashed is no cluster that stands still.
-            ended = "".join(f"; {told}" for told in self.clients.fatal()[:3])
+            ended = "".join(f"; {told}" for told in (self.clients.fatal() + self.groups.problems)[:3])
             raise Red(f"no progress in a minute after {after}: {', '.join(stuck)}{ended}")
 
     def watch(self):
@@ -220,6 +231,8 @@ class Run:
         given_up = [told for told in self.clients.fatal() if expected is None or expected not in told]
         if given_up:
             raise Red(f"a client gave up: {given_up[:3]}")
+        if self.groups.problems:
+            raise Red(self.groups.problems[0])
 
     def faults(self, kinds):
         from faults import rounds
@@ -241,6 +254,8 @@ class Run:
         self.network.heal()
         self.wait_until_in_sync()
         self.wait_for_progress("everything had healed")
+        for problem in self.groups.finish():
+            self.red(problem)
         if self.copies:
             if not self.copies.drain():
                 self.red(f"not everything was copied: {self.copies.progress()} of {self.copies.acked}")
@@ -302,12 +317,16 @@ class Run:
             print("|" + "|".join(f" {outcomes[k]:,} " for k in ("acked", "unknown", "failed", "polled")) + "|")
             if self.copies:
                 print(f"\ncopied exactly once: {self.copies.acked:,} records, twice each, by programs that were killed {self.copies.killed} times")
+            for workload in self.groups.workloads:
+                print(f"\n{workload.summary()}")
             print(f"\nclients' errors: {dict(self.clients.totals('errors')) or 'none'}")
 
     def close(self):
         """Ends every process and unmounts every disk; what is on it is kept when the run is red."""
         if self.copies:
             self.copies.end()
+        if self.groups:
+            self.groups.close()
         if self.clients:
             self.clients.kill()
         for node in self.nodes:
