@@ -1,8 +1,8 @@
 //! Streams groups (KIP-1071).
 //!
-//! The first member of a Kafka Streams application sends its topology. The coordinator derives the tasks and the internal
-//! topics from it (`topology`, `layout`), computes a target assignment (`target`, `assignor`), and moves each member
-//! towards its target, one heartbeat at a time (`heartbeat`, `reconcile`).
+//! The first member of a Kafka Streams application sends its topology. The coordinator derives the tasks and the
+//! internal topics from it (`topology`, `layout`), computes a target assignment (`target`, `assignor`), and moves each
+//! member towards its target, one heartbeat at a time (`heartbeat`, `reconcile`).
 
 mod assignor;
 mod describe;
@@ -25,6 +25,7 @@ mod model;
 #[cfg(test)]
 mod specs;
 
+pub use assignor::ASSIGNOR_NAME;
 pub(super) use group::StreamsGroup;
 pub use heartbeat::HeartbeatResult;
 pub use request::{Heartbeat, topics_of};

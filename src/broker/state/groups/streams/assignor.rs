@@ -14,8 +14,8 @@ use super::layout::TaskRanges;
 use super::request::TaskOffsets;
 use super::tasks::{Role, TaskId, Tasks};
 
-/// The name of this assignor.
-pub(super) const ASSIGNOR_NAME: &str = "sticky";
+/// The name of the only task assignor.
+pub const ASSIGNOR_NAME: &str = "sticky";
 
 /// A member, as the assignor sees it.
 #[derive(Clone, Debug, Default)]

@@ -355,7 +355,8 @@ impl StreamsGroup {
         }
         if let Some(id) = &self.shutdown_requester {
             statuses.push(StatusCode::ShutdownApplication.with(format!(
-                "Streams group member {id} encountered a fatal error and requested a shutdown for the entire application."
+                "Streams group member {id} encountered a fatal error and requested a shutdown for the entire \
+                 application."
             )));
         }
         let required = config.rack_aware_assignment_tags.iter().map(String::as_str);

@@ -123,7 +123,7 @@ fn fixed_counts(subs: &[Subtopology]) -> Counts<'_> {
     topics.filter(|topic| topic.partitions != 0).map(|topic| (topic.name.as_str(), topic.partitions)).collect()
 }
 
-/// Adds the other repartition topics to `counts`. Each is as wide as the widest input of the subtopology that writes it.
+/// Adds the other repartition topics to `counts`. Each is as wide as the widest input of its writer.
 fn repartition_counts<'a>(
     subs: &'a [Subtopology],
     mut counts: Counts<'a>,

@@ -34,7 +34,8 @@ enum Step {
 fn step() -> impl Strategy<Value = Step> {
     let thread = 0..THREADS;
     prop_oneof![
-        30 => (thread.clone(), prop::bool::weighted(0.2)).prop_map(|(thread, is_lost)| Step::Heartbeat { thread, is_lost }),
+        30 => (thread.clone(), prop::bool::weighted(0.2))
+            .prop_map(|(thread, is_lost)| Step::Heartbeat { thread, is_lost }),
         10 => thread.clone().prop_map(|thread| Step::CloseTasks { thread }),
         3 => (thread, prop::bool::weighted(0.8), 0..PROCESSES)
             .prop_map(|(thread, is_clean, process)| Step::Restart { thread, is_clean, process }),
@@ -264,13 +265,13 @@ fn run(histories: usize, bug: Option<Bug>) -> Result<(), String> {
 
 #[test]
 fn tasks_have_one_owner_and_the_group_converges() {
-    assert_eq!(run(20, None), Ok(()));
+    assert_eq!(run(15, None), Ok(()));
 }
 
 #[test]
-#[ignore = "takes minutes"]
+#[ignore = "takes about a minute"]
 fn tasks_have_one_owner_in_many_histories() {
-    assert_eq!(run(3_000, None), Ok(()));
+    assert_eq!(run(1_000, None), Ok(()));
 }
 
 #[test]

@@ -66,8 +66,8 @@ impl StreamsGroup {
         None
     }
 
-    /// Stores the assignment that was computed for `epoch`. A member that has left since then has bumped the group epoch,
-    /// so the next assignment covers its tasks.
+    /// Stores the assignment that was computed for `epoch`. A member that has left since then has bumped the group
+    /// epoch, so the next assignment covers its tasks.
     fn set_target(&mut self, epoch: i32, targets: Vec<(Arc<str>, Tasks)>, cx: &mut Context<'_>) {
         for (member_id, target) in targets {
             if let Some(member) = self.members.get_mut(&member_id).filter(|member| member.target != target) {

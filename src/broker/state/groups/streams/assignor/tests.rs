@@ -82,10 +82,12 @@ proptest! {
         let mut copies = 0;
         for (subtopology, range) in &ranges {
             for task in TaskId::all(subtopology, 0..range.count) {
-                let holders: Vec<_> = assignment.iter().zip(&processes).filter_map(|(t, p)| Some((*t.get(&task)?, p))).collect();
+                let holders: Vec<_> =
+                    assignment.iter().zip(&processes).filter_map(|(t, p)| Some((*t.get(&task)?, p))).collect();
                 prop_assert_eq!(holders.iter().filter(|(role, _)| *role == Role::Active).count(), 1);
                 prop_assert_eq!(holders.len(), 1 + if range.is_stateful { standbys_per_task } else { 0 });
-                prop_assert_eq!(holders.iter().map(|(_, process)| process).collect::<BTreeSet<_>>().len(), holders.len());
+                let distinct: BTreeSet<_> = holders.iter().map(|(_, process)| process).collect();
+                prop_assert_eq!(distinct.len(), holders.len());
                 copies += holders.len();
             }
         }
