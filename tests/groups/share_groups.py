@@ -7,8 +7,8 @@ A member acknowledges a record according to its key modulo 97: it rejects 1, alw
 lock would have expired; librdkafka cannot renew. After each poll, a member commits its acknowledgements. Its events are:
 
     delivered PARTITION OFFSET KEY DELIVERY_COUNT accept|release|reject|renew
-    confirmed PARTITION        the broker has confirmed the acknowledgements of the last poll
-    polled                     the end of a poll's events
+    confirmed PARTITION        the broker has confirmed the acknowledgements since the last `polled`
+    polled                     the end of a commit
     error TEXT
 """
 

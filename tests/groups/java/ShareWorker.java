@@ -14,11 +14,10 @@ import org.apache.kafka.common.serialization.StringDeserializer;
 public class ShareWorker {
     static final PrintStream EVENTS = System.out;
     final KafkaShareConsumer<String, String> consumer;
-    /** The key and delivery count of the record whose lock is being renewed, or null. */
-    String held;
-    long heldUntil;
-    int heldPartition;
-    boolean isAcceptingHeld;
+    /** Whether a record's lock is being renewed, and until when. */
+    boolean isHolding;
+    long holdUntil;
+    String heldKey;
     boolean hasOutlivedLock;
 
     ShareWorker(Properties config) {
@@ -47,51 +46,70 @@ public class ShareWorker {
         var stdinClosed = Executors.newSingleThreadExecutor().submit(() -> System.in.read());
         consumer.subscribe(List.of(topic));
         while (!stdinClosed.isDone()) {
+            ConsumerRecord<String, String> held = null;
             var records = consumer.poll(Duration.ofMillis(200));
-            if (records.isEmpty()) continue;
             for (var record : records) {
-                int count = record.deliveryCount().orElseThrow();
-                AcknowledgeType action = choose(record, count);
-                emit("delivered " + record.partition() + " " + record.offset() + " " + record.key() + " " + count + " "
-                        + action.name().toLowerCase(Locale.ROOT));
-                consumer.acknowledge(record, action);
+                AcknowledgeType action = choose(record);
+                if (action == AcknowledgeType.ACCEPT && holds(record)) held = record;
+                else acknowledge(record, action);
             }
-            try {
-                commit();
-            } catch (TimeoutException e) {
-                emit("error TimeoutException");
-                held = null;
-            }
-            emit("polled");
-            // A poll returns a renewed record at once.
-            if (held != null) Thread.sleep(200);
+            if (!records.isEmpty()) commit();
+            if (held != null) renew(held);
         }
         consumer.close();
     }
 
-    AcknowledgeType choose(ConsumerRecord<String, String> record, int count) {
+    static AcknowledgeType choose(ConsumerRecord<String, String> record) {
         int remainder = Integer.parseInt(record.key()) % 97;
+        boolean isFirstDelivery = record.deliveryCount().orElseThrow() == 1;
         if (remainder == 1) return AcknowledgeType.REJECT;
-        if (remainder == 2 || (remainder >= 3 && remainder <= 5 && count == 1)) return AcknowledgeType.RELEASE;
-        String delivery = record.key() + "/" + count;
-        if (held == null && !hasOutlivedLock) {
-            held = delivery;
-            heldPartition = record.partition();
-            heldUntil = System.nanoTime() + consumer.acquisitionLockTimeoutMs().orElseThrow() * 1_250_000L;
-        }
-        if (!delivery.equals(held)) return AcknowledgeType.ACCEPT;
-        isAcceptingHeld = System.nanoTime() >= heldUntil;
-        return isAcceptingHeld ? AcknowledgeType.ACCEPT : AcknowledgeType.RENEW;
+        if (remainder == 2 || (remainder >= 3 && remainder <= 5 && isFirstDelivery)) return AcknowledgeType.RELEASE;
+        return AcknowledgeType.ACCEPT;
     }
 
-    void commit() {
-        consumer.commitSync(Duration.ofSeconds(10)).forEach((partition, error) -> {
-            emit(error.map(e -> "error " + e.getClass().getSimpleName()).orElse("confirmed " + partition.partition()));
-            if (held != null && partition.partition() == heldPartition && (isAcceptingHeld || error.isPresent())) {
-                hasOutlivedLock = error.isEmpty();
-                held = null;
-            }
-        });
+    /** Returns whether this is the record to renew. Chooses one until a record has outlived its first lock. */
+    boolean holds(ConsumerRecord<String, String> record) {
+        if (!isHolding && !hasOutlivedLock) {
+            isHolding = true;
+            heldKey = record.key();
+            holdUntil = System.nanoTime() + consumer.acquisitionLockTimeoutMs().orElseThrow() * 1_250_000L;
+        }
+        return isHolding && record.key().equals(heldKey);
+    }
+
+    /**
+     * Renews the lock, or accepts the record when its time is up. This needs a commit of its own: after a commit that
+     * went to several brokers, the 4.4 client may never return the renewed record, or any other.
+     */
+    void renew(ConsumerRecord<String, String> record) throws InterruptedException {
+        boolean isDue = System.nanoTime() >= holdUntil;
+        acknowledge(record, isDue ? AcknowledgeType.ACCEPT : AcknowledgeType.RENEW);
+        boolean isConfirmed = commit();
+        isHolding = isConfirmed && !isDue;
+        hasOutlivedLock = isConfirmed && isDue;
+        // The next poll returns a renewed record at once.
+        Thread.sleep(200);
+    }
+
+    void acknowledge(ConsumerRecord<String, String> record, AcknowledgeType action) {
+        emit("delivered " + record.partition() + " " + record.offset() + " " + record.key() + " "
+                + record.deliveryCount().orElseThrow() + " " + action.name().toLowerCase(Locale.ROOT));
+        consumer.acknowledge(record, action);
+    }
+
+    /** Returns whether the brokers confirmed all acknowledgements. */
+    boolean commit() {
+        try {
+            var results = consumer.commitSync(Duration.ofSeconds(10));
+            results.forEach((partition, error) ->
+                    emit(error.map(e -> "error " + e.getClass().getSimpleName()).orElse("confirmed " + partition.partition())));
+            return results.values().stream().allMatch(error -> error.isEmpty());
+        } catch (TimeoutException e) {
+            emit("error TimeoutException");
+            return false;
+        } finally {
+            emit("polled");
+        }
     }
 
     static void emit(String event) {

@@ -131,9 +131,17 @@ func createGroup(client *kgo.Client, name string, partitions int) {
 	heartbeat.Group, heartbeat.MemberID, heartbeat.RebalanceTimeoutMillis = name, "member-of-"+name, 300_000
 	heartbeat.SubscribedTopicNames, heartbeat.Topics = []string{topic}, []kmsg.ConsumerGroupHeartbeatRequestTopic{}
 	for isAcknowledged := false; !isAcknowledged; {
+		response, err := heartbeat.RequestWith(ctx, client)
+		if err == nil {
+			err = kerr.ErrorForCode(response.ErrorCode)
+		}
+		if kerr.IsRetriable(err) {
+			// The first group waits for __consumer_offsets to be created and loaded.
+			time.Sleep(100 * time.Millisecond)
+			continue
+		}
+		check(err)
 		isAcknowledged = len(heartbeat.Topics) > 0
-		response := must(heartbeat.RequestWith(ctx, client))
-		check(kerr.ErrorForCode(response.ErrorCode))
 		heartbeat.MemberEpoch = response.MemberEpoch
 		if response.Assignment != nil && len(response.Assignment.Topics) > 0 {
 			assigned := response.Assignment.Topics[0]
