@@ -41,6 +41,7 @@ mod registration;
 pub mod response;
 pub mod sasl;
 mod screening;
+mod share_deliveries;
 mod share_fetch;
 mod share_groups;
 mod share_offsets;

@@ -13,7 +13,8 @@ use super::table::Table;
 use crate::style::Style;
 use logbus_cli_common::terminal::cell;
 use logbus_model::{SortRows as _, SuggestedCommand, plural};
-use logbus_ops::lag::{self, Lags, TopicLag, Verdict};
+use logbus_ops::groups::Deliveries;
+use logbus_ops::lag::{self, Lags, TopicDeliveries, TopicLag, Verdict};
 
 /// Show consumer lag and the estimated time to catch up
 #[derive(Debug, clap::Args)]
@@ -52,11 +53,14 @@ struct LagRow<'a> {
     /// The records that are known to be unread. `--max` applies to this.
     min_unread: i64,
     unknown_partitions: usize,
+    /// Set for a share group whose brokers report it.
+    deliveries: Option<Deliveries>,
 }
 
 impl<'a> LagRow<'a> {
-    fn new(row: &'a TopicLag) -> LagRow<'a> {
-        LagRow { row, min_unread: row.min_unread(), unknown_partitions: row.unknown_partitions() }
+    fn new(row: &'a TopicLag, deliveries: &TopicDeliveries) -> LagRow<'a> {
+        let deliveries = deliveries.get(&(row.group.clone(), row.topic.clone())).copied().flatten();
+        LagRow { row, min_unread: row.min_unread(), unknown_partitions: row.unknown_partitions(), deliveries }
     }
 }
 
@@ -71,8 +75,9 @@ impl Args {
         // A user who names a group wants its consumption rate. A user who lists all groups wants a quick overview.
         let sample = self.sample.unwrap_or(if groups.is_some() { NAMED_SAMPLE } else { ALL_SAMPLE });
         let activity = format!("measuring consumption for {}", display::duration(sample));
-        let operation = |cluster| async move { lag::lag(&cluster, groups.as_deref(), sample).await };
-        let (Lags { mut rows, untold: silent }, evidence) = self.connect.run_with_evidence(&activity, operation)?;
+        let operation = |cluster| async move { lag::lag_with_deliveries(&cluster, groups.as_deref(), sample).await };
+        let ((Lags { mut rows, untold: silent }, deliveries), evidence) =
+            self.connect.run_with_evidence(&activity, operation)?;
         let mut missing = PartialResult::from_evidence(&evidence);
         silent.into_iter().for_each(|(subject, error)| missing.add(&subject, error));
         for group in rows.chunk_by(|a, b| a.group == b.group) {
@@ -83,8 +88,8 @@ impl Args {
         });
         if !rows.is_empty() || !self.output.is_table() {
             let names = || rows.iter().map(|r| r.group.clone()).collect();
-            let shown: Vec<LagRow<'_>> = rows.iter().map(LagRow::new).collect();
-            self.output.show("lag", &shown, names, |_, style| table(&rows, style))?;
+            let shown: Vec<LagRow<'_>> = rows.iter().map(|row| LagRow::new(row, &deliveries)).collect();
+            self.output.show("lag", &shown, names, |_, style| table(&shown, style))?;
         }
         if missing.is_empty() && self.output.is_table() {
             self.print_hints(&rows);
@@ -162,9 +167,9 @@ fn or_at_least(exact: Option<i64>, min: Option<i64>, show: impl Fn(i64) -> Strin
     }
 }
 
-fn table(rows: &[TopicLag], style: Style) -> Table {
+fn table(rows: &[LagRow<'_>], style: Style) -> Table {
     let mut table = Table::new(&["GROUP", "TOPIC", ">LAG REC", ">LAG TIME", ">IN/S", ">OUT/S", "DRAINS IN", "VERDICT"]);
-    for row in rows {
+    for LagRow { row, deliveries, .. } in rows {
         table.row([
             row.group.clone(),
             row.topic.clone(),
@@ -177,7 +182,7 @@ fn table(rows: &[TopicLag], style: Style) -> Table {
                 None if row.verdict.lasts() => "never".into(),
                 None => display::EMPTY.into(),
             },
-            row.reason(),
+            deliveries.map_or_else(|| row.reason(), |deliveries| format!("{}; {deliveries}", row.reason())),
         ]);
     }
     table

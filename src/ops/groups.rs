@@ -2,6 +2,7 @@
 
 mod change;
 mod coordinator;
+mod deliveries;
 mod describe;
 mod evict;
 mod list;
@@ -15,7 +16,8 @@ pub mod streams_reset;
 pub mod undo_file;
 
 pub use change::{delete, delete_offsets, may_delete, may_delete_offsets};
-pub use describe::{DescribedGroup, Member, describe, describe_any, describe_listed, describe_one};
+pub use deliveries::{Deliveries, ReportedDeliveries};
+pub use describe::{DescribedGroup, Member, describe, describe_any, describe_any_type, describe_listed, describe_one};
 pub use evict::{evict, execute_evicting};
 pub use list::{ListedGroup, list, list_unsorted};
 pub use offset_rows::OffsetRows;

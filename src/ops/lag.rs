@@ -27,7 +27,7 @@ pub(crate) use sample::{missing_coordinators, rebalance_loops};
 pub(crate) use unread::discount_markers;
 pub use verdict::{Facts, Reader, Verdict, Watched, evaluate, evaluate_with};
 
-use crate::groups::{self, DescribedGroup, ListedGroup, PartitionLag};
+use crate::groups::{self, Deliveries, DescribedGroup, ListedGroup, PartitionLag, ReportedDeliveries};
 use crate::transactions::HeldBack;
 use crate::{OpsError, Result};
 use logbus_client::{At, Cluster, Isolation, OffsetAt};
@@ -172,7 +172,35 @@ const MAX_DEGRADED_SAMPLE: Duration = Duration::from_secs(1);
 /// [`OpsError`] if the cluster is unreachable. A failure of one group, coordinator or partition does not hide the
 /// others.
 pub async fn lag(cluster: &Cluster, only: Option<&[String]>, sample: Duration) -> Result<Lags> {
-    measure(cluster, only, sample, true).await
+    Ok(measure(cluster, only, sample, true).await?.0)
+}
+
+/// The deliveries of share groups, by group and topic. `None` if a partition's leader does not report them.
+pub type TopicDeliveries = BTreeMap<(String, String), Option<Deliveries>>;
+
+/// Like [`lag`], and also returns the deliveries of share groups.
+///
+/// # Errors
+/// As [`lag`].
+pub async fn lag_with_deliveries(
+    cluster: &Cluster,
+    only: Option<&[String]>,
+    sample: Duration,
+) -> Result<(Lags, TopicDeliveries)> {
+    let (lags, groups) = measure(cluster, only, sample, true).await?;
+    let share_groups: BTreeSet<&str> = groups.iter().filter(|g| g.is_share()).map(|g| &*g.group).collect();
+    let rows: Vec<&TopicLag> = lags.rows.iter().filter(|row| share_groups.contains(&*row.group)).collect();
+    let mut wanted = Vec::new();
+    for row in &rows {
+        wanted.extend(row.partitions.iter().map(|p| (&*row.group, &*row.topic, p.partition)));
+    }
+    let reported = ReportedDeliveries::fetch(cluster, wanted).await;
+    let total = |row: &TopicLag| {
+        let parts = row.partitions.iter().map(|p| reported.get(&row.group, &row.topic, p.partition));
+        ((row.group.clone(), row.topic.clone()), Deliveries::total(parts))
+    };
+    let deliveries = rows.into_iter().map(total).collect();
+    Ok((lags, deliveries))
 }
 
 /// Returns the current lag of some groups without reading the offsets topic. This is cheap enough for every metrics
@@ -181,10 +209,15 @@ pub async fn lag(cluster: &Cluster, only: Option<&[String]>, sample: Duration) -
 /// # Errors
 /// As [`lag`].
 pub async fn current_lag(cluster: &Cluster, groups: &[String]) -> Result<Lags> {
-    measure(cluster, Some(groups), Duration::ZERO, false).await
+    Ok(measure(cluster, Some(groups), Duration::ZERO, false).await?.0)
 }
 
-async fn measure(cluster: &Cluster, only: Option<&[String]>, sample: Duration, with_history: bool) -> Result<Lags> {
+async fn measure(
+    cluster: &Cluster,
+    only: Option<&[String]>,
+    sample: Duration,
+    with_history: bool,
+) -> Result<(Lags, Vec<DescribedGroup>)> {
     let mut failures = Vec::new();
     let described = match only {
         None => {
@@ -256,7 +289,7 @@ async fn measure(cluster: &Cluster, only: Option<&[String]>, sample: Duration, w
         let now = Snapshot { waiting: &waiting[at], activities: &activities, arrival: &arrival, held: &held, time_ms };
         rows.extend(by_topic(group, partitions, old, &now));
     }
-    Ok(Lags { rows, untold: failures })
+    Ok((Lags { rows, untold: failures }, groups))
 }
 
 fn subject(group: &str) -> String {

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::recording::keyed;
 use logbus_model::{Uuid, uuid_as_text};
+use logbus_ops::groups::Deliveries;
 use logbus_ops::lag::Activity;
 use logbus_ops::quorum::Quorum;
 use logbus_ops::reassign::progress::Progress;
@@ -177,6 +178,25 @@ pub struct GroupOffset {
     pub client_id: Option<String>,
     /// The reason why a value is missing, such as a missing or unreachable leader.
     pub untold: Option<String>,
+}
+
+impl GroupSample {
+    /// Returns the deliveries of a share group, if the leaders of all its partitions report them.
+    pub fn deliveries(&self) -> Option<Deliveries> {
+        Deliveries::total(self.offsets.iter().map(GroupOffset::deliveries))
+    }
+
+    /// Returns the deliveries from one partition.
+    pub fn deliveries_from(&self, topic: &str, partition: i32) -> Option<Deliveries> {
+        let at = self.offsets.binary_search_by(|offset| (&*offset.topic, offset.partition).cmp(&(topic, partition)));
+        self.offsets[at.ok()?].deliveries()
+    }
+}
+
+impl GroupOffset {
+    fn deliveries(&self) -> Option<Deliveries> {
+        self.waiting.as_ref()?.activity?.deliveries
+    }
 }
 
 /// The timestamp of a group's next unconsumed record.

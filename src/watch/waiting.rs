@@ -8,7 +8,7 @@ use super::samples::Waiting;
 use logbus_client::{At, Cluster};
 use logbus_model::TimestampMs;
 use logbus_ops::batching::batches;
-use logbus_ops::groups::{DescribedGroup, PartitionLag};
+use logbus_ops::groups::{DescribedGroup, PartitionLag, ReportedDeliveries};
 use logbus_ops::lag::{self, Next, Unread};
 use logbus_ops::transactions::HeldBack;
 
@@ -36,7 +36,12 @@ impl WaitingPoller {
         let (records, is_full_check) = (&self.records, self.polls == 0);
         let may_be_held: Vec<_> =
             rows.iter().flatten().filter(|row| is_full_check || records.get(row).is_none()).collect();
-        let (unread, held, ()) = tokio::join!(
+        let mut shared = Vec::new();
+        for (group, rows) in groups.iter().zip(rows).filter(|(group, _)| group.is_share()) {
+            shared.extend(rows.iter().map(|row| (&*group.group, &*row.topic, row.partition)));
+        }
+        let (deliveries, unread, held, ()) = tokio::join!(
+            ReportedDeliveries::fetch(cluster, shared),
             records.first_unread(cluster, rows),
             lag::held_back(cluster, may_be_held.into_iter()),
             self.activities.refresh(cluster, groups, rows),
@@ -56,12 +61,16 @@ impl WaitingPoller {
                         continue;
                     }
                     let resumes_at = row.committed.map(|committed| unread.map_or(committed, |unread| unread.offset));
+                    let mut activity = self.activities.get(group, row);
+                    if group.is_share() {
+                        activity.deliveries = deliveries.get(&group.group, &row.topic, row.partition);
+                    }
                     let waiting = Waiting {
                         committed: row.committed.unwrap_or(-1),
                         written: next.and_then(Next::written),
                         looked: polled,
                         held_by: transaction_in(&held, row).and_then(|held| held.keeps(resumes_at)),
-                        activity: Some(self.activities.get(group, row)),
+                        activity: Some(activity),
                     };
                     partitions.insert(row.partition, waiting);
                 }

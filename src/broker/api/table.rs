@@ -10,13 +10,12 @@ pub use self::row::{Api, Quota};
 pub(super) use self::row::{Authorization, ThrottleField};
 use super::broker_topics::{CoordinatorTopics, context};
 use super::call::{Call, later};
-use super::consumer_groups;
 use super::pipeline::rewrite;
 use super::{
-    acls, api_versions, brokers, changes, client_quotas, cluster, configs, coordinators, elections, envelopes,
-    features, fetch, groups, log_dirs, metadata, metadata_log, offsets, on_behalf, partitions, produce, reassignments,
-    refusals, registration, sasl, share_fetch, share_groups, share_offsets, share_state, streams_groups, tokens,
-    topics, transactional_offsets, transactions, users, voters,
+    acls, api_versions, brokers, changes, client_quotas, cluster, configs, consumer_groups, coordinators, elections,
+    envelopes, features, fetch, groups, log_dirs, metadata, metadata_log, offsets, on_behalf, partitions, produce,
+    reassignments, refusals, registration, sasl, share_deliveries, share_fetch, share_groups, share_offsets,
+    share_state, streams_groups, tokens, topics, transactional_offsets, transactions, users, voters,
 };
 use crate::runtime::broker::Broker;
 use crate::runtime::origin::ListenerRole;
@@ -397,9 +396,9 @@ pub const TABLE: &[Api] = apis! {
         acls: handler[Describe Group, Describe Topic], quota: Time first(0), audit: none, route: local,
         serve: later streams_groups::describe,
     }
-    describe_share_group_offsets::DescribeShareGroupOffsetsRequest on BROKER {
+    describe_share_deliveries::DescribeShareDeliveriesRequest on BROKER {
         acls: handler[Describe Group, Describe Topic], quota: Time first(0), audit: none, route: local,
-        serve: later share_offsets::describe,
+        serve: later share_deliveries::describe,
     }
     alter_share_group_offsets::AlterShareGroupOffsetsRequest on BROKER {
         acls: handler[Read Group, Read Topic], quota: Time first(0), audit: changes, route: local,

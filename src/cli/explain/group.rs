@@ -21,7 +21,7 @@ use logbus_ops::browse::{self, Field, Limits, Position, Start, View};
 use logbus_ops::groups::{self, DescribedGroup};
 use logbus_ops::lag::diagnosis::{self, Finding};
 use logbus_ops::lag::rebalances::{Rebalance, Timeline};
-use logbus_ops::lag::{self, Lags, PartitionVerdict, Verdict};
+use logbus_ops::lag::{self, Lags, PartitionVerdict, TopicDeliveries, Verdict};
 use logbus_records::Encoding;
 
 /// Maximum number of stuck partitions whose next record is read.
@@ -79,6 +79,7 @@ struct Observed {
     group: DescribedGroup,
     timeline: Option<Timeline>,
     lags: Lags,
+    deliveries: TopicDeliveries,
     stuck: Vec<Result<Option<StuckPartition>, (String, OpsError)>>,
 }
 
@@ -92,7 +93,7 @@ impl Args {
         let has_schemas = decoder.has_schemas();
         let view = View::new(Arc::new(decoder), "", 0).map_err(CliError::failed)?;
         let observe = |cluster| async move { self.observe(&cluster, &view, has_schemas).await };
-        let (Observed { group, timeline, lags, stuck }, evidence) =
+        let (Observed { group, timeline, lags, deliveries, stuck }, evidence) =
             self.connect.run_with_evidence("watching the group", observe)?;
         let mut missing = PartialResult::from_evidence(&evidence);
         missing.add_partitions(&group.group, lags.rows.iter().flat_map(|row| &row.partitions).map(|p| &p.standing));
@@ -101,8 +102,10 @@ impl Args {
             stuck.into_iter().filter_map(|read| read.map_err(|(subject, error)| missing.add(&subject, error)).ok()?);
         let stuck_partitions: Vec<StuckPartition> = stuck.collect();
         let next = self.next_command(&lags, &stuck_partitions, &group);
+        let mut findings = diagnosis::findings(&group, timeline.as_ref(), &lags.rows, TimestampMs::now().0);
+        findings.extend(diagnosis::deliveries(&deliveries));
         let explanation = Explanation {
-            findings: diagnosis::findings(&group, timeline.as_ref(), &lags.rows, TimestampMs::now().0),
+            findings,
             rebalances: timeline.map(|timeline| timeline.rebalances),
             next: next.map(|command| with_connection_options(&command, &self.connect.typed_options())),
             group: group.group,
@@ -123,7 +126,7 @@ impl Args {
         };
         // A group that does not exist is reported without waiting for the sample.
         describe().await?;
-        let lags = lag::lag(cluster, Some(names), self.sample).await?;
+        let (lags, deliveries) = lag::lag_with_deliveries(cluster, Some(names), self.sample).await?;
         let topics: Vec<String> = lags.rows.iter().map(|row| row.topic.clone()).collect();
         let (timeline, group) = (lag::timeline(cluster, &self.group, &topics).await, describe().await?);
         let mut stuck = Vec::new();
@@ -131,7 +134,7 @@ impl Args {
             let subject = format!("{}-{}", partition.topic, partition.partition);
             stuck.push(next_record(cluster, partition, view, has_schemas).await.map_err(|error| (subject, error)));
         }
-        Ok(Observed { group, timeline, lags, stuck })
+        Ok(Observed { group, timeline, lags, deliveries, stuck })
     }
 
     /// Returns the command that shows more about the main problem. None of them changes anything.

@@ -122,7 +122,11 @@ pub async fn describe_any(
     Ok(described)
 }
 
-async fn describe_any_type(cluster: &Cluster, group: &str) -> Result<DescribedGroup, ClientError> {
+/// Describes one group of any type.
+///
+/// # Errors
+/// Returns [`ClientError::Refused`] with GROUP_ID_NOT_FOUND if the group does not exist.
+pub async fn describe_any_type(cluster: &Cluster, group: &str) -> Result<DescribedGroup, ClientError> {
     let result = describe_one(cluster, group).await;
     // The consumer and classic APIs do not see share and streams groups. New brokers report them as not found, old ones
     // as dead.

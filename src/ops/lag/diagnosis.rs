@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 
 use super::rebalances::{Departure, LeaveReason, StoredMember, Timeline};
-use super::{PartitionVerdict, TopicLag, Verdict};
-use crate::groups::{DescribedGroup, Member};
+use super::{PartitionVerdict, TopicDeliveries, TopicLag, Verdict};
+use crate::groups::{Deliveries, DescribedGroup, Member};
 use logbus_model::format::millis;
 use logbus_model::plural;
 
@@ -17,7 +17,7 @@ const MAX_NAMED: usize = 3;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct Finding {
-    /// `state`, `waiting`, `rebalances`, `members-leave` or `lag`.
+    /// `state`, `waiting`, `rebalances`, `members-leave`, `lag` or `deliveries`.
     pub kind: &'static str,
     /// The observation, as whole sentences.
     pub text: String,
@@ -57,6 +57,22 @@ pub fn findings(group: &DescribedGroup, timeline: Option<&Timeline>, lags: &[Top
         lags.iter().filter(is_notable).map(|lag| finding("lag", format!("Topic {}: {}.", lag.topic, lag.reason()))),
     );
     all
+}
+
+/// Returns the findings about the deliveries of a share group.
+pub fn deliveries(topics: &TopicDeliveries) -> Vec<Finding> {
+    let describe = |((_, topic), deliveries): (&(String, String), &Option<Deliveries>)| {
+        let text = match deliveries {
+            None => format!("Topic {topic}: its leaders do not report the records in flight."),
+            Some(known) if known.redelivered == 0 => format!("Topic {topic}: {known}."),
+            Some(known) => format!(
+                "Topic {topic}: {known}. A record is delivered again when a consumer releases it, closes, or keeps it \
+                 for longer than share.record.lock.duration.ms."
+            ),
+        };
+        finding("deliveries", text)
+    };
+    topics.iter().map(describe).collect()
 }
 
 /// Describes what the current rebalance is waiting for.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::groups::{DescribedGroup, PartitionLag};
+use crate::groups::{Deliveries, DescribedGroup, PartitionLag};
 use logbus_client::At;
 use logbus_model::SortRows as _;
 
@@ -40,6 +40,9 @@ pub struct Activity {
     pub rebalance_loop: Option<RebalanceLoop>,
     /// The recent commits for the partition, if the offsets topic could be read.
     pub commits: Option<Commits>,
+    /// The deliveries of a share group, if the partition's leader reports them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub deliveries: Option<Deliveries>,
 }
 
 impl Activity {

@@ -38,6 +38,17 @@ const OPEN_COLUMNS: &[Column] = &[
     Column::name("CLIENT", 4, 10),
 ];
 
+const SHARE_COLUMNS: &[Column] = &[
+    Column::name("TOPIC", 0, 12),
+    Column::number("P", 0),
+    Column::number("START", 3),
+    Column::number("END", 4),
+    Column::number("LAG REC", 0),
+    Column::number("LAG TIME", 1),
+    Column::number("IN FLIGHT", 2),
+    Column::number("REDELIVERED", 2),
+];
+
 pub(super) fn draw(model: &Model, shown: FrameRows, theme: &Theme, area: Rect, buf: &mut Buffer) -> usize {
     if let Some(group) = model.ui.group() {
         return draw_partitions(model, group, theme, area, buf);
@@ -92,18 +103,26 @@ pub(super) fn table(model: &Model, rows: &[GroupRow], theme: &Theme, area: Rect,
 fn draw_partitions(model: &Model, group: &str, theme: &Theme, area: Rect, buf: &mut Buffer) -> usize {
     let rows = rows::offsets(model);
     let offset = |o: Option<i64>| format::or_dash(o.and_then(|o| u64::try_from(o).ok()), format::grouped);
+    let sample = model.picture.snapshot.groups.iter().find(|g| g.id == group);
+    let share = sample.filter(|group| group.kind == "share");
     let cells = |r: &OffsetRow| -> Vec<Cell> {
-        vec![
+        let mut cells: Vec<Cell> = vec![
             r.topic.clone().into(),
             r.partition.to_string().into(),
             offset(r.committed).into(),
             Cell::from(r.untold.clone().unwrap_or_else(|| offset(r.end))).styled(theme.health(r.health())),
             format::or_dash(r.lag, format::count).into(),
             format::or_dash(r.lag_ms, format::duration_ms).into(),
-            r.owner.clone().unwrap_or_else(|| format::EMPTY.to_owned()).into(),
-        ]
+        ];
+        match share.map(|group| group.deliveries_from(&r.topic, r.partition)) {
+            None => cells.push(r.owner.clone().unwrap_or_else(|| format::EMPTY.to_owned()).into()),
+            Some(known) => {
+                let counts = [known.map(|d| d.in_flight), known.map(|d| d.redelivered)];
+                cells.extend(counts.map(|count| Cell::from(format::or_dash(count.map(u64::from), format::count))));
+            }
+        }
+        cells
     };
-    let sample = model.picture.snapshot.groups.iter().find(|g| g.id == group);
     let summary = sample.map_or("gone".to_owned(), |g| {
         let coordinator = format::or_dash(g.coordinator, |id| id.to_string());
         let kind = if g.kind.is_empty() { String::new() } else { format!("{} protocol, ", g.kind) };
@@ -114,7 +133,7 @@ fn draw_partitions(model: &Model, group: &str, theme: &Theme, area: Rect, buf: &
     let body = section(&title, &controls(model), theme, area, buf);
     let selected = selected(model, &rows);
     Table {
-        columns: OPEN_COLUMNS,
+        columns: if share.is_some() { SHARE_COLUMNS } else { OPEN_COLUMNS },
         rows: &rows,
         cells: &cells,
         selected,

@@ -124,6 +124,11 @@ fn every_message_encodes_as_in_an_independent_implementation() {
         share_group_describe::ShareGroupDescribeRequest, share_group_describe::ShareGroupDescribeResponse;
         share_fetch::ShareFetchRequest, share_fetch::ShareFetchResponse;
         share_acknowledge::ShareAcknowledgeRequest, share_acknowledge::ShareAcknowledgeResponse;
+        initialize_share_group_state::InitializeShareGroupStateRequest, initialize_share_group_state::InitializeShareGroupStateResponse;
+        read_share_group_state::ReadShareGroupStateRequest, read_share_group_state::ReadShareGroupStateResponse;
+        write_share_group_state::WriteShareGroupStateRequest, write_share_group_state::WriteShareGroupStateResponse;
+        delete_share_group_state::DeleteShareGroupStateRequest, delete_share_group_state::DeleteShareGroupStateResponse;
+        read_share_group_state_summary::ReadShareGroupStateSummaryRequest, read_share_group_state_summary::ReadShareGroupStateSummaryResponse;
         describe_share_group_offsets::DescribeShareGroupOffsetsRequest, describe_share_group_offsets::DescribeShareGroupOffsetsResponse;
         alter_share_group_offsets::AlterShareGroupOffsetsRequest, alter_share_group_offsets::AlterShareGroupOffsetsResponse;
         delete_share_group_offsets::DeleteShareGroupOffsetsRequest, delete_share_group_offsets::DeleteShareGroupOffsetsResponse;

@@ -78,8 +78,10 @@ pub(super) async fn get_group(
 fn group_details(snapshot: &ClusterSnapshot, id: &str) -> ApiResult<Value> {
     let at = snapshot.snapshot.groups.iter().position(|group| group.id == id);
     let at = at.ok_or_else(|| not_in_snapshot(snapshot, Part::Groups, &format!("group {id}")))?;
+    let sample = &snapshot.snapshot.groups[at];
     let describe = |row: OffsetRow| {
         json!({
+            "deliveries": sample.deliveries_from(&row.topic, row.partition),
             "topic": row.topic,
             "partition": row.partition,
             "committed": row.committed,
@@ -92,8 +94,9 @@ fn group_details(snapshot: &ClusterSnapshot, id: &str) -> ApiResult<Value> {
     };
     Ok(json!({
         "group": GroupSummary::from(rows::groups(snapshot).swap_remove(at)),
-        "coordinator": snapshot.snapshot.groups[at].coordinator,
-        "protocol": snapshot.snapshot.groups[at].kind,
+        "coordinator": sample.coordinator,
+        "protocol": sample.kind,
+        "deliveries": sample.deliveries(),
         "commit_interval_ms": snapshot.history.commit_rhythms().usual_interval_ms(id),
         "offsets": rows::offsets(snapshot, id).into_iter().map(describe).collect::<Vec<_>>(),
     }))
@@ -104,7 +107,7 @@ pub(super) async fn list_members(
     query: Result<Query<GroupQuery>, QueryRejection>,
 ) -> ApiResult<Json<Value>> {
     let Query(GroupQuery { id }) = query?;
-    let group = details(groups::describe_one(&state.cluster, &id)).await.map_err(unavailable)?;
+    let group = details(groups::describe_any_type(&state.cluster, &id)).await.map_err(unavailable)?;
     let describe = |member: &Member| {
         json!({
             "id": member.id,

@@ -160,7 +160,14 @@ export interface Group {
   lags: number[];
 }
 
+export interface Deliveries {
+  in_flight: number;
+  acquired: number;
+  redelivered: number;
+}
+
 export interface GroupDetails {
+  deliveries: Deliveries | null;
   group: Group;
   coordinator: number | null;
   protocol: string;
@@ -173,6 +180,7 @@ export interface GroupDetails {
     lag: number | null;
     lag_ms: number | null;
     client_id: string | null;
+    deliveries: Deliveries | null;
     missing: string | null;
   }[];
 }

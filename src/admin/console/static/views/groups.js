@@ -11,6 +11,7 @@ import { numbers, table } from "../ui/table.js";
 /** @import { Resource } from "../lib/api.js" */
 /** @import { Context } from "../lib/context.js" */
 /** @import { Group, GroupDetails, Members } from "../lib/types" */
+/** @import { Column } from "../ui/table.js" */
 
 /** @param {Group} group */
 export function verdictOf({ level, verdict }, isShort = false) {
@@ -61,11 +62,35 @@ export function groupsView(context) {
   return [pageHeader({ title: "Consumer groups" }), h("div.card", null, when(groups, list))];
 }
 
+/** @param {GroupDetails} details */
+function deliveryStats({ deliveries }) {
+  const note = (/** @type {string} */ text) => (deliveries ? text : "not reported by the brokers");
+  return stats([
+    { label: "In flight", value: count(deliveries?.in_flight ?? null), note: note("from the start offset") },
+    { label: "Acquired", value: count(deliveries?.acquired ?? null), note: note("locked by consumers") },
+    { label: "Redelivered", value: count(deliveries?.redelivered ?? null), note: note("by the current leaders") },
+  ]);
+}
+
 /**
  * @param {Context} context
  * @param {GroupDetails["offsets"]} rows
+ * @param {boolean} isShare
  */
-function offsetTable(context, rows) {
+function offsetTable(context, rows, isShare) {
+  /** @type {Column<GroupDetails["offsets"][number]>[]} */
+  const owners = isShare
+    ? [
+        numbers("In flight", (row) => row.deliveries?.in_flight ?? null, count),
+        numbers("Redelivered", (row) => row.deliveries?.redelivered ?? null, count),
+      ]
+    : [
+        {
+          title: "Consumer",
+          cell: (row) => (row.client_id === null ? muted("none") : name(row.client_id)),
+          sort: (row) => row.client_id,
+        },
+      ];
   const largest = rows.reduce((max, row) => Math.max(max, row.lag ?? 0), 1);
   return table(context, {
     label: "partitions",
@@ -81,12 +106,8 @@ function offsetTable(context, rows) {
           ),
         sort: (row) => `${row.topic}-${row.partition}`,
       },
-      {
-        title: "Consumer",
-        cell: (row) => (row.client_id === null ? muted("none") : name(row.client_id)),
-        sort: (row) => row.client_id,
-      },
-      numbers("Committed offset", (row) => row.committed, exact, true),
+      ...owners,
+      numbers(isShare ? "Start offset" : "Committed offset", (row) => row.committed, exact, true),
       numbers("End offset", (row) => row.end, exact, true),
       {
         title: "Lag",
@@ -143,7 +164,8 @@ export function groupView(context, id) {
       { kind: "danger", afterwards: context.link("groups") },
     ),
   ];
-  const body = (/** @type {GroupDetails} */ { group, coordinator, commit_interval_ms: interval, offsets }) => {
+  const body = (/** @type {GroupDetails} */ details) => {
+    const { group, coordinator, commit_interval_ms: interval, offsets, protocol } = details;
     /** @type {Resource<Members>} */
     const members = context.get("group/members", { id }, 5_000);
     const drains =
@@ -161,7 +183,7 @@ export function groupView(context, id) {
         {
           label: "State",
           value: group.state.replace(/(?<=[a-z])Rebalance$/, "") || NONE,
-          note: plural(group.members, "member"),
+          note: `${plural(group.members, "member")}${protocol && `, ${protocol}`}`,
         },
         {
           label: "Coordinator",
@@ -169,12 +191,13 @@ export function groupView(context, id) {
           note: members.data?.assignor && `${members.data.assignor} assignor`,
         },
       ]),
+      protocol === "share" && deliveryStats(details),
       charts(context, { group: id }, [
         { title: "Lag", lines: [["lag", "Records"]], format: compact },
         { title: "Lag time", lines: [["lag_ms", "Oldest unread record"]], format: duration, ceiling: DURATION_CEILING },
         { title: "Records per second", lines: [["records_out", "Consumed"]], format: compact },
       ]),
-      card("Offsets", offsetTable(context, offsets)),
+      card("Offsets", offsetTable(context, offsets, protocol === "share")),
       card(
         "Members",
         when(members, (data) => memberTable(context, data)),
