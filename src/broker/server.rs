@@ -1,5 +1,6 @@
 //! Broker startup and shutdown: log directories, the metadata quorum, partitions and listeners.
 
+mod assignors;
 mod authorizer;
 mod certificates;
 mod control_plane;
@@ -20,6 +21,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tracing::{info, warn};
 
+use self::assignors::validate_assignors;
 use self::authorizer::validate_authorizer;
 use self::certificates::Certificates;
 use self::control_plane::ControlPlane;
@@ -138,6 +140,7 @@ impl Server {
         // The metadata directory may be separate from the log directories.
         logbus_log::files::free_space_for_startup(&metadata_dir);
         validate_authorizer(&config)?;
+        validate_assignors(&config)?;
         for warning in config.security_warnings() {
             warn!("{warning}");
         }
