@@ -24,7 +24,7 @@ fn check_enabled(broker: &Broker) -> Result<(), GroupError> {
     {
         "Add `consumer` to group.coordinator.rebalance.protocols"
     } else if broker.metadata.peek().features().level(GROUP_FEATURE) < 1 {
-        "Run `logbus features upgrade group.version=1`"
+        "Run `logbus features upgrade group.version=1 --execute`"
     } else {
         return Ok(());
     };
