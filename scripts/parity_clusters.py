@@ -15,11 +15,10 @@ SETTINGS = [
     "offsets.topic.num.partitions=4",
     "transaction.state.log.replication.factor=1",
     "transaction.state.log.min.isr=1",
+    "share.coordinator.state.topic.replication.factor=1",
+    "share.coordinator.state.topic.min.isr=1",
     "group.initial.rebalance.delay.ms=0",
 ]
-
-# What Apache Kafka needs on one node for share groups, which the other does not have.
-SHARING = ["share.coordinator.state.topic.replication.factor=1", "share.coordinator.state.topic.min.isr=1"]
 
 # A port looks free until its server listens. Its UDP twin, held until the end, keeps this run and others from choosing it again.
 CLAIMS = []
@@ -122,7 +121,7 @@ class ApacheKafka(Cluster):
 
     def settings(self, node):
         authorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
-        return [*super().settings(node), *SHARING, f"authorizer.class.name={authorizer}", "super.users=User:ANONYMOUS"]
+        return [*super().settings(node), f"authorizer.class.name={authorizer}", "super.users=User:ANONYMOUS"]
 
     def __init__(self, java, directory, nodes):
         super().__init__("kafka", directory, nodes)

@@ -25,7 +25,7 @@ pub(super) fn check_group(
     group: &str,
 ) -> Result<(), GroupError> {
     if broker.metadata.peek().features().level(SHARE_FEATURE) < 1 {
-        let message = format!("Share groups are disabled, because the feature {SHARE_FEATURE} is at level 0.");
+        let message = format!("Share groups are disabled. Run `logbus features upgrade {SHARE_FEATURE}=2 --execute`.");
         return Err(GroupError::new(ErrorCode::UnsupportedVersion, message));
     }
     permissions.check(operation, ResourceType::Group, group)?;

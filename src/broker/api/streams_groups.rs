@@ -26,14 +26,14 @@ const DESCRIPTION_NOT_STORED: i8 = 1;
 
 /// Fails with UNSUPPORTED_VERSION unless both the cluster and this broker have streams groups enabled.
 fn check_enabled(broker: &Broker) -> Result<(), GroupError> {
-    let cause = if broker.metadata.peek().features().level(STREAMS_FEATURE) < 1 {
-        "the feature streams.version is at level 0"
+    let remedy = if broker.metadata.peek().features().level(STREAMS_FEATURE) < 1 {
+        "Run `logbus features upgrade streams.version=1 --execute`"
     } else if !broker.config.group_rebalance_protocols().iter().any(|name| name.eq_ignore_ascii_case("streams")) {
-        "group.coordinator.rebalance.protocols does not include streams"
+        "Add `streams` to group.coordinator.rebalance.protocols"
     } else {
         return Ok(());
     };
-    Err(GroupError::new(ErrorCode::UnsupportedVersion, format!("Streams groups are disabled, because {cause}.")))
+    Err(GroupError::new(ErrorCode::UnsupportedVersion, format!("Streams groups are disabled. {remedy}.")))
 }
 
 /// Handles StreamsGroupHeartbeat.

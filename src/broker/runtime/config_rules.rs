@@ -1,5 +1,7 @@
 //! Config validation for the controller, based on the config table.
 
+mod group;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -13,7 +15,6 @@ use logbus_config::{
 use logbus_java_regex::JavaRegex;
 use logbus_model::{BrokerId, ErrorCode};
 use logbus_state::controller::{ConfigRules, Refusal};
-use logbus_state::groups::streams::ASSIGNOR_NAME;
 use logbus_state::metadata::{ConfigKind, ConfigResource, MetadataImage};
 use logbus_wire::messages::create_topics::CreatableTopicConfigs;
 
@@ -208,12 +209,6 @@ fn check_client_metrics(name: &str, value: &str) -> Result<(), ConfigValidationE
     invalid.map_or(Ok(()), |entry| Err(ConfigValidationError::MetricsPattern(entry.to_owned())))
 }
 
-/// The group config that names a dead-letter topic, which must not be an internal topic.
-const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
-
-/// The group config that selects the task assignor of a streams group.
-const TASK_ASSIGNOR: &str = "streams.assignor.name";
-
 impl ConfigRules for TableRules {
     fn validate(
         &self,
@@ -224,19 +219,12 @@ impl ConfigRules for TableRules {
         let checked = match resource.kind {
             ConfigKind::Broker => return check_broker(&self.config, image, self.node_id, resource, values),
             ConfigKind::Topic => check_topic(&self.effective_config(image), image, resource, values),
-            ConfigKind::Group if values.get(DEAD_LETTER_TOPIC).is_some_and(|topic| topic.trim().starts_with("__")) => {
-                let message = format!("{DEAD_LETTER_TOPIC}: DLQ topic name must not start with '__'");
-                return Err(Refusal::new(ErrorCode::InvalidConfig, message));
+            ConfigKind::Group => {
+                let broker = self.effective_config(image);
+                validate_group_configs(&broker, pairs(values)).map_err(|why| refusal(resource.kind, &why))?;
+                return group::check(&broker, values)
+                    .map_err(|message| Refusal::new(ErrorCode::InvalidConfig, message));
             }
-            ConfigKind::Group if values.get(TASK_ASSIGNOR).is_some_and(|name| name.trim() != ASSIGNOR_NAME) => {
-                let name = &values[TASK_ASSIGNOR];
-                let message = format!(
-                    "{TASK_ASSIGNOR} '{name}' is not a registered task assignor. Registered assignors are: \
-                     [{ASSIGNOR_NAME}]."
-                );
-                return Err(Refusal::new(ErrorCode::InvalidConfig, message));
-            }
-            ConfigKind::Group => validate_group_configs(&self.effective_config(image), pairs(values)),
             ConfigKind::ClientMetrics => pairs(values).try_for_each(|(name, value)| check_client_metrics(name, value)),
         };
         checked.map_err(|why| refusal(resource.kind, &why))

@@ -22,8 +22,8 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 
-pub(crate) use self::config::DeliveryConfig;
 use self::config::DeliveryConfigs;
+pub(crate) use self::config::{DeliveryConfig, OffsetReset};
 pub(crate) use self::fetch::ShareFetch;
 pub(crate) use self::live::LiveSharePartition;
 pub(crate) use self::read::Delivered;

@@ -28,8 +28,8 @@ pub(super) const ROWS: &[Setting] = &[
     int("streams.num.standby.replicas").default("0").at_least(0).synonym("group.streams.num.standby.replicas").doc("Number of standby replicas per task."),
     string("streams.assignor.name").synonym("group.streams.assignors").doc("Task assignor of the group. It must be listed in group.streams.assignors, whose first entry is the default."),
     boolean("streams.assignor.offload.enable").default("true").internal().synonym("group.streams.assignor.offload.enable").ignored().doc("Computes the group's assignments on a background thread; logbus runs them on its worker pool."),
-    list("streams.rack.aware.assignment.tags").default("").low().synonym("group.streams.rack.aware.assignment.tags").doc("Client tags used to spread the group's standby replicas."),
+    list("streams.rack.aware.assignment.tags").default("").low().synonym("group.streams.rack.aware.assignment.tags").doc("Client tags that the group's members should have. A missing tag is reported in the member's status."),
     long("streams.acceptable.recovery.lag").default("10000").at_least(0).internal().synonym("group.streams.acceptable.recovery.lag").doc("Maximum lag, in offsets, at which a client can still be assigned an active task."),
-    int("streams.num.warmup.replicas").default("2").at_least(0).internal().synonym("group.streams.num.warmup.replicas").doc("Number of warm-up replicas for the group's tasks."),
+    int("streams.num.warmup.replicas").default("2").at_least(0).internal().synonym("group.streams.num.warmup.replicas").ignored().doc("Number of warm-up replicas for the group's tasks."),
     int("streams.task.offset.interval.ms").default("60000").at_least(1).internal().synonym("group.streams.task.offset.interval.ms").doc("How often clients report the offsets of warm-up tasks, in milliseconds."),
 ];

@@ -111,7 +111,8 @@ impl ShareMember {
         };
         let (mut batches, mut records) = (acknowledged.iter().map(batch).collect(), Vec::new());
         assert!(wait_until(|| {
-            let partition = FetchPartition { partition_index: 0, acknowledgement_batches: std::mem::take(&mut batches) };
+            let partition =
+                FetchPartition { partition_index: 0, acknowledgement_batches: std::mem::take(&mut batches) };
             let response = self.client.send(&ShareFetchRequest {
                 group_id: Some("g".into()),
                 member_id: Some("AAAAAAAAAAAAAAAAAAAAAg".into()),
@@ -127,7 +128,8 @@ impl ShareMember {
             for partition in response.responses.iter().flat_map(|topic| &topic.partitions) {
                 assert_eq!((response.error_code, partition.acknowledge_error_code), (0, 0));
                 for acquired in &partition.acquired_records {
-                    records.extend((acquired.first_offset..=acquired.last_offset).map(|o| (o, acquired.delivery_count)));
+                    records
+                        .extend((acquired.first_offset..=acquired.last_offset).map(|o| (o, acquired.delivery_count)));
                 }
             }
             !records.is_empty()

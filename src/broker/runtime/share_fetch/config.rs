@@ -15,7 +15,7 @@ const DEAD_LETTER_VERSION: i16 = 2;
 
 /// `share.auto.offset.reset`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum OffsetReset {
+pub(crate) enum OffsetReset {
     Earliest,
     #[default]
     Latest,
@@ -26,7 +26,7 @@ pub(super) enum OffsetReset {
 }
 
 impl OffsetReset {
-    fn parse(text: &str) -> OffsetReset {
+    pub(crate) fn parse(text: &str) -> OffsetReset {
         let millis = |duration: &str| {
             let span: Span = duration.parse().ok()?;
             span.total((Unit::Millisecond, SpanRelativeTo::days_are_24_hours())).ok().filter(|ms| *ms >= 0.0)

@@ -101,7 +101,7 @@ impl ShareGroup {
         self.metadata_hash = self.current_metadata_hash(cx);
         self.rebalances += 1;
         self.write_epoch(cx);
-        cx.log(self.epoch, Some(member_id), &format!("Bumped group epoch to {} because {reason}.", self.epoch));
+        cx.log(self.epoch, Some(member_id), &format!("Bumped group epoch to {} (reason: {reason}).", self.epoch));
     }
 
     pub(super) fn remove_member(&mut self, id: &str, cx: &mut Context<'_>) {
