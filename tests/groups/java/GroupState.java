@@ -36,10 +36,12 @@ public class GroupState {
     static void consumer(Admin admin, String group) throws Exception {
         var description = admin.describeConsumerGroups(List.of(group)).all().get().get(group);
         add(group, "state", description.groupState(), "assignor", description.partitionAssignor());
-        add(group, "epochs", description.groupEpoch(), description.targetAssignmentEpoch());
+        description.groupEpoch().ifPresent(epoch -> add(group, "epoch", "group", epoch));
+        description.targetAssignmentEpoch().ifPresent(epoch -> add(group, "epoch", "assignment", epoch));
         for (var member : description.members()) {
             String id = member.consumerId();
-            add(group, "member", id, member.memberEpoch(), member.groupInstanceId(), member.clientId(), member.host());
+            member.memberEpoch().ifPresent(epoch -> add(group, "epoch", id, epoch));
+            add(group, "member", id, member.groupInstanceId(), member.clientId(), member.host());
             member.assignment().topicPartitions().forEach(partition -> add(group, "assigned", id, partition));
         }
         admin.listConsumerGroupOffsets(group).partitionsToOffsetAndMetadata().get()
@@ -49,25 +51,34 @@ public class GroupState {
     static void share(Admin admin, String group) throws Exception {
         var description = admin.describeShareGroups(List.of(group)).all().get().get(group);
         add(group, "state", description.groupState());
-        add(group, "epochs", description.groupEpoch(), description.targetAssignmentEpoch());
+        add(group, "epoch", "group", description.groupEpoch());
+        add(group, "epoch", "assignment", description.targetAssignmentEpoch());
         for (var member : description.members()) {
-            add(group, "member", member.consumerId(), member.memberEpoch(), member.clientId(), member.host());
+            add(group, "epoch", member.consumerId(), member.memberEpoch());
+            add(group, "member", member.consumerId(), member.clientId(), member.host());
             member.assignment().topicPartitions().forEach(partition -> add(group, "assigned", member.consumerId(), partition));
         }
         admin.listShareGroupOffsets(Map.of(group, new ListShareGroupOffsetsSpec())).partitionsToOffsetInfo(group).get()
-                .forEach((partition, info) -> add(group, "offset", partition, info.startOffset(), "lag", info.lag()));
+                .forEach((partition, info) -> {
+                    // Apache Kafka's start offset may stay behind the last acknowledged records.
+                    long lag = info.lag().orElseThrow();
+                    add(group, "offset", partition, lag == 0 ? "end" : info.startOffset(), "lag", lag);
+                });
     }
 
     static void streams(Admin admin, String group) throws Exception {
         var description = admin.describeStreamsGroups(List.of(group)).all().get().get(group);
         add(group, "state", description.groupState());
-        add(group, "epochs", description.groupEpoch(), description.targetAssignmentEpoch(), description.topologyEpoch());
+        add(group, "epoch", "group", description.groupEpoch());
+        add(group, "epoch", "assignment", description.targetAssignmentEpoch());
+        add(group, "topology", description.topologyEpoch());
         for (var subtopology : description.subtopologies()) {
             // The partition counts of internal topics are not stored, and Apache Kafka returns 0 after a restart.
             add(group, "subtopology", subtopology.toString().replaceAll("partitions=\\d+, ", ""));
         }
         for (var member : description.members()) {
-            add(group, "member", member.memberId(), member.memberEpoch(), member.processId(), member.clientId());
+            add(group, "epoch", member.memberId(), member.memberEpoch());
+            add(group, "member", member.memberId(), member.processId(), member.clientId());
             tasks(group, "active", member.memberId(), member.assignment().activeTasks());
             tasks(group, "standby", member.memberId(), member.assignment().standbyTasks());
         }
