@@ -47,16 +47,15 @@ pub fn spec(name: &str, config: &BrokerConfig) -> Option<CreatableTopic> {
         )),
         SHARE_STATE_TOPIC => {
             let config = EffectiveGroupConfig::new(config, []);
-            let int = |name: &str| config.int(&format!("share.coordinator.state.topic.{name}"));
             Some(topic(
-                int("num.partitions"),
-                int("replication.factor"),
+                config.int("share.coordinator.state.topic.num.partitions"),
+                config.int("share.coordinator.state.topic.replication.factor"),
                 vec![
                     set("compression.type", "producer"),
                     set("cleanup.policy", "delete"),
                     set("retention.ms", "-1"),
-                    set("segment.bytes", &int("segment.bytes").to_string()),
-                    set("min.insync.replicas", &int("min.isr").to_string()),
+                    set("segment.bytes", &config.int("share.coordinator.state.topic.segment.bytes").to_string()),
+                    set("min.insync.replicas", &config.int("share.coordinator.state.topic.min.isr").to_string()),
                 ],
             ))
         }

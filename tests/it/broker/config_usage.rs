@@ -26,10 +26,19 @@ fn every_config_is_read_or_marked_as_having_no_effect() {
         .flat_map(|scope| table::all(scope).filter(has_effect).filter(move |setting| is_read(scope, setting.name)))
         .filter_map(|setting| setting.synonym)
         .collect();
+    // The limits of a group config are looked up by a name that is derived from its own.
+    let limits: Vec<String> = table::all(Scope::Group)
+        .filter(|setting| is_read(Scope::Group, setting.name))
+        .filter_map(|setting| setting.name.split_once('.'))
+        .flat_map(|(protocol, suffix)| ["min", "max"].map(|end| format!("group.{protocol}.{end}.{suffix}")))
+        .collect();
     let mut unread = Vec::new();
     for scope in [Scope::Broker, Scope::Topic, Scope::Group, Scope::ClientMetrics] {
         for setting in table::all(scope).filter(has_effect) {
-            if !is_read(scope, setting.name) && !synonyms.contains(&setting.name) {
+            if !is_read(scope, setting.name)
+                && !synonyms.contains(&setting.name)
+                && !limits.iter().any(|l| l == setting.name)
+            {
                 unread.push(setting.name);
             }
         }

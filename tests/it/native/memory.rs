@@ -13,7 +13,7 @@ print(resource.getrusage(resource.RUSAGE_CHILDREN).ru_maxrss)
 sys.exit(done.returncode)
 ";
 
-/// Documented memory limit in MiB, enforced with `LOGBUS_STRICT=1`. An unoptimized build needs more.
+/// Documented memory limit in MiB, enforced with `LOGBUS_STRICT=1`. An unoptimized binary is five times as large, and its mapped pages count too.
 const LIMIT_MIB: u64 = 40;
 
 #[test]
@@ -27,7 +27,7 @@ fn a_short_lived_command_stays_below_40_mib() {
         let done = command_result(logbus(words.split(' ')).args(["-b", &bootstrap]).output().unwrap());
         assert_eq!(done.code, 0, "{words}: {}", done.err);
     }
-    let limit = if std::env::var_os("LOGBUS_STRICT").is_some() { LIMIT_MIB } else { LIMIT_MIB * 2 };
+    let limit = if std::env::var_os("LOGBUS_STRICT").is_some() { LIMIT_MIB } else { LIMIT_MIB * 3 };
     for words in [
         "topics list -b @B",
         "kafka-topics --list --bootstrap-server @B",

@@ -14,6 +14,9 @@
 //! Format 3 (written by the broker of 0516c0b): the contents of format 2, with a metadata snapshot in the form that
 //! Kafka loads. The format also adds `logbus-catch-up` and `logbus-truncation-redo`, which a cleanly stopped single
 //! node never has.
+//!
+//! Format 4 (since bb6882d; written by the broker of 5cdaae2): the contents of format 3, plus the consumer group `pricing`,
+//! the share group `jobs` and the streams group `totals`, which all read `prices`. `totals` still has a member.
 
 use std::process::Command;
 
@@ -78,14 +81,26 @@ fn assert_format_2_data(broker: &str) {
 }
 
 #[test]
-fn format_2_and_3_directories_open_with_all_data_also_after_a_kill() {
-    for archive in ["format-2.tar.gz", "format-3.tar.gz"] {
+fn directories_since_format_2_open_with_all_data_also_after_a_kill() {
+    for archive in ["format-2.tar.gz", "format-3.tar.gz", "format-4.tar.gz"] {
         let mut broker = start_on_fixture(archive, &[]);
         assert_format_2_data(&broker.bootstrap());
         broker.kill();
         broker.restart();
         assert_format_2_data(&broker.bootstrap());
     }
+}
+
+#[test]
+fn format_4_directory_keeps_groups_of_every_type() {
+    let broker = start_on_fixture("format-4.tar.gz", &[]);
+    let at = broker.bootstrap();
+    for (group, expected) in [("pricing", "prices,0,3\n"), ("jobs", "prices,0,2\n")] {
+        let offsets = tool(&at, &format!("groups describe {group} -o csv --columns topic,p,committed --no-headers"));
+        assert_eq!(offsets.out, expected, "{group}");
+    }
+    let types = tool(&at, "groups list -o csv --columns group,type --no-headers").out;
+    assert_eq!(types, "billing,classic\ndone,classic\njobs,share\npricing,consumer\ntotals,streams\n");
 }
 
 /// Stops the broker and starts Apache Kafka on a copy of its directory.

@@ -3,6 +3,7 @@
 mod cluster;
 mod controllers;
 mod groups;
+mod modern_groups;
 mod topics;
 mod transactions;
 
@@ -80,9 +81,10 @@ fn codes<M: Wire>(response: &M) -> String {
     if codes.is_empty() { "0".to_owned() } else { join(codes.iter().map(i16::to_string)) }
 }
 
+const REFUSALS: [&str; 5] = ["29", "30", "31", "53", "65"];
+
 /// Returns the authorization error in a response, or "served" if there is none. Other tests compare the other outcomes.
 fn authorization_outcome<M: Wire>(response: &M) -> String {
-    const REFUSALS: [&str; 5] = ["29", "30", "31", "53", "65"];
     let codes = codes(response);
     if REFUSALS.contains(&&*codes) { codes } else { "served".to_owned() }
 }
@@ -93,10 +95,17 @@ fn join(parts: impl IntoIterator<Item = String>) -> String {
 
 /// Returns all probes.
 pub fn all() -> Vec<Probe> {
-    [topics::probes(), groups::probes(), transactions::probes(), cluster::probes(), controllers::probes()]
-        .into_iter()
-        .flatten()
-        .collect()
+    [
+        topics::probes(),
+        groups::probes(),
+        modern_groups::probes(),
+        transactions::probes(),
+        cluster::probes(),
+        controllers::probes(),
+    ]
+    .into_iter()
+    .flatten()
+    .collect()
 }
 
 /// Returns the request that creates the group that the probes use.
