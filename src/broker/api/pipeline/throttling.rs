@@ -247,6 +247,18 @@ mod tests {
             AddRaftVoter add_raft_voter AddRaftVoterResponse;
             RemoveRaftVoter remove_raft_voter RemoveRaftVoterResponse;
             UnregisterController unregister_controller UnregisterControllerResponse;
+            ConsumerGroupHeartbeat consumer_group_heartbeat ConsumerGroupHeartbeatResponse;
+            ConsumerGroupDescribe consumer_group_describe ConsumerGroupDescribeResponse;
+            ShareGroupHeartbeat share_group_heartbeat ShareGroupHeartbeatResponse;
+            ShareGroupDescribe share_group_describe ShareGroupDescribeResponse;
+            ShareFetch share_fetch ShareFetchResponse;
+            ShareAcknowledge share_acknowledge ShareAcknowledgeResponse;
+            StreamsGroupHeartbeat streams_group_heartbeat StreamsGroupHeartbeatResponse;
+            StreamsGroupDescribe streams_group_describe StreamsGroupDescribeResponse;
+            DescribeShareGroupOffsets describe_share_group_offsets DescribeShareGroupOffsetsResponse;
+            AlterShareGroupOffsets alter_share_group_offsets AlterShareGroupOffsetsResponse;
+            DeleteShareGroupOffsets delete_share_group_offsets DeleteShareGroupOffsetsResponse;
+            StreamsGroupTopologyDescriptionUpdate streams_group_topology_description_update StreamsGroupTopologyDescriptionUpdateResponse;
         };
         responses.iter().for_each(|(key, check)| check(*key));
         let counted = TABLE.iter().filter(|api| api.quota != Quota::Exempt).map(|api| api.key);
