@@ -4,7 +4,7 @@ QUICK := $(abspath $(TARGET))/quick/logbus
 RELEASE := $(abspath $(TARGET))/release/logbus
 
 .DEFAULT_GOAL := help
-.PHONY: help run release test test-full test-release test-build test-console test-schemas test-groups screenshots parity-stored lint check unit soak flights parity parity-record runbooks contract sim chaos nightly golden package package-test deny setup bench bench-row bench-smoke bench-baseline
+.PHONY: help run release test test-suites lint-when-idle test-full test-release test-build test-console test-schemas test-groups screenshots parity-stored lint check unit soak flights parity parity-record runbooks contract sim chaos nightly golden package package-test deny setup bench bench-row bench-smoke bench-baseline
 
 help: ## List the targets
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 23
@@ -18,11 +18,17 @@ release: ## Build the release binary
 # Many tests wait for servers, so one thread per core would leave the cores idle.
 test test-release: export RUST_TEST_THREADS ?= $(shell expr $$(nproc) + 2)
 
-# Parity needs no cargo and mostly waits, so it runs beside the linters.
+# The test suites wait a lot, so the linters run beside them and get the CPU time that they leave.
 test: setup test-build ## Run the quick tier, which every change must pass; installs what the tests need
-	$(MAKE) --no-print-directory --output-sync -j2 lint parity-stored
+	$(MAKE) --no-print-directory --output-sync -j2 test-suites lint-when-idle
+
+test-suites:
 	cargo test --profile quick
+	$(MAKE) --no-print-directory parity-stored
 	$(MAKE) --no-print-directory test-console
+
+lint-when-idle:
+	nice -n 19 $(MAKE) --no-print-directory lint
 
 test-full: test test-release test-schemas test-groups parity flights sim chaos contract package-test ## Run both tiers, as root (about two hours)
 	PROPTEST_CASES=3000 cargo test --profile quick --lib cleaner::

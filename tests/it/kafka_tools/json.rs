@@ -290,9 +290,23 @@ const CASES: &[Case] = &[
         0,
         &["record"],
     ),
-    case("kafka-console-share-consumer @B --topic plain --max-messages 1", 1, &[]),
-    case("kafka-share-consumer-perf-test @B --topic plain --num-records 1", 1, &[]),
-    case("kafka-verifiable-share-consumer @B --topic plain --group-id s --max-messages 1", 1, &["event"]),
+    case(
+        "kafka-configs @B --alter --entity-type groups --entity-name s --add-config share.auto.offset.reset=earliest",
+        0,
+        &["actions"],
+    ),
+    case("kafka-console-share-consumer @B --topic plain --group s --max-messages 1 --timeout-ms 60000", 0, &["record"]),
+    case(
+        "kafka-share-groups @B --reset-offsets --group s --topic plain --to-earliest --execute",
+        0,
+        &["reset-offsets"],
+    ),
+    case("kafka-share-consumer-perf-test @B --topic plain --group s --num-records 1", 0, &["share-consumer-perf"]),
+    case(
+        "kafka-verifiable-share-consumer @B --topic plain --group-id v --max-messages 1 --offset-reset-strategy earliest",
+        0,
+        &["event"],
+    ),
     case("kafka-replica-verification --broker-list @Z --topics-include nothing", 1, &[]),
     case("kafka-server-start --version", 0, &["text"]),
     case("kafka-server-start /nowhere", 1, &[]),
@@ -310,21 +324,18 @@ const CASES: &[Case] = &[
     case("kafka-topics @B --delete --topic plain", 0, &["actions"]),
 ];
 
-/// Kinds that [`CASES`] cannot produce. They need an authorizer, authentication, share groups or several brokers, or
+/// Kinds that [`CASES`] cannot produce. They need an authorizer, authentication, a streams group or several brokers, or
 /// come from a tool that never exits.
 const ELSEWHERE: &[(&str, &str)] = &[
     ("kafka-acls", "acls"),
     ("kafka-acls", "actions"),
     ("kafka-cluster", "actions"),
     ("kafka-configs", "client-configs"),
-    ("kafka-console-share-consumer", "record"),
     ("kafka-delegation-tokens", "actions"),
     ("kafka-delegation-tokens", "tokens"),
     ("kafka-metadata", "text"),
     ("kafka-replica-verification", "replica-difference"),
     ("kafka-replica-verification", "replica-lag"),
-    ("kafka-share-consumer-perf-test", "share-consumer-perf"),
-    ("kafka-share-groups", "reset-offsets"),
     ("kafka-streams-groups", "reset-offsets"),
     ("kafka-streams-groups", "topologies"),
     ("kafka-transactions", "actions"),
@@ -372,7 +383,7 @@ fn every_tool_prints_json_and_exits_with_a_strict_code() {
     }
 }
 
-/// Cases for features that Apache Kafka supports and logbus does not.
+/// Cases that run against Apache Kafka with an authorizer.
 const KAFKA_CASES: &[Case] = &[
     case("kafka-topics @B --create --topic t", 0, &["actions"]),
     case("kafka-acls @B --add --topic t --allow-principal User:a --operation Read", 0, &["actions"]),
@@ -418,7 +429,7 @@ const KAFKA_CASES: &[Case] = &[
 
 #[test]
 #[ignore = "slow: make test-full"]
-fn features_of_apache_kafka_only_have_json_output_too() {
+fn tools_print_json_against_apache_kafka() {
     let settings = [
         "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
         "super.users=User:ANONYMOUS",
@@ -426,7 +437,7 @@ fn features_of_apache_kafka_only_have_json_output_too() {
         "share.coordinator.state.topic.min.isr=1",
         "share.coordinator.state.topic.num.partitions=1",
     ];
-    let test = "features_of_apache_kafka_only_have_json_output_too";
+    let test = "tools_print_json_against_apache_kafka";
     let Some(kafka) = ApacheKafka::start_in(test, tempfile::tempdir().unwrap(), &settings) else { return };
     let page = documented();
     for Case { line, input, exit, kinds } in KAFKA_CASES {

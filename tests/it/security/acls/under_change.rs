@@ -129,7 +129,9 @@ fn disagreements(
     kafka: &BTreeMap<String, String>,
     is_done: impl Fn() -> bool,
 ) -> BTreeSet<String> {
-    let probes: Vec<Probe> = probes::all().into_iter().filter(|probe| probe.name.starts_with(prefix)).collect();
+    // AlterShareGroupOffsets would create a share group while `m-group` is deleted.
+    let is_sent = |probe: &Probe| probe.name.starts_with(prefix) && !probe.name.contains("AlterShareGroupOffsets");
+    let probes: Vec<Probe> = probes::all().into_iter().filter(is_sent).collect();
     assert!(!probes.is_empty(), "no probe starts with {prefix}");
     let [mut broker, mut controller] =
         [ports.broker, ports.controller].map(|port| HostClient::new(CLIENT.into(), port));

@@ -20,9 +20,11 @@ use super::{Probe, REFUSALS, codes, join, probe, probe_with};
 
 const MEMBER: &str = "AAAAAAAAAAAAAAAAAAAAAg";
 
-/// Returns the authorization errors in a response, or "served" if there is none.
+/// Returns the authorization errors in a response, or "served" if there is none. UNKNOWN_TOPIC_ID is kept too, because
+/// it takes the place of a denial if the topic was deleted.
 fn refusals<M: Wire>(response: &M) -> String {
-    let refusals = join(codes(response).split('+').filter(|code| REFUSALS.contains(code)).map(str::to_owned));
+    let refusals =
+        join(codes(response).split('+').filter(|code| REFUSALS.contains(code) || *code == "100").map(str::to_owned));
     if refusals.is_empty() { "served".to_owned() } else { refusals }
 }
 
