@@ -303,7 +303,7 @@ const CASES: &[Case] = &[
     ),
     case("kafka-share-consumer-perf-test @B --topic plain --group s --num-records 1", 0, &["share-consumer-perf"]),
     case(
-        "kafka-verifiable-share-consumer @B --topic plain --group-id v --max-messages 1 --offset-reset-strategy earliest",
+        "kafka-verifiable-share-consumer @B --topic plain --group-id w --max-messages 1 --offset-reset-strategy earliest",
         0,
         &["event"],
     ),
