@@ -10,6 +10,7 @@
 mod acknowledge;
 mod acquire;
 mod dead_letter;
+mod lease;
 mod persist;
 mod session;
 mod window;
@@ -24,6 +25,7 @@ use std::sync::Arc;
 pub use self::acknowledge::{AcknowledgeType, Acknowledgements};
 pub use self::acquire::{AcquireMode, AcquireRequest, LogBatch};
 pub use self::dead_letter::{DeadLetterCause, DeadLetterConfig, DeadLetters};
+pub use self::lease::LeaderLease;
 pub use self::session::{FINAL_EPOCH, INITIAL_EPOCH, SessionFetch, SessionId, SharePartitionKey, ShareSessions};
 use self::window::{Delivery, RecordState, Window};
 use logbus_model::{ErrorCode, Offset, TimestampMs};

@@ -12,7 +12,7 @@ use crate::runtime::broker::Broker;
 use crate::runtime::partition::Partition;
 use crate::runtime::waiters::FetchWaiter;
 use logbus_model::{ErrorCode, LeaderEpoch, TimestampMs};
-use logbus_state::share_partition::{Acknowledgements, DeliveryRules, ShareError, SharePartition};
+use logbus_state::share_partition::{Acknowledgements, DeliveryRules, LeaderLease, ShareError, SharePartition};
 
 /// Completes a request's acknowledgements when they are stored, or cannot be.
 pub(super) type Confirmation = oneshot::Sender<Result<(), ShareError>>;
@@ -47,6 +47,8 @@ pub(super) struct Inner {
     /// Counts the wakeups, so that a fetch that is about to wait can detect one that it missed.
     pub(super) wakeups: u64,
     pub(super) fetches: Vec<Arc<FetchWaiter>>,
+    /// The lease without which no record is delivered.
+    pub(super) lease: LeaderLease,
     /// The acknowledgements that the next write includes.
     pub(super) confirmations: Vec<Confirmation>,
     /// Whether the task that loads and writes the state is running.
@@ -63,6 +65,13 @@ impl Inner {
     pub(super) fn wake_fetches(&mut self) {
         self.wakeups += 1;
         self.fetches.drain(..).for_each(|fetch| fetch.wake());
+    }
+
+    pub(super) fn renew_lease(&mut self, request_sent_at: TimestampMs) {
+        if self.lease.needs_renewal() {
+            self.wake_fetches();
+        }
+        self.lease = LeaderLease::confirmed_at(request_sent_at);
     }
 
     pub(super) fn set_phase(&mut self, phase: Phase) {

@@ -12,7 +12,7 @@ use crate::runtime::log_limit::limited;
 use crate::runtime::partition::run_blocking;
 use crate::runtime::share_state::persister;
 use logbus_model::{ErrorCode, Offset, TimestampMs};
-use logbus_state::share_partition::{ShareError, SharePartition};
+use logbus_state::share_partition::{LeaderLease, ShareError, SharePartition};
 use logbus_wire::messages::write_share_group_state::PartitionData;
 
 /// The pause after a failed load or write. The persister has already retried.
@@ -20,6 +20,7 @@ const BACKOFF: Duration = Duration::from_millis(100);
 
 enum Job {
     Load,
+    RenewLease,
     Write(PartitionData, Vec<Confirmation>),
 }
 
@@ -45,10 +46,20 @@ impl LiveSharePartition {
         }
     }
 
+    /// Returns whether records may be delivered now. If not, starts to renew the lease, which then wakes the fetches.
+    pub(super) fn holds_lease(self: &Arc<Self>, inner: &mut Inner) -> bool {
+        let is_held = inner.lease.check(TimestampMs::steady());
+        if !is_held {
+            self.start_persisting(inner);
+        }
+        is_held
+    }
+
     async fn persist(self: Arc<Self>) {
         while let Some(broker) = self.broker.upgrade() {
             match self.next_job() {
                 Some(Job::Load) => self.load(&broker).await,
+                Some(Job::RenewLease) => self.renew_lease(&broker).await,
                 Some(Job::Write(data, confirmations)) => self.write(&broker, data, confirmations).await,
                 None => return broker.groups.share_leader().evict(&self),
             }
@@ -65,7 +76,7 @@ impl LiveSharePartition {
                     Some(data) => Some(Job::Write(data, confirmations)),
                     None => {
                         confirm(confirmations, Ok(()));
-                        None
+                        inner.lease.needs_renewal().then_some(Job::RenewLease)
                     }
                 }
             }
@@ -76,12 +87,16 @@ impl LiveSharePartition {
     }
 
     async fn write(self: &Arc<Self>, broker: &Arc<Broker>, data: PartitionData, confirmations: Vec<Confirmation>) {
+        let sent_at = TimestampMs::steady();
         let written = persister::write(broker, &self.group, self.partition.topic_id(), data).await;
         let (result, rules) = (written.map_err(client_error), self.config().rules);
         {
             let inner = &mut self.inner.lock();
             match result.map_err(|error| error.code) {
-                Ok(()) => _ = self.change(inner, &rules, SharePartition::write_succeeded),
+                Ok(()) => {
+                    inner.renew_lease(sent_at);
+                    self.change(inner, &rules, SharePartition::write_succeeded);
+                }
                 Err(ErrorCode::CoordinatorNotAvailable) => _ = self.change(inner, &rules, SharePartition::write_failed),
                 // There is a newer leader, or the group's offsets were reset or deleted, so this state is obsolete.
                 Err(_) => inner.set_phase(Phase::Unloaded),
@@ -95,13 +110,30 @@ impl LiveSharePartition {
         }
     }
 
+    /// Reads the state only because the coordinator rejects the read if it knows of a newer leader.
+    async fn renew_lease(self: &Arc<Self>, broker: &Arc<Broker>) {
+        let ((topic_id, partition), sent_at) = (self.partition.key(), TimestampMs::steady());
+        match persister::read(broker, &self.group, topic_id, partition, self.leader_epoch).await.map_err(client_error) {
+            Ok(_) => self.inner.lock().renew_lease(sent_at),
+            Err(error) if error.code == ErrorCode::CoordinatorNotAvailable => {
+                tokio::time::sleep(BACKOFF).await;
+                // Only a fetch that is still waiting causes another attempt.
+                let inner = &mut self.inner.lock();
+                inner.lease = LeaderLease::default();
+                inner.wake_fetches();
+            }
+            Err(_) => self.inner.lock().set_phase(Phase::Unloaded),
+        }
+    }
+
     async fn load(self: &Arc<Self>, broker: &Arc<Broker>) {
-        let (group, partition) = (&*self.group, self.partition.name());
+        let (group, partition, sent_at) = (&*self.group, self.partition.name(), TimestampMs::steady());
         match self.read_state(broker).await {
             Ok(state) => {
                 debug!(group, %partition, start_offset = %state.start_offset(), "loaded share partition");
                 let (rules, inner) = (self.config().rules, &mut self.inner.lock());
                 inner.set_phase(Phase::Loaded(state));
+                inner.renew_lease(sent_at);
                 // Resume the dead-letter writes of the previous leader.
                 self.change(inner, &rules, |_| ());
             }

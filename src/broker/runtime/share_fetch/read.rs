@@ -116,6 +116,7 @@ impl LiveSharePartition {
         drop(inner);
         let Some(offsets) = offsets else { return Ok((None, seen)) };
         match self.read_log(offsets.start, max_bytes, at_least_one, config.isolation()) {
+            Ok(ReadResult { records: Some(_), .. }) if !self.holds_lease(&mut self.inner.lock()) => Ok((None, seen)),
             Ok(ReadResult { records, aborted, readable_end, .. }) => {
                 let candidates = records.map(|slice| {
                     let is_partial = slice.upper_bound < readable_end;
@@ -186,6 +187,10 @@ impl LiveSharePartition {
         })?;
         let (rules, from, now) = (&config.rules, candidates.offsets.start, TimestampMs::steady());
         let mut inner = self.inner.lock();
+        // Reading the log may have taken longer than the lease lasts.
+        if !self.holds_lease(&mut inner) {
+            return Ok(Delivered::default());
+        }
         let acquired = self.change(&mut inner, rules, |state| state.acquire(request, from, &batches, rules, now));
         let acquired = acquired.unwrap_or_default();
         let redelivered = acquired.iter().filter(|acquired| acquired.delivery_count > 1);

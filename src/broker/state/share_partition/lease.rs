@@ -1,0 +1,48 @@
+//! The lease that keeps a replaced leader from delivering records that its successor has already confirmed.
+//!
+//! A leader that was paused or cut off learns late that it has been replaced. The share coordinator learns it before the
+//! successor delivers anything, and rejects the old leader's requests from then on. So a leader delivers only for a short
+//! time after it sent a request that the coordinator accepted.
+
+use logbus_model::TimestampMs;
+
+/// Well below `broker.session.timeout.ms`, after which the controller replaces a leader that has stopped responding.
+const LEASE_MS: i64 = 1_000;
+
+/// A share partition leader's permission to deliver records. The default has expired.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct LeaderLease {
+    expires_at: Option<TimestampMs>,
+    needs_renewal: bool,
+}
+
+impl LeaderLease {
+    /// Creates the lease for a request that was sent at this time, and that the share coordinator accepted.
+    pub fn confirmed_at(request_sent_at: TimestampMs) -> LeaderLease {
+        LeaderLease { expires_at: Some(request_sent_at + LEASE_MS), needs_renewal: false }
+    }
+
+    /// Returns whether records may be delivered. If not, the lease needs renewal from now on.
+    pub fn check(&mut self, now: TimestampMs) -> bool {
+        self.needs_renewal = self.expires_at.is_none_or(|expires_at| now >= expires_at);
+        !self.needs_renewal
+    }
+
+    /// Returns whether a delivery is waiting for the lease. An idle share partition lets its lease expire.
+    pub const fn needs_renewal(&self) -> bool {
+        self.needs_renewal
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_leader_that_resumes_after_a_pause_must_renew_its_lease_before_it_delivers() {
+        let mut lease = LeaderLease::confirmed_at(TimestampMs(5_000));
+        assert!(lease.check(TimestampMs(5_999)) && !lease.needs_renewal());
+        assert!(!lease.check(TimestampMs(6_000)) && lease.needs_renewal());
+        assert!(!LeaderLease::default().check(TimestampMs(0)));
+    }
+}
