@@ -300,6 +300,11 @@ impl BrokerConfig {
         own.unwrap_or_else(|| self.log_dirs().into_iter().next().unwrap_or_default())
     }
 
+    /// Whether this controller may start while other voters run Apache Kafka.
+    pub fn quorum_handover_enable(&self) -> bool {
+        self.boolean("logbus.quorum.handover.enable")
+    }
+
     /// Whether outgoing TLS traffic uses kernel TLS where available.
     pub fn ssl_ktls_enable(&self) -> bool {
         self.boolean("logbus.ssl.ktls.enable")

@@ -8,6 +8,7 @@ pub(super) const ROWS: &[Setting] = &[
     list("controller.quorum.voters").default("").high().doc("Controllers of a static quorum, as id@host:port entries."),
     list("controller.quorum.bootstrap.servers").default("").high().doc("Addresses that nodes use to discover the controllers of a dynamic quorum."),
     boolean("controller.quorum.auto.join.enable").default("false").low().doc("Allows a controller that is not a voter to add itself to the quorum."),
+    boolean("logbus.quorum.handover.enable").default("false").low().doc("Lets this controller start while other voters run Apache Kafka, during a migration. It follows their leader without voting, until logbus runs on a majority of the voters."),
     int("controller.quorum.election.timeout.ms").default("1000").at_least(0).high().doc("Time without contact with the leader before a new election starts, in milliseconds."),
     int("controller.quorum.election.backoff.max.ms").default("1000").at_least(0).high().ignored().doc("Maximum random backoff before an election is retried, in milliseconds."),
     int("controller.quorum.fetch.timeout.ms").default("2000").at_least(0).high().doc("The leader resigns if a majority of voters has not fetched from it for this many milliseconds."),
