@@ -21,6 +21,7 @@ pub mod lifecycle;
 pub mod log_dirs;
 pub(crate) mod log_limit;
 pub(crate) mod log_rate_limiter;
+pub(crate) mod memory;
 pub mod metadata;
 pub mod metrics;
 pub mod moves;

@@ -12,6 +12,7 @@ use crate::net::{ConnectionLimits, ListenerLimits, NetContext};
 use crate::runtime::broker::Broker;
 use crate::runtime::controller::ControllerSettings;
 use crate::runtime::controller_link::OwnVote;
+use crate::runtime::memory;
 use crate::runtime::page_cache::{self, PageCacheBound};
 use crate::runtime::quorum::{QuorumSettings, Voter};
 use crate::runtime::quotas;
@@ -44,7 +45,7 @@ pub(super) fn file_limit() -> usize {
 
 pub(super) fn page_cache_bound(config: &BrokerConfig) -> Option<Arc<PageCacheBound>> {
     let host_reclaims_memory = page_cache::host_takes_back_free_memory(Path::new("/sys/bus/virtio/devices"));
-    let bytes = page_cache::bound(config.log_cache_bytes(), host_reclaims_memory, page_cache::machine_memory())?;
+    let bytes = page_cache::bound(config.log_cache_bytes(), host_reclaims_memory, memory::available())?;
     if config.log_cache_bytes() < 0 {
         info!(
             bytes,
@@ -130,9 +131,10 @@ pub(super) fn connection_limits(config: &BrokerConfig) -> ConnectionLimits {
                 || (broker_listeners > 1 && l.name.eq_ignore_ascii_case(&inter_broker)),
         }
     };
-    // In Kafka, -1 means unlimited request memory. Here it means 256 MiB, so that no load can grow the process without
-    // bound.
-    let memory = u64::try_from(config.queued_max_request_bytes()).unwrap_or(256 << 20);
+    // In Kafka, -1 means unlimited request memory. Here it means at most 256 MiB, so that no load can grow the process
+    // without bound.
+    let memory = u64::try_from(config.queued_max_request_bytes())
+        .unwrap_or_else(|_| memory::default_request_bytes(memory::available()));
     ConnectionLimits {
         max_frame_bytes: config.socket_request_max_bytes(),
         max_connections: count(config.max_connections()).min(connection_cap),

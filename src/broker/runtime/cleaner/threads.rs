@@ -8,6 +8,7 @@ use tracing::{error, info};
 
 use super::super::broker::Broker;
 use super::super::housekeeping::handle_log_error;
+use super::super::memory;
 use super::super::partition::Partition;
 use super::pass::Pass;
 use super::selection::{Candidate, dirtiest};
@@ -99,8 +100,12 @@ fn grab_dirtiest(broker: &Broker, now: TimestampMs) -> Option<(Arc<Partition>, C
 
 fn compact(broker: &Broker, pass: &Pass<'_>) -> Result<Option<Compacted>, LogError> {
     let config = broker.in_force.load_full();
-    let threads = i64::from(config.log_cleaner_threads().max(1));
-    let memory = usize::try_from(config.log_cleaner_dedupe_buffer_size() / threads).unwrap_or(usize::MAX);
+    let threads = u64::from(config.log_cleaner_threads().max(1).unsigned_abs());
+    let total = match config.raw("log.cleaner.dedupe.buffer.size") {
+        Some(_) => config.log_cleaner_dedupe_buffer_size().unsigned_abs(),
+        None => memory::default_dedupe_bytes(memory::available()),
+    };
+    let memory = usize::try_from(total / threads).unwrap_or(usize::MAX);
     let mut throttle = |bytes| broker.cleaner.throttler.throttle(bytes, config.log_cleaner_io_max_bytes_per_second());
     pass.run(&mut KeyOffsets::new(memory), &mut throttle)
 }
