@@ -1,11 +1,13 @@
 //! `logbus broker`: runs a broker and its admin daemon in the foreground.
 
+mod container;
 pub(crate) mod log;
 mod settings;
+mod status_socket;
 
 use std::io::Write as _;
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,9 +15,11 @@ use clap::{Args, ValueEnum};
 use sd_notify::NotifyState;
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 
+use self::container::Variables;
+use self::status_socket::Status;
 use super::admin::ConsoleActions;
 use super::error::{CliError, Exit};
 use logbus_broker::server::{Server, StartError, host_name};
@@ -40,6 +44,10 @@ pub struct Broker {
     /// Kafka `server.properties` file to read; its log directories must be formatted
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
+    /// Take the configuration from KAFKA_* variables, CLUSTER_ID and mounted files, as the apache/kafka image does, and
+    /// format new log directories; see docs/containers.md
+    #[arg(long)]
+    from_env: bool,
     /// Override a config from the file; may be repeated
     #[arg(long = "override", value_name = "KEY=VALUE")]
     overrides: Vec<String>,
@@ -57,6 +65,9 @@ pub struct Broker {
     /// Node ID (`node.id`) [default: 1]
     #[arg(long, value_name = "ID")]
     node_id: Option<i32>,
+    /// Unix socket that reports `starting`, `ready` or `stopping` to health checks
+    #[arg(long, value_name = "PATH")]
+    status_socket: Option<PathBuf>,
     /// Format of the log on stderr
     #[arg(long, value_name = "FORMAT", default_value = "text")]
     log_format: LogFormat,
@@ -79,15 +90,18 @@ impl Broker {
     pub fn run(self) -> Result<Exit, CliError> {
         log::start(self.log_format);
         raise_open_file_limit();
-        let config = settings::load(&self)?;
-        if self.config.is_none() {
+        let variables = Variables::of_process();
+        let config = settings::load(&self, &variables)?;
+        if self.from_env {
+            container::storage::format_if_new(&config, &variables)?;
+        } else if self.config.is_none() {
             settings::format_if_new(&config)?;
         }
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .enable_all()
             .build()
             .map_err(|e| CliError::failed(format!("cannot start the runtime: {e}")))?;
-        runtime.block_on(serve(config))
+        runtime.block_on(serve(config, self.status_socket.as_deref()))
     }
 }
 
@@ -102,10 +116,14 @@ fn raise_open_file_limit() {
     }
 }
 
-async fn serve(config: BrokerConfig) -> Result<Exit, CliError> {
+async fn serve(config: BrokerConfig, status_path: Option<&Path>) -> Result<Exit, CliError> {
     let signal_error = |e: std::io::Error| CliError::failed(format!("cannot install signal handlers: {e}"));
     let mut terminate = signal(SignalKind::terminate()).map_err(signal_error)?;
     let mut interrupt = signal(SignalKind::interrupt()).map_err(signal_error)?;
+    let status = watch::Sender::new(Status::Starting);
+    if let Some(path) = status_path {
+        status_socket::serve(path, status.subscribe())?;
+    }
     let data = config.log_dirs().iter().map(|dir| dir.display().to_string()).collect::<Vec<_>>().join(",");
     // An empty host means all interfaces, as it does for `listeners`.
     let admin_listener =
@@ -139,6 +157,7 @@ async fn serve(config: BrokerConfig) -> Result<Exit, CliError> {
     }
     let admin = admin.unwrap_or_else(|| "off".to_owned());
     let ready = format!("logbus ready: node {}, {endpoints}, admin {admin}, data {data}", server.broker().id);
+    status.send_replace(Status::Ready);
     // Ignore write errors: the broker must keep running even if stdout is closed.
     let _ = writeln!(std::io::stdout(), "{ready}");
     notify_service_manager(&[NotifyState::Ready, NotifyState::Status(&ready)]);
@@ -150,6 +169,7 @@ async fn serve(config: BrokerConfig) -> Result<Exit, CliError> {
     match failure {
         Some(reason) => Err(CliError::failed(format!("the broker stopped after a fatal error: {reason}"))),
         None => {
+            status.send_replace(Status::Stopping);
             notify_service_manager(&[NotifyState::Stopping]);
             let saved = stop_admin.map(|AdminTask { stop, task }| {
                 drop(stop);

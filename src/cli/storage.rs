@@ -1,6 +1,6 @@
 //! `logbus storage`.
 
-mod format;
+pub(crate) mod format;
 mod info;
 
 use clap::Subcommand;

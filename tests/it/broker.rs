@@ -8,6 +8,7 @@ mod config_usage;
 mod connect;
 mod dynamic_configs;
 mod error_codes;
+mod from_env;
 mod group_types;
 mod limits;
 mod malformed_requests;

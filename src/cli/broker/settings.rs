@@ -1,25 +1,51 @@
-//! Loads the broker's configuration from file and flags, and formats new log directories.
+//! Loads the broker's configuration from file, environment and flags, and formats new log directories.
 
 use std::fs;
+use std::path::Path;
 
-use tracing::warn;
+use tracing::{info, warn};
 
 use super::Broker;
+use super::container::{self, Variables};
 use crate::error::CliError;
 use logbus_broker::format;
 use logbus_client::text_file::not_text;
 use logbus_config::{BrokerConfig, ConfigError, ListenerError};
 use logbus_model::Properties;
 
-/// Reads the config file, applies the flags on top, and validates the result.
-pub(super) fn load(args: &Broker) -> Result<BrokerConfig, CliError> {
-    let mut properties = match &args.config {
-        None => Properties::new(),
-        Some(path) => {
-            let bytes = fs::read(path).map_err(|e| CliError::file("read", path, &e))?;
-            Properties::read_of_node(&bytes).map_err(|e| CliError::file("read", path, &not_text(e)))?
+/// Reads the config file, applies the variables and the flags on top, and validates the result.
+pub(super) fn load(args: &Broker, variables: &Variables) -> Result<BrokerConfig, CliError> {
+    let mut properties;
+    if args.from_env {
+        let file = args.config.as_deref().or(container::config_file(variables));
+        properties = read(file.inspect(|path| info!("reading {}", path.display())))?;
+        container::apply(variables, &mut properties)?;
+        apply_flags(args, &mut properties)?;
+        if let Some(dir) = container::defaults::apply(&mut properties)? {
+            warn!(
+                "log.dirs is not set: the data in {dir} is lost with the container, unless a volume is mounted there"
+            );
         }
-    };
+    } else {
+        container::warn_if_ignored(variables);
+        properties = read(args.config.as_deref())?;
+        apply_flags(args, &mut properties)?;
+    }
+    let (config, warnings) = BrokerConfig::from_properties(&properties)
+        .map_err(|e| CliError::failed(e.to_string()).with_hint(hint(&e, args.from_env)))?;
+    for warning in warnings {
+        warn!("{warning}");
+    }
+    Ok(config)
+}
+
+fn read(file: Option<&Path>) -> Result<Properties, CliError> {
+    let Some(path) = file else { return Ok(Properties::new()) };
+    let bytes = fs::read(path).map_err(|e| CliError::file("read", path, &e))?;
+    Properties::read_of_node(&bytes).map_err(|e| CliError::file("read", path, &not_text(e)))
+}
+
+fn apply_flags(args: &Broker, properties: &mut Properties) -> Result<(), CliError> {
     if let Some(dir) = &args.data_dir {
         properties.set("log.dirs", &dir.display().to_string());
         properties.remove("log.dir");
@@ -43,16 +69,14 @@ pub(super) fn load(args: &Broker) -> Result<BrokerConfig, CliError> {
             .ok_or_else(|| CliError::usage(format!("invalid --override {pair}: expected KEY=VALUE")))?;
         properties.set(key.trim(), value.trim());
     }
-    let (config, warnings) =
-        BrokerConfig::from_properties(&properties).map_err(|e| CliError::failed(e.to_string()).with_hint(hint(&e)))?;
-    for warning in warnings {
-        warn!("{warning}");
-    }
-    Ok(config)
+    Ok(())
 }
 
-fn hint(error: &ConfigError) -> &'static str {
+fn hint(error: &ConfigError, is_from_env: bool) -> &'static str {
     match error {
+        ConfigError::Listener(ListenerError::NothingToAdvertise(_)) if is_from_env => {
+            "set KAFKA_ADVERTISED_LISTENERS to the addresses that clients connect to"
+        }
         ConfigError::Listener(ListenerError::NothingToAdvertise(_)) => {
             "use `--listener :PORT` to advertise this machine's host name, or `--override \
              advertised.listeners=PLAINTEXT://HOST:PORT`"

@@ -176,7 +176,7 @@ fn find_cluster_id(dirs: &[PathBuf]) -> Result<Option<String>, CliError> {
 }
 
 /// Returns whether the node is configured to be part of a quorum with a controller other than itself.
-fn names_other_controllers(config: &BrokerConfig) -> bool {
+pub(crate) fn names_other_controllers(config: &BrokerConfig) -> bool {
     let own_voter = format!("{}@", config.node_id());
     let own_listeners = config.listeners().iter().filter(|listener| config.is_controller_listener(&listener.name));
     let own_addresses: Vec<String> = own_listeners
@@ -191,7 +191,7 @@ fn names_other_controllers(config: &BrokerConfig) -> bool {
 }
 
 /// Returns the endpoints at which other voters reach this node's controller, if it has a controller listener.
-fn controller_endpoints(config: &BrokerConfig) -> Vec<VoterEndpoint> {
+pub(crate) fn controller_endpoints(config: &BrokerConfig) -> Vec<VoterEndpoint> {
     let controllers = config.listeners().iter().filter(|listener| config.is_controller_listener(&listener.name));
     let endpoint = |l: &logbus_config::Listener| VoterEndpoint {
         listener: l.name.clone(),

@@ -1,0 +1,194 @@
+//! Translates `KAFKA_*` environment variables into settings (`KafkaDockerWrapper.getServerConfigsFromEnv`).
+
+use std::collections::BTreeMap;
+
+use super::secrets;
+use logbus_config::{Scope, table};
+use logbus_model::Properties;
+
+const PREFIX: &str = "KAFKA_";
+const LISTENERS: &str = "KAFKA_LISTENERS";
+pub(super) const ADVERTISED_LISTENERS: &str = "KAFKA_ADVERTISED_LISTENERS";
+
+/// Variables that are not settings. `KAFKA_OPTS` is read where a JVM would use a system property, as for the JAAS file.
+const NOT_SETTINGS: &[&str] = &["KAFKA_OPTS", "KAFKA_VERSION", "KAFKA_HOME", "KAFKA_CLUSTER_ID"];
+
+/// The `KAFKA_*` variables and `CLUSTER_ID`. Has no `Debug`, because values may be secrets.
+pub(in crate::broker) struct Variables(BTreeMap<String, String>);
+
+impl Variables {
+    /// Reads the environment. Like the JVM, it replaces bytes that are not UTF-8.
+    pub(in crate::broker) fn of_process() -> Variables {
+        let text = |word: std::ffi::OsString| word.to_string_lossy().into_owned();
+        Variables::new(std::env::vars_os().map(|(name, value)| (text(name), text(value))).collect())
+    }
+
+    fn new(mut all: BTreeMap<String, String>) -> Variables {
+        all.retain(|name, value| name == "CLUSTER_ID" || (name.starts_with(PREFIX) && !is_service_link(name, value)));
+        Variables(all)
+    }
+
+    #[cfg(test)]
+    pub(super) fn of(pairs: &[(&str, &str)]) -> Variables {
+        Variables::new(pairs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect())
+    }
+
+    /// Returns a variable without surrounding white space, or `None` if it is unset or empty.
+    pub(super) fn get(&self, name: &str) -> Option<&str> {
+        self.0.get(name).map(|value| value.trim()).filter(|value| !value.is_empty())
+    }
+
+    /// Returns the settings that the variables define.
+    pub(super) fn settings(&self) -> Properties {
+        let mut settings: Properties =
+            self.0.iter().filter_map(|(name, value)| Some((setting_name(name)?, setting_value(value)))).collect();
+        let advertised = self.get(ADVERTISED_LISTENERS);
+        let is_only_controller = self.get("KAFKA_PROCESS_ROLES") == Some("controller");
+        match advertised {
+            None => drop(settings.remove("advertised.listeners")),
+            Some(advertised) if self.get(LISTENERS).is_none() && !is_only_controller => {
+                settings.set("listeners", &on_all_interfaces(advertised));
+            }
+            Some(_) => {}
+        }
+        settings
+    }
+
+    /// Returns the names of the variables that only a JVM or Log4j would read.
+    pub(super) fn for_jvm(&self) -> Vec<&str> {
+        self.0.keys().map(String::as_str).filter(|name| is_for_jvm(name)).collect()
+    }
+
+    /// Returns the names of the variables that stand for a known setting. Applications have `KAFKA_*` variables too.
+    pub(super) fn for_known_settings(&self) -> Vec<&str> {
+        let is_known = |name: String| name.starts_with("listener.name.") || table::find(Scope::Broker, &name).is_some();
+        self.0.keys().map(String::as_str).filter(|name| setting_name(name).is_some_and(is_known)).collect()
+    }
+}
+
+/// Returns the setting that a variable stands for: `_` is a dot, `__` an underscore and `___` a dash.
+fn setting_name(variable: &str) -> Option<String> {
+    if NOT_SETTINGS.contains(&variable) || is_for_jvm(variable) || secrets::is_reference(variable) {
+        return None;
+    }
+    let name = variable.strip_prefix(PREFIX)?.to_ascii_lowercase();
+    Some(name.replace('_', ".").replace("...", "-").replace("..", "_"))
+}
+
+/// Decodes a value like one in a properties file, into which Kafka's image copies it.
+///
+/// A line break without a backslash stays in the value. In a file it would turn the rest of a JAAS entry or a PEM key
+/// into the names of unknown settings, which are logged.
+pub(super) fn setting_value(text: &str) -> String {
+    let mut entry = "value=".to_owned();
+    let mut separator = "";
+    for line in text.trim().lines().flat_map(|line| line.split('\r')) {
+        entry.push_str(separator);
+        entry.push_str(line);
+        let backslashes = line.len() - line.trim_end_matches('\\').len();
+        separator = if backslashes % 2 == 1 { "\n" } else { "\\n" };
+    }
+    Properties::parse_str(&entry).remove("value").unwrap_or_default()
+}
+
+fn is_for_jvm(name: &str) -> bool {
+    const PREFIXES: [&str; 3] = ["KAFKA_JMX_", "KAFKA_LOG4J_", "KAFKA_TOOLS_LOG4J_"];
+    name != "KAFKA_OPTS"
+        && (name.ends_with("_OPTS") || name == "KAFKA_DEBUG" || PREFIXES.iter().any(|prefix| name.starts_with(prefix)))
+}
+
+/// Returns whether Kubernetes added the variable to describe a Service whose name starts with `kafka`.
+fn is_service_link(name: &str, value: &str) -> bool {
+    let describes_port = name.split("_PORT_").skip(1).any(|rest| rest.starts_with(|c: char| c.is_ascii_digit()));
+    name.ends_with("_SERVICE_HOST")
+        || name.contains("_SERVICE_PORT")
+        || describes_port
+        || (name.ends_with("_PORT") && value.contains("://"))
+}
+
+/// Replaces the host of each listener with the wildcard address.
+fn on_all_interfaces(listeners: &str) -> String {
+    let rebind = |listener: &str| {
+        let (name, address) = listener.split_once("://")?;
+        Some(format!("{name}://0.0.0.0:{}", address.rsplit_once(':')?.1))
+    };
+    // A malformed listener is kept, so that validation reports it.
+    let listeners = listeners.split(',').map(|listener| rebind(listener).unwrap_or_else(|| listener.to_owned()));
+    listeners.collect::<Vec<_>>().join(",")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn underscores_become_dots_underscores_and_dashes() {
+        for (variable, setting) in [
+            ("KAFKA_LOG_RETENTION_HOURS", "log.retention.hours"),
+            ("KAFKA_LISTENER_NAME_SASL__SSL_SSL_CLIENT_AUTH", "listener.name.sasl_ssl.ssl.client.auth"),
+            (
+                "KAFKA_LISTENER_NAME_A_SCRAM___SHA___256_SASL_JAAS_CONFIG",
+                "listener.name.a.scram-sha-256.sasl.jaas.config",
+            ),
+            ("KAFKA_LISTENER_NAME_A_SCRAM-SHA-256_SASL_JAAS_CONFIG", "listener.name.a.scram-sha-256.sasl.jaas.config"),
+            ("KAFKA_process_roles", "process.roles"),
+        ] {
+            assert_eq!(setting_name(variable).as_deref(), Some(setting));
+        }
+    }
+
+    #[test]
+    fn variables_of_the_jvm_of_tools_and_of_kubernetes_are_not_settings() {
+        let variables = Variables::of(&[
+            ("CLUSTER_ID", "a"),
+            ("KAFKA_OPTS", "-Da=b"),
+            ("KAFKA_HEAP_OPTS", "-Xmx1g"),
+            ("KAFKA_JMX_PORT", "9101"),
+            ("KAFKA_LOG4J_ROOT_LOGLEVEL", "WARN"),
+            ("KAFKA_HOME", "/opt/kafka"),
+            ("KAFKA_SSL_KEY_CREDENTIALS", "file"),
+            ("KAFKA_PORT", "tcp://10.0.0.1:9092"),
+            ("KAFKA_PORT_9092_TCP_ADDR", "10.0.0.1"),
+            ("KAFKA_UI_SERVICE_HOST", "10.0.0.2"),
+            ("KAFKA_SERVICE_PORT_CLIENT", "9092"),
+            ("PATH", "/bin"),
+            ("KAFKA_SASL_KERBEROS_SERVICE_NAME", "kafka"),
+        ]);
+        assert_eq!(variables.settings().iter().collect::<Vec<_>>(), [("sasl.kerberos.service.name", "kafka")]);
+        assert_eq!(variables.for_jvm(), ["KAFKA_HEAP_OPTS", "KAFKA_JMX_PORT", "KAFKA_LOG4J_ROOT_LOGLEVEL"]);
+    }
+
+    #[test]
+    fn values_have_the_escapes_of_a_properties_file_and_may_span_lines() {
+        assert_eq!(setting_value(r"RULE:^CN=(\\w+)$/$1/"), r"RULE:^CN=(\w+)$/$1/");
+        assert_eq!(setting_value("Module required \\\r\n  password=\"x\";\r\n"), "Module required password=\"x\";");
+        assert_eq!(setting_value("Module required\n  password=\"x\";\n"), "Module required\n  password=\"x\";");
+        assert_eq!(setting_value(r"BEGIN\nkey\nEND"), "BEGIN\nkey\nEND");
+        assert_eq!(setting_value(""), "");
+    }
+
+    #[test]
+    fn listeners_default_to_the_advertised_ports_on_all_interfaces() {
+        let listeners = |more: &[(&str, &str)]| {
+            let pairs = [&[(ADVERTISED_LISTENERS, "A://kafka:9092,B://[::1]:9094")], more].concat();
+            Variables::of(&pairs).settings().remove("listeners")
+        };
+        assert_eq!(listeners(&[]).as_deref(), Some("A://0.0.0.0:9092,B://0.0.0.0:9094"));
+        assert_eq!(listeners(&[(LISTENERS, "")]), listeners(&[]));
+        assert_eq!(listeners(&[(LISTENERS, "A://:1")]).as_deref(), Some("A://:1"));
+        assert_eq!(listeners(&[("KAFKA_PROCESS_ROLES", "controller")]), None);
+    }
+
+    #[test]
+    fn an_empty_value_is_a_setting_except_for_the_advertised_listeners() {
+        let variables =
+            Variables::of(&[("KAFKA_SSL_ENDPOINT_IDENTIFICATION_ALGORITHM", ""), (ADVERTISED_LISTENERS, "")]);
+        assert_eq!(variables.settings().iter().collect::<Vec<_>>(), [("ssl.endpoint.identification.algorithm", "")]);
+    }
+
+    #[test]
+    fn variables_of_applications_are_not_reported_as_ignored_settings() {
+        let variables = Variables::of(&[("KAFKA_TOPIC", "a"), ("KAFKA_OPTS", "b"), ("KAFKA_NODE_ID", "1")]);
+        assert_eq!(variables.for_known_settings(), ["KAFKA_NODE_ID"]);
+    }
+}

@@ -1,0 +1,85 @@
+//! `logbus broker --from-env`. `tests/containers` runs the image itself.
+
+use std::io::Read as _;
+use std::os::unix::net::UnixStream;
+use std::process::{Child, Command, Stdio};
+
+use crate::support::harness::{
+    collect, command_result, free_port, logbus, signal_term, wait_for_exit, wait_for_output, wait_until,
+};
+
+/// Kills the process if the test fails.
+struct Running(Child);
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+/// Starts the broker, calls `check` when it is ready, stops it, and returns its output and log.
+fn run(mut command: Command, directory: &tempfile::TempDir, check: &dyn Fn()) -> String {
+    let socket = directory.path().join("status");
+    command.arg("--status-socket").arg(&socket).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut broker = Running(command.spawn().unwrap());
+    let (out, log) = (collect(broker.0.stdout.take().unwrap()), collect(broker.0.stderr.take().unwrap()));
+    let is_ready = wait_until(|| {
+        let mut status = String::new();
+        UnixStream::connect(&socket).and_then(|mut stream| stream.read_to_string(&mut status)).is_ok()
+            && status == "ready\n"
+    });
+    assert!(is_ready, "{}", log.lock().unwrap());
+    check();
+    signal_term(broker.0.id());
+    assert!(wait_for_exit(&mut broker.0).unwrap().success());
+    wait_for_output(&out) + &wait_for_output(&log)
+}
+
+#[test]
+fn variables_override_the_file_and_their_secrets_are_not_logged() {
+    let directory = tempfile::tempdir().unwrap();
+    let (port, controller) = (free_port(), free_port());
+    let (file, client) = (directory.path().join("server.properties"), directory.path().join("client.properties"));
+    std::fs::write(&file, "node.id=1\nprocess.roles=broker,controller\nsasl.enabled.mechanisms=PLAIN\n").unwrap();
+    let login = "org.apache.kafka.common.security.plain.PlainLoginModule required";
+    let credentials = "username=\"ann\" password=\"hunter2\"";
+    let properties =
+        format!("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.jaas.config={login} {credentials};");
+    std::fs::write(&client, properties).unwrap();
+
+    let mut command = logbus(["broker", "--from-env", "--config", file.to_str().unwrap()]);
+    command.envs([
+        ("CLUSTER_ID", "my-cluster"),
+        ("KAFKA_NODE_ID", "7"),
+        ("KAFKA_HEAP_OPTS", "-Xmx1g"),
+        ("KAFKA_OPTS", "-Djavax.net.ssl.trustStorePassword=hunter2"),
+        ("KAFKA_LOG_DIRS", directory.path().join("data").to_str().unwrap()),
+        ("KAFKA_LISTENERS", &format!("SASL_PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller}")),
+        ("KAFKA_LISTENER_SECURITY_PROTOCOL_MAP", "SASL_PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT"),
+        ("KAFKA_CONTROLLER_QUORUM_VOTERS", &format!("7@127.0.0.1:{controller}")),
+        ("KAFKA_INTER_BROKER_LISTENER_NAME", "SASL_PLAINTEXT"),
+        ("KAFKA_SASL_MECHANISM_INTER_BROKER_PROTOCOL", "PLAIN"),
+        (
+            "KAFKA_LISTENER_NAME_SASL__PLAINTEXT_PLAIN_SASL_JAAS_CONFIG",
+            &format!("{login}\n  {credentials}\n  user_ann=\"hunter2\";\n"),
+        ),
+    ]);
+    let output = run(command, &directory, &|| {
+        let mut tool = logbus(["kafka-cluster", "cluster-id", "--bootstrap-server", &format!("127.0.0.1:{port}")]);
+        let result = command_result(tool.arg("--command-config").arg(&client).output().unwrap());
+        assert!(result.out.contains("my-cluster"), "{result:?}");
+    });
+    assert!(output.starts_with("logbus ready: node 7,") && output.contains("ignoring KAFKA_HEAP_OPTS"), "{output}");
+    assert!(!output.contains("hunter2") && !output.contains("unknown setting"), "{output}");
+}
+
+#[test]
+fn without_the_flag_variables_are_ignored_with_a_warning() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut command = logbus(["broker", "--listener", "127.0.0.1:0", "--admin-listener", "none", "--data-dir"]);
+    command.arg(directory.path().join("data")).env("KAFKA_NODE_ID", "7");
+    let output = run(command, &directory, &|| {});
+    assert!(output.starts_with("logbus ready: node 1,"), "{output}");
+    assert!(output.contains("ignoring KAFKA_NODE_ID: add --from-env"), "{output}");
+}
