@@ -4,7 +4,7 @@ QUICK := $(abspath $(TARGET))/quick/logbus
 RELEASE := $(abspath $(TARGET))/release/logbus
 
 .DEFAULT_GOAL := help
-.PHONY: help run release test test-suites lint-when-idle test-full test-release test-build test-console test-schemas test-groups screenshots parity-stored lint check unit soak flights parity parity-record runbooks contract sim chaos nightly golden package package-test deny setup bench bench-row bench-smoke bench-baseline
+.PHONY: help run release test test-suites lint-when-idle test-full test-release test-build test-console test-schemas test-groups screenshots parity-stored lint check unit soak flights parity parity-record runbooks contract sim chaos nightly golden dist package package-test container-test deny setup bench bench-row bench-smoke bench-baseline
 
 help: ## List the targets
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 23
@@ -30,7 +30,7 @@ test-suites:
 lint-when-idle:
 	nice -n 19 $(MAKE) --no-print-directory lint
 
-test-full: test test-release test-schemas test-groups parity flights sim chaos contract package-test ## Run both tiers, as root (about two hours)
+test-full: test test-release test-schemas test-groups parity flights sim chaos contract package-test container-test ## Run both tiers, as root (about two hours)
 	PROPTEST_CASES=3000 cargo test --profile quick --lib cleaner::
 
 test-release: setup release ## Run all integration tests, the slow ones included, on the release binary
@@ -121,11 +121,19 @@ bench-baseline: ## Update the instruction counts; explain the change in the comm
 golden: ## Regenerate the committed generated files; review the diff before you commit
 	UPDATE_GOLDEN=1 INSTA_UPDATE=always cargo test --profile quick
 
+dist: release ## Write a release archive and its checksum to target/dist
+	scripts/dist $(RELEASE) $(TARGET)/dist
+
 package: release ## Build the Debian packages in target/package
 	scripts/package $(TARGET)/release/logbus $(TARGET)/package
 
 package-test: package ## Test the packages on a fresh Debian system, as root (needs lintian and debootstrap)
 	scripts/test-package $(TARGET)/package
+
+container-test: release ## Build the image and run the Compose files, as root (needs buildah, debootstrap and Compose)
+	tests/containers/build-image $(RELEASE)
+	tests/containers/compose.py --logbus $(RELEASE) packaging/compose/single-node.yaml
+	tests/containers/compose.py --logbus $(RELEASE) packaging/compose/three-nodes.yaml
 
 deny: ## Check the licences, advisories and sources of dependencies (needs cargo-deny)
 	cargo deny check
