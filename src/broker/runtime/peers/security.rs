@@ -1,6 +1,8 @@
 //! Security of this node's outgoing connections to other nodes. It must match the remote listener, and is taken from
 //! this node's config of the same listener.
 
+mod jaas_file;
+
 use std::fmt;
 
 use tracing::warn;
@@ -71,6 +73,11 @@ impl PeerKind {
             if let Some(value) = value {
                 properties.set(name, value);
             }
+        }
+        if properties.get("sasl.jaas.config").is_none()
+            && let Some(login) = jaas_file::own_login(&listener, mechanism)
+        {
+            properties.set("sasl.jaas.config", &login);
         }
         properties.set("sasl.mechanism", mechanism);
         properties
