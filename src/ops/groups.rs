@@ -8,11 +8,13 @@ mod evict;
 mod list;
 mod offset_rows;
 mod offsets;
+pub mod origin;
 pub mod reset;
 pub mod saved;
 pub mod share;
 pub mod streams;
 pub mod streams_reset;
+pub mod translated;
 pub mod undo_file;
 
 pub use change::{delete, delete_offsets, may_delete, may_delete_offsets};

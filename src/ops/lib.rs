@@ -5,6 +5,7 @@
 
 pub mod acls;
 pub mod authorization;
+pub mod backup;
 pub mod batching;
 pub mod bench;
 pub mod brokers;
@@ -20,6 +21,7 @@ pub mod elections;
 pub mod error;
 pub mod evidence;
 pub mod features;
+mod fetch;
 pub mod groups;
 pub mod health;
 pub mod in_sync;
@@ -41,6 +43,7 @@ pub mod scram;
 pub mod throttle;
 pub mod times;
 pub mod tokens;
+pub mod topic_patterns;
 pub mod topics;
 pub mod transactions;
 pub mod undo;

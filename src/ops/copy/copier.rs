@@ -341,7 +341,7 @@ impl Copier<'_> {
 }
 
 /// Returns whether a topic has `message.timestamp.type=LogAppendTime`.
-async fn uses_log_append_time(cluster: &Cluster, topic: &str) -> bool {
+pub(super) async fn uses_log_append_time(cluster: &Cluster, topic: &str) -> bool {
     let Ok(described) = configs::describe(cluster, &[Resource::topic(topic)], false).await else { return false };
     let entries = described.into_iter().filter_map(|one| one.result.ok()).flatten();
     entries.into_iter().any(|e| e.name == "message.timestamp.type" && e.value.as_deref() == Some("LogAppendTime"))

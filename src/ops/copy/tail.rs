@@ -14,7 +14,8 @@ use logbus_client::{At, ClientError, Cluster, Consumer, ConsumerConfig, Isolatio
 use logbus_model::{ErrorCode, TimestampMs};
 use logbus_wire::batch::Record;
 
-type Fingerprint = [u8; 32];
+/// A hash that identifies a record by its content.
+pub(crate) type Fingerprint = [u8; 32];
 
 /// The records at the tail of the destination partitions that may be copies.
 #[derive(Debug, Default)]
@@ -50,7 +51,8 @@ pub(super) fn fingerprint<'a>(
     hash.finalize().into()
 }
 
-fn record_fingerprint(record: &Record<'_>, with_time: bool) -> Fingerprint {
+/// Returns the [`fingerprint`] of a fetched record.
+pub(crate) fn record_fingerprint(record: &Record<'_>, with_time: bool) -> Fingerprint {
     let headers = record.headers.map(|header| (header.key, header.value));
     fingerprint(record.timestamp, record.key, record.value, headers, with_time)
 }

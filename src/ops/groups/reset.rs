@@ -340,7 +340,7 @@ pub fn parse_csv(text: &str, group: &str) -> Result<BTreeMap<At, i64>> {
 /// Returns [`OpsError::Invalid`] with the line number of a malformed row.
 pub fn parse_csv_rows(text: &str, group: &str) -> Result<OffsetRows> {
     let mut rows = OffsetRows::default();
-    for (at, row) in csv::read(text)?.into_iter().enumerate() {
+    for (at, row) in csv::read(text)?.into_iter().filter(|row| !super::origin::is_origin_row(row)).enumerate() {
         let mut fields: Vec<&str> = row.fields.iter().map(String::as_str).collect();
         while fields.len() > 3 && fields.last().is_some_and(|field| field.trim().is_empty()) {
             fields.pop();

@@ -60,6 +60,12 @@ pub struct Restored {
 }
 
 impl SavedOffsets {
+    /// Creates offsets that are not tied to a cluster.
+    pub(super) fn new(group: &str, offsets: Vec<SavedOffset>) -> SavedOffsets {
+        let (kind, group) = (KIND.to_owned(), group.to_owned());
+        SavedOffsets { kind, cluster_id: None, group, taken_ms: TimestampMs::now().0, offsets }
+    }
+
     /// Serializes the snapshot as the contents of a file.
     pub fn to_json(&self) -> String {
         let text = serde_json::to_string_pretty(self).unwrap_or_default();

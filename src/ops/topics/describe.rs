@@ -112,6 +112,18 @@ impl DescribedTopic {
     pub fn overrides(&self) -> impl Iterator<Item = &ConfigEntry> {
         self.configs.iter().filter(|c| c.source == configs::Source::Topic)
     }
+
+    /// Returns the overrides that also make sense for a copy of the topic. Replication throttles name this cluster's
+    /// brokers.
+    pub(crate) fn portable_overrides(&self) -> BTreeMap<String, String> {
+        let portable = self.overrides().filter(|c| !c.name.ends_with(".replication.throttled.replicas"));
+        portable.filter_map(|c| Some((c.name.clone(), c.value.clone()?))).collect()
+    }
+
+    /// Returns the effective value of a config.
+    pub(crate) fn config(&self, name: &str) -> Option<&str> {
+        self.configs.iter().find(|c| c.name == name)?.value.as_deref()
+    }
 }
 
 /// Describes the named topics, or all topics, with a result for each. `page` is the number of partitions per request

@@ -1,0 +1,65 @@
+//! Backs up topics with their configs, group offsets, ACLs and schemas, and restores them on any cluster.
+//! `docs/backup.md` specifies the format.
+//!
+//! A backup is a sequence of checksummed frames (`frame`) and a `manifest` that describes them. [`create`] takes a
+//! `snapshot` of the cluster's metadata, then passes fetched batches to the `writer` thread. [`Backup`] reads and
+//! verifies them, and `restore` produces them again.
+
+mod create;
+mod directory;
+mod frame;
+mod manifest;
+mod pace;
+mod reader;
+mod restore;
+mod snapshot;
+#[cfg(test)]
+mod tests;
+mod writer;
+
+use std::io;
+
+pub use create::{CreateOptions, CreateReport, Destination, TopicReport, create};
+pub use manifest::{Manifest, Partition, Run, Topic};
+pub use reader::Backup;
+pub use restore::{Restore, RestoreOptions, RestoreReport, RestoredTopic};
+
+use crate::OpsError;
+use logbus_client::ClientError;
+use logbus_registry::RegistryError;
+
+/// An error from an operation that involves both a cluster and its Schema Registry.
+#[derive(Debug, thiserror::Error)]
+pub enum BackupError {
+    /// An error from the cluster or from the backup's files.
+    #[error(transparent)]
+    Ops(#[from] OpsError),
+    /// An error from the Schema Registry.
+    #[error(transparent)]
+    Registry(#[from] RegistryError),
+}
+
+impl From<ClientError> for BackupError {
+    fn from(error: ClientError) -> BackupError {
+        BackupError::Ops(error.into())
+    }
+}
+
+/// Receives the amount of work that is done, and the total. The total is 0 if it is unknown.
+pub type OnProgress<'a> = &'a mut dyn FnMut(u64, u64);
+
+fn io_error(action: &str, name: impl std::fmt::Display, error: &io::Error) -> OpsError {
+    let hint = match error.kind() {
+        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => "free some space, then run the command again",
+        io::ErrorKind::BrokenPipe => "the program that reads the stream has exited; check its output",
+        _ => "check the path and its permissions",
+    };
+    OpsError::blocked(format!("cannot {action} {name}: {error}"), hint)
+}
+
+fn damaged(name: impl std::fmt::Display, problem: impl std::fmt::Display) -> OpsError {
+    OpsError::blocked(
+        format!("the backup is damaged: {name}: {problem}"),
+        "use another copy of the backup, or create a new one in another directory",
+    )
+}

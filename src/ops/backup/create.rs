@@ -1,0 +1,254 @@
+//! Runs a backup: continues each partition where the manifest ends, up to the last stable offset.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use serde::Serialize;
+
+use super::directory::Directory;
+use super::frame::Records;
+use super::manifest::{Manifest, Run};
+use super::pace::Pace;
+use super::snapshot::Snapshot;
+use super::writer::{Output, Writer};
+use super::{BackupError, OnProgress};
+use crate::fetch::{Chunk, Fetcher};
+use crate::topic_patterns::{SCHEMAS_TOPIC, TopicSelection};
+use crate::{OpsError, Result};
+use logbus_client::{Cluster, Topics};
+use logbus_model::{TimestampMs, format, plural};
+use logbus_registry::RegistryClient;
+
+/// The place to write a backup to.
+#[derive(Debug)]
+pub enum Destination {
+    /// A directory. If it already holds a backup, the run adds to it.
+    Directory(PathBuf),
+    /// A stream, which always gets a full backup.
+    Stream(File),
+}
+
+/// Options for [`create`].
+#[derive(Default)]
+pub struct CreateOptions {
+    /// The topics to back up.
+    pub topics: TopicSelection,
+    /// Whether to include group offsets.
+    pub groups: bool,
+    /// Whether to include ACLs.
+    pub acls: bool,
+    /// Whether schemas are wanted. Without `registry`, this only enables a warning.
+    pub schemas: bool,
+    /// The Schema Registry to back up.
+    pub registry: Option<RegistryClient>,
+    /// Maximum bytes per second.
+    pub bytes_per_second: Option<u64>,
+}
+
+/// The result of a run.
+#[derive(Clone, Debug, Default, Serialize)]
+#[non_exhaustive]
+pub struct CreateReport {
+    /// Whether the run reached the end of every partition.
+    pub complete: bool,
+    /// Whether the run added to an existing backup.
+    pub incremental: bool,
+    /// The selected topics.
+    pub topics: Vec<TopicReport>,
+    /// Number of ACLs in the backup, or `None` if it does not include ACLs.
+    pub acls: Option<usize>,
+    /// Number of subjects in the backup, or `None` if it does not include schemas.
+    pub subjects: Option<usize>,
+    /// Things that the operator should know.
+    pub warnings: Vec<String>,
+    /// Things that should be in the backup, but are not.
+    pub omissions: Vec<String>,
+    /// Elapsed time, in milliseconds.
+    pub took_ms: u64,
+}
+
+/// The result of a run for one topic.
+#[derive(Clone, Debug, Default, Serialize)]
+#[non_exhaustive]
+pub struct TopicReport {
+    /// The name.
+    pub topic: String,
+    /// Number of partitions.
+    pub partitions: usize,
+    /// Number of records that this run added.
+    pub records: i64,
+    /// Size of their batches.
+    pub bytes: i64,
+    /// Number of records of all runs.
+    pub total_records: i64,
+    /// Number of offsets that the cluster deleted before this run could read them.
+    pub missed_offsets: i64,
+    /// The groups that have committed offsets for the topic.
+    pub groups: Vec<String>,
+}
+
+/// Backs up a cluster until the end offsets are reached or `stop` is set. Progress is counted in offsets.
+///
+/// # Errors
+/// Fails if the cluster, the registry or the destination fails. A directory keeps what was written until then.
+pub async fn create(
+    cluster: &Cluster,
+    destination: Destination,
+    options: &CreateOptions,
+    stop: &AtomicBool,
+    on_progress: OnProgress<'_>,
+) -> Result<CreateReport, BackupError> {
+    let started = Instant::now();
+    let metadata = cluster.metadata(Topics::All).await?;
+    let names = options.topics.select_in_cluster(&metadata)?;
+    let (output, mut manifest) = open(destination, metadata.cluster_id)?;
+    let run = Run { started_ms: TimestampMs::now().0, all_topics: options.topics.is_everything(), ..Run::default() };
+    let mut snapshot = Snapshot::take(cluster, options, &names, &mut manifest).await?;
+    if options.schemas && options.registry.is_none() && metadata.topics.contains_key(SCHEMAS_TOPIC) {
+        snapshot.warnings.push("schemas are not included: pass --schema-registry URL, or --no-schemas".to_owned());
+    }
+    manifest.runs.push(run);
+
+    let mut transfer = Transfer {
+        writer: Writer::start(output, manifest.files.clone()),
+        manifest,
+        snapshot,
+        topics: names.into_iter().map(|name| (name, TopicReport::default())).collect(),
+        checkpoint_due: None,
+    };
+    transfer.writer.checkpoint(&transfer.manifest).await;
+    let reached_end = transfer.run(cluster, Pace::new(options.bytes_per_second), stop, on_progress).await;
+    let Transfer { writer, mut manifest, snapshot, topics, .. } = transfer;
+    if let Some(run) = manifest.runs.last_mut().filter(|_| matches!(reached_end, Ok(true))) {
+        run.finished_ms = (!snapshot.lacks_partitions).then(|| TimestampMs::now().0);
+    }
+    // Save the progress even if the cluster has failed.
+    writer.finish(&manifest).await?;
+    reached_end?;
+    Ok(report(&manifest, snapshot, topics, started.elapsed()))
+}
+
+fn open(destination: Destination, cluster_id: Option<String>) -> Result<(Output, Manifest)> {
+    match destination {
+        Destination::Stream(file) => Ok((Output::Stream(file), Manifest { cluster_id, ..Manifest::default() })),
+        Destination::Directory(path) => {
+            let (directory, manifest) = Directory::open(&path)?;
+            if let Some(theirs) = manifest.cluster_id.as_ref().filter(|_| manifest.cluster_id != cluster_id) {
+                let message = format!("{} holds a backup of another cluster ({theirs})", path.display());
+                return Err(OpsError::blocked(message, "use one directory for each cluster"));
+            }
+            Ok((Output::Directory(directory), Manifest { cluster_id, ..manifest }))
+        }
+    }
+}
+
+/// Moves batches from the fetcher to the writer, and keeps the manifest in step with them.
+struct Transfer {
+    writer: Writer,
+    manifest: Manifest,
+    snapshot: Snapshot,
+    topics: BTreeMap<String, TopicReport>,
+    /// The time of the next checkpoint, if there is progress to save.
+    checkpoint_due: Option<Instant>,
+}
+
+impl Transfer {
+    /// Returns whether all ranges were transferred.
+    async fn run(
+        &mut self,
+        cluster: &Cluster,
+        mut pace: Pace,
+        stop: &AtomicBool,
+        on_progress: OnProgress<'_>,
+    ) -> Result<bool> {
+        let ranges = std::mem::take(&mut self.snapshot.ranges);
+        let total: u64 = ranges.iter().map(|(_, offsets)| offsets.end.abs_diff(offsets.start)).sum();
+        // A checkpoint rewrites the manifest, whose size grows with the number of partitions.
+        let checkpoint_interval = Duration::from_millis(1_000 + ranges.len() as u64);
+        let (mut fetcher, mut done) = (Fetcher::new(cluster, ranges), 0);
+        while let Some(chunks) = fetcher.next().await? {
+            for chunk in chunks {
+                loop {
+                    if stop.load(Ordering::Acquire) || self.writer.has_failed() {
+                        return Ok(false);
+                    }
+                    if self.checkpoint_due.take_if(|due| *due <= Instant::now()).is_some() {
+                        self.writer.checkpoint(&self.manifest).await;
+                    }
+                    if !pace.pause().await {
+                        break;
+                    }
+                }
+                done += chunk.offsets.end.abs_diff(chunk.offsets.start);
+                pace.add(chunk.batches.iter().map(|batch| batch.bytes.len()).sum());
+                self.account_for(&chunk);
+                if !chunk.batches.is_empty() {
+                    self.writer.append(Records { at: chunk.at, batches: chunk.batches }).await;
+                }
+                self.checkpoint_due.get_or_insert_with(|| Instant::now() + checkpoint_interval);
+                on_progress(done, total);
+            }
+        }
+        Ok(true)
+    }
+
+    fn account_for(&mut self, chunk: &Chunk) {
+        let (Some(partition), Some(topic)) = (self.manifest.partition_mut(&chunk.at), self.topics.get_mut(&chunk.at.0))
+        else {
+            return;
+        };
+        // Retention that runs ahead of a partition's first records leaves no hole in the backup.
+        let has_begun = partition.records > 0 || !self.snapshot.new_partitions.contains(&chunk.at);
+        if chunk.was_deleted && has_begun {
+            partition.missed.push((chunk.offsets.start, chunk.offsets.end));
+            topic.missed_offsets += chunk.offsets.end - chunk.offsets.start;
+        }
+        let before = (partition.records, partition.bytes);
+        chunk.batches.iter().for_each(|batch| partition.add(batch));
+        partition.next_offset = chunk.offsets.end;
+        let (records, bytes) = (partition.records - before.0, partition.bytes - before.1);
+        topic.records += records;
+        topic.bytes += bytes;
+        if let Some(run) = self.manifest.runs.last_mut() {
+            run.records += records;
+            run.bytes += bytes;
+        }
+    }
+}
+
+fn report(
+    manifest: &Manifest,
+    snapshot: Snapshot,
+    added: BTreeMap<String, TopicReport>,
+    took: Duration,
+) -> CreateReport {
+    let Snapshot { warnings, mut omissions, .. } = snapshot;
+    let mut topics = Vec::new();
+    for (name, added) in added {
+        let Some(stored) = manifest.topics.get(&name) else { continue };
+        if added.missed_offsets > 0 {
+            let offsets = plural(format::grouped(added.missed_offsets), "offset");
+            omissions.push(format!("the cluster deleted {offsets} of topic {name} before they were backed up"));
+        }
+        topics.push(TopicReport {
+            topic: name,
+            partitions: stored.partitions.len(),
+            total_records: stored.records(),
+            groups: stored.groups.keys().cloned().collect(),
+            ..added
+        });
+    }
+    CreateReport {
+        complete: manifest.is_complete(),
+        incremental: manifest.runs.len() > 1,
+        topics,
+        acls: manifest.acl_count(),
+        subjects: manifest.schemas.as_ref().map(|schemas| schemas.subjects.len()),
+        warnings,
+        omissions,
+        took_ms: u64::try_from(took.as_millis()).unwrap_or(u64::MAX),
+    }
+}

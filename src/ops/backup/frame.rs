@@ -1,0 +1,175 @@
+//! The frames that data files and streams consist of: a length, a CRC-32C, and a body that starts with its type.
+
+use std::io::{self, IoSlice, Read, Write};
+
+use bytes::{Buf as _, Bytes};
+use crc_fast::{CrcAlgorithm, Digest};
+
+use super::manifest::{DataFile, FORMAT, unsupported_format};
+use super::{damaged, io_error};
+use crate::fetch::Batch;
+use crate::{OpsError, Result};
+use logbus_client::At;
+use logbus_wire::batch::batches;
+
+/// The first bytes of a data file or stream. The format version follows as 16 bits.
+const MAGIC: &[u8; 14] = b"logbus-backup\n";
+const FILE_HEADER_BYTES: usize = MAGIC.len() + 2;
+const FRAME_HEADER_BYTES: usize = 8;
+/// Maximum size of a body. It limits the memory that a damaged length can claim.
+const MAX_BODY_BYTES: usize = 512 << 20;
+
+const RECORDS: u8 = 1;
+const MANIFEST: u8 = 2;
+
+/// Consecutive batches of one partition.
+#[derive(Debug)]
+pub(super) struct Records {
+    pub(super) at: At,
+    pub(super) batches: Vec<Batch>,
+}
+
+/// A decoded frame.
+pub(super) enum Frame {
+    Records(Records),
+    /// The manifest's JSON, which ends a stream.
+    Manifest(Bytes),
+}
+
+pub(super) fn crc32c(parts: &[&[u8]]) -> u32 {
+    let mut digest = Digest::new(CrcAlgorithm::Crc32Iscsi);
+    parts.iter().for_each(|part| digest.update(part));
+    digest.finalize() as u32
+}
+
+impl DataFile {
+    fn empty() -> DataFile {
+        DataFile { bytes: FILE_HEADER_BYTES as u64, checksum: 0 }
+    }
+
+    /// Accounts for a frame of records. Chaining the checksums detects frames that are missing, swapped or foreign.
+    fn add_frame(&mut self, body_bytes: usize, crc: u32) {
+        self.bytes += (FRAME_HEADER_BYTES + body_bytes) as u64;
+        self.checksum = crc32c(&[&self.checksum.to_be_bytes(), &crc.to_be_bytes()]);
+    }
+}
+
+/// Starts a data file or stream, and returns its entry for the manifest.
+pub(super) fn write_header(out: &mut dyn Write) -> io::Result<DataFile> {
+    out.write_all(&[&MAGIC[..], &FORMAT.to_be_bytes()].concat())?;
+    Ok(DataFile::empty())
+}
+
+/// Writes a frame of records without copying the batches, and adds it to `file`.
+pub(super) fn write_records(out: &mut dyn Write, file: &mut DataFile, records: &Records) -> io::Result<()> {
+    let (topic, partition) = &records.at;
+    let prefix = [&[RECORDS][..], &(topic.len() as u16).to_be_bytes(), topic.as_bytes(), &partition.to_be_bytes()];
+    let parts: Vec<&[u8]> = prefix.into_iter().chain(records.batches.iter().map(|batch| &batch.bytes[..])).collect();
+    let (length, crc) = write_frame(out, &parts)?;
+    file.add_frame(length, crc);
+    Ok(())
+}
+
+pub(super) fn write_manifest(out: &mut dyn Write, json: &str) -> io::Result<()> {
+    write_frame(out, &[&[MANIFEST], json.as_bytes()]).map(drop)
+}
+
+fn write_frame(out: &mut dyn Write, body: &[&[u8]]) -> io::Result<(usize, u32)> {
+    let (length, crc) = (body.iter().map(|part| part.len()).sum::<usize>(), crc32c(body));
+    if length > MAX_BODY_BYTES {
+        return Err(io::Error::other(format!("a frame of {length} bytes exceeds the format's limit")));
+    }
+    let header = [(length as u32).to_be_bytes(), crc.to_be_bytes()].concat();
+    let mut slices: Vec<IoSlice<'_>> = [&header[..]].iter().chain(body).map(|part| IoSlice::new(part)).collect();
+    let mut rest = &mut slices[..];
+    while !rest.is_empty() {
+        match out.write_vectored(rest) {
+            Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
+            Ok(written) => IoSlice::advance_slices(&mut rest, written),
+            Err(e) if e.kind() == io::ErrorKind::Interrupted => {}
+            Err(e) => return Err(e),
+        }
+    }
+    Ok((length, crc))
+}
+
+/// Reads and verifies the frames of one data file or stream.
+pub(super) struct FrameReader<'a> {
+    name: String,
+    input: Box<dyn Read + 'a>,
+    /// The size and checksum of the record frames so far.
+    pub(super) seen: DataFile,
+}
+
+impl<'a> FrameReader<'a> {
+    /// Reads the header. Returns `None` if the input does not start like a backup.
+    pub(super) fn open(name: String, input: Box<dyn Read + 'a>) -> Result<Option<FrameReader<'a>>> {
+        let mut reader = FrameReader { name, input, seen: DataFile::empty() };
+        let header = reader.read_up_to(FILE_HEADER_BYTES)?;
+        let Some(&[high, low]) = header.strip_prefix(MAGIC) else { return Ok(None) };
+        match u16::from_be_bytes([high, low]) {
+            FORMAT => Ok(Some(reader)),
+            other => Err(unsupported_format(&reader.name, other.into())),
+        }
+    }
+
+    /// Returns the next frame, or `None` at the end of the input.
+    pub(super) fn next(&mut self) -> Result<Option<Frame>> {
+        let mut header = self.read_up_to(FRAME_HEADER_BYTES)?;
+        match header.len() {
+            0 => return Ok(None),
+            FRAME_HEADER_BYTES => {}
+            _ => return Err(self.bad_frame("is truncated")),
+        }
+        let (length, crc) = (header.get_u32() as usize, header.get_u32());
+        if !(1..=MAX_BODY_BYTES).contains(&length) {
+            return Err(self.bad_frame("has an invalid length"));
+        }
+        let mut body = self.read_up_to(length)?;
+        if body.len() < length {
+            return Err(self.bad_frame("is truncated"));
+        }
+        if crc32c(&[&body]) != crc {
+            return Err(self.bad_frame("does not match its checksum"));
+        }
+        match body.get_u8() {
+            MANIFEST => Ok(Some(Frame::Manifest(body))),
+            RECORDS => {
+                let records = decode_records(body).ok_or_else(|| self.bad_frame("is malformed"))?;
+                self.seen.add_frame(length, crc);
+                Ok(Some(Frame::Records(records)))
+            }
+            _ => Err(self.bad_frame("has an unknown type")),
+        }
+    }
+
+    pub(super) fn is_at_end(&mut self) -> Result<bool> {
+        Ok(self.read_up_to(1)?.is_empty())
+    }
+
+    pub(super) fn damaged(&self, problem: &str) -> OpsError {
+        damaged(&self.name, problem)
+    }
+
+    fn bad_frame(&self, problem: &str) -> OpsError {
+        self.damaged(&format!("the frame at byte {} {problem}", self.seen.bytes))
+    }
+
+    fn read_up_to(&mut self, length: usize) -> Result<Bytes> {
+        // The length is not verified yet, so a large buffer grows only as bytes arrive.
+        let mut bytes = Vec::with_capacity(length.min(2 << 20));
+        let read = (&mut self.input).take(length as u64).read_to_end(&mut bytes);
+        read.map_err(|e| io_error("read", &self.name, &e))?;
+        Ok(bytes.into())
+    }
+}
+
+fn decode_records(mut body: Bytes) -> Option<Records> {
+    let length = usize::from(body.try_get_u16().ok()?);
+    let topic = std::str::from_utf8(body.get(..length)?).ok()?.to_owned();
+    body.advance(length);
+    let at = (topic, body.try_get_i32().ok()?);
+    let found =
+        batches(&body).map(|batch| batch.ok().map(|(header, raw)| Batch { header, bytes: body.slice_ref(raw) }));
+    Some(Records { at, batches: found.collect::<Option<_>>()? })
+}

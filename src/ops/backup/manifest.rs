@@ -1,0 +1,236 @@
+//! The manifest: everything in a backup except the records.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
+
+use super::damaged;
+use super::frame::crc32c;
+use crate::acls::{Acl, Entry, Operation, Pattern, PatternType, Permission, ResourceType};
+use crate::fetch::Batch;
+use crate::{OpsError, Result};
+use logbus_client::At;
+
+/// The version of the backup format.
+pub(super) const FORMAT: u16 = 1;
+
+/// The description of a backup.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Manifest {
+    /// The ID of the source cluster.
+    pub cluster_id: Option<String>,
+    /// The runs that wrote the backup, oldest first.
+    pub runs: Vec<Run>,
+    /// The topics, by name.
+    pub topics: BTreeMap<String, Topic>,
+    pub(super) acls: Option<Vec<StoredAcl>>,
+    /// The contents of the Schema Registry.
+    pub schemas: Option<logbus_registry::backup::Backup>,
+    pub(super) files: Vec<DataFile>,
+}
+
+/// One run of `backup create`.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Run {
+    /// Start time, in milliseconds since the Unix epoch.
+    pub started_ms: i64,
+    /// End time, or `None` if the run did not reach the end of every partition.
+    pub finished_ms: Option<i64>,
+    /// Whether the run selected every topic of the cluster.
+    pub all_topics: bool,
+    /// Number of records that the run added.
+    pub records: i64,
+    /// Size of their batches.
+    pub bytes: i64,
+}
+
+/// A topic, as of the last run that selected it.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Topic {
+    /// The topic ID, if the cluster has topic IDs.
+    pub id: Option<String>,
+    /// The replication factor.
+    pub replication_factor: i16,
+    /// The configs that are set on the topic itself.
+    pub configs: BTreeMap<String, String>,
+    /// The partitions, in order.
+    pub partitions: Vec<Partition>,
+    /// The committed offsets, by group and partition.
+    pub(super) groups: BTreeMap<String, BTreeMap<i32, StoredOffset>>,
+}
+
+/// The part of a partition that is in the backup.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Partition {
+    /// The offset at which the next run continues.
+    pub next_offset: i64,
+    /// Number of records.
+    pub records: i64,
+    /// Size of their batches.
+    pub bytes: i64,
+    /// Size of the largest batch.
+    pub max_batch_bytes: i64,
+    /// The largest timestamp.
+    pub max_timestamp_ms: Option<i64>,
+    /// Offset ranges, with an exclusive end, that the cluster deleted before they were backed up.
+    pub missed: Vec<(i64, i64)>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct StoredOffset {
+    pub(super) offset: i64,
+    pub(super) metadata: String,
+}
+
+/// An ACL binding, with the enum names of Kafka's Java API.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct StoredAcl {
+    resource_type: String,
+    resource_name: String,
+    pattern_type: String,
+    principal: String,
+    host: String,
+    operation: String,
+    permission: String,
+}
+
+/// The valid part of a data file. Its name follows from its position in the list.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct DataFile {
+    pub(super) bytes: u64,
+    pub(super) checksum: u32,
+}
+
+/// The JSON document around a manifest. The checksum covers the text of `backup`.
+#[derive(Deserialize)]
+struct Envelope<'a> {
+    crc32c: u32,
+    #[serde(borrow)]
+    backup: &'a RawValue,
+}
+
+/// The only part of the document that every format version has.
+#[derive(Deserialize)]
+struct Version {
+    format: u64,
+}
+
+impl Manifest {
+    /// Returns whether the last run reached the end of every partition.
+    pub fn is_complete(&self) -> bool {
+        self.runs.last().is_some_and(|run| run.finished_ms.is_some())
+    }
+
+    /// Returns the number of ACLs, or `None` if ACLs were not backed up.
+    pub fn acl_count(&self) -> Option<usize> {
+        self.acls.as_ref().map(Vec::len)
+    }
+
+    pub(super) fn partition_mut(&mut self, (topic, index): &At) -> Option<&mut Partition> {
+        self.topics.get_mut(topic)?.partitions.get_mut(usize::try_from(*index).ok()?)
+    }
+
+    pub(super) fn encode(&self) -> serde_json::Result<String> {
+        let backup = serde_json::to_string_pretty(self)?;
+        let crc = crc32c(&[backup.as_bytes()]);
+        Ok(format!("{{\"format\": {FORMAT}, \"crc32c\": {crc}, \"backup\": {backup}}}\n"))
+    }
+
+    /// Parses and verifies a manifest. `name` is its source, for errors.
+    pub(super) fn decode(name: &str, json: &[u8]) -> Result<Manifest> {
+        let invalid = |e: serde_json::Error| damaged(name, format!("the manifest is invalid: {e}"));
+        let json = json.strip_prefix("\u{feff}".as_bytes()).unwrap_or(json);
+        let Version { format } = serde_json::from_slice(json).map_err(invalid)?;
+        if format != u64::from(FORMAT) {
+            return Err(unsupported_format(name, format));
+        }
+        let envelope: Envelope<'_> = serde_json::from_slice(json).map_err(invalid)?;
+        // An editor or a file transfer may have converted the line endings, which changes no value.
+        let text = envelope.backup.get().replace("\r\n", "\n");
+        if crc32c(&[text.as_bytes()]) != envelope.crc32c {
+            return Err(damaged(name, "the manifest does not match its checksum"));
+        }
+        serde_json::from_str(&text).map_err(invalid)
+    }
+}
+
+pub(super) fn unsupported_format(name: &str, format: u64) -> OpsError {
+    OpsError::blocked(
+        format!("{name} has backup format {format}, but this version of logbus reads only format {FORMAT}"),
+        "use the version of logbus that created the backup, or a later one",
+    )
+}
+
+impl Topic {
+    /// Returns the number of records.
+    pub fn records(&self) -> i64 {
+        self.partitions.iter().map(|partition| partition.records).sum()
+    }
+
+    /// Returns the size of the batches.
+    pub fn bytes(&self) -> i64 {
+        self.partitions.iter().map(|partition| partition.bytes).sum()
+    }
+
+    /// Returns the largest timestamp.
+    pub fn max_timestamp_ms(&self) -> Option<i64> {
+        self.partitions.iter().filter_map(|partition| partition.max_timestamp_ms).max()
+    }
+
+    /// Returns the number of offsets that the cluster deleted before they were backed up.
+    pub fn missed_offsets(&self) -> i64 {
+        self.partitions.iter().flat_map(|partition| &partition.missed).map(|(start, end)| end - start).sum()
+    }
+
+    /// Returns the groups that have committed offsets for the topic.
+    pub fn groups(&self) -> impl Iterator<Item = &str> {
+        self.groups.keys().map(String::as_str)
+    }
+}
+
+impl Partition {
+    pub(super) fn add(&mut self, batch: &Batch) {
+        let bytes = batch.bytes.len() as i64;
+        self.records += batch.record_count();
+        self.bytes += bytes;
+        self.max_batch_bytes = self.max_batch_bytes.max(bytes);
+        self.max_timestamp_ms = self.max_timestamp_ms.max(Some(batch.header.max_timestamp.0));
+    }
+}
+
+impl From<Acl> for StoredAcl {
+    fn from(Acl { pattern, entry }: Acl) -> StoredAcl {
+        StoredAcl {
+            resource_type: pattern.kind.to_string(),
+            resource_name: pattern.name,
+            pattern_type: pattern.pattern.to_string(),
+            principal: entry.principal,
+            host: entry.host,
+            operation: entry.operation.to_string(),
+            permission: entry.permission.to_string(),
+        }
+    }
+}
+
+impl StoredAcl {
+    /// Returns the ACL, or `None` if this version does not know one of its enum values.
+    pub(super) fn parse(&self) -> Option<Acl> {
+        let word = |name: &str| name.replace('_', "");
+        Some(Acl {
+            pattern: Pattern {
+                kind: ResourceType::from_word(&word(&self.resource_type))?,
+                name: self.resource_name.clone(),
+                pattern: PatternType::from_word(&self.pattern_type)?,
+            },
+            entry: Entry {
+                principal: self.principal.clone(),
+                host: self.host.clone(),
+                operation: Operation::from_word(&word(&self.operation))?,
+                permission: Permission::from_word(&self.permission)?,
+            },
+        })
+    }
+}

@@ -1,0 +1,258 @@
+//! Restores a backup.
+//!
+//! A restored partition holds the backup's records at the offsets 0, 1, 2 and so on. That makes a restore resumable
+//! without any state of its own: the partition's end offset is the number of records that are already there. It also
+//! translates group offsets, because a record's new offset is the number of records before it.
+//!
+//! [`Restore::plan`] changes nothing. It inspects the `target` topics, and verifies the whole backup while it makes a
+//! `survey` of each partition. [`Restore::execute`] creates topics with temporary `configs`, and `load`s the records.
+
+mod access;
+mod configs;
+mod load;
+mod survey;
+mod target;
+
+use std::collections::BTreeMap;
+use std::sync::atomic::AtomicBool;
+
+use serde::Serialize;
+
+use self::target::TargetTopic;
+use super::manifest::Manifest;
+use super::pace::Pace;
+use super::{Backup, BackupError, OnProgress};
+use crate::acls::Acl;
+use crate::fetch::batch_error;
+use crate::groups::translated::{GroupTranslation, TranslatedOffset};
+use crate::topic_patterns::{Rename, TopicSelection, rename_all};
+use crate::{OpsError, Result};
+use logbus_client::Cluster;
+use logbus_model::plural;
+use logbus_registry::RegistryClient;
+use logbus_registry::backup::Import;
+
+/// Maximum number of problems that an error lists.
+const MAX_LISTED: usize = 20;
+
+/// Options for a restore.
+#[derive(Default)]
+pub struct RestoreOptions {
+    /// The topics to restore, by their names in the backup.
+    pub topics: TopicSelection,
+    /// Rules that give topics new names.
+    pub renames: Vec<Rename>,
+    /// Ends each partition before its first record with this timestamp or a later one.
+    pub before_ms: Option<i64>,
+    /// The replication factor of new topics, instead of the one in the backup.
+    pub replication_factor: Option<i16>,
+    /// Configs of new topics that replace those in the backup. An empty value removes the config.
+    pub configs: Vec<(String, String)>,
+    /// Whether to restore group offsets.
+    pub groups: bool,
+    /// Whether to restore ACLs.
+    pub acls: bool,
+    /// Whether to restore schemas.
+    pub schemas: bool,
+    /// The Schema Registry to restore them to.
+    pub registry: Option<RegistryClient>,
+    /// Whether to accept a backup whose last run did not finish.
+    pub allow_incomplete: bool,
+    /// Maximum bytes per second.
+    pub bytes_per_second: Option<u64>,
+}
+
+/// The plan or the result of a restore.
+#[derive(Clone, Debug, Default, Serialize)]
+#[non_exhaustive]
+pub struct RestoreReport {
+    /// Whether the plan was carried out.
+    pub executed: bool,
+    /// Whether the restore was stopped before all records were written.
+    pub interrupted: bool,
+    /// The topics.
+    pub topics: Vec<RestoredTopic>,
+    /// The groups and their translated offsets.
+    pub groups: Vec<GroupTranslation>,
+    /// The ACLs that the cluster lacks.
+    pub acls: Vec<Acl>,
+    /// Number of schema versions that the registry lacks.
+    pub schema_versions: usize,
+    /// Things that the operator should know.
+    pub warnings: Vec<String>,
+}
+
+/// The plan or the result of a restore for one topic.
+#[derive(Clone, Debug, Serialize)]
+#[non_exhaustive]
+pub struct RestoredTopic {
+    /// The name in the backup.
+    pub from: String,
+    /// The name in the cluster.
+    pub topic: String,
+    /// Whether the restore creates the topic.
+    pub create: bool,
+    /// Number of partitions.
+    pub partitions: usize,
+    /// Number of records to write or, after the restore, that were written.
+    pub records: i64,
+    /// Number of records that the topic already had.
+    pub already_there: i64,
+    /// Number of records after the point in time.
+    pub left_out: i64,
+}
+
+/// A restore that was checked against the backup and the cluster.
+pub struct Restore<'a> {
+    cluster: &'a Cluster,
+    backup: &'a Backup,
+    options: &'a RestoreOptions,
+    /// The target topics, by their names in the backup.
+    topics: BTreeMap<String, TargetTopic>,
+    schemas: Option<(&'a RegistryClient, Import<'a>)>,
+    report: RestoreReport,
+}
+
+impl<'a> Restore<'a> {
+    /// Verifies the backup and works out what to restore. Progress is counted in bytes.
+    ///
+    /// # Errors
+    /// Fails if the backup is damaged, or if the cluster or the registry has data that conflicts with it.
+    pub async fn plan(
+        cluster: &'a Cluster,
+        backup: &'a Backup,
+        options: &'a RestoreOptions,
+        on_progress: OnProgress<'_>,
+    ) -> Result<Restore<'a>, BackupError> {
+        let manifest = backup.manifest();
+        if !manifest.is_complete() && !options.allow_incomplete {
+            let hint =
+                "run `logbus backup create` again to finish it, or add --allow-incomplete to restore what it has";
+            return Err(OpsError::blocked("the last run of the backup did not finish", hint).into());
+        }
+        let names: Vec<&str> = manifest.topics.keys().map(String::as_str).collect();
+        let selected = options.topics.select(&names, "the backup", "`logbus backup list` shows its topics")?;
+        let pairs = rename_all(selected, &options.renames)?;
+        let mut topics = target::inspect(cluster, manifest, &pairs, options).await?;
+        let schemas = plan_schemas(manifest, options).await?;
+        survey_records(backup, &mut topics, on_progress)?;
+
+        let mut report = RestoreReport::default();
+        for (from, topic) in &mut topics {
+            topic.check_existing_records(cluster, options).await?;
+            report.warnings.extend(topic.warnings(&manifest.topics[from]));
+            report.topics.push(topic.report(from, &manifest.topics[from]));
+        }
+        if options.groups {
+            for (group, offsets) in translate_offsets(manifest, &topics) {
+                report.groups.push(GroupTranslation::plan(cluster, group, offsets).await);
+            }
+        }
+        if options.acls {
+            report.acls = access::plan(cluster, manifest, &pairs, options).await?;
+        }
+        report.schema_versions = schemas.as_ref().map_or(0, |(_, import)| import.versions_by_subject().values().sum());
+        Ok(Restore { cluster, backup, options, topics, schemas, report })
+    }
+
+    /// Returns the plan.
+    pub const fn report(&self) -> &RestoreReport {
+        &self.report
+    }
+
+    /// Carries out the plan, until it is done or `stop` is set. Progress is counted in bytes.
+    ///
+    /// # Errors
+    /// Fails if the cluster or the registry does. Planning and executing the same restore again continues it.
+    pub async fn execute(self, stop: &AtomicBool, on_progress: OnProgress<'_>) -> Result<RestoreReport, BackupError> {
+        let Restore { cluster, backup, options, topics, schemas, mut report } = self;
+        report.executed = true;
+        // Schemas come first, so that a consumer can decode every record that it sees.
+        if let Some((registry, import)) = &schemas {
+            import.run(registry).await?;
+        }
+        target::create(cluster, &topics).await?;
+        let pace = Pace::new(options.bytes_per_second);
+        let written = load::load(cluster, backup, &topics, pace, stop, on_progress).await?;
+        for topic in &mut report.topics {
+            let written = written.get(&topic.from).copied().unwrap_or(0);
+            report.interrupted |= written < topic.records;
+            topic.records = written;
+        }
+        if report.interrupted {
+            return Ok(report);
+        }
+        for group in &mut report.groups {
+            group.commit(cluster).await;
+        }
+        for topic in topics.values() {
+            topic.apply_final_configs(cluster).await?;
+        }
+        // ACLs come last, because they may lock out the principal that runs the restore.
+        access::create(cluster, &report.acls).await?;
+        Ok(report)
+    }
+}
+
+async fn plan_schemas<'a>(
+    manifest: &'a Manifest,
+    options: &'a RestoreOptions,
+) -> Result<Option<(&'a RegistryClient, Import<'a>)>, BackupError> {
+    let Some(schemas) = manifest.schemas.as_ref().filter(|schemas| options.schemas && !schemas.subjects.is_empty())
+    else {
+        return Ok(None);
+    };
+    let registry = options.registry.as_ref().ok_or_else(|| {
+        let subjects = plural(schemas.subjects.len(), "subject");
+        OpsError::blocked(
+            format!("the backup has {subjects}, but no Schema Registry is configured"),
+            "pass --schema-registry URL, or add --no-schemas to leave them out",
+        )
+    })?;
+    let import = Import::plan(registry, schemas).await?;
+    if import.conflicts.is_empty() {
+        return Ok(Some((registry, import)));
+    }
+    Err(BackupError::Ops(OpsError::Blocked {
+        message: format!("the Schema Registry has {} with the backup", plural(import.conflicts.len(), "conflict")),
+        details: import.conflicts.into_iter().take(MAX_LISTED).collect(),
+        hint: "restore to an empty registry, because records would be decoded with the wrong schemas".to_owned(),
+    }))
+}
+
+/// Reads the whole backup, which verifies it, and passes each batch to the survey of its partition.
+fn survey_records(
+    backup: &Backup,
+    topics: &mut BTreeMap<String, TargetTopic>,
+    on_progress: OnProgress<'_>,
+) -> Result<()> {
+    let (mut reader, mut scratch) = (backup.records(), Vec::new());
+    while let Some(records) = reader.next(on_progress)? {
+        let (name, index) = &records.at;
+        let partition = topics.get_mut(name).and_then(|topic| topic.partitions.get_mut(usize::try_from(*index).ok()?));
+        let Some(partition) = partition else { continue };
+        for batch in &records.batches {
+            let surveyed = partition.survey.add(batch, &mut scratch);
+            surveyed.map_err(|source| batch_error(&records.at, batch.header.base_offset.0, source))?;
+        }
+    }
+    Ok(())
+}
+
+fn translate_offsets(
+    manifest: &Manifest,
+    topics: &BTreeMap<String, TargetTopic>,
+) -> BTreeMap<String, Vec<TranslatedOffset>> {
+    let mut groups: BTreeMap<String, Vec<TranslatedOffset>> = BTreeMap::new();
+    for (from, topic) in topics {
+        for (group, offsets) in &manifest.topics[from].groups {
+            for (index, partition) in (0..).zip(&topic.partitions) {
+                let Some(stored) = offsets.get(&index) else { continue };
+                let (at, new) = ((topic.name.clone(), index), partition.survey.translate(stored.offset));
+                let translated = TranslatedOffset::new(at, stored.offset, new, stored.metadata.clone());
+                groups.entry(group.clone()).or_default().push(translated);
+            }
+        }
+    }
+    groups
+}

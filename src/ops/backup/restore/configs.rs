@@ -1,0 +1,88 @@
+//! The configs of a restored topic, while its records are loaded and afterward.
+
+use std::collections::BTreeMap;
+
+use super::super::manifest::Topic;
+use super::RestoreOptions;
+
+pub(super) type Configs = BTreeMap<String, String>;
+
+/// A config that marks a topic as being loaded. The value means "unlimited", and nobody would choose it by hand.
+pub(super) const LOADING_MARKER: (&str, &str) = ("retention.bytes", "9223372036854775806");
+/// Kafka's default of `max.message.bytes`.
+pub(super) const DEFAULT_MAX_MESSAGE_BYTES: i64 = 1_048_588;
+
+const AFTER_MAX: &str = "message.timestamp.after.max.ms";
+const TIMESTAMP_LIMITS: [&str; 3] =
+    [AFTER_MAX, "message.timestamp.before.max.ms", "message.timestamp.difference.max.ms"];
+const MIN_ISR: &str = "min.insync.replicas";
+
+/// Returns the configs that the topic has after the restore.
+pub(super) fn after_loading(topic: &Topic, options: &RestoreOptions) -> Configs {
+    let mut configs = topic.configs.clone();
+    // Fewer replicas than `min.insync.replicas` could never accept a write.
+    if let (Some(factor), Some(min_isr)) = (options.replication_factor, configs.get_mut(MIN_ISR))
+        && min_isr.parse::<i64>().is_ok_and(|min_isr| min_isr > factor.into())
+    {
+        *min_isr = factor.to_string();
+    }
+    for (name, value) in &options.configs {
+        if value.is_empty() {
+            configs.remove(name);
+        } else {
+            configs.insert(name.clone(), value.clone());
+        }
+    }
+    configs
+}
+
+/// Returns configs with which the topic accepts every record of the backup unchanged, and deletes none.
+pub(super) fn while_loading(topic: &Topic, options: &RestoreOptions, now_ms: i64) -> Configs {
+    let mut configs = after_loading(topic, options);
+    let is_chosen = |name: &str| options.configs.iter().any(|(chosen, _)| chosen == name);
+    configs.retain(|name, _| !TIMESTAMP_LIMITS.contains(&name.as_str()) || is_chosen(name));
+    let mut set = |name: &str, value: &str| configs.insert(name.to_owned(), value.to_owned());
+    set(LOADING_MARKER.0, LOADING_MARKER.1);
+    set("retention.ms", "-1");
+    set("cleanup.policy", "delete");
+    set("message.timestamp.type", "CreateTime");
+    if !is_chosen("max.message.bytes") {
+        // A batch may compress less well than it did in its producer.
+        let largest = topic.partitions.iter().map(|partition| partition.max_batch_bytes).max().unwrap_or(0);
+        let limit = largest.saturating_mul(2).clamp(DEFAULT_MAX_MESSAGE_BYTES, i32::MAX.into());
+        set("max.message.bytes", &limit.to_string());
+    }
+    // Brokers older than 3.6 do not know this config, so it is set only if it is needed.
+    if topic.max_timestamp_ms() > Some(now_ms.saturating_add(60_000)) && !is_chosen(AFTER_MAX) {
+        set(AFTER_MAX, &i64::MAX.to_string());
+    }
+    configs
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn pairs(text: &str) -> Configs {
+        text.split(' ').filter_map(|pair| pair.split_once('=')).map(|(k, v)| (k.to_owned(), v.to_owned())).collect()
+    }
+
+    #[test]
+    fn options_replace_remove_and_cap_the_configs_of_the_backup() {
+        let topic = Topic { configs: pairs("min.insync.replicas=2 retention.ms=5 vendor.x=1"), ..Topic::default() };
+        let configs = pairs("retention.ms=-1 vendor.x=").into_iter().collect();
+        let options = RestoreOptions { replication_factor: Some(1), configs, ..RestoreOptions::default() };
+        assert_eq!(after_loading(&topic, &options), pairs("min.insync.replicas=1 retention.ms=-1"));
+    }
+
+    #[test]
+    fn a_loading_topic_neither_rejects_nor_changes_nor_deletes_records() {
+        let configs = "cleanup.policy=compact message.timestamp.type=LogAppendTime message.timestamp.before.max.ms=9";
+        let mut topic = Topic { configs: pairs(configs), partitions: vec![Default::default()], ..Topic::default() };
+        (topic.partitions[0].max_batch_bytes, topic.partitions[0].max_timestamp_ms) = (3_000_000, Some(1 << 50));
+        let expected = "cleanup.policy=delete message.timestamp.type=CreateTime retention.ms=-1 \
+                        retention.bytes=9223372036854775806 max.message.bytes=6000000 \
+                        message.timestamp.after.max.ms=9223372036854775807";
+        assert_eq!(while_loading(&topic, &RestoreOptions::default(), 0), pairs(expected));
+    }
+}

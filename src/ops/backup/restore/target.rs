@@ -1,0 +1,304 @@
+//! The topics that a restore writes to: whether they exist, and whether their records are from this backup.
+
+use std::collections::BTreeMap;
+
+use super::super::manifest::{Manifest, Topic};
+use super::configs::{self, Configs, DEFAULT_MAX_MESSAGE_BYTES, LOADING_MARKER};
+use super::load::ProducerState;
+use super::survey::Survey;
+use super::{RestoreOptions, RestoredTopic};
+use crate::configs::{Change, Resource};
+use crate::copy::record_fingerprint;
+use crate::topics::{self, DescribedTopic, NewTopic};
+use crate::{OpsError, Refusal, Result, fetch};
+use logbus_client::{At, Cluster, OffsetAt, Target};
+use logbus_model::{ErrorCode, SuggestedCommand, TimestampMs, format, plural};
+use logbus_wire::messages::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
+
+const PARTITIONS_PER_REQUEST: i32 = 2_000;
+
+/// A topic to restore to.
+#[derive(Debug, Default)]
+pub(super) struct TargetTopic {
+    pub(super) name: String,
+    pub(super) partitions: Vec<TargetPartition>,
+    /// The topic's `max.message.bytes` while it is loaded.
+    pub(super) max_message_bytes: i64,
+    /// The request that creates the topic, if it does not exist.
+    new: Option<NewTopic>,
+    /// The changes that end the loading. A topic that no restore has created keeps its configs.
+    final_changes: Vec<(String, Change)>,
+    /// The configs after the restore, including the cluster's defaults.
+    effective: Configs,
+    /// Whether the broker replaces the timestamps of the restored records.
+    replaces_timestamps: bool,
+    extra_partitions: usize,
+}
+
+/// A partition to restore to.
+#[derive(Debug, Default)]
+pub(super) struct TargetPartition {
+    pub(super) survey: Survey,
+    /// The end offset before the restore.
+    pub(super) end: i64,
+    /// The producer of the interrupted restore that this one continues.
+    pub(super) producer: Option<ProducerState>,
+}
+
+/// Inspects the target of each pair of backup name and cluster name. Returns the targets by backup name.
+pub(super) async fn inspect(
+    cluster: &Cluster,
+    manifest: &Manifest,
+    pairs: &[(String, String)],
+    options: &RestoreOptions,
+) -> Result<BTreeMap<String, TargetTopic>> {
+    let names: Vec<String> = pairs.iter().map(|(_, name)| name.clone()).collect();
+    let described = topics::describe(cluster, Some(&names), PARTITIONS_PER_REQUEST).await?;
+    let mut described: BTreeMap<_, _> = described.into_iter().collect();
+    let mut targets = BTreeMap::new();
+    for (from, name) in pairs {
+        let stored = &manifest.topics[from];
+        let (mut target, ends) = match described.remove(name) {
+            Some(Ok(existing)) => {
+                let target = TargetTopic::existing(cluster, &existing, stored, options).await?;
+                let partitions = partitions_of(name, stored.partitions.len());
+                (target, fetch::log_offsets(cluster, &partitions, OffsetAt::Latest).await?)
+            }
+            Some(Err(refusal)) if refusal.code != ErrorCode::UnknownTopicOrPartition => {
+                return Err(refusal.about(format!("cannot describe topic {name}")));
+            }
+            _ => (TargetTopic::missing(cluster, name, stored, options).await?, BTreeMap::new()),
+        };
+        for (index, partition) in (0..).zip(&stored.partitions) {
+            let end = ends.get(&(name.clone(), index)).copied().unwrap_or(0);
+            let offsets = stored.groups.values().filter_map(|offsets| Some(offsets.get(&index)?.offset)).collect();
+            let probe = (end.min(partition.records) - 1, !target.replaces_timestamps);
+            let survey = Survey::new(options.before_ms, offsets, Some(probe));
+            target.partitions.push(TargetPartition { survey, end, producer: None });
+        }
+        targets.insert(from.clone(), target);
+    }
+    Ok(targets)
+}
+
+/// Creates the missing topics, and waits until their partitions have leaders.
+pub(super) async fn create(cluster: &Cluster, targets: &BTreeMap<String, TargetTopic>) -> Result<()> {
+    let missing = || targets.values().filter(|target| target.new.is_some());
+    let new: Vec<NewTopic> = missing().filter_map(|target| target.new.clone()).collect();
+    if new.is_empty() {
+        return Ok(());
+    }
+    for outcome in topics::create(cluster, &new, false).await? {
+        outcome.result.map_err(|refusal| refusal.about(format!("cannot create topic {}", outcome.name)))?;
+    }
+    let partitions: Vec<At> = missing().flat_map(|topic| partitions_of(&topic.name, topic.partitions.len())).collect();
+    fetch::log_offsets(cluster, &partitions, OffsetAt::Latest).await.map(drop)
+}
+
+fn partitions_of(topic: &str, count: usize) -> Vec<At> {
+    (0..).take(count).map(|index| (topic.to_owned(), index)).collect()
+}
+
+/// Returns the changes from the configs in `current` to those in `wanted`.
+fn changes(current: &Configs, wanted: &Configs) -> Vec<(String, Change)> {
+    let unset = current.keys().filter(|name| !wanted.contains_key(*name)).map(|name| (name.clone(), Change::Unset));
+    unset.chain(wanted.iter().map(|(name, value)| (name.clone(), Change::Set(value.clone())))).collect()
+}
+
+fn max_message_bytes(value: Option<&str>) -> i64 {
+    value.and_then(|value| value.parse().ok()).unwrap_or(DEFAULT_MAX_MESSAGE_BYTES)
+}
+
+/// Validates the creation of a topic, and returns the configs that it would have, including defaults.
+async fn validate_creation(cluster: &Cluster, topic: &NewTopic, configs: &Configs) -> Result<Configs> {
+    let config =
+        |(name, value): (&String, &String)| CreatableTopicConfig { name: name.clone(), value: Some(value.clone()) };
+    let creatable = CreatableTopic {
+        name: topic.name.clone(),
+        num_partitions: topic.partitions.unwrap_or(-1),
+        replication_factor: topic.replication_factor.unwrap_or(-1),
+        configs: configs.iter().map(config).collect(),
+        ..Default::default()
+    };
+    let timeout_ms = i32::try_from(cluster.config().request_timeout.as_millis()).unwrap_or(i32::MAX);
+    let request = CreateTopicsRequest { topics: vec![creatable], timeout_ms, validate_only: true };
+    let mut effective = configs.clone();
+    for result in cluster.request(Target::Controller, &request).await?.topics {
+        Refusal::check(result.error_code, result.error_message).map_err(|refusal| {
+            let subject = format!("cannot create topic {}", topic.name);
+            let hint = match refusal.code {
+                ErrorCode::InvalidReplicationFactor => "choose another one with --replication-factor",
+                ErrorCode::InvalidConfig | ErrorCode::PolicyViolation => {
+                    "replace a config with --config NAME=VALUE, or remove it with --config NAME="
+                }
+                _ => return refusal.about(subject),
+            };
+            OpsError::blocked(format!("{subject}: {}", refusal.text()), hint)
+        })?;
+        effective.extend(result.configs.into_iter().flatten().filter_map(|config| Some((config.name, config.value?))));
+    }
+    Ok(effective)
+}
+
+impl TargetTopic {
+    async fn missing(cluster: &Cluster, name: &str, stored: &Topic, options: &RestoreOptions) -> Result<TargetTopic> {
+        let wanted = configs::after_loading(stored, options);
+        let loading = configs::while_loading(stored, options, TimestampMs::now().0);
+        let new = NewTopic {
+            name: name.to_owned(),
+            partitions: i32::try_from(stored.partitions.len()).ok(),
+            replication_factor: Some(options.replication_factor.unwrap_or(stored.replication_factor)),
+            assignment: Vec::new(),
+            configs: loading.clone().into_iter().collect(),
+        };
+        let effective = validate_creation(cluster, &new, &wanted).await?;
+        validate_creation(cluster, &new, &loading).await?;
+        Ok(TargetTopic {
+            name: name.to_owned(),
+            max_message_bytes: max_message_bytes(loading.get("max.message.bytes").map(String::as_str)),
+            new: Some(new),
+            final_changes: changes(&loading, &wanted),
+            effective,
+            ..TargetTopic::default()
+        })
+    }
+
+    async fn existing(
+        cluster: &Cluster,
+        topic: &DescribedTopic,
+        stored: &Topic,
+        options: &RestoreOptions,
+    ) -> Result<TargetTopic> {
+        let (name, needed) = (&topic.name, stored.partitions.len());
+        let Some(extra_partitions) = topic.partitions.len().checked_sub(needed) else {
+            let alter = SuggestedCommand::new("topics alter").arg(name).option("--partitions", needed);
+            return Err(OpsError::blocked(
+                format!(
+                    "topic {name} has {}, but its backup has {needed}",
+                    plural(topic.partitions.len(), "partition")
+                ),
+                format!("restore it under another name with --rename, or add partitions with `{alter}`"),
+            ));
+        };
+        if topic.configs.is_empty() {
+            // Without them, a topic that an interrupted restore has left could not be recognized and finished.
+            let message = format!("cannot read the configs of topic {name}");
+            return Err(OpsError::blocked(message, "use a principal that has DescribeConfigs on the topic"));
+        }
+        let mut target = TargetTopic {
+            name: name.clone(),
+            max_message_bytes: max_message_bytes(topic.config("max.message.bytes")),
+            effective: topic.configs.iter().filter_map(|c| Some((c.name.clone(), c.value.clone()?))).collect(),
+            replaces_timestamps: topic.config("message.timestamp.type") == Some("LogAppendTime"),
+            extra_partitions,
+            ..TargetTopic::default()
+        };
+        if topic.config(LOADING_MARKER.0) == Some(LOADING_MARKER.1) {
+            let wanted = configs::after_loading(stored, options);
+            target.final_changes = changes(&topic.portable_overrides(), &wanted);
+            crate::configs::alter(cluster, &Resource::topic(name), &target.final_changes, true).await?;
+            target.effective.extend(wanted);
+        }
+        Ok(target)
+    }
+
+    /// Checks that the last record of each partition is the backup's record for that offset. Call it after the survey.
+    pub(super) async fn check_existing_records(&mut self, cluster: &Cluster, options: &RestoreOptions) -> Result<()> {
+        let (name, is_loading) = (&self.name, !self.final_changes.is_empty());
+        for (index, partition) in (0..).zip(&mut self.partitions).filter(|(_, partition)| partition.end > 0) {
+            let conflict = |problem: &str| {
+                let hint = "restore it under another name with --rename OLD=NEW, or leave it out with --exclude";
+                OpsError::blocked(format!("cannot restore to topic {name}: partition {index} {problem}"), hint)
+            };
+            if partition.end > partition.survey.records && options.before_ms.is_some() {
+                return Err(conflict("has more records than the backup had at that time"));
+            }
+            let shared = partition.end.min(partition.survey.records);
+            if shared == 0 {
+                continue;
+            }
+            let mut found = None;
+            fetch::scan(cluster, &(name.clone(), index), shared - 1..shared, &mut |header, record| {
+                found = Some((record_fingerprint(record, !self.replaces_timestamps), *header));
+                false
+            })
+            .await?;
+            match found {
+                Some((fingerprint, header)) if Some(fingerprint) == partition.survey.fingerprint => {
+                    partition.producer = ProducerState::after(&header).filter(|_| is_loading);
+                }
+                Some(_) => return Err(conflict("has other records than the backup")),
+                None => {
+                    return Err(conflict("has been written to, and its records cannot be compared with the backup"));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Replaces the configs that were needed for loading.
+    pub(super) async fn apply_final_configs(&self, cluster: &Cluster) -> Result<()> {
+        if self.final_changes.is_empty() {
+            return Ok(());
+        }
+        crate::configs::alter(cluster, &Resource::topic(&self.name), &self.final_changes, false).await
+    }
+
+    pub(super) fn report(&self, from: &str, stored: &Topic) -> RestoredTopic {
+        let total: i64 = self.partitions.iter().map(|partition| partition.survey.records).sum();
+        let already_there = self.partitions.iter().map(|partition| partition.end.min(partition.survey.records)).sum();
+        RestoredTopic {
+            from: from.to_owned(),
+            topic: self.name.clone(),
+            create: self.new.is_some(),
+            partitions: self.partitions.len(),
+            records: total - already_there,
+            already_there,
+            left_out: stored.records() - total,
+        }
+    }
+
+    pub(super) fn warnings(&self, stored: &Topic) -> Vec<String> {
+        let name = &self.name;
+        let mut warnings = Vec::from_iter(self.retention_warning(stored));
+        if self.replaces_timestamps && self.partitions.iter().any(|each| each.end < each.survey.records) {
+            warnings.push(format!("topic {name} uses LogAppendTime, so the restored records get new timestamps"));
+        }
+        if self.extra_partitions > 0 {
+            warnings.push(format!("topic {name} has more partitions than its backup, so keys map to other partitions"));
+        }
+        let late: i64 = self.partitions.iter().map(|partition| partition.survey.late_records).sum();
+        if late > 0 {
+            let records = plural(format::grouped(late), "older record");
+            warnings.push(format!(
+                "the timestamps of {name} are out of order: --before also leaves out at least {records}"
+            ));
+        }
+        if stored.missed_offsets() > 0 {
+            let offsets = plural(format::grouped(stored.missed_offsets()), "offset");
+            warnings.push(format!("the backup of {name} lacks {offsets} that the source deleted between runs"));
+        }
+        warnings
+    }
+
+    /// Warns if retention will delete restored records, which keep their old timestamps.
+    fn retention_warning(&self, stored: &Topic) -> Option<String> {
+        if self.effective.get("cleanup.policy").is_some_and(|policy| !policy.contains("delete")) {
+            return None;
+        }
+        let limit = |name: &str| self.effective.get(name)?.parse::<i64>().ok().filter(|&limit| limit >= 0);
+        let oldest = self.partitions.iter().filter_map(|partition| partition.survey.oldest_ms).min()?;
+        let largest = stored.partitions.iter().map(|partition| partition.bytes).max()?;
+        let is_too_old = limit("retention.ms").is_some_and(|limit| TimestampMs::now().0 - oldest > limit);
+        let config = match limit("retention.bytes") {
+            _ if is_too_old && !self.replaces_timestamps => "retention.ms",
+            Some(limit) if largest > limit => "retention.bytes",
+            _ => return None,
+        };
+        let remedy = if self.final_changes.is_empty() { "set" } else { "add --config" };
+        Some(format!(
+            "records of {} exceed its {config}, so the cluster will soon delete them; to keep them, {remedy} {config}=-1",
+            self.name
+        ))
+    }
+}

@@ -1,0 +1,175 @@
+//! Records a cluster's metadata in the manifest at the start of a run, and fixes the offsets at which the run ends.
+//!
+//! The order matters. Group offsets are read before the end offsets, so that no group is ahead of the records. Schemas
+//! are read after them, so that every record's schema is included.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use super::BackupError;
+use super::create::CreateOptions;
+use super::manifest::{Manifest, Partition, StoredOffset};
+use crate::acls::{self, Filter};
+use crate::cluster::Side;
+use crate::groups::translated::SourceOffsets;
+use crate::topics::{self, DescribedTopic};
+use crate::{OpsError, Result};
+use logbus_client::{At, ClientError, Cluster, Isolation, OffsetAt};
+use logbus_model::{ErrorCode, TimestampMs, format, plural};
+
+const PARTITIONS_PER_REQUEST: i32 = 2_000;
+
+/// The work of one run.
+#[derive(Debug, Default)]
+pub(super) struct Snapshot {
+    /// The offsets to fetch.
+    pub(super) ranges: Vec<(At, Range<i64>)>,
+    /// Partitions that the backup has not read from before.
+    pub(super) new_partitions: BTreeSet<At>,
+    /// Whether the end offset of some partition is unknown, so that the run cannot be complete.
+    pub(super) lacks_partitions: bool,
+    pub(super) warnings: Vec<String>,
+    /// Messages about things that should be in the backup, but are not.
+    pub(super) omissions: Vec<String>,
+}
+
+impl Snapshot {
+    /// Updates `manifest` with the current state of the topics in `names`.
+    pub(super) async fn take(
+        cluster: &Cluster,
+        options: &CreateOptions,
+        names: &[String],
+        manifest: &mut Manifest,
+    ) -> Result<Snapshot, BackupError> {
+        let mut snapshot = Snapshot::default();
+        let mut partitions = Vec::new();
+        for (name, described) in topics::describe(cluster, Some(names), PARTITIONS_PER_REQUEST).await? {
+            let topic = described.map_err(|refusal| refusal.about(format!("cannot describe topic {name}")))?;
+            partitions.extend(topic.partitions.iter().map(|partition| (name.clone(), partition.partition)));
+            snapshot.add_topic(&topic, manifest)?;
+        }
+        if options.groups {
+            snapshot.add_groups(SourceOffsets::read(cluster, &|_| true).await?, names, manifest);
+        }
+        snapshot.add_ranges(cluster, &partitions, manifest).await?;
+        if options.acls {
+            snapshot.add_acls(cluster, manifest).await?;
+        }
+        if let Some(registry) = &options.registry {
+            manifest.schemas = Some(logbus_registry::backup::export(registry, registry.subjects(true).await?).await?);
+        }
+        Ok(snapshot)
+    }
+
+    fn add_topic(&mut self, topic: &DescribedTopic, manifest: &mut Manifest) -> Result<()> {
+        let (name, id) = (&topic.name, (!topic.id.is_zero()).then(|| topic.id.to_string()));
+        if manifest.topics.contains_key(name) {
+            self.warnings.extend(tombstone_warning(topic, manifest));
+        }
+        let stored = manifest.topics.entry(name.clone()).or_default();
+        if (stored.id.is_some() && stored.id != id) || stored.partitions.len() > topic.partitions.len() {
+            return Err(diverged(name, format!("topic {name} was deleted and recreated after the last backup")));
+        }
+        self.new_partitions.extend((stored.partitions.len()..topic.partitions.len()).map(|p| (name.clone(), p as i32)));
+        stored.id = id;
+        stored.partitions.resize_with(topic.partitions.len(), Partition::default);
+        // A partition that is being reassigned has extra replicas.
+        let replicas = topic.partitions.iter().map(|partition| partition.replicas.len()).min();
+        stored.replication_factor = replicas.and_then(|count| i16::try_from(count).ok()).unwrap_or(1);
+        if topic.configs.is_empty() {
+            self.omissions.push(format!("cannot read the configs of topic {name}; this needs DescribeConfigs"));
+        } else {
+            stored.configs = topic.portable_overrides();
+        }
+        Ok(())
+    }
+
+    fn add_groups(&mut self, offsets: SourceOffsets, names: &[String], manifest: &mut Manifest) {
+        self.warnings.extend(offsets.share_group_warning());
+        let names: BTreeSet<&String> = names.iter().collect();
+        // If some groups could not be read, their offsets from an earlier run are better than none.
+        if offsets.failures.is_empty() {
+            let selected = manifest.topics.iter_mut().filter(|(name, _)| names.contains(name));
+            selected.for_each(|(_, topic)| topic.groups.clear());
+        }
+        self.omissions.extend(offsets.failures);
+        for (group, committed) in offsets.groups {
+            for ((name, partition), committed) in committed {
+                if let Some(topic) = manifest.topics.get_mut(&name).filter(|_| names.contains(&name)) {
+                    let stored = StoredOffset { offset: committed.offset, metadata: committed.metadata };
+                    topic.groups.entry(group.clone()).or_default().insert(partition, stored);
+                }
+            }
+        }
+    }
+
+    async fn add_ranges(&mut self, cluster: &Cluster, partitions: &[At], manifest: &mut Manifest) -> Result<()> {
+        let look_up = async |kind, isolation| {
+            let wanted: Vec<_> = partitions.iter().map(|at| (at.clone(), kind)).collect();
+            let found = cluster.list_offsets(wanted, isolation).await?;
+            let offsets = found.into_iter().map(|(at, result)| (at, result.map(|found| found.offset)));
+            Ok::<BTreeMap<_, _>, ClientError>(offsets.collect())
+        };
+        let starts = look_up(OffsetAt::Earliest, Isolation::ReadUncommitted).await?;
+        let high_watermarks = look_up(OffsetAt::Latest, Isolation::ReadUncommitted).await?;
+        let stable_ends = look_up(OffsetAt::Latest, Isolation::ReadCommitted).await?;
+        let mut held_back = 0;
+        for at in partitions {
+            let (topic, index) = at;
+            let Some(stored) = manifest.partition_mut(at) else { continue };
+            let found = [&starts, &high_watermarks, &stable_ends]
+                .map(|offsets| offsets.get(at).copied().unwrap_or(Err(ErrorCode::UnknownServerError)));
+            let [Ok(start), Ok(high_watermark), Ok(end)] = found else {
+                let reason = found.iter().find_map(|result| result.err()).map_or("", |code| code.message());
+                self.omissions.push(format!("cannot back up {topic}-{index}: {reason}"));
+                self.lacks_partitions = true;
+                continue;
+            };
+            if self.new_partitions.contains(at) {
+                stored.next_offset = start;
+            } else if high_watermark < stored.next_offset {
+                let next = stored.next_offset;
+                let message = format!("{topic}-{index} ends at offset {high_watermark}, but its backup at {next}");
+                return Err(diverged(topic, format!("{message}: the log was truncated")));
+            }
+            held_back += (high_watermark - end).max(0);
+            self.ranges.push((at.clone(), stored.next_offset..end.max(stored.next_offset)));
+        }
+        if held_back > 0 {
+            let offsets = plural(format::grouped(held_back), "offset");
+            self.warnings.push(format!("open transactions hold back {offsets}, which a later run will back up"));
+        }
+        Ok(())
+    }
+
+    async fn add_acls(&mut self, cluster: &Cluster, manifest: &mut Manifest) -> Result<()> {
+        match acls::list(cluster, Side::Brokers, &Filter::default()).await {
+            Ok(found) => manifest.acls = Some(found.into_iter().map(Into::into).collect()),
+            Err(OpsError::Client(e)) if e.code() == Some(ErrorCode::SecurityDisabled) => {}
+            Err(OpsError::Client(e)) if !e.is_unreachable() => {
+                self.omissions.push(format!("{e} (--no-acls leaves them out)"));
+            }
+            Err(e) => return Err(e),
+        }
+        Ok(())
+    }
+}
+
+fn diverged(topic: &str, message: String) -> OpsError {
+    let hint = format!("keep this backup and start a new one in another directory, or add --exclude {topic}");
+    OpsError::blocked(message, hint)
+}
+
+/// Warns if the cleaner may have removed tombstones since the last run. A restore would bring their keys back.
+fn tombstone_warning(topic: &DescribedTopic, manifest: &Manifest) -> Option<String> {
+    topic.config("cleanup.policy").filter(|policy| policy.contains("compact"))?;
+    let retention: i64 = topic.config("delete.retention.ms")?.parse().ok()?;
+    let last_run = manifest.runs.iter().rfind(|run| run.finished_ms.is_some()).or(manifest.runs.first())?;
+    (TimestampMs::now().0 - last_run.started_ms > retention).then(|| {
+        format!(
+            "the last backup is older than delete.retention.ms of {}, so a restore may bring back deleted keys; a \
+             backup in a new directory avoids that",
+            topic.name
+        )
+    })
+}

@@ -1,0 +1,96 @@
+//! The cluster and topic IDs in an exported offsets file. An offset identifies a record only within one topic, so the
+//! file's offsets point at other records in a copy of the topic, or after the topic was recreated.
+
+use std::collections::BTreeMap;
+
+use crate::{Result, csv};
+use logbus_client::{Cluster, Topics};
+
+/// The start of the lines that hold the IDs.
+const PREFIX: &str = "# logbus ";
+
+/// The cluster and the topics that offsets belong to. An ID is absent if the file or the cluster does not have it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Origin {
+    cluster_id: Option<String>,
+    topic_ids: BTreeMap<String, String>,
+}
+
+/// Returns whether a row of an offsets file holds an ID instead of an offset.
+pub fn is_origin_row(row: &csv::Row) -> bool {
+    row.fields.first().is_some_and(|field| field.trim_start().starts_with(PREFIX))
+}
+
+impl Origin {
+    /// Looks up the IDs of a cluster and of these topics.
+    ///
+    /// # Errors
+    /// Fails if the cluster is unreachable.
+    pub async fn of(cluster: &Cluster, topics: &[String]) -> Result<Origin> {
+        let metadata = cluster.metadata(if topics.is_empty() { Topics::None } else { Topics::Named(topics) }).await?;
+        let known = metadata.topics.into_values().filter(|topic| !topic.id.is_zero());
+        let topic_ids = known.map(|topic| (topic.name, topic.id.to_string())).collect();
+        Ok(Origin { cluster_id: metadata.cluster_id, topic_ids })
+    }
+
+    /// Reads the IDs from an offsets file.
+    pub fn parse(text: &str) -> Origin {
+        let mut origin = Origin::default();
+        for row in csv::read(text).unwrap_or_default().into_iter().filter(is_origin_row) {
+            match row.fields[0].split_whitespace().collect::<Vec<_>>()[..] {
+                [_, _, "cluster", id] => origin.cluster_id = Some(id.to_owned()),
+                [_, _, "topic", name, id] => drop(origin.topic_ids.insert(name.to_owned(), id.to_owned())),
+                _ => {}
+            }
+        }
+        origin
+    }
+
+    /// Returns the lines to append to an offsets file.
+    pub fn to_lines(&self) -> String {
+        let cluster = self.cluster_id.iter().map(|id| format!("{PREFIX}cluster {id}\n"));
+        cluster.chain(self.topic_ids.iter().map(|(name, id)| format!("{PREFIX}topic {name} {id}\n"))).collect()
+    }
+
+    /// Describes how the origin of a file differs from the place where it is about to be used.
+    pub fn differences(&self, here: &Origin) -> Vec<String> {
+        if let (Some(theirs), Some(ours)) = (&self.cluster_id, &here.cluster_id)
+            && theirs != ours
+        {
+            return vec![format!("the offsets were exported from cluster {theirs}, but this is cluster {ours}")];
+        }
+        let recreated = self.topic_ids.iter().filter_map(|(name, old)| {
+            let new = here.topic_ids.get(name).filter(|new| *new != old)?;
+            Some(format!("topic {name} was recreated after the offsets were exported (its ID was {old}, and is {new})"))
+        });
+        recreated.collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::groups::reset::parse_csv;
+
+    fn origin(cluster: &str, topic_id: &str) -> Origin {
+        Origin { cluster_id: Some(cluster.into()), topic_ids: [("orders".into(), topic_id.into())].into() }
+    }
+
+    #[test]
+    fn the_ids_survive_a_spreadsheet_and_are_not_read_as_offsets() {
+        let plain = format!("orders,0,5\n{}", origin("c1", "t1").to_lines());
+        let saved = "orders;0;5\r\n\"# logbus cluster c1\";;\r\n# logbus topic orders t1;;\r\n";
+        for text in [plain.as_str(), saved] {
+            assert_eq!(Origin::parse(text), origin("c1", "t1"));
+            assert_eq!(parse_csv(text, "g").unwrap(), [(("orders".to_owned(), 0), 5)].into());
+        }
+    }
+
+    #[test]
+    fn only_ids_that_both_sides_have_can_differ() {
+        let here = origin("c1", "t1");
+        assert!(here.differences(&here).is_empty() && Origin::parse("orders,0,5\n").differences(&here).is_empty());
+        assert!(origin("c2", "t2").differences(&here)[0].contains("exported from cluster c2"));
+        assert!(origin("c1", "t2").differences(&here)[0].contains("orders was recreated"));
+    }
+}
