@@ -11,10 +11,10 @@ use clap::{ArgMatches, CommandFactory as _, FromArgMatches as _, Parser, Subcomm
 
 use super::error::{CliError, Exit};
 use super::{
-    acls, bench, broker, brokers, cluster, complete, configs, connectors, consume, copy, docs, doctor, dump_log,
-    examples, explain, features, groups, health, isr, kafka, lag, links, log_dirs, manifest, metadata, metrics,
-    offsets, overview, partitions, produce, producers, profiles, quorum, quotas, report, schemas, sim, storage, tokens,
-    top, topics, transactions, users, wait, watch,
+    acls, backup, bench, broker, brokers, cluster, complete, configs, connectors, consume, copy, docs, doctor,
+    dump_log, examples, explain, features, groups, health, isr, kafka, lag, links, log_dirs, manifest, metadata,
+    metrics, offsets, overview, partitions, produce, producers, profiles, quorum, quotas, report, schemas, sim,
+    storage, tokens, top, topics, transactions, users, wait, watch,
 };
 
 const WELCOME: &str = "\
@@ -59,6 +59,9 @@ enum Command {
     Copy(copy::CopyArgs),
     /// Send dead-letter records back to their original topics
     Redrive(copy::RedriveArgs),
+    /// Back up and restore topics, group offsets, ACLs and schemas
+    #[command(subcommand)]
+    Backup(backup::Verb),
     /// Manage consumer groups and their offsets
     #[command(subcommand)]
     Groups(groups::Verb),
@@ -170,6 +173,7 @@ impl Command {
             Command::Consume(args) => args.run(),
             Command::Copy(args) => args.run(),
             Command::Redrive(args) => args.run(),
+            Command::Backup(verb) => verb.run(),
             Command::Groups(verb) => verb.run(),
             Command::Lag(args) => args.run(),
             Command::Schemas(verb) => verb.run(),

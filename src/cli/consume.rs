@@ -6,6 +6,8 @@ mod search;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufWriter, IsTerminal as _};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use format::Formatter;
@@ -262,6 +264,17 @@ pub(super) async fn interrupted() {
         },
         Err(_) => drop(tokio::signal::ctrl_c().await),
     }
+}
+
+/// Returns a flag that is set on Ctrl-C or SIGTERM. Call it inside a runtime.
+pub(super) fn stop_on_interrupt() -> Arc<AtomicBool> {
+    let stop = Arc::new(AtomicBool::new(false));
+    let flag = Arc::clone(&stop);
+    tokio::spawn(async move {
+        interrupted().await;
+        flag.store(true, Ordering::Release);
+    });
+    stop
 }
 
 #[cfg(test)]

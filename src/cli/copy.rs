@@ -1,8 +1,8 @@
 //! `logbus copy` and `logbus redrive`.
 
+mod many;
+
 use std::path::PathBuf;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressStyle};
@@ -34,15 +34,18 @@ Examples:
   logbus copy orders orders --to-bootstrap-server other:9092 --state orders.copy --rate 10000
   logbus copy orders orders --to-profile backup
   logbus copy orders suspicious --key-regex '^customer-(7|9)' --since -1h --by-key
+  logbus copy 'orders*' 'dr.orders*' --to-profile backup --create-topics --translate-offsets
   logbus copy orders mirror --follow --group mirror-orders
 
 With --state or --group, run the same command again to resume an interrupted copy. Records that were sent
-after the last checkpoint are detected at the end of the destination topic and are not sent twice.")]
+after the last checkpoint are detected at the end of the destination topic and are not sent twice.
+
+With a pattern, --state names a directory, and --limit and the rates apply to each topic.")]
 pub struct CopyArgs {
-    /// Source topic
+    /// Source topic, or a pattern such as 'prod.*'
     #[arg(value_name = "FROM")]
     from: String,
-    /// Destination topic, which must exist
+    /// Destination topic, or a pattern whose * stands for the text that the * in FROM matches
     #[arg(value_name = "TO")]
     to: String,
     /// Partition records by key instead of keeping their source partition
@@ -51,6 +54,14 @@ pub struct CopyArgs {
     /// Keep copying new records instead of stopping at the current end offsets
     #[arg(long)]
     follow: bool,
+    /// Create missing destination topics with the partitions and configs of their sources
+    #[arg(long)]
+    create_topics: bool,
+    /// After the copy, commit offsets in the destination with which these groups resume at the same records [default:
+    /// all groups]
+    #[arg(long, value_name = "GROUP,…", num_args = 0..=1, require_equals = true, value_delimiter = ',')]
+    #[arg(default_missing_value = "*", conflicts_with_all = ["by_key", "follow"])]
+    translate_offsets: Option<Vec<String>>,
     #[command(flatten)]
     common: Common,
 }
@@ -139,7 +150,8 @@ struct Common {
     output: Output,
 }
 
-fn parse_time(text: &str) -> Result<i64, String> {
+/// Parses a time relative to now, as milliseconds since the Unix epoch.
+pub(super) fn parse_time(text: &str) -> Result<i64, String> {
     display::parse_time(text, TimestampMs::now().0)
 }
 
@@ -151,7 +163,8 @@ impl CopyArgs {
         let resume = self.common.resume().unwrap_or(Resume::No);
         let start = self.common.since.map_or(StartAt::Earliest, |ms| StartAt::Time(TimestampMs(ms)));
         let job = self.common.job(self.from.clone(), Route::Topic(self.to.clone()), resume)?;
-        self.common.execute(&Job { partitioning, until, start, ..job })
+        let job = Job { partitioning, until, start, ..job };
+        if self.spans_topics() { self.run_many(&job) } else { self.common.execute(&job) }
     }
 }
 
@@ -274,15 +287,10 @@ impl Common {
     }
 
     fn execute(&self, job: &Job) -> Result<Exit, CliError> {
-        self.output.validate(&(), |_, style| table(&Report::default(), style))?;
-        let stop = Arc::new(AtomicBool::new(false));
+        self.output.validate(&(), |_, style| table(&[], style))?;
         let bar = Bar::new();
         let report = block_on(async {
-            let flag = Arc::clone(&stop);
-            tokio::spawn(async move {
-                super::consume::interrupted().await;
-                flag.store(true, Ordering::Release);
-            });
+            let stop = super::consume::stop_on_interrupt();
             copy::run(job, &stop, |progress| bar.show(&progress)).await
         })?;
         bar.finish();
@@ -295,7 +303,7 @@ impl Common {
             report,
             || vec![report.from.clone()],
             |_| summary(report, self.dry_run),
-            |_, style| table(report, style),
+            |_, style| table(&[report], style),
         )?;
         if report.interrupted {
             match &job.resume {
@@ -365,21 +373,23 @@ fn summary(report: &Report, dry_run: bool) -> String {
     text
 }
 
-fn table(report: &Report, style: Style) -> Table {
+fn table(reports: &[&Report], style: Style) -> Table {
     let columns = ["FROM", ">READ", ">COPIED", ">SIZE", ">LEFT OUT", ">THERE ALREADY", ">UNROUTED", "RESUMED"];
     let mut table = Table::new(&columns);
-    let counts = &report.counts;
-    let n = |n: u64| style.grouped(i64::try_from(n).unwrap_or(i64::MAX));
-    table.row([
-        report.from.clone(),
-        n(counts.read),
-        n(counts.copied),
-        style.size(i64::try_from(counts.bytes).unwrap_or(i64::MAX)),
-        n(counts.filtered),
-        n(counts.already_there),
-        n(counts.unrouted),
-        if report.resumed { "yes" } else { "no" }.to_owned(),
-    ]);
+    for report in reports {
+        let counts = &report.counts;
+        let n = |n: u64| style.grouped(i64::try_from(n).unwrap_or(i64::MAX));
+        table.row([
+            report.from.clone(),
+            n(counts.read),
+            n(counts.copied),
+            style.size(i64::try_from(counts.bytes).unwrap_or(i64::MAX)),
+            n(counts.filtered),
+            n(counts.already_there),
+            n(counts.unrouted),
+            if report.resumed { "yes" } else { "no" }.to_owned(),
+        ]);
+    }
     table
 }
 

@@ -6,6 +6,7 @@ mod describe;
 mod list;
 pub(super) mod reset_offsets;
 pub(super) mod restore;
+pub(super) mod translated;
 
 use clap::Subcommand;
 

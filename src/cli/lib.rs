@@ -10,6 +10,7 @@ mod acls;
 mod actions;
 mod admin;
 mod app;
+mod backup;
 mod bench;
 mod broker;
 mod brokers;

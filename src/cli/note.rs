@@ -24,6 +24,13 @@ pub fn line(message: Arguments<'_>) {
     }
 }
 
+/// Prints each message as a warning.
+pub fn warn(messages: &[String]) {
+    for message in messages {
+        note!("warning: {}", terminal::line_for_err(message));
+    }
+}
+
 /// Warns about client properties that will not have the intended effect. Each warning is printed once, because a
 /// command may load the same file several times.
 pub fn warn_about_properties(source: &str, properties: &Properties) {

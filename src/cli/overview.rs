@@ -5,7 +5,10 @@ use std::fmt::Write as _;
 use clap::Command;
 
 const GROUPS: &[(&str, &[&str])] = &[
-    ("Topics and records", &["topics", "produce", "consume", "offsets", "schemas", "copy", "redrive", "connect"]),
+    (
+        "Topics and records",
+        &["topics", "produce", "consume", "offsets", "schemas", "copy", "redrive", "backup", "connect"],
+    ),
     ("Consumer groups and transactions", &["groups", "lag", "transactions", "producers"]),
     ("Monitoring and diagnosis", &["health", "top", "admin", "isr", "explain", "doctor", "wait", "report", "metrics"]),
     ("Cluster administration", &["cluster", "brokers", "partitions", "log-dirs", "quorum", "features"]),

@@ -1,4 +1,4 @@
-//! A spinner on stderr for slow operations. It appears only on a terminal and is cleared before the result is printed.
+//! A spinner and a bar on stderr for slow operations. They appear only on a terminal, and are cleared at the end.
 
 use std::future::Future;
 use std::pin::pin;
@@ -36,4 +36,33 @@ pub async fn with_spinner<T>(activity: &str, operation: impl Future<Output = T>)
     };
     bar.finish_and_clear();
     done
+}
+
+/// A progress bar with the percentage and the time left. Dropping it clears it.
+pub struct PercentBar(Option<ProgressBar>);
+
+impl PercentBar {
+    /// Creates a bar that appears with the first call to [`PercentBar::show`].
+    pub fn new(activity: &'static str) -> PercentBar {
+        PercentBar(terminal::supports_progress_bar().then(|| {
+            let style = ProgressStyle::with_template("{prefix} {bar:40} {percent:>3}%  {eta} left");
+            ProgressBar::new(0).with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar())).with_prefix(activity)
+        }))
+    }
+
+    /// Updates the bar, unless the total is unknown (0).
+    pub fn show(&self, done: u64, total: u64) {
+        if let Some(bar) = self.0.as_ref().filter(|_| total > 0) {
+            bar.set_length(total);
+            bar.set_position(done);
+        }
+    }
+}
+
+impl Drop for PercentBar {
+    fn drop(&mut self) {
+        if let Some(bar) = &self.0 {
+            bar.finish_and_clear();
+        }
+    }
 }

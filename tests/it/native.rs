@@ -3,6 +3,7 @@
 mod admin;
 mod advice;
 mod any_cluster;
+mod backup;
 mod bench;
 mod commands;
 mod config_changes;

@@ -1,7 +1,10 @@
 //! `logbus groups reset-offsets`.
 
+use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
+
+use rustix::fs::{FileType, fstat};
 
 use super::{describe_command, undo_hint};
 use crate::connect::Connect;
@@ -12,6 +15,7 @@ use crate::style::Style;
 use crate::table::Table;
 use logbus_client::read_text;
 use logbus_model::{TimestampMs, plural};
+use logbus_ops::groups::origin::Origin;
 use logbus_ops::groups::reset::{self, ClampReason, OffsetReset, ResetPlan, ResetTo, Scope};
 use logbus_ops::groups::{Member, describe_one};
 use logbus_ops::workflows::offset_reset::{self, ActiveMembers};
@@ -55,7 +59,7 @@ pub struct Args {
     /// ~/.local/state/logbus/undo]
     #[arg(long, value_name = "FILE")]
     backup: Option<PathBuf>,
-    /// Print the plan as CSV for --from-file
+    /// Print the plan as CSV for --from-file. A file also gets the cluster and topic IDs, unless --no-headers is given
     #[arg(long)]
     export: bool,
     #[command(flatten)]
@@ -94,7 +98,11 @@ struct To {
 }
 
 impl To {
-    fn target(&self, group: &str) -> Result<ResetTo, CliError> {
+    fn read_file(&self) -> Result<Option<String>, CliError> {
+        self.from_file.as_ref().map(|path| read_text(path).map_err(|e| CliError::file("read", path, &e))).transpose()
+    }
+
+    fn target(&self, group: &str, file: Option<&str>) -> Result<ResetTo, CliError> {
         let now = TimestampMs::now().0;
         Ok(if self.to_earliest {
             ResetTo::Earliest
@@ -110,9 +118,8 @@ impl To {
             ResetTo::Time(TimestampMs(display::parse_time(text, now).map_err(CliError::usage)?))
         } else if let Some(back) = self.by_duration {
             ResetTo::Time(TimestampMs(now - back.as_millis() as i64))
-        } else if let Some(path) = &self.from_file {
-            let text = read_text(path).map_err(|e| CliError::file("read", path, &e))?;
-            ResetTo::Each(reset::parse_csv(&text, group)?)
+        } else if let Some(text) = file {
+            ResetTo::Each(reset::parse_csv(text, group)?)
         } else {
             return Err(CliError::usage("no reset target given: add an option such as --to-earliest"));
         })
@@ -121,7 +128,8 @@ impl To {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        let to = self.to.target(&self.group)?;
+        let file = self.to.read_file()?;
+        let to = self.to.target(&self.group, file.as_deref())?;
         let scope = match (self.topics.is_empty(), self.all_topics, &to) {
             (false, _, _) => Scope::Topics(self.topics.clone()),
             (true, true, _) | (true, false, ResetTo::Each(_)) => Scope::Committed,
@@ -133,6 +141,9 @@ impl Args {
         let (group, execute) = (self.group.clone(), self.execute || self.yes);
         let plan =
             self.connect.run(|cluster| async move { offset_reset::plan(&cluster, &group, &scope, &to).await })?;
+        if let Some(text) = &file {
+            self.warn_about_origin(&Origin::parse(text), &plan)?;
+        }
         let has_changes = plan.moves.iter().any(|m| m.change() != Some(0));
         if execute && has_changes {
             self.output.validate(&plan, |_, style| table(&plan, style))?;
@@ -153,6 +164,11 @@ impl Args {
         }
         if self.export {
             print_out(&reset::to_csv(&plan))?;
+            // A program that reads the rows from a pipe expects nothing else.
+            let is_file = fstat(io::stdout()).is_ok_and(|stat| FileType::from_raw_mode(stat.st_mode).is_file());
+            if is_file && !self.output.is_arranged() {
+                print_out(&self.origin_of(&plan)?.to_lines())?;
+            }
             return Ok(Exit::Done);
         }
         let names = || plan.moves.iter().map(|m| format!("{}-{}", m.topic, m.partition)).collect();
@@ -176,6 +192,25 @@ impl Args {
 }
 
 impl Args {
+    fn origin_of(&self, plan: &ResetPlan) -> Result<Origin, CliError> {
+        let mut topics: Vec<String> = plan.moves.iter().map(|m| m.topic.clone()).collect();
+        topics.dedup();
+        self.connect.run(|cluster| async move { Origin::of(&cluster, &topics).await })
+    }
+
+    /// Warns if an offsets file was exported from another cluster, or from earlier topics with the same names.
+    fn warn_about_origin(&self, exported: &Origin, plan: &ResetPlan) -> Result<(), CliError> {
+        if *exported == Origin::default() {
+            return Ok(());
+        }
+        let differences = exported.differences(&self.origin_of(plan)?);
+        if !differences.is_empty() {
+            crate::note::warn(&differences);
+            note!("hint: the group may skip or repeat records; `logbus copy --translate-offsets` avoids that");
+        }
+        Ok(())
+    }
+
     /// Lists the members that `--evict` would remove. Like every disruptive change, it needs confirmation.
     fn preview_eviction(&self) -> Result<Exit, CliError> {
         let group = self.group.clone();

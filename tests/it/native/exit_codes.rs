@@ -110,8 +110,9 @@ fn every_command_has_a_row() {
 }
 
 /// Commands that connect to a cluster but change nothing, apart from the records and offsets that are their purpose.
-const NO_CHANGE: [&str; 19] = [
+const NO_CHANGE: [&str; 20] = [
     "admin",
+    "backup create",
     "bench connections",
     "bench consume",
     "bench latency",

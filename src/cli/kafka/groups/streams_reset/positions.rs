@@ -251,6 +251,9 @@ fn read_reset_plan(file: &str) -> Result<Vec<(At, i64)>, ActionError> {
     let mut rows = OffsetRows::default();
     let shape = "Reset plan CSV file is not following the format `TOPIC,PARTITION,OFFSET`.";
     for row in csv::read(&text).map_err(|error| failed("java.text.ParseException", error.to_string()))? {
+        if logbus_ops::groups::origin::is_origin_row(&row) {
+            continue;
+        }
         let [topic, partition, offset] = &row.fields[..] else {
             return Err(failed("java.text.ParseException", shape));
         };

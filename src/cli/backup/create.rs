@@ -1,0 +1,133 @@
+//! `logbus backup create`.
+
+use std::collections::BTreeSet;
+use std::fs::File;
+use std::io::{self, IsTerminal as _};
+use std::os::fd::AsFd as _;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use super::{Contents, count_if_included};
+use crate::connect::{Connect, block_on};
+use crate::consume::stop_on_interrupt;
+use crate::decoding::RegistryUrl;
+use crate::error::{CliError, Exit};
+use crate::output::{Output, print_out};
+use crate::progress::PercentBar;
+use crate::style::Style;
+use crate::table::Table;
+use crate::{display, note};
+use logbus_model::plural;
+use logbus_ops::backup::{self, CreateOptions, CreateReport, Destination};
+
+/// Back up topics with their configs, group offsets, ACLs and schemas
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  logbus backup create nightly --topic 'orders*'
+  logbus backup create - --topic clicks | gzip > clicks.backup.gz
+
+Run the same command again to add new records to a directory, or to resume an
+interrupted backup. A stream always holds a full backup.")]
+pub struct Args {
+    /// Backup directory, or `-` for a stream on stdout
+    #[arg(value_name = "DIR")]
+    path: PathBuf,
+    #[command(flatten)]
+    contents: Contents,
+    /// Maximum bytes per second, such as 50MB
+    #[arg(long, value_name = "RATE", value_parser = crate::partitions::execute::parse_rate)]
+    byte_rate: Option<u64>,
+    #[command(flatten)]
+    registry: RegistryUrl,
+    #[command(flatten)]
+    connect: Connect,
+    #[command(flatten)]
+    output: Output,
+}
+
+impl Args {
+    pub(super) fn run(self) -> Result<Exit, CliError> {
+        self.output.validate(&(), |_, style| table(&CreateReport::default(), style))?;
+        let (cluster, destination) = (self.connect.cluster()?, self.destination()?);
+        let options = CreateOptions {
+            topics: self.contents.selection(),
+            groups: !self.contents.no_groups,
+            acls: !self.contents.no_acls,
+            schemas: !self.contents.no_schemas,
+            registry: if self.contents.no_schemas { None } else { self.registry.client(&self.connect)? },
+            bytes_per_second: self.byte_rate,
+        };
+        let report = block_on(async {
+            let (stop, bar) = (stop_on_interrupt(), PercentBar::new("backing up"));
+            backup::create(&cluster, destination, &options, &stop, &mut |done, total| bar.show(done, total)).await
+        })??;
+        self.show(&report)
+    }
+
+    fn is_stream(&self) -> bool {
+        self.path == Path::new("-")
+    }
+
+    fn destination(&self) -> Result<Destination, CliError> {
+        if !self.is_stream() {
+            return Ok(Destination::Directory(self.path.clone()));
+        }
+        if io::stdout().is_terminal() {
+            return Err(CliError::usage("stdout is a terminal: redirect the stream to a file or a pipe"));
+        }
+        Ok(Destination::Stream(File::from(io::stdout().as_fd().try_clone_to_owned()?)))
+    }
+
+    fn show(&self, report: &CreateReport) -> Result<Exit, CliError> {
+        let names = || report.topics.iter().map(|topic| topic.topic.clone()).collect();
+        let mut text = self.output.render("backup-create", report, names, |_, style| table(report, style))?;
+        if self.output.is_table() {
+            text.push_str(&summary(report));
+        }
+        if self.is_stream() {
+            note!("{}", text.trim_end());
+        } else {
+            print_out(&text)?;
+        }
+        note::warn(&report.warnings);
+        if report.complete && report.omissions.is_empty() {
+            return Ok(Exit::Done);
+        }
+        let message = if report.complete { "the backup has gaps" } else { "the backup is incomplete" };
+        let hint = match (report.complete, self.is_stream()) {
+            (true, _) => "everything else was backed up, and can be restored",
+            (false, true) => "run the command again; a stream cannot be resumed",
+            (false, false) => "run the same command again to resume",
+        };
+        Err(CliError::failed(message).with_details(report.omissions.clone()).with_hint(hint).with_exit(Exit::Partly))
+    }
+}
+
+fn table(report: &CreateReport, style: Style) -> Table {
+    let mut table = Table::new(&["TOPIC", ">PARTITIONS", ">NEW RECORDS", ">NEW SIZE", ">ALL RECORDS", ">GROUPS"]);
+    for topic in &report.topics {
+        table.row([
+            topic.topic.clone(),
+            topic.partitions.to_string(),
+            style.grouped(topic.records),
+            style.size(topic.bytes),
+            style.grouped(topic.total_records),
+            topic.groups.len().to_string(),
+        ]);
+    }
+    table
+}
+
+fn summary(report: &CreateReport) -> String {
+    let groups: BTreeSet<&String> = report.topics.iter().flat_map(|topic| &topic.groups).collect();
+    format!(
+        "backed up {} ({}), {}, {} and {} in {}\n",
+        plural(display::grouped(report.topics.iter().map(|topic| topic.records).sum()), "record"),
+        display::size(report.topics.iter().map(|topic| topic.bytes).sum()),
+        plural(groups.len(), "group"),
+        count_if_included(report.acls, "ACL"),
+        count_if_included(report.subjects, "subject"),
+        display::duration(Duration::from_millis(report.took_ms)),
+    )
+}

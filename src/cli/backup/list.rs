@@ -1,0 +1,140 @@
+//! `logbus backup list`.
+
+use serde::Serialize;
+
+use super::{Source, count_if_included};
+use crate::display;
+use crate::error::{CliError, Exit};
+use crate::output::{Output, print_out};
+use crate::style::Style;
+use crate::table::Table;
+use logbus_model::plural;
+use logbus_ops::backup::{Manifest, Run};
+
+/// Show the contents of a backup
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  logbus backup list nightly
+  logbus backup list nightly --runs")]
+pub struct Args {
+    #[command(flatten)]
+    source: Source,
+    /// List the runs that wrote the backup instead of its topics
+    #[arg(long)]
+    runs: bool,
+    #[command(flatten)]
+    output: Output,
+}
+
+/// The contents of a backup.
+#[derive(Serialize)]
+pub(super) struct Summary<'a> {
+    cluster_id: Option<&'a str>,
+    complete: bool,
+    acls: Option<usize>,
+    subjects: Option<usize>,
+    topics: Vec<TopicSummary<'a>>,
+    runs: &'a [Run],
+}
+
+#[derive(Serialize)]
+struct TopicSummary<'a> {
+    topic: &'a str,
+    partitions: usize,
+    records: i64,
+    bytes: i64,
+    max_timestamp_ms: Option<i64>,
+    missed_offsets: i64,
+    groups: Vec<&'a str>,
+}
+
+impl Args {
+    pub(super) fn run(self) -> Result<Exit, CliError> {
+        let backup = self.source.open(None)?;
+        let summary = Summary::of(backup.manifest());
+        if self.runs {
+            let names = || summary.runs.iter().map(|run| display::rfc3339(run.started_ms)).collect();
+            self.output.show("backup-runs", summary.runs, names, |_, style| runs_table(summary.runs, style))?;
+        } else {
+            self.output.show("backup", &summary, || summary.names(), |wide, style| summary.table(wide, style))?;
+        }
+        if self.output.is_table() && !self.output.is_arranged() {
+            print_out(&summary.footer())?;
+        }
+        Ok(Exit::Done)
+    }
+}
+
+impl Summary<'_> {
+    pub(super) fn of(manifest: &Manifest) -> Summary<'_> {
+        let topics = manifest.topics.iter().map(|(name, topic)| TopicSummary {
+            topic: name,
+            partitions: topic.partitions.len(),
+            records: topic.records(),
+            bytes: topic.bytes(),
+            max_timestamp_ms: topic.max_timestamp_ms().filter(|&ms| ms >= 0),
+            missed_offsets: topic.missed_offsets(),
+            groups: topic.groups().collect(),
+        });
+        Summary {
+            cluster_id: manifest.cluster_id.as_deref(),
+            complete: manifest.is_complete(),
+            acls: manifest.acl_count(),
+            subjects: manifest.schemas.as_ref().map(|schemas| schemas.subjects.len()),
+            topics: topics.collect(),
+            runs: &manifest.runs,
+        }
+    }
+
+    pub(super) fn names(&self) -> Vec<String> {
+        self.topics.iter().map(|topic| topic.topic.to_owned()).collect()
+    }
+
+    pub(super) fn table(&self, wide: bool, style: Style) -> Table {
+        let columns = ["TOPIC", ">PARTITIONS", ">RECORDS", ">SIZE", "NEWEST RECORD", ">GROUPS", ">MISSED OFFSETS"];
+        let shown = columns.len() - usize::from(!wide);
+        let mut table = Table::new(&columns[..shown]);
+        for topic in &self.topics {
+            let cells = [
+                topic.topic.to_owned(),
+                topic.partitions.to_string(),
+                style.grouped(topic.records),
+                style.size(topic.bytes),
+                display::or_empty(topic.max_timestamp_ms, |ms| style.time(ms)),
+                topic.groups.len().to_string(),
+                style.grouped(topic.missed_offsets),
+            ];
+            table.row(cells.into_iter().take(shown));
+        }
+        table
+    }
+
+    /// Describes the amount of data, such as `2 topics with 7 records (1.2 KiB)`.
+    pub(super) fn totals(&self) -> String {
+        let records = plural(display::grouped(self.topics.iter().map(|topic| topic.records).sum()), "record");
+        let size = display::size(self.topics.iter().map(|topic| topic.bytes).sum());
+        format!("{} with {records} ({size})", plural(self.topics.len(), "topic"))
+    }
+
+    fn footer(&self) -> String {
+        format!(
+            "{}, {} and {}\n{} backup of cluster {} as of {}\n",
+            self.totals(),
+            count_if_included(self.acls, "ACL"),
+            count_if_included(self.subjects, "subject"),
+            if self.complete { "complete" } else { "INCOMPLETE" },
+            self.cluster_id.unwrap_or(display::EMPTY),
+            display::or_empty(self.runs.last(), |run| display::time(run.started_ms)),
+        )
+    }
+}
+
+fn runs_table(runs: &[Run], style: Style) -> Table {
+    let mut table = Table::new(&["STARTED", "FINISHED", ">RECORDS", ">SIZE"]);
+    for run in runs {
+        let finished = display::or_empty(run.finished_ms, |ms| style.time(ms));
+        table.row([style.time(run.started_ms), finished, style.grouped(run.records), style.size(run.bytes)]);
+    }
+    table
+}

@@ -1,0 +1,180 @@
+//! `logbus backup restore`.
+
+use std::path::PathBuf;
+
+use super::{Contents, Source};
+use crate::connect::{Connect, block_on};
+use crate::consume::stop_on_interrupt;
+use crate::decoding::RegistryUrl;
+use crate::error::{CliError, Exit};
+use crate::groups::translated;
+use crate::output::{Output, print_out};
+use crate::progress::PercentBar;
+use crate::style::Style;
+use crate::table::Table;
+use crate::{display, note};
+use logbus_client::Topics;
+use logbus_model::plural;
+use logbus_ops::backup::{Restore, RestoreOptions, RestoreReport};
+use logbus_ops::groups::translated::TranslationState;
+use logbus_ops::topic_patterns::Rename;
+
+/// Restore a backup; shows the plan unless --execute is given
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  logbus backup restore nightly -t orders --rename orders=orders-old --before -1h
+  logbus backup restore nightly -t orders --rename '*=old.*' --no-groups --dry-run
+
+The whole backup is verified before anything is changed. Group offsets are
+translated, so that consumers resume at the same record. Run the same command
+again to resume an interrupted restore.")]
+pub struct Args {
+    #[command(flatten)]
+    source: Source,
+    #[command(flatten)]
+    contents: Contents,
+    /// Restore topics under other names, such as orders=orders-old or 'prod.*=staging.*'; may be repeated
+    #[arg(long = "rename", value_name = "OLD=NEW", value_parser = parse_rename)]
+    renames: Vec<Rename>,
+    /// End each partition before its first record at or after this time, such as `yesterday 14:00Z` or -1h
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = crate::copy::parse_time)]
+    before: Option<i64>,
+    /// Replication factor of new topics; also caps their min.insync.replicas [default: as in the backup]
+    #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(i16).range(1..))]
+    replication_factor: Option<i16>,
+    /// Set a config of new topics, or remove it with NAME=; may be repeated
+    #[arg(short, long = "config", value_name = "NAME=VALUE", value_parser = crate::configs::parse_pair)]
+    configs: Vec<(String, String)>,
+    /// Restore a backup whose last run did not finish
+    #[arg(long)]
+    allow_incomplete: bool,
+    /// Maximum bytes per second, such as 50MB
+    #[arg(long, value_name = "RATE", value_parser = crate::partitions::execute::parse_rate)]
+    byte_rate: Option<u64>,
+    /// Directory for the temporary copy of a piped stream [default: TMPDIR or /tmp]
+    #[arg(long, value_name = "DIR")]
+    spool_dir: Option<PathBuf>,
+    /// Apply the change; without this flag, only show it
+    #[arg(short = 'y', long, visible_alias = "yes")]
+    execute: bool,
+    /// Only show the change (the default)
+    #[arg(long, conflicts_with = "execute")]
+    dry_run: bool,
+    #[command(flatten)]
+    registry: RegistryUrl,
+    #[command(flatten)]
+    connect: Connect,
+    #[command(flatten)]
+    output: Output,
+}
+
+fn parse_rename(text: &str) -> Result<Rename, String> {
+    let (from, to) = text.split_once('=').ok_or("expected OLD=NEW")?;
+    Rename::new(from, to)
+}
+
+impl Args {
+    pub(super) fn run(self) -> Result<Exit, CliError> {
+        self.output.validate(&(), |_, style| table(&RestoreReport::default(), style))?;
+        let options = self.options()?;
+        // Fail before a long stream is read.
+        self.connect.run(|cluster| async move { cluster.metadata(Topics::None).await })?;
+        let backup = self.source.open(Some(&self.spool_dir.clone().unwrap_or_else(std::env::temp_dir)))?;
+        let cluster = self.connect.cluster()?;
+        let report = block_on(async {
+            let bar = PercentBar::new("verifying");
+            let restore = Restore::plan(&cluster, &backup, &options, &mut |done, total| bar.show(done, total)).await?;
+            drop(bar);
+            note::warn(&restore.report().warnings);
+            if !self.execute {
+                return Ok(restore.report().clone());
+            }
+            let (stop, bar) = (stop_on_interrupt(), PercentBar::new("restoring"));
+            restore.execute(&stop, &mut |done, total| bar.show(done, total)).await
+        })??;
+        self.show(&report)
+    }
+
+    fn options(&self) -> Result<RestoreOptions, CliError> {
+        Ok(RestoreOptions {
+            topics: self.contents.selection(),
+            renames: self.renames.clone(),
+            before_ms: self.before,
+            replication_factor: self.replication_factor,
+            configs: self.configs.clone(),
+            groups: !self.contents.no_groups,
+            acls: !self.contents.no_acls,
+            schemas: !self.contents.no_schemas,
+            registry: if self.contents.no_schemas { None } else { self.registry.client(&self.connect)? },
+            allow_incomplete: self.allow_incomplete,
+            bytes_per_second: self.byte_rate,
+        })
+    }
+
+    fn show(&self, report: &RestoreReport) -> Result<Exit, CliError> {
+        let names = || report.topics.iter().map(|topic| topic.topic.clone()).collect();
+        self.output.show("backup-restore", report, names, |_, style| table(report, style))?;
+        if report.interrupted {
+            return Err(CliError::failed("the restore was interrupted")
+                .with_hint("run the same command again to resume")
+                .with_exit(Exit::Partly));
+        }
+        if self.output.is_table() && !self.output.is_arranged() {
+            let groups = translated::render(&report.groups, self.output.is_wide());
+            print_out(&format!("{groups}{}{}", acl_lines(report, self.output.is_wide()), summary(report)))?;
+        }
+        let exit = translated::report_problems(&report.groups);
+        // The plan is useful before the consumers are stopped, so active members fail only an explicit --dry-run.
+        Ok(if self.execute || self.dry_run { exit } else { Exit::Done })
+    }
+}
+
+fn table(report: &RestoreReport, style: Style) -> Table {
+    let mut table = Table::new(&["TOPIC", "FROM", "NEW", ">RECORDS", ">ALREADY THERE", ">LEFT OUT"]);
+    for topic in &report.topics {
+        table.row([
+            topic.topic.clone(),
+            topic.from.clone(),
+            if topic.create { "yes" } else { "no" }.to_owned(),
+            style.grouped(topic.records),
+            style.grouped(topic.already_there),
+            style.grouped(topic.left_out),
+        ]);
+    }
+    table
+}
+
+fn acl_lines(report: &RestoreReport, wide: bool) -> String {
+    if !wide || report.acls.is_empty() {
+        return String::new();
+    }
+    let mut table = Table::new(&["RESOURCE", "PRINCIPAL", "HOST", "OPERATION", "PERMISSION"]);
+    for acl in &report.acls {
+        let (principal, host) = (acl.entry.principal.clone(), acl.entry.host.clone());
+        table.row([
+            acl.pattern.to_string(),
+            principal,
+            host,
+            acl.entry.operation.typed(),
+            acl.entry.permission.to_string(),
+        ]);
+    }
+    format!("\n{}", table.render())
+}
+
+fn summary(report: &RestoreReport) -> String {
+    let is_moved = |state| matches!(state, TranslationState::Planned | TranslationState::Committed);
+    let contents = format!(
+        "{}, {}, {} and {}",
+        plural(display::grouped(report.topics.iter().map(|topic| topic.records).sum()), "record"),
+        plural(report.groups.iter().filter(|group| is_moved(group.state)).count(), "group"),
+        plural(report.acls.len(), "ACL"),
+        plural(report.schema_versions, "schema version"),
+    );
+    if report.executed {
+        format!("\ndone: restored {contents}.\n")
+    } else {
+        format!("\nwould restore {contents}.\nNothing was changed: add --execute to apply.\n")
+    }
+}

@@ -1,0 +1,56 @@
+//! The output about translated group offsets, for `backup restore` and `copy`.
+
+use super::undo_hint;
+use crate::display;
+use crate::error::{CliError, Exit};
+use crate::table::Table;
+use logbus_cli_common::terminal::line_for_err;
+use logbus_model::plural;
+use logbus_ops::groups::translated::{GroupTranslation, TranslationState};
+
+/// Returns a table after an empty line, with a row for each group or, if `wide` is set, for each offset.
+pub fn render(groups: &[GroupTranslation], wide: bool) -> String {
+    let per_offset = ["GROUP", "STATE", "TOPIC", ">P", ">SOURCE OFFSET", ">NEW OFFSET"];
+    let mut table = Table::new(if wide { &per_offset } else { &["GROUP", "STATE", ">PARTITIONS"] });
+    for group in groups {
+        let state = match group.state {
+            TranslationState::Planned => "to commit",
+            TranslationState::Committed => "committed",
+            TranslationState::Unchanged => "unchanged",
+            TranslationState::Skipped => "skipped",
+        };
+        let start = || [group.group.clone(), state.to_owned()].into_iter();
+        if !wide {
+            table.row(start().chain([group.offsets.len().to_string()]));
+            continue;
+        }
+        for each in &group.offsets {
+            let offsets = [each.source_offset, each.offset].map(display::grouped);
+            table.row(start().chain([each.topic.clone(), each.partition.to_string()]).chain(offsets));
+        }
+    }
+    if table.is_empty() { String::new() } else { format!("\n{}", table.render()) }
+}
+
+/// Reports undo files and the groups that were not moved. Returns [`Exit::Partly`] if a group was skipped.
+pub fn report_problems(groups: &[GroupTranslation]) -> Exit {
+    for group in groups {
+        if let Some(file) = &group.undo_file {
+            note!("{}", undo_hint(file));
+        }
+        if let count @ 1.. = group.ahead().count() {
+            let (name, partitions) = (line_for_err(&group.group), plural(count, "partition"));
+            note!("warning: group {name} already has later offsets in {partitions}, and keeps them");
+        }
+    }
+    let reason = |group: &GroupTranslation| Some(format!("{}: {}", group.group, group.reason.as_ref()?));
+    let skipped: Vec<String> = groups.iter().filter_map(reason).collect();
+    if skipped.is_empty() {
+        return Exit::Done;
+    }
+    CliError::failed(format!("cannot set the offsets of {}", plural(skipped.len(), "group")))
+        .with_details(skipped)
+        .with_hint("stop the consumers in the destination cluster, then run the same command again")
+        .print();
+    Exit::Partly
+}
