@@ -16,6 +16,7 @@ use logbus_model::{ErrorCode, SuggestedCommand, TimestampMs, format, plural};
 use logbus_wire::messages::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
 
 const PARTITIONS_PER_REQUEST: i32 = 2_000;
+const CONFLICT_HINT: &str = "restore it under another name with --rename OLD=NEW, or leave it out with --exclude";
 
 /// A topic to restore to.
 #[derive(Debug, Default)]
@@ -180,6 +181,12 @@ impl TargetTopic {
                 format!("restore it under another name with --rename, or add partitions with `{alter}`"),
             ));
         };
+        // Its offsets are not those of a restore, and identical records could hide that from the comparison.
+        let is_original = stored.id == Some(topic.id.to_string());
+        if is_original && stored.partitions.iter().any(|partition| partition.next_offset != partition.records) {
+            let message = format!("cannot restore to topic {name}: it is the topic that was backed up");
+            return Err(OpsError::blocked(message, CONFLICT_HINT));
+        }
         if topic.configs.is_empty() {
             // Without them, a topic that an interrupted restore has left could not be recognized and finished.
             let message = format!("cannot read the configs of topic {name}");
@@ -207,8 +214,7 @@ impl TargetTopic {
         let (name, is_loading) = (&self.name, !self.final_changes.is_empty());
         for (index, partition) in (0..).zip(&mut self.partitions).filter(|(_, partition)| partition.end > 0) {
             let conflict = |problem: &str| {
-                let hint = "restore it under another name with --rename OLD=NEW, or leave it out with --exclude";
-                OpsError::blocked(format!("cannot restore to topic {name}: partition {index} {problem}"), hint)
+                OpsError::blocked(format!("cannot restore to topic {name}: partition {index} {problem}"), CONFLICT_HINT)
             };
             if partition.end > partition.survey.records && options.before_ms.is_some() {
                 return Err(conflict("has more records than the backup had at that time"));
