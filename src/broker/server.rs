@@ -35,7 +35,7 @@ use self::sockets::{Bound, addresses_of, bind};
 use super::net::{KernelTls, Listener, NetContext};
 use super::runtime::access::Access;
 use super::runtime::audit::Audit;
-use super::runtime::authentication::Authenticator;
+use super::runtime::authentication::{Authenticator, TokenSecret};
 use super::runtime::broker::{Broker, RACK_AWARE_SELECTOR, Settings};
 use super::runtime::cleaner::{self, Cleaner};
 use super::runtime::config_rules::{TableRules, with_dynamic};
@@ -52,7 +52,7 @@ use super::runtime::metrics::Metrics;
 use super::runtime::moves::mover::Mover;
 use super::runtime::peers::Peers;
 use super::runtime::producer_ids::ProducerIdManager;
-use super::runtime::quorum::{self, Quorum, QuorumError};
+use super::runtime::quorum::{self, OnKafkaVoters, Quorum, QuorumError};
 use super::runtime::quotas::Quotas;
 use super::runtime::replicas::Replicas;
 use super::runtime::replication::{Replication, ReplicationSettings, isr};
@@ -136,6 +136,16 @@ impl Server {
             .map_err(LogDirError::from)?
             .ok_or_else(|| StartError::NotFormatted(metadata_dir.clone()))?;
         refuse_tiered_topics(&config).map_err(StartError::Unsupported)?;
+        let mut certificates = Certificates::open(&config)?;
+        let to_controllers = certificates.outbound(PeerKind::Controllers);
+        let to_brokers = certificates.outbound(PeerKind::Brokers);
+        let settings = quorum_settings(&config, &meta.cluster_id, meta.directory_id.unwrap_or(Uuid::ZERO));
+        let servers = config.controller_quorum_bootstrap_servers().to_vec();
+        let on_kafka_voters =
+            if config.quorum_handover_enable() { OnKafkaVoters::HandOver } else { OnKafkaVoters::Exit };
+        if config.has_role(Role::Controller) && on_kafka_voters == OnKafkaVoters::Exit {
+            quorum::refuse_kafka_voters(&settings, &to_controllers, &servers).await.map_err(StartError::Unsupported)?;
+        }
         let dirs = LogDirs::open(&config.log_dirs(), &metadata_dir, config.node_id(), &meta.cluster_id)?;
         // The metadata directory may be separate from the log directories.
         logbus_log::files::free_space_for_startup(&metadata_dir);
@@ -144,9 +154,6 @@ impl Server {
         for warning in config.security_warnings() {
             warn!("{warning}");
         }
-        let mut certificates = Certificates::open(&config)?;
-        let to_controllers = certificates.outbound(PeerKind::Controllers);
-        let to_brokers = certificates.outbound(PeerKind::Brokers);
         let audit = Audit::begin(&config).map_err(StartError::Unsupported)?;
         let (controller_sockets, sockets) = bind(&config).await?;
         let (controller_addresses, mut addresses) = (addresses_of(&controller_sockets)?, addresses_of(&sockets)?);
@@ -156,14 +163,12 @@ impl Server {
 
         let metadata = MetadataCache::new(meta.cluster_id.clone(), MetadataImage::default());
         let publisher = Arc::clone(&metadata);
-        let settings = quorum_settings(&config, &meta.cluster_id, meta.directory_id.unwrap_or(Uuid::ZERO));
         let publish = move |update| publisher.publish(update);
-        let servers = config.controller_quorum_bootstrap_servers().to_vec();
         let mut registration = None;
         let (quorum, local): (Arc<dyn Quorum>, _) = if config.has_role(Role::Controller) {
-            let (adaptive, image) = control_plane
-                .enter_async(quorum::start_controller(&settings, &to_controllers, servers, publish))
-                .await?;
+            let starting =
+                quorum::start_controller_with(on_kafka_voters, &settings, &to_controllers, servers, Arc::new(publish));
+            let (adaptive, image) = control_plane.enter_async(starting).await?;
             metadata.seed(image);
             let quorum: Arc<dyn Quorum> = adaptive;
             let rules = TableRules::new((*config).clone());
@@ -171,7 +176,7 @@ impl Server {
             registration = Some(settings.registration.clone());
             let (controller, _) =
                 control_plane.enter(|| Controller::start(settings, rules, Arc::clone(&quorum), Arc::clone(&metadata)));
-            (quorum, Some(controller))
+            (quorum, Some(controller.with_token_secret(TokenSecret::from_config(&config))))
         } else {
             let (observer, image) =
                 control_plane.enter(|| quorum::start_observer(&settings, &to_controllers, servers, publish))?;
@@ -292,7 +297,7 @@ impl Server {
             let (lifecycle, _) = control_plane
                 .enter(|| Lifecycle::start(settings, controller, metadata, Some(Arc::clone(&broker.replicas))));
             let mut state = lifecycle.state();
-            let _ = state.wait_for(|state| *state == BrokerState::Running).await;
+            unless_failed(&*quorum, async { _ = state.wait_for(|state| *state == BrokerState::Running).await }).await?;
             broker.metadata.wait_unfenced(broker.id).await;
             broker.replicas.started();
             broker.replication.start();
@@ -305,7 +310,7 @@ impl Server {
         } else {
             addresses.clear();
             let mut leadership = quorum.leadership();
-            let _ = leadership.wait_for(|now| now.leader.is_some()).await;
+            unless_failed(&*quorum, async { _ = leadership.wait_for(|now| now.leader.is_some()).await }).await?;
             None
         };
         let mut threads = vec![start_housekeeping(&broker)?];
@@ -391,6 +396,14 @@ impl Server {
         let _ = tokio::task::spawn_blocking(close_logs).await;
         self.quorum.shutdown().await;
         info!("shutdown completed");
+    }
+}
+
+/// Waits for a step of the startup that needs the quorum.
+async fn unless_failed(quorum: &dyn Quorum, step: impl Future<Output = ()>) -> Result<(), StartError> {
+    tokio::select! {
+        () = step => Ok(()),
+        reason = quorum.failed() => Err(QuorumError::Engine(reason).into()),
     }
 }
 

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use super::call::{Call, Dispatched, Reply};
 use super::log_limit::limited;
+use super::on_behalf;
 use super::refusals::Refuse;
 use super::response::Chunk;
 use super::screening::{Screened, Screening, screen};
@@ -57,7 +58,14 @@ pub async fn serve(
             return envelope_error(ErrorCode::InvalidRequest);
         }
     };
-    let Some((api, decide)) = forwarded(enveloped.key).and_then(|api| Some((api, api.decide?))) else {
+    let api = forwarded(enveloped.key);
+    if api.is_some_and(|api| api.is_for_quorum_leader) {
+        if !broker.controller.leadership().borrow().active {
+            return envelope_error(ErrorCode::NotController);
+        }
+        return on_behalf::handle(broker, call, request).await;
+    }
+    let Some((api, decide)) = api.and_then(|api| Some((api, api.decide?))) else {
         limited!(warn, key = %enveloped.key, "rejected an Envelope request for an API that cannot be forwarded");
         return envelope_error(ErrorCode::InvalidRequest);
     };

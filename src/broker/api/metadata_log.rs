@@ -28,6 +28,8 @@ use logbus_wire::messages::fetch_snapshot::{
 const METADATA_TOPIC: &str = "__cluster_metadata";
 /// Maximum number of bytes in one response.
 const MAX_RESPONSE_BYTES: usize = 8 << 20;
+/// A fetcher whose epoch is further ahead than this has the log of another quorum, which elections would not fix.
+const MAX_EPOCHS_AHEAD: i32 = 10;
 
 fn host_and_port(address: &str) -> Option<(String, i32)> {
     let (host, port) = address.rsplit_once(':')?;
@@ -58,6 +60,12 @@ pub async fn fetch(broker: Arc<Broker>, call: Call, request: FetchRequest) -> Fe
         data.error_code = ErrorCode::UnknownTopicOrPartition.code();
     } else if let Err(code) = check_epoch(partition, &data.current_leader) {
         data.error_code = code.code();
+        // A voter that runs Apache Kafka increases its epoch when it resigns, and from then on ignores leaders of lower
+        // epochs, as do the observers that have asked it. Only another election brings them back.
+        let epochs_ahead = partition.current_leader_epoch.saturating_sub(data.current_leader.leader_epoch);
+        if (1..=MAX_EPOCHS_AHEAD).contains(&epochs_ahead) && broker.controller.leadership().borrow().active {
+            broker.controller.quorum().hand_over().await;
+        }
     } else {
         read(&broker, &request, partition, &mut data).await;
     }

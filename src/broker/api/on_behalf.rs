@@ -35,7 +35,8 @@ pub(super) fn serve(service: &mut Service, call: Call, input: Reader) -> Dispatc
     later(service, call, input, handle)
 }
 
-async fn handle(broker: Arc<Broker>, call: Call, envelope: EnvelopeRequest) -> EnvelopeResponse {
+/// Serves the inner request as if its client had sent it to this listener.
+pub(super) async fn handle(broker: Arc<Broker>, call: Call, envelope: EnvelopeRequest) -> EnvelopeResponse {
     let refused = |cause: &dyn std::fmt::Display| {
         limited!(warn, "rejected an Envelope request from another broker: {cause}");
         EnvelopeResponse { response_data: None, error_code: ErrorCode::InvalidRequest.code() }

@@ -258,7 +258,7 @@ pub const TABLE: &[Api] = apis! {
         serve: later users::alter,
     }
     describe_quorum::DescribeQuorumRequest on BOTH {
-        acls: pipeline[Describe Cluster], quota: Time absent, audit: none, route: local,
+        acls: pipeline[Describe Cluster], quota: Time absent, audit: none, route: leader,
         serve: later cluster::describe_quorum,
     }
     alter_partition::AlterPartitionRequest on CONTROLLER {
@@ -356,11 +356,11 @@ pub const TABLE: &[Api] = apis! {
         serve: later share_fetch::acknowledge,
     }
     add_raft_voter::AddRaftVoterRequest on BOTH {
-        acls: pipeline[Alter Cluster], quota: Time first(0), audit: changes, route: local,
+        acls: pipeline[Alter Cluster], quota: Time first(0), audit: changes, route: leader,
         serve: later voters::add,
     }
     remove_raft_voter::RemoveRaftVoterRequest on BOTH {
-        acls: pipeline[Alter Cluster], quota: Time first(0), audit: changes, route: local,
+        acls: pipeline[Alter Cluster], quota: Time first(0), audit: changes, route: leader,
         serve: later voters::remove,
     }
     update_raft_voter::UpdateRaftVoterRequest on CONTROLLER {
@@ -471,7 +471,7 @@ pub fn served(role: ListenerRole) -> impl Iterator<Item = ApiKey> {
 
 /// Returns the row of an API that brokers may forward.
 fn forwarded(key: ApiKey) -> Option<&'static Api> {
-    find(ListenerRole::Controller, key.code()).filter(|api| api.decide.is_some())
+    find(ListenerRole::Controller, key.code()).filter(|api| api.decide.is_some() || api.is_for_quorum_leader)
 }
 
 #[cfg(test)]

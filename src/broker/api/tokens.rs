@@ -1,7 +1,5 @@
 //! CreateDelegationToken (38), RenewDelegationToken (39), ExpireDelegationToken (40) and DescribeDelegationToken (41).
 //! Tokens are disabled unless `delegation.token.secret.key` is set.
-//!
-//! The controller manages tokens without knowing the secret, so this module converts between a token's HMAC and its id.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,6 +31,7 @@ use logbus_wire::schema::Request;
 
 const NOT_ALLOWED: i16 = ErrorCode::DelegationTokenRequestNotAllowed.code();
 const AUTH_DISABLED: i16 = ErrorCode::DelegationTokenAuthDisabled.code();
+const NOT_FOUND: i16 = ErrorCode::DelegationTokenNotFound.code();
 /// The timestamp in an error response (`DelegationTokenManager.ErrorTimestamp`).
 const NO_TIME: i64 = -1;
 /// Maximum time to wait for a new token to reach this node's metadata.
@@ -186,7 +185,8 @@ async fn wait_for_token(broker: &Broker, id: &str) {
     }
 }
 
-/// Returns the id of the token with this HMAC. The controller expects it in place of the HMAC.
+/// Returns the id of the token with this HMAC. Controllers up to logbus 0.2.0 find a token only if they get its id in
+/// place of the HMAC.
 fn token_id_for_hmac(broker: &Broker, hmac: &[u8]) -> Result<Bytes, ErrorCode> {
     if !broker.logins.has_tokens() {
         return Err(ErrorCode::DelegationTokenAuthDisabled);
@@ -210,11 +210,14 @@ pub async fn renew(
     if !allows_token_requests(&broker, &call.origin) {
         return not_renewed(NOT_ALLOWED, NO_TIME);
     }
-    let hmac = match token_id_for_hmac(&broker, &request.hmac) {
+    let id = match token_id_for_hmac(&broker, &request.hmac) {
         Ok(id) => id,
         Err(code) => return not_renewed(code.code(), 0),
     };
-    let done = broker.controller.forward(&call.origin, RenewDelegationTokenRequest { hmac, ..request }).await;
+    let mut done = broker.controller.forward(&call.origin, request.clone()).await;
+    if done.as_ref().is_ok_and(|done| done.answer.error_code == NOT_FOUND) {
+        done = broker.controller.forward(&call.origin, RenewDelegationTokenRequest { hmac: id, ..request }).await;
+    }
     done.map_or_else(|refusal| not_renewed(refusal.code.code(), 0), |done| done.answer)
 }
 
@@ -231,11 +234,14 @@ pub async fn expire(
     if !allows_token_requests(&broker, &call.origin) {
         return not_expired(NOT_ALLOWED, NO_TIME);
     }
-    let hmac = match token_id_for_hmac(&broker, &request.hmac) {
+    let id = match token_id_for_hmac(&broker, &request.hmac) {
         Ok(id) => id,
         Err(code) => return not_expired(code.code(), 0),
     };
-    let done = broker.controller.forward(&call.origin, ExpireDelegationTokenRequest { hmac, ..request }).await;
+    let mut done = broker.controller.forward(&call.origin, request.clone()).await;
+    if done.as_ref().is_ok_and(|done| done.answer.error_code == NOT_FOUND) {
+        done = broker.controller.forward(&call.origin, ExpireDelegationTokenRequest { hmac: id, ..request }).await;
+    }
     done.map_or_else(|refusal| not_expired(refusal.code.code(), 0), |done| done.answer)
 }
 

@@ -38,7 +38,7 @@ pub struct Authenticator {
     /// Authentication counters and failure logging.
     pub tally: AuthenticationStats,
     /// `delegation.token.secret.key`. Delegation tokens are disabled without it.
-    token_secret: Option<String>,
+    token_secret: Option<TokenSecret>,
     token_credentials: Mutex<BTreeMap<(String, i8), ScramCredential>>,
 }
 
@@ -51,6 +51,26 @@ struct CachedRules {
 impl fmt::Debug for Authenticator {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Logins").field("tally", &self.tally).finish_non_exhaustive()
+    }
+}
+
+/// `delegation.token.secret.key`, from which the HMACs of delegation tokens are derived.
+#[derive(Clone)]
+pub(crate) struct TokenSecret(Arc<str>);
+
+impl TokenSecret {
+    pub(crate) fn from_config(config: &BrokerConfig) -> Option<TokenSecret> {
+        config.raw("delegation.token.secret.key").filter(|key| !key.is_empty()).map(|key| TokenSecret(key.into()))
+    }
+
+    pub(crate) fn hmac(&self, token_id: &str) -> Vec<u8> {
+        ScramMechanism::Sha512.hmac(self.0.as_bytes(), &[token_id.as_bytes()])
+    }
+}
+
+impl std::fmt::Debug for TokenSecret {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("[hidden]")
     }
 }
 
@@ -76,7 +96,7 @@ impl Authenticator {
             cached: ArcSwap::from_pointee(CachedRules { config: None, rules }),
             checkers,
             tally: AuthenticationStats::default(),
-            token_secret: config.raw("delegation.token.secret.key").filter(|key| !key.is_empty()).map(str::to_owned),
+            token_secret: TokenSecret::from_config(config),
             token_credentials: Mutex::default(),
         })
     }
@@ -112,8 +132,7 @@ impl Authenticator {
     /// Returns the HMAC of a delegation token, which its owner and renewers use to identify it. Returns `None` if no
     /// secret key is set.
     pub fn token_hmac(&self, id: &str) -> Option<Vec<u8>> {
-        let secret = self.token_secret.as_ref()?;
-        Some(ScramMechanism::Sha512.hmac(secret.as_bytes(), &[id.as_bytes()]))
+        Some(self.token_secret.as_ref()?.hmac(id))
     }
 
     /// Returns the SCRAM credential of a delegation token. Its password is the base64 text of its HMAC.
@@ -141,7 +160,7 @@ impl Authenticator {
         name: &str,
         template: Option<(&[u8], i32)>,
     ) -> ScramCredential {
-        let secret = [cluster_id, self.token_secret.as_deref().unwrap_or_default()].concat();
+        let secret = [cluster_id, self.token_secret.as_ref().map_or("", |secret| &secret.0)].concat();
         ScramCredential::for_unknown_user(mechanism, secret.as_bytes(), name, template)
     }
 }

@@ -22,6 +22,7 @@ use tokio::task::JoinHandle;
 
 pub use self::broker_liveness::HeartbeatGuard;
 use self::event_loop::{Active, EventLoop, run};
+use super::authentication::TokenSecret;
 use super::durations::Durations;
 use super::metadata::MetadataCache;
 use super::quorum::Quorum;
@@ -83,6 +84,7 @@ pub struct Controller {
     node_id: BrokerId,
     /// How long the response to a broker heartbeat waits for uncommitted records.
     heartbeat_wait: Duration,
+    token_secret: Option<TokenSecret>,
 }
 
 impl std::fmt::Debug for Controller {
@@ -118,7 +120,7 @@ impl Controller {
             last_proposal: None,
         };
         let task = tokio::spawn(run(event_loop, queue));
-        (Controller { jobs, metadata, quorum, times, node_id, heartbeat_wait }, task)
+        (Controller { jobs, metadata, quorum, times, node_id, heartbeat_wait, token_secret: None }, task)
     }
 
     /// Returns the id of the node that this controller runs on.

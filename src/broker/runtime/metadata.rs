@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use tokio::sync::{mpsc, watch};
 
 use logbus_model::{BrokerId, Offset};
-use logbus_state::metadata::{MetadataImage, MetadataUpdate};
+use logbus_state::metadata::{MetadataChanges, MetadataImage, MetadataUpdate};
 
 /// Every metadata update, in order.
 pub type Updates = mpsc::UnboundedReceiver<Arc<MetadataUpdate>>;
@@ -67,14 +67,19 @@ impl MetadataCache {
 
     /// Publishes the next update in log order. An update that does not advance the image is ignored, because a
     /// snapshot's image may arrive after the first records that follow it.
-    pub fn publish(&self, update: MetadataUpdate) {
-        let update = Arc::new(update);
+    pub fn publish(&self, mut update: MetadataUpdate) {
         let offset = update.new.offset();
         {
             let mut subscribers = self.subscribers.lock();
-            if offset <= self.image.load().offset() {
+            let current = self.image.load_full();
+            if offset <= current.offset() {
                 return;
             }
+            // A controller that switches between voter and observer replays the log from its last snapshot.
+            if update.old.offset() < current.offset() {
+                (update.changes, update.old) = (MetadataChanges::between(&current, &update.new), current);
+            }
+            let update = Arc::new(update);
             self.image.store(Arc::clone(&update.new));
             subscribers.retain(|subscriber| subscriber.send(Arc::clone(&update)).is_ok());
         }

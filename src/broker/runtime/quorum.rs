@@ -9,6 +9,7 @@ mod adaptive;
 mod entries;
 #[cfg(test)]
 mod flipped_bits;
+mod kafka_voters;
 mod leadership;
 mod machine;
 mod network;
@@ -35,7 +36,9 @@ use tokio::sync::watch;
 
 #[allow(deprecated)]
 pub use crate::compat::outbound::{observe, start, take_part};
+pub(crate) use adaptive::start_controller_with;
 pub use adaptive::{AdaptiveQuorum, start_controller};
+pub(crate) use kafka_voters::{OnKafkaVoters, refuse_kafka_voters};
 pub use observer::{ObserverQuorum, start_observer};
 pub use raft::{RaftQuorum, start_voter};
 pub use rpc::PEER_API_KEY;

@@ -27,6 +27,8 @@ pub struct Api {
     pub(in crate::api) audit: Option<Capture>,
     /// Handles a request that a broker forwarded; `None` if the API is not forwarded.
     pub(in crate::api) decide: Option<Decide>,
+    /// Whether brokers of Apache Kafka forward it to the quorum leader, where `serve` handles it.
+    pub(in crate::api) is_for_quorum_leader: bool,
     pub(in crate::api) serve: fn(&mut Service, Call, Reader) -> Dispatched,
 }
 
@@ -105,6 +107,7 @@ pub(in crate::api) enum ThrottleField {
 /// | | `created_topics` | logs the topics that the request auto-created |
 /// | | `none` | logs only authorization results |
 /// | `route` | `controller` | the active controller handles it; the request must be `Forwarded` |
+/// | | `leader` | the handler passes it to the quorum leader, which also accepts it in an Envelope |
 /// | | `local` | is never accepted in an Envelope |
 /// | `serve` | `later HANDLER` | an async function from the decoded request to its response |
 /// | | `direct HANDLER` | a function that decodes and encodes by itself |
@@ -125,6 +128,7 @@ macro_rules! apis {
             throttle_field: apis!(@quota $quota [$($field $($since)?)?] messages::$module::$request),
             audit: apis!(@audit $audit $how messages::$module::$request),
             decide: apis!(@route $route $check messages::$module::$request),
+            is_for_quorum_leader: apis!(@leader $route),
             serve: apis!(@serve $how $handler, messages::$module::$request),
         }),*]
     };
@@ -153,8 +157,12 @@ macro_rules! apis {
     };
 
     (@route local $check:ident $request:ty) => { None };
+    (@route leader $check:ident $request:ty) => { None };
     (@route controller pipeline $request:ty) => { Some(envelopes::decide_whole::<$request>) };
     (@route controller $check:ident $request:ty) => { Some(envelopes::decide_screened::<$request>) };
+
+    (@leader leader) => { true };
+    (@leader $route:ident) => { false };
 
     (@serve direct $handler:expr, $request:ty) => { $handler };
     (@serve later $handler:expr, $request:ty) => {

@@ -1,6 +1,9 @@
-//! Controller commands for delegation tokens.
+//! Controller commands for delegation tokens. The state machine knows tokens by their ids, and clients by their HMACs.
+
+use bytes::Bytes;
 
 use super::{Controller, ControllerReply};
+use crate::runtime::authentication::TokenSecret;
 use logbus_model::{Principal, TimestampMs, Uuid};
 use logbus_state::controller::{Refusal, create_token, expire_token, renew_token};
 use logbus_wire::messages::create_delegation_token::{CreateDelegationTokenRequest, CreateDelegationTokenResponse};
@@ -8,6 +11,21 @@ use logbus_wire::messages::expire_delegation_token::{ExpireDelegationTokenReques
 use logbus_wire::messages::renew_delegation_token::{RenewDelegationTokenRequest, RenewDelegationTokenResponse};
 
 impl Controller {
+    /// Sets the secret with which this handle converts between the ids and the HMACs of tokens.
+    #[must_use]
+    pub(crate) fn with_token_secret(self, token_secret: Option<TokenSecret>) -> Controller {
+        Controller { token_secret, ..self }
+    }
+
+    /// Returns the id of the token with this HMAC. Anything else is returned unchanged, because brokers up to logbus
+    /// 0.2.0 send the id itself. Only the token's owner and renewers can use either.
+    fn token_id(&self, hmac: Bytes) -> Bytes {
+        let Some(secret) = &self.token_secret else { return hmac };
+        let image = self.metadata.image();
+        let token = image.delegation_tokens().find(|token| secret.hmac(&token.token_id) == hmac);
+        token.map_or(hmac, |token| token.token_id.clone().into())
+    }
+
     /// Handles CreateDelegationToken for the requesting principal.
     ///
     /// # Errors
@@ -18,10 +36,14 @@ impl Controller {
         requester: Principal,
     ) -> Result<ControllerReply<CreateDelegationTokenResponse>, Refusal> {
         // Tokens outlive the process, so they use wall-clock time.
-        self.execute(move |active, _| {
+        let created = self.execute(move |active, _| {
             Ok(create_token(&active.ctx(), &request, &requester, TimestampMs::now(), Uuid::random()))
-        })
-        .await
+        });
+        let mut reply = created.await?;
+        if let Some(secret) = self.token_secret.as_ref().filter(|_| reply.answer.error_code == 0) {
+            reply.answer.hmac = secret.hmac(&reply.answer.token_id).into();
+        }
+        Ok(reply)
     }
 
     /// Handles RenewDelegationToken for the requesting principal.
@@ -33,6 +55,7 @@ impl Controller {
         request: RenewDelegationTokenRequest,
         requester: Principal,
     ) -> Result<ControllerReply<RenewDelegationTokenResponse>, Refusal> {
+        let request = RenewDelegationTokenRequest { hmac: self.token_id(request.hmac), ..request };
         self.execute(move |active, _| Ok(renew_token(&active.ctx(), &request, &requester, TimestampMs::now()))).await
     }
 
@@ -45,6 +68,7 @@ impl Controller {
         request: ExpireDelegationTokenRequest,
         requester: Principal,
     ) -> Result<ControllerReply<ExpireDelegationTokenResponse>, Refusal> {
+        let request = ExpireDelegationTokenRequest { hmac: self.token_id(request.hmac), ..request };
         self.execute(move |active, _| Ok(expire_token(&active.ctx(), &request, &requester, TimestampMs::now()))).await
     }
 }

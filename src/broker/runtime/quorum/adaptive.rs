@@ -1,5 +1,7 @@
 //! A controller's role in the quorum: a voter while the log lists it in the voter set, and an observer otherwise.
+//! A voter also acts as an observer while Apache Kafka leads the quorum (`kafka_voters`).
 
+use std::convert::Infallible;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -12,11 +14,13 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
+use super::kafka_voters::{OnKafkaVoters, OtherVoters, VoterPoll};
+use super::observer::start_observer_as;
 use super::raft::{StartMode, start_in_mode};
 use super::types::is_in_voter_set;
 use super::{
     Committed, FollowerFetch, Leadership, MetadataFetchResult, ProposeError, Quorum, QuorumError, QuorumSettings,
-    QuorumStatus, Voter, VoterChange, VoterRefusal, start_observer,
+    QuorumStatus, Voter, VoterChange, VoterRefusal,
 };
 use crate::runtime::peers::security::Outbound;
 use logbus_log::LogError;
@@ -52,23 +56,43 @@ struct RoleFactory {
     publish: Publisher,
 }
 
+/// The role that a controller starts in, or switches to.
+#[derive(Clone, Debug)]
+enum Role {
+    /// A voter if the mode allows it, and an observer otherwise.
+    ByVoterSet(StartMode),
+    /// A voter that follows a leader which runs Apache Kafka, as an observer.
+    FollowingKafka(OtherVoters),
+}
+
 impl RoleFactory {
-    /// Starts as a voter if the log lists this node or a leader treats it as a voter, and as an observer otherwise.
-    async fn start(&self, entry: StartMode) -> Result<(QuorumRole, MetadataImage), QuorumError> {
+    async fn start(&self, role: &Role) -> Result<(QuorumRole, MetadataImage), QuorumError> {
+        let mode = match role {
+            Role::ByVoterSet(mode) => *mode,
+            // Without its node id, so that the leader does not count records that are not synced as replicated.
+            Role::FollowingKafka(voters) => return self.start_observer(BrokerId::NONE, voters.addresses().collect()),
+        };
         let publish = Arc::clone(&self.publish);
-        match start_in_mode(&self.settings, &self.outbound, move |update| publish(update), entry).await {
+        match start_in_mode(&self.settings, &self.outbound, move |update| publish(update), mode).await {
             Ok((raft, image)) => Ok((raft, image)),
             Err(QuorumError::NotAVoter { .. } | QuorumError::NoVoters(_)) => {
-                let publish = Arc::clone(&self.publish);
-                let (observer, image) =
-                    start_observer(&self.settings, &self.outbound, self.bootstrap.clone(), move |update| {
-                        publish(update)
-                    })?;
+                let observer = self.start_observer(self.settings.node_id, self.bootstrap.clone())?;
                 tracing::info!("this controller is not a voter; following the metadata log as an observer");
-                Ok((observer, image))
+                Ok(observer)
             }
             Err(other) => Err(other),
         }
+    }
+
+    fn start_observer(
+        &self,
+        replica_id: BrokerId,
+        bootstrap: Vec<String>,
+    ) -> Result<(QuorumRole, MetadataImage), QuorumError> {
+        let publish = Arc::clone(&self.publish);
+        let publish = Box::new(move |update| publish(update));
+        let (observer, image) = start_observer_as(replica_id, &self.settings, &self.outbound, bootstrap, publish)?;
+        Ok((observer, image))
     }
 }
 
@@ -83,82 +107,133 @@ pub async fn start_controller(
     bootstrap: Vec<String>,
     publish: impl Fn(MetadataUpdate) + Send + Sync + 'static,
 ) -> Result<(Arc<AdaptiveQuorum>, MetadataImage), QuorumError> {
-    let factory =
-        RoleFactory { settings: settings.clone(), outbound: outbound.clone(), bootstrap, publish: Arc::new(publish) };
-    let (first, image) = factory.start(StartMode::ListedInLog).await?;
+    start_controller_with(OnKafkaVoters::Exit, settings, outbound, bootstrap, Arc::new(publish)).await
+}
+
+/// Like [`start_controller`], with a policy for voters that run Apache Kafka.
+pub(crate) async fn start_controller_with(
+    on_kafka_voters: OnKafkaVoters,
+    settings: &QuorumSettings,
+    outbound: &Outbound,
+    bootstrap: Vec<String>,
+    publish: Publisher,
+) -> Result<(Arc<AdaptiveQuorum>, MetadataImage), QuorumError> {
+    let factory = RoleFactory { settings: settings.clone(), outbound: outbound.clone(), bootstrap, publish };
+    let (first, image) = factory.start(&Role::ByVoterSet(StartMode::ListedInLog)).await?;
     let role = Arc::new(ArcSwap::from_pointee(first));
     let (leadership_tx, leadership) = watch::channel(Leadership::default());
     let (voters_tx, voters) = watch::channel(None);
     let (failure_tx, failure) = watch::channel(None);
-    let task = tokio::spawn(supervise(factory, Arc::clone(&role), leadership_tx, voters_tx, failure_tx));
+    let supervisor = Supervisor { factory, current: Arc::clone(&role), on_kafka_voters, leadership_tx, voters_tx };
+    let task = tokio::spawn(async move {
+        let Err(reason) = supervisor.run().await;
+        failure_tx.send_replace(Some(reason));
+    });
     Ok((Arc::new(AdaptiveQuorum { role, leadership, voters, failure, task: Mutex::new(Some(task)) }), image))
 }
 
-/// Forwards the state of the current role, and switches roles when the voter set changes.
-async fn supervise(
+/// The task that forwards the state of the current role, and switches roles.
+struct Supervisor {
     factory: RoleFactory,
-    role: Arc<ArcSwap<QuorumRole>>,
+    current: Arc<ArcSwap<QuorumRole>>,
+    on_kafka_voters: OnKafkaVoters,
     leadership_tx: watch::Sender<Leadership>,
     voters_tx: watch::Sender<Option<Vec<Voter>>>,
-    failure_tx: watch::Sender<Option<String>>,
-) {
-    loop {
-        let current = QuorumRole::clone(&role.load());
+}
+
+impl Supervisor {
+    /// Runs until the quorum fails, and returns the reason.
+    async fn run(mut self) -> Result<Infallible, String> {
+        let mut role = Role::ByVoterSet(StartMode::ListedInLog);
+        loop {
+            let current = QuorumRole::clone(&self.current.load());
+            role = tokio::select! {
+                reason = current.failed() => return Err(reason),
+                next = self.follow_voter_set(&*current, &role) => next?,
+                next = self.follow_kafka_voters(&*current, &role) => next?,
+            };
+            self.on_kafka_voters = OnKafkaVoters::HandOver;
+            if let Role::ByVoterSet(_) = role {
+                if current.votes() {
+                    // The remaining voters must receive the change from this node before it stops.
+                    tokio::time::sleep(Duration::from_millis(self.factory.settings.election_timeout_ms)).await;
+                }
+                current.hand_over().await;
+            }
+            self.leadership_tx.send_modify(|now| (now.leader, now.active) = (None, false));
+            current.shutdown().await;
+            let started = self.factory.start(&role).await;
+            let (next, _) =
+                started.map_err(|e| format!("cannot switch between voter and observer in the metadata quorum: {e}"))?;
+            self.current.store(Arc::new(next));
+        }
+    }
+
+    /// Resolves with the next role when the quorum passes between Apache Kafka and logbus.
+    async fn follow_kafka_voters(&self, current: &dyn Quorum, role: &Role) -> Result<Role, String> {
+        let poll = VoterPoll::new(&self.factory.settings, &self.factory.outbound);
+        match role {
+            Role::FollowingKafka(others) => {
+                poll.wait_for_kafka_minority(current, others.clone()).await;
+                tracing::info!("Apache Kafka no longer runs on a majority of the voters; taking part in elections");
+                Ok(Role::ByVoterSet(StartMode::ListedInLog))
+            }
+            Role::ByVoterSet(_) if current.votes() => {
+                let others = poll.wait_for_kafka_leader(current, self.on_kafka_voters).await?;
+                tracing::warn!(
+                    "Apache Kafka leads the metadata quorum; this controller follows it without voting, so the quorum \
+                     tolerates one failure less until the migration is complete"
+                );
+                Ok(Role::FollowingKafka(others))
+            }
+            Role::ByVoterSet(_) => std::future::pending().await,
+        }
+    }
+
+    /// Forwards leadership and the voter set. Resolves with the next role when this node enters or leaves that set.
+    async fn follow_voter_set(&self, current: &dyn Quorum, role: &Role) -> Result<Role, String> {
         let votes = current.votes();
+        let is_following_kafka = matches!(role, Role::FollowingKafka(_));
         let (mut leadership, mut voters, mut summoned) = (current.leadership(), current.voters(), current.summoned());
-        let mut failed = current.failed();
         let deadline = Instant::now() + PROMOTION_TIMEOUT;
         // A voter started at the leader's request counts as listed until the timeout.
         let mut was_listed = false;
-        let start_mode = loop {
+        let mode = loop {
             let now = *leadership.borrow_and_update();
-            leadership_tx.send_if_modified(|before| std::mem::replace(before, now) != now);
+            self.leadership_tx.send_if_modified(|before| std::mem::replace(before, now) != now);
             let known = voters.borrow_and_update().clone();
-            let is_listed = known.as_deref().map(|voters| is_in_voter_set(voters, &factory.settings));
+            let is_listed = known.as_deref().map(|voters| is_in_voter_set(voters, &self.factory.settings));
             // A role that has just started does not know the voter set yet.
             if known.is_some() {
-                voters_tx.send_if_modified(|before| std::mem::replace(before, known.clone()) != known);
+                self.voters_tx.send_if_modified(|before| std::mem::replace(before, known.clone()) != known);
             }
             was_listed |= is_listed == Some(true);
-            let must_switch =
-                if votes { is_listed == Some(false) && (was_listed || Instant::now() >= deadline) } else { was_listed };
+            let must_switch = if votes {
+                is_listed == Some(false) && (was_listed || Instant::now() >= deadline)
+            } else {
+                was_listed && !is_following_kafka
+            };
             if must_switch {
                 break StartMode::ListedInLog;
             }
             if *summoned.borrow_and_update() {
                 break StartMode::RequestedByLeader;
             }
-            tokio::select! {
-                () = tokio::time::sleep_until(deadline), if votes && !was_listed && Instant::now() < deadline => {}
-                changed = summoned.changed(), if !votes => if changed.is_err() { return },
-                changed = leadership.changed() => if changed.is_err() { return },
-                changed = voters.changed() => if changed.is_err() { return },
-                reason = &mut failed => {
-                    failure_tx.send_replace(Some(reason));
-                    return;
-                }
+            let changed = tokio::select! {
+                () = tokio::time::sleep_until(deadline), if votes && !was_listed && Instant::now() < deadline => Ok(()),
+                changed = summoned.changed(), if !votes => changed,
+                changed = leadership.changed() => changed,
+                changed = voters.changed() => changed,
+            };
+            if changed.is_err() {
+                return Err(current.failed().await);
             }
         };
         tracing::info!(
             votes = !votes,
             "the voter set of the metadata quorum changed; switching between voter and observer"
         );
-        if votes {
-            // The remaining voters must receive the change from this node before it stops.
-            tokio::time::sleep(Duration::from_millis(factory.settings.election_timeout_ms)).await;
-        }
-        current.hand_over().await;
-        leadership_tx.send_modify(|now| (now.leader, now.active) = (None, false));
-        current.shutdown().await;
-        match factory.start(start_mode).await {
-            Ok((next, _)) => role.store(Arc::new(next)),
-            Err(e) => {
-                failure_tx.send_replace(Some(format!(
-                    "cannot switch between voter and observer in the metadata quorum: {e}"
-                )));
-                return;
-            }
-        }
+        Ok(Role::ByVoterSet(mode))
     }
 }
 

@@ -19,6 +19,7 @@ use openraft::raft::{
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use super::kafka_voters::is_apache_kafka;
 use super::machine::CheckpointFile;
 use super::rpc::{NOT_A_VOTER, PEER_API_KEY, PEER_API_VERSION, PeerRequest, PeerResponse, SnapshotChunk};
 use super::types::{Member, Membership, Types, Vote, Voter, voters_of};
@@ -173,6 +174,10 @@ impl Peer {
         let directory_id = self.with_voter(|voter| voter.directory_id);
         let body = request.write(&self.peers.cluster_id, target, directory_id).map_err(|e| network(&e))?;
         let connection = self.connection(timeout).await?;
+        if is_apache_kafka(&connection) {
+            // It would log an error for each request. It fetches the log instead.
+            return Err(SendFailure::Unreachable(format!("voter {target} runs Apache Kafka")));
+        }
         let response = connection.exchange_raw(PEER_API_KEY, PEER_API_VERSION, &body, timeout).await;
         let response = match response {
             Ok(response) => PeerResponse::read(response).map_err(|e| network(&e)),

@@ -15,6 +15,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
+pub(super) use self::follow::leader_known_to;
 use self::follow::{Follower, KnownControllers};
 use self::local_log::LocalLog;
 use super::machine::Publish;
@@ -57,11 +58,21 @@ pub fn start_observer(
     bootstrap: Vec<String>,
     publish: impl Fn(MetadataUpdate) + Send + Sync + 'static,
 ) -> Result<(Arc<ObserverQuorum>, MetadataImage), QuorumError> {
-    let publish: Publish = Box::new(publish);
+    start_observer_as(settings.node_id, settings, outbound, bootstrap, Box::new(publish))
+}
+
+/// Starts an observer whose fetches have `replica_id`.
+pub(super) fn start_observer_as(
+    replica_id: BrokerId,
+    settings: &QuorumSettings,
+    outbound: &Outbound,
+    bootstrap: Vec<String>,
+    publish: Publish,
+) -> Result<(Arc<ObserverQuorum>, MetadataImage), QuorumError> {
     let (local_log, image) = LocalLog::open(settings, publish)?;
     let voters = local_log.voters();
     let local_log = Arc::new(Mutex::new(local_log));
-    let (follower, channels) = Follower::new(settings, outbound, bootstrap, Arc::clone(&local_log))?;
+    let (follower, channels) = Follower::new(replica_id, settings, outbound, bootstrap, Arc::clone(&local_log))?;
     let task = tokio::spawn(follower.run());
     let quorum = ObserverQuorum {
         controllers: channels.controllers,

@@ -1,7 +1,7 @@
 //! Creation, renewal and expiry of delegation tokens (KIP-48, `DelegationTokenControlManager.java`).
 //!
-//! The controller does not use the secret key. A token's HMAC is derived from its ID, so the node that receives a
-//! request replaces the HMAC with the ID, and adds the HMAC to the response.
+//! This module does not use the secret key. A token's HMAC is derived from its ID, so the caller replaces the HMAC in a
+//! request with the ID, and adds the HMAC to the response.
 
 use super::decision::{Context, Decision, MAX_RECORDS};
 use crate::metadata::ConfigKind;

@@ -30,10 +30,14 @@ const METADATA_TOPIC: &str = "__cluster_metadata";
 const MAX_WAIT: Duration = Duration::from_millis(500);
 /// Maximum bytes per fetch. KRaft's `MAX_FETCH_SIZE` is 1 MiB, but batches here are read whole.
 const FETCH_BYTES: i32 = 8 << 20;
+/// The first version with the fetcher's high watermark.
+const MAX_FETCH_VERSION: i16 = 18;
 /// Maximum bytes per FetchSnapshot request.
 const CHUNK_BYTES: i32 = 1 << 20;
 /// Backoff when no controller or leader is available.
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
+/// Backoff when the leader is known, but does not serve the log.
+const LEADER_BACKOFF: Duration = Duration::from_millis(5);
 
 /// The observer's view of the controllers.
 #[derive(Clone, Debug, Default)]
@@ -61,7 +65,7 @@ pub(super) struct Channels {
 
 /// The task that fetches the metadata log.
 pub(super) struct Follower {
-    node_id: BrokerId,
+    replica_id: BrokerId,
     directory_id: Uuid,
     cluster_id: String,
     bootstrap: Vec<String>,
@@ -97,6 +101,7 @@ impl From<ClientError> for FollowError {
 
 impl Follower {
     pub(super) fn new(
+        replica_id: BrokerId,
         settings: &QuorumSettings,
         outbound: &Outbound,
         bootstrap: Vec<String>,
@@ -124,7 +129,7 @@ impl Follower {
         let (failure, failure_seen) = watch::channel(None);
         let (high_watermark, high_watermark_seen) = watch::channel(local_log.lock().high_watermark());
         let follower = Follower {
-            node_id: settings.node_id,
+            replica_id,
             directory_id: settings.directory_id,
             cluster_id: settings.cluster_id.clone(),
             bootstrap,
@@ -234,12 +239,7 @@ impl Follower {
 
     async fn fetch_once(&mut self) -> Result<(), FollowError> {
         let connection = self.connection().await?;
-        let version = connection.versions().pick::<FetchRequest>(17).ok_or_else(|| {
-            FollowError::Remote(format!(
-                "{} is not a controller: it does not support Fetch version 17",
-                connection.address()
-            ))
-        })?;
+        let version = fetch_version(&connection).map_err(FollowError::Remote)?;
         let (end, last_epoch) = self.local_log.lock().end();
         let request = self.fetch_request(end, last_epoch);
         let response = connection.send_in(&request, version, self.client.request_timeout).await?;
@@ -263,11 +263,24 @@ impl Follower {
         match ErrorCode::from_code(data.error_code) {
             ErrorCode::None => {}
             // The response named the current leader, if there is one.
-            ErrorCode::NotLeaderOrFollower | ErrorCode::FencedLeaderEpoch | ErrorCode::UnknownLeaderEpoch => {
-                self.connection = None;
-                if self.controllers.borrow().leader.is_none() {
-                    tokio::time::sleep(RETRY_BACKOFF).await;
+            ErrorCode::NotLeaderOrFollower | ErrorCode::FencedLeaderEpoch => {
+                let leader = self.controllers.borrow().leader_endpoint();
+                match leader {
+                    None => {
+                        self.connection = None;
+                        tokio::time::sleep(RETRY_BACKOFF).await;
+                    }
+                    // It names itself if it has resigned, or is not active yet.
+                    Some((_, address)) if address == connection.address() => tokio::time::sleep(LEADER_BACKOFF).await,
+                    Some(_) => self.connection = None,
                 }
+                return Ok(());
+            }
+            // This controller has not heard of the latest election yet.
+            ErrorCode::UnknownLeaderEpoch => {
+                self.connection = None;
+                self.forget_leader();
+                tokio::time::sleep(RETRY_BACKOFF).await;
                 return Ok(());
             }
             code => return Err(refused("Fetch of the metadata log", code.code())),
@@ -294,28 +307,18 @@ impl Follower {
     }
 
     fn fetch_request(&self, end: Offset, last_epoch: LeaderEpoch) -> FetchRequest {
+        // Apache Kafka rejects a negative epoch, and a current epoch below that of the last record.
+        let last_fetched_epoch = last_epoch.get().max(0);
         let partition = FetchPartition {
-            partition: 0,
-            current_leader_epoch: self.controllers.borrow().epoch.get(),
+            current_leader_epoch: self.controllers.borrow().epoch.get().max(last_fetched_epoch),
             fetch_offset: end.get(),
-            last_fetched_epoch: last_epoch.get(),
-            log_start_offset: -1,
-            partition_max_bytes: FETCH_BYTES,
+            last_fetched_epoch,
             replica_directory_id: self.directory_id,
+            // Apache Kafka sends records before they are committed. This has it report their commit at once (KIP-1166).
+            high_watermark: self.high_watermark.borrow().get(),
             ..FetchPartition::default()
         };
-        FetchRequest {
-            cluster_id: Some(self.cluster_id.clone()),
-            replica_state: ReplicaState { replica_id: self.node_id.get(), replica_epoch: -1 },
-            max_wait_ms: i32::try_from(MAX_WAIT.as_millis()).unwrap_or(500),
-            max_bytes: FETCH_BYTES,
-            topics: vec![FetchTopic {
-                topic_id: Uuid::METADATA_TOPIC,
-                partitions: vec![partition],
-                ..FetchTopic::default()
-            }],
-            ..FetchRequest::default()
-        }
+        metadata_fetch(&self.cluster_id, self.replica_id, MAX_WAIT, partition)
     }
 
     async fn fetch_snapshot(&self, connection: &Connection, name: CheckpointName) -> Result<(), FollowError> {
@@ -332,7 +335,7 @@ impl Follower {
             };
             let request = FetchSnapshotRequest {
                 cluster_id: Some(self.cluster_id.clone()),
-                replica_id: self.node_id.get(),
+                replica_id: self.replica_id.get(),
                 max_bytes: CHUNK_BYTES,
                 topics: vec![FetchSnapshotRequestTopicSnapshot {
                     name: METADATA_TOPIC.to_owned(),
@@ -365,4 +368,41 @@ impl Follower {
         })
         .await
     }
+}
+
+fn metadata_fetch(cluster_id: &str, replica: BrokerId, max_wait: Duration, partition: FetchPartition) -> FetchRequest {
+    let partition =
+        FetchPartition { partition: 0, log_start_offset: -1, partition_max_bytes: FETCH_BYTES, ..partition };
+    FetchRequest {
+        cluster_id: Some(cluster_id.to_owned()),
+        replica_state: ReplicaState { replica_id: replica.get(), replica_epoch: -1 },
+        max_wait_ms: i32::try_from(max_wait.as_millis()).unwrap_or(500),
+        max_bytes: FETCH_BYTES,
+        topics: vec![FetchTopic {
+            topic_id: Uuid::METADATA_TOPIC,
+            partitions: vec![partition],
+            ..FetchTopic::default()
+        }],
+        ..FetchRequest::default()
+    }
+}
+
+fn fetch_version(connection: &Connection) -> Result<i16, String> {
+    let version = connection.versions().pick::<FetchRequest>(MAX_FETCH_VERSION);
+    version.ok_or_else(|| format!("{} is not a controller: it does not support Fetch", connection.address()))
+}
+
+/// Returns the leader that a controller knows. It sends a Fetch with a stale epoch, because DescribeQuorum needs an ACL
+/// that nodes may not have.
+pub(in super::super) async fn leader_known_to(
+    connection: &Connection,
+    cluster_id: &str,
+    timeout: Duration,
+) -> Result<Option<BrokerId>, String> {
+    let partition = FetchPartition { current_leader_epoch: 0, last_fetched_epoch: 0, ..FetchPartition::default() };
+    let request = metadata_fetch(cluster_id, BrokerId::NONE, Duration::ZERO, partition);
+    let response =
+        connection.send_in(&request, fetch_version(connection)?, timeout).await.map_err(|e| e.to_string())?;
+    let partition = response.responses.first().and_then(|topic| topic.partitions.first());
+    Ok(partition.map(|data| BrokerId(data.current_leader.leader_id)).filter(|id| id.get() >= 0))
 }

@@ -1,0 +1,236 @@
+//! Detection of voters that run Apache Kafka, for the handover of the quorum during a migration (decision 0014).
+//!
+//! The two kinds of voters cannot elect each other, but each can follow a leader of the other kind. So the kind that has
+//! the majority leads the quorum, and the other kind waits.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::observer::leader_known_to;
+use super::types::Voter;
+use super::{Quorum, QuorumSettings};
+use crate::runtime::peers::security::Outbound;
+use logbus_client::{ClientConfig, Connection};
+use logbus_log::storage::VoterEndpoint;
+use logbus_model::{BrokerId, address};
+use logbus_wire::api::ApiKey;
+
+/// The pause between two polls of the other voters.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+/// What a starting controller does if other voters run Apache Kafka.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum OnKafkaVoters {
+    /// It stops with an error.
+    Exit,
+    /// It takes part in a handover (`logbus.quorum.handover.enable`).
+    HandOver,
+}
+
+/// Returns whether the controller at the other end runs Apache Kafka. logbus does not advertise Vote.
+pub(super) fn is_apache_kafka(connection: &Connection) -> bool {
+    connection.versions().ranges.contains_key(&ApiKey::Vote.code())
+}
+
+/// The voters that responded to a poll and run Apache Kafka.
+#[derive(Debug, Default)]
+struct KafkaVoters {
+    addresses: Vec<String>,
+    /// Whether one of them reports itself as the leader. A follower may still name a leader that has stopped.
+    has_leader: bool,
+}
+
+impl KafkaVoters {
+    /// Returns whether they lead a quorum of this size, or can elect a leader.
+    fn control_quorum_of(&self, voter_count: usize) -> bool {
+        self.has_leader || self.addresses.len() > voter_count / 2
+    }
+
+    /// Returns the reason that a controller does not start next to them, if there are any.
+    fn startup_error(&self) -> Option<String> {
+        (!self.addresses.is_empty()).then(|| {
+            format!(
+                "Apache Kafka runs the controller at {}, and its voters cannot share a quorum with those of logbus. \
+                 Start Kafka on this node again, and run `logbus migrate plan` for the steps of a migration. To hand \
+                 the quorum over, set logbus.quorum.handover.enable=true",
+                self.addresses.join(" and ")
+            )
+        })
+    }
+}
+
+/// A controller to poll. The node id of a bootstrap server is not known.
+type Target = (Option<BrokerId>, String);
+
+/// Polls other controllers, and keeps the connections between polls.
+pub(super) struct VoterPoll {
+    node_id: BrokerId,
+    cluster_id: String,
+    listener: String,
+    client: ClientConfig,
+    connections: BTreeMap<String, Connection>,
+}
+
+impl VoterPoll {
+    pub(super) fn new(settings: &QuorumSettings, outbound: &Outbound) -> VoterPoll {
+        let timeout = Duration::from_millis(settings.election_timeout_ms.max(1_000));
+        let client = ClientConfig {
+            client_id: format!("voter-{}", settings.node_id),
+            connect_timeout: timeout,
+            request_timeout: timeout,
+            security: outbound.security.clone(),
+            ..ClientConfig::new(Vec::new())
+        };
+        VoterPoll {
+            node_id: settings.node_id,
+            cluster_id: settings.cluster_id.clone(),
+            listener: outbound.listener.clone(),
+            client,
+            connections: BTreeMap::new(),
+        }
+    }
+
+    /// Returns the addresses of the voters other than this node.
+    fn targets<'a>(&self, voters: impl Iterator<Item = (BrokerId, &'a [VoterEndpoint])>) -> Vec<Target> {
+        let target = |(id, endpoints): (BrokerId, &[VoterEndpoint])| {
+            let at = endpoints.iter().find(|at| at.listener == self.listener).or(endpoints.first())?;
+            Some((Some(id), address(&at.host, at.port)))
+        };
+        voters.filter(|(id, _)| *id != self.node_id).filter_map(target).collect()
+    }
+
+    fn targets_among(&self, voters: &[Voter]) -> Vec<Target> {
+        self.targets(voters.iter().map(|voter| (voter.id, &voter.endpoints[..])))
+    }
+
+    async fn poll(&mut self, targets: &[Target]) -> KafkaVoters {
+        let mut polls = tokio::task::JoinSet::new();
+        for (id, address) in targets.iter().cloned() {
+            let open = self.connections.remove(&address).filter(|connection| !connection.is_closed());
+            let (client, cluster_id) = (self.client.clone(), self.cluster_id.clone());
+            polls.spawn(async move {
+                let connection = match open {
+                    Some(connection) => connection,
+                    None => {
+                        let opening = Connection::open(&address, &client);
+                        tokio::time::timeout(client.connect_timeout, opening).await.ok()?.ok()?
+                    }
+                };
+                let mut leads = false;
+                if is_apache_kafka(&connection) {
+                    let leader = leader_known_to(&connection, &cluster_id, client.request_timeout).await.ok()?;
+                    leads = leader.is_some() && leader == id;
+                }
+                Some((address, connection, leads))
+            });
+        }
+        let mut found = KafkaVoters::default();
+        for (address, connection, leads) in polls.join_all().await.into_iter().flatten() {
+            if is_apache_kafka(&connection) {
+                found.addresses.push(address.clone());
+                found.has_leader |= leads;
+            }
+            self.connections.insert(address, connection);
+        }
+        found.addresses.sort();
+        found
+    }
+
+    /// Resolves with the other voters once one that runs Apache Kafka is the leader. Polls only while `voter` knows no
+    /// leader.
+    ///
+    /// # Errors
+    /// With [`OnKafkaVoters::Exit`], fails if it finds such voters before it has known a leader.
+    pub(super) async fn wait_for_kafka_leader(
+        mut self,
+        voter: &dyn Quorum,
+        mut policy: OnKafkaVoters,
+    ) -> Result<OtherVoters, String> {
+        let mut leadership = voter.leadership();
+        loop {
+            if leadership.borrow().leader.is_some() {
+                // A node that is serving must not exit because Kafka was started on another one.
+                policy = OnKafkaVoters::HandOver;
+                self.connections.clear();
+                if leadership.wait_for(|now| now.leader.is_none()).await.is_err() {
+                    return std::future::pending().await;
+                }
+            }
+            let endpoints = voter.status().endpoints;
+            let targets = self.targets(endpoints.iter().map(|(id, endpoints)| (*id, &endpoints[..])));
+            let found = self.poll(&targets).await;
+            if let (OnKafkaVoters::Exit, Some(error)) = (policy, found.startup_error()) {
+                return Err(error);
+            }
+            if found.has_leader {
+                return Ok(OtherVoters(targets));
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Resolves once the voters that run Apache Kafka have no leader, and are too few to elect one.
+    pub(super) async fn wait_for_kafka_minority(mut self, observer: &dyn Quorum, OtherVoters(mut others): OtherVoters) {
+        loop {
+            if let Some(voters) = observer.voters().borrow().as_deref().filter(|voters| !voters.is_empty()) {
+                others = self.targets_among(voters);
+            }
+            if !self.poll(&others).await.control_quorum_of(others.len() + 1) {
+                return;
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+}
+
+/// The voters other than this node.
+#[derive(Clone, Debug)]
+pub(super) struct OtherVoters(Vec<Target>);
+
+impl OtherVoters {
+    pub(super) fn addresses(&self) -> impl Iterator<Item = String> {
+        self.0.iter().map(|(_, address)| address.clone())
+    }
+}
+
+/// Checks that none of the configured controllers runs Apache Kafka. Needs no files, so that a node that was started by
+/// mistake leaves its directories as they were.
+///
+/// # Errors
+/// Returns the message for the operator.
+pub(crate) async fn refuse_kafka_voters(
+    settings: &QuorumSettings,
+    outbound: &Outbound,
+    bootstrap: &[String],
+) -> Result<(), String> {
+    let mut poll = VoterPoll::new(settings, outbound);
+    let mut targets = poll.targets_among(&settings.static_voters);
+    if settings.static_voters.is_empty() {
+        targets.extend(bootstrap.iter().map(|address| (None, address.clone())));
+    }
+    poll.poll(&targets).await.startup_error().map_or(Ok(()), Err)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn found(count: usize, has_leader: bool) -> KafkaVoters {
+        KafkaVoters { addresses: (1..=count).map(|n| format!("k{n}:9093")).collect(), has_leader }
+    }
+
+    #[test]
+    fn kafka_keeps_the_quorum_while_it_has_a_leader_or_a_majority() {
+        for (voter_count, majority) in [(2, 2), (3, 2), (4, 3), (5, 3)] {
+            assert!(found(majority, false).control_quorum_of(voter_count));
+            assert!(!found(majority - 1, false).control_quorum_of(voter_count));
+            assert!(found(1, true).control_quorum_of(voter_count));
+        }
+    }
+
+    #[test]
+    fn the_startup_error_names_the_controllers_that_run_kafka() {
+        assert_eq!(found(0, false).startup_error(), None);
+        assert!(found(2, false).startup_error().unwrap().contains("at k1:9093 and k2:9093,"));
+    }
+}
