@@ -4,6 +4,7 @@ mod assignors;
 mod authorizer;
 mod certificates;
 mod control_plane;
+pub mod preflight;
 mod registration;
 mod settings;
 mod sockets;

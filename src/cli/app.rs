@@ -13,8 +13,8 @@ use super::error::{CliError, Exit};
 use super::{
     acls, backup, bench, broker, brokers, cluster, complete, configs, connectors, consume, copy, docs, doctor,
     dump_log, examples, explain, features, groups, health, isr, kafka, lag, links, log_dirs, manifest, metadata,
-    metrics, offsets, overview, partitions, produce, producers, profiles, quorum, quotas, report, schemas, sim,
-    storage, tokens, top, topics, transactions, users, wait, watch,
+    metrics, migrate, offsets, overview, partitions, produce, producers, profiles, quorum, quotas, report, schemas,
+    sim, storage, tokens, top, topics, transactions, users, wait, watch,
 };
 
 const WELCOME: &str = "\
@@ -145,6 +145,9 @@ enum Command {
     Links(links::Verb),
     /// Dump log segments, indexes, snapshots and checkpoints offline
     DumpLog(dump_log::DumpLog),
+    /// Plan a migration from or to Apache Kafka
+    #[command(subcommand)]
+    Migrate(migrate::Verb),
     /// Browse a metadata log offline
     #[command(subcommand)]
     Metadata(metadata::Verb),
@@ -206,6 +209,7 @@ impl Command {
             Command::Links(verb) => verb.run(),
             Command::DumpLog(dump) => dump.run(),
             Command::Metadata(verb) => verb.run(),
+            Command::Migrate(verb) => verb.run(),
             Command::Storage(verb) => verb.run(),
             Command::Bench(verb) => verb.run(),
             Command::Sim(args) => args.run(),

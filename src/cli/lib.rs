@@ -42,6 +42,7 @@ mod log_dirs;
 mod manifest;
 mod metadata;
 mod metrics;
+mod migrate;
 mod offsets;
 mod output;
 mod overview;

@@ -11,7 +11,7 @@ const GROUPS: &[(&str, &[&str])] = &[
     ),
     ("Consumer groups and transactions", &["groups", "lag", "transactions", "producers"]),
     ("Monitoring and diagnosis", &["health", "top", "admin", "isr", "explain", "doctor", "wait", "report", "metrics"]),
-    ("Cluster administration", &["cluster", "brokers", "partitions", "log-dirs", "quorum", "features"]),
+    ("Cluster administration", &["cluster", "brokers", "partitions", "log-dirs", "quorum", "features", "migrate"]),
     ("Configuration", &["configs", "quotas", "export", "plan", "apply"]),
     ("Security", &["acls", "users", "tokens"]),
     ("Running a broker and reading its files", &["broker", "storage", "dump-log", "metadata"]),

@@ -30,6 +30,7 @@ pub mod lag;
 pub mod log_dirs;
 pub mod manifest;
 pub mod metrics;
+pub mod migration;
 pub mod offsets;
 pub mod quorum;
 pub mod quotas;

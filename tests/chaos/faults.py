@@ -4,6 +4,7 @@ A fault is a function of the run that gives whether it hit: whether the process,
 fault asks of it. A round has every kind once, in an order of its own, and a run has at least one round.
 """
 
+from canary import CANARY_FAULTS
 from disk_faults import failed_disk, flipped_bit, full_disk, power_cut, power_cut_of_all, slow_disk, torn_tail, wiped_node
 from moves import moves
 from network_faults import cut_off, cut_one_way, lossy_link, slow_link
@@ -46,6 +47,7 @@ MORE_KINDS = {
     "wiped node": wiped_node,
     "torn tail": torn_tail,
     "flipped bit": flipped_bit,
+    **CANARY_FAULTS,
 }
 
 

@@ -48,6 +48,7 @@ def options():
     parser.add_argument("--minutes", type=float, default=5, help="time for faults; one round of all kinds always ends")
     parser.add_argument("--logbus", default=os.path.join(ROOT, "target/quick/logbus"), help="the binary")
     parser.add_argument("--nodes", type=int, default=3)
+    parser.add_argument("--canary", action="store_true", help="the nodes run Apache Kafka, and one logbus broker joins them")
     parser.add_argument("--topics", type=int, default=6)
     parser.add_argument("--partitions", type=int, default=50, help="partitions of each topic")
     parser.add_argument("--rate", type=float, default=100, help="records a second of each of the four producers")
@@ -60,6 +61,7 @@ def options():
     parser.add_argument("--keep", metavar="DIR", help="leave logs and histories here; kept anyway when the run is red")
     given = parser.parse_args()
     given.seed = int(time.time()) if given.seed is None else given.seed
+    given.nodes += given.canary
     given.copies = given.rate if given.copies is None else given.copies
     if "power cut of all" in (given.only or []) and not given.synced:
         # What a copy was made of may be gone, and the copy not.
@@ -81,6 +83,7 @@ class Run:
         import brief
         import copies
         import group_load
+        from canary import KafkaNode, configure_canary
         from cluster import Cluster
         from events import Recorder
         from network import Network
@@ -115,9 +118,13 @@ class Run:
         subprocess.run(["mount", "-t", "tmpfs", "tmpfs", images], check=True)
         self.network = Network(given.nodes)
         self.nodes = [
-            Node(n, given.nodes, os.path.join(home, f"node-{n}"), images, given.logbus, settings, given.mib)
+            (KafkaNode if given.canary and n < given.nodes else Node)(
+                n, given.nodes, os.path.join(home, f"node-{n}"), images, given.logbus, settings, given.mib
+            )
             for n in range(1, given.nodes + 1)
         ]
+        if given.canary:
+            configure_canary(self.nodes)
         self.topics = {f"chaos-{t}": given.partitions for t in range(given.topics)}
         copied = dict.fromkeys(copies.TOPICS, copies.PARTITIONS) if given.copies else {}
         self.cluster = Cluster(self.nodes, {**self.topics, **copied, brief.TOPIC: brief.PARTITIONS})
@@ -364,9 +371,10 @@ def main():
         print("chaos: no Java client: scripts/setup-test-env installs it, --without-java goes without", file=sys.stderr)
         return CANNOT
     isolate()
+    from canary import CANARY_FAULTS, SHARED_FAULTS
     from faults import KINDS, MORE_KINDS
 
-    kinds = given.only or list(KINDS)
+    kinds = given.only or ([*SHARED_FAULTS, *CANARY_FAULTS] if given.canary else list(KINDS))
     unknown = [kind for kind in kinds if kind not in {**KINDS, **MORE_KINDS}]
     if unknown:
         print(f"chaos: no such fault: {unknown[0]}; there are {', '.join({**KINDS, **MORE_KINDS})}", file=sys.stderr)

@@ -76,6 +76,9 @@ const VERDICTS: &[&str] = &[
     "wait --until no-moves --timeout 3s",
     "wait --until can-restart=1 --timeout 3s",
     "top --once",
+    "migrate status",
+    "migrate check --to kafka",
+    "migrate plan --to kafka",
 ];
 
 /// Kafka-named tools that report cluster state.

@@ -44,6 +44,7 @@ const HANDLING: &[(&str, Handling)] = &[
     ("logbus doctor --node", Handling::ExitCodes(&[3])),
     ("logbus health", Handling::ExitCodes(&[0, 5])),
     ("logbus metrics watch", Handling::LongRunning),
+    ("logbus migrate", Handling::ExitCodes(&[0, 5])),
     ("logbus partitions move-dir", Handling::Skip("it needs a second disk; log_dir_moves.rs has one")),
     ("logbus partitions reassign plan", Handling::ExitCodes(&[0, 5])),
     ("logbus plan", Handling::ExitCodes(&[0, 5])),

@@ -1,0 +1,138 @@
+//! The checks of a node's `server.properties`: whether logbus starts with it, and behaves as Kafka does.
+
+use std::path::Path;
+
+use crate::display;
+use crate::error::{CliError, Exit};
+use logbus_broker::runtime::peers::security::PeerKind;
+use logbus_broker::server::preflight;
+use logbus_client::text_file::not_text;
+use logbus_client::{ClientConfig, Security};
+use logbus_config::{BrokerConfig, Role, Warning};
+use logbus_model::{Properties, TimestampMs};
+use logbus_ops::doctor::Health;
+use logbus_ops::migration::{Finding, NodeFile};
+
+/// A certificate that expires sooner than this draws a warning.
+const EXPIRY_WARNING_MS: i64 = 30 * 86_400_000;
+/// The endings of the configs that name a Java class which changes what clients may do.
+const PLUG_IN_CONFIGS: [&str; 3] = [".class", ".class.name", "security.providers"];
+
+/// A node's file.
+pub(super) struct NodeConfig {
+    properties: Properties,
+    config: BrokerConfig,
+    warnings: Vec<Warning>,
+}
+
+impl NodeConfig {
+    pub(super) fn read(path: &Path) -> Result<NodeConfig, CliError> {
+        let bytes = std::fs::read(path).map_err(|e| CliError::file("read", path, &e))?;
+        let properties = Properties::read_of_node(&bytes).map_err(|e| CliError::file("read", path, &not_text(e)))?;
+        NodeConfig::parse(properties).map_err(|why| {
+            CliError::failed(format!("{}: {why}", path.display()))
+                .with_exit(Exit::ConditionFails)
+                .with_hint("pass the server.properties with which the node runs")
+        })
+    }
+
+    fn parse(properties: Properties) -> Result<NodeConfig, String> {
+        if !properties.contains("process.roles") {
+            return Err("process.roles is not set, so this is not the file of a KRaft node".to_owned());
+        }
+        let (config, warnings) = BrokerConfig::from_properties(&properties).map_err(|e| e.to_string())?;
+        Ok(NodeConfig { properties, config, warnings })
+    }
+
+    /// Returns the controller listener and the client config for it, if its keystores can be read on this machine.
+    pub(super) fn controllers(&self, client: &ClientConfig) -> Option<(String, ClientConfig)> {
+        let security = Security::from_properties(&PeerKind::Controllers.properties(&self.config)).ok()?;
+        Some((PeerKind::Controllers.listener(&self.config), ClientConfig { security, ..client.clone() }))
+    }
+
+    pub(super) async fn check(&self, voter_count: usize) -> NodeFile {
+        let preflight = preflight::check(&self.config).await;
+        let mut findings = self.check_plug_ins(preflight.plug_ins);
+        findings.push(match preflight.authentication {
+            Ok(()) => Finding::new("authentication", Health::Ok, "no listener needs Kerberos or a Java class"),
+            Err(why) => Finding::new("authentication", Health::Failed, why),
+        });
+        match preflight.certificates {
+            Ok(expiries) => findings.extend(expiries.iter().map(|(listener, at)| check_expiry(listener, at * 1_000))),
+            Err(why) => findings.push(
+                Finding::new("certificates", Health::Failed, why)
+                    .with_hint("run this command where the node's keystore and truststore can be read"),
+            ),
+        }
+        if self.config.has_role(Role::Controller) && voter_count > 1 && !self.config.quorum_handover_enable() {
+            findings.push(
+                Finding::new("handover", Health::Failed, "logbus would not start beside Kafka's voters")
+                    .with_hint("add logbus.quorum.handover.enable=true to the file; Kafka ignores it"),
+            );
+        }
+        let without_effect = self.warnings.iter().filter(|warning| self.custom_plug_in(warning).is_none());
+        findings.extend(without_effect.map(|warning| Finding::new("config", Health::Warning, warning.to_string())));
+        NodeFile { id: self.config.node_id().get(), findings }
+    }
+
+    /// Returns the config that a warning is about, if it names a plug-in that is not one of Kafka's defaults.
+    fn custom_plug_in<'a>(&self, warning: &'a Warning) -> Option<&'a str> {
+        let Warning::Ignored { name, .. } = warning else { return None };
+        // Tiered storage is checked by topic.
+        let is_plug_in = PLUG_IN_CONFIGS.iter().any(|end| name.ends_with(end)) && !name.starts_with("remote.log.");
+        let class = self.properties.get(name)?.trim();
+        (is_plug_in && !class.is_empty() && !class.starts_with("org.apache.kafka.")).then_some(name)
+    }
+
+    fn check_plug_ins(&self, at_startup: Result<(), String>) -> Vec<Finding> {
+        const CHECK: &str = "plug-ins";
+        let ignored = self.warnings.iter().filter_map(|warning| self.custom_plug_in(warning)).map(|name| {
+            Finding::new(CHECK, Health::Failed, format!("logbus cannot run the Java class in {name}"))
+                .with_hint("make sure that the cluster works without it, and remove it from the file")
+        });
+        let refused = at_startup.err().map(|why| Finding::new(CHECK, Health::Failed, why));
+        let findings: Vec<Finding> = refused.into_iter().chain(ignored).collect();
+        if findings.is_empty() { vec![Finding::new(CHECK, Health::Ok, "none that needs a JVM")] } else { findings }
+    }
+}
+
+fn check_expiry(listener: &str, expires_ms: i64) -> Finding {
+    let (health, verb) = match expires_ms - TimestampMs::now().get() {
+        ..=0 => (Health::Failed, "expired"),
+        1..EXPIRY_WARNING_MS => (Health::Warning, "expires"),
+        _ => (Health::Ok, "expires"),
+    };
+    Finding::new("certificates", health, format!("{listener} {verb} {}", display::time(expires_ms)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::connect::block_on;
+
+    /// Returns the checks that do not pass for a combined node with these additional lines.
+    fn problems(lines: &str) -> Vec<(&'static str, Health)> {
+        let text = format!(
+            "process.roles=broker,controller\nnode.id=1\ncontroller.listener.names=CONTROLLER\n\
+             controller.quorum.voters=1@k1:9093\nlisteners=PLAINTEXT://k1:9092,CONTROLLER://k1:9093\n\
+             logbus.quorum.handover.enable=true\n{lines}"
+        );
+        let file = block_on(NodeConfig::parse(Properties::parse_str(&text)).unwrap().check(3)).unwrap();
+        file.findings.iter().filter(|f| f.health != Health::Ok).map(|f| (f.check, f.health)).collect()
+    }
+
+    #[test]
+    fn reports_what_logbus_would_refuse_or_silently_not_do() {
+        let protocol = |name| format!("listener.security.protocol.map=PLAINTEXT:{name},CONTROLLER:PLAINTEXT\n");
+        let inter_broker = "inter.broker.listener.name=PLAINTEXT\n";
+        assert_eq!(problems(""), []);
+        assert_eq!(problems("logbus.quorum.handover.enable=false"), [("handover", Health::Failed)]);
+        assert_eq!(problems("authorizer.class.name=com.example.Guard"), [("plug-ins", Health::Failed)]);
+        assert_eq!(problems("create.topic.policy.class.name=com.example.Policy"), [("plug-ins", Health::Failed)]);
+        assert_eq!(problems("metric.reporters=com.example.Reporter"), [("config", Health::Warning)]);
+        let kerberos = protocol("SASL_PLAINTEXT") + inter_broker;
+        assert!(problems(&kerberos).contains(&("authentication", Health::Failed)));
+        let keystore = protocol("SSL") + inter_broker + "ssl.keystore.location=/nowhere.p12";
+        assert_eq!(problems(&keystore), [("certificates", Health::Failed)]);
+    }
+}

@@ -1,0 +1,42 @@
+//! Migration of a running cluster between Apache Kafka and logbus, one node at a time. Nothing here changes a cluster.
+
+mod check;
+mod plan;
+mod status;
+
+use std::fmt;
+
+use serde::Serialize;
+
+pub use check::{Finding, NodeFile, check};
+pub use plan::{Plan, QuorumEffect, Step, plan};
+pub use status::{Node, Status, status};
+
+/// The software that a node runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Software {
+    /// Apache Kafka.
+    Kafka,
+    /// logbus.
+    Logbus,
+}
+
+impl Software {
+    /// Returns the other software.
+    pub const fn other(self) -> Software {
+        match self {
+            Software::Kafka => Software::Logbus,
+            Software::Logbus => Software::Kafka,
+        }
+    }
+}
+
+impl fmt::Display for Software {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Software::Kafka => "Kafka",
+            Software::Logbus => "logbus",
+        })
+    }
+}

@@ -1,0 +1,268 @@
+//! The checks of the running cluster before a migration.
+
+use std::collections::BTreeSet;
+
+use serde::Serialize;
+
+use super::{Software, Status};
+use crate::Result;
+use crate::doctor::Health;
+use crate::features::{LATEST_METADATA_VERSION, METADATA_VERSION};
+use crate::restart::{self, Reason};
+use crate::topics::{self, DescribedTopic};
+use logbus_client::{Cluster, Target};
+use logbus_model::feature_levels::level_text;
+use logbus_model::plural;
+
+/// Maximum number of partitions per request.
+const PARTITIONS_PER_REQUEST: i32 = 2_000;
+/// Maximum number of topic names in a finding.
+const MAX_NAMES: usize = 5;
+
+/// The result of one check. One that has failed blocks the migration.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct Finding {
+    /// The name of the check.
+    pub check: &'static str,
+    /// The result.
+    pub health: Health,
+    /// The nodes that it is about. Empty for the whole cluster.
+    pub nodes: Vec<i32>,
+    /// What was found.
+    pub detail: String,
+    /// What to do about it.
+    pub hint: Option<String>,
+}
+
+impl Finding {
+    /// Creates a finding about the whole cluster.
+    pub fn new(check: &'static str, health: Health, detail: impl Into<String>) -> Finding {
+        Finding { check, health, nodes: Vec::new(), detail: detail.into(), hint: None }
+    }
+
+    /// Adds what to do about it.
+    #[must_use]
+    pub fn with_hint(self, hint: impl Into<String>) -> Finding {
+        Finding { hint: Some(hint.into()), ..self }
+    }
+
+    fn about(self, node: i32) -> Finding {
+        Finding { nodes: vec![node], ..self }
+    }
+}
+
+/// The findings about a node's `server.properties`.
+#[derive(Clone, Debug)]
+pub struct NodeFile {
+    /// `node.id`.
+    pub id: i32,
+    /// The findings.
+    pub findings: Vec<Finding>,
+}
+
+/// Checks whether the cluster can move to `to`. `max_level` returns the highest level of a feature that logbus supports.
+/// Findings that differ only in their node are merged.
+///
+/// # Errors
+/// [`crate::OpsError`] if the cluster does not respond.
+pub async fn check(
+    cluster: &Cluster,
+    status: &Status,
+    to: Software,
+    files: &[NodeFile],
+    max_level: fn(&str) -> i16,
+) -> Result<Vec<Finding>> {
+    let mut findings = check_nodes(status);
+    findings.push(check_quorum(status));
+    if status.stable {
+        findings.push(check_availability(cluster, status).await?);
+    }
+    if to == Software::Logbus {
+        findings.extend(check_versions(cluster, status, max_level).await?);
+        let described = topics::describe(cluster, None, PARTITIONS_PER_REQUEST).await?;
+        let unreadable = described.iter().filter(|(_, topic)| topic.is_err()).count();
+        let described: Vec<_> = described.into_iter().filter_map(|(_, topic)| topic.ok()).collect();
+        findings.push(check_tiered_storage(&described, unreadable));
+        findings.extend(check_files(status, files));
+    }
+    let mut merged: Vec<Finding> = Vec::new();
+    for finding in findings {
+        match merged.iter_mut().find(|other| (other.check, &other.detail) == (finding.check, &finding.detail)) {
+            Some(same) => same.nodes.extend(finding.nodes),
+            None => merged.push(finding),
+        }
+    }
+    Ok(merged)
+}
+
+fn names<'a>(names: impl IntoIterator<Item = &'a str>) -> String {
+    let names: Vec<&str> = names.into_iter().collect();
+    let more = if names.len() > MAX_NAMES { format!(" and {} more", names.len() - MAX_NAMES) } else { String::new() };
+    names[..names.len().min(MAX_NAMES)].join(", ") + &more
+}
+
+fn check_nodes(status: &Status) -> Vec<Finding> {
+    if status.stable {
+        return vec![Finding::new("nodes", Health::Ok, format!("{} in sync", plural(status.nodes.len(), "node")))];
+    }
+    let problems = status.nodes.iter().flat_map(|node| node.problems.iter().map(|problem| (node.id, problem)));
+    let finding = |(id, problem): (i32, &String)| {
+        Finding::new("nodes", Health::Failed, problem).about(id).with_hint("see `logbus health`")
+    };
+    problems.map(finding).collect()
+}
+
+fn check_quorum(status: &Status) -> Finding {
+    let (voters, combined) = (status.voters().count(), status.voters().filter(|node| node.broker).count());
+    let layout = format!("{}, {combined} of them on brokers", plural(voters, "voter"));
+    if voters % 2 == 0 {
+        Finding::new("quorum", Health::Failed, format!("{layout}: halfway, neither software would have a majority"))
+            .with_hint("add or remove a voter, or stop the whole cluster for the migration")
+    } else if voters == 1 {
+        Finding::new("quorum", Health::Warning, format!("{layout}: there is no active controller while it restarts"))
+    } else {
+        Finding::new("quorum", Health::Ok, layout)
+    }
+}
+
+async fn check_availability(cluster: &Cluster, status: &Status) -> Result<Finding> {
+    const CHECK: &str = "replication";
+    let mut topics = BTreeSet::new();
+    for node in status.nodes.iter().filter(|node| node.broker) {
+        for reason in restart::can_restart(cluster, node.id).await?.reasons {
+            match reason {
+                Reason::OnlyReplica { topic, .. }
+                | Reason::LastInSync { topic, .. }
+                | Reason::UnderMinIsr { topic, .. } => _ = topics.insert(topic),
+                Reason::Reassignment { topic, partition } => {
+                    let detail = format!("{topic}-{partition} is being reassigned");
+                    let hint = "wait for it with `logbus wait --until no-moves`";
+                    return Ok(Finding::new(CHECK, Health::Failed, detail).with_hint(hint));
+                }
+                Reason::Unanswered { who } => return Ok(Finding::new(CHECK, Health::Failed, who)),
+                // The handover gives up the majority on purpose.
+                Reason::QuorumMajority { .. } => {}
+            }
+        }
+    }
+    if topics.is_empty() {
+        return Ok(Finding::new(CHECK, Health::Ok, "every partition stays writable while a broker restarts"));
+    }
+    let detail = format!("not writable while a broker restarts: {}", names(topics.iter().map(String::as_str)));
+    Ok(Finding::new(CHECK, Health::Warning, detail).with_hint("give them more replicas than min.insync.replicas"))
+}
+
+async fn check_versions(cluster: &Cluster, status: &Status, max_level: fn(&str) -> i16) -> Result<Vec<Finding>> {
+    let mut findings = Vec::new();
+    for node in status.nodes.iter().filter(|node| node.broker && node.software == Some(Software::Kafka)) {
+        let connection = cluster.connection(Target::Broker(node.id)).await?;
+        let supported = &connection.versions().response.supported_features;
+        let newest = supported.iter().find(|feature| feature.name == METADATA_VERSION).map_or(0, |f| f.max_version);
+        findings.push(check_release(newest).about(node.id));
+    }
+    let features = crate::features::describe(cluster, crate::cluster::Side::Brokers).await?.features;
+    for feature in features.iter().filter(|feature| feature.finalized > 0) {
+        let level = format!("{} is {}", feature.name, level_text(&feature.name, feature.finalized));
+        if feature.finalized > max_level(&feature.name) {
+            let detail = format!("{level}, which logbus does not support");
+            findings.push(Finding::new("features", Health::Failed, detail).with_hint("use a newer release of logbus"));
+        } else if feature.name == METADATA_VERSION {
+            findings.push(Finding::new("features", Health::Ok, level));
+        }
+    }
+    Ok(findings)
+}
+
+/// Checks a Kafka broker's release, which the newest metadata version that it supports identifies.
+fn check_release(newest_metadata_version: i16) -> Finding {
+    match newest_metadata_version.cmp(&LATEST_METADATA_VERSION) {
+        std::cmp::Ordering::Less => {
+            Finding::new("version", Health::Failed, "Kafka is older than 4.4").with_hint("upgrade to Kafka 4.4 first")
+        }
+        std::cmp::Ordering::Equal => Finding::new("version", Health::Ok, "Kafka 4.4"),
+        std::cmp::Ordering::Greater => {
+            Finding::new("version", Health::Warning, "Kafka is newer than 4.4, with which logbus is tested")
+        }
+    }
+}
+
+fn check_tiered_storage(described: &[DescribedTopic], unreadable: usize) -> Finding {
+    const CHECK: &str = "tiered storage";
+    let is_tiered = |topic: &&DescribedTopic| {
+        let value = topic.configs.iter().find(|c| c.name == "remote.storage.enable").and_then(|c| c.value.as_deref());
+        value.is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
+    };
+    let tiered = names(described.iter().filter(is_tiered).map(|topic| topic.name.as_str()));
+    let unreadable = unreadable + described.iter().filter(|topic| topic.configs.is_empty()).count();
+    if !tiered.is_empty() {
+        Finding::new(CHECK, Health::Failed, format!("logbus cannot read the remote segments of {tiered}"))
+            .with_hint("copy these topics with `logbus copy` to ones without remote.storage.enable")
+    } else if unreadable > 0 {
+        Finding::new(CHECK, Health::Failed, format!("cannot read the configs of {}", plural(unreadable, "topic")))
+            .with_hint("use a principal with DescribeConfigs on all topics")
+    } else {
+        Finding::new(CHECK, Health::Ok, "no topic uses it")
+    }
+}
+
+fn check_files(status: &Status, files: &[NodeFile]) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for node in &status.nodes {
+        match files.iter().find(|file| file.id == node.id) {
+            Some(file) => findings.extend(file.findings.iter().map(|finding| finding.clone().about(node.id))),
+            None => findings.push(
+                Finding::new("config", Health::Failed, "not checked")
+                    .about(node.id)
+                    .with_hint("pass the server.properties of every node"),
+            ),
+        }
+    }
+    let unknown = files.iter().filter(|file| status.nodes.iter().all(|node| node.id != file.id));
+    let detail = "the cluster has no broker or voter with this node.id";
+    findings.extend(unknown.map(|file| Finding::new("config", Health::Failed, detail).about(file.id)));
+    findings
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::Node;
+    use super::*;
+    use crate::configs::{ConfigEntry, Source};
+
+    fn voters(count: i32) -> Status {
+        let nodes = (1..=count).map(|id| Node { id, controller: true, ..Node::default() }).collect();
+        Status { stable: true, active_controller: 1, nodes }
+    }
+
+    #[test]
+    fn an_even_number_of_voters_blocks_the_migration() {
+        let health = [1, 2, 3, 4, 5].map(|count| check_quorum(&voters(count)).health);
+        assert_eq!(health, [Health::Warning, Health::Failed, Health::Ok, Health::Failed, Health::Ok]);
+    }
+
+    #[test]
+    fn a_node_without_a_file_and_a_file_without_a_node_both_fail() {
+        let findings = check_files(&voters(1), &[NodeFile { id: 7, findings: Vec::new() }]);
+        let found: Vec<_> = findings.iter().map(|finding| (finding.health, finding.nodes[0])).collect();
+        assert_eq!(found, [(Health::Failed, 1), (Health::Failed, 7)]);
+    }
+
+    #[test]
+    fn tiered_topics_and_unreadable_configs_block_the_migration() {
+        let topic = |value: Option<&str>| {
+            let entry = |value: &str| ConfigEntry {
+                name: "remote.storage.enable".into(),
+                value: Some(value.into()),
+                source: Source::Topic,
+                sensitive: false,
+                read_only: false,
+                synonyms: Vec::new(),
+            };
+            let (id, configs) = (logbus_model::Uuid::ZERO, value.map(entry).into_iter().collect());
+            DescribedTopic { name: "t".into(), id, internal: false, partitions: Vec::new(), configs }
+        };
+        let health = [Some("false"), Some("true"), None].map(|value| check_tiered_storage(&[topic(value)], 0).health);
+        assert_eq!(health, [Health::Ok, Health::Failed, Health::Failed]);
+    }
+}
