@@ -4,7 +4,7 @@ QUICK := $(abspath $(TARGET))/quick/logbus
 RELEASE := $(abspath $(TARGET))/release/logbus
 
 .DEFAULT_GOAL := help
-.PHONY: help run release test test-suites lint-when-idle test-full test-release test-build test-console test-schemas test-groups screenshots parity-stored lint check unit soak flights parity parity-record runbooks contract sim chaos nightly golden dist package package-test container-test deny setup bench bench-row bench-smoke bench-baseline
+.PHONY: help run release test test-suites lint-when-idle test-full test-release test-build test-console test-schemas test-groups test-migration screenshots parity-stored lint check unit soak flights parity parity-record runbooks contract sim chaos nightly golden dist package package-test container-test deny setup bench bench-row bench-smoke bench-baseline
 
 help: ## List the targets
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 23
@@ -30,7 +30,7 @@ test-suites:
 lint-when-idle:
 	nice -n 19 $(MAKE) --no-print-directory lint
 
-test-full: test test-release test-schemas test-groups parity flights sim chaos contract package-test container-test ## Run both tiers, as root (about two hours)
+test-full: test test-release test-schemas test-groups test-migration parity flights sim chaos contract package-test container-test ## Run both tiers, as root (about two hours)
 	PROPTEST_CASES=3000 cargo test --profile quick --lib cleaner::
 
 test-release: setup release ## Run all integration tests, the slow ones included, on the release binary
@@ -53,6 +53,9 @@ test-schemas: setup release ## Test the Schema Registry with real clients, under
 test-groups: setup release ## Test consumer, share and Streams groups with real clients, under kills, and across migrations
 	.cache/venv/bin/python tests/groups/clients.py --logbus $(RELEASE)
 	.cache/venv/bin/python tests/groups/migration.py --logbus $(RELEASE)
+
+test-migration: setup release ## Migrate a secured cluster from Apache Kafka and back, under load
+	.cache/venv/bin/python tests/migration/run.py --logbus $(RELEASE)
 
 screenshots: setup release ## Update the screenshots in docs/images (17 minutes)
 	LOGBUS_BIN=$(RELEASE) node tests/console/screenshots.js
