@@ -4,7 +4,7 @@ use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use rustix::fs::{FileType, fstat};
+use rustix::fs::{FileType, XattrFlags, fsetxattr, fstat, getxattr};
 
 use super::{describe_command, undo_hint};
 use crate::connect::Connect;
@@ -19,6 +19,11 @@ use logbus_ops::groups::origin::Origin;
 use logbus_ops::groups::reset::{self, ClampReason, OffsetReset, ResetPlan, ResetTo, Scope};
 use logbus_ops::groups::{Member, describe_one};
 use logbus_ops::workflows::offset_reset::{self, ActiveMembers};
+
+/// The extended attribute of an exported file that holds the cluster and topic IDs.
+const ORIGIN_ATTRIBUTE: &str = "user.logbus.origin";
+/// `XATTR_SIZE_MAX` of Linux.
+const MAX_ATTRIBUTE_BYTES: usize = 65_536;
 use logbus_ops::{OpsError, times};
 
 /// Reset a group's offsets; shows the plan unless --execute is given
@@ -59,9 +64,12 @@ pub struct Args {
     /// ~/.local/state/logbus/undo]
     #[arg(long, value_name = "FILE")]
     backup: Option<PathBuf>,
-    /// Print the plan as CSV for --from-file. A file also gets the cluster and topic IDs, unless --no-headers is given
+    /// Print the plan as CSV for --from-file
     #[arg(long)]
     export: bool,
+    /// Append the cluster and topic IDs to the CSV, which Apache Kafka's tools then cannot read
+    #[arg(long, requires = "export")]
+    with_ids: bool,
     #[command(flatten)]
     connect: Connect,
     #[command(flatten)]
@@ -100,6 +108,16 @@ struct To {
 impl To {
     fn read_file(&self) -> Result<Option<String>, CliError> {
         self.from_file.as_ref().map(|path| read_text(path).map_err(|e| CliError::file("read", path, &e))).transpose()
+    }
+
+    /// Returns the IDs in the text of the offsets file, or else those in its extended attribute.
+    fn origin(&self, text: &str) -> Origin {
+        let (in_text, mut attribute) = (Origin::parse(text), vec![0; MAX_ATTRIBUTE_BYTES]);
+        let path = self.from_file.as_deref().filter(|_| in_text == Origin::default());
+        match path.and_then(|path| getxattr(path, ORIGIN_ATTRIBUTE, &mut attribute[..]).ok()) {
+            Some(len) => Origin::parse(&String::from_utf8_lossy(&attribute[..len])),
+            None => in_text,
+        }
     }
 
     fn target(&self, group: &str, file: Option<&str>) -> Result<ResetTo, CliError> {
@@ -142,7 +160,7 @@ impl Args {
         let plan =
             self.connect.run(|cluster| async move { offset_reset::plan(&cluster, &group, &scope, &to).await })?;
         if let Some(text) = &file {
-            self.warn_about_origin(&Origin::parse(text), &plan)?;
+            self.warn_about_origin(&self.to.origin(text), &plan)?;
         }
         let has_changes = plan.moves.iter().any(|m| m.change() != Some(0));
         if execute && has_changes {
@@ -164,11 +182,7 @@ impl Args {
         }
         if self.export {
             print_out(&reset::to_csv(&plan))?;
-            // A program that reads the rows from a pipe expects nothing else.
-            let is_file = fstat(io::stdout()).is_ok_and(|stat| FileType::from_raw_mode(stat.st_mode).is_file());
-            if is_file && !self.output.is_arranged() {
-                print_out(&self.origin_of(&plan)?.to_lines())?;
-            }
+            self.export_origin(&plan)?;
             return Ok(Exit::Done);
         }
         let names = || plan.moves.iter().map(|m| format!("{}-{}", m.topic, m.partition)).collect();
@@ -196,6 +210,21 @@ impl Args {
         let mut topics: Vec<String> = plan.moves.iter().map(|m| m.topic.clone()).collect();
         topics.dedup();
         self.connect.run(|cluster| async move { Origin::of(&cluster, &topics).await })
+    }
+
+    /// Records where exported offsets came from. Other programs read the CSV, so by default it goes into an extended
+    /// attribute of the file.
+    fn export_origin(&self, plan: &ResetPlan) -> Result<(), CliError> {
+        if self.with_ids {
+            return print_out(&self.origin_of(plan)?.to_lines());
+        }
+        if fstat(io::stdout()).is_ok_and(|stat| FileType::from_raw_mode(stat.st_mode).is_file()) {
+            let lines = self.origin_of(plan)?.to_lines();
+            if fsetxattr(io::stdout(), ORIGIN_ATTRIBUTE, lines.as_bytes(), XattrFlags::empty()).is_err() {
+                note!("hint: the file cannot store the cluster and topic IDs as an attribute; --with-ids adds them");
+            }
+        }
+        Ok(())
     }
 
     /// Warns if an offsets file was exported from another cluster, or from earlier topics with the same names.
