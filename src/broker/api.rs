@@ -53,6 +53,7 @@ pub mod topics;
 mod transactional_offsets;
 mod transactions;
 mod users;
+mod vote;
 mod voters;
 
 pub use crate::compat::api::*;

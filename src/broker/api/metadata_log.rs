@@ -31,9 +31,22 @@ const MAX_RESPONSE_BYTES: usize = 8 << 20;
 /// A fetcher whose epoch is further ahead than this has the log of another quorum, which elections would not fix.
 const MAX_EPOCHS_AHEAD: i32 = 10;
 
-fn host_and_port(address: &str) -> Option<(String, i32)> {
+/// Returns the quorum leader, and its host and port on the listener of the request.
+pub(super) fn leader_endpoint(broker: &Broker, call: &Call) -> Option<(BrokerId, String, i32)> {
+    let (id, address) = broker.controller.quorum().leader_endpoint(&call.origin.listener)?;
     let (host, port) = address.rsplit_once(':')?;
-    Some((host.to_owned(), port.parse().ok()?))
+    Some((id, host.to_owned(), port.parse().ok()?))
+}
+
+/// Causes an election if this node is the leader and another replica has a higher epoch.
+///
+/// A voter that runs Apache Kafka increases its epoch when it resigns. From then on it ignores leaders of lower epochs,
+/// as do the observers that have fetched from it.
+pub(super) async fn catch_up_with_epoch(broker: &Broker, replica_epoch: i32) {
+    let now = *broker.controller.leadership().borrow();
+    if now.active && (1..=MAX_EPOCHS_AHEAD).contains(&replica_epoch.saturating_sub(now.epoch.get())) {
+        broker.controller.quorum().hand_over().await;
+    }
 }
 
 fn leader(broker: &Broker) -> LeaderIdAndEpoch {
@@ -60,19 +73,12 @@ pub async fn fetch(broker: Arc<Broker>, call: Call, request: FetchRequest) -> Fe
         data.error_code = ErrorCode::UnknownTopicOrPartition.code();
     } else if let Err(code) = check_epoch(partition, &data.current_leader) {
         data.error_code = code.code();
-        // A voter that runs Apache Kafka increases its epoch when it resigns, and from then on ignores leaders of lower
-        // epochs, as do the observers that have asked it. Only another election brings them back.
-        let epochs_ahead = partition.current_leader_epoch.saturating_sub(data.current_leader.leader_epoch);
-        if (1..=MAX_EPOCHS_AHEAD).contains(&epochs_ahead) && broker.controller.leadership().borrow().active {
-            broker.controller.quorum().hand_over().await;
-        }
+        catch_up_with_epoch(&broker, partition.current_leader_epoch).await;
     } else {
         read(&broker, &request, partition, &mut data).await;
     }
-    let endpoint = broker.controller.quorum().leader_endpoint(&call.origin.listener).and_then(|(id, address)| {
-        let (host, port) = host_and_port(&address)?;
-        Some(NodeEndpoint { node_id: id.get(), host, port, rack: None })
-    });
+    let endpoint = leader_endpoint(&broker, &call);
+    let endpoint = endpoint.map(|(id, host, port)| NodeEndpoint { node_id: id.get(), host, port, rack: None });
     let result =
         FetchableTopicResponse { topic: topic.topic.clone(), topic_id: topic.topic_id, partitions: vec![data] };
     FetchResponse {

@@ -48,6 +48,7 @@ use logbus_wire::messages::unregister_broker::{UnregisterBrokerRequest, Unregist
 use logbus_wire::messages::unregister_controller::{UnregisterControllerRequest, UnregisterControllerResponse};
 use logbus_wire::messages::update_features::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 use logbus_wire::messages::update_raft_voter::{UpdateRaftVoterRequest, UpdateRaftVoterResponse};
+use logbus_wire::messages::vote::{VoteRequest, VoteResponse};
 use logbus_wire::schema::Request;
 
 /// A request that can be rejected as a whole.
@@ -91,6 +92,7 @@ refusable! {
     UnregisterControllerRequest => UnregisterControllerResponse { error_code, error_message };
     UpdateFeaturesRequest => UpdateFeaturesResponse { error_code, error_message };
     UpdateRaftVoterRequest => UpdateRaftVoterResponse { error_code };
+    VoteRequest => VoteResponse { error_code };
 }
 
 impl Refusable for CreateAclsRequest {

@@ -257,6 +257,10 @@ pub const TABLE: &[Api] = apis! {
         acls: pipeline[Alter Cluster], quota: Time first(0), audit: changes, route: controller,
         serve: later users::alter,
     }
+    vote::VoteRequest on CONTROLLER {
+        acls: pipeline[ClusterAction Cluster], quota: Exempt, audit: none, route: local,
+        serve: later super::vote::reject,
+    }
     describe_quorum::DescribeQuorumRequest on BOTH {
         acls: pipeline[Describe Cluster], quota: Time absent, audit: none, route: leader,
         serve: later cluster::describe_quorum,

@@ -143,7 +143,7 @@ async fn controller_software(
     let found = endpoints.find(|(name, _)| name.eq_ignore_ascii_case(listener));
     let (_, address) = found.ok_or_else(|| format!("the quorum has no {listener} endpoint for it"))?;
     let connection = Connection::open(address, config).await.map_err(|e| format!("unreachable: {}", e.reason()))?;
-    // The voters of logbus elect their leader with an API of their own.
-    let is_kafka = connection.versions().ranges.contains_key(&ApiKey::Vote.code());
+    // The voters of logbus announce their leader with an API of their own.
+    let is_kafka = connection.versions().ranges.contains_key(&ApiKey::BeginQuorumEpoch.code());
     Ok(if is_kafka { Software::Kafka } else { Software::Logbus })
 }

@@ -27,9 +27,9 @@ pub(crate) enum OnKafkaVoters {
     HandOver,
 }
 
-/// Returns whether the controller at the other end runs Apache Kafka. logbus does not advertise Vote.
+/// Returns whether the controller at the other end runs Apache Kafka. logbus does not advertise BeginQuorumEpoch.
 pub(super) fn is_apache_kafka(connection: &Connection) -> bool {
-    connection.versions().ranges.contains_key(&ApiKey::Vote.code())
+    connection.versions().ranges.contains_key(&ApiKey::BeginQuorumEpoch.code())
 }
 
 /// The voters that responded to a poll and run Apache Kafka.

@@ -14,6 +14,7 @@ use crate::runtime::broker::Broker;
 use crate::runtime::log_limit::limited;
 use crate::runtime::origin::{ListenerRole, Origin};
 use crate::runtime::partition::{Produced, run_blocking};
+use logbus_log::FileSlice;
 use logbus_model::{BrokerId, ErrorCode, PartitionId, Principal, TimestampMs, Uuid};
 use logbus_state::metadata::ConfigResource;
 use logbus_state::partition::{Acks, Isolation};
@@ -32,8 +33,8 @@ const TIMEOUT_MS: i32 = 30_000;
 enum Failure {
     Retriable(String),
     Permanent(String),
-    /// The share partition was dropped. Its next leader writes the records.
-    Closed,
+    /// This broker no longer leads the source partition. Its next leader writes the records.
+    NotLeader,
 }
 
 impl From<ErrorCode> for Failure {
@@ -82,7 +83,11 @@ impl LiveSharePartition {
                 counters.dead_lettered.fetch_add(writer.written, Ordering::Relaxed);
                 match result {
                     Ok(()) => {}
-                    Err(Failure::Closed) => return,
+                    // The loop ends once the metadata has closed the share partition.
+                    Err(Failure::NotLeader) => {
+                        tokio::time::sleep(Duration::from_millis(BACKOFFS_MS[0])).await;
+                        continue;
+                    }
                     Err(Failure::Retriable(reason) | Failure::Permanent(reason)) => {
                         let offsets = || letters.iter().flat_map(|letters| letters.offsets.clone());
                         let failed = offsets().count() as u64 - writer.written;
@@ -107,9 +112,18 @@ impl LiveSharePartition {
         inner.is_dead_lettering.then_some(letters)
     }
 
-    /// Reads the batch that contains `offset`. Returns `None` if it has been deleted or cannot be read.
-    fn read_originals(&self, offset: i64) -> Option<Originals> {
-        let slice = self.read_log(offset, 1, true, Isolation::ReadUncommitted).ok()?.records?;
+    /// Reads the batch that contains `offset`. The result is empty if it has been deleted or is corrupt.
+    fn read_originals(&self, offset: i64) -> Result<Originals, Failure> {
+        match self.read_log(offset, 1, true, Isolation::ReadUncommitted) {
+            // The record still exists, and the next leader can copy it.
+            Err(ErrorCode::NotLeaderOrFollower | ErrorCode::FencedLeaderEpoch | ErrorCode::KafkaStorageError) => {
+                Err(Failure::NotLeader)
+            }
+            read => Ok(read.ok().and_then(|read| self.decode_originals(&read.records?)).unwrap_or_default()),
+        }
+    }
+
+    fn decode_originals(&self, slice: &FileSlice) -> Option<Originals> {
         let (mut batch, mut scratch) = (vec![0; slice.len], Vec::new());
         slice.read_exact_at(&mut batch, 0).ok()?;
         let header = BatchHeader::parse(&batch).ok()?;
@@ -130,7 +144,7 @@ impl Writer<'_> {
         for letters in letters {
             for offset in letters.offsets.clone() {
                 if self.config.copies_records && offset >= originals.end {
-                    originals = run_blocking(|| self.share.read_originals(offset)).unwrap_or_default();
+                    originals = run_blocking(|| self.share.read_originals(offset))?;
                 }
                 let headers = letters.headers(group, source, offset);
                 let headers = headers.each_ref().map(|(name, value)| (name.as_bytes(), Some(value.as_bytes())));
@@ -178,7 +192,7 @@ impl Writer<'_> {
                 (result, _) => return result,
             }
             if matches!(self.share.inner.lock().phase, Phase::Closed) {
-                return Err(Failure::Closed);
+                return Err(Failure::NotLeader);
             }
         }
     }

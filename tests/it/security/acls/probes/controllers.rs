@@ -32,6 +32,7 @@ use logbus::wire::messages::unregister_broker::UnregisterBrokerRequest;
 use logbus::wire::messages::unregister_controller::UnregisterControllerRequest;
 use logbus::wire::messages::update_features::UpdateFeaturesRequest;
 use logbus::wire::messages::update_raft_voter::UpdateRaftVoterRequest;
+use logbus::wire::messages::vote::VoteRequest;
 use logbus::wire::messages::{alter_configs, incremental_alter_configs};
 use logbus::wire::schema::{Message as _, Request};
 
@@ -232,6 +233,10 @@ pub fn probes() -> Vec<Probe> {
             cluster_id: Some(OTHER_CLUSTER_ID.into()),
             voter_id: 99,
             ..UpdateRaftVoterRequest::default()
+        }),
+        probe(Controller, 2, "elsewhere", |_| VoteRequest {
+            cluster_id: Some(OTHER_CLUSTER_ID.into()),
+            ..VoteRequest::default()
         }),
         probe(Controller, 0, "unknown", |_| UnregisterControllerRequest { controller_id: 99 }),
     ]
