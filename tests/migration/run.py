@@ -34,8 +34,11 @@ def check_mixed_cluster(cluster: SecuredCluster) -> None:
     for broker in brokers:
         cluster.tool("quorum", "describe", through=broker)
         created = json.loads(cluster.tool("tokens", "create", "-o", "json", through=broker))
-        cluster.tool("tokens", "renew", "--", created["data"][0]["hmac"], through=broker)
-        cluster.tool("tokens", "expire", "--", created["data"][0]["hmac"], through=broker)
+        hmac = created["data"][0]["hmac"]
+        # Apache Kafka responds before the token has reached the caches of its nodes.
+        time.sleep(1)
+        cluster.tool("tokens", "renew", "--", hmac, through=broker)
+        cluster.tool("tokens", "expire", "--", hmac, through=broker)
     # A partition with records moves to the next broker.
     cluster.moves += 1
     target = brokers[cluster.moves % len(brokers)].id

@@ -30,7 +30,8 @@ pub async fn reject(broker: Arc<Broker>, call: Call, request: VoteRequest) -> Vo
     let now = *broker.controller.leadership().borrow();
     // A node that follows Kafka's leader may name one that has stopped, and must not hold up the election of the next.
     let is_known = broker.controller.quorum().votes() && now.epoch.get() >= replica_epoch;
-    let endpoint = leader_endpoint(&broker, &call).filter(|(id, ..)| is_known && now.leader == Some(*id));
+    let endpoint =
+        leader_endpoint(&broker, &call).filter(|(id, ..)| is_known && now.working_leader(broker.id) == Some(*id));
     let endpoint = endpoint
         .and_then(|(id, host, port)| Some(NodeEndpoint { node_id: id.get(), host, port: port.try_into().ok()? }));
     let partition = VoteResponsePartitionData {

@@ -88,6 +88,14 @@ pub struct Leadership {
     pub active: bool,
 }
 
+impl Leadership {
+    /// Returns the leader, unless it is this node and cannot commit. A node stays in that state if it was elected by a
+    /// voter that then stopped.
+    pub(crate) fn working_leader(&self, own_id: BrokerId) -> Option<BrokerId> {
+        self.leader.filter(|leader| *leader != own_id || self.active)
+    }
+}
+
 /// The replication state of one replica of the metadata log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReplicaProgress {

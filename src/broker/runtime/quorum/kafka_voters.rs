@@ -148,11 +148,11 @@ impl VoterPoll {
     ) -> Result<OtherVoters, String> {
         let mut leadership = voter.leadership();
         loop {
-            if leadership.borrow().leader.is_some() {
+            if leadership.borrow().working_leader(self.node_id).is_some() {
                 // A node that is serving must not exit because Kafka was started on another one.
                 policy = OnKafkaVoters::HandOver;
                 self.connections.clear();
-                if leadership.wait_for(|now| now.leader.is_none()).await.is_err() {
+                if leadership.wait_for(|now| now.working_leader(self.node_id).is_none()).await.is_err() {
                     return std::future::pending().await;
                 }
             }

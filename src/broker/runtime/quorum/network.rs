@@ -59,6 +59,9 @@ impl Peers {
         let body = probe.write(&self.cluster_id, voter.id.get(), voter.directory_id).map_err(|e| e.to_string())?;
         let address = logbus_model::address(&at.host, at.port);
         let connection = Connection::open(&address, &self.config).await.map_err(|e| e.to_string())?;
+        if is_apache_kafka(&connection) {
+            return Err(format!("{address} runs Apache Kafka"));
+        }
         let response =
             connection.exchange_raw(PEER_API_KEY, PEER_API_VERSION, &body, self.config.connect_timeout).await;
         match PeerResponse::read(response.map_err(|e| e.to_string())?).map_err(|e| e.to_string())? {

@@ -38,6 +38,8 @@ const CHUNK_BYTES: i32 = 1 << 20;
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 /// Backoff when the leader is known, but does not serve the log.
 const LEADER_BACKOFF: Duration = Duration::from_millis(5);
+/// Maximum number of different errors that are logged until a controller responds again.
+const MAX_LOGGED_ERRORS: usize = 20;
 
 /// The observer's view of the controllers.
 #[derive(Clone, Debug, Default)]
@@ -153,14 +155,15 @@ impl Follower {
 
     /// Fetches until the disk fails or the task is aborted.
     pub(super) async fn run(mut self) {
-        let mut last_error = String::new();
+        let mut logged_errors = Vec::new();
         loop {
             match self.fetch_once().await {
-                Ok(()) => last_error.clear(),
+                Ok(()) => logged_errors.clear(),
                 Err(FollowError::Remote(why)) => {
-                    if why != last_error {
+                    // The controllers are tried in turn, so consecutive errors differ.
+                    if logged_errors.len() < MAX_LOGGED_ERRORS && !logged_errors.contains(&why) {
                         tracing::warn!("failed to fetch the metadata log: {why}");
-                        last_error = why;
+                        logged_errors.push(why);
                     }
                     self.connection = None;
                     self.forget_leader();
