@@ -55,7 +55,7 @@ test-groups: setup release ## Test consumer, share and Streams groups with real 
 	.cache/venv/bin/python tests/groups/migration.py --logbus $(RELEASE)
 
 test-migration: setup release ## Migrate a secured cluster from Apache Kafka and back, under load
-	.cache/venv/bin/python tests/migration/run.py --logbus $(RELEASE)
+	.cache/venv/bin/python tests/migration/round_trip.py --logbus $(RELEASE)
 
 screenshots: setup release ## Update the screenshots in docs/images (17 minutes)
 	LOGBUS_BIN=$(RELEASE) node tests/console/screenshots.js
