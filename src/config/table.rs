@@ -227,6 +227,7 @@ mod tests {
                 ("broker", "logbus.audit.file"),
                 ("broker", "logbus.audit.lines.per.minute"),
                 ("broker", "logbus.metrics.exporters"),
+                ("broker", "logbus.quorum.handover.enable"),
                 ("broker", "logbus.schema.registry.enable"),
                 ("broker", "logbus.schema.registry.listener"),
                 ("broker", "logbus.ssl.ktls.enable")
