@@ -36,7 +36,8 @@ class GroupLoad:
                 workload.warm_up()
         except (Failure, RuntimeError) as error:
             self.problems.append(str(error))
-        else:
+            return
+        if self.workloads:
             self._killer.start()
 
     def progress(self) -> dict[str, int]:

@@ -110,7 +110,7 @@ fn every_command_has_a_row() {
 }
 
 /// Commands that connect to a cluster but change nothing, apart from the records and offsets that are their purpose.
-const NO_CHANGE: [&str; 20] = [
+const NO_CHANGE: [&str; 23] = [
     "admin",
     "backup create",
     "bench connections",
@@ -122,6 +122,9 @@ const NO_CHANGE: [&str; 20] = [
     "consume",
     "doctor",
     "export",
+    "migrate check",
+    "migrate plan",
+    "migrate status",
     "partitions reassign plan",
     "plan",
     "produce",
