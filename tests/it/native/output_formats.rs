@@ -140,7 +140,10 @@ fn every_command_that_lists_or_describes_supports_every_format() {
             assert!(has("columns") && has("sort") && has("no_headers"), "{path}");
         }
         let verb = path.rsplit(' ').next().unwrap_or_default();
-        if READ_ONLY_VERBS.contains(&verb) {
+        // `backup list` reads files, and `migrate status` is a check with an exit code, so neither has --watch.
+        if ["backup list", "migrate status"].contains(&path) {
+            assert!(forms.is_some(), "`logbus {path}` lacks -o");
+        } else if READ_ONLY_VERBS.contains(&verb) {
             assert!(forms.is_some() && has("watch"), "`logbus {path}` lacks -o or --watch");
             read_only.push(path.to_owned());
         }
