@@ -53,11 +53,15 @@ fn by_topic<'a, T>(items: impl IntoIterator<Item = (&'a At, T)>) -> BTreeMap<&'a
 
 /// Fetches a group's committed offsets for the given partitions, or for all.
 pub(super) async fn fetch(cluster: &Cluster, group: &str, wanted: Option<&[At]>) -> Result<Committed> {
+    fetch_with(cluster, group, wanted, false).await
+}
+
+async fn fetch_with(cluster: &Cluster, group: &str, wanted: Option<&[At]>, require_stable: bool) -> Result<Committed> {
     let topics = wanted.map(|wanted| by_topic(wanted.iter().map(|at| (at, at.1))));
     // The first lookup of any group makes the cluster create the offsets topic.
     cluster.coordinator(group).await?;
     let connection = cluster.connection(Target::Group(group)).await?;
-    let mut request = OffsetFetchRequest { require_stable: false, ..Default::default() };
+    let mut request = OffsetFetchRequest { require_stable, ..Default::default() };
     if connection.version_of::<OffsetFetchRequest>()? >= 8 {
         let topic = |(name, partition_indexes): (&str, Vec<i32>)| OffsetFetchRequestTopics {
             name: name.to_owned(),
@@ -189,6 +193,15 @@ impl Cluster {
     /// [`ClientError`] if the coordinator is unreachable or returns an error.
     pub async fn committed(&self, group: &str, wanted: Option<&[At]>) -> Result<Committed> {
         fetch(self, group, wanted).await
+    }
+
+    /// Fetches a group's committed offsets. A partition whose commit is in an unfinished transaction has the
+    /// error UNSTABLE_OFFSET_COMMIT.
+    ///
+    /// # Errors
+    /// [`ClientError`] if the coordinator is unreachable or returns an error.
+    pub async fn stable_committed(&self, group: &str, wanted: &[At]) -> Result<Committed> {
+        fetch_with(self, group, Some(wanted), true).await
     }
 
     /// Commits offsets for an empty group.

@@ -131,6 +131,10 @@ routed! {
         let results = results.flat_map(|t| t.results_by_partition.iter().map(|p| p.partition_error_code));
         results.chain(one(r.error_code))
     };
+    add_offsets_to_txn::AddOffsetsToTxnRequest, |r| one(r.error_code);
+    txn_offset_commit::TxnOffsetCommitRequest, |r| {
+        r.topics.iter().flat_map(|t| t.partitions.iter().map(|p| p.error_code))
+    };
     end_txn::EndTxnRequest, |r| one(r.error_code);
     join_group::JoinGroupRequest, |r| one(r.error_code);
     sync_group::SyncGroupRequest, |r| one(r.error_code);

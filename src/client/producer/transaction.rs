@@ -22,6 +22,8 @@ pub(super) enum Protocol {
 pub(super) const MAX_EXPLICIT_PRODUCE_VERSION: i16 = 11;
 /// The latest EndTxn version for [`Protocol::Explicit`].
 pub(super) const MAX_EXPLICIT_END_TXN_VERSION: i16 = 4;
+/// The latest TxnOffsetCommit version for [`Protocol::Explicit`].
+pub(super) const MAX_EXPLICIT_OFFSET_COMMIT_VERSION: i16 = 4;
 /// The latest AddPartitionsToTxn version for clients. Later versions are for brokers.
 pub(super) const MAX_CLIENT_ADD_PARTITIONS_VERSION: i16 = 3;
 
@@ -45,12 +47,14 @@ pub(super) struct Transaction {
     pending: BTreeSet<(String, i32)>,
     /// Partitions that are in the transaction.
     added: BTreeSet<(String, i32)>,
+    /// Whether the transaction includes a group's offsets.
+    has_offsets: bool,
 }
 
 impl Transaction {
     pub(super) fn new(id: String) -> Transaction {
         let (pending, added) = (BTreeSet::new(), BTreeSet::new());
-        Transaction { id, protocol: Protocol::Explicit, phase: Phase::New, pending, added }
+        Transaction { id, protocol: Protocol::Explicit, phase: Phase::New, pending, added, has_offsets: false }
     }
 
     pub(super) fn id(&self) -> &str {
@@ -64,9 +68,7 @@ impl Transaction {
     /// Records that a producer id was assigned, which ends any earlier transaction.
     pub(super) fn initialized(&mut self, protocol: Protocol) {
         self.protocol = protocol;
-        self.phase = Phase::Ready;
-        self.pending.clear();
-        self.added.clear();
+        self.ended();
     }
 
     /// Begins a transaction. The coordinator learns of it only with the first record.
@@ -96,6 +98,15 @@ impl Transaction {
         Ok(())
     }
 
+    /// Records that offsets are about to be committed in the transaction.
+    pub(super) fn add_offsets(&mut self) -> Result<()> {
+        if self.phase != Phase::Open {
+            return Err(self.invalid_state("cannot commit offsets", "no transaction is open"));
+        }
+        self.has_offsets = true;
+        Ok(())
+    }
+
     /// Returns the partitions that must be added at the coordinator before records are sent to them, by topic.
     pub(super) fn partitions_to_add(&self) -> BTreeMap<String, Vec<i32>> {
         let mut topics: BTreeMap<String, Vec<i32>> = BTreeMap::new();
@@ -121,7 +132,7 @@ impl Transaction {
         if self.phase != Phase::Open {
             return Err(self.invalid_state("cannot end a transaction", "no transaction is open"));
         }
-        Ok(!self.added.is_empty())
+        Ok(self.has_offsets || !self.added.is_empty())
     }
 
     /// Records that the transaction has ended.
@@ -129,6 +140,7 @@ impl Transaction {
         self.phase = Phase::Ready;
         self.pending.clear();
         self.added.clear();
+        self.has_offsets = false;
     }
 
     fn invalid_state(&self, what: &str, reason: &str) -> ClientError {
