@@ -146,6 +146,22 @@ impl Decoder {
         self.schemas.is_some() || self.files.iter().any(Option::is_some)
     }
 
+    /// Returns the schema that `decode` reported as `info`, and the path to its Protobuf message.
+    pub fn schema(&self, topic: &str, part: Part, info: &SchemaInfo) -> Option<(Arc<Schema>, Vec<u32>)> {
+        let schema = match &self.files[part as usize] {
+            Some(file) => Arc::clone(&file.schema),
+            None => self.schemas.as_ref()?.get(topic, part, info.id?).ok()?,
+        };
+        let message = info.message.as_ref().and_then(|name| schema.find_message(name));
+        Some((schema, message.unwrap_or(vec![0])))
+    }
+
+    /// Returns the schema from a file, if there is one, and the path to its Protobuf message.
+    pub fn file_schema(&self, part: Part) -> Option<(Arc<Schema>, Vec<u32>)> {
+        let LocalSchema { schema, message } = self.files[part as usize].clone()?;
+        Some((schema, message.unwrap_or(vec![0])))
+    }
+
     /// Returns how often decoding has failed.
     pub fn failures(&self) -> u64 {
         self.warnings.lock().count

@@ -5,6 +5,7 @@
 //! compatibility verdicts differ from Java's.
 
 mod compatibility;
+mod data_type;
 mod decimal;
 mod decode;
 mod defaults;

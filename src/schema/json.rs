@@ -8,6 +8,7 @@ mod budget;
 mod canonical;
 mod compatibility;
 mod compile;
+mod data_type;
 mod graph;
 mod pattern;
 mod resolve;

@@ -3,6 +3,7 @@
 //! Schemas and payloads are untrusted. Every function is bounded by the limits below, and returns an error past them.
 
 mod avro;
+mod data_type;
 mod error;
 mod json;
 mod protobuf;
@@ -10,6 +11,7 @@ mod protobuf;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+pub use data_type::{DataType, Field};
 pub use error::{DataError, InvalidSchema};
 
 /// Maximum size of a schema's text, without its references.
@@ -172,6 +174,15 @@ impl Schema {
         match &self.0 {
             Parsed::Protobuf(schema) => schema.find_message(name),
             Parsed::Avro(_) | Parsed::Json(_) => None,
+        }
+    }
+
+    /// Returns the type of the values, in terms that all schema languages share.
+    pub fn data_type(&self, message: &[u32]) -> DataType {
+        match &self.0 {
+            Parsed::Avro(schema) => schema.data_type(),
+            Parsed::Protobuf(schema) => schema.data_type(message),
+            Parsed::Json(schema) => schema.data_type(),
         }
     }
 

@@ -3,6 +3,7 @@
 
 mod builtin;
 mod compatibility;
+mod data_type;
 mod decode;
 mod encode;
 mod indexes;
