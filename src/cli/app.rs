@@ -14,7 +14,7 @@ use super::{
     acls, backup, bench, broker, brokers, cluster, complete, configs, connectors, consume, copy, docs, doctor,
     dump_log, examples, explain, features, groups, health, isr, kafka, lag, links, log_dirs, manifest, metadata,
     metrics, migrate, offsets, overview, partitions, produce, producers, profiles, quorum, quotas, report, schemas,
-    sim, storage, tokens, top, topics, transactions, users, wait, watch,
+    sim, sql, storage, tokens, top, topics, transactions, users, wait, watch,
 };
 
 const WELCOME: &str = "\
@@ -59,6 +59,8 @@ enum Command {
     Copy(copy::CopyArgs),
     /// Send dead-letter records back to their original topics
     Redrive(copy::RedriveArgs),
+    /// Query topics and cluster state with SQL
+    Sql(Box<sql::Args>),
     /// Back up and restore topics, group offsets, ACLs and schemas
     #[command(subcommand)]
     Backup(backup::Verb),
@@ -176,6 +178,7 @@ impl Command {
             Command::Consume(args) => args.run(),
             Command::Copy(args) => args.run(),
             Command::Redrive(args) => args.run(),
+            Command::Sql(args) => args.run(),
             Command::Backup(verb) => verb.run(),
             Command::Groups(verb) => verb.run(),
             Command::Lag(args) => args.run(),

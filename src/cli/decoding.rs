@@ -79,6 +79,16 @@ impl Decoding {
         self.with_files(Decoder::new(registry))
     }
 
+    /// Returns the registry that [`Decoding::decoder`] uses.
+    pub fn registry(&self, connection: &Connect) -> Result<Option<RegistryClient>, CliError> {
+        match self.registry.client(connection) {
+            _ if self.files.raw => Ok(None),
+            // The decoder has printed a warning.
+            Err(_) if self.registry.schema_registry.is_none() => Ok(None),
+            registry => registry,
+        }
+    }
+
     fn with_files(&self, decoder: Decoder) -> Result<Decoder, CliError> {
         [Part::Key, Part::Value].into_iter().try_fold(decoder, |decoder, part| match self.files.of(part) {
             (None, Some(_)) => Err(CliError::usage(format!("a message for the {}s needs a schema file", part.name()))

@@ -57,6 +57,7 @@ mod quotas;
 mod report;
 mod schemas;
 mod sim;
+mod sql;
 mod storage;
 mod style;
 pub mod table;

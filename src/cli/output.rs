@@ -356,7 +356,7 @@ fn json_text<T: Serialize + ?Sized>(kind: &'static str, data: &T) -> Result<Stri
 }
 
 /// Escapes DEL and the C1 control characters, which JSON allows but a terminal would interpret.
-fn escape_controls(json: &str) -> Cow<'_, str> {
+pub fn escape_controls(json: &str) -> Cow<'_, str> {
     let is_control = |c: char| matches!(c, '\u{7f}'..='\u{9f}');
     if !json.contains(is_control) {
         return Cow::Borrowed(json);

@@ -7,7 +7,7 @@ use clap::Command;
 const GROUPS: &[(&str, &[&str])] = &[
     (
         "Topics and records",
-        &["topics", "produce", "consume", "offsets", "schemas", "copy", "redrive", "backup", "connect"],
+        &["topics", "produce", "consume", "sql", "offsets", "schemas", "copy", "redrive", "backup", "connect"],
     ),
     ("Consumer groups and transactions", &["groups", "lag", "transactions", "producers"]),
     ("Monitoring and diagnosis", &["health", "top", "admin", "isr", "explain", "doctor", "wait", "report", "metrics"]),

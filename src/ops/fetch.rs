@@ -11,7 +11,8 @@ use std::time::{Duration, Instant};
 
 use tokio::task::JoinSet;
 
-pub(crate) use self::batches::{Batch, append_record};
+pub use self::batches::Batch;
+pub(crate) use self::batches::append_record;
 use crate::{OpsError, Result};
 use logbus_client::{At, Backoff, ClientError, Cluster, Isolation, OffsetAt};
 use logbus_model::ErrorCode;
@@ -26,20 +27,24 @@ const MAX_PARTITION_BYTES: i32 = 1 << 20;
 const MAX_WAIT: Duration = Duration::from_millis(200);
 
 /// The committed batches in a range of offsets.
-#[derive(Debug)]
-pub(crate) struct Chunk {
-    pub(crate) at: At,
-    pub(crate) offsets: Range<i64>,
-    pub(crate) batches: Vec<Batch>,
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Chunk {
+    /// The partition.
+    pub at: At,
+    /// The range.
+    pub offsets: Range<i64>,
+    /// The batches. The last one may have records past the range.
+    pub batches: Vec<Batch>,
     /// Whether the range was deleted before it could be fetched.
-    pub(crate) was_deleted: bool,
+    pub was_deleted: bool,
 }
 
 /// A partition and its offsets that remain to be fetched.
 type Cursor = (At, Range<i64>);
 
 /// Fetches ranges of many partitions, each in offset order.
-pub(crate) struct Fetcher {
+pub struct Fetcher {
     cluster: Cluster,
     ready: VecDeque<Cursor>,
     /// Partitions that wait for a metadata refresh at `retry_at`.
@@ -52,7 +57,7 @@ pub(crate) struct Fetcher {
 
 impl Fetcher {
     /// Creates a fetcher. No range may extend past the last stable offset.
-    pub(crate) fn new(cluster: &Cluster, ranges: Vec<Cursor>) -> Fetcher {
+    pub fn new(cluster: &Cluster, ranges: Vec<(At, Range<i64>)>) -> Fetcher {
         Fetcher {
             cluster: cluster.clone(),
             ready: ranges.into_iter().filter(|(_, offsets)| !offsets.is_empty()).collect(),
@@ -66,7 +71,7 @@ impl Fetcher {
 
     /// Returns the chunks of the next response, or `None` after the last one. Fails if nothing arrives within the
     /// client's API timeout.
-    pub(crate) async fn next(&mut self) -> Result<Option<Vec<Chunk>>> {
+    pub async fn next(&mut self) -> Result<Option<Vec<Chunk>>> {
         let timeout = self.cluster.config().api_timeout;
         let mut deadline = Instant::now() + timeout;
         loop {
@@ -287,6 +292,6 @@ pub(crate) async fn log_offset(cluster: &Cluster, at: &At, kind: OffsetAt) -> Re
 }
 
 /// Returns the error for an invalid batch.
-pub(crate) fn batch_error(at: &At, offset: i64, source: BatchError) -> OpsError {
+pub fn batch_error(at: &At, offset: i64, source: BatchError) -> OpsError {
     ClientError::Records { partition: format!("{}-{}", at.0, at.1), offset, source }.into()
 }

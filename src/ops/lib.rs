@@ -21,7 +21,7 @@ pub mod elections;
 pub mod error;
 pub mod evidence;
 pub mod features;
-mod fetch;
+pub mod fetch;
 pub mod groups;
 pub mod health;
 pub mod in_sync;

@@ -21,9 +21,11 @@ const MAX_DECOMPRESSED_BYTES: usize = 1 << 30;
 
 /// A record batch in wire format.
 #[derive(Clone, Debug)]
-pub(crate) struct Batch {
-    pub(crate) header: BatchHeader,
-    pub(crate) bytes: Bytes,
+pub struct Batch {
+    /// The parsed header.
+    pub header: BatchHeader,
+    /// The whole batch, including the header.
+    pub bytes: Bytes,
 }
 
 impl Batch {

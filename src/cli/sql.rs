@@ -1,0 +1,207 @@
+//! `logbus sql`.
+
+mod print;
+mod shell;
+
+use std::io::{self, IsTerminal as _, Read as _};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+
+use self::print::{Printer, RowFormat};
+use crate::connect::Connect;
+use crate::consume::interrupted;
+use crate::decoding::{Decoding, print_warnings};
+use crate::error::{CliError, Exit};
+use crate::{display, note};
+use logbus_client::{ProducerConfig, text_file};
+use logbus_model::{format, plural};
+use logbus_sql::tokens::split_script;
+use logbus_sql::{Control, Engine, FollowOptions, SqlError, Summary};
+
+/// Query topics and cluster state with SQL
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  logbus sql 'SELECT key, count(*) FROM clicks GROUP BY 1 ORDER BY 2 DESC'
+  logbus sql \"SELECT * FROM orders WHERE timestamp > ago('5m')\" -o json
+  logbus sql 'SELECT group_id, sum(lag) FROM groups() GROUP BY 1'
+  logbus sql 'DESCRIBE orders'
+
+The dialect is SQLite's. A topic is a table with the columns partition, offset,
+timestamp, key, value and headers, and one for each field of its values.
+latest('topic') has the last value of each key, and tumble('topic', '1m') adds
+window_start and window_end. See docs/sql.md.")]
+pub struct Args {
+    /// Statements, separated by semicolons [default: open a shell, or read stdin]
+    #[arg(value_name = "SQL")]
+    sql: Option<String>,
+    /// Run the statements in this file, or `-` for stdin
+    #[arg(short, long, value_name = "FILE", conflicts_with = "sql")]
+    file: Option<PathBuf>,
+    /// Skip unavailable partitions and exit with code 4, instead of failing
+    #[arg(long, conflicts_with_all = ["follow", "name"])]
+    allow_partial: bool,
+    /// Print results as records arrive, until Ctrl-C
+    #[arg(long, help_heading = "Continuous queries")]
+    follow: bool,
+    /// With --follow, start at the oldest records
+    #[arg(long, requires = "follow", help_heading = "Continuous queries")]
+    from_beginning: bool,
+    /// Run an INSERT exactly once under this name, and resume where it stopped
+    #[arg(long, value_name = "NAME", value_parser = clap::builder::NonEmptyStringValueParser::new(), help_heading = "Continuous queries")]
+    name: Option<String>,
+    /// Time after which a partition without new records no longer keeps windows open
+    #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = display::parse_duration, help_heading = "Continuous queries")]
+    idle_timeout: Duration,
+    #[command(flatten)]
+    decoding: Decoding,
+    #[command(flatten)]
+    connect: Connect,
+    #[command(flatten)]
+    format: RowFormat,
+}
+
+impl Args {
+    pub fn run(self) -> Result<Exit, CliError> {
+        let script = self.script()?;
+        // The statement runs on this thread, and requests on the worker.
+        let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
+        let result = Session::new(&self, runtime.handle()).and_then(|session| match &script {
+            Some(script) => session.run_script(script),
+            None => shell::run(&session),
+        });
+        runtime.shutdown_background();
+        result
+    }
+
+    /// Returns the statements to run, or `None` for the shell.
+    fn script(&self) -> Result<Option<String>, CliError> {
+        match (&self.sql, &self.file) {
+            (Some(sql), _) => Ok(Some(sql.clone())),
+            (None, Some(path)) if path != Path::new("-") => {
+                text_file::read_text(path).map(Some).map_err(|error| CliError::file("read", path, &error))
+            }
+            (None, None) if io::stdin().is_terminal() => Ok(None),
+            (None, _) => {
+                let mut bytes = Vec::new();
+                io::stdin().read_to_end(&mut bytes)?;
+                Ok(Some(text_file::decoded(bytes)?))
+            }
+        }
+    }
+}
+
+/// The engine and the options for all statements of a command.
+struct Session<'a> {
+    args: &'a Args,
+    engine: Engine,
+    /// The running statement, which Ctrl-C cancels.
+    running: Arc<Mutex<Option<Arc<Control>>>>,
+}
+
+impl<'a> Session<'a> {
+    fn new(args: &'a Args, runtime: &tokio::runtime::Handle) -> Result<Session<'a>, CliError> {
+        let _context = runtime.enter();
+        let engine = Engine {
+            cluster: args.connect.cluster()?,
+            decoder: Arc::new(args.decoding.decoder(&args.connect)?),
+            registry: args.decoding.registry(&args.connect)?,
+            runtime: runtime.clone(),
+            allow_partial: args.allow_partial,
+            limits: None,
+        };
+        let running: Arc<Mutex<Option<Arc<Control>>>> = Arc::default();
+        let to_cancel = Arc::clone(&running);
+        runtime.spawn(async move {
+            loop {
+                interrupted().await;
+                // A second signal ends a statement that is blocked on its output.
+                let Some(control) = to_cancel.lock().take() else { std::process::exit(Exit::Failed as i32) };
+                control.cancel();
+            }
+        });
+        Ok(Session { args, engine, running })
+    }
+
+    /// Runs statements in order, and stops at the first error.
+    fn run_script(&self, script: &str) -> Result<Exit, CliError> {
+        let statements = split_script(script);
+        if statements.is_empty() || statements.len() > 1 && self.is_continuous() {
+            let message = format!("expected one statement, found {}", statements.len());
+            return Err(CliError::usage(message).with_hint("a continuous query needs a command of its own"));
+        }
+        let mut exit = Exit::Done;
+        for range in &statements {
+            let line = script[..range.start].matches('\n').count() + 1;
+            let locate =
+                |error: CliError| if statements.len() > 1 { error.about(&format!("line {line}")) } else { error };
+            exit = exit.or(self.run_statement(&script[range.clone()]).map_err(locate)?);
+        }
+        Ok(exit)
+    }
+
+    fn is_continuous(&self) -> bool {
+        self.args.follow || self.args.name.is_some()
+    }
+
+    fn run_statement(&self, statement: &str) -> Result<Exit, CliError> {
+        let options = self.is_continuous().then(|| self.follow_options()).transpose()?;
+        let control = Arc::new(Control::default());
+        *self.running.lock() = Some(Arc::clone(&control));
+        let mut printer = Printer::new(&self.args.format);
+        printer.show_progress(&self.engine.runtime, &control);
+        let result = match &options {
+            Some(options) => self.engine.follow(statement, options, &control, &mut printer),
+            None => self.engine.run(statement, &control, &mut printer),
+        };
+        *self.running.lock() = None;
+        let printed = printer.finish(result.is_ok());
+        print_warnings(&self.engine.decoder);
+        let summary = result?;
+        printed?;
+        Ok(self.report(&summary))
+    }
+
+    fn follow_options(&self) -> Result<FollowOptions, CliError> {
+        let Args { name, from_beginning, idle_timeout, connect, .. } = self.args;
+        let producer = ProducerConfig::from_properties(&connect.settings()?.1)?;
+        Ok(FollowOptions { name: name.clone(), from_beginning: *from_beginning, idle_timeout: *idle_timeout, producer })
+    }
+
+    /// Prints the warnings and figures of a statement, and returns its exit code.
+    fn report(&self, summary: &Summary) -> Exit {
+        note::warn(&summary.warnings);
+        let lacking = summary.missing.iter().map(|missing| format!("the result is partial; it lacks {missing}"));
+        note::warn(&lacking.collect::<Vec<_>>());
+        let scanned = format!(
+            "scanned {} ({}) in {:.1}s",
+            plural(format::grouped(summary.scanned_records), "record"),
+            format::size(summary.scanned_bytes),
+            summary.took_ms as f64 / 1000.0
+        );
+        if self.args.name.is_some() {
+            note!("{scanned}, and wrote {}; the same command resumes", plural(format::grouped(summary.rows), "record"));
+        } else if self.args.format.is_table() && summary.scanned_records > 0 {
+            note!("{scanned}");
+        }
+        if summary.missing.is_empty() { Exit::Done } else { Exit::Partly }
+    }
+}
+
+impl From<SqlError> for CliError {
+    fn from(error: SqlError) -> CliError {
+        let (message, hint) = (error.to_string(), error.hint());
+        let converted = match error {
+            SqlError::Cluster(error) => return error.into(),
+            SqlError::Registry(error) => return error.into(),
+            SqlError::Unavailable(_) => CliError::failed(message)
+                .with_exit(Exit::Unreachable)
+                .with_hint("`logbus health` shows the cause; --allow-partial runs a query on the rest"),
+            _ => CliError::failed(message),
+        };
+        hint.into_iter().fold(converted, CliError::with_hint)
+    }
+}

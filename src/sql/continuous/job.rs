@@ -1,0 +1,260 @@
+//! Writes the rows of a named query and its checkpoint in one transaction.
+
+use std::time::{Duration, Instant};
+
+use super::FollowOptions;
+use super::checkpoint::{Checkpoint, Identity};
+use super::record::{OutputRecord, RecordMapper};
+use crate::execution::Execution;
+use crate::snapshot::{find_topic, require_topic};
+use crate::table::TopicTable;
+use crate::{Result, ResultColumn, SqlError, Value};
+use logbus_client::{ClientError, Producer, ProducerConfig, ProducerRecord};
+use logbus_model::{ErrorCode, TimestampMs};
+use logbus_ops::OpsError;
+use logbus_records::{Encoder, Part};
+
+/// Time between commits while the query catches up.
+const COMMIT_INTERVAL: Duration = Duration::from_secs(1);
+/// Time between commits without progress. They keep the offsets from expiring, and detect fencing.
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
+/// Maximum time to spend on aborting at the end.
+const ABORT_TIMEOUT: Duration = Duration::from_secs(5);
+/// Number of records that are passed to the producer at once.
+const SEND_RECORDS: usize = 500;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    /// The producer has no transactional state yet.
+    New,
+    /// An error has left the outcome of the last transaction unknown.
+    Failed,
+    Ready,
+    InTransaction,
+}
+
+pub struct Job<'a> {
+    table: &'a TopicTable,
+    /// The group ID and transactional ID.
+    id: String,
+    identity: Identity,
+    mapper: RecordMapper,
+    producer: Producer,
+    phase: Phase,
+    unsent: Vec<OutputRecord>,
+    uncommitted_rows: u64,
+    committed_rows: u64,
+    committed: Checkpoint,
+    committed_at: Instant,
+}
+
+/// Returns whether a new epoch can fix an error. If another instance caused it, getting that epoch fails.
+pub fn is_recoverable(error: &OpsError) -> bool {
+    use ErrorCode::{
+        BrokerNotAvailable, InvalidProducerEpoch, InvalidProducerIdMapping, InvalidTxnState, OutOfOrderSequenceNumber,
+        ProducerFenced, TransactionAbortable, UnknownProducerId,
+    };
+    let OpsError::Client(error) = error else { return false };
+    matches!(
+        error.code(),
+        Some(
+            BrokerNotAvailable
+                | InvalidProducerEpoch
+                | InvalidProducerIdMapping
+                | InvalidTxnState
+                | OutOfOrderSequenceNumber
+                | ProducerFenced
+                | TransactionAbortable
+                | UnknownProducerId
+        )
+    )
+}
+
+impl<'a> Job<'a> {
+    pub fn new(
+        table: &'a TopicTable,
+        name: &str,
+        target: &str,
+        columns: &[ResultColumn],
+        options: &FollowOptions,
+    ) -> Result<Job<'a>> {
+        let execution = &*table.execution;
+        if target == table.snapshot.topic {
+            return Err(SqlError::invalid(
+                format!("the query would read its own output in {target}"),
+                "insert into another topic",
+            ));
+        }
+        let encoders = [encoder(execution, target, Part::Key)?, encoder(execution, target, Part::Value)?];
+        let id = format!("logbus-sql-{name}");
+        let config = ProducerConfig {
+            transactional_id: Some(id.clone()),
+            idempotent: true,
+            acks: -1,
+            goes_on: false,
+            ..options.producer.clone()
+        };
+        Ok(Job {
+            table,
+            id,
+            identity: Identity {
+                topic_id: table.snapshot.topic_id.to_string(),
+                target: target.to_owned(),
+                window_ms: table.tumble().map(|tumble| tumble.size_ms),
+            },
+            mapper: RecordMapper::new(columns, &table.columns, encoders)?,
+            producer: Producer::new(execution.engine.cluster.clone(), config),
+            phase: Phase::New,
+            unsent: Vec::new(),
+            uncommitted_rows: 0,
+            committed_rows: 0,
+            committed: Checkpoint::default(),
+            committed_at: Instant::now(),
+        })
+    }
+
+    pub fn committed_rows(&self) -> u64 {
+        self.committed_rows
+    }
+
+    pub fn is_restored(&self) -> bool {
+        matches!(self.phase, Phase::Ready | Phase::InTransaction)
+    }
+
+    /// Gives up the open transaction after an error. The query must continue with [`Job::restore`].
+    pub fn rewind(&mut self) {
+        if self.phase != Phase::New {
+            self.phase = Phase::Failed;
+        }
+        self.unsent.clear();
+        self.uncommitted_rows = 0;
+    }
+
+    /// Ends any open transaction of this name, and returns the last committed checkpoint.
+    pub fn restore(&mut self) -> Result<Checkpoint> {
+        let (execution, target) = (&*self.table.execution, &self.identity.target);
+        if find_topic(execution, target)?.is_none() {
+            return Err(SqlError::invalid(
+                format!("topic {target} does not exist"),
+                format!("logbus topics create {target}"),
+            ));
+        }
+        if self.phase == Phase::New {
+            // A statement that cannot resume must not fence the instance that is running.
+            self.read_checkpoint(false)?;
+            execution.wait(self.producer.init_transactions())??;
+            self.phase = Phase::Failed;
+        } else {
+            execution.wait(self.producer.recover_transactions())?.map_err(|error| match error.code() {
+                Some(ErrorCode::ProducerFenced | ErrorCode::InvalidProducerEpoch) => SqlError::failed(
+                    format!("another instance has taken over {}", self.id),
+                    "one instance runs for each name; if there is no other, start this one again",
+                ),
+                _ => error.into(),
+            })?;
+        }
+        self.committed = self.read_checkpoint(true)?;
+        self.phase = Phase::Ready;
+        Ok(self.committed.clone())
+    }
+
+    fn read_checkpoint(&self, is_stable: bool) -> Result<Checkpoint> {
+        let (execution, topic) = (&*self.table.execution, &self.table.snapshot.topic);
+        let cluster = &execution.engine.cluster;
+        let changed = |change: &str| {
+            let hint = format!(
+                "use another name, or start over after `logbus groups delete {}`",
+                logbus_model::shell_word(&self.id)
+            );
+            SqlError::invalid(format!("the last query of group {} {change}", self.id), hint)
+        };
+        let mut committed = execution.wait(cluster.committed(&self.id, None))??;
+        if committed.keys().any(|(other, _)| other != topic) {
+            return Err(changed("read another topic"));
+        }
+        if is_stable {
+            let partitions = require_topic(execution, topic)?.partitions;
+            let wanted: Vec<_> = partitions.iter().map(|partition| (topic.clone(), partition.index)).collect();
+            committed = execution.wait(cluster.stable_committed(&self.id, &wanted))??;
+        }
+        let offsets = committed.into_iter().map(|((_, partition), result)| {
+            let failed =
+                |code| ClientError::refused(format!("cannot read the offsets of group {}", self.id), code, None);
+            result.map(|committed| (partition, committed)).map_err(failed)
+        });
+        Checkpoint::from_offsets(&offsets.collect::<Result<Vec<_>, _>>()?, &self.identity).map_err(changed)
+    }
+
+    /// Adds a row to the transaction.
+    pub fn write(&mut self, row: &[Value<'_>]) -> Result<()> {
+        let record = self.mapper.map(row).map_err(|reason| {
+            let hint = "change the statement, and start it again with the same name";
+            SqlError::failed(format!("cannot write a row to {}: {reason}", self.identity.target), hint)
+        })?;
+        self.unsent.push(record);
+        self.uncommitted_rows += 1;
+        if self.unsent.len() < SEND_RECORDS { Ok(()) } else { self.send() }
+    }
+
+    fn send(&mut self) -> Result<()> {
+        if self.phase == Phase::Ready {
+            self.producer.begin_transaction()?;
+            self.phase = Phase::InTransaction;
+        }
+        self.table.execution.wait(async {
+            for record in self.unsent.drain(..) {
+                let headers: Vec<_> =
+                    record.headers.iter().map(|(name, value)| (&name[..], value.as_deref())).collect();
+                let record = ProducerRecord {
+                    topic: &self.identity.target,
+                    partition: None,
+                    timestamp: record.timestamp.map(TimestampMs),
+                    key: record.key.as_deref(),
+                    value: record.value.as_deref(),
+                    headers: &headers,
+                };
+                self.producer.send(&record).await?;
+            }
+            Ok(())
+        })?
+    }
+
+    /// Commits the rows so far with their checkpoint, if the query has caught up or enough time has passed.
+    pub fn commit_if_due(&mut self, checkpoint: impl FnOnce() -> Checkpoint, has_caught_up: bool) -> Result<()> {
+        let elapsed = self.committed_at.elapsed();
+        if !has_caught_up && elapsed < COMMIT_INTERVAL {
+            return Ok(());
+        }
+        let checkpoint = checkpoint();
+        let interval = if checkpoint == self.committed { KEEPALIVE_INTERVAL } else { COMMIT_INTERVAL };
+        if self.uncommitted_rows == 0 && elapsed < interval {
+            return Ok(());
+        }
+        self.send()?;
+        let (topic, offsets) = (&self.table.snapshot.topic, checkpoint.to_offsets(&self.identity));
+        self.table.execution.wait(async {
+            self.producer.flush().await?;
+            self.producer.send_offsets_to_transaction(&self.id, topic, &offsets).await?;
+            self.producer.commit_transaction().await
+        })??;
+        self.committed_rows += std::mem::take(&mut self.uncommitted_rows);
+        (self.phase, self.committed, self.committed_at) = (Phase::Ready, checkpoint, Instant::now());
+        Ok(())
+    }
+
+    /// Aborts the open transaction, so that consumers of the target need not wait for its timeout.
+    pub fn abort(&mut self) {
+        if self.phase == Phase::InTransaction {
+            // If this fails, the coordinator or the next instance aborts the transaction.
+            let abort = async { tokio::time::timeout(ABORT_TIMEOUT, self.producer.recover_transactions()).await };
+            let _ = self.table.execution.engine.runtime.block_on(abort);
+        }
+    }
+}
+
+/// Returns an encoder for the latest schema of the target's keys or values, if they have one.
+fn encoder(execution: &Execution, target: &str, part: Part) -> Result<Option<Encoder>> {
+    let Some(registry) = &execution.engine.registry else { return Ok(None) };
+    let Some(latest) = execution.wait(registry.latest(&part.subject(target)))?? else { return Ok(None) };
+    Ok(Some(execution.wait(Encoder::registered(registry, &latest.definition, Some(latest.id), None))??))
+}

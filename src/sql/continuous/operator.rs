@@ -1,0 +1,94 @@
+//! Runs the statement over fetched records: at once, or when their windows close.
+
+use std::collections::BTreeMap;
+use std::ops::ControlFlow;
+
+use super::checkpoint::{Checkpoint, Position};
+use super::windows::Windows;
+use crate::bounds::Bounds;
+use crate::columns::Source;
+use crate::copies::{Copy, rows_table};
+use crate::database::{Database, Prepared};
+use crate::table::{Input, TopicTable};
+use crate::{Result, Value};
+use logbus_ops::fetch::Chunk;
+
+pub type Emit<'a> = &'a mut dyn FnMut(&[Value<'_>]) -> Result<ControlFlow<()>>;
+
+pub struct Operator<'a> {
+    database: &'a Database,
+    table: &'a TopicTable,
+    statement: Prepared<'a>,
+    /// The open windows and their records, if the query has windows.
+    windows: Option<(Windows, Copy<'a>)>,
+    /// The offsets up to which an earlier run has read. It has already counted the late records below them.
+    read_before: BTreeMap<i32, i64>,
+}
+
+impl<'a> Operator<'a> {
+    pub fn new(database: &'a Database, table: &'a TopicTable, sql: &str) -> Result<Operator<'a>> {
+        let mut windows = None;
+        if let Some(tumble) = table.tumble() {
+            let start = table.columns.iter().position(|column| column.source == Source::WindowStart);
+            let (used, rows) = (table.used().with(start.unwrap_or_default()), rows_table(table));
+            // The statement sees only the oldest window.
+            let oldest = format!("WHERE window_start = (SELECT min(window_start) FROM {rows})");
+            windows = Some((Windows::new(tumble.clone(), i64::MIN), Copy::create(database, table, used, "", &oldest)?));
+            let index = format!("CREATE INDEX \"window index\" ON {rows} (window_start)");
+            database.trusted(|connection| connection.execute_batch(&index))?;
+        }
+        Ok(Operator { database, table, statement: database.prepare(sql)?, windows, read_before: BTreeMap::new() })
+    }
+
+    /// Discards the open windows, and continues from a checkpoint.
+    pub fn restore(&mut self, checkpoint: &Checkpoint) -> Result<()> {
+        self.read_before =
+            checkpoint.positions.iter().map(|(partition, position)| (*partition, position.read_to)).collect();
+        if let (Some((windows, _)), Some(tumble)) = (&mut self.windows, self.table.tumble()) {
+            *windows = Windows::new(tumble.clone(), checkpoint.closed_until.unwrap_or(i64::MIN));
+            self.delete_rows_until(i64::MAX)?;
+        }
+        Ok(())
+    }
+
+    /// Returns the checkpoint for the state after reading up to `positions`.
+    pub fn checkpoint(&self, positions: &BTreeMap<i32, i64>) -> Checkpoint {
+        let windows = self.windows.as_ref().map(|(windows, _)| windows);
+        let first_open = windows.map(Windows::first_open_offsets).unwrap_or_default();
+        let position = |(partition, next): (&i32, &i64)| {
+            let read_to = self.read_before.get(partition).map_or(*next, |before| *before.max(next));
+            (*partition, Position { resume_at: *first_open.get(partition).unwrap_or(next), read_to })
+        };
+        let closed_until = windows.map(Windows::closed_until).filter(|until| *until > i64::MIN);
+        Checkpoint { positions: positions.iter().map(position).collect(), closed_until }
+    }
+
+    /// Processes records, and emits the rows that are final. `active` are the partitions that can keep a window open.
+    pub fn process(&mut self, chunks: Vec<Chunk>, active: &[i32], emit: Emit<'_>) -> Result<ControlFlow<()>> {
+        let has_records = !chunks.is_empty();
+        *self.table.input.lock() = Input::Chunks(chunks);
+        let Some((windows, copy)) = &mut self.windows else {
+            return if has_records { self.statement.for_each_row(emit) } else { Ok(ControlFlow::Continue(())) };
+        };
+        let mut late = 0;
+        copy.load_if(&Bounds::ALL, &mut |cursor| {
+            let (partition, offset) = cursor.position().unwrap_or_default();
+            let is_on_time = cursor.event_time().is_some_and(|time| windows.add(partition, offset, time));
+            late += u64::from(!is_on_time && self.read_before.get(&partition).is_none_or(|before| offset >= *before));
+            is_on_time
+        })?;
+        self.database.execution.update(|tally| tally.late += late);
+        for start in windows.close(active) {
+            if self.statement.for_each_row(emit)?.is_break() {
+                return Ok(ControlFlow::Break(()));
+            }
+            self.delete_rows_until(start)?;
+        }
+        Ok(ControlFlow::Continue(()))
+    }
+
+    fn delete_rows_until(&self, window_start: i64) -> Result<()> {
+        let sql = format!("DELETE FROM {} WHERE window_start <= ?", rows_table(self.table));
+        self.database.trusted(|connection| connection.execute(&sql, [window_start]).map(drop))
+    }
+}

@@ -1,0 +1,152 @@
+//! Turns a row into a record for `INSERT`.
+
+use crate::columns::{Column, Source};
+use crate::rows::BASE64;
+use crate::{ColumnType, Result, ResultColumn, SqlError, Value, json, write_json_object};
+use logbus_model::base64_decode;
+use logbus_records::framing::header_name;
+use logbus_records::{Encoder, Part};
+
+/// A record to produce.
+#[derive(Debug, Default, PartialEq)]
+pub struct OutputRecord {
+    pub timestamp: Option<i64>,
+    pub key: Option<Vec<u8>>,
+    pub value: Option<Vec<u8>>,
+    pub headers: Vec<(Vec<u8>, Option<Vec<u8>>)>,
+}
+
+/// Assigns the columns of a result to the parts of a record.
+pub struct RecordMapper {
+    columns: Vec<ResultColumn>,
+    timestamp: Option<usize>,
+    key: Option<usize>,
+    value: Option<usize>,
+    headers: Option<usize>,
+    /// The columns that form the value, if none is named `value`.
+    fields: Vec<usize>,
+    /// The encoders of keys and values, if the target has schemas.
+    encoders: [Option<Encoder>; 2],
+}
+
+impl RecordMapper {
+    /// Creates a mapper. `source` are the columns of the queried table.
+    pub fn new(columns: &[ResultColumn], source: &[Column], encoders: [Option<Encoder>; 2]) -> Result<RecordMapper> {
+        let find = |name: &str| columns.iter().position(|column| column.name.eq_ignore_ascii_case(name));
+        let parts @ [timestamp, key, value, headers] = ["timestamp", "key", "value", "headers"].map(find);
+        let fields: Vec<usize> = (0..columns.len()).filter(|index| !parts.contains(&Some(*index))).collect();
+        // `SELECT *` has the value together with its fields, partition and offset.
+        let is_star = source.iter().all(|column| find(&column.name).is_some()) && columns.len() == source.len();
+        let is_redundant = |index: &usize| {
+            is_star
+                && source.iter().any(|c| {
+                    c.name == columns[*index].name && !matches!(c.source, Source::WindowStart | Source::WindowEnd)
+                })
+        };
+        match (value, fields.iter().find(|index| !is_redundant(index))) {
+            (Some(_), Some(lost)) => Err(SqlError::invalid(
+                format!(
+                    "column {} would be lost, because the column named value is the whole value",
+                    columns[*lost].name
+                ),
+                "rename the value column with AS, or remove the other columns",
+            )),
+            (None, None) => Err(SqlError::invalid(
+                "the result has no column for the value",
+                "select value, or NULL AS value for tombstones",
+            )),
+            _ => Ok(RecordMapper { columns: columns.to_vec(), timestamp, key, value, headers, fields, encoders }),
+        }
+    }
+
+    /// Returns the record for a row, or the reason why there is none.
+    pub fn map(&self, row: &[Value<'_>]) -> Result<OutputRecord, String> {
+        let part = |index: Option<usize>| index.and_then(|index| bytes(&row[index]));
+        let mut value = part(self.value);
+        if self.value.is_none() {
+            write_json_object(
+                self.fields.iter().map(|index| (&self.columns[*index], &row[*index])),
+                value.insert(Vec::new()),
+            );
+        }
+        let encode = |part: Part, data: Option<Vec<u8>>| match (&self.encoders[part as usize], data) {
+            (Some(encoder), Some(data)) => encoder
+                .encode_key(&data)
+                .map(Some)
+                .map_err(|error| format!("the {} does not match its schema: {error}", part.name())),
+            (_, data) => Ok(data),
+        };
+        let timestamp = match self.timestamp.map(|index| &row[index]) {
+            None | Some(Value::Null | Value::Integer(-1)) => None,
+            Some(time) => Some(time.as_time().filter(|ms| *ms >= 0).ok_or("the timestamp is not a time since 1970")?),
+        };
+        let headers = part(self.headers).map(|text| parse_headers(&text)).transpose();
+        let headers = headers.map_err(|json::NotJson| "the headers are not a JSON object")?.unwrap_or_default();
+        Ok(OutputRecord {
+            timestamp,
+            key: encode(Part::Key, part(self.key))?,
+            value: encode(Part::Value, value)?,
+            headers,
+        })
+    }
+}
+
+fn bytes(value: &Value<'_>) -> Option<Vec<u8>> {
+    match value {
+        Value::Null => None,
+        Value::Text(text) => Some(text.as_bytes().to_vec()),
+        Value::Blob(bytes) => Some(bytes.to_vec()),
+        number => {
+            let mut text = Vec::new();
+            number.write_json(ColumnType::Any, &mut text);
+            Some(text)
+        }
+    }
+}
+
+fn parse_headers(text: &[u8]) -> Result<Vec<(Vec<u8>, Option<Vec<u8>>)>, json::NotJson> {
+    // The source's schema IDs do not describe the new key and value.
+    let is_schema_id = |name: &str| [Part::Key, Part::Value].map(header_name).contains(&name.as_bytes());
+    let mut headers = Vec::new();
+    json::members(
+        json::text(text)?,
+        |name| (!is_schema_id(name)).then(|| name.as_bytes().to_vec()),
+        |name, value| {
+            let encoded = json::extract(value, &[json::Step::Member(BASE64.to_owned())]).ok().flatten();
+            let binary = encoded.and_then(|encoded| base64_decode(encoded.trim_matches('"')));
+            headers.push((name, binary.or_else(|| bytes(&json::to_value(value)))));
+        },
+    )?;
+    Ok(headers)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn mapper(names: &[&str]) -> Result<RecordMapper> {
+        let columns: Vec<_> =
+            names.iter().map(|name| ResultColumn { name: (*name).into(), kind: ColumnType::Any }).collect();
+        RecordMapper::new(&columns, &[], [None, None])
+    }
+
+    #[test]
+    fn other_columns_form_a_json_value_and_headers_keep_their_bytes() {
+        let headers = Value::Text(r#"{"a":"x","a":{"base64":"/w=="},"b":null,"__value_schema_id":"1"}"#.into());
+        let row = [Value::Integer(7), Value::Real(1.5), Value::Text("[1]".into()), headers];
+        let record = mapper(&["key", "sum", "list", "headers"]).unwrap().map(&row).unwrap();
+        assert_eq!(
+            (record.key.unwrap(), record.value.unwrap()),
+            (b"7".to_vec(), br#"{"sum":1.5,"list":[1]}"#.to_vec())
+        );
+        assert_eq!(
+            record.headers,
+            [(b"a".to_vec(), Some(b"x".to_vec())), (b"a".to_vec(), Some(vec![255])), (b"b".to_vec(), None)]
+        );
+    }
+
+    #[test]
+    fn no_column_is_dropped_silently() {
+        assert!(mapper(&["value", "n"]).is_err() && mapper(&["key"]).is_err() && mapper(&["key", "value"]).is_ok());
+    }
+}

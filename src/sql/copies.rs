@@ -1,0 +1,190 @@
+//! Copies topics into temporary tables, so that a query reads each of them once.
+//!
+//! SQLite builds no index over a virtual table, and would scan the inner topic of a join again for every outer row. A
+//! copy has the columns and ranges that the query needs, and hides the virtual table behind a view of the same name.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::ControlFlow;
+
+use rusqlite::types::ValueRef;
+
+use crate::bounds::Bounds;
+use crate::columns::{self, ColumnSet, IS_TOMBSTONE, KEY_HASH};
+use crate::cursor::Cursor;
+use crate::database::Database;
+use crate::statement::View;
+use crate::table::TopicTable;
+use crate::tokens::quote_name;
+use crate::{Result, Value, vtab};
+
+/// A line of `EXPLAIN QUERY PLAN`.
+#[derive(Debug)]
+pub struct PlanNode {
+    id: i64,
+    parent: i64,
+    detail: String,
+}
+
+impl PlanNode {
+    /// Returns the table ID and the scan index, if the node scans a topic.
+    pub fn scan(&self) -> Option<(usize, usize)> {
+        vtab::parse_plan_line(&self.detail)
+    }
+
+    pub fn is_loop(&self) -> bool {
+        ["SCAN ", "SEARCH ", "MULTI-INDEX OR"].iter().any(|prefix| self.detail.starts_with(prefix))
+    }
+
+    fn repeats_children(&self) -> bool {
+        ["CORRELATED ", "RECURSIVE STEP", "MULTI-INDEX OR"].iter().any(|prefix| self.detail.starts_with(prefix))
+    }
+}
+
+pub fn query_plan(database: &Database, sql: &str) -> Result<Vec<PlanNode>> {
+    let mut nodes = Vec::new();
+    let _ = database.prepare(&format!("EXPLAIN QUERY PLAN {sql}"))?.for_each_row(&mut |row| {
+        if let [Value::Integer(id), Value::Integer(parent), _, Value::Text(detail)] = row {
+            nodes.push(PlanNode { id: *id, parent: *parent, detail: detail.to_string() });
+        }
+        Ok(ControlFlow::Continue(()))
+    })?;
+    Ok(nodes)
+}
+
+/// Returns the tables that a plan scans more than once, and the tables that are joined with them.
+fn tables_to_copy(plan: &[PlanNode]) -> BTreeSet<usize> {
+    let by_id: BTreeMap<i64, &PlanNode> = plan.iter().map(|node| (node.id, node)).collect();
+    let (mut seen, mut tables) = (BTreeSet::new(), BTreeSet::new());
+    for (position, node) in plan.iter().enumerate() {
+        let Some((table, _)) = node.scan() else { continue };
+        let outer: Vec<&PlanNode> =
+            plan[..position].iter().filter(|other| other.parent == node.parent && other.is_loop()).collect();
+        let mut ancestors = std::iter::successors(by_id.get(&node.parent), |node| by_id.get(&node.parent));
+        if !seen.insert(table) || !outer.is_empty() || ancestors.any(|node| node.repeats_children()) {
+            tables.insert(table);
+            tables.extend(outer.iter().filter_map(|node| node.scan()).map(|(table, _)| table));
+        }
+    }
+    tables
+}
+
+/// Copies tables until the query scans no topic twice, and returns their IDs.
+pub fn copy_tables(database: &Database, sql: &str) -> Result<BTreeSet<usize>> {
+    let mut copied = BTreeSet::new();
+    loop {
+        let plan = query_plan(database, sql)?;
+        let latest = (0..database.tables.len()).filter(|id| database.tables[*id].view == View::Latest);
+        let candidates = latest.chain(tables_to_copy(&plan)).filter(|id| !copied.contains(id));
+        // With the smaller side of a join copied, the planner usually makes the larger one the outer loop.
+        let smallest = candidates
+            .filter_map(|id| Some((database.tables.get(id)?, id)))
+            .min_by_key(|(table, _)| table.snapshot.size());
+        let Some((table, id)) = smallest else { return Ok(copied) };
+        if table.view == View::Latest {
+            copy_latest(database, table)?;
+        } else {
+            let mut copy = Copy::create(database, table, table.used(), "", "")?;
+            copy.load(&literal_bounds(table, id, &plan))?;
+        }
+        index_join_columns(database, table)?;
+        copied.insert(id);
+    }
+}
+
+/// Returns bounds that cover all scans of a table in a plan.
+pub fn literal_bounds(table: &TopicTable, id: usize, plan: &[PlanNode]) -> Bounds {
+    let scans = table.scans.lock();
+    let chosen = plan.iter().filter_map(PlanNode::scan).filter(|(table, _)| *table == id);
+    chosen.filter_map(|(_, scan)| Some(scans.get(scan)?.bounds.clone())).reduce(Bounds::union).unwrap_or(Bounds::ALL)
+}
+
+/// Keeps the last record of each key. If a key is in several partitions, the highest timestamp wins.
+fn copy_latest(database: &Database, table: &TopicTable) -> Result<()> {
+    let hidden = table.columns.iter().enumerate().filter(|(_, column)| column.is_hidden()).map(|(index, _)| index);
+    let used = hidden.chain([columns::PARTITION, columns::TIMESTAMP]).fold(table.used(), ColumnSet::with);
+    let (rows, key, is_tombstone) = (rows_table(table), quote_name(KEY_HASH), quote_name(IS_TOMBSTONE));
+    let constraints = format!(", UNIQUE ({key}, partition) ON CONFLICT REPLACE");
+    Copy::create(database, table, used, &constraints, &format!("WHERE NOT {is_tombstone}"))?.load(&Bounds::ALL)?;
+    database.trusted(|connection| {
+        connection.execute_batch(&format!(
+            "DELETE FROM {rows} AS old WHERE EXISTS (SELECT 1 FROM {rows} new
+             WHERE new.{key} = old.{key} AND (new.timestamp, new.partition) > (old.timestamp, old.partition))"
+        ))
+    })
+}
+
+fn index_join_columns(database: &Database, table: &TopicTable) -> Result<()> {
+    // SQLite creates indexes by itself for joins, but not for every correlated subquery.
+    let keys: BTreeSet<Vec<usize>> = table.scans.lock().iter().map(|scan| scan.join_columns.clone()).collect();
+    for (number, key) in keys.iter().filter(|key| !key.is_empty()).enumerate() {
+        let columns: Vec<String> =
+            key.iter().filter_map(|index| Some(quote_name(&table.columns.get(*index)?.name))).collect();
+        let index = quote_name(&format!("{} index {number}", table.name));
+        let sql = format!("CREATE INDEX {index} ON {} ({})", rows_table(table), columns.join(", "));
+        database.trusted(|connection| connection.execute_batch(&sql))?;
+    }
+    Ok(())
+}
+
+/// Returns the quoted name of the table that holds a copy's rows.
+pub fn rows_table(table: &TopicTable) -> String {
+    quote_name(&format!("rows of {}", table.name))
+}
+
+/// A temporary table with some columns of a topic.
+pub struct Copy<'a> {
+    database: &'a Database,
+    table: &'a TopicTable,
+    used: ColumnSet,
+    insert: String,
+}
+
+impl<'a> Copy<'a> {
+    /// Creates the table, and the view that takes the topic's place. `filter` is the view's `WHERE` clause.
+    pub fn create(
+        database: &'a Database,
+        table: &'a TopicTable,
+        used: ColumnSet,
+        constraints: &str,
+        filter: &str,
+    ) -> Result<Copy<'a>> {
+        let definitions: Vec<String> = table.columns.iter().map(|column| column.kind.define(&column.name)).collect();
+        let (rows, view, visible) = (rows_table(table), quote_name(&table.name), table.visible_columns());
+        database.trusted(|connection| {
+            connection.execute_batch(&format!(
+                "CREATE TEMP TABLE {rows} ({}{constraints}); CREATE TEMP VIEW {view} AS SELECT {visible} FROM {rows} {filter}",
+                definitions.join(", ")
+            ))
+        })?;
+        // An INSERT needs at least one column.
+        let used = used.with(columns::PARTITION);
+        let names: Vec<String> = table.columns_in(used).map(|(_, column)| quote_name(&column.name)).collect();
+        let insert =
+            format!("INSERT INTO {rows} ({}) VALUES ({})", names.join(", "), vec!["?"; names.len()].join(", "));
+        Ok(Copy { database, table, used, insert })
+    }
+
+    /// Inserts the records within `bounds`. For `latest`, it skips those without a key.
+    fn load(&mut self, bounds: &Bounds) -> Result<()> {
+        let key_hash = self.table.columns.iter().position(|column| column.source == columns::Source::KeyHash);
+        self.load_if(bounds, &mut |cursor| key_hash.is_none_or(|index| cursor.column(index) != Value::Null))
+    }
+
+    /// Inserts the records for which `keep` returns true.
+    pub fn load_if(&mut self, bounds: &Bounds, keep: &mut dyn FnMut(&mut Cursor<'_>) -> bool) -> Result<()> {
+        let mut cursor = Cursor::open(self.table, bounds, self.used)?;
+        let indexes: Vec<usize> = self.table.columns_in(self.used).map(|(index, _)| index).collect();
+        self.database.trusted(|connection| {
+            let mut insert = connection.prepare(&self.insert)?;
+            while cursor.advance().map_err(|error| self.table.execution.abort(error))? {
+                if keep(&mut cursor) {
+                    for (parameter, index) in (1..).zip(&indexes) {
+                        insert.raw_bind_parameter::<usize, _>(parameter, ValueRef::from(&cursor.column(*index)))?;
+                    }
+                    insert.raw_execute()?;
+                }
+            }
+            Ok(())
+        })
+    }
+}

@@ -1,0 +1,206 @@
+//! Iterates over the records of a table, and decodes the parts of them that are asked for.
+
+mod content;
+
+use std::collections::{BTreeMap, VecDeque};
+use std::hash::BuildHasher as _;
+use std::ops::Range;
+
+use bytes::Bytes;
+
+use self::content::{Contents, headers_json};
+use crate::bounds::Bounds;
+use crate::columns::{ColumnSet, Source};
+use crate::table::{Input, TopicTable};
+use crate::{Result, Value};
+use logbus_client::At;
+use logbus_ops::fetch::{Batch, Chunk, Fetcher, batch_error};
+use logbus_wire::batch::{BatchHeader, HEADER_LEN, Record, RecordsIter, decompressed};
+use logbus_wire::compression::{Codec, DEFAULT_DECOMPRESSED_LIMIT};
+
+/// A position in the records of a table.
+pub struct Cursor<'a> {
+    table: &'a TopicTable,
+    fetcher: Option<Fetcher>,
+    /// The end offset of each partition that is not completely fetched.
+    unfinished: BTreeMap<At, i64>,
+    /// The fetched batches, each with its partition and the end of its range.
+    queue: VecDeque<(i32, i64, Batch)>,
+    batch: Option<OpenBatch>,
+    contents: Contents<'a>,
+    /// Holds the value of a computed column.
+    scratch: Vec<u8>,
+}
+
+/// A decompressed batch.
+struct OpenBatch {
+    partition: i32,
+    end_offset: i64,
+    header: BatchHeader,
+    body: Bytes,
+    /// The position of the current record in `body`.
+    current: Range<usize>,
+    remaining: i32,
+}
+
+impl OpenBatch {
+    /// Parses the current record again, which costs less than keeping its parts.
+    fn record(&self) -> Option<Record<'_>> {
+        RecordsIter::new(&self.header, &self.body[self.current.start..]).next()?.ok()
+    }
+}
+
+impl<'a> Cursor<'a> {
+    /// Creates a cursor before the first record. It can return only the `used` columns.
+    pub fn open(table: &'a TopicTable, bounds: &Bounds, used: ColumnSet) -> Result<Cursor<'a>> {
+        let mut cursor = Cursor {
+            table,
+            fetcher: None,
+            unfinished: BTreeMap::new(),
+            queue: VecDeque::new(),
+            batch: None,
+            contents: Contents::new(table, used.with(table.time_column)),
+            scratch: Vec::new(),
+        };
+        let execution = &table.execution;
+        match &mut *table.input.lock() {
+            Input::Chunks(chunks) => cursor.enqueue(chunks.clone()),
+            Input::DryRun(scans) => scans.push(table.snapshot.ranges(execution, bounds)?),
+            Input::Fetch => {
+                let mut ranges = table.snapshot.ranges(execution, bounds)?;
+                ranges.retain(|(_, offsets)| !offsets.is_empty());
+                execution.control.add_offsets(ranges.iter().map(|(_, offsets)| length(offsets)).sum(), 0);
+                cursor.unfinished = ranges.iter().map(|(at, offsets)| (at.clone(), offsets.end)).collect();
+                cursor.fetcher = Some(Fetcher::new(&execution.engine.cluster, ranges));
+            }
+        }
+        Ok(cursor)
+    }
+
+    /// Moves to the next record, and returns whether there is one.
+    pub fn advance(&mut self) -> Result<bool> {
+        self.contents.reset();
+        loop {
+            if let Some(batch) = self.batch.as_mut().filter(|batch| batch.remaining > 0) {
+                let start = batch.current.end;
+                let at = || (self.table.snapshot.topic.clone(), batch.partition);
+                let record = RecordsIter::new(&batch.header, &batch.body[start..]).next().transpose();
+                let record = record.map_err(|source| batch_error(&at(), batch.header.base_offset.0, source))?;
+                if let Some(record) = record.filter(|record| record.offset.0 < batch.end_offset) {
+                    batch.current = start..start + record.size_in_bytes;
+                    batch.remaining -= 1;
+                    return Ok(true);
+                }
+            }
+            self.batch = None;
+            if let Some((partition, end_offset, batch)) = self.queue.pop_front() {
+                self.batch = Some(self.open_batch(partition, end_offset, &batch)?);
+            } else if !self.fetch()? {
+                return Ok(false);
+            }
+        }
+    }
+
+    fn open_batch(&self, partition: i32, end_offset: i64, Batch { header, bytes }: &Batch) -> Result<OpenBatch> {
+        let body = if matches!(header.codec(), Ok(Codec::None)) {
+            bytes.slice(HEADER_LEN..)
+        } else {
+            let mut body = Vec::new();
+            decompressed(header, bytes, &mut body, DEFAULT_DECOMPRESSED_LIMIT).map_err(|source| {
+                batch_error(&(self.table.snapshot.topic.clone(), partition), header.base_offset.0, source)
+            })?;
+            body.into()
+        };
+        let in_range = i64::from(header.record_count).min(end_offset - header.base_offset.0);
+        self.table.execution.add_batch(in_range.max(0).unsigned_abs(), body.len() as u64)?;
+        Ok(OpenBatch { partition, end_offset, header: *header, body, current: 0..0, remaining: header.record_count })
+    }
+
+    /// Waits for the next response, and returns whether there was one.
+    fn fetch(&mut self) -> Result<bool> {
+        let (Some(fetcher), execution) = (&mut self.fetcher, &self.table.execution) else { return Ok(false) };
+        match execution.wait(fetcher.next())? {
+            Ok(Some(chunks)) => {
+                self.enqueue(chunks);
+                return Ok(true);
+            }
+            Ok(None) => {}
+            // The fetcher reports such an error only after all other partitions are finished.
+            Err(error) if error.is_retriable() => {
+                for (topic, partition) in self.unfinished.keys() {
+                    execution.report_missing(&format!("{topic}-{partition}"), &error.to_string())?;
+                }
+            }
+            Err(error) => return Err(error.into()),
+        }
+        self.fetcher = None;
+        Ok(false)
+    }
+
+    fn enqueue(&mut self, chunks: Vec<Chunk>) {
+        for Chunk { at, offsets, batches, was_deleted, .. } in chunks {
+            self.table.execution.control.add_offsets(0, length(&offsets));
+            if was_deleted {
+                self.table.execution.update(|tally| tally.deleted += length(&offsets));
+            }
+            if self.unfinished.get(&at) == Some(&offsets.end) {
+                self.unfinished.remove(&at);
+            }
+            self.queue.extend(batches.into_iter().map(|batch| (at.1, offsets.end, batch)));
+        }
+    }
+
+    /// Returns the partition and offset of the current record, or `None` after the last one.
+    pub fn position(&self) -> Option<(i32, i64)> {
+        let batch = self.batch.as_ref()?;
+        Some((batch.partition, batch.record()?.offset.0))
+    }
+
+    pub fn is_at_end(&self) -> bool {
+        self.batch.is_none()
+    }
+
+    /// Returns the event time of the current record.
+    pub fn event_time(&mut self) -> Option<i64> {
+        self.column(self.table.time_column).as_time()
+    }
+
+    /// Returns a column of the current record.
+    pub fn column(&mut self, index: usize) -> Value<'_> {
+        let Some(column) = self.table.columns.get(index) else { return Value::Null };
+        if let (Source::WindowStart | Source::WindowEnd, Some(tumble)) = (&column.source, self.table.tumble()) {
+            let shift = if column.source == Source::WindowEnd { tumble.size_ms } else { 0 };
+            return self
+                .event_time()
+                .map_or(Value::Null, |time| Value::Integer(tumble.window_start(time).saturating_add(shift)));
+        }
+        let Some((partition, record)) = self.batch.as_ref().and_then(|batch| Some((batch.partition, batch.record()?)))
+        else {
+            return Value::Null;
+        };
+        match &column.source {
+            Source::Partition => Value::Integer(partition.into()),
+            Source::Offset => Value::Integer(record.offset.0),
+            Source::Timestamp => Value::Integer(record.timestamp.0),
+            Source::IsTombstone => Value::Integer(record.value.is_none().into()),
+            Source::Key => self.contents.key(partition, &record),
+            Source::Value => self.contents.value(partition, &record),
+            Source::Field(_) => self.contents.field(partition, &record, index),
+            Source::Headers => {
+                headers_json(record.headers, self.table.execution.engine.decoder.mask(), &mut self.scratch);
+                Value::from_bytes(&self.scratch)
+            }
+            Source::KeyHash if record.key.is_some() => {
+                self.scratch.clear();
+                self.scratch
+                    .extend(self.table.key_hashers.iter().flat_map(|hasher| hasher.hash_one(record.key).to_le_bytes()));
+                Value::Blob(&self.scratch)
+            }
+            Source::KeyHash | Source::WindowStart | Source::WindowEnd => Value::Null,
+        }
+    }
+}
+
+fn length(offsets: &Range<i64>) -> u64 {
+    offsets.end.abs_diff(offsets.start)
+}

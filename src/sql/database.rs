@@ -1,0 +1,213 @@
+//! The SQLite connection of one statement, with the tables that the statement names.
+
+use std::ops::ControlFlow;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+
+use rusqlite::config::DbConfig;
+use rusqlite::hooks::{AuthAction, AuthContext, Authorization};
+use rusqlite::limits::Limit;
+use rusqlite::{Connection, Statement};
+
+use crate::error::sqlite_message;
+use crate::execution::Execution;
+use crate::snapshot::{Snapshot, find_topic, require_topic};
+use crate::statement::{Query, TableRef, View};
+use crate::table::{Input, TopicTable};
+use crate::tokens::{Kind, quote_name, tokenize};
+use crate::{ColumnType, Result, ResultColumn, SqlError, TopicSchema, Value, functions, vtab};
+
+/// Size of each page cache and sort buffer, in KiB. More data goes to temporary files.
+const CACHE_KIB: u32 = 32_000;
+/// Number of SQLite instructions between checks for cancellation.
+const CHECK_INSTRUCTIONS: i32 = 1_000;
+/// Maximum size of one value if the statement has limits. A function call cannot be interrupted, and the time of some
+/// grows with the square of this size.
+const MAX_LIMITED_VALUE_BYTES: i32 = 4 << 20;
+const MAX_LIMITED_PATTERN_BYTES: i32 = 256;
+
+/// A connection that lets a statement read its tables, and nothing else.
+pub struct Database {
+    connection: Connection,
+    pub execution: Arc<Execution>,
+    pub tables: Vec<Arc<TopicTable>>,
+    /// Whether the running SQL is our own, and not the user's.
+    is_trusted: Arc<AtomicBool>,
+    is_dry_run: bool,
+}
+
+impl Database {
+    /// Opens a database with the tables of a query. In a dry run, they are empty.
+    pub fn open(execution: &Arc<Execution>, query: &Query, is_dry_run: bool) -> Result<Database> {
+        let is_trusted = Arc::new(AtomicBool::new(false));
+        let connection = connect(execution, Arc::clone(&is_trusted))?;
+        let mut database =
+            Database { connection, execution: Arc::clone(execution), tables: Vec::new(), is_trusted, is_dry_run };
+        for (name, table) in &query.tables {
+            match table {
+                TableRef::Topic(topic, view) => database.add_topic(name, topic, view.clone())?,
+                TableRef::Cluster(table) => table.load(&database, name)?,
+            }
+        }
+        // SQLite finds the other tables, since only it can tell them from aliases and common table expressions.
+        while let Some(error) = database.connection.prepare(&query.sql).err() {
+            let message = sqlite_message(&error);
+            match message.strip_prefix("no such table: ") {
+                Some(topic) if database.tables.iter().all(|table| table.name != topic) => {
+                    check_other_spellings(execution, &query.sql, topic)?;
+                    database.add_topic(topic, topic, View::Records)?;
+                }
+                _ => return Err(database.explain_error(&query.sql, error)),
+            }
+        }
+        Ok(database)
+    }
+
+    fn add_topic(&mut self, name: &str, topic: &str, view: View) -> Result<()> {
+        let source = match self.tables.iter().find(|table| table.snapshot.topic == topic) {
+            Some(table) => (Arc::clone(&table.snapshot), Arc::clone(&table.schema)),
+            None => {
+                let snapshot = Snapshot::take(&self.execution, &require_topic(&self.execution, topic)?)?;
+                let schema = TopicSchema::sample(&self.execution, &snapshot)?;
+                (Arc::new(snapshot), Arc::new(schema))
+            }
+        };
+        let input = if self.is_dry_run { Input::DryRun(Vec::new()) } else { Input::Fetch };
+        let table = Arc::new(TopicTable::new(name, view, source, &self.execution, input)?);
+        vtab::register(&self.connection, &table, self.tables.len())?;
+        self.tables.push(table);
+        Ok(())
+    }
+
+    /// Adds advice to an error in the user's SQL.
+    fn explain_error(&self, sql: &str, error: rusqlite::Error) -> SqlError {
+        let message = match self.execution.cause(error) {
+            SqlError::Failed { message, .. } => message,
+            other => return other,
+        };
+        let tokens = tokenize(sql);
+        let has = |word| tokens.iter().any(|token| token.is(word));
+        let hint = if let Some(topic) = message.strip_prefix("no such table: ") {
+            Some(format!("put the topic's name in double quotes: {}", quote_name(topic)))
+        } else if message.starts_with("near \"-\"") || message.starts_with("unrecognized token") {
+            Some("put names with - or a leading digit in double quotes, and text in single quotes".to_owned())
+        } else if message.starts_with("no such column") && self.tables.iter().any(|table| table.schema.has_undecodable)
+        {
+            Some("the records have a schema that is not available; check the Schema Registry's URL".to_owned())
+        } else if message.starts_with("no such column") {
+            Some("DESCRIBE lists a table's columns, and value ->> '$.name' reads any field".to_owned())
+        } else if has("EMIT") || has("TUMBLING") {
+            Some("use --follow for continuous results, and FROM tumble('topic', '1m') for windows".to_owned())
+        } else {
+            None
+        };
+        SqlError::Invalid { message, hint }
+    }
+
+    /// Runs our own SQL, which may write temporary tables.
+    pub fn trusted<T>(&self, run: impl FnOnce(&Connection) -> rusqlite::Result<T>) -> Result<T> {
+        self.is_trusted.store(true, Relaxed);
+        let result = run(&self.connection);
+        self.is_trusted.store(false, Relaxed);
+        result.map_err(|error| self.execution.cause(error))
+    }
+
+    /// Prepares the user's SQL.
+    pub fn prepare(&self, sql: &str) -> Result<Prepared<'_>> {
+        let statement = self.connection.prepare(sql).map_err(|error| self.explain_error(sql, error))?;
+        if statement.parameter_count() > 0 {
+            return Err(SqlError::invalid("the statement has a parameter", "put text and JSON paths in single quotes"));
+        }
+        Ok(Prepared { statement, execution: &self.execution })
+    }
+}
+
+fn connect(execution: &Arc<Execution>, is_trusted: Arc<AtomicBool>) -> rusqlite::Result<Connection> {
+    let mut connection = Connection::open_in_memory()?;
+    // Otherwise a misspelled name in double quotes would be read as text.
+    connection.set_db_config(DbConfig::SQLITE_DBCONFIG_DQS_DML, false)?;
+    connection.set_limit(Limit::SQLITE_LIMIT_ATTACHED, 0)?;
+    if let Some(limits) = execution.engine.limits {
+        connection.set_limit(Limit::SQLITE_LIMIT_LENGTH, MAX_LIMITED_VALUE_BYTES)?;
+        connection.set_limit(Limit::SQLITE_LIMIT_LIKE_PATTERN_LENGTH, MAX_LIMITED_PATTERN_BYTES)?;
+        connection.pragma_update(None, "temp_store", "MEMORY")?;
+        connection.query_row(&format!("PRAGMA hard_heap_limit = {}", limits.memory_bytes), [], |_| Ok(()))?;
+    }
+    connection.execute_batch(&format!("PRAGMA cache_size = -{CACHE_KIB}; PRAGMA temp.cache_size = -{CACHE_KIB}"))?;
+    connection.query_row("PRAGMA temp.journal_mode = OFF", [], |_| Ok(()))?;
+    // The transaction is never committed, so temporary tables reach the disk only if they exceed the cache.
+    connection.execute_batch("BEGIN")?;
+    functions::register(&connection, execution)?;
+    let execution = Arc::clone(execution);
+    connection.progress_handler(
+        CHECK_INSTRUCTIONS,
+        Some(move || execution.check().map_err(|error| execution.abort(error)).is_err()),
+    )?;
+    connection.authorizer(Some(move |context: AuthContext<'_>| {
+        if is_trusted.load(Relaxed) || is_read_only(&context.action) {
+            Authorization::Allow
+        } else {
+            Authorization::Deny
+        }
+    }))?;
+    Ok(connection)
+}
+
+fn is_read_only(action: &AuthAction<'_>) -> bool {
+    match action {
+        // These exist only if SQLite was built without the flags in .cargo/config.toml.
+        AuthAction::Function { function_name } => !matches!(*function_name, "load_extension" | "fts3_tokenizer"),
+        action => matches!(action, AuthAction::Select | AuthAction::Read { .. } | AuthAction::Recursive),
+    }
+}
+
+/// Fails if a statement names two topics that differ only in case, which SQLite would take for one table.
+fn check_other_spellings(execution: &Execution, sql: &str, topic: &str) -> Result<()> {
+    let names = tokenize(sql).into_iter().filter(|token| token.kind != Kind::String).map(|token| token.unquoted());
+    let others: std::collections::BTreeSet<String> =
+        names.filter(|name| name != topic && name.eq_ignore_ascii_case(topic)).collect();
+    for other in others {
+        if find_topic(execution, &other)?.is_some() {
+            let message = format!("the names of the topics {topic} and {other} differ only in case");
+            return Err(SqlError::invalid(message, format!("write topic('{topic}') a and topic('{other}') b")));
+        }
+    }
+    Ok(())
+}
+
+/// A prepared query.
+pub struct Prepared<'a> {
+    statement: Statement<'a>,
+    execution: &'a Execution,
+}
+
+impl Prepared<'_> {
+    /// Returns the columns of the result. A repeated name gets a number: `key`, `key_2`.
+    pub fn columns(&self) -> Vec<ResultColumn> {
+        let mut columns: Vec<ResultColumn> = Vec::new();
+        for column in self.statement.columns() {
+            let candidates =
+                (1..).map(|n| if n == 1 { column.name().to_owned() } else { format!("{}_{n}", column.name()) });
+            let name =
+                candidates.into_iter().find(|name| columns.iter().all(|other| other.name != *name)).unwrap_or_default();
+            columns.push(ResultColumn { name, kind: ColumnType::from_declaration(column.decl_type()) });
+        }
+        columns
+    }
+
+    /// Runs the query, and passes each row to `visit` until it breaks.
+    pub fn for_each_row(
+        &mut self,
+        visit: &mut dyn FnMut(&[Value<'_>]) -> Result<ControlFlow<()>>,
+    ) -> Result<ControlFlow<()>> {
+        let count = self.statement.column_count();
+        let mut rows = self.statement.raw_query();
+        while let Some(row) = rows.next().map_err(|error| self.execution.cause(error))? {
+            let values = (0..count).map(|index| row.get_ref(index).map(Value::from)).collect::<Result<Vec<_>, _>>()?;
+            if visit(&values)?.is_break() {
+                return Ok(ControlFlow::Break(()));
+            }
+        }
+        Ok(ControlFlow::Continue(()))
+    }
+}

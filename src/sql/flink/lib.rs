@@ -1,0 +1,1 @@
+//! Runs SQL statements on a Flink SQL Gateway.

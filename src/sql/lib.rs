@@ -1,0 +1,42 @@
+//! SQL over topics. SQLite runs the statements, and each topic is a virtual table over fetches from any Kafka cluster.
+//!
+//! A statement takes this path:
+//!
+//! 1. `statement` classifies it, and replaces table functions such as `latest('orders')` with table names.
+//! 2. `database` prepares it on a new SQLite connection, and adds each table that SQLite reports as missing. The columns
+//!    come from `topic_schema`, and `snapshot` fixes the end offsets.
+//! 3. `copies` copies the topics that the plan would scan more than once into temporary tables.
+//! 4. `vtab` turns conditions into `bounds`, and reads records through `cursor`, which decodes them on demand.
+//!
+//! `continuous` runs the same statement for each fetch response or closed window. All calls block, so they need a
+//! thread outside the async runtime.
+
+mod bounds;
+mod cluster_tables;
+mod columns;
+mod continuous;
+mod copies;
+mod cursor;
+mod database;
+mod error;
+mod execution;
+mod explain;
+mod functions;
+mod infer;
+mod json;
+mod query;
+mod rows;
+mod snapshot;
+mod statement;
+mod table;
+pub mod tokens;
+mod topic_schema;
+mod vtab;
+
+pub use columns::ColumnType;
+pub use continuous::FollowOptions;
+pub use error::{Result, SqlError};
+pub use execution::{Control, Engine, Limits, Progress, Summary};
+pub use rows::{ResultColumn, RowSink, Value, write_json_object};
+pub use statement::is_insert;
+pub use topic_schema::{Format, TopicSchema};

@@ -1,0 +1,126 @@
+//! The offsets of a topic at the start of a statement. All scans of the topic read up to them.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use crate::bounds::Bounds;
+use crate::execution::Execution;
+use crate::{Result, SqlError};
+use logbus_client::{At, ClientError, Isolation, OffsetAt, Topic, Topics};
+use logbus_model::{ErrorCode, TimestampMs, Uuid};
+
+/// The offset of each partition, or the reason why it is unknown.
+pub type Offsets = BTreeMap<i32, Result<i64, ErrorCode>>;
+
+/// The committed offsets of a topic's partitions.
+#[derive(Debug)]
+pub struct Snapshot {
+    pub topic: String,
+    pub topic_id: Uuid,
+    partitions: BTreeMap<i32, Result<Range<i64>, ErrorCode>>,
+}
+
+impl Snapshot {
+    pub fn take(execution: &Execution, topic: &Topic) -> Result<Snapshot> {
+        let partitions = || topic.partitions.iter().map(|partition| partition.index);
+        let ends = list_offsets(execution, &topic.name, partitions(), OffsetAt::Latest, Isolation::ReadCommitted)?;
+        let known = partitions().filter(|partition| matches!(ends.get(partition), Some(Ok(_))));
+        let starts = list_offsets(execution, &topic.name, known, OffsetAt::Earliest, Isolation::ReadCommitted)?;
+        let range = |partition: i32, end: Result<i64, ErrorCode>| {
+            let (end, start) = (end?, starts.get(&partition).copied().unwrap_or(Err(ErrorCode::UnknownServerError))?);
+            Ok(start.min(end)..end)
+        };
+        let partitions = ends.iter().map(|(partition, end)| (*partition, range(*partition, *end))).collect();
+        Ok(Snapshot { topic: topic.name.clone(), topic_id: topic.id, partitions })
+    }
+
+    /// Returns the partitions whose offsets are known.
+    pub fn available(&self) -> impl Iterator<Item = (At, Range<i64>)> {
+        self.partitions
+            .iter()
+            .filter_map(|(partition, range)| Some(((self.topic.clone(), *partition), range.clone().ok()?)))
+    }
+
+    /// Returns the number of offsets, which estimates the number of records.
+    pub fn size(&self) -> i64 {
+        self.partitions.values().flatten().map(|range| range.end - range.start).sum()
+    }
+
+    /// Returns the range to fetch from each partition within `bounds`.
+    pub fn ranges(&self, execution: &Execution, bounds: &Bounds) -> Result<Vec<(At, Range<i64>)>> {
+        let mut ranges = BTreeMap::new();
+        for (partition, offsets) in self.partitions.iter().filter(|(index, _)| bounds.has_partition((**index).into())) {
+            match offsets {
+                Ok(offsets) => drop(ranges.insert(*partition, bounds.clamp(offsets))),
+                Err(code) => self.report_unavailable(execution, *partition, *code)?,
+            }
+        }
+        if let Some(since) = bounds.since() {
+            let (at, partitions) = (OffsetAt::Time(TimestampMs(since)), ranges.keys().copied());
+            for (partition, found) in list_offsets(execution, &self.topic, partitions, at, Isolation::ReadCommitted)? {
+                let Some(range) = ranges.remove(&partition) else { continue };
+                let start = match found {
+                    Ok(..0) => range.end,
+                    Ok(offset) => offset.clamp(range.start, range.end),
+                    Err(code) => {
+                        self.report_unavailable(execution, partition, code)?;
+                        continue;
+                    }
+                };
+                ranges.insert(partition, start..range.end);
+            }
+        }
+        Ok(ranges.into_iter().map(|(partition, range)| ((self.topic.clone(), partition), range)).collect())
+    }
+
+    fn report_unavailable(&self, execution: &Execution, partition: i32, code: ErrorCode) -> Result<()> {
+        let name = format!("{}-{partition}", self.topic);
+        if !code.is_retriable() && code != ErrorCode::BrokerNotAvailable {
+            return Err(ClientError::refused(format!("cannot read {name}"), code, None).into());
+        }
+        execution.report_missing(&name, unavailable_reason(code))
+    }
+}
+
+/// Describes why the offsets of a partition are unknown.
+pub fn unavailable_reason(code: ErrorCode) -> &'static str {
+    match code {
+        ErrorCode::LeaderNotAvailable => "it has no leader",
+        ErrorCode::BrokerNotAvailable => "its leader does not respond",
+        other => other.message(),
+    }
+}
+
+/// Looks up one kind of offset in some partitions of a topic.
+pub fn list_offsets(
+    execution: &Execution,
+    topic: &str,
+    partitions: impl Iterator<Item = i32>,
+    at: OffsetAt,
+    isolation: Isolation,
+) -> Result<Offsets> {
+    let wanted: Vec<_> = partitions.map(|partition| ((topic.to_owned(), partition), at)).collect();
+    let found = execution.wait(execution.engine.cluster.list_offsets(wanted, isolation))??;
+    Ok(found.into_iter().map(|((_, partition), found)| (partition, found.map(|found| found.offset))).collect())
+}
+
+/// Returns the metadata of a topic, or `None` if it does not exist.
+pub fn find_topic(execution: &Execution, name: &str) -> Result<Option<Topic>> {
+    let names = [name.to_owned()];
+    let mut metadata = execution.wait(execution.engine.cluster.metadata(Topics::Named(&names)))??;
+    let Some(topic) = metadata.topics.remove(name) else { return Ok(None) };
+    match topic.error {
+        ErrorCode::None => Ok(Some(topic)),
+        ErrorCode::UnknownTopicOrPartition | ErrorCode::InvalidTopicException => Ok(None),
+        code => Err(ClientError::refused(format!("cannot describe topic {name}"), code, None).into()),
+    }
+}
+
+/// Returns the metadata of a topic that must exist.
+pub fn require_topic(execution: &Execution, name: &str) -> Result<Topic> {
+    find_topic(execution, name)?.ok_or_else(|| {
+        let hint =
+            "SHOW TOPICS lists the topics; their names are case-sensitive, and need double quotes if they have . or -";
+        SqlError::invalid(format!("topic {name} does not exist"), hint)
+    })
+}

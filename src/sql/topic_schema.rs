@@ -1,0 +1,185 @@
+//! Finds the format and the fields of a topic from a sample of its records.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use crate::execution::Execution;
+use crate::infer::{MAX_FIELDS, common_type};
+use crate::snapshot::Snapshot;
+use crate::{Result, json};
+use logbus_ops::fetch::{Chunk, Fetcher, batch_error};
+use logbus_records::{Decoder, Encoding, Part, SchemaInfo};
+use logbus_schema::{DataType, Field, Schema};
+use logbus_wire::batch::{Record, RecordsIter};
+use logbus_wire::compression::DEFAULT_DECOMPRESSED_LIMIT;
+
+/// Number of offsets to sample at each end of a partition.
+const SAMPLE_OFFSETS: i64 = 100;
+/// Number of partitions whose newest records are sampled.
+const TAIL_PARTITIONS: usize = 8;
+/// Number of partitions whose oldest records are sampled. The broker sends a full response for each.
+const HEAD_PARTITIONS: usize = 2;
+/// Maximum size of the JSON in a sample.
+const MAX_SAMPLE_BYTES: usize = 1 << 20;
+
+/// The format of a topic's keys or values.
+#[derive(Clone, Debug)]
+pub enum Format {
+    /// Text or bytes, or unknown because the topic is empty.
+    Plain,
+    /// JSON objects without a schema.
+    Json,
+    /// Payloads with a schema. If records have different schemas, this is the newest in the sample.
+    Schema {
+        /// The schema.
+        schema: Arc<Schema>,
+        /// The path to the Protobuf message.
+        message: Vec<u32>,
+        /// Whether the records have a schema ID.
+        has_id: bool,
+    },
+}
+
+/// The formats and fields of a topic.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct TopicSchema {
+    /// The format of the keys.
+    pub key: Format,
+    /// The format of the values.
+    pub value: Format,
+    /// The top-level fields of the values.
+    pub fields: Vec<Field>,
+    /// Whether the sample has values with a schema that could not be decoded.
+    pub has_undecodable: bool,
+}
+
+impl TopicSchema {
+    pub(crate) fn sample(execution: &Execution, snapshot: &Snapshot) -> Result<TopicSchema> {
+        let (mut keys, mut values) = (Sample::new(Part::Key), Sample::new(Part::Value));
+        let (decoder, topic) = (&*execution.engine.decoder, snapshot.topic.as_str());
+        let filled = || snapshot.available().filter(|(_, offsets)| !offsets.is_empty());
+        let tail_start = |offsets: &Range<i64>| offsets.start.max(offsets.end - SAMPLE_OFFSETS);
+        let tails = filled().take(TAIL_PARTITIONS).map(|(at, offsets)| (at, tail_start(&offsets)..offsets.end));
+        let heads = filled().take(HEAD_PARTITIONS);
+        let heads =
+            heads.map(|(at, offsets)| (at, offsets.start..tail_start(&offsets).min(offsets.start + SAMPLE_OFFSETS)));
+        for ranges in [tails.collect(), heads.collect()] {
+            let mut fetcher = Fetcher::new(&execution.engine.cluster, ranges);
+            while let Some(chunks) = execution.wait(fetcher.next())?? {
+                for_each_record(&chunks, &mut |record| {
+                    keys.add(decoder, topic, record);
+                    values.add(decoder, topic, record);
+                })?;
+            }
+        }
+        let mut schemas = values.schemas(decoder, topic);
+        if values.count == 0 {
+            schemas.extend(declared_schema(execution, topic)?);
+        }
+        let types = schemas.iter().map(|format| match format {
+            Format::Schema { schema, message, .. } => schema.data_type(message),
+            _ => DataType::Any,
+        });
+        let fields = merge_fields(types.chain([common_type(&values.objects.iter().collect::<Vec<_>>())]));
+        let key = keys.format(keys.schemas(decoder, topic));
+        Ok(TopicSchema { key, value: values.format(schemas), fields, has_undecodable: values.has_undecodable })
+    }
+}
+
+fn for_each_record(chunks: &[Chunk], visit: &mut dyn FnMut(&Record<'_>)) -> Result<()> {
+    let mut scratch = Vec::new();
+    for chunk in chunks {
+        for batch in &chunk.batches {
+            let invalid = |source| batch_error(&chunk.at, batch.header.base_offset.0, source);
+            let records = RecordsIter::of(&batch.header, &batch.bytes, &mut scratch, DEFAULT_DECOMPRESSED_LIMIT);
+            for record in records.map_err(invalid)?.take(SAMPLE_OFFSETS as usize) {
+                visit(&record.map_err(invalid)?);
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Returns the schema that the values of an empty topic will have.
+fn declared_schema(execution: &Execution, topic: &str) -> Result<Option<Format>> {
+    if let Some((schema, message)) = execution.engine.decoder.file_schema(Part::Value) {
+        return Ok(Some(Format::Schema { schema, message, has_id: false }));
+    }
+    let Some(registry) = &execution.engine.registry else { return Ok(None) };
+    let Some(latest) = execution.wait(registry.latest(&Part::Value.subject(topic)))?? else { return Ok(None) };
+    let schema = Arc::new(execution.wait(registry.parse(&latest.definition))??);
+    Ok(Some(Format::Schema { schema, message: vec![0], has_id: true }))
+}
+
+/// Returns the fields of all records among `types`. The first type of a name wins.
+fn merge_fields(types: impl Iterator<Item = DataType>) -> Vec<Field> {
+    let mut merged: Vec<Field> = Vec::new();
+    for data_type in types {
+        let DataType::Record(fields) = data_type else { continue };
+        for field in fields {
+            if merged.len() < MAX_FIELDS && merged.iter().all(|known| known.name != field.name) {
+                merged.push(field);
+            }
+        }
+    }
+    merged
+}
+
+/// The keys or the values of the sampled records.
+struct Sample {
+    part: Part,
+    count: usize,
+    /// Each schema, with the highest timestamp among its records.
+    schemas: Vec<(i64, SchemaInfo)>,
+    objects: Vec<serde_json::Value>,
+    object_bytes: usize,
+    has_undecodable: bool,
+}
+
+impl Sample {
+    fn new(part: Part) -> Sample {
+        Sample { part, count: 0, schemas: Vec::new(), objects: Vec::new(), object_bytes: 0, has_undecodable: false }
+    }
+
+    fn add(&mut self, decoder: &Decoder, topic: &str, record: &Record<'_>) {
+        let Some(data) = (if self.part == Part::Key { record.key } else { record.value }) else { return };
+        self.count += 1;
+        let mut buffer = Vec::new();
+        let content = decoder.decode(topic, self.part, data, record.headers, &mut buffer);
+        let has_fixed_fields = match content.encoding {
+            Encoding::Plain => false,
+            Encoding::Undecodable(..) => return self.has_undecodable = true,
+            Encoding::Decoded(info) => {
+                let is_json = info.kind == Some(logbus_schema::SchemaType::Json);
+                match self.schemas.iter_mut().find(|(_, known)| *known == info) {
+                    Some((newest, _)) => *newest = record.timestamp.0.max(*newest),
+                    None => self.schemas.push((record.timestamp.0, info)),
+                }
+                !is_json
+            }
+        };
+        if !has_fixed_fields && self.object_bytes < MAX_SAMPLE_BYTES {
+            let parsed = json::text(content.bytes).ok().and_then(|text| serde_json::from_str(text).ok());
+            if let Some(object) = parsed.filter(serde_json::Value::is_object) {
+                self.object_bytes += content.bytes.len();
+                self.objects.push(object);
+            }
+        }
+    }
+
+    /// Returns the schemas, the most recently used first.
+    fn schemas(&self, decoder: &Decoder, topic: &str) -> Vec<Format> {
+        let mut used: Vec<&(i64, SchemaInfo)> = self.schemas.iter().collect();
+        used.sort_by_key(|(newest, _)| *newest);
+        let format = |(_, info): &(i64, SchemaInfo)| {
+            let (schema, message) = decoder.schema(topic, self.part, info)?;
+            Some(Format::Schema { schema, message, has_id: info.id.is_some() })
+        };
+        used.into_iter().rev().filter_map(format).collect()
+    }
+
+    fn format(&self, schemas: Vec<Format>) -> Format {
+        schemas.into_iter().next().unwrap_or(if self.objects.is_empty() { Format::Plain } else { Format::Json })
+    }
+}
