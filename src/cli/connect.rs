@@ -265,6 +265,14 @@ impl Connect {
     }
 }
 
+/// Calls `run` with a runtime whose worker thread handles the sockets, for commands that process much data.
+pub fn with_io_thread<T>(run: impl FnOnce(&tokio::runtime::Handle) -> T) -> Result<T, CliError> {
+    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
+    let result = run(runtime.handle());
+    runtime.shutdown_background();
+    Ok(result)
+}
+
 /// Calls [`run_future`] and converts its error for native commands.
 pub fn block_on<F: Future>(future: F) -> Result<F::Output, CliError> {
     Ok(run_future(future)?)

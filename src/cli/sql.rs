@@ -11,7 +11,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 
 use self::print::{Printer, RowFormat};
-use crate::connect::Connect;
+use crate::connect::{Connect, with_io_thread};
 use crate::consume::interrupted;
 use crate::decoding::{Decoding, print_warnings};
 use crate::error::{CliError, Exit};
@@ -67,14 +67,10 @@ pub struct Args {
 impl Args {
     pub fn run(self) -> Result<Exit, CliError> {
         let script = self.script()?;
-        // The statement runs on this thread, and requests on the worker.
-        let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
-        let result = Session::new(&self, runtime.handle()).and_then(|session| match &script {
-            Some(script) => session.run_script(script),
-            None => shell::run(&session),
-        });
-        runtime.shutdown_background();
-        result
+        with_io_thread(|runtime| {
+            let session = Session::new(&self, runtime)?;
+            script.map_or_else(|| shell::run(&session), |script| session.run_script(&script))
+        })?
     }
 
     /// Returns the statements to run, or `None` for the shell.

@@ -92,9 +92,10 @@ impl Fetcher {
                 None => tokio::time::sleep_until(self.retry_at.into()).await,
             }
             if !chunks.is_empty() {
-                // Let the next request go out before the caller works on these chunks.
+                // Let the next request go out before these chunks are checked and used.
                 self.send_requests();
                 tokio::task::yield_now().await;
+                chunks.iter().try_for_each(|chunk| batches::verify(&chunk.at, &chunk.batches))?;
                 return Ok(Some(chunks));
             }
             if Instant::now() >= deadline && self.in_flight.is_empty() {

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::{Contents, count_if_included};
-use crate::connect::{Connect, block_on};
+use crate::connect::{Connect, with_io_thread};
 use crate::consume::stop_on_interrupt;
 use crate::decoding::RegistryUrl;
 use crate::error::{CliError, Exit};
@@ -58,11 +58,11 @@ impl Args {
             registry: if self.contents.no_schemas { None } else { self.registry.client(&self.connect)? },
             bytes_per_second: self.byte_rate,
         };
-        let report = block_on(async {
+        let backup = async {
             let (stop, bar) = (stop_on_interrupt(), PercentBar::new("backing up"));
             backup::create(&cluster, destination, &options, &stop, &mut |done, total| bar.show(done, total)).await
-        })??;
-        self.show(&report)
+        };
+        self.show(&with_io_thread(|runtime| runtime.block_on(backup))??)
     }
 
     fn is_stream(&self) -> bool {

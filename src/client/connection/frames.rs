@@ -77,8 +77,8 @@ async fn read_frame(socket: &mut (impl AsyncRead + Unpin), max_frame: usize) -> 
         };
         return Err(std::io::Error::new(std::io::ErrorKind::InvalidData, text));
     }
-    // Allocate as bytes arrive, instead of trusting the declared length.
-    let mut frame = BytesMut::with_capacity(len.min(1 << 20));
+    // A typical Fetch response fits at once. Beyond that, allocate as bytes arrive instead of trusting the length.
+    let mut frame = BytesMut::with_capacity(len.min(8 << 20));
     while frame.len() < len {
         let missing = len - frame.len();
         if frame.capacity() == frame.len() {

@@ -85,10 +85,18 @@ pub(crate) fn append_record(builder: &mut BatchBuilder, offset_delta: i32, recor
 }
 
 /// Returns the batches in `wanted` that a `read_committed` consumer sees, and the offset at which to fetch next.
+/// It checks only the CRCs of batches that it may drop or rewrite, so the result must pass [`verify`].
 pub(super) fn committed(at: &At, data: &PartitionData, wanted: &Range<i64>) -> Result<(Vec<Batch>, i64)> {
     let mut next = wanted.start;
     let found = collect(data, wanted, &mut next).map_err(|source| batch_error(at, next, source))?;
     Ok((found, next))
+}
+
+/// Checks the CRCs of batches.
+pub(super) fn verify(at: &At, batches: &[Batch]) -> Result<()> {
+    batches.iter().try_for_each(|batch| {
+        validate_crc(&batch.bytes).map(drop).map_err(|source| batch_error(at, batch.header.base_offset.0, source))
+    })
 }
 
 fn collect(data: &PartitionData, wanted: &Range<i64>, next: &mut i64) -> Result<Vec<Batch>, BatchError> {
@@ -106,7 +114,10 @@ fn collect(data: &PartitionData, wanted: &Range<i64>, next: &mut i64) -> Result<
             *next = wanted.end;
             break;
         }
-        validate_crc(bytes)?;
+        let is_plain = !header.is_control() && !header.is_transactional() && header.record_count > 0;
+        if !is_plain || header.base_offset.0 < *next {
+            validate_crc(bytes)?;
+        }
         while let Some(&Reverse((first_offset, producer))) = upcoming.peek()
             && first_offset <= header.last_offset().0
         {
@@ -153,6 +164,7 @@ mod tests {
         let (records, aborted_transactions) = (Some(log.concat().into()), Some(aborted.collect()));
         let data = PartitionData { records, aborted_transactions, ..Default::default() };
         let (found, next) = committed(&("t".to_owned(), 0), &data, &wanted)?;
+        verify(&("t".to_owned(), 0), &found)?;
         let offsets = |batch: &Batch| -> Vec<i64> {
             batch.records(&mut Vec::new()).unwrap().map(|record| record.unwrap().offset.0).collect()
         };
