@@ -31,7 +31,7 @@ impl PlanNode {
         vtab::parse_plan_line(&self.detail)
     }
 
-    pub fn is_loop(&self) -> bool {
+    fn is_loop(&self) -> bool {
         ["SCAN ", "SEARCH ", "MULTI-INDEX OR"].iter().any(|prefix| self.detail.starts_with(prefix))
     }
 
@@ -66,6 +66,14 @@ fn tables_to_copy(plan: &[PlanNode]) -> BTreeSet<usize> {
         }
     }
     tables
+}
+
+/// Returns whether each row of the result comes from a single record, as far as joins and subqueries go.
+pub fn has_only_outer_scans(plan: &[PlanNode]) -> bool {
+    let is_subquery = |id: i64| plan.iter().any(|node| node.id == id && node.detail.contains("SUBQUERY"));
+    let is_inner =
+        |node: &PlanNode| node.detail.starts_with("RIGHT-JOIN") || node.scan().is_some() && is_subquery(node.parent);
+    tables_to_copy(plan).is_empty() && !plan.iter().any(is_inner)
 }
 
 /// Copies tables until the query scans no topic twice, and returns their IDs.

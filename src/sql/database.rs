@@ -96,6 +96,8 @@ impl Database {
             Some("the records have a schema that is not available; check the Schema Registry's URL".to_owned())
         } else if message.starts_with("no such column") {
             Some("DESCRIBE lists a table's columns, and value ->> '$.name' reads any field".to_owned())
+        } else if message == "not authorized" {
+            Some("a query can only read topics and cluster state".to_owned())
         } else if has("EMIT") || has("TUMBLING") {
             Some("use --follow for continuous results, and FROM tumble('topic', '1m') for windows".to_owned())
         } else {

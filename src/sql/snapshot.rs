@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use crate::bounds::Bounds;
+use crate::cluster_tables::ClusterTable;
 use crate::execution::Execution;
 use crate::{Result, SqlError};
 use logbus_client::{At, ClientError, Isolation, OffsetAt, Topic, Topics};
@@ -119,8 +120,11 @@ pub fn find_topic(execution: &Execution, name: &str) -> Result<Option<Topic>> {
 /// Returns the metadata of a topic that must exist.
 pub fn require_topic(execution: &Execution, name: &str) -> Result<Topic> {
     find_topic(execution, name)?.ok_or_else(|| {
-        let hint =
-            "SHOW TOPICS lists the topics; their names are case-sensitive, and need double quotes if they have . or -";
+        let hint = match name {
+            "latest" | "tumble" => format!("the arguments of {name} need single quotes: {name}('orders'…)"),
+            _ if ClusterTable::from_name(name).is_some() => format!("for the cluster's {name}, write {name}()"),
+            _ => "SHOW TOPICS lists the topics; names are case-sensitive".to_owned(),
+        };
         SqlError::invalid(format!("topic {name} does not exist"), hint)
     })
 }

@@ -27,6 +27,7 @@ mod reports;
 mod rest;
 mod schemas;
 mod security;
+mod sql;
 mod text_encodings;
 mod top;
 mod transactional_producer;

@@ -31,6 +31,7 @@ const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
 pub struct RowFormat {
     /// Output format; json prints one object per row, and name the first column
     #[arg(
+        id = "row_format",
         short = 'o',
         long = "output",
         value_enum,

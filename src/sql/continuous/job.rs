@@ -13,6 +13,7 @@ use logbus_client::{ClientError, Producer, ProducerConfig, ProducerRecord};
 use logbus_model::{ErrorCode, TimestampMs};
 use logbus_ops::OpsError;
 use logbus_records::{Encoder, Part};
+use logbus_schema::DataType;
 
 /// Time between commits while the query catches up.
 const COMMIT_INTERVAL: Duration = Duration::from_secs(1);
@@ -85,7 +86,12 @@ impl<'a> Job<'a> {
                 "insert into another topic",
             ));
         }
-        let encoders = [encoder(execution, target, Part::Key)?, encoder(execution, target, Part::Value)?];
+        let (key, value) = (encoder(execution, target, Part::Key)?, encoder(execution, target, Part::Value)?);
+        let (value, value_type) = value.unzip();
+        let mut mapper = RecordMapper::new(columns, &table.columns, [key.map(|(encoder, _)| encoder), value])?;
+        if let Some(DataType::Record(fields)) = value_type {
+            mapper.adapt_to(&fields);
+        }
         let id = format!("logbus-sql-{name}");
         let config = ProducerConfig {
             transactional_id: Some(id.clone()),
@@ -102,7 +108,7 @@ impl<'a> Job<'a> {
                 target: target.to_owned(),
                 window_ms: table.tumble().map(|tumble| tumble.size_ms),
             },
-            mapper: RecordMapper::new(columns, &table.columns, encoders)?,
+            mapper,
             producer: Producer::new(execution.engine.cluster.clone(), config),
             phase: Phase::New,
             unsent: Vec::new(),
@@ -252,9 +258,10 @@ impl<'a> Job<'a> {
     }
 }
 
-/// Returns an encoder for the latest schema of the target's keys or values, if they have one.
-fn encoder(execution: &Execution, target: &str, part: Part) -> Result<Option<Encoder>> {
+/// Returns an encoder for the latest schema of the target's keys or values, and its type, if they have one.
+fn encoder(execution: &Execution, target: &str, part: Part) -> Result<Option<(Encoder, DataType)>> {
     let Some(registry) = &execution.engine.registry else { return Ok(None) };
     let Some(latest) = execution.wait(registry.latest(&part.subject(target)))?? else { return Ok(None) };
-    Ok(Some(execution.wait(Encoder::registered(registry, &latest.definition, Some(latest.id), None))??))
+    let encoder = execution.wait(Encoder::registered(registry, &latest.definition, Some(latest.id), None))??;
+    Ok(Some((encoder, execution.wait(registry.parse(&latest.definition))??.data_type(&[0]))))
 }

@@ -1,11 +1,15 @@
 //! Turns a row into a record for `INSERT`.
 
+use std::borrow::Cow;
+
 use crate::columns::{Column, Source};
 use crate::rows::BASE64;
 use crate::{ColumnType, Result, ResultColumn, SqlError, Value, json, write_json_object};
 use logbus_model::base64_decode;
+use logbus_ops::times::rfc3339;
 use logbus_records::framing::header_name;
 use logbus_records::{Encoder, Part};
+use logbus_schema::{DataType, Field};
 
 /// A record to produce.
 #[derive(Debug, Default, PartialEq)]
@@ -27,6 +31,8 @@ pub struct RecordMapper {
     fields: Vec<usize>,
     /// The encoders of keys and values, if the target has schemas.
     encoders: [Option<Encoder>; 2],
+    /// The columns that go into timestamp fields of the target's schema, and whether each field is a local time.
+    times: Vec<(usize, bool)>,
 }
 
 impl RecordMapper {
@@ -55,7 +61,29 @@ impl RecordMapper {
                 "the result has no column for the value",
                 "select value, or NULL AS value for tombstones",
             )),
-            _ => Ok(RecordMapper { columns: columns.to_vec(), timestamp, key, value, headers, fields, encoders }),
+            _ => Ok(RecordMapper {
+                columns: columns.to_vec(),
+                timestamp,
+                key,
+                value,
+                headers,
+                fields,
+                encoders,
+                times: Vec::new(),
+            }),
+        }
+    }
+
+    /// Converts columns to the types of the fields of the target's schema.
+    pub fn adapt_to(&mut self, fields: &[Field]) {
+        for (index, column) in self.columns.iter_mut().enumerate().filter(|(index, _)| self.fields.contains(index)) {
+            match fields.iter().find(|field| field.name == column.name).map(|field| &field.data_type) {
+                Some(DataType::Boolean) => column.kind = ColumnType::Boolean,
+                Some(DataType::String) => column.kind = ColumnType::Text,
+                Some(DataType::Timestamp) => self.times.push((index, false)),
+                Some(DataType::LocalTimestamp) => self.times.push((index, true)),
+                _ => {}
+            }
         }
     }
 
@@ -64,6 +92,14 @@ impl RecordMapper {
         let part = |index: Option<usize>| index.and_then(|index| bytes(&row[index]));
         let mut value = part(self.value);
         if self.value.is_none() {
+            // The encoder would take a number in the field's own unit, which may not be milliseconds.
+            let mut row = Cow::Borrowed(row);
+            for &(index, is_local) in &self.times {
+                if let Value::Integer(ms) = row[index] {
+                    let text = rfc3339(ms);
+                    row.to_mut()[index] = Value::Text(if is_local { text.replace('Z', "") } else { text }.into());
+                }
+            }
             write_json_object(
                 self.fields.iter().map(|index| (&self.columns[*index], &row[*index])),
                 value.insert(Vec::new()),

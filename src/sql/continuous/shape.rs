@@ -3,7 +3,7 @@
 
 use std::ops::ControlFlow;
 
-use crate::copies::{PlanNode, query_plan};
+use crate::copies::{PlanNode, has_only_outer_scans, query_plan};
 use crate::database::Database;
 use crate::statement::{Query, TableRef, View};
 use crate::table::TopicTable;
@@ -34,7 +34,7 @@ pub fn check<'a>(database: &'a Database, query: &Query) -> Result<&'a TopicTable
     }
     let table = match (&database.tables[..], plan.iter().filter_map(PlanNode::scan).count()) {
         ([], _) => return refuse("run without a topic", "add FROM and the topic's name"),
-        ([table], 1) => table,
+        ([table], 1) if has_only_outer_scans(&plan) => table,
         _ => return refuse("join or combine topics", USE_FLINK),
     };
     let mut is_aggregate = false;
@@ -55,10 +55,8 @@ fn obstacle(tokens: &[Token<'_>], is_aggregate: bool, has_windows: bool) -> Opti
     let is_grouped = is_aggregate || has_pair("GROUP", "BY") || has_pair("SELECT", "DISTINCT");
     if has_pair(")", "OVER") {
         Some(("use window functions (OVER)", USE_FLINK))
-    } else if has_any(&["UNION", "INTERSECT", "EXCEPT"])
-        || has_pair("LEFT", "JOIN") && !has_any(&["json_each", "json_tree"])
-    {
-        Some(("join or combine tables", USE_FLINK))
+    } else if has_any(&["UNION", "INTERSECT", "EXCEPT"]) {
+        Some(("combine results", USE_FLINK))
     } else if has_any(&["LIMIT"]) {
         Some(("have LIMIT, except at the end of a SELECT without ORDER BY", USE_FLINK))
     } else if is_grouped && !(has_windows && groups_by_window(tokens)) {

@@ -110,7 +110,7 @@ fn every_command_has_a_row() {
 }
 
 /// Commands that connect to a cluster but change nothing, apart from the records and offsets that are their purpose.
-const NO_CHANGE: [&str; 23] = [
+const NO_CHANGE: [&str; 24] = [
     "admin",
     "backup create",
     "bench connections",
@@ -132,6 +132,7 @@ const NO_CHANGE: [&str; 23] = [
     "profiles import",
     "report capacity",
     "report stale",
+    "sql",
     "top",
     "wait",
 ];

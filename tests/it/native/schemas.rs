@@ -1,6 +1,7 @@
 //! Schemas in the commands: the built-in registry, decoding, encoding and search.
 
 mod records;
+mod sql;
 mod subjects;
 
 use serde_json::Value;

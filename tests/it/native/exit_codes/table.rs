@@ -214,6 +214,7 @@ pub(crate) const TABLE: &[Row] = &[
         &[("nothing", "cannot produce to nothing: "), ("clicks -f /nowhere/lines", "cannot open /nowhere/lines: ")],
     ),
     row("consume", "clicks", true, &[("nothing", "nothing: "), ("clicks -p 9", "clicks: partition 9 does not exist")]),
+    row("sql", "DESC/**/clicks", true, &[("DESC/**/nothing", "topic nothing does not exist")]),
     row("backup create", "/dev/null/backup", true, &[("/dev/null/backup", "cannot write to /dev/null/backup: ")]),
     row("backup list", "src", false, &[("src", "src is not a backup: ")]),
     row("backup verify", "src", false, &[("Cargo.toml", "Cargo.toml is not a backup: ")]),

@@ -1,0 +1,214 @@
+//! `logbus sql`. The comparison with DuckDB and the crash tests are in `tests/sql`.
+
+use std::fmt::Write as _;
+use std::process::{Child, Stdio};
+use std::sync::{Arc, Mutex};
+
+use serde_json::{Value, json};
+
+use crate::support::harness::{
+    Broker, CommandResult, collect, logbus, run_with_stdin, signal_term, wait_for_exit, wait_until,
+};
+use crate::support::local_cluster::LocalCluster;
+
+struct Site(String);
+
+/// A continuous query, which gets SIGKILL when it is dropped.
+struct Running {
+    child: Child,
+    err: Arc<Mutex<String>>,
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}
+
+impl Site {
+    fn run(&self, words: &[&str], input: &str) -> CommandResult {
+        run_with_stdin(logbus(words).args(["-b", &self.0]), input)
+    }
+
+    fn done(&self, words: &str, input: &str) {
+        let ran = self.run(&words.split(' ').collect::<Vec<_>>(), input);
+        assert_eq!(ran.code, 0, "{words}\n{}", ran.err);
+    }
+
+    /// Produces records that are given as partition, timestamp, key and value.
+    fn produce(&self, topic: &str, records: &[(i32, i64, &str, Option<&str>)]) {
+        let lines = records.iter().fold(String::new(), |mut lines, (partition, timestamp, key, value)| {
+            let record = json!({"partition": partition, "timestamp": timestamp, "key": key, "value": value});
+            writeln!(lines, "{record}").unwrap();
+            lines
+        });
+        self.done(&format!("produce {topic} --input-format json"), &lines);
+    }
+
+    fn sql(&self, statement: &str) -> CommandResult {
+        self.run(&["sql", statement, "-o", "json"], "")
+    }
+
+    /// Returns the rows of a query as arrays.
+    fn rows(&self, statement: &str) -> Value {
+        let ran = self.sql(statement);
+        assert_eq!(ran.code, 0, "{statement}\n{}", ran.err);
+        let row = |line| {
+            serde_json::from_str::<Value>(line).unwrap().as_object().unwrap().values().cloned().collect::<Value>()
+        };
+        ran.out.lines().map(row).collect()
+    }
+
+    fn start(&self, name: &str, statement: &str) -> Running {
+        let words = ["sql", "--name", name, statement, "--idle-timeout", "1h", "-b", &self.0];
+        let mut child = logbus(words).stderr(Stdio::piped()).spawn().unwrap();
+        Running { err: collect(child.stderr.take().unwrap()), child }
+    }
+
+    fn wait_for_rows(&self, statement: &str, expected: &Value) {
+        wait_until(|| self.rows(statement) == *expected);
+        assert_eq!(self.rows(statement), *expected);
+    }
+}
+
+fn shop() -> (Broker, Site) {
+    let broker = Broker::with(&["offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1"]);
+    let site = Site(broker.bootstrap());
+    for topic in ["orders -p 2", "shop.payments", "out"] {
+        site.done(&format!("topics create {topic} -c retention.ms=-1"), "");
+    }
+    let orders = [
+        (0, 1_000, "a", Some(r#"{"amount":10,"Key":"=x","to":{"city":"Oslo"}}"#)),
+        (0, 3_000, "b", Some(r#"{"amount":2.5}"#)),
+        (0, 2_000, "a", Some(r#"{"amount":30}"#)),
+        (0, 4_000, "b", None),
+        (1, 1_500, "c", Some(r#"{"amount":7,"#)),
+        (1, 1_800, "a", Some(r#"{"amount":40}"#)),
+    ];
+    site.produce("orders", &orders);
+    site.produce("shop.payments", &[(0, 1, "a", Some("paid")), (0, 2, "z", Some("paid"))]);
+    (broker, site)
+}
+
+#[test]
+fn queries_see_fields_last_values_joins_and_cluster_state() {
+    let (_broker, site) = shop();
+    site.done("consume shop.payments --group billing --from-beginning -n 1", "");
+    for (statement, expected) in [
+        ("SELECT sum(amount), count(amount), count(value), count(*) FROM orders", json!([[82.5, 4, 5, 6]])),
+        (
+            "SELECT value_Key, value ->> '$.to.city', \"to\" FROM orders WHERE offset = 0 AND partition = 0",
+            json!([["=x", "Oslo", {"city": "Oslo"}]]),
+        ),
+        ("SELECT offset FROM orders WHERE timestamp >= 2500 AND timestamp < 4000", json!([[1]])),
+        ("SELECT key, amount FROM latest('orders') ORDER BY key", json!([["a", 30.0], ["c", null]])),
+        (
+            "SELECT DISTINCT key FROM orders o WHERE NOT EXISTS (SELECT 1 FROM \"shop.payments\" p WHERE p.key = o.key) ORDER BY 1",
+            json!([["b"], ["c"]]),
+        ),
+        (
+            "SELECT count(*), count(o.key), count(p.key) FROM orders o FULL JOIN \"shop.payments\" p ON p.key = o.key AND p.offset = 0",
+            json!([[7, 6, 4]]),
+        ),
+        ("SELECT window_start, count(*) FROM tumble('orders', '2s') GROUP BY 1", json!([[0, 3], [2000, 2], [4000, 1]])),
+        ("SELECT group_id, sum(lag) FROM groups() GROUP BY 1", json!([["billing", 1]])),
+        ("SELECT sum(end_offset), min(isr) FROM partitions() WHERE topic = 'orders'", json!([[6, [1]]])),
+        ("SELECT value FROM configs() WHERE resource = 'out' AND name = 'cleanup.policy'", json!([["delete"]])),
+        (
+            "EXPLAIN SELECT amount FROM orders WHERE partition IN (0, 7) AND timestamp > 2000 AND offset < 3",
+            json!([["orders", 0, 1, 3, "stream", "amount"]]),
+        ),
+    ] {
+        assert_eq!(site.rows(statement), expected, "{statement}");
+    }
+
+    let joined = site.run(
+        &["sql", "SELECT count(*) n FROM orders a JOIN orders b USING (key) JOIN \"shop.payments\" USING (key)"],
+        "",
+    );
+    assert_eq!(joined.out, "N\n9\n");
+    assert!(joined.err.starts_with("scanned 8 records "), "each topic is read once: {}", joined.err);
+    let warned = site.sql("SELECT amount FROM orders").err;
+    assert!(warned.contains("1 record could not be decoded") && warned.contains("orders-1 at offset 0"), "{warned}");
+    assert_eq!(site.sql("SELECT key FROM orders").err, "", "unused values are not decoded");
+    let script = "\u{feff}SELECT value_Key k, timestamp t, NULL n FROM orders WHERE k NOT NULL;\r\nSELECT nothing;";
+    let ran = site.run(&["sql", "-o", "csv"], script);
+    assert_eq!((ran.code, ran.out.as_str()), (1, "k,t,n\n'=x,1970-01-01T00:00:01.000Z,\n"), "{}", ran.err);
+    assert!(ran.err.contains("error: line 2: no such column: nothing"), "{}", ran.err);
+}
+
+#[test]
+fn statements_that_would_mislead_or_write_are_refused() {
+    let (_broker, site) = shop();
+    for (options, statement, message) in [
+        ("", "SELECT * FROM Orders", "topic Orders does not exist"),
+        ("", "SELECT * FROM shop.payments", "double quotes: \"shop.payments\""),
+        ("", "SELECT \"amuont\" FROM orders", "no such column"),
+        ("", "SELECT * FROM orders WHERE timestamp > '2026-01-01'", "epoch_ms("),
+        ("", "WITH t AS (SELECT 1) DELETE FROM \"groups #1\" WHERE 1 IN (SELECT 1 FROM groups())", "not authorized"),
+        ("", "INSERT INTO out SELECT * FROM orders", "--name"),
+        ("--follow", "SELECT count(*) FROM orders", "aggregate without windows"),
+        ("--follow", "SELECT * FROM orders JOIN out USING (key)", "--flink"),
+        ("--name=x", "INSERT INTO orders SELECT * FROM orders", "its own output"),
+        ("--name=x", "INSERT INTO missing SELECT * FROM orders", "logbus topics create missing"),
+    ] {
+        let ran = site.run(&["sql", statement, options][..2 + usize::from(!options.is_empty())], "");
+        assert!(
+            ran.code == 1 && ran.out.is_empty() && ran.err.contains(message),
+            "{statement}\n{}{}",
+            ran.out,
+            ran.err
+        );
+    }
+}
+
+#[test]
+fn a_named_query_resumes_its_open_windows_and_fences_an_older_instance() {
+    let (_broker, site) = shop();
+    let insert = "INSERT INTO out SELECT window_start AS start, count(*) AS n FROM tumble('orders', '1s', grace => '1s') GROUP BY 1";
+    let output = "SELECT value ->> 'start', value ->> 'n' FROM out";
+    let first = site.start("counts", insert);
+    site.produce("orders", &[(1, 3_000, "d", None)]);
+    site.wait_for_rows(output, &json!([[1000, 3]]));
+    drop(first);
+
+    let mut second = site.start("counts", insert);
+    site.produce("orders", &[(0, 1_999, "late", None), (0, 2_999, "e", None), (1, 4_000, "f", None)]);
+    site.wait_for_rows(output, &json!([[1000, 3], [2000, 2]]));
+    let changed = site.run(&["sql", "--name", "counts", &insert.replace("'1s',", "'2s',")], "");
+    assert!(changed.err.contains("had other windows"), "{}", changed.err);
+
+    let mut third = site.start("counts", insert);
+    assert_eq!(wait_for_exit(&mut second.child).unwrap().code(), Some(1));
+    assert!(wait_until(|| second.err.lock().unwrap().contains("another instance has taken over")));
+    assert!(second.err.lock().unwrap().contains("dropped 1 late record"));
+    site.produce("orders", &[(0, 9_000, "g", None), (1, 9_000, "h", None)]);
+    site.wait_for_rows(output, &json!([[1000, 3], [2000, 2], [3000, 2], [4000, 2]]));
+    signal_term(third.child.id());
+    assert_eq!(wait_for_exit(&mut third.child).unwrap().code(), Some(0));
+
+    let followed = site.run(
+        &["sql", "--follow", "SELECT key FROM orders WHERE timestamp >= 9000 AND partition = 1 LIMIT 1", "-o", "name"],
+        "",
+    );
+    assert_eq!(followed.out, "h\n");
+}
+
+#[test]
+fn an_offline_partition_fails_the_query_or_marks_it_as_partial() {
+    let cluster = LocalCluster::start(3, &[]);
+    let site = Site(cluster.bootstrap().to_owned());
+    let (alive, victim) = (cluster.controller(), cluster.controller() % 3 + 1);
+    cluster.tool(&format!("topics create t -c retention.ms=-1 --assignment {alive},{victim}"));
+    site.produce("t", &[(0, 1, "a", None), (1, 1, "b", None)]);
+    cluster.run_ok(&format!("stop {victim}"));
+
+    let failed = site.sql("SELECT key FROM t");
+    assert_eq!((failed.code, failed.out.as_str()), (3, ""), "{}", failed.err);
+    assert!(failed.err.contains("cannot read t-1"), "{}", failed.err);
+    let partial = site.run(&["sql", "SELECT key FROM t", "--allow-partial", "-o", "name"], "");
+    assert_eq!((partial.code, partial.out.as_str()), (4, "a\n"));
+    assert!(partial.err.contains("partial; it lacks t-1"), "{}", partial.err);
+    assert_eq!(site.rows("SELECT key FROM t WHERE partition = 0"), json!([["a"]]));
+}
