@@ -1,0 +1,241 @@
+#!/usr/bin/env python3
+"""Measures `logbus sql` from broker to result, on JSON values of about 150 bytes.
+
+    bench/sql.py --logbus target/release/logbus                          about four minutes, and 12 GB in TMPDIR
+    bench/sql.py --sections speed                                        one section
+    bench/sql.py --records 20000 --memory-records 5000 --gigabytes 0.1   a rehearsal
+
+speed    Records per CPU-second of the process, to find a key and to filter on a field. The same filter runs through
+         `kcat | jq` and `kcat | duckdb`, where the CPU time is that of both programs. The broker's is not counted.
+memory   Peak RSS of a filter, a GROUP BY, a join and latest(), at a base size and with ten times the records and keys.
+recent   Time to sum a field over the last minute of a large topic, first with a cold page cache.
+
+Every result is verified. Times are from process start to exit, and medians of the rounds. The figures are JSON on
+stdout, and the exit code is 1 if one misses its goal. It needs `make setup` and tests/sql/setup.
+"""
+
+import argparse
+import json
+import os
+import shlex
+import shutil
+import signal
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Iterator
+from pathlib import Path
+from typing import NamedTuple
+
+import brokers
+
+import machine
+
+DUCKDB = Path(__file__).resolve().parent.parent / ".cache/sql/duckdb"
+SECTIONS = ("speed", "memory", "recent")
+MIN_KEY_RATE, MIN_FILTER_RATE = 1_000_000, 500_000
+MIN_RATIOS = {"kcat | jq": 5, "kcat | duckdb": 1}
+MAX_RECENT_SECONDS, MAX_RSS_MB = 1, 200
+PARTITIONS, RECORDS_PER_KEY, FAILED_EVERY = 8, 10, 100
+OLD_RECORD_BYTES, RECENT_RECORDS = 1000, 100_000
+
+Rows = list[dict[str, int]]
+
+
+class Cost(NamedTuple):
+    seconds: float
+    cpu_seconds: float
+    peak_rss_mb: float
+
+
+class Figure(NamedTuple):
+    name: str
+    value: float
+    meets_goal: bool = True
+
+
+def measure(command: list[str], expected: Rows) -> Cost:
+    """Runs a command, which must print the expected rows as JSON lines, in any order."""
+    with tempfile.TemporaryFile() as output, tempfile.TemporaryFile() as errors:
+        started = time.monotonic()
+        process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=output, stderr=errors)
+        try:
+            _, status, usage = os.wait4(process.pid, 0)
+            process.returncode = os.waitstatus_to_exitcode(status)
+        finally:
+            process.kill()
+        seconds = time.monotonic() - started
+        output.seek(0)
+        errors.seek(0)
+        if process.returncode != 0:
+            raise RuntimeError(f"{shlex.join(command)} exited with {process.returncode}: {errors.read().decode()}")
+        found = sorted((json.loads(line) for line in output), key=str)
+    if found != sorted(expected, key=str):
+        wanted = f"{len(expected)} such as {expected[0]}"
+        raise RuntimeError(f"{shlex.join(command)} printed {len(found)} rows such as {found[:1]}, not {wanted}")
+    return Cost(seconds, usage.ru_utime + usage.ru_stime, usage.ru_maxrss * 1024 / 1e6)
+
+
+def median(costs: list[Cost]) -> Cost:
+    return Cost(*map(statistics.median, zip(*costs)))
+
+
+def sql(broker: brokers.Logbus, statement: str) -> list[str]:
+    return [broker.tools.logbus, "sql", "-b", broker.address, "-o", "json", statement]
+
+
+def order_lines(records: int) -> Iterator[str]:
+    """Generates `key<TAB>value` lines. They are not kept, because a child's peak RSS starts at that of this process."""
+    keys = records // RECORDS_PER_KEY
+    for n in range(records):
+        key, status = f"user-{n % keys}", "shipped" if n % FAILED_EVERY else "failed"
+        yield (
+            f'{key}\t{{"id":{n},"customer":"{key}","product":"sku-{n * 7919 % 100_000}","amount":{n % 1000},'
+            f'"currency":"EUR","created":"2026-01-01T12:00:00Z","status":"{status}","gift":false}}\n'
+        )
+
+
+def produce_orders(broker: brokers.Logbus, topic: str, records: int) -> None:
+    command = [broker.tools.logbus, "produce", topic, "-k", "\t", "-q", "-b", broker.address]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, text=True, bufsize=1 << 20) as process:
+        assert process.stdin
+        process.stdin.writelines(order_lines(records))
+    if process.returncode != 0:
+        raise RuntimeError(f"logbus produce exited with {process.returncode}")
+
+
+def pipelines(broker: brokers.Logbus, topic: str) -> dict[str, list[str]]:
+    # With its defaults, kcat pauses whenever its queue is full, and again at the end of the topic.
+    kcat = ["kcat", "-C", "-b", broker.address, "-t", topic, "-e", "-q", "-X", "fetch.wait.max.ms=10"]
+    kcat += ["-X", "queued.min.messages=10000000", "-X", "queued.max.messages.kbytes=1000000"]
+    query = """SET autoinstall_known_extensions = false; SET threads = 1;
+        SELECT id FROM read_ndjson('/dev/stdin', columns = {id: 'BIGINT', status: 'VARCHAR'}) WHERE status = 'failed'"""
+    readers = {
+        "kcat | jq": ["jq", "-c", 'select(.status == "failed") | {id}'],
+        "kcat | duckdb": [str(DUCKDB), "-no-init", "-jsonlines", "-c", query],
+    }
+    shell = ["bash", "-o", "pipefail", "-c"]
+    return {name: [*shell, f"{shlex.join(kcat)} | {shlex.join(reader)}"] for name, reader in readers.items()}
+
+
+def speed(broker: brokers.Logbus, records: int, rounds: int) -> Iterator[Figure]:
+    broker.create("orders", PARTITIONS)
+    produce_orders(broker, "orders", records)
+    of_key = [{"id": n} for n in range(7, records, records // RECORDS_PER_KEY)]
+    failed = [{"id": n} for n in range(0, records, FAILED_EVERY)]
+    cases = {
+        "find a key": (sql(broker, "SELECT id FROM orders WHERE key = 'user-7'"), of_key),
+        "filter": (sql(broker, "SELECT id FROM orders WHERE status = 'failed'"), failed),
+        "filter with ->>": (sql(broker, "SELECT id FROM orders WHERE value ->> '$.status' = 'failed'"), failed),
+        **{name: (command, failed) for name, command in pipelines(broker, "orders").items()},
+    }
+    results = [{name: measure(*case) for name, case in cases.items()} for _ in range(rounds)]
+    costs = {name: median([each[name] for each in results]) for name in cases}
+    for name, cost in costs.items():
+        rate = round(records / cost.cpu_seconds)
+        goal = 0 if name in MIN_RATIOS else MIN_KEY_RATE if name == "find a key" else MIN_FILTER_RATE
+        yield Figure(f"{name}: records per CPU-second", rate, rate >= goal)
+        yield Figure(f"{name}: seconds", cost.seconds)
+    for name, goal in MIN_RATIOS.items():
+        ratio = costs[name].cpu_seconds / costs["filter"].cpu_seconds
+        yield Figure(f"{name}: CPU time as a multiple of the filter's", ratio, ratio >= goal)
+
+
+def memory(broker: brokers.Logbus, base_records: int) -> Iterator[Figure]:
+    for records in (base_records, 10 * base_records):
+        keys = records // RECORDS_PER_KEY
+        for topic, count in (("sales", records), ("refunds", keys)):
+            broker.create(topic, PARTITIONS)
+            produce_orders(broker, topic, count)
+        cases = {
+            "filter": ("SELECT count(*) AS n FROM sales WHERE status = 'failed'", records // FAILED_EVERY),
+            "GROUP BY": ("SELECT count(*) AS n FROM (SELECT sum(amount) s FROM sales GROUP BY key) WHERE s >= 0", keys),
+            "join": ("SELECT count(r.product) AS n FROM sales s JOIN refunds r ON r.id = s.id", keys),
+            "latest()": (f"SELECT count(value) AS n FROM latest('sales') WHERE id >= {records - keys}", keys),
+        }
+        for name, (statement, count) in cases.items():
+            cost = measure(sql(broker, statement), [{"n": count}])
+            yield Figure(f"{name}, {records} records: peak RSS, MB", cost.peak_rss_mb, cost.peak_rss_mb < MAX_RSS_MB)
+            yield Figure(f"{name}, {records} records: seconds", cost.seconds)
+        broker.delete("sales")
+        broker.delete("refunds")
+
+
+def fill_history(broker: brokers.Logbus, gigabytes: float) -> float:
+    """Writes the old records of the large topic, and returns the time from which they are older than a minute."""
+    broker.create("history", PARTITIONS)
+    size = ["-n", str(int(gigabytes * 1e9 / OLD_RECORD_BYTES)), "-s", str(OLD_RECORD_BYTES)]
+    brokers.run([broker.tools.logbus, "bench", "produce", "history", *size, "-b", broker.address])
+    old_at = time.monotonic() + 61
+    os.sync()
+    return old_at
+
+
+def recent(broker: brokers.Logbus, old_at: float, rounds: int) -> Iterator[Figure]:
+    time.sleep(max(0, old_at - time.monotonic()))
+    produce_orders(broker, "history", RECENT_RECORDS)
+    command = sql(broker, "SELECT count(*) AS n, sum(amount) AS amount FROM history WHERE timestamp > ago('1m')")
+    expected = [{"n": RECENT_RECORDS, "amount": sum(n % 1000 for n in range(RECENT_RECORDS))}]
+    files = [path for path in Path(broker.data).glob("history-*/*") if path.is_file()]
+    yield Figure(
+        "last minute: topic size, GB", sum(path.stat().st_size for path in files if path.suffix == ".log") / 1e9
+    )
+    yield Figure("last minute: records", RECENT_RECORDS)
+    os.sync()
+    machine.drop_from_cache(broker.data)
+    cold = measure(command, expected).seconds
+    warm = median([measure(command, expected) for _ in range(rounds)]).seconds
+    yield Figure("last minute, cold: seconds", cold, cold < MAX_RECENT_SECONDS)
+    yield Figure("last minute: seconds", warm, warm < MAX_RECENT_SECONDS)
+
+
+def run_sections(broker: brokers.Logbus, options: argparse.Namespace) -> Iterator[Figure]:
+    # The old records age while the other sections run.
+    old_at = fill_history(broker, options.gigabytes) if "recent" in options.sections else None
+    if "speed" in options.sections:
+        yield from speed(broker, options.records, options.rounds)
+    if "memory" in options.sections:
+        yield from memory(broker, options.memory_records)
+    if old_at is not None:
+        yield from recent(broker, old_at, options.rounds)
+
+
+def parse_options() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--logbus", default="target/release/logbus", metavar="BIN")
+    parser.add_argument("--sections", nargs="+", choices=SECTIONS, default=SECTIONS)
+    parser.add_argument("--records", type=int, default=1_000_000, help="size of the topic for speed")
+    parser.add_argument("--memory-records", type=int, default=500_000, help="base size of the topic for memory")
+    parser.add_argument("--gigabytes", type=float, default=10, help="size of the topic for recent")
+    parser.add_argument("--rounds", type=int, default=3)
+    options = parser.parse_args()
+    if any(count <= 0 or count % 1000 for count in (options.records, options.memory_records)):
+        parser.error("--records and --memory-records must be positive multiples of 1000")
+    if "speed" in options.sections and not all(map(shutil.which, ("kcat", "jq", str(DUCKDB)))):
+        parser.error("kcat, jq or DuckDB is not installed; run `make setup` and tests/sql/setup")
+    return options
+
+
+def main() -> int:
+    options, figures = parse_options(), []
+    # The data must be deleted after SIGTERM, too.
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))
+    tools = brokers.Tools(options.logbus, "", "", "")
+    with (
+        tempfile.TemporaryDirectory(prefix="logbus-sql-") as directory,
+        brokers.Logbus(tools, directory, {brokers.LOG_CACHE: "0"}) as broker,
+    ):
+        for figure in run_sections(broker, options):
+            print(
+                f"{figure.name}: {round(figure.value, 2)}{'' if figure.meets_goal else ' (misses its goal)'}",
+                file=sys.stderr,
+            )
+            figures.append(figure)
+    print(json.dumps({figure.name: round(figure.value, 2) for figure in figures}, indent=2))
+    return 0 if all(figure.meets_goal for figure in figures) else 1
+
+
+if __name__ == "__main__":
+    sys.exit(main())
