@@ -4,7 +4,7 @@ QUICK := $(abspath $(TARGET))/quick/logbus
 RELEASE := $(abspath $(TARGET))/release/logbus
 
 .DEFAULT_GOAL := help
-.PHONY: help run release test test-suites lint-when-idle test-full test-release test-build test-console test-schemas test-groups test-migration screenshots parity-stored lint check unit soak flights parity parity-record runbooks contract sim chaos nightly golden dist package package-test container-test deny setup bench bench-row bench-smoke bench-baseline
+.PHONY: help run release test test-suites lint-when-idle test-full test-release test-build test-console test-schemas test-groups test-migration test-sql screenshots parity-stored lint check unit soak flights parity parity-record runbooks contract sim chaos nightly golden dist package package-test container-test deny setup bench bench-row bench-smoke bench-baseline
 
 help: ## List the targets
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 23
@@ -30,8 +30,9 @@ test-suites:
 lint-when-idle:
 	nice -n 19 $(MAKE) --no-print-directory lint
 
-test-full: test test-release test-schemas test-groups test-migration parity flights sim chaos contract package-test container-test ## Run both tiers, as root (about two hours)
+test-full: test test-release test-schemas test-groups test-migration test-sql parity flights sim chaos contract package-test container-test ## Run both tiers, as root (about two hours)
 	PROPTEST_CASES=3000 cargo test --profile quick --lib cleaner::
+	EXHAUSTIVE=1 cargo test --profile quick --lib -- torn:: no_screen_panics
 
 test-release: setup release ## Run all integration tests, the slow ones included, on the release binary
 	LOGBUS_BIN=$(RELEASE) cargo test --profile quick --test it -- --include-ignored
@@ -56,6 +57,13 @@ test-groups: setup release ## Test consumer, share and Streams groups with real 
 
 test-migration: setup release ## Migrate a secured cluster from Apache Kafka and back, under load
 	.cache/venv/bin/python tests/migration/round_trip.py --logbus $(RELEASE)
+
+test-sql: setup release ## Compare SQL results with DuckDB's, kill continuous queries, and run a join on Flink
+	tests/sql/setup
+	tests/sql/flights.py --logbus $(RELEASE)
+	tests/sql/flights.py --logbus $(RELEASE) --kafka
+	.cache/venv/bin/python tests/sql/exactly_once.py --logbus $(RELEASE)
+	.cache/venv/bin/python tests/sql/exactly_once.py --logbus $(RELEASE) --kafka
 
 screenshots: setup release ## Update the screenshots in docs/images (17 minutes)
 	LOGBUS_BIN=$(RELEASE) node tests/console/screenshots.js

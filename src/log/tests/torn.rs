@@ -203,7 +203,9 @@ fn a_tail_torn_at_any_byte_is_truncated_to_its_last_complete_batch() {
     let none = RecoverySpec::default();
     let checkpointed = RecoverySpec { recovery_point: whole.checkpoint, ..none };
     let marked = RecoverySpec { written: whole.checkpoint, ..none };
-    for (n, at) in whole.positions().into_iter().enumerate() {
+    // `make test-full` tries every position.
+    let step = if std::env::var_os("EXHAUSTIVE").is_some() { 1 } else { 5 };
+    for (n, at) in whole.positions().into_iter().enumerate().step_by(step) {
         for torn in [Torn::Cut, Torn::ZerosInPage, Torn::ZerosToEnd] {
             check_recovery(dir.path(), &whole, at, torn, [none, checkpointed, marked][n % 3]);
         }

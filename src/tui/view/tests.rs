@@ -288,6 +288,9 @@ fn terminal_output_matches_the_text_frame() {
 
 #[test]
 fn no_screen_panics_at_any_size() {
+    // `make test-full` tries every size.
+    let step = if std::env::var_os("EXHAUSTIVE").is_some() { 1 } else { 7 };
+    let sizes = || (0..45u16).flat_map(|w| [0, 1, 2, 3, 4, 5, 7, 9, 12].map(|h| (w, h))).step_by(step);
     let base = watched();
     for keys in [
         &[][..],
@@ -303,14 +306,14 @@ fn no_screen_panics_at_any_size() {
         &[Key::Char('?')],
     ] {
         let model = press(base.clone(), keys);
-        for (w, h) in (0..45u16).flat_map(|w| [0, 1, 2, 3, 4, 5, 7, 9, 12].map(|h| (w, h))) {
+        for (w, h) in sizes() {
             frame_as_text(&model, w, h);
         }
     }
     for (_, model) in
         dialog_fixtures::all(&base).into_iter().chain(fixtures::detail_views(&base)).chain(replayed(&base))
     {
-        for (w, h) in (0..45u16).flat_map(|w| [0, 1, 2, 3, 4, 5, 7, 9, 12].map(|h| (w, h))) {
+        for (w, h) in sizes() {
             frame_as_text(&model, w, h);
         }
     }

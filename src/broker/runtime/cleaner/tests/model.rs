@@ -11,7 +11,7 @@ use super::node::{
 use logbus_model::{Offset, TimestampMs};
 use logbus_state::partition::Isolation;
 
-const DEFAULT_CASES: u32 = 100;
+const DEFAULT_CASES: u32 = 30;
 const PRODUCERS: i64 = 2;
 const KEYS: std::ops::Range<u8> = 1..12;
 
