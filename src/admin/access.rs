@@ -33,6 +33,7 @@ pub use identity::{ANONYMOUS, Identity, KafkaUser, Role};
 pub use kafka_login::KafkaLogin;
 pub use oidc::{Oidc, OidcConfig};
 pub use password_file::PasswordFile;
+pub(crate) use permissions::{is_query, is_query_request};
 pub use policy::AccessPolicy;
 pub(crate) use sessions::Sessions;
 
@@ -101,7 +102,8 @@ pub(crate) async fn guard(State(daemon): State<Daemon>, request: Request, next: 
     let (mut parts, body) = request.into_parts();
     let registry_access = schemas::routes::access(&daemon, &parts.method, parts.uri.path());
     // The registry takes lookups and compatibility checks as POST requests.
-    let is_change = !parts.method.is_safe() && registry_access != Some(Access::Read);
+    let is_change =
+        !parts.method.is_safe() && registry_access != Some(Access::Read) && !is_query_request(&parts.extensions);
     let Identified { identity, has_session } = match identify(&daemon, &parts).await {
         Ok(identified) => identified,
         Err(problem) => {

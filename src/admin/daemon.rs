@@ -15,6 +15,7 @@ use crate::actions::ActionRunner;
 use crate::clusters::ManagedCluster;
 use crate::http::server::{self, Limits};
 use crate::metrics::MetricsSource;
+use crate::queries::QueryRunner;
 use crate::{AllowedHosts, ClusterConfig, PublicUrl, TlsProvider, router};
 
 /// The configuration of a daemon.
@@ -51,6 +52,7 @@ struct Shared {
     clusters: Vec<Arc<ManagedCluster>>,
     sessions: Sessions,
     denial_limiter: DenialLimiter,
+    queries: QueryRunner,
 }
 
 impl Daemon {
@@ -58,7 +60,8 @@ impl Daemon {
     pub fn new(config: DaemonConfig) -> Daemon {
         let clusters = config.clusters.iter().cloned().map(ManagedCluster::new).collect();
         let sessions = Sessions::new(config.session_lifetime);
-        Daemon(Arc::new(Shared { config, clusters, sessions, denial_limiter: DenialLimiter::default() }))
+        let (denial_limiter, queries) = (DenialLimiter::default(), QueryRunner::new());
+        Daemon(Arc::new(Shared { config, clusters, sessions, denial_limiter, queries }))
     }
 
     pub(crate) fn config(&self) -> &DaemonConfig {
@@ -75,6 +78,10 @@ impl Daemon {
 
     pub(crate) fn denial_limiter(&self) -> &DenialLimiter {
         &self.0.denial_limiter
+    }
+
+    pub(crate) fn queries(&self) -> &QueryRunner {
+        &self.0.queries
     }
 
     /// Returns whether callers must authenticate.
@@ -110,6 +117,7 @@ impl Daemon {
         let shutdown = async {
             shutdown.await;
             drop(stop_registry);
+            self.queries().stop();
             for cluster in self.clusters() {
                 cluster.stop().await;
             }

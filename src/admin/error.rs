@@ -30,12 +30,15 @@ pub(crate) struct ErrorBody {
     error_code: i32,
     /// A one-line description of the error.
     message: String,
+    /// The suggested fix, if the message does not include one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    hint: Option<String>,
 }
 
 impl Problem {
     /// Creates an error with an HTTP status and an error code.
     pub fn new(status: StatusCode, error_code: i32, message: impl Into<String>) -> Problem {
-        Problem { status, body: ErrorBody { error_code, message: message.into() } }
+        Problem { status, body: ErrorBody { error_code, message: message.into(), hint: None } }
     }
 
     /// Creates a 404 error.
@@ -62,6 +65,13 @@ impl Problem {
     #[must_use]
     pub fn with_message(self, message: impl Into<String>) -> Problem {
         Problem::new(self.status, self.body.error_code, message)
+    }
+
+    /// Adds a suggested fix.
+    #[must_use]
+    pub(crate) fn with_hint(mut self, hint: impl Into<String>) -> Problem {
+        self.body.hint = Some(hint.into());
+        self
     }
 
     /// Returns the response body.

@@ -15,6 +15,7 @@ mod file_version;
 mod history;
 mod http;
 pub mod metrics;
+mod queries;
 mod rest;
 mod router;
 mod schemas;

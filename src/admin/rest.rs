@@ -16,6 +16,7 @@ mod log_dirs;
 pub(crate) mod openapi;
 mod partitions;
 mod produce;
+mod query;
 mod reassignments;
 pub(crate) mod records;
 mod resource;

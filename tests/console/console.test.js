@@ -18,6 +18,8 @@ const see = (text, within = page) => within.getByText(text).first().waitFor();
 const dialog = () => page.getByRole("dialog");
 const row = (text) => page.locator("tbody tr").filter({ hasText: text });
 const json = async (command) => JSON.parse(await shop.run(`${command} -o json`)).data;
+const exported = async (button) =>
+  readFileSync(await (await Promise.all([page.waitForEvent("download"), press(button)]))[0].path(), "utf8");
 
 async function assertSound(what, { axe = true } = {}) {
   assert.deepEqual([...(await layoutProblems(page)), ...(axe ? await accessibilityProblems(page) : [])], [], what);
@@ -30,6 +32,7 @@ async function checkViews(width, colorScheme, options) {
   for (const [name, hash] of Object.entries(VIEWS)) {
     await open(page, `${daemon.url}/${hash}`);
     if (name === "records") await page.locator("button.record").first().click();
+    if (name === "query") await press("Run").then(() => see("20 rows"));
     await assertSound(`${name} at ${width} px, ${colorScheme}`, options);
   }
 }
@@ -190,8 +193,6 @@ describe("views", () => {
     await see('"big": 12345678901234567890');
     await see(`<b>${HOSTILE}`);
     assert.equal(await page.locator("main img, .records b").count(), 0);
-    const exported = async (button) =>
-      readFileSync(await (await Promise.all([page.waitForEvent("download"), press(button)]))[0].path(), "utf8");
     assert.match(await exported("Export CSV"), /,"'=1\+1",/);
     assert.equal(JSON.parse(await exported("Export JSON")).key, "=1+1");
   });
@@ -242,6 +243,73 @@ describe("views", () => {
     await go("/connectors/orders-to-warehouse");
     await see("connection.password");
     assert.doesNotMatch(await page.content(), /not-for-display/);
+  });
+});
+
+describe("queries", () => {
+  const run = async (statement) => {
+    await page.getByLabel("SQL statement").fill(statement);
+    await page.keyboard.press("Control+Enter");
+  };
+
+  test("a topic links to a statement, which runs only on request and sees masked fields", async () => {
+    await go("/topics/payments");
+    await page.locator("main").getByRole("link", { name: "Query" }).click();
+    await page.getByRole("button", { name: "approved boolean" }).waitFor();
+    assert.equal(await page.getByLabel("SQL statement").inputValue(), "SELECT * FROM payments LIMIT 100");
+    assert.equal(await page.locator(".query-result").count(), 0);
+    await run("SELECT DISTINCT method FROM payments WHERE method <> 'card'");
+    await see("[hidden]", page.locator("td"));
+    await see(`logbus sql -C production "SELECT DISTINCT method FROM payments WHERE method <> 'card'"`);
+    await page.reload();
+    assert.match(await page.getByLabel("SQL statement").inputValue(), /^SELECT DISTINCT/);
+  });
+
+  test("every example runs", async () => {
+    await go("/query?topic=orders.dead-letter");
+    for (let index = 0; index < 6; index++) {
+      await page.locator(".query-examples button").nth(index).click();
+      await page
+        .locator(".query-result")
+        .getByRole("status")
+        .getByText(/rows?$/)
+        .waitFor();
+      await press("Examples");
+    }
+  });
+
+  test("values keep their type, their digits and their text, on the page and in exports", async () => {
+    await go("/query");
+    await run(`SELECT NULL a, '' b, 9007199254740993 c, key, '<b>],"' "<i>", timestamp, value FROM hostile`);
+    await see("1 row");
+    const cells = await page.locator("td").allInnerTexts();
+    assert.deepEqual(cells.slice(0, 5), ["NULL", "empty", "9007199254740993", "=1+1", '<b>],"']);
+    assert.match(cells[5], /^\d{4}-\d\d-\d\d \d\d:/);
+    assert.match(await exported("Export CSV"), /\r\n,"",9007199254740993,"'=1\+1","<b>\],""",/);
+    assert.match(
+      await exported("Export JSON"),
+      /^\{"a":null,"b":"","c":9007199254740993,.*"big":12345678901234567890,/,
+    );
+    await page.locator("td button").click();
+    await see('"big": 12345678901234567890', dialog());
+    await assertSound("a value");
+    assert.equal(await page.locator("main img, dialog img, td b, th i").count(), 0);
+  });
+
+  test("a query is truncated, cancelled, or fails with a hint", async () => {
+    const numbers = "WITH RECURSIVE numbers(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM numbers)";
+    await go("/query");
+    await run(`${numbers} SELECT n FROM numbers`);
+    await see("truncated after 10,000 rows");
+    await press("Next");
+    await see("101", page.locator("td").first());
+    await run(`${numbers} SELECT count(*) FROM numbers`);
+    await press("Cancel");
+    await see("The query was cancelled");
+    await run("SELECT * FROM missing");
+    await see(/Hint: SHOW TOPICS/, page.getByRole("alert"));
+    await assertSound("an error");
+    expectFailedRequests();
   });
 });
 
@@ -389,6 +457,8 @@ describe("access", () => {
     }
     await at("/topics/orders/records");
     await see("Reading records is a separate right");
+    await at("/query");
+    await see("Queries read records, which is a separate right");
     const statuses = await page.evaluate(() => {
       const send = async (path, body) =>
         (

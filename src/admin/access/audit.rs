@@ -82,7 +82,8 @@ pub(super) struct Audit {
 impl Audit {
     /// Starts the event of a change, or of a read that is denied.
     pub(super) fn of_request(daemon: &Daemon, request: &Parts, identity: Option<&Identity>) -> Audit {
-        let kind = if request.method.is_safe() { EventKind::Read } else { EventKind::Change };
+        let is_read = request.method.is_safe() || permissions::is_query_request(&request.extensions);
+        let kind = if is_read { EventKind::Read } else { EventKind::Change };
         let target = request.uri.path_and_query().map_or("", |target| target.as_str());
         // Show a custom action as clients write it.
         let line = format!("{} {}", request.method, target.replace("/~", ":"));

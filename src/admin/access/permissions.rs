@@ -1,13 +1,14 @@
 //! The permission that each route requires.
 
-use axum::http::Method;
+use axum::extract::MatchedPath;
+use axum::http::{Extensions, Method};
 
 use super::{Identity, Role};
 use crate::{ApiResult, Problem};
 use logbus_registry_server::Access;
 
 /// The changes that an operator may make, as the method and the route below a cluster. `*` matches a path
-/// parameter. Every other request that is not a GET needs the admin role: deleting topics and groups, ACLs, users,
+/// parameter. Every other change needs the admin role: deleting topics and groups, ACLs, users,
 /// quotas, broker configs, aborting transactions, and any route that is added later.
 const OPERATOR_ROUTES: &[(&str, &str)] = &[
     ("POST", "topics"),
@@ -47,12 +48,25 @@ pub(super) fn is_public(method: &Method, path: &str) -> bool {
 
 /// Returns the permission for a request, given the route that it matched.
 pub(super) fn required(method: &Method, route: Option<&str>) -> Permission {
+    if route.is_some_and(is_query) {
+        return Permission::ReadRecords;
+    }
     let segments = route.map(below_cluster).unwrap_or_default();
     if matches!(*method, Method::GET | Method::HEAD) {
         return if has_records(&segments) { Permission::ReadRecords } else { Permission::Role(Role::Viewer) };
     }
     let is_listed = OPERATOR_ROUTES.contains(&(method.as_str(), &segments.join("/")));
     Permission::Role(if is_listed { Role::Operator } else { Role::Admin })
+}
+
+/// Returns whether a route runs SQL. It takes POST requests, but only reads.
+pub(crate) fn is_query(route: &str) -> bool {
+    below_cluster(route) == ["query"]
+}
+
+/// Returns whether a request matched the route that runs SQL.
+pub(crate) fn is_query_request(extensions: &Extensions) -> bool {
+    extensions.get::<MatchedPath>().is_some_and(|route| is_query(route.as_str()))
 }
 
 /// Returns whether the requests or responses of a route hold the content of records.
@@ -114,5 +128,6 @@ mod tests {
         assert_eq!(needed("/v3/clusters/{id}/topics/{t}/partitions/{p}/records/{o}"), [Permission::ReadRecords; 2]);
         assert_eq!(needed("/api/clusters/{name}/topics/{topic}/records"), [Permission::ReadRecords; 2]);
         assert_eq!(needed("/v3/clusters/{id}/topics/{records}"), [Permission::Role(Role::Viewer); 2]);
+        assert_eq!(required(&Method::POST, Some("/v3/clusters/{id}/query")), Permission::ReadRecords);
     }
 }

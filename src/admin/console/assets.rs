@@ -24,13 +24,15 @@ macro_rules! files {
 /// The files below `/web/`, with their content.
 const FILES: &[(&str, &str)] = files!(
     "icon.svg" "page.css" "page.js"
-    "styles/content.css" "styles/controls.css" "styles/data.css"
+    "styles/content.css" "styles/controls.css" "styles/data.css" "styles/query.css"
     "lib/api.js" "lib/context.js" "lib/dom.js" "lib/export.js" "lib/format.js" "lib/reader.js"
+    "lib/query.js" "lib/sql.js"
     "ui/chart.js" "ui/dialog.js" "ui/forms.js" "ui/icons.js" "ui/json.js" "ui/parts.js" "ui/polled.js" "ui/search.js"
     "ui/shell.js" "ui/table.js" "ui/verdict.js"
     "views/brokers.js" "views/clusters.js" "views/configs.js" "views/connectors.js" "views/events.js" "views/groups.js"
     "views/overview.js" "views/partitions.js" "views/reassignments.js" "views/records.js" "views/schemas.js" "views/security.js"
     "views/sign-in.js" "views/topics.js" "views/transactions.js"
+    "views/query.js" "views/query-result.js" "views/query-tables.js"
 );
 
 pub(crate) fn router() -> Router<Daemon> {

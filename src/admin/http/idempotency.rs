@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 
 use super::REPLAYED;
 use super::server::BodyStatus;
-use crate::access::{ANONYMOUS, Identity};
+use crate::access::{ANONYMOUS, Identity, is_query_request};
 use crate::{ConnectionInfo, Problem};
 
 pub(crate) const KEY: HeaderName = HeaderName::from_static("idempotency-key");
@@ -87,7 +87,8 @@ impl IdempotencyCache {
 
 /// Replays the response to the first request with the same caller, key, method and path.
 pub(crate) async fn deduplicate(State(cache): State<Arc<IdempotencyCache>>, request: Request, next: Next) -> Response {
-    let key = request.headers().get(KEY).filter(|_| request.method() != Method::GET).cloned();
+    let is_read = request.method() == Method::GET || is_query_request(request.extensions());
+    let key = request.headers().get(KEY).filter(|_| !is_read).cloned();
     let Some(key) = key else { return next.run(request).await };
     let Some(key) = key.to_str().ok().filter(|key| (1..=MAX_KEY_LEN).contains(&key.len())) else {
         return Problem::bad_request(format!("the Idempotency-Key header must have 1 to {MAX_KEY_LEN} characters"))

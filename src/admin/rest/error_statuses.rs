@@ -33,6 +33,8 @@ pub(crate) const ALL: &[ErrorStatus] = &[
     error_status(413, "TooLarge", "The body is larger than 1 MiB, or a record exceeds the topic's size limit.", &[413]),
     error_status(415, "NotJson", "The content type of the body is not JSON.", &[415]),
     error_status(421, "Misdirected", "The host of the request is not allowed.", &[421]),
+    error_status(422, "QueryLimitExceeded", "The query exceeded its limit on time, scanned bytes or memory.", &[422]),
+    error_status(429, "TooManyQueries", "The daemon is running as many queries as it allows. Retry later.", &[429]),
     error_status(500, "Fault", "An internal error occurred.", &[50002]),
     error_status(
         503,

@@ -9,6 +9,7 @@ use utoipa::openapi::{RefOr, Response};
 use super::error_statuses::{self, ErrorStatus};
 use super::routes::Routes;
 use super::{cluster, configs, consumers, groups, health, partitions, snapshot, topics};
+use crate::access::is_query;
 use crate::metrics::scrape;
 
 /// The documented routes. A test checks that the router has the same ones.
@@ -65,7 +66,7 @@ pub fn document() -> utoipa::openapi::OpenApi {
     for (path, item) in &mut api.paths.paths {
         let methods = [&mut item.get, &mut item.post, &mut item.put, &mut item.patch, &mut item.delete];
         for (at, operation) in methods.into_iter().enumerate().filter_map(|(at, slot)| Some((at, slot.as_mut()?))) {
-            error_statuses::add_to_operation(path, operation, at > 0);
+            error_statuses::add_to_operation(path, operation, at > 0 && !is_query(path));
             for (status, response) in &mut operation.responses.responses {
                 if let RefOr::T(response) = response {
                     set_default_description(status, response);

@@ -6,7 +6,7 @@ use utoipa::OpenApi;
 
 use super::{
     acls, audit, client_quotas, cluster, configs, consumers, elections, evidence, group_offsets, groups, health,
-    log_dirs, partitions, produce, reassignments, records, snapshot, topics, transactions, users,
+    log_dirs, partitions, produce, query, reassignments, records, snapshot, topics, transactions, users,
 };
 use crate::Daemon;
 
@@ -108,6 +108,7 @@ pub(crate) fn router() -> Router<Daemon> {
             "/clusters/{cluster_id}/topics/{topic_name}/partitions/{partition_id}/last-stable-offset",
             get(transactions::last_stable_offset),
         )
+        .route("/clusters/{cluster_id}/query", post(query::run_query))
         .route("/clusters/{cluster_id}/transactions", get(transactions::list_transactions))
         .route("/clusters/{cluster_id}/brokers/{broker_id}/log-dirs", get(log_dirs::list_log_dirs))
         .route("/clusters/{cluster_id}/transactions/{transactional_id}", get(transactions::get_transaction))
@@ -174,6 +175,7 @@ pub(crate) fn router() -> Router<Daemon> {
     partitions::get_replica,
     records::list_records,
     records::get_record,
+    query::run_query,
     transactions::last_stable_offset,
     transactions::list_transactions,
     transactions::get_transaction,

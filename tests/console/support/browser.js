@@ -20,6 +20,7 @@ export const VIEWS = {
       records: "/topics/orders/records",
       "topic-consumers": "/topics/orders/consumers",
       "topic-configs": "/topics/orders/configs",
+      query: "/query?topic=orders&sql=SELECT+*+FROM+orders+LIMIT+20",
       groups: "/groups",
       group: "/groups/click-analytics",
       brokers: "/brokers",

@@ -6,6 +6,7 @@ mod kafka;
 mod oidc;
 mod passwords;
 mod proxy;
+mod query;
 mod roles;
 
 use std::fs;

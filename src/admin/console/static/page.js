@@ -14,6 +14,7 @@ import { eventsView } from "./views/events.js";
 import { groupsView, groupView } from "./views/groups.js";
 import { overviewView } from "./views/overview.js";
 import { partitionsView } from "./views/partitions.js";
+import { queryView } from "./views/query.js";
 import { reassignmentsView } from "./views/reassignments.js";
 import { schemasView, subjectView } from "./views/schemas.js";
 import { securityView } from "./views/security.js";
@@ -30,6 +31,7 @@ import { transactionsView } from "./views/transactions.js";
  */
 const VIEWS = new Map([
   ["topics", [topicsView, topicView]],
+  ["query", [queryView]],
   ["groups", [groupsView, groupView]],
   ["brokers", [brokersView, brokerView]],
   ["partitions", [partitionsView]],

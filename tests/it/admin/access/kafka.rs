@@ -27,13 +27,14 @@ fn acls_decide_and_each_cluster_judges_the_credentials_itself() {
     for command in [
         "topics create orders",
         "topics create payroll",
+        "groups reset-offsets audit --topic payroll --to-earliest --execute",
         "acls add --allow User:alice --operation describe --topic orders",
     ] {
         let done = prod.run_as(ADMIN, command, "");
         assert_eq!(done.code, 0, "{}", done.err);
     }
     let setup = Setup::with(&format!(
-        "clusters:\n{}{}{}access: {{kafka: {{}}, password_file: users.htpasswd, default: {{role: admin}}}}",
+        "clusters:\n{}{}{}access: {{kafka: {{}}, password_file: users.htpasswd, default: {{role: admin, read_records: true}}}}",
         cluster("hung", &hung.bootstrap()),
         cluster("prod", &format!("127.0.0.1:{}", prod.sasl)),
         cluster("other", &format!("127.0.0.1:{}", other.sasl)),
@@ -42,6 +43,16 @@ fn acls_decide_and_each_cluster_judges_the_credentials_itself() {
     alice.wait_for_cluster();
     let topics = alice.get("/v3/clusters/prod/topics");
     assert!(topics.body.contains("orders") && !topics.body.contains("payroll"), "{}", topics.body);
+
+    let query = |statement: &str| {
+        alice.post("/v3/clusters/prod/query", &json!({"statement": statement, "allow_partial": true}))
+    };
+    assert_eq!(query("SELECT topic FROM topics()").json()["rows"], json!([["orders"]]));
+    for table in ["partitions()", "groups()", "configs()"] {
+        let reply = query(&format!("SELECT * FROM {table}"));
+        assert!(reply.status == 200 && !reply.body.contains("payroll"), "{table}: {}", reply.body);
+    }
+    assert_eq!(query("SELECT * FROM payroll").status, 403);
 
     // The daemon's own principal is a super user, and the role would allow it.
     assert_eq!(alice.send("DELETE", "/v3/clusters/prod/topics/orders", "").status, 403);

@@ -36,6 +36,10 @@ fn operations(client: &Client) -> Vec<(String, String)> {
     all
 }
 
+fn is_change((method, path): &(String, String)) -> bool {
+    method != "GET" && !path.ends_with("/query")
+}
+
 /// Returns whether the daemon itself denied the request because of the caller's role.
 fn is_denied(client: &Client, method: &str, path: &str, body: &str) -> bool {
     let reply = client.send(method, path, body);
@@ -59,7 +63,7 @@ fn a_viewer_changes_nothing_through_any_route() {
     let state =
         || ["topics", "topics/orders/configs"].map(|path| viewer.get(&format!("/v3/clusters/prod/{path}")).json());
     let (before, all) = (state(), operations(&viewer));
-    let changes: Vec<_> = all.iter().filter(|(method, _)| method != "GET").collect();
+    let changes: Vec<_> = all.iter().filter(|operation| is_change(operation)).collect();
     assert!(changes.len() > 50 && changes.iter().any(|(_, path)| path.ends_with("/brokers/1/~drain")));
     let body = json!({"topic_name": "new", "value": "1", "partitions_count": 2, "validate_only": false}).to_string();
     for (method, path) in &changes {
@@ -78,7 +82,7 @@ fn a_viewer_changes_nothing_through_any_route() {
 fn an_operator_runs_the_cluster_and_only_an_admin_deletes_or_secures() {
     let (_broker, setup) = start();
     let (operator, admin) = (setup.client(&basic("operator")), setup.client(&basic("admin")));
-    for (method, path) in operations(&operator).iter().filter(|(method, _)| method != "GET") {
+    for (method, path) in operations(&operator).iter().filter(|operation| is_change(operation)) {
         let below: Vec<&str> = path.split('/').skip(4).collect();
         let is_for_operators = match below[..] {
             ["topics", _] => method == "PATCH",

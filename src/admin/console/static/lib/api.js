@@ -10,29 +10,45 @@ export class ApiError extends Error {
   /**
    * @param {number} status
    * @param {string} message
+   * @param {string} [hint]
    */
-  constructor(status, message) {
+  constructor(status, message, hint) {
     super(message);
     this.status = status;
+    this.hint = hint;
   }
 }
 
 /**
  * Sends a request and returns its JSON response.
  * @param {string} url
- * @param {{method?: string, body?: unknown, timeoutMs?: number}} [options]
+ * @param {object} [options]
+ * @param {string} [options.method]
+ * @param {unknown} [options.body]
+ * @param {number} [options.timeoutMs]
+ * @param {AbortSignal} [options.signal] Aborts the request.
+ * @param {(text: string) => unknown} [options.parse] Parses a successful response.
  * @returns {Promise<any>}
  */
-export async function request(url, { body, method = body ? "POST" : "GET", timeoutMs = TIMEOUT_MS } = {}) {
+export async function request(
+  url,
+  { body, method = body ? "POST" : "GET", timeoutMs = TIMEOUT_MS, signal, parse } = {},
+) {
   const headers = { "X-Requested-With": "logbus", ...(body ? { "Content-Type": "application/json" } : {}) };
-  const options = { method, headers, body: body ? JSON.stringify(body) : null, signal: AbortSignal.timeout(timeoutMs) };
+  const signals = [AbortSignal.timeout(timeoutMs), ...(signal ? [signal] : [])];
+  const options = { method, headers, body: body ? JSON.stringify(body) : null, signal: AbortSignal.any(signals) };
   const response = await fetch(url, options).catch(() => {
     throw new ApiError(0, "the admin daemon is unreachable");
   });
-  const json = await response.json().catch(() => undefined);
-  if (response.ok && (json !== undefined || method !== "GET")) return json;
+  const json = await response
+    .text()
+    .then((response.ok && parse) || JSON.parse)
+    .catch(() => undefined);
+  const needsData = method === "GET" || parse;
+  if (response.ok && (json !== undefined || !needsData)) return json;
   if (response.status === 401 && url !== "api/session") refresh("api/session");
-  throw new ApiError(response.status, json?.message ?? `the admin daemon returned no data (HTTP ${response.status})`);
+  const message = json?.message ?? `the admin daemon returned no data (HTTP ${response.status})`;
+  throw new ApiError(response.status, message, json?.hint);
 }
 
 /**

@@ -72,11 +72,19 @@ export class Context {
   }
 
   /**
+   * Returns a URL in the REST API.
+   * @param {string} path
+   */
+  restUrl(path) {
+    return `v3/clusters/${encodeURIComponent(this.cluster.name)}/${path}`;
+  }
+
+  /**
    * Returns data from the REST API, which queries the cluster for each request.
    * @param {string} path
    */
   rest(path) {
-    return resource(`v3/clusters/${encodeURIComponent(this.cluster.name)}/${path}`, 10_000);
+    return resource(this.restUrl(path), 10_000);
   }
 
   /** @param {...(string | number)} parts */

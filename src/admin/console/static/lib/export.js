@@ -1,6 +1,8 @@
-// Exports records to files.
+// Exports records and query results to files.
 
-/** @import { Content, KafkaRecord } from "./types" */
+import { isNumber, textOf } from "./query.js";
+
+/** @import { Content, KafkaRecord, QueryResult } from "./types" */
 
 /**
  * Returns a field of the export. Binary and truncated content is marked by further fields, so it cannot pass for text.
@@ -51,13 +53,33 @@ export function toCsv(topic, records) {
   const columns = [...new Set(rows.flatMap(Object.keys))];
   const cell = (/** @type {unknown} */ value) => {
     if (value === null || value === undefined || typeof value === "number") return value ?? "";
-    const text = typeof value === "string" ? value : JSON.stringify(value);
-    // A spreadsheet would run a cell that starts like a formula.
-    return `"${(/^\s*[=+\-@]|^[\t\r]/.test(text) ? `'${text}` : text).replaceAll('"', '""')}"`;
+    return csvText(typeof value === "string" ? value : JSON.stringify(value));
   };
   return [columns, ...rows.map((row) => columns.map((column) => cell(row[column])))]
     .map((line) => `${line.join(",")}\r\n`)
     .join("");
+}
+
+/** @param {string} text */
+function csvText(text) {
+  // A spreadsheet would run a cell that starts like a formula.
+  return `"${(/^\s*[=+\-@]|^[\t\r]/.test(text) ? `'${text}` : text).replaceAll('"', '""')}"`;
+}
+
+/** @param {QueryResult} result */
+export function resultToJsonLines({ columns, rows }) {
+  const names = columns.map((column) => JSON.stringify(column.name));
+  return rows.map((row) => `{${row.map((json, index) => `${names[index]}:${json}`).join(",")}}\n`).join("");
+}
+
+/**
+ * Writes NULL as an empty field, and empty text as `""`.
+ * @param {QueryResult} result
+ */
+export function resultToCsv({ columns, rows }) {
+  const cell = (/** @type {string} */ json) => (json === "null" ? "" : isNumber(json) ? json : csvText(textOf(json)));
+  const lines = [columns.map((column) => csvText(column.name)), ...rows.map((row) => row.map(cell))];
+  return lines.map((line) => `${line.join(",")}\r\n`).join("");
 }
 
 /**

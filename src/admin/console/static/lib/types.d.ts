@@ -363,3 +363,16 @@ export interface Outcome {
   lines: string[];
   undo: Action | null;
 }
+
+export interface QueryColumn {
+  name: string;
+  type: "INTEGER" | "REAL" | "TEXT" | "BOOLEAN" | "TIMESTAMP" | "JSON" | "ANY";
+}
+
+export interface QueryResult {
+  columns: QueryColumn[];
+  /** The JSON text of each value. */
+  rows: string[][];
+  is_truncated: boolean;
+  summary: { scanned_records: number; scanned_bytes: number; missing: string[]; warnings: string[]; took_ms: number };
+}

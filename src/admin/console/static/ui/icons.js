@@ -6,6 +6,7 @@ const CIRCLE = "M10 2.5a7.5 7.5 0 1 0 0 15 7.5 7.5 0 0 0 0-15z";
 const PATHS = {
   overview: "M3 3h6v8H3zM12 3h5v4h-5zM12 10h5v7h-5zM3 14h6v3H3z",
   topics: "M3 5h8m3 0h3M3 10h3m3 0h8M3 15h10",
+  query: "M2.5 4h15v12h-15zM6 8l2.3 2L6 12M10.5 12.5H14",
   groups:
     "M7.5 9a2.75 2.75 0 1 0 0-5.5 2.75 2.75 0 0 0 0 5.5zM2 16.5c0-6 11-6 11 0M13 4a2.6 2.6 0 0 1 0 5m2 3.2c2 .6 3 2 3 4.3",
   brokers: "M3 3.5h14v5H3zM3 11.5h14v5H3zM6 6h.1M6 14h.1",

@@ -28,6 +28,14 @@ export function name(text, href) {
   return h(href ? "a.name" : "span.name", { href }, text || "(empty name)");
 }
 
+/**
+ * Returns the name of a keyboard shortcut with this platform's modifier.
+ * @param {string} key
+ */
+export function shortcut(key) {
+  return /Mac|iPhone|iPad/.test(navigator.userAgent) ? `⌘${key}` : `Ctrl ${key}`;
+}
+
 /** @param {Child} text */
 export function muted(text) {
   return h("span.muted", null, text);

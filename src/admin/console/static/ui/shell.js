@@ -5,7 +5,7 @@ import { clusterLink, redraw } from "../lib/context.js";
 import { h } from "../lib/dom.js";
 import { capitalized, count } from "../lib/format.js";
 import { icon } from "./icons.js";
-import { button, segments, status } from "./parts.js";
+import { button, segments, shortcut, status } from "./parts.js";
 import { openSearch } from "./search.js";
 import { summary } from "./verdict.js";
 
@@ -20,6 +20,7 @@ import { summary } from "./verdict.js";
 const SECTIONS = [
   ["overview"],
   ["topics"],
+  ["query"],
   ["groups", (status) => status.totals.groups_behind],
   ["brokers", (status) => status.brokers_down],
   ["partitions", ({ totals }) => Math.max(totals.under_replicated_partitions, totals.offline_partitions)],
@@ -149,7 +150,6 @@ function navigation(context, state) {
  */
 export function shell(session, clusters, selected, content) {
   const verdict = selected && summary(selected.status);
-  const shortcut = /Mac|iPhone|iPad/.test(navigator.userAgent) ? "⌘K" : "Ctrl K";
   const search = { type: "button", title: "Search", onclick: () => selected && openSearch(selected.context) };
   return h(
     "div.shell",
@@ -177,7 +177,7 @@ export function shell(session, clusters, selected, content) {
           search,
           icon("search"),
           h("span.wide-only", null, "Search "),
-          h("kbd.wide-only", null, shortcut),
+          h("kbd.wide-only", null, shortcut("K")),
         ),
       userMenu(session),
     ),

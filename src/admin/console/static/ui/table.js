@@ -100,9 +100,7 @@ export function table(context, { label, rows, text, keep, prefix = "", controls,
     arranged.set(rows, { key, rows: shown });
   }
 
-  const pages = Math.max(1, Math.ceil(shown.length / PAGE_SIZE));
-  const page = Math.min(Math.max(Number.parseInt(parameter("page"), 10) || 1, 1), pages);
-  const visible = shown.slice((page - 1) * PAGE_SIZE, page * PAGE_SIZE);
+  const { visible, pager } = paged(context, shown, `${prefix}page`);
   const header = (/** @type {Column<T>} */ { title, sort: by, kind }) => {
     if (!by) return { content: title };
     const order = sort === title ? "ascending" : sort === `-${title}` ? "descending" : undefined;
@@ -125,8 +123,23 @@ export function table(context, { label, rows, text, keep, prefix = "", controls,
   return [
     h("div.toolbar", null, hasToolbar && [text && search, controls, h("span.total", null, `${total} shown`)]),
     visible.length ? plainTable(label, columns, visible, { header }) : nothing,
-    pages > 1 && pager(page, pages, (to) => set("page", String(to))),
+    pager,
   ];
+}
+
+/**
+ * Returns the rows of the page that a URL parameter selects, and the controls that change it.
+ * @template T
+ * @param {Context} context
+ * @param {T[]} rows
+ */
+export function paged(context, rows, parameter = "page") {
+  const pages = Math.max(1, Math.ceil(rows.length / PAGE_SIZE));
+  const page = Math.min(Math.max(Number.parseInt(context.query.get(parameter) ?? "", 10) || 1, 1), pages);
+  return {
+    visible: rows.slice((page - 1) * PAGE_SIZE, page * PAGE_SIZE),
+    pager: pages > 1 && pageButtons(page, pages, (to) => context.setQuery({ [parameter]: String(to) })),
+  };
 }
 
 /**
@@ -153,7 +166,7 @@ function sorted(rows, by, isDescending) {
  * @param {number} pages
  * @param {(page: number) => void} go
  */
-function pager(page, pages, go) {
+function pageButtons(page, pages, go) {
   const step = (/** @type {string} */ label, /** @type {number} */ to) => {
     const element = button(label, () => go(to), "small");
     element.toggleAttribute("disabled", to < 1 || to > pages);

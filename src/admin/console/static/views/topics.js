@@ -2,6 +2,7 @@
 
 import { h } from "../lib/dom.js";
 import { byteRate, bytes, compact, count, exact, NONE, rate } from "../lib/format.js";
+import { selectFrom } from "../lib/sql.js";
 import { BYTES_CEILING, charts } from "../ui/chart.js";
 import { actionButton } from "../ui/dialog.js";
 import { addPartitions, CREATE_TOPIC, produce } from "../ui/forms.js";
@@ -156,7 +157,9 @@ export function topicView(context, topicName) {
   /** @type {Resource<TopicDetails>} */
   const source = context.get(`topics/${encodeURIComponent(topicName)}`);
   const known = source.data?.topic;
+  const query = new URLSearchParams({ topic: topicName, sql: selectFrom(topicName) });
   const actions = known && [
+    context.session.can_read_records && h("a.button", { href: `${context.link("query")}?${query}` }, "Query"),
     actionButton(context, "Produce…", produce(topicName)),
     actionButton(context, "Add partitions…", addPartitions(known)),
     actionButton(context, "Elect leaders…", { type: "elect_leaders", topic: topicName }),

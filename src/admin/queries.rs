@@ -1,0 +1,133 @@
+//! Runs the SQL statements of callers, within limits that keep the daemon, and the broker around it, responsive.
+
+mod rows;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::http::StatusCode;
+use tokio::runtime::Handle;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot, watch};
+
+pub(crate) use self::rows::JsonRows;
+
+use crate::clusters::ClusterContext;
+use crate::{ApiResult, Problem};
+use logbus_model::format;
+use logbus_sql::{Control, Engine, Limits, SqlError, Summary};
+
+/// Maximum running time. Even with the waits below, it ends before the request timeout, so the error names the cause.
+pub(crate) const MAX_TIME: Duration = Duration::from_secs(25);
+const MAX_SCANNED_BYTES: u64 = 1 << 30;
+/// Maximum size of SQLite's heap, which all statements share.
+const MAX_MEMORY_BYTES: u64 = 256 << 20;
+/// Maximum number of running statements. Each can keep a core busy.
+const MAX_RUNNING: usize = 4;
+/// Maximum time that a statement waits for another one to end.
+const QUEUE_TIMEOUT: Duration = Duration::from_secs(3);
+/// Extra time that a statement gets to notice its time limit. SQLite cannot interrupt a function call.
+const GRACE_PERIOD: Duration = Duration::from_secs(1);
+/// Maximum size of a statement, which bounds the work of compiling it.
+const MAX_STATEMENT_BYTES: usize = 32 << 10;
+/// SQLite compiles nested queries by recursion, and a stack overflow would end the process.
+const STACK_BYTES: usize = 16 << 20;
+
+/// A statement, with the options of its caller.
+pub(crate) struct Query {
+    pub(crate) statement: String,
+    pub(crate) allow_partial: bool,
+    pub(crate) max_rows: usize,
+    pub(crate) timeout: Duration,
+}
+
+/// Runs the statements of one daemon.
+pub(crate) struct QueryRunner {
+    slots: Arc<Semaphore>,
+    is_stopping: watch::Sender<bool>,
+}
+
+/// Cancels a statement when its request is dropped, which happens when the client disconnects.
+#[derive(Default)]
+struct CancelOnDrop(Arc<Control>);
+
+impl Drop for CancelOnDrop {
+    fn drop(&mut self) {
+        self.0.cancel();
+    }
+}
+
+impl QueryRunner {
+    pub(crate) fn new() -> QueryRunner {
+        QueryRunner { slots: Arc::new(Semaphore::new(MAX_RUNNING)), is_stopping: watch::Sender::new(false) }
+    }
+
+    /// Cancels all statements, so that they do not delay a shutdown.
+    pub(crate) fn stop(&self) {
+        self.is_stopping.send_replace(true);
+    }
+
+    /// Runs a statement with the caller's Kafka client and field masks.
+    pub(crate) async fn run(&self, caller: &ClusterContext, query: Query) -> ApiResult<(JsonRows, Summary)> {
+        if query.statement.len() > MAX_STATEMENT_BYTES {
+            let message = format!("the statement is longer than {} KiB", MAX_STATEMENT_BYTES >> 10);
+            return Err(Problem::bad_request(message).with_hint("run it with `logbus sql -f FILE`"));
+        }
+        let limits = Limits { time: query.timeout, scanned_bytes: MAX_SCANNED_BYTES, memory_bytes: MAX_MEMORY_BYTES };
+        let engine = Engine {
+            cluster: caller.cluster.clone(),
+            decoder: caller.decoder()?,
+            registry: caller.registry()?,
+            runtime: Handle::current(),
+            allow_partial: query.allow_partial,
+            limits: Some(limits),
+        };
+        let (slot, cancel) = (self.acquire_slot().await?, CancelOnDrop::default());
+        let (control, (sender, receiver)) = (Arc::clone(&cancel.0), oneshot::channel());
+        // The thread owns the slot, because a cancelled statement still runs until its next check.
+        let execute = move || {
+            let mut rows = JsonRows::new(query.max_rows);
+            let result = engine.run(&query.statement, &control, &mut rows);
+            drop(slot);
+            let _ = sender.send(result.map(|summary| (rows, summary)));
+        };
+        let thread = std::thread::Builder::new().name("sql".to_owned()).stack_size(STACK_BYTES);
+        thread.spawn(execute).map_err(|error| unavailable(format!("cannot start a thread for the query: {error}")))?;
+        let mut is_stopping = self.is_stopping.subscribe();
+        tokio::select! {
+            result = receiver => Ok(result.map_err(|_| Problem::internal("internal error: the query failed"))??),
+            () = tokio::time::sleep(limits.time + GRACE_PERIOD) => {
+                let message = format!("the query exceeded its time limit of {}", format::duration(limits.time));
+                Err(SqlError::LimitExceeded(message).into())
+            }
+            _ = is_stopping.wait_for(|is_stopping| *is_stopping) => Err(unavailable("the daemon is shutting down")),
+        }
+    }
+
+    async fn acquire_slot(&self) -> ApiResult<OwnedSemaphorePermit> {
+        let acquired = tokio::time::timeout(QUEUE_TIMEOUT, Arc::clone(&self.slots).acquire_owned()).await;
+        acquired.ok().and_then(Result::ok).ok_or_else(|| {
+            let message = format!("the daemon is already running {MAX_RUNNING} queries, which is its limit");
+            Problem::new(StatusCode::TOO_MANY_REQUESTS, 429, message).with_hint("retry later, or use `logbus sql`")
+        })
+    }
+}
+
+fn unavailable(message: impl Into<String>) -> Problem {
+    Problem::new(StatusCode::SERVICE_UNAVAILABLE, 50301, message)
+}
+
+impl From<SqlError> for Problem {
+    fn from(error: SqlError) -> Problem {
+        let (message, hint) = (error.to_string(), error.hint());
+        let problem = match error {
+            // Their hints name options of the commands, which a caller of the daemon cannot set.
+            SqlError::Cluster(error) => return error.into(),
+            SqlError::Registry(error) => return error.into(),
+            SqlError::Unavailable(_) => unavailable(message).with_hint("allow a partial result to query the rest"),
+            SqlError::Cancelled => unavailable(message),
+            SqlError::LimitExceeded(_) => Problem::new(StatusCode::UNPROCESSABLE_ENTITY, 422, message),
+            _ => Problem::bad_request(message),
+        };
+        hint.into_iter().fold(problem, Problem::with_hint)
+    }
+}
