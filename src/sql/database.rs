@@ -1,5 +1,6 @@
 //! The SQLite connection of one statement, with the tables that the statement names.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -10,21 +11,17 @@ use rusqlite::limits::Limit;
 use rusqlite::{Connection, Statement};
 
 use crate::error::sqlite_message;
-use crate::execution::Execution;
+use crate::execution::{Execution, MAX_VALUE_BYTES};
 use crate::snapshot::{Snapshot, find_topic, require_topic};
 use crate::statement::{Query, TableRef, View};
 use crate::table::{Input, TopicTable};
 use crate::tokens::{Kind, quote_name, tokenize};
-use crate::{ColumnType, Result, ResultColumn, SqlError, TopicSchema, Value, functions, vtab};
+use crate::{ColumnType, Result, ResultColumn, SqlError, TopicSchema, Value, functions, slow_functions, vtab};
 
 /// Size of each page cache and sort buffer, in KiB. More data goes to temporary files.
 const CACHE_KIB: u32 = 32_000;
 /// Number of SQLite instructions between checks for cancellation.
 const CHECK_INSTRUCTIONS: i32 = 1_000;
-/// Maximum size of one value if the statement has limits. A function call cannot be interrupted, and the time of some
-/// grows with the square of this size.
-const MAX_LIMITED_VALUE_BYTES: i32 = 4 << 20;
-const MAX_LIMITED_PATTERN_BYTES: i32 = 256;
 
 /// A connection that lets a statement read its tables, and nothing else.
 pub struct Database {
@@ -130,8 +127,8 @@ fn connect(execution: &Arc<Execution>, is_trusted: Arc<AtomicBool>) -> rusqlite:
     connection.set_db_config(DbConfig::SQLITE_DBCONFIG_DQS_DML, false)?;
     connection.set_limit(Limit::SQLITE_LIMIT_ATTACHED, 0)?;
     if let Some(limits) = execution.engine.limits {
-        connection.set_limit(Limit::SQLITE_LIMIT_LENGTH, MAX_LIMITED_VALUE_BYTES)?;
-        connection.set_limit(Limit::SQLITE_LIMIT_LIKE_PATTERN_LENGTH, MAX_LIMITED_PATTERN_BYTES)?;
+        connection.set_limit(Limit::SQLITE_LIMIT_LENGTH, MAX_VALUE_BYTES)?;
+        slow_functions::register(&connection, execution)?;
         connection.pragma_update(None, "temp_store", "MEMORY")?;
         connection.query_row(&format!("PRAGMA hard_heap_limit = {}", limits.memory_bytes), [], |_| Ok(()))?;
     }
@@ -166,8 +163,7 @@ fn is_read_only(action: &AuthAction<'_>) -> bool {
 /// Fails if a statement names two topics that differ only in case, which SQLite would take for one table.
 fn check_other_spellings(execution: &Execution, sql: &str, topic: &str) -> Result<()> {
     let names = tokenize(sql).into_iter().filter(|token| token.kind != Kind::String).map(|token| token.unquoted());
-    let others: std::collections::BTreeSet<String> =
-        names.filter(|name| name != topic && name.eq_ignore_ascii_case(topic)).collect();
+    let others: BTreeSet<String> = names.filter(|name| name != topic && name.eq_ignore_ascii_case(topic)).collect();
     for other in others {
         if find_topic(execution, &other)?.is_some() {
             let message = format!("the names of the topics {topic} and {other} differ only in case");
@@ -186,15 +182,18 @@ pub struct Prepared<'a> {
 impl Prepared<'_> {
     /// Returns the columns of the result. A repeated name gets a number: `key`, `key_2`.
     pub fn columns(&self) -> Vec<ResultColumn> {
-        let mut columns: Vec<ResultColumn> = Vec::new();
-        for column in self.statement.columns() {
-            let candidates =
-                (1..).map(|n| if n == 1 { column.name().to_owned() } else { format!("{}_{n}", column.name()) });
-            let name =
-                candidates.into_iter().find(|name| columns.iter().all(|other| other.name != *name)).unwrap_or_default();
-            columns.push(ResultColumn { name, kind: ColumnType::from_declaration(column.decl_type()) });
-        }
-        columns
+        // For each name that is taken, the last number that was appended to it.
+        let mut taken: BTreeMap<String, usize> = BTreeMap::new();
+        let unique = |column: rusqlite::Column<'_>| {
+            let mut name = column.name().to_owned();
+            while taken.contains_key(&name) {
+                let number = taken.entry(column.name().to_owned()).and_modify(|number| *number += 1).or_default();
+                name = format!("{}_{number}", column.name());
+            }
+            taken.insert(name.clone(), 1);
+            ResultColumn { name, kind: ColumnType::from_declaration(column.decl_type()) }
+        };
+        self.statement.columns().into_iter().map(unique).collect()
     }
 
     /// Runs the query, and passes each row to `visit` until it breaks.

@@ -19,6 +19,9 @@ use logbus_registry::RegistryClient;
 /// Interval at which a wait for the cluster checks for cancellation.
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
+/// Maximum size of one value or row, for statements with limits.
+pub(crate) const MAX_VALUE_BYTES: i32 = 4 << 20;
+
 /// Runs statements against a cluster.
 #[derive(Clone)]
 pub struct Engine {
@@ -245,10 +248,13 @@ impl Execution {
         use rusqlite::ErrorCode::{OutOfMemory, TooBig};
         match (self.failure.lock().take(), self.engine.limits, error.sqlite_error_code()) {
             (Some(failure), ..) => failure,
-            (None, Some(Limits { memory_bytes, .. }), Some(OutOfMemory | TooBig)) => SqlError::LimitExceeded(format!(
+            (None, Some(Limits { memory_bytes, .. }), Some(OutOfMemory)) => SqlError::LimitExceeded(format!(
                 "the query exceeded the memory limit of {}",
                 format::size(memory_bytes)
             )),
+            (None, Some(_), Some(TooBig)) => {
+                SqlError::LimitExceeded(format!("a value exceeded the size limit of {}", format::size(MAX_VALUE_BYTES)))
+            }
             _ => error.into(),
         }
     }

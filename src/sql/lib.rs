@@ -26,6 +26,7 @@ mod infer;
 mod json;
 mod query;
 mod rows;
+mod slow_functions;
 mod snapshot;
 mod statement;
 mod table;

@@ -97,6 +97,9 @@ fn a_runaway_query_ends_at_a_limit_and_the_daemon_keeps_serving() {
     ] {
         assert_exceeds(json!({"statement": format!("{ENDLESS} SELECT {select}")}), "MiB");
     }
+    assert_exceeds(json!({"statement": "SELECT instr(hex(zeroblob(2e5)), hex(zeroblob(1e5)) || '1')"}), "too large");
+    let guarded = reader.post(PATH, &json!({"statement": "SELECT instr('ab', 'b'), 'Ab' LIKE 'a_', trim('xax', 'x')"}));
+    assert_eq!(guarded.json()["rows"], json!([[2, 1, "a"]]));
     let first = reader.post(PATH, &json!({"statement": format!("{ENDLESS} SELECT n FROM numbers"), "max_rows": 2}));
     assert_eq!((&first.json()["rows"], &first.json()["is_truncated"]), (&json!([[1], [2]]), &json!(true)));
 
