@@ -280,6 +280,7 @@ pub const EXAMPLES: &[(&str, &str)] = &[
         "sim",
         "logbus sim --seed 7 --steps 300                  the same seed reproduces the same run\nlogbus sim --seeds 3 --steps 100\nlogbus sim --seed 7 --steps 300 --history run.jsonl",
     ),
+    ("sim scale", "logbus sim scale --brokers 9 --partitions 300"),
     ("sim check", "logbus sim check run.jsonl"),
     (
         "completions",

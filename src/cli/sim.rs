@@ -2,6 +2,7 @@
 
 mod check;
 mod report;
+mod scale;
 
 use std::path::PathBuf;
 
@@ -26,6 +27,8 @@ enum OutputFormat {
 enum Verb {
     /// Check a client history for lost, duplicated, reordered and phantom records
     Check(check::Args),
+    /// Measure the controller and the rebalance planner on a large simulated cluster
+    Scale(scale::Args),
 }
 
 /// Run a deterministic cluster simulation with fault injection
@@ -64,8 +67,10 @@ pub struct Args {
 impl Args {
     /// Runs the command.
     pub fn run(self) -> Result<Exit, CliError> {
-        if let Some(Verb::Check(args)) = self.verb {
-            return args.run();
+        match self.verb {
+            Some(Verb::Check(args)) => return args.run(),
+            Some(Verb::Scale(args)) => return args.run(),
+            None => {}
         }
         let mut totals = Totals::default();
         let mut failed: Vec<SeedReport> = Vec::new();

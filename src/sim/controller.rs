@@ -5,7 +5,7 @@
 
 mod admin;
 mod injected;
-mod rules;
+pub(crate) mod rules;
 
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -7,6 +7,7 @@
 //!   injects faults, `operator` sends admin requests, and `invariants` checks internal state throughout the run.
 //! - `controller` and `broker` drive the pure state machines of `broker::state` as the runtime does, on simulated logs
 //!   (`log`), network, disks and clocks. `client` has the producers and consumers.
+//! - `scale` measures the controller with thousands of brokers.
 //!
 //! The controller's decisions, the metadata images, the partition and replication state machines and the idempotent
 //! producer rules are the real code. The quorum (see `raft`), files, sockets and the code that connects them are
@@ -33,6 +34,7 @@ mod queue;
 mod raft;
 mod rng;
 mod run;
+pub mod scale;
 #[cfg(test)]
 mod tests;
 mod time;

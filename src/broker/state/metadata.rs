@@ -10,6 +10,7 @@ mod cluster;
 mod features;
 mod image;
 mod loader;
+mod placement;
 mod shards;
 mod snapshot;
 mod topics;

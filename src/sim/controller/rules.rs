@@ -7,7 +7,7 @@ use logbus_state::metadata::{ConfigKind, ConfigResource, MetadataImage};
 use logbus_wire::messages::create_topics::CreatableTopicConfigs;
 
 /// Provides the default `min.insync.replicas` and accepts every config without validation.
-pub(super) struct Rules {
+pub(crate) struct Rules {
     pub min_insync: usize,
 }
 

@@ -192,7 +192,7 @@ fn next_state(
     let metadata_offset = Offset(request.current_metadata_offset);
     // The broker's epoch is the offset of its registration.
     let caught_up = metadata_offset.get() >= broker.epoch;
-    let leads = || ctx.image.topics().any(|t| t.partitions.iter().any(|p| p.leader == id));
+    let leads = || ctx.image.partitions_on(id).any(|(_, mut partitions)| partitions.any(|(_, p)| p.leader == id));
     let in_shutdown = broker.in_controlled_shutdown;
     let mut response = HeartbeatReply { caught_up, fenced: broker.fenced, should_shut_down: false };
     let mut records = Vec::new();

@@ -1,5 +1,7 @@
 //! Partition changes when a broker is fenced, shuts down or is unfenced.
 
+use std::cell::LazyCell;
+
 use super::decision::Context;
 use super::edits::{TopicEdits, is_acceptable_leader, is_online};
 use super::elections::PartitionEdit;
@@ -27,13 +29,10 @@ pub(super) fn handover(ctx: &Context<'_>, id: BrokerId, departure: Departure) ->
     let acceptable =
         |partition: &PartitionImage, other: BrokerId| other != id && is_acceptable_leader(ctx.image, partition, other);
     let mut records = Vec::new();
-    for topic in ctx.image.topics() {
-        let is_affected = |p: &PartitionImage| p.isr.contains(&id) || (is_unclean && p.elr().contains(&id));
-        if !topic.partitions.iter().any(|p| is_affected(p)) {
-            continue;
-        }
-        let edits = TopicEdits::new(ctx, topic);
-        for (index, partition) in topic.iter().filter(|(_, p)| is_affected(p)) {
+    let is_affected = |p: &PartitionImage| p.isr.contains(&id) || (is_unclean && p.elr().contains(&id));
+    for (topic, partitions) in ctx.image.partitions_on(id) {
+        let edits = LazyCell::new(|| TopicEdits::new(ctx, topic));
+        for (index, partition) in partitions.filter(|(_, p)| is_affected(p)) {
             let edit = PartitionEdit {
                 unclean_shutdown: is_unclean.then_some(id),
                 ..edits.edit(index, partition, &acceptable)
@@ -45,18 +44,15 @@ pub(super) fn handover(ctx: &Context<'_>, id: BrokerId, departure: Departure) ->
     records
 }
 
-/// Elects leaders for leaderless partitions after broker `id` is unfenced.
+/// Elects leaders for the leaderless partitions of broker `id` after it is unfenced.
 pub(super) fn elect_leaderless(ctx: &Context<'_>, id: BrokerId) -> Vec<MetadataRecord> {
     let acceptable = |partition: &PartitionImage, other: BrokerId| {
         (other == id && is_online(ctx.image, partition, other)) || is_acceptable_leader(ctx.image, partition, other)
     };
     let mut records = Vec::new();
-    for topic in ctx.image.topics() {
-        if !topic.partitions.iter().any(|p| p.leader == BrokerId::NONE) {
-            continue;
-        }
-        let edits = TopicEdits::new(ctx, topic);
-        for (index, partition) in topic.iter().filter(|(_, p)| p.leader == BrokerId::NONE) {
+    for (topic, partitions) in ctx.image.partitions_on(id) {
+        let edits = LazyCell::new(|| TopicEdits::new(ctx, topic));
+        for (index, partition) in partitions.filter(|(_, p)| p.leader == BrokerId::NONE) {
             let edit = edits.edit(index, partition, &acceptable);
             records.extend(edit.record(partition.isr.clone()).map(MetadataRecord::PartitionChangeRecord));
         }

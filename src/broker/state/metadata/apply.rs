@@ -206,6 +206,7 @@ impl MetadataImage {
 
     fn set_partition(&mut self, record: &PartitionRecord, changes: &mut MetadataChanges) -> Result<(), ApplyError> {
         let image = Arc::new(PartitionImage::from_record(record)?);
+        self.placement.invalidate();
         let topic = self.topic_mut(record.topic_id)?;
         let count = topic.partitions.len();
         changes.partition(record.topic_id, &topic.name, record.partition_id);
@@ -228,6 +229,9 @@ impl MetadataImage {
         record: &PartitionChangeRecord,
         changes: &mut MetadataChanges,
     ) -> Result<(), ApplyError> {
+        if record.replicas.is_some() {
+            self.placement.invalidate();
+        }
         let topic = self.topic_mut(record.topic_id)?;
         let count = topic.partitions.len();
         let slot = usize::try_from(record.partition_id)
@@ -242,6 +246,7 @@ impl MetadataImage {
     fn remove_topic(&mut self, id: Uuid, changes: &mut MetadataChanges) -> Result<(), ApplyError> {
         let topic = self.topics.remove(&id).ok_or(ApplyError::UnknownTopic(id))?;
         self.topic_ids.remove(&topic.name);
+        self.placement.invalidate();
         self.partition_count -= topic.partitions.len();
         let resource = ConfigResource::topic(topic.name.as_str());
         if self.configs.remove(&resource).is_some() {

@@ -158,6 +158,7 @@ pub struct MetadataImage {
     pub(super) tokens: Arc<BTreeMap<String, DelegationTokenRecord>>,
     pub(super) next_producer_id: i64,
     pub(super) partition_count: usize,
+    pub(super) placement: super::placement::Placement,
 }
 
 impl MetadataImage {

@@ -383,6 +383,7 @@ pub(crate) const TABLE: &[Row] = &[
     row("bench partitions", "1 --hold 0s", true, &[("1 --replication-factor 9 --prefix x", "x0: ")]),
     row("bench floor", "--bytes 1MiB", false, &[("--dir /nowhere", "cannot run the benchmark in /nowhere: ")]),
     row("bench null-broker", "", false, &[("--listener nowhere", "cannot listen on nowhere: ")]),
+    row("sim scale", "--brokers 3 --partitions 3", false, &[]),
     row(
         "sim check",
         "history.jsonl",
