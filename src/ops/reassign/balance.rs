@@ -5,8 +5,12 @@
 //! again costs nothing more, and moving it back refunds the cost. Each round takes the cheapest path from a broker with
 //! too many replicas to one with too few, until no path improves the balance.
 //!
+//! A large cluster would take too long that way, and uses `greedy` instead.
+//!
 //! Bytes are then balanced by swapping replicas between two brokers, until they are within a tolerance or no swap
 //! helps.
+
+mod greedy;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,6 +18,9 @@ use super::layout::Layout;
 use super::plan::{Draft, Plan, PlanError};
 use logbus_client::At;
 use logbus_model::SortRows as _;
+
+/// Maximum number of arcs that the minimum-cost flow may store and visit, which takes a few seconds.
+const MAX_EXACT_WORK: u64 = 5_000_000;
 
 /// The cost of a step, in order of priority: imbalance of counts, bytes, replicas and leaders moved.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -42,7 +49,7 @@ struct Step {
 /// them.
 pub fn rebalance(layout: &Layout, tolerance: f64) -> Plan {
     let mut draft = Draft::new(layout, layout.brokers.keys().copied().collect());
-    balance_counts(&mut draft);
+    balance_counts(&mut draft, 1.0 - tolerance / 2.0);
     balance_bytes(&mut draft, tolerance);
     draft.plan()
 }
@@ -59,11 +66,12 @@ pub fn onto(layout: &Layout, brokers: &BTreeSet<i32>) -> Result<Plan, PlanError>
     let held = layout.partitions.values().flat_map(|p| p.replicas.iter().copied());
     let gone: BTreeSet<i32> = held.filter(|id| !brokers.contains(id)).collect();
     draft.evacuate(&gone, None)?;
-    balance_counts(&mut draft);
+    balance_counts(&mut draft, 0.0);
     Ok(draft.plan())
 }
 
-fn balance_counts(draft: &mut Draft<'_>) {
+/// Balances replica counts. `fill` is for [`greedy::balance_counts`].
+fn balance_counts(draft: &mut Draft<'_>, fill: f64) {
     let usable: Vec<i32> = draft.usable.iter().copied().collect();
     if usable.len() < 2 {
         return;
@@ -72,6 +80,11 @@ fn balance_counts(draft: &mut Draft<'_>) {
     let (floor, rest) = (total / usable.len() as u64, total % usable.len() as u64);
     let ceiling = floor + u64::from(rest > 0);
     let imbalance = |count: i64| (floor as i64 - count).max(0) + (count - ceiling as i64).max(0);
+    let moves = usable.iter().map(|id| imbalance(draft.load(*id).1 as i64).unsigned_abs()).sum::<u64>() / 2;
+    let brokers = usable.len() as u64;
+    if moves.saturating_mul(brokers).saturating_add(total).saturating_mul(brokers) > MAX_EXACT_WORK {
+        return greedy::balance_counts(draft, fill);
+    }
     let mut arcs = Arcs::new(draft);
     while let Some(path) = cheapest_path(draft, &arcs, &usable, imbalance) {
         for step in path {
@@ -188,9 +201,16 @@ fn apply_step(draft: &mut Draft<'_>, step: &Step) {
     }
 }
 
+/// The partitions of each broker.
+type Hosted<'a> = BTreeMap<i32, BTreeSet<&'a At>>;
+
 /// Swaps replicas between the fullest and the emptiest broker while that reduces their difference.
 fn balance_bytes(draft: &mut Draft<'_>, tolerance: f64) {
     let usable: Vec<i32> = draft.usable.iter().copied().collect();
+    let mut hosted: Hosted<'_> = BTreeMap::new();
+    for (at, replicas) in draft.layout.partitions.keys().zip(draft.assignment.values()) {
+        replicas.iter().for_each(|id| hosted.entry(*id).or_default().extend([at]));
+    }
     // Every swap reduces the sum of squares, so this terminates. The bound limits a long series of tiny swaps.
     for _ in 0..draft.assignment.len() * 2 {
         let by_bytes = |id: &&i32| draft.load(**id).0;
@@ -204,19 +224,22 @@ fn balance_bytes(draft: &mut Draft<'_>, tolerance: f64) {
         if gap == 0 || (within(full) && within(empty)) {
             return;
         }
-        let Some((out, back)) = best_swap(draft, full, empty, gap) else { return };
-        apply_step(draft, &Step { cost: Cost::default(), at: out, from: full, to: empty });
-        apply_step(draft, &Step { cost: Cost::default(), at: back, from: empty, to: full });
+        let Some((out, back)) = best_swap(draft, &hosted, full, empty, gap) else { return };
+        for (at, from, to) in [(out, full, empty), (back, empty, full)] {
+            apply_step(draft, &Step { cost: Cost::default(), at: at.clone(), from, to });
+            hosted.entry(from).or_default().remove(at);
+            hosted.entry(to).or_default().insert(at);
+        }
     }
 }
 
 /// Returns the pair of replicas whose size difference is closest to half the gap. A swap keeps the counts.
-fn best_swap(draft: &Draft<'_>, full: i32, empty: i32, gap: u64) -> Option<(At, At)> {
+fn best_swap<'a>(draft: &Draft<'_>, hosted: &Hosted<'a>, full: i32, empty: i32, gap: u64) -> Option<(&'a At, &'a At)> {
     let only = |on: i32, not: i32| -> Vec<(&At, u64)> {
-        let may = draft.assignment.iter().filter_map(|(at, replicas)| {
-            let placed = draft.layout.partitions.get(at)?;
-            let goes = replicas.contains(&on) && !replicas.contains(&not);
-            (goes && keeps_spread(draft.layout, placed, replicas, on, not)).then_some((at, placed.bytes))
+        let may = hosted.get(&on).into_iter().flatten().filter_map(|&at| {
+            let (placed, replicas) = (draft.layout.partitions.get(at)?, draft.assignment.get(at)?);
+            (!replicas.contains(&not) && keeps_spread(draft.layout, placed, replicas, on, not))
+                .then_some((at, placed.bytes))
         });
         may.collect()
     };
@@ -235,7 +258,7 @@ fn best_swap(draft: &Draft<'_>, full: i32, empty: i32, gap: u64) -> Option<(At, 
             }
         }
     }
-    best.map(|(_, out, back)| (out.clone(), back.clone()))
+    best.map(|(_, out, back)| (out, back))
 }
 
 #[cfg(test)]

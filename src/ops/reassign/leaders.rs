@@ -16,61 +16,83 @@ pub fn even_leaders(layout: &Layout, plan: &Plan) -> Plan {
     let mut now: BTreeMap<At, Vec<i32>> =
         layout.partitions.iter().map(|(at, placed)| (at.clone(), placed.replicas.clone())).collect();
     now.extend(plan.target());
-    let mut leads: BTreeMap<i32, usize> = layout.brokers.keys().map(|id| (*id, 0)).collect();
-    // A broker that is down keeps its preferred leaderships for when it returns.
-    for first in now.values().filter_map(|replicas| replicas.first()) {
-        if let Some(count) = leads.get_mut(first) {
-            *count += 1;
-        }
-    }
-    while let Some(path) = next_path(layout, &now, &leads) {
-        for (at, to) in path {
-            let Some(replicas) = now.get_mut(&at) else { continue };
-            let Some(index) = replicas.iter().position(|id| *id == to) else { continue };
-            if let Some(before) = replicas.first().and_then(|first| leads.get_mut(first)) {
-                *before -= 1;
-            }
-            replicas.swap(0, index);
-            *leads.entry(to).or_default() += 1;
-        }
+    let mut graph = Graph::new(layout, &mut now);
+    while let Some(path) = graph.next_path() {
+        path.into_iter().for_each(|(partition, to)| graph.pass(partition, to));
     }
     Plan::between(layout, &now)
 }
 
-/// Finds a path that passes one leadership from the most loaded broker that can give one up. Returns the partitions on
-/// it, with their new leaders.
-fn next_path(layout: &Layout, now: &BTreeMap<At, Vec<i32>>, leads: &BTreeMap<i32, usize>) -> Option<Vec<(At, i32)>> {
-    let mut by_load: Vec<(usize, i32)> = leads.iter().map(|(id, count)| (*count, *id)).collect();
-    by_load.sort_rows_by_key(|(count, id)| (std::cmp::Reverse(*count), *id));
-    by_load.into_iter().find_map(|(count, from)| {
-        let reached = reachable_brokers(layout, now, from);
-        let to = |id: &i32| leads.get(id).copied().unwrap_or(0);
-        let least = reached.keys().copied().filter(|id| to(id) + 2 <= count).min_by_key(|id| (to(id), *id))?;
-        let (mut path, mut at) = (Vec::new(), least);
-        while let Some((partition, before)) = reached.get(&at) {
-            path.push((partition.clone(), at));
-            at = *before;
-        }
-        Some(path)
-    })
+/// The brokers, and the partitions through which they can pass leaderships to each other.
+struct Graph<'a> {
+    layout: &'a Layout,
+    partitions: Vec<(&'a At, &'a mut Vec<i32>)>,
+    /// The positions in `partitions` that each broker leads. A broker that is down keeps its preferred leaderships for
+    /// when it returns, so it is not here. Neither is a broker without replicas.
+    led: BTreeMap<i32, BTreeSet<usize>>,
 }
 
-/// Returns the brokers that a leadership of `from` can reach, each with the last partition on the path and that
-/// partition's leader.
-fn reachable_brokers(layout: &Layout, now: &BTreeMap<At, Vec<i32>>, from: i32) -> BTreeMap<i32, (At, i32)> {
-    let mut reached: BTreeMap<i32, (At, i32)> = BTreeMap::new();
-    let (mut seen, mut queue) = (BTreeSet::from([from]), VecDeque::from([from]));
-    while let Some(leader) = queue.pop_front() {
-        for (at, replicas) in now.iter().filter(|(_, replicas)| replicas.first() == Some(&leader)) {
-            for id in replicas[1..].iter().copied().filter(|id| can_lead(layout, at, *id)) {
-                if seen.insert(id) {
-                    reached.insert(id, (at.clone(), leader));
-                    queue.push_back(id);
+impl<'a> Graph<'a> {
+    fn new(layout: &'a Layout, assignment: &'a mut BTreeMap<At, Vec<i32>>) -> Graph<'a> {
+        let mut graph = Graph { layout, partitions: assignment.iter_mut().collect(), led: BTreeMap::new() };
+        for (position, (_, replicas)) in graph.partitions.iter().enumerate() {
+            for (rank, id) in replicas.iter().enumerate().filter(|(_, id)| layout.brokers.contains_key(id)) {
+                graph.led.entry(*id).or_default().extend((rank == 0).then_some(position));
+            }
+        }
+        graph
+    }
+
+    fn count(&self, broker: i32) -> usize {
+        self.led.get(&broker).map_or(0, BTreeSet::len)
+    }
+
+    /// Makes `to` the preferred leader of a partition.
+    fn pass(&mut self, partition: usize, to: i32) {
+        let replicas = &mut *self.partitions[partition].1;
+        let Some(index) = replicas.iter().position(|id| *id == to) else { return };
+        self.led.entry(replicas[0]).or_default().remove(&partition);
+        self.led.entry(to).or_default().insert(partition);
+        replicas.swap(0, index);
+    }
+
+    /// Finds a path that passes one leadership from the most loaded broker that can give one up. Returns the partitions
+    /// on it, with their new leaders.
+    fn next_path(&self) -> Option<Vec<(usize, i32)>> {
+        let mut by_load: Vec<(usize, i32)> = self.led.iter().map(|(id, led)| (led.len(), *id)).collect();
+        by_load.sort_rows_by_key(|(count, id)| (std::cmp::Reverse(*count), *id));
+        let min = by_load.last()?.0;
+        by_load.into_iter().take_while(|(count, _)| *count >= min + 2).find_map(|(count, from)| {
+            let reached = self.reachable_brokers(from, min);
+            let takers = reached.keys().copied().filter(|id| self.count(*id) + 2 <= count);
+            let (mut path, mut at) = (Vec::new(), takers.min_by_key(|id| (self.count(*id), *id))?);
+            while let Some((partition, before)) = reached.get(&at) {
+                path.push((*partition, at));
+                at = *before;
+            }
+            Some(path)
+        })
+    }
+
+    /// Returns the brokers that a leadership of `from` can reach, each with the last partition on the path and that
+    /// partition's leader. The search ends early at a broker that leads only `min` partitions.
+    fn reachable_brokers(&self, from: i32, min: usize) -> BTreeMap<i32, (usize, i32)> {
+        let (mut reached, mut queue) = (BTreeMap::new(), VecDeque::from([from]));
+        let mut has_minimum = false;
+        while let Some(leader) = queue.pop_front().filter(|_| !has_minimum) {
+            for &partition in self.led.get(&leader).into_iter().flatten() {
+                let (at, replicas) = &self.partitions[partition];
+                for &id in &replicas[1..] {
+                    if id != from && !reached.contains_key(&id) && can_lead(self.layout, at, id) {
+                        reached.insert(id, (partition, leader));
+                        queue.push_back(id);
+                        has_minimum |= self.count(id) == min;
+                    }
                 }
             }
         }
+        reached
     }
-    reached
 }
 
 /// Whether a replica is electable once the plan has run: its broker is up, and it is in the ISR or newly copied.

@@ -65,6 +65,22 @@ proptest! {
     }
 
     #[test]
+    fn the_greedy_plan_evens_counts_and_keeps_racks(plain in small(), with_racks in layouts(), fill in 0.0..1.0) {
+        for layout in [&plain, &with_racks] {
+            let mut draft = Draft::new(layout, layout.brokers.keys().copied().collect());
+            greedy::balance_counts(&mut draft, fill);
+            let now = after(layout, &draft.plan());
+            for (at, placed) in &layout.partitions {
+                prop_assert_eq!(now[at].iter().collect::<BTreeSet<_>>().len(), placed.replicas.len());
+                prop_assert!(layout.spread(&now[at]) >= layout.spread(&placed.replicas));
+            }
+            if std::ptr::eq(layout, &plain) {
+                prop_assert_eq!(imbalance(&counts(layout, &now)), 0);
+            }
+        }
+    }
+
+    #[test]
     fn racks_are_not_given_up_for_balance(layout in layouts()) {
         let all: BTreeSet<i32> = layout.brokers.keys().copied().collect();
         let plan = rebalance(&layout, 0.1);
