@@ -107,6 +107,13 @@ impl Connect {
         Ok(client.map(|client| client.with_timeout(self.timeout())))
     }
 
+    /// Returns the URLs of the Schema Registry from the environment or the properties.
+    pub(crate) fn registry_url(&self) -> Result<Option<String>, CliError> {
+        let properties = self.properties()?;
+        let from_env = self.url_from_env(registry::URL_VARIABLE, registry::URL_CONFIG, &properties)?;
+        Ok(from_env.or_else(|| properties.get(registry::URL_CONFIG).map(str::to_owned)))
+    }
+
     /// Returns a service's URL from the environment, unless the user named a profile or file that has one. This is the
     /// same order of precedence as for the bootstrap servers.
     fn url_from_env(&self, variable: &str, config: &str, properties: &Properties) -> Result<Option<String>, CliError> {

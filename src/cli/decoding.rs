@@ -89,6 +89,11 @@ impl Decoding {
         }
     }
 
+    /// Returns the URLs of that registry, as they were configured.
+    pub(crate) fn registry_url(&self, connection: &Connect) -> Result<Option<String>, CliError> {
+        self.registry.schema_registry.clone().map_or_else(|| connection.registry_url(), |url| Ok(Some(url)))
+    }
+
     fn with_files(&self, decoder: Decoder) -> Result<Decoder, CliError> {
         [Part::Key, Part::Value].into_iter().try_fold(decoder, |decoder, part| match self.files.of(part) {
             (None, Some(_)) => Err(CliError::usage(format!("a message for the {}s needs a schema file", part.name()))

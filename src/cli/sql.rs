@@ -1,5 +1,6 @@
 //! `logbus sql`.
 
+mod flink;
 mod print;
 mod shell;
 
@@ -62,15 +63,32 @@ pub struct Args {
     connect: Connect,
     #[command(flatten)]
     format: RowFormat,
+    #[command(flatten)]
+    flink: flink::FlinkOptions,
 }
 
 impl Args {
     pub fn run(self) -> Result<Exit, CliError> {
+        if self.flink.is_selected() {
+            return with_io_thread(|runtime| flink::run(&self, runtime))?;
+        }
         let script = self.script()?;
         with_io_thread(|runtime| {
             let session = Session::new(&self, runtime)?;
             script.map_or_else(|| shell::run(&session), |script| session.run_script(&script))
         })?
+    }
+
+    fn engine(&self, runtime: &tokio::runtime::Handle) -> Result<Engine, CliError> {
+        let _context = runtime.enter();
+        Ok(Engine {
+            cluster: self.connect.cluster()?,
+            decoder: Arc::new(self.decoding.decoder(&self.connect)?),
+            registry: self.decoding.registry(&self.connect)?,
+            runtime: runtime.clone(),
+            allow_partial: self.allow_partial,
+            limits: None,
+        })
     }
 
     /// Returns the statements to run, or `None` for the shell.
@@ -100,15 +118,7 @@ struct Session<'a> {
 
 impl<'a> Session<'a> {
     fn new(args: &'a Args, runtime: &tokio::runtime::Handle) -> Result<Session<'a>, CliError> {
-        let _context = runtime.enter();
-        let engine = Engine {
-            cluster: args.connect.cluster()?,
-            decoder: Arc::new(args.decoding.decoder(&args.connect)?),
-            registry: args.decoding.registry(&args.connect)?,
-            runtime: runtime.clone(),
-            allow_partial: args.allow_partial,
-            limits: None,
-        };
+        let engine = args.engine(runtime)?;
         let running: Arc<Mutex<Option<Arc<Control>>>> = Arc::default();
         let to_cancel = Arc::clone(&running);
         runtime.spawn(async move {

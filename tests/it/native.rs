@@ -14,6 +14,7 @@ mod degraded_cluster;
 mod doctor;
 mod exit_codes;
 mod explain_throttle;
+mod flink;
 mod group_offsets;
 mod health;
 mod lag;
