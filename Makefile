@@ -64,6 +64,8 @@ test-sql: setup release ## Compare SQL results with DuckDB's, kill continuous qu
 	tests/sql/flights.py --logbus $(RELEASE) --kafka
 	.cache/venv/bin/python tests/sql/exactly_once.py --logbus $(RELEASE)
 	.cache/venv/bin/python tests/sql/exactly_once.py --logbus $(RELEASE) --kafka
+	tests/sql/flink-setup
+	tests/sql/flink.py --logbus $(RELEASE)
 
 screenshots: setup release ## Update the screenshots in docs/images (17 minutes)
 	LOGBUS_BIN=$(RELEASE) node tests/console/screenshots.js
