@@ -75,7 +75,9 @@ class Suite:
 
     def run(self, *arguments: str, stdin: str = "", code: int = 0) -> subprocess.CompletedProcess[str]:
         command = [self.logbus, *arguments]
-        done = subprocess.run(command, input=stdin, capture_output=True, text=True, timeout=TIMEOUT_SECONDS, check=False)
+        done = subprocess.run(
+            command, input=stdin, capture_output=True, text=True, timeout=TIMEOUT_SECONDS, check=False
+        )
         assert done.returncode == code, f"{arguments} exited with {done.returncode}:\n{done.stderr}"
         return done
 

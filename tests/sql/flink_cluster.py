@@ -44,7 +44,9 @@ def get(port: int, path: str) -> dict[str, Any]:
 
 def write_config(directory: Path, rest_port: int, gateway_port: int) -> None:
     hosts = ["jobmanager.bind-host", "jobmanager.rpc.address", "taskmanager.bind-host", "taskmanager.host"]
-    hosts += [f"{server}.{key}" for server in ("rest", "sql-gateway.endpoint.rest") for key in ("address", "bind-address")]
+    hosts += [
+        f"{server}.{key}" for server in ("rest", "sql-gateway.endpoint.rest") for key in ("address", "bind-address")
+    ]
     # The distribution's options open the JDK's modules. The added ones make short runs cheaper.
     defaults = (HOME / "conf/config.yaml").read_text().splitlines()
     java_options = next(line for line in defaults if line.lstrip().startswith("all: ")).partition(": ")[2]
