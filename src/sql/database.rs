@@ -193,7 +193,7 @@ impl Prepared<'_> {
             taken.insert(name.clone(), 1);
             ResultColumn { name, kind: ColumnType::from_declaration(column.decl_type()) }
         };
-        self.statement.columns().into_iter().map(unique).collect()
+        self.statement.columns().map(unique).collect()
     }
 
     /// Runs the query, and passes each row to `visit` until it breaks.
