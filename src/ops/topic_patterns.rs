@@ -67,7 +67,7 @@ pub struct Rename {
 }
 
 impl Rename {
-    /// Creates a rule. A `*` in `to` stands for the text that the `*` in `from` matches.
+    /// Creates a rule. A `*` in `to` is replaced by the text that the `*` in `from` matches.
     ///
     /// # Errors
     /// Returns a message if the wildcards of the two sides do not correspond.

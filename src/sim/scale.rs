@@ -24,7 +24,7 @@ use logbus_wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
 const CLUSTER_ID: &str = "scale";
 const RACKS: i32 = 3;
 const PARTITIONS_PER_TOPIC: i32 = 50;
-/// Sessions expire only when a phase says so, so time stands still.
+/// Sessions expire only when a phase says so, so the time never advances.
 const NOW: TimestampMs = TimestampMs(0);
 
 /// An event that involves much of the cluster.

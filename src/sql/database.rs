@@ -46,7 +46,7 @@ impl Database {
                 TableRef::Cluster(table) => table.load(&database, name)?,
             }
         }
-        // SQLite finds the other tables, since only it can tell them from aliases and common table expressions.
+        // SQLite finds the other tables, since only it can distinguish them from aliases and common table expressions.
         while let Some(error) = database.connection.prepare(&query.sql).err() {
             let message = sqlite_message(&error);
             match message.strip_prefix("no such table: ") {

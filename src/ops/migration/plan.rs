@@ -39,7 +39,7 @@ pub enum QuorumEffect {
 }
 
 /// Returns the steps that are left. Brokers go to logbus before the voters, because their steps do not touch the
-/// quorum. The way back to Kafka has the opposite order.
+/// quorum. A migration to Kafka has the opposite order.
 pub fn plan(status: &Status, to: Software) -> Plan {
     let mut pending: Vec<&Node> = status.nodes.iter().filter(|node| node.software != Some(to)).collect();
     pending.sort_by_key(|node| (node.controller, node.id));

@@ -22,7 +22,7 @@ pub struct Connection {
 }
 
 impl Connection {
-    /// Takes the TLS and SASL configs from `properties`. `is_secret` tells which configs must not be printed.
+    /// Takes the TLS and SASL configs from `properties`. `is_secret` selects the configs that must not be printed.
     ///
     /// # Errors
     /// [`FlinkError::Invalid`] if the properties need something that Flink cannot do.
@@ -67,7 +67,7 @@ impl Connection {
                 configs.set(key, value.trim());
             }
         }
-        // Confluent's client ignores credentials unless it is told their source.
+        // Confluent's client ignores credentials unless their source is configured.
         let is_in_url = flink_url.contains('@');
         if is_in_url {
             configs.set("basic.auth.credentials.source", "URL");

@@ -66,7 +66,7 @@ impl Variables {
     }
 }
 
-/// Returns the setting that a variable stands for: `_` is a dot, `__` an underscore and `___` a dash.
+/// Returns the setting that a variable names: `_` is a dot, `__` an underscore and `___` a dash.
 fn setting_name(variable: &str) -> Option<String> {
     if NOT_SETTINGS.contains(&variable) || is_for_jvm(variable) || secrets::is_reference(variable) {
         return None;

@@ -7,7 +7,7 @@ use super::RestoreOptions;
 
 pub(super) type Configs = BTreeMap<String, String>;
 
-/// A config that marks a topic as being loaded. The value means "unlimited", and nobody would choose it by hand.
+/// A config that marks a topic as being loaded. The value means "unlimited", and no operator would choose it by hand.
 pub(super) const LOADING_MARKER: (&str, &str) = ("retention.bytes", "9223372036854775806");
 /// Kafka's default of `max.message.bytes`.
 pub(super) const DEFAULT_MAX_MESSAGE_BYTES: i64 = 1_048_588;
