@@ -132,10 +132,10 @@ fn queries_see_fields_last_values_joins_and_cluster_state() {
     let warned = site.sql("SELECT amount FROM orders").err;
     assert!(warned.contains("1 record could not be decoded") && warned.contains("orders-1 at offset 0"), "{warned}");
     assert_eq!(site.sql("SELECT key FROM orders").err, "", "unused values are not decoded");
-    let script = "\u{feff}SELECT value_Key k, timestamp t, NULL n FROM orders WHERE k NOT NULL;\r\nSELECT nothing;";
+    let script = "\u{feff}SELECT value_Key k, timestamp t, NULL n FROM orders WHERE k NOT NULL;\r\nSELECT missing;";
     let ran = site.run(&["sql", "-o", "csv"], script);
     assert_eq!((ran.code, ran.out.as_str()), (1, "k,t,n\n'=x,1970-01-01T00:00:01.000Z,\n"), "{}", ran.err);
-    assert!(ran.err.contains("error: line 2: no such column: nothing"), "{}", ran.err);
+    assert!(ran.err.contains("error: line 2: no such column: missing"), "{}", ran.err);
 }
 
 #[test]
