@@ -1,12 +1,10 @@
 //! The tables with cluster state, such as `groups()`.
 
-use rusqlite::params_from_iter;
 use rusqlite::types::Value;
 
-use crate::database::Database;
 use crate::execution::Execution;
 use crate::snapshot::unavailable_reason;
-use crate::tokens::quote_name;
+use crate::table_ref::ClusterTable;
 use crate::{ColumnType, Result};
 use logbus_client::{Isolation, Metadata, OffsetAt, Topics};
 use logbus_model::{ErrorCode, plural};
@@ -20,33 +18,8 @@ macro_rules! row {
     ($($value:expr),* $(,)?) => { vec![$(Value::from($value)),*] };
 }
 
-/// A table with cluster state.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ClusterTable {
-    Brokers,
-    Topics,
-    Partitions,
-    Groups,
-    Configs,
-}
-
 impl ClusterTable {
-    pub fn from_name(name: &str) -> Option<ClusterTable> {
-        use ClusterTable::{Brokers, Configs, Groups, Partitions, Topics};
-        [Brokers, Topics, Partitions, Groups, Configs].into_iter().find(|table| table.name().eq_ignore_ascii_case(name))
-    }
-
-    pub const fn name(self) -> &'static str {
-        match self {
-            ClusterTable::Brokers => "brokers",
-            ClusterTable::Topics => "topics",
-            ClusterTable::Partitions => "partitions",
-            ClusterTable::Groups => "groups",
-            ClusterTable::Configs => "configs",
-        }
-    }
-
-    const fn columns(self) -> &'static [(&'static str, ColumnType)] {
+    pub const fn columns(self) -> &'static [(&'static str, ColumnType)] {
         use ColumnType::{Boolean, Integer, Json, Text};
         match self {
             ClusterTable::Brokers => &[("broker", Integer), ("host", Text), ("port", Integer), ("rack", Text)],
@@ -82,11 +55,10 @@ impl ClusterTable {
         }
     }
 
-    /// Reads the state into a temporary table.
-    pub fn load(self, database: &Database, name: &str) -> Result<()> {
-        let execution = &*database.execution;
+    /// Reads the state from the cluster.
+    pub fn read(self, execution: &Execution) -> Result<Rows> {
         let metadata = || Ok::<_, crate::SqlError>(execution.wait(execution.engine.cluster.metadata(Topics::All))??);
-        let rows = match self {
+        Ok(match self {
             ClusterTable::Brokers => metadata()?
                 .brokers
                 .into_values()
@@ -96,14 +68,6 @@ impl ClusterTable {
             ClusterTable::Partitions => partitions(execution, &metadata()?)?,
             ClusterTable::Groups => groups(execution)?,
             ClusterTable::Configs => configs(execution, &metadata()?)?,
-        };
-        let (name, columns) = (quote_name(name), self.columns());
-        let definitions: Vec<String> = columns.iter().map(|(name, kind)| kind.define(name)).collect();
-        database.trusted(|connection| {
-            connection.execute_batch(&format!("CREATE TEMP TABLE {name} ({})", definitions.join(", ")))?;
-            let mut insert =
-                connection.prepare(&format!("INSERT INTO {name} VALUES ({})", vec!["?"; columns.len()].join(", ")))?;
-            rows.into_iter().try_for_each(|row| insert.execute(params_from_iter(row)).map(drop))
         })
     }
 }

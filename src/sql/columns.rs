@@ -1,6 +1,6 @@
 //! The columns of a topic's table, and their names and types.
 
-use crate::statement::View;
+use crate::table_ref::View;
 use crate::tokens::quote_name;
 use crate::{Format, TopicSchema};
 use logbus_schema::DataType;

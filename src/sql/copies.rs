@@ -12,8 +12,8 @@ use crate::bounds::Bounds;
 use crate::columns::{self, ColumnSet, IS_TOMBSTONE, KEY_HASH};
 use crate::cursor::Cursor;
 use crate::database::Database;
-use crate::statement::View;
 use crate::table::TopicTable;
+use crate::table_ref::View;
 use crate::tokens::quote_name;
 use crate::{Result, Value, vtab};
 

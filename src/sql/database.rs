@@ -8,13 +8,14 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use rusqlite::config::DbConfig;
 use rusqlite::hooks::{AuthAction, AuthContext, Authorization};
 use rusqlite::limits::Limit;
-use rusqlite::{Connection, Statement};
+use rusqlite::{Connection, Statement, params_from_iter};
 
 use crate::error::sqlite_message;
 use crate::execution::{Execution, MAX_VALUE_BYTES};
 use crate::snapshot::{Snapshot, find_topic, require_topic};
-use crate::statement::{Query, TableRef, View};
+use crate::statement::Query;
 use crate::table::{Input, TopicTable};
+use crate::table_ref::{ClusterTable, TableRef, View};
 use crate::tokens::{Kind, quote_name, tokenize};
 use crate::{ColumnType, Result, ResultColumn, SqlError, TopicSchema, Value, functions, slow_functions, vtab};
 
@@ -43,7 +44,7 @@ impl Database {
         for (name, table) in &query.tables {
             match table {
                 TableRef::Topic(topic, view) => database.add_topic(name, topic, view.clone())?,
-                TableRef::Cluster(table) => table.load(&database, name)?,
+                TableRef::Cluster(table) => database.add_cluster_table(name, *table)?,
             }
         }
         // SQLite finds the other tables, since only it can distinguish them from aliases and common table expressions.
@@ -74,6 +75,17 @@ impl Database {
         vtab::register(&self.connection, &table, self.tables.len())?;
         self.tables.push(table);
         Ok(())
+    }
+
+    fn add_cluster_table(&self, name: &str, table: ClusterTable) -> Result<()> {
+        let (name, columns, rows) = (quote_name(name), table.columns(), table.read(&self.execution)?);
+        let definitions: Vec<String> = columns.iter().map(|(name, kind)| kind.define(name)).collect();
+        self.trusted(|connection| {
+            connection.execute_batch(&format!("CREATE TEMP TABLE {name} ({})", definitions.join(", ")))?;
+            let mut insert =
+                connection.prepare(&format!("INSERT INTO {name} VALUES ({})", vec!["?"; columns.len()].join(", ")))?;
+            rows.into_iter().try_for_each(|row| insert.execute(params_from_iter(row)).map(drop))
+        })
     }
 
     /// Adds advice to an error in the user's SQL.

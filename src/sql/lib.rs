@@ -30,6 +30,7 @@ mod slow_functions;
 mod snapshot;
 mod statement;
 mod table;
+mod table_ref;
 pub mod tokens;
 mod topic_schema;
 mod vtab;

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use crate::bounds::Bounds;
-use crate::cluster_tables::ClusterTable;
 use crate::execution::Execution;
+use crate::table_ref::ClusterTable;
 use crate::{Result, SqlError};
 use logbus_client::{At, ClientError, Isolation, OffsetAt, Topic, Topics};
 use logbus_model::{ErrorCode, TimestampMs, Uuid};

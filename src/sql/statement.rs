@@ -1,6 +1,6 @@
 //! Classifies a statement, and rewrites the parts of it that SQLite does not know.
 
-use crate::cluster_tables::ClusterTable;
+use crate::table_ref::{ClusterTable, TableRef, Tumble, View};
 use crate::tokens::{Kind, Token, quote_name, tokenize};
 use crate::{Result, SqlError};
 use logbus_ops::times::{parse_duration, parse_time};
@@ -50,40 +50,6 @@ pub struct Query {
     pub sql: String,
     /// The tables that replace table functions, by their names in `sql`.
     pub tables: Vec<(String, TableRef)>,
-}
-
-/// The source of a table's rows.
-#[derive(Clone, Debug, PartialEq)]
-pub enum TableRef {
-    Topic(String, View),
-    Cluster(ClusterTable),
-}
-
-/// The way in which a table presents a topic.
-#[derive(Clone, Debug, PartialEq)]
-pub enum View {
-    /// One row per record.
-    Records,
-    /// One row per key.
-    Latest,
-    /// One row per record, with its window.
-    Tumble(Tumble),
-}
-
-/// Tumbling event-time windows, aligned to the Unix epoch.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Tumble {
-    pub size_ms: i64,
-    pub grace_ms: i64,
-    /// The column with the event time.
-    pub time: String,
-}
-
-impl Tumble {
-    /// Returns the start of the window that contains a time.
-    pub fn window_start(&self, time: i64) -> i64 {
-        time.saturating_sub(time.rem_euclid(self.size_ms))
-    }
 }
 
 /// Returns whether a statement is an `INSERT`, which only [`crate::Engine::follow`] runs.

@@ -10,7 +10,7 @@ use crate::bounds::{Bounds, Comparison};
 use crate::columns::{self, Column, ColumnSet};
 use crate::execution::Execution;
 use crate::snapshot::Snapshot;
-use crate::statement::{Tumble, View};
+use crate::table_ref::{Tumble, View};
 use crate::tokens::quote_name;
 use crate::{Result, SqlError, TopicSchema};
 use logbus_client::At;

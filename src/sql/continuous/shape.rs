@@ -5,8 +5,9 @@ use std::ops::ControlFlow;
 
 use crate::copies::{PlanNode, has_only_outer_scans, query_plan};
 use crate::database::Database;
-use crate::statement::{Query, TableRef, View};
+use crate::statement::Query;
 use crate::table::TopicTable;
+use crate::table_ref::{TableRef, View};
 use crate::tokens::{Token, tokenize};
 use crate::{Result, SqlError, Value};
 

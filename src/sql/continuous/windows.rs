@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::statement::Tumble;
+use crate::table_ref::Tumble;
 
 /// The open windows of a query.
 #[derive(Debug)]
