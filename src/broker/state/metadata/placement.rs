@@ -84,7 +84,11 @@ mod tests {
             (TopicRecord { name: "t".into(), topic_id }.into(), &[]),
             (partition(0, &[2, 3]), &[]),
             (partition(1, &[2, 1]), &[1]),
-            (PartitionChangeRecord { topic_id, replicas: Some(vec![1]), ..Default::default() }.into(), &[0, 1]),
+            (
+                PartitionChangeRecord { topic_id, partition_id: 0, replicas: Some(vec![1]), ..Default::default() }
+                    .into(),
+                &[0, 1],
+            ),
             (RemoveTopicRecord { topic_id }.into(), &[]),
         ];
         let on_first = |image: &MetadataImage| -> Vec<PartitionId> {
