@@ -89,6 +89,8 @@ class Process(Contestant):
     def __init__(self, tools, directory, settings=()):
         super().__init__(tools, directory, settings)
         self.address = f"127.0.0.1:{machine.free_port()}"
+        # Where real clients connect, and the security configs that each needs there.
+        self.client_address, self.java_security, self.librdkafka_security = self.address, {}, {}
         self.data = os.path.join(directory, "data")
         self.process = None
         self.start_seconds = None

@@ -173,7 +173,7 @@ class Librdkafka:
             "-p",
             str(partition),
             "-b",
-            broker.address,
+            broker.client_address,
             "-s",
             str(size),
             "-c",
@@ -182,6 +182,7 @@ class Librdkafka:
         command += ["-a", str(acks), "-X", f"batch.size={BATCH_BYTES}", "-X", f"linger.ms={LINGER_MS}"]
         command += ["-X", f"max.in.flight.requests.per.connection={IN_FLIGHT}", "-X", "batch.num.messages=100000"]
         command += ["-X", "queue.buffering.max.messages=1000000", "-X", "queue.buffering.max.kbytes=1048576"]
+        command += [word for pair in broker.librdkafka_security.items() for word in ("-X", "=".join(pair))]
         out, client, cpu = self.meter.run(command, broker)
         found = re.findall(r"(\d+) delivered .*? in (\d+)ms: (\d+) msgs/s", out)
         return self._load(found, records, size, client, cpu, out)

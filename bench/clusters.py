@@ -75,7 +75,7 @@ class Cluster(brokers.Process):
     def __init__(self, tools, directory, settings=()):
         super().__init__(tools, directory, settings)
         self.nodes = [self.node(tools, os.path.join(directory, f"node-{n + 1}"), settings) for n in range(NODES)]
-        self.address = self.nodes[0].address
+        self.address = self.client_address = self.nodes[0].address
 
     def prepare(self):
         cluster = brokers.run([self.tools.logbus, "kafka-storage", "random-uuid"]).strip()

@@ -1,18 +1,19 @@
 #!/usr/bin/env python3
-"""Brokers side by side, loaded in turns of seconds: the ratio of neighbours holds also where the host is noisy.
+"""Compares brokers by loading them alternately, so that the noise of a shared machine affects both alike.
 
-    make bench-row ROW=librdkafka-consume-100                       a row beside Apache Kafka, in under ten minutes
+    bench/pairs.py kafka target/release/logbus --rows secured-java
     bench/pairs.py floor old/logbus new/logbus --rows produce-1k --pairs 12
 
-All stand all the time. A turn loads one of them for some seconds, the next turn another, in the order A B B A. What is told is
-the last beside each of the others: the median of all pairs, and the interval that holds it in 95 of 100 cases, whatever the noise
-looks like. A claim holds where the whole interval is on one side of 1. CPU comes from the brokers' own clocks.
+All contestants keep running, and are loaded in the order A B B A. The table compares the last one with each of the
+others: the median ratio of adjacent runs, and its 95% confidence interval. A difference is sure if the interval does
+not include 1. CPU time is that of the broker processes.
 """
 
 import argparse
 import contextlib
 import glob
 import importlib
+import itertools
 import json
 import math
 import os
@@ -20,11 +21,15 @@ import statistics
 import sys
 import tempfile
 import time
-from typing import Any
+from collections.abc import Iterator
 
 import artifacts
 import brokers
-from rows import ROWS, Clients, Floor, Readings, Row
+import deployments
+from deployments import Deployment
+from java_client import JavaClient
+from replicated_rows import REPLICATED_ROWS
+from rows import SINGLE_NODE_ROWS, Clients, Readings, Row
 
 import machine
 
@@ -32,28 +37,8 @@ import machine
 clients = importlib.import_module("clients")
 
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-# A turn's topic goes at once, and not in the middle of a later one.
-NO_DELAY = {"log.segment.delete.delay.ms": "100", "log.initial.task.delay.ms": "100"}
 JVM_WARM_UP_SECONDS = 20
-
-
-class Binary(brokers.Logbus):
-    """A logbus of its own version; the load comes from the newer one."""
-
-    binary = ""
-
-    def command(self) -> list[str]:
-        return [self.binary, *super().command()[1:]]
-
-
-def contestant(name: str, tools: brokers.Tools, directory: str) -> brokers.Process:
-    others: dict[str, Any] = {"floor": Floor} | {it: brokers.CONTESTANTS[it] for it in ("kafka", "kafka-tuned", "null")}
-    if name in others:
-        broker: brokers.Process = others[name](tools, directory, NO_DELAY)
-        return broker
-    own = Binary(tools, directory, NO_DELAY)
-    own.binary = os.path.abspath(name)
-    return own
+ROWS = SINGLE_NODE_ROWS + REPLICATED_ROWS
 
 
 def interval(ratios: list[float]) -> tuple[float, float]:
@@ -70,33 +55,61 @@ def remove(side: brokers.Process, topic: str) -> None:
     """Deletes a topic, and waits until its files are gone."""
     side.delete(topic)
     deadline = time.monotonic() + 300
-    while glob.glob(os.path.join(side.data, f"{topic}-*")):
+    while any(glob.glob(os.path.join(log_dir, f"{topic}-*")) for log_dir in deployments.log_dirs(side)):
         if time.monotonic() > deadline:
             raise RuntimeError(f"{side.title} does not remove the files of {topic}")
         time.sleep(0.05)
 
 
 def compare(row: Row, by: Clients, sides: list[brokers.Process], pairs: int) -> list[list[Readings]]:
-    """The readings of each side, turn by turn."""
+    """Returns the readings of each side, run by run."""
     read: list[list[Readings]] = [[] for _ in sides]
+    measure, warm_up_runs = row.measure, 1
+    if row.calibrate:
+        for side in sides:
+            side.create(row.name, row.partitions, **row.configs)
+        measure, warm_up_runs = row.calibrate(by, sides, row.name), 0
+        for side in sides:
+            remove(side, row.name)
     if row.prepare:
         for side in sides:
             side.create(row.name, row.partitions, **row.configs)
             row.prepare(by, side, row.name)
         os.sync()
-    for turn in range(pairs + 1):
+    for turn in range(warm_up_runs + pairs):
         for side, readings in list(zip(sides, read, strict=True))[:: -1 if turn % 2 else 1]:
             topic = row.name if row.prepare else f"{row.name}-{turn}"
             if not row.prepare:
                 side.create(topic, row.partitions, **row.configs)
-            readings.append(row.measure(by, side, topic))
+            readings.append(measure(by, side, topic))
             if not row.prepare:
                 remove(side, topic)
     if row.prepare:
         for side in sides:
             remove(side, row.name)
-    # The first turn warms each up.
-    return [readings[1:] for readings in read]
+    return [readings[warm_up_runs:] for readings in read]
+
+
+@contextlib.contextmanager
+def running(
+    deployment: Deployment, names: list[str], tools: brokers.Tools, by: Clients
+) -> Iterator[list[brokers.Process]]:
+    """Starts the deployment for each contestant, and warms up the JVMs."""
+    with contextlib.ExitStack() as stack:
+        sides = []
+        for name in names:
+            directory = stack.enter_context(tempfile.TemporaryDirectory(prefix="logbus-bench-"))
+            side = stack.enter_context(deployments.build(deployment, name, tools, directory))
+            sides.append(side)
+            if side.is_jvm and deployment is Deployment.ONE_NODE:
+                clients.warm_up(by.light, side, JVM_WARM_UP_SECONDS)
+            elif side.is_jvm and deployment.nodes > 1:
+                side.create("warm-up", deployment.nodes)
+                deadline = time.monotonic() + 2 * JVM_WARM_UP_SECONDS
+                while time.monotonic() < deadline:
+                    by.java.produce(side, "warm-up", 1000, 100_000)
+                remove(side, "warm-up")
+        yield sides
 
 
 def rounded(value: float) -> str:
@@ -125,7 +138,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     who = "`kafka`, `kafka-tuned`, `null` (keeps nothing), `floor` (the bytes alone), or a logbus binary"
     parser.add_argument("contestants", nargs="+", help=who)
-    parser.add_argument("--rows", default=",".join(row.name for row in ROWS), help="(default: all: %(default)s)")
+    parser.add_argument("--rows", help=f"(default: all that the contestants support) {', '.join(r.name for r in ROWS)}")
     parser.add_argument("--pairs", type=int, default=8, help="of each row; six at least (default: %(default)s)")
     parser.add_argument("--load", default=os.path.join(ROOT, "target/release/logbus"), help="the binary that loads both")
     parser.add_argument("--jars", default=os.path.join(ROOT, ".cache/kafka-libs"))
@@ -133,28 +146,29 @@ def main() -> int:
     parser.add_argument("--group-commit", default="", help="the floor of synced rows (default: built when needed)")
     parser.add_argument("--output", help="keep the readings here, as JSON")
     given = parser.parse_args()
-    rows = [row for row in ROWS if row.name in given.rows.split(",")]
-    if len(rows) < len(set(given.rows.split(","))) or given.pairs < 6:
-        parser.error(f"there are the rows {', '.join(row.name for row in ROWS)}, and six pairs tell the least")
+    rows = [row for row in ROWS if all(deployments.supports(row.deployment, name) for name in given.contestants)]
+    if given.rows:
+        if unknown := set(given.rows.split(",")) - {row.name for row in rows}:
+            known = ", ".join(row.name for row in rows)
+            parser.error(f"these contestants cannot run {', '.join(sorted(unknown))}; choose from {known}")
+        rows = [row for row in rows if row.name in given.rows.split(",")]
+    if given.pairs < 6:
+        parser.error("a 95% confidence interval needs at least six pairs")
     machine.raise_file_limit()
     if not given.group_commit and "floor" in given.contestants and any("synced" in row.name for row in rows):
         (given.group_commit,) = artifacts.built("--bench group_commit")
     tools = brokers.Tools(given.load, given.jars, given.librdkafka, given.group_commit)
-    by = Clients(clients.Light(tools, clients.Meter()), clients.Librdkafka(tools, clients.Meter()))
+    by = Clients(clients.Light(tools, clients.Meter()), clients.Librdkafka(tools, clients.Meter()), JavaClient(tools))
     if tools.missing("librdkafka") and any("librdkafka" in row.name for row in rows):
         parser.error("there is no librdkafka: scripts/setup-bench-env builds it")
     kept: dict[str, list[list[Readings]]] = {}
     print(f"| figure | {given.contestants[-1]} | beside | ratio | sure |\n|---|---|---|---|---|", flush=True)
-    with contextlib.ExitStack() as stack:
-        sides = []
-        for name in given.contestants:
-            directory = stack.enter_context(tempfile.TemporaryDirectory(prefix="logbus-bench-"))
-            sides.append(stack.enter_context(contestant(name, tools, directory)))
-            if sides[-1].is_jvm:
-                clients.warm_up(by.light, sides[-1], JVM_WARM_UP_SECONDS)
-        for row in rows:
-            kept[row.name] = compare(row, by, sides, given.pairs)
-            print("\n".join(lines(row, given.contestants, kept[row.name])), flush=True)
+    with contextlib.closing(by.java):
+        for deployment, its_rows in itertools.groupby(rows, lambda row: row.deployment):
+            with running(deployment, given.contestants, tools, by) as sides:
+                for row in its_rows:
+                    kept[row.name] = compare(row, by, sides, given.pairs)
+                    print("\n".join(lines(row, given.contestants, kept[row.name])), flush=True)
     if given.output:
         with open(given.output, "w", encoding="utf-8") as out:
             json.dump(kept, out, indent=1)

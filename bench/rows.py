@@ -8,7 +8,10 @@ from dataclasses import dataclass, field
 from typing import Any
 
 import brokers
+import handshakes
 import probes
+from deployments import Deployment, Floor
+from java_client import JavaClient
 
 import machine
 
@@ -28,6 +31,7 @@ class Clients:
 
     light: Any
     librdkafka: Any
+    java: JavaClient
 
 
 Measure = Callable[[Clients, brokers.Process, str], Readings]
@@ -44,19 +48,9 @@ class Row:
     prepare: Callable[[Clients, brokers.Process, str], None] | None = None
     partitions: int = 1
     configs: dict[str, object] = field(default_factory=dict)
-
-
-class Floor(brokers.Process):
-    """No broker: a thread that receives and writes bytes, one that sends them from a file, threads that sync together."""
-
-    def start(self, seconds: float = 0) -> float:
-        return 0
-
-    def create(self, topic: str, partitions: int = 1, **configs: object) -> None:
-        pass
-
-    def delete(self, topic: str) -> None:
-        pass
+    deployment: Deployment = Deployment.ONE_NODE
+    # Replaces the warm-up run, for a load that depends on what the brokers can do. Returns the load to measure.
+    calibrate: Callable[[Clients, list[brokers.Process], str], Measure] | None = None
 
 
 def settle(writes: int) -> None:
@@ -205,7 +199,20 @@ def beside_few(by: Clients, broker: brokers.Process, topic: str) -> Readings:
     return many | {"rate ÷ that of 16": many["MB/s"] / few["MB/s"]}
 
 
-ROWS = [
+def handshake_row(name: str, group: str) -> Row:
+    def warm_up(by: Clients, broker: brokers.Process, topic: str) -> None:
+        """A JVM needs thousands of handshakes to compile its TLS code."""
+        handshakes.count(broker.client_address, group, 20 if broker.is_jvm else 1)
+
+    def measure(by: Clients, broker: brokers.Process, topic: str) -> Readings:
+        seconds, before = 2, broker.cpu()
+        count = handshakes.count(broker.client_address, group, seconds)
+        return {"handshakes/s": count / seconds, "CPU ms": (broker.cpu() - before) / count * 1e3}
+
+    return Row(name, f"TLS handshakes with {group}", measure, warm_up, deployment=Deployment.ONE_NODE_TLS)
+
+
+SINGLE_NODE_ROWS = [
     Row("produce-1k", "produce 1 KB", produce(1000, 1_000_000)),
     Row("produce-100", "produce 100 B", produce(100, 9_000_000)),
     Row("consume-1k", "consume 1 KB", consume(1000, 2_000_000), written(1000, 2_000_000)),
@@ -244,4 +251,6 @@ ROWS = [
     Row("fan-out-3", "100 MB/s to 3 consumers", fan_out(3)),
     Row("fan-out-10", "100 MB/s to 10 consumers", fan_out(10)),
     Row("catch-up", "produce 1,000/s beside a cold read", catch_up, cold),
+    handshake_row("handshakes", "X25519"),
+    handshake_row("handshakes-p384", "secp384r1"),
 ]
