@@ -6,7 +6,6 @@ use axum::extract::rejection::{JsonRejection, PathRejection, QueryRejection};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use serde::Serialize;
-use utoipa::ToSchema;
 
 use logbus_client::ClientError;
 use logbus_model::ErrorCode;
@@ -23,8 +22,9 @@ pub struct Problem {
 }
 
 /// The body of an error response.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
-#[schema(as = Error)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[cfg_attr(test, schema(as = Error))]
 pub(crate) struct ErrorBody {
     /// The HTTP status, followed by two more digits if the cause is known.
     error_code: i32,

@@ -7,6 +7,7 @@ mod cluster;
 mod configs;
 mod consumers;
 mod elections;
+#[cfg(test)]
 pub(crate) mod error_statuses;
 mod evidence;
 mod group_offsets;

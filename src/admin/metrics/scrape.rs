@@ -14,7 +14,6 @@ use futures_util::future::join_all;
 use futures_util::stream;
 use serde::Deserialize;
 use tokio::time::timeout;
-use utoipa::IntoParams;
 
 use super::clusters::{self, Scrape, Visibility};
 use super::prometheus::{Metric, Page};
@@ -30,8 +29,9 @@ const TEXT_FORMAT: &str = "text/plain; version=0.0.4; charset=utf-8";
 /// Maximum time that a cluster may take to authorize a caller. It delays the metrics of all clusters.
 const AUTHORIZATION_TIMEOUT: Duration = Duration::from_secs(2);
 
-#[derive(Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(utoipa::IntoParams))]
+#[cfg_attr(test, into_params(parameter_in = Query))]
 pub(crate) struct Options {
     /// Whether `logbus admin` also returns the size, offsets and replicas of each partition. A broker always does.
     #[serde(default)]
@@ -39,8 +39,8 @@ pub(crate) struct Options {
 }
 
 /// Returns metrics in the Prometheus text format.
-#[utoipa::path(get, path = "/metrics", operation_id = "get_metrics", tag = "Metrics", params(Options),
-    responses((status = 200, body = String, content_type = "text/plain; version=0.0.4")))]
+#[cfg_attr(test, utoipa::path(get, path = "/metrics", operation_id = "get_metrics", tag = "Metrics", params(Options),
+    responses((status = 200, body = String, content_type = "text/plain; version=0.0.4"))))]
 pub(crate) async fn serve(
     State(daemon): State<Daemon>,
     identity: Identity,

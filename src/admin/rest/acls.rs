@@ -7,7 +7,6 @@ use axum::http::StatusCode;
 use axum::http::header::LOCATION;
 use axum::response::IntoResponse;
 use serde::{Deserialize, Serialize};
-use utoipa::{IntoParams, ToSchema};
 
 use super::audit::{self, Audit};
 use super::cluster::{ClusterPath, cluster_id_of, resolve_cluster};
@@ -27,7 +26,8 @@ const MAX_ACLS_PER_REQUEST: usize = 1_000;
 macro_rules! words {
     ($($(#[$doc:meta])* $name:ident of $model:ident { $($word:ident),* })*) => {$(
         $(#[$doc])*
-        #[derive(Clone, Copy, Debug, Deserialize, ToSchema)]
+        #[derive(Clone, Copy, Debug, Deserialize)]
+        #[cfg_attr(test, derive(utoipa::ToSchema))]
         #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
         pub(crate) enum $name { $($word),* }
 
@@ -55,86 +55,93 @@ words! {
 }
 
 /// An ACL.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct AclData {
     cluster_id: String,
-    #[schema(value_type = AclResourceType)]
+    #[cfg_attr(test, schema(value_type = AclResourceType))]
     resource_type: ResourceType,
     resource_name: String,
-    #[schema(value_type = AclPatternType)]
+    #[cfg_attr(test, schema(value_type = AclPatternType))]
     pattern_type: PatternType,
     /// The principal, such as `User:alice`.
     principal: String,
     /// An IP address or a network, or `*` for all hosts.
     host: String,
-    #[schema(value_type = AclOperation)]
+    #[cfg_attr(test, schema(value_type = AclOperation))]
     operation: Operation,
-    #[schema(value_type = AclPermission)]
+    #[cfg_attr(test, schema(value_type = AclPermission))]
     permission: Permission,
 }
 
 /// The deleted ACLs.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct DeleteAclsResponse {
     data: Vec<Resource<AclData>>,
 }
 
 /// An ACL to create.
-#[derive(Debug, Deserialize, ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct CreateAclRequest {
     resource_type: AclResourceType,
     /// The resource name: `kafka-cluster` for the cluster, or `*` for all resources of the type.
-    #[schema(min_length = 1)]
+    #[cfg_attr(test, schema(min_length = 1))]
     resource_name: String,
     pattern_type: AclPatternType,
     /// The principal, such as `User:alice`. `User:*` matches all users.
-    #[schema(pattern = "^.+:.*$")]
+    #[cfg_attr(test, schema(pattern = "^.+:.*$"))]
     principal: String,
     /// An IP address or a network, or `*` for all hosts.
-    #[schema(min_length = 1)]
+    #[cfg_attr(test, schema(min_length = 1))]
     host: String,
     operation: AclOperation,
     permission: AclPermission,
 }
 
 /// ACLs to create.
-#[derive(Debug, Deserialize, ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct CreateAclsRequest {
-    #[schema(max_items = 1000)]
+    #[cfg_attr(test, schema(max_items = 1000))]
     data: Vec<CreateAclRequest>,
 }
 
 /// An ACL filter. An omitted field matches any value.
-#[derive(Debug, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::IntoParams))]
+#[cfg_attr(test, into_params(parameter_in = Query))]
 pub(crate) struct AclsQuery {
-    #[param(inline)]
+    #[cfg_attr(test, param(inline))]
     resource_type: Option<AclResourceType>,
-    #[param(inline)]
+    #[cfg_attr(test, param(inline))]
     pattern_type: Option<AclPatternType>,
-    #[param(inline)]
+    #[cfg_attr(test, param(inline))]
     operation: Option<AclOperation>,
-    #[param(inline)]
+    #[cfg_attr(test, param(inline))]
     permission: Option<AclPermission>,
 }
 
 /// A filter for the ACLs to delete. All four fields are required.
-#[derive(Debug, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::IntoParams))]
+#[cfg_attr(test, into_params(parameter_in = Query))]
 pub(crate) struct DeleteAclsQuery {
-    #[param(inline)]
+    #[cfg_attr(test, param(inline))]
     resource_type: AclResourceType,
-    #[param(inline)]
+    #[cfg_attr(test, param(inline))]
     pattern_type: AclPatternType,
-    #[param(inline)]
+    #[cfg_attr(test, param(inline))]
     operation: AclOperation,
-    #[param(inline)]
+    #[cfg_attr(test, param(inline))]
     permission: AclPermission,
 }
 
 /// The name fields of an ACL filter. An omitted or empty field matches any value.
-#[derive(Debug, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::IntoParams))]
+#[cfg_attr(test, into_params(parameter_in = Query))]
 pub(crate) struct AclNamesQuery {
     resource_name: Option<String>,
     /// The principal, such as `User:alice`.
@@ -245,9 +252,9 @@ async fn add(state: &ClusterContext, audit: &Audit, requested: &[Acl]) -> ApiRes
 }
 
 /// Lists the ACLs that match a filter.
-#[utoipa::path(get, path = "/v3/clusters/{cluster_id}/acls", tag = "ACL", params(ClusterPath, AclsQuery, AclNamesQuery),
+#[cfg_attr(test, utoipa::path(get, path = "/v3/clusters/{cluster_id}/acls", tag = "ACL", params(ClusterPath, AclsQuery, AclNamesQuery),
     responses((status = 200, body = Collection<AclData>), (status = 400, body = ErrorBody),
-        (status = 404, body = ErrorBody)))]
+        (status = 404, body = ErrorBody))))]
 pub(crate) async fn list_acls(
     Caller(state): Caller,
     base: Base,
@@ -263,10 +270,10 @@ pub(crate) async fn list_acls(
 }
 
 /// Creates an ACL.
-#[utoipa::path(post, path = "/v3/clusters/{cluster_id}/acls", tag = "ACL", params(ClusterPath),
+#[cfg_attr(test, utoipa::path(post, path = "/v3/clusters/{cluster_id}/acls", tag = "ACL", params(ClusterPath),
     request_body = CreateAclRequest,
     responses((status = 201, description = "The ACL was created. `Location` has its URL."), (status = 400, body = ErrorBody),
-        (status = 404, body = ErrorBody)))]
+        (status = 404, body = ErrorBody))))]
 pub(crate) async fn create_acl(
     Caller(state): Caller,
     base: Base,
@@ -282,10 +289,10 @@ pub(crate) async fn create_acl(
 }
 
 /// Creates several ACLs. If one is rejected, the others may still be created. The request is safe to retry.
-#[utoipa::path(post, path = "/v3/clusters/{cluster_id}/acls:batch", tag = "ACL", params(ClusterPath),
+#[cfg_attr(test, utoipa::path(post, path = "/v3/clusters/{cluster_id}/acls:batch", tag = "ACL", params(ClusterPath),
     request_body = CreateAclsRequest,
     responses((status = 201, description = "The ACLs were created."), (status = 400, body = ErrorBody),
-        (status = 404, body = ErrorBody)))]
+        (status = 404, body = ErrorBody))))]
 pub(crate) async fn create_acls(
     Caller(state): Caller,
     base: Base,
@@ -309,10 +316,10 @@ pub(crate) async fn create_acls(
 }
 
 /// Deletes the ACLs that match a filter, and returns them.
-#[utoipa::path(delete, path = "/v3/clusters/{cluster_id}/acls", tag = "ACL",
+#[cfg_attr(test, utoipa::path(delete, path = "/v3/clusters/{cluster_id}/acls", tag = "ACL",
     params(ClusterPath, DeleteAclsQuery, AclNamesQuery),
     responses((status = 200, body = DeleteAclsResponse), (status = 400, body = ErrorBody),
-        (status = 404, body = ErrorBody)))]
+        (status = 404, body = ErrorBody))))]
 pub(crate) async fn delete_acls(
     Caller(state): Caller,
     base: Base,

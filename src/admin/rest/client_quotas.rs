@@ -5,7 +5,6 @@ use axum::extract::rejection::{JsonRejection, PathRejection, QueryRejection};
 use axum::extract::{Path, Query};
 use axum::http::StatusCode;
 use serde::{Deserialize, Serialize};
-use utoipa::{IntoParams, ToSchema};
 
 use super::audit::{self, Audit};
 use super::cluster::{ClusterPath, cluster_id_of, resolve_cluster};
@@ -20,17 +19,19 @@ use logbus_ops::quotas::{self, EntityType, Filter, Part, Quotas};
 const DEFAULT: &str = "<default>";
 
 /// A quota entity filter. An omitted field matches any entity, and `<default>` matches the default entity.
-#[derive(Debug, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::IntoParams))]
+#[cfg_attr(test, into_params(parameter_in = Query))]
 pub(crate) struct QuotasQuery {
-    #[param(example = "alice")]
+    #[cfg_attr(test, param(example = "alice"))]
     user: Option<String>,
     client_id: Option<String>,
     ip: Option<String>,
 }
 
 /// The type of a quota entity.
-#[derive(Clone, Copy, Debug, Deserialize, Serialize, ToSchema)]
+#[derive(Clone, Copy, Debug, Deserialize, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
 pub(crate) enum QuotaEntityType {
     User,
@@ -39,7 +40,8 @@ pub(crate) enum QuotaEntityType {
 }
 
 /// The quotas of one entity.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct ClientQuotasData {
     cluster_id: String,
     /// The entity: one component, or a user and a client id.
@@ -48,7 +50,8 @@ pub(crate) struct ClientQuotasData {
 }
 
 /// A component of a quota entity.
-#[derive(Clone, Debug, Deserialize, Serialize, ToSchema)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct QuotaEntity {
     entity_type: QuotaEntityType,
     /// The entity name, or null for the default entity.
@@ -57,7 +60,8 @@ pub(crate) struct QuotaEntity {
 }
 
 /// A quota.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct QuotaData {
     /// `producer_byte_rate`, `consumer_byte_rate`, `request_percentage`, `controller_mutation_rate` or
     /// `connection_creation_rate`.
@@ -66,10 +70,11 @@ pub(crate) struct QuotaData {
 }
 
 /// Quota changes to apply atomically.
-#[derive(Debug, Deserialize, ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct AlterQuotasRequest {
     /// The entity: one component, or a user and a client id.
-    #[schema(min_items = 1, max_items = 2)]
+    #[cfg_attr(test, schema(min_items = 1, max_items = 2))]
     entity: Vec<QuotaEntity>,
     data: Vec<AlterQuota>,
     /// Whether to validate the changes without applying them.
@@ -78,9 +83,10 @@ pub(crate) struct AlterQuotasRequest {
 }
 
 /// A quota change.
-#[derive(Debug, Deserialize, ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct AlterQuota {
-    #[schema(min_length = 1)]
+    #[cfg_attr(test, schema(min_length = 1))]
     name: String,
     /// `SET` or `DELETE`.
     #[serde(default)]
@@ -177,9 +183,9 @@ fn resource(cluster: &ResourcePath, cluster_id: &str, quotas: Quotas) -> Resourc
 }
 
 /// Lists client quotas by entity.
-#[utoipa::path(get, path = "/v3/clusters/{cluster_id}/client-quotas", tag = "Quotas", params(ClusterPath, QuotasQuery),
+#[cfg_attr(test, utoipa::path(get, path = "/v3/clusters/{cluster_id}/client-quotas", tag = "Quotas", params(ClusterPath, QuotasQuery),
     responses((status = 200, body = Collection<ClientQuotasData>), (status = 400, body = ErrorBody),
-        (status = 404, body = ErrorBody)))]
+        (status = 404, body = ErrorBody))))]
 pub(crate) async fn list_quotas(
     Caller(state): Caller,
     base: Base,
@@ -194,10 +200,10 @@ pub(crate) async fn list_quotas(
 }
 
 /// Alters the quotas of one entity. With `validate_only`, only validates the changes.
-#[utoipa::path(post, path = "/v3/clusters/{cluster_id}/client-quotas:alter", tag = "Quotas", params(ClusterPath),
+#[cfg_attr(test, utoipa::path(post, path = "/v3/clusters/{cluster_id}/client-quotas:alter", tag = "Quotas", params(ClusterPath),
     request_body = AlterQuotasRequest,
     responses((status = 204, description = "The quotas were altered, or the changes are valid."), (status = 400, body = ErrorBody),
-        (status = 404, body = ErrorBody)))]
+        (status = 404, body = ErrorBody))))]
 pub(crate) async fn alter_quotas(
     Caller(state): Caller,
     base: Base,

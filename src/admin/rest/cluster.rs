@@ -10,7 +10,6 @@ use axum::http::HeaderMap;
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
-use utoipa::{IntoParams, ToSchema};
 
 use super::evidence::warnings;
 use super::resource::{Base, Collection, Relationship, Resource, ResourcePath};
@@ -26,16 +25,18 @@ pub(super) const ALL_REASSIGNMENTS: &str = "topics/-/partitions/-/reassignment";
 const LIST_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Path parameters of a cluster.
-#[derive(Debug, Deserialize, IntoParams)]
-#[into_params(parameter_in = Path)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::IntoParams))]
+#[cfg_attr(test, into_params(parameter_in = Path))]
 pub(crate) struct ClusterPath {
     /// The cluster id.
     cluster_id: String,
 }
 
 /// Path parameters of a broker.
-#[derive(Debug, Deserialize, IntoParams)]
-#[into_params(parameter_in = Path)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::IntoParams))]
+#[cfg_attr(test, into_params(parameter_in = Path))]
 pub(crate) struct BrokerPath {
     /// The cluster id.
     pub cluster_id: String,
@@ -44,7 +45,8 @@ pub(crate) struct BrokerPath {
 }
 
 /// A cluster.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct ClusterData {
     /// The cluster id.
     cluster_id: String,
@@ -59,7 +61,8 @@ pub(crate) struct ClusterData {
 }
 
 /// A broker.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct BrokerData {
     cluster_id: String,
     /// The broker's `node.id`.
@@ -128,8 +131,8 @@ fn broker_resource(cluster: &ResourcePath, cluster_id: &str, broker: &Broker) ->
 }
 
 /// Lists clusters. If the daemon manages several, one that does not respond is left out and named in a `Warning` header.
-#[utoipa::path(get, path = "/v3/clusters", tag = "Cluster",
-    responses((status = 200, body = Collection<ClusterData>), (status = 503, body = ErrorBody)))]
+#[cfg_attr(test, utoipa::path(get, path = "/v3/clusters", tag = "Cluster",
+    responses((status = 200, body = Collection<ClusterData>), (status = 503, body = ErrorBody))))]
 pub(crate) async fn list_clusters(
     State(daemon): State<Daemon>,
     identity: Identity,
@@ -164,8 +167,8 @@ pub(crate) async fn list_clusters(
 }
 
 /// Returns a cluster.
-#[utoipa::path(get, path = "/v3/clusters/{cluster_id}", tag = "Cluster", params(ClusterPath),
-    responses((status = 200, body = Resource<ClusterData>), (status = 404, body = ErrorBody)))]
+#[cfg_attr(test, utoipa::path(get, path = "/v3/clusters/{cluster_id}", tag = "Cluster", params(ClusterPath),
+    responses((status = 200, body = Resource<ClusterData>), (status = 404, body = ErrorBody))))]
 pub(crate) async fn get_cluster(
     Caller(state): Caller,
     base: Base,
@@ -177,8 +180,8 @@ pub(crate) async fn get_cluster(
 }
 
 /// Lists the registered brokers that are not fenced.
-#[utoipa::path(get, path = "/v3/clusters/{cluster_id}/brokers", tag = "Broker", params(ClusterPath),
-    responses((status = 200, body = Collection<BrokerData>), (status = 404, body = ErrorBody)))]
+#[cfg_attr(test, utoipa::path(get, path = "/v3/clusters/{cluster_id}/brokers", tag = "Broker", params(ClusterPath),
+    responses((status = 200, body = Collection<BrokerData>), (status = 404, body = ErrorBody))))]
 pub(crate) async fn list_brokers(
     Caller(state): Caller,
     base: Base,
@@ -191,8 +194,8 @@ pub(crate) async fn list_brokers(
 }
 
 /// Returns a broker.
-#[utoipa::path(get, path = "/v3/clusters/{cluster_id}/brokers/{broker_id}", tag = "Broker", params(BrokerPath),
-    responses((status = 200, body = Resource<BrokerData>), (status = 404, body = ErrorBody)))]
+#[cfg_attr(test, utoipa::path(get, path = "/v3/clusters/{cluster_id}/brokers/{broker_id}", tag = "Broker", params(BrokerPath),
+    responses((status = 200, body = Resource<BrokerData>), (status = 404, body = ErrorBody))))]
 pub(crate) async fn get_broker(
     Caller(state): Caller,
     base: Base,

@@ -7,7 +7,6 @@ use axum::extract::Path;
 use axum::extract::rejection::{JsonRejection, PathRejection};
 use axum::http::StatusCode;
 use serde::{Deserialize, Serialize};
-use utoipa::{IntoParams, ToSchema};
 
 use super::audit::{self, Audit};
 use super::cluster::{BrokerPath, ClusterPath, broker_path, cluster_id_of, resolve_cluster};
@@ -20,15 +19,17 @@ use logbus_model::ErrorCode;
 use logbus_ops::configs::{self, Change, ConfigEntry, Source};
 
 /// Path parameters of a config.
-#[derive(Debug, Deserialize, IntoParams)]
-#[into_params(parameter_in = Path)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::IntoParams))]
+#[cfg_attr(test, into_params(parameter_in = Path))]
 pub(crate) struct ConfigPath {
     /// The config name.
     name: String,
 }
 
 /// A config.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct ConfigData {
     name: String,
     /// The value, or null if it is unset or sensitive.
@@ -44,7 +45,8 @@ pub(crate) struct ConfigData {
 }
 
 /// The value of a config in one source.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct ConfigSynonym {
     name: String,
     value: Option<String>,
@@ -52,7 +54,8 @@ pub(crate) struct ConfigSynonym {
 }
 
 /// A topic config.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct TopicConfigData {
     cluster_id: String,
     topic_name: String,
@@ -61,7 +64,8 @@ pub(crate) struct TopicConfigData {
 }
 
 /// A broker config.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct BrokerConfigData {
     cluster_id: String,
     broker_id: i32,
@@ -70,7 +74,8 @@ pub(crate) struct BrokerConfigData {
 }
 
 /// A cluster-wide default broker config.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct ClusterConfigData {
     cluster_id: String,
     /// Always `BROKER`.
@@ -80,13 +85,15 @@ pub(crate) struct ClusterConfigData {
 }
 
 /// A new value for a config.
-#[derive(Debug, Deserialize, ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct UpdateConfigRequest {
     value: String,
 }
 
 /// Config changes to apply atomically.
-#[derive(Debug, Deserialize, ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct AlterConfigsRequest {
     data: Vec<AlterConfig>,
     /// Whether to validate the changes without applying them.
@@ -95,9 +102,10 @@ pub(crate) struct AlterConfigsRequest {
 }
 
 /// A config change.
-#[derive(Debug, Deserialize, ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct AlterConfig {
-    #[schema(min_length = 1)]
+    #[cfg_attr(test, schema(min_length = 1))]
     name: String,
     /// The operation to apply. Defaults to `SET`.
     #[serde(default)]
@@ -108,7 +116,8 @@ pub(crate) struct AlterConfig {
 }
 
 /// The operation of a config change.
-#[derive(Clone, Copy, Debug, Default, Deserialize, ToSchema)]
+#[derive(Clone, Copy, Debug, Default, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "UPPERCASE")]
 pub(crate) enum AlterOperation {
     #[default]
@@ -295,8 +304,8 @@ async fn read_all<O: Owner>(
 }
 
 /// Lists the configs of all topics whose configs the caller may describe.
-#[utoipa::path(get, path = "/v3/clusters/{cluster_id}/topics/-/configs", tag = "Configs", params(ClusterPath),
-    responses((status = 200, body = Collection<TopicConfigData>), (status = 404, body = ErrorBody)))]
+#[cfg_attr(test, utoipa::path(get, path = "/v3/clusters/{cluster_id}/topics/-/configs", tag = "Configs", params(ClusterPath),
+    responses((status = 200, body = Collection<TopicConfigData>), (status = 404, body = ErrorBody))))]
 pub(crate) async fn list_all_topic_configs(
     Caller(state): Caller,
     base: Base,
@@ -310,8 +319,8 @@ pub(crate) async fn list_all_topic_configs(
 }
 
 /// Lists the configs of all brokers that are not fenced.
-#[utoipa::path(get, path = "/v3/clusters/{cluster_id}/brokers/-/configs", tag = "Configs", params(ClusterPath),
-    responses((status = 200, body = Collection<BrokerConfigData>), (status = 404, body = ErrorBody)))]
+#[cfg_attr(test, utoipa::path(get, path = "/v3/clusters/{cluster_id}/brokers/-/configs", tag = "Configs", params(ClusterPath),
+    responses((status = 200, body = Collection<BrokerConfigData>), (status = 404, body = ErrorBody))))]
 pub(crate) async fn list_all_broker_configs(
     Caller(state): Caller,
     base: Base,
@@ -331,8 +340,8 @@ macro_rules! routes {
         $all:tt $list:ident; $one:tt $get:ident $set:ident $unset:ident; $many:tt $alter:ident
     ) => {
         /// Lists all configs, with the effective value and source of each.
-        #[utoipa::path(get, path = $all, tag = "Configs", params($owner),
-            responses((status = 200, body = Collection<$data>), (status = 404, body = ErrorBody)))]
+        #[cfg_attr(test, utoipa::path(get, path = $all, tag = "Configs", params($owner),
+            responses((status = 200, body = Collection<$data>), (status = 404, body = ErrorBody))))]
         pub(crate) async fn $list(
             Caller(state): Caller,
             base: Base,
@@ -345,8 +354,8 @@ macro_rules! routes {
         }
 
         /// Returns a config.
-        #[utoipa::path(get, path = $one, tag = "Configs", params($owner, ConfigPath),
-            responses((status = 200, body = Resource<$data>), (status = 404, body = ErrorBody)))]
+        #[cfg_attr(test, utoipa::path(get, path = $one, tag = "Configs", params($owner, ConfigPath),
+            responses((status = 200, body = Resource<$data>), (status = 404, body = ErrorBody))))]
         pub(crate) async fn $get(
             Caller(state): Caller,
             base: Base,
@@ -361,10 +370,10 @@ macro_rules! routes {
         }
 
         /// Sets a config.
-        #[utoipa::path(put, path = $one, tag = "Configs", params($owner, ConfigPath),
+        #[cfg_attr(test, utoipa::path(put, path = $one, tag = "Configs", params($owner, ConfigPath),
             request_body = UpdateConfigRequest,
             responses((status = 204, description = "The config was set."), (status = 400, body = ErrorBody),
-                (status = 404, body = ErrorBody)))]
+                (status = 404, body = ErrorBody))))]
         pub(crate) async fn $set(
             Caller(state): Caller,
             base: Base,
@@ -378,9 +387,9 @@ macro_rules! routes {
         }
 
         /// Deletes a config override, so that the next source in order of precedence applies.
-        #[utoipa::path(delete, path = $one, tag = "Configs", params($owner, ConfigPath),
+        #[cfg_attr(test, utoipa::path(delete, path = $one, tag = "Configs", params($owner, ConfigPath),
             responses((status = 204, description = "The override was deleted."), (status = 400, body = ErrorBody),
-                (status = 404, body = ErrorBody)))]
+                (status = 404, body = ErrorBody))))]
         pub(crate) async fn $unset(
             Caller(state): Caller,
             base: Base,
@@ -393,9 +402,9 @@ macro_rules! routes {
         }
 
         /// Alters several configs atomically. With `validate_only`, only validates the changes.
-        #[utoipa::path(post, path = $many, tag = "Configs", params($owner), request_body = AlterConfigsRequest,
+        #[cfg_attr(test, utoipa::path(post, path = $many, tag = "Configs", params($owner), request_body = AlterConfigsRequest,
             responses((status = 204, description = "The configs were altered, or the changes are valid."), (status = 400, body = ErrorBody),
-                (status = 404, body = ErrorBody)))]
+                (status = 404, body = ErrorBody))))]
         pub(crate) async fn $alter(
             Caller(state): Caller,
             base: Base,

@@ -4,7 +4,6 @@ use axum::Json;
 use axum::extract::Path;
 use axum::extract::rejection::PathRejection;
 use serde::{Deserialize, Serialize};
-use utoipa::{IntoParams, ToSchema};
 
 use super::groups::{GroupPath, PartitionOfGroup, group_path, lag_path, resolve_group};
 use super::resource::{Base, Collection, Relationship, Resource, ResourcePath};
@@ -15,15 +14,17 @@ use logbus_client::At;
 use logbus_ops::groups::{DescribedGroup, Member};
 
 /// Path parameters of a group member.
-#[derive(Debug, Deserialize, IntoParams)]
-#[into_params(parameter_in = Path)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::IntoParams))]
+#[cfg_attr(test, into_params(parameter_in = Path))]
 pub(crate) struct ConsumerPath {
     /// The member id assigned by the coordinator.
     consumer_id: String,
 }
 
 /// A member of a group.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct ConsumerData {
     cluster_id: String,
     consumer_group_id: String,
@@ -35,7 +36,8 @@ pub(crate) struct ConsumerData {
 }
 
 /// A partition assigned to a member.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct ConsumerAssignmentData {
     cluster_id: String,
     consumer_group_id: String,
@@ -85,9 +87,9 @@ fn member<'a>(group: &'a DescribedGroup, id: &str) -> ApiResult<&'a Member> {
 }
 
 /// Lists the members of a group.
-#[utoipa::path(get, path = "/v3/clusters/{cluster_id}/consumer-groups/{consumer_group_id}/consumers",
+#[cfg_attr(test, utoipa::path(get, path = "/v3/clusters/{cluster_id}/consumer-groups/{consumer_group_id}/consumers",
     tag = "Consumer Group", params(GroupPath),
-    responses((status = 200, body = Collection<ConsumerData>), (status = 404, body = ErrorBody)))]
+    responses((status = 200, body = Collection<ConsumerData>), (status = 404, body = ErrorBody))))]
 pub(crate) async fn list_consumers(
     Caller(state): Caller,
     base: Base,
@@ -101,9 +103,9 @@ pub(crate) async fn list_consumers(
 }
 
 /// Returns a member of a group.
-#[utoipa::path(get, path = "/v3/clusters/{cluster_id}/consumer-groups/{consumer_group_id}/consumers/{consumer_id}",
+#[cfg_attr(test, utoipa::path(get, path = "/v3/clusters/{cluster_id}/consumer-groups/{consumer_group_id}/consumers/{consumer_id}",
     tag = "Consumer Group", params(GroupPath, ConsumerPath),
-    responses((status = 200, body = Resource<ConsumerData>), (status = 404, body = ErrorBody)))]
+    responses((status = 200, body = Resource<ConsumerData>), (status = 404, body = ErrorBody))))]
 pub(crate) async fn get_consumer(
     Caller(state): Caller,
     base: Base,
@@ -116,10 +118,10 @@ pub(crate) async fn get_consumer(
 }
 
 /// Lists the partitions assigned to a member.
-#[utoipa::path(get,
+#[cfg_attr(test, utoipa::path(get,
     path = "/v3/clusters/{cluster_id}/consumer-groups/{consumer_group_id}/consumers/{consumer_id}/assignments",
     tag = "Consumer Group", params(GroupPath, ConsumerPath),
-    responses((status = 200, body = Collection<ConsumerAssignmentData>), (status = 404, body = ErrorBody)))]
+    responses((status = 200, body = Collection<ConsumerAssignmentData>), (status = 404, body = ErrorBody))))]
 pub(crate) async fn list_assignments(
     Caller(state): Caller,
     base: Base,
@@ -135,10 +137,10 @@ pub(crate) async fn list_assignments(
 }
 
 /// Returns a partition assignment of a member.
-#[utoipa::path(get, path = "/v3/clusters/{cluster_id}/consumer-groups/{consumer_group_id}/consumers/{consumer_id}\
+#[cfg_attr(test, utoipa::path(get, path = "/v3/clusters/{cluster_id}/consumer-groups/{consumer_group_id}/consumers/{consumer_id}\
         /assignments/{topic_name}/partitions/{partition_id}",
     tag = "Consumer Group", params(GroupPath, ConsumerPath, PartitionOfGroup),
-    responses((status = 200, body = Resource<ConsumerAssignmentData>), (status = 404, body = ErrorBody)))]
+    responses((status = 200, body = Resource<ConsumerAssignmentData>), (status = 404, body = ErrorBody))))]
 pub(crate) async fn get_assignment(
     Caller(state): Caller,
     base: Base,

@@ -4,7 +4,6 @@ use axum::Json;
 use axum::extract::Path;
 use axum::extract::rejection::PathRejection;
 use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
 use super::audit::{self, Audit};
 use super::cluster::{ClusterPath, cluster_id_of, resolve_cluster};
@@ -16,7 +15,8 @@ use logbus_client::Topics;
 use logbus_ops::elections::{self, Election, ElectionOutcome, ElectionType};
 
 /// A request to elect the leader of a partition.
-#[derive(Debug, Default, Deserialize, ToSchema)]
+#[derive(Debug, Default, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct ElectLeaderRequest {
     /// The type of election.
@@ -28,7 +28,8 @@ pub(crate) struct ElectLeaderRequest {
 }
 
 /// A request to elect the preferred leader of every partition.
-#[derive(Debug, Default, Deserialize, ToSchema)]
+#[derive(Debug, Default, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct ElectLeadersRequest {
     /// If `true`, reports the expected outcome without running the elections.
@@ -37,7 +38,8 @@ pub(crate) struct ElectLeadersRequest {
 }
 
 /// The type of election, which determines the replicas that may become leader.
-#[derive(Clone, Copy, Debug, Default, Deserialize, ToSchema)]
+#[derive(Clone, Copy, Debug, Default, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "UPPERCASE")]
 pub(crate) enum Candidates {
     /// The first assigned replica, if it is in the ISR.
@@ -48,7 +50,8 @@ pub(crate) enum Candidates {
 }
 
 /// The result of a leader election.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct ElectionData {
     cluster_id: String,
     topic_name: String,
@@ -88,10 +91,10 @@ async fn elect(
 }
 
 /// Elects the leader of a partition.
-#[utoipa::path(post, path = "/v3/clusters/{cluster_id}/topics/{topic_name}/partitions/{partition_id}:elect",
+#[cfg_attr(test, utoipa::path(post, path = "/v3/clusters/{cluster_id}/topics/{topic_name}/partitions/{partition_id}:elect",
     tag = "Partition", params(PartitionPath), request_body = Option<ElectLeaderRequest>,
     responses((status = 200, body = Resource<ElectionData>), (status = 400, body = ErrorBody),
-        (status = 404, body = ErrorBody), (status = 409, body = ErrorBody)))]
+        (status = 404, body = ErrorBody), (status = 409, body = ErrorBody))))]
 pub(crate) async fn elect_leader(
     Caller(state): Caller,
     base: Base,
@@ -118,10 +121,10 @@ pub(crate) async fn elect_leader(
 /// Elects the preferred leader of every partition.
 ///
 /// The response lists only the partitions that were not already led by their preferred leader.
-#[utoipa::path(post, path = "/v3/clusters/{cluster_id}:elect", tag = "Partition", params(ClusterPath),
+#[cfg_attr(test, utoipa::path(post, path = "/v3/clusters/{cluster_id}:elect", tag = "Partition", params(ClusterPath),
     request_body = Option<ElectLeadersRequest>,
     responses((status = 200, body = Collection<ElectionData>), (status = 400, body = ErrorBody),
-        (status = 404, body = ErrorBody)))]
+        (status = 404, body = ErrorBody))))]
 pub(crate) async fn elect_leaders(
     Caller(state): Caller,
     base: Base,

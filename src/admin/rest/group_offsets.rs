@@ -7,7 +7,6 @@ use axum::Json;
 use axum::extract::Path;
 use axum::extract::rejection::{JsonRejection, PathRejection};
 use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
 use super::audit::{self, Audit};
 use super::cluster::resolve_cluster;
@@ -28,7 +27,8 @@ use logbus_ops::{OpsError, times};
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A request to reset a consumer group's offsets. Specify the partitions and exactly one target.
-#[derive(Debug, Deserialize, ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct ResetOffsetsRequest {
     /// The topic to reset. Required unless `all_topics` is `true`.
@@ -64,7 +64,8 @@ pub(crate) struct ResetOffsetsRequest {
 }
 
 /// A request to undo the last offset reset.
-#[derive(Debug, Deserialize, ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct UndoResetRequest {
     /// If `true` (the default), only previews the changes. Set to `false` to restore the offsets.
@@ -79,7 +80,8 @@ impl Default for UndoResetRequest {
 }
 
 /// The changes that an offset reset made or would make.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct OffsetsResetData {
     cluster_id: String,
     consumer_group_id: String,
@@ -95,7 +97,8 @@ pub(crate) struct OffsetsResetData {
 }
 
 /// The offset change for one partition.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct OffsetChange {
     topic_name: String,
     partition_id: i32,
@@ -108,7 +111,7 @@ pub(crate) struct OffsetChange {
     /// The timestamp of the record at the new offset, in RFC 3339 format. Set only for a reset by time.
     timestamp: Option<String>,
     /// `past-end`, `before-start` or `nothing-that-late` if the new offset differs from the requested target.
-    #[schema(value_type = Option<String>)]
+    #[cfg_attr(test, schema(value_type = Option<String>))]
     note: Option<ClampReason>,
 }
 
@@ -220,10 +223,10 @@ async fn preview_or_apply(
 /// Resets a consumer group's offsets.
 ///
 /// Only previews the changes unless `validate_only` is `false`. The group must have no active members.
-#[utoipa::path(post, path = "/v3/clusters/{cluster_id}/consumer-groups/{consumer_group_id}/offsets:reset",
+#[cfg_attr(test, utoipa::path(post, path = "/v3/clusters/{cluster_id}/consumer-groups/{consumer_group_id}/offsets:reset",
     tag = "Consumer Group", params(GroupPath), request_body = ResetOffsetsRequest,
     responses((status = 200, body = Resource<OffsetsResetData>), (status = 400, body = ErrorBody),
-        (status = 404, body = ErrorBody), (status = 409, body = ErrorBody)))]
+        (status = 404, body = ErrorBody), (status = 409, body = ErrorBody))))]
 pub(crate) async fn reset_offsets(
     Caller(state): Caller,
     base: Base,
@@ -249,10 +252,10 @@ pub(crate) async fn reset_offsets(
 ///
 /// Restores the offsets from before the last reset made on the admin daemon's host. Undoing again reapplies the reset.
 /// Only previews the changes unless `validate_only` is `false`.
-#[utoipa::path(post, path = "/v3/clusters/{cluster_id}/consumer-groups/{consumer_group_id}/offsets:undo-reset",
+#[cfg_attr(test, utoipa::path(post, path = "/v3/clusters/{cluster_id}/consumer-groups/{consumer_group_id}/offsets:undo-reset",
     tag = "Consumer Group", params(GroupPath), request_body = Option<UndoResetRequest>,
     responses((status = 200, body = Resource<OffsetsResetData>), (status = 400, body = ErrorBody),
-        (status = 404, body = ErrorBody), (status = 409, body = ErrorBody)))]
+        (status = 404, body = ErrorBody), (status = 409, body = ErrorBody))))]
 pub(crate) async fn undo_reset(
     Caller(state): Caller,
     base: Base,

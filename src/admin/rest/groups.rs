@@ -4,7 +4,6 @@ use axum::Json;
 use axum::extract::Path;
 use axum::extract::rejection::PathRejection;
 use serde::{Deserialize, Serialize};
-use utoipa::{IntoParams, ToSchema};
 
 use super::cluster::{ClusterPath, broker_path, cluster_id_of, resolve_cluster};
 use super::resource::{Base, Collection, Relationship, Resource, ResourcePath};
@@ -17,8 +16,9 @@ use logbus_ops::groups::{self, DescribedGroup, Member, PartitionLag};
 use logbus_ops::lag::GroupPosition;
 
 /// Path parameters of a consumer group.
-#[derive(Debug, Deserialize, IntoParams)]
-#[into_params(parameter_in = Path)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::IntoParams))]
+#[cfg_attr(test, into_params(parameter_in = Path))]
 pub(crate) struct GroupPath {
     /// The cluster id.
     pub cluster_id: String,
@@ -27,8 +27,9 @@ pub(crate) struct GroupPath {
 }
 
 /// Path parameters of a partition below a consumer group.
-#[derive(Debug, Deserialize, IntoParams)]
-#[into_params(parameter_in = Path)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::IntoParams))]
+#[cfg_attr(test, into_params(parameter_in = Path))]
 pub(crate) struct PartitionOfGroup {
     /// The topic name.
     pub topic_name: String,
@@ -37,7 +38,8 @@ pub(crate) struct PartitionOfGroup {
 }
 
 /// A consumer group.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct ConsumerGroupData {
     cluster_id: String,
     consumer_group_id: String,
@@ -57,7 +59,8 @@ pub(crate) struct ConsumerGroupData {
 }
 
 /// A group's lag on one partition.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct ConsumerLagData {
     cluster_id: String,
     consumer_group_id: String,
@@ -77,7 +80,8 @@ pub(crate) struct ConsumerLagData {
 }
 
 /// A summary of a group's lag.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct LagSummaryData {
     cluster_id: String,
     consumer_group_id: String,
@@ -190,8 +194,8 @@ fn member<'a>(group: &'a DescribedGroup, position: &PartitionLag) -> Option<&'a 
 }
 
 /// Lists consumer groups.
-#[utoipa::path(get, path = "/v3/clusters/{cluster_id}/consumer-groups", tag = "Consumer Group", params(ClusterPath),
-    responses((status = 200, body = Collection<ConsumerGroupData>), (status = 404, body = ErrorBody)))]
+#[cfg_attr(test, utoipa::path(get, path = "/v3/clusters/{cluster_id}/consumer-groups", tag = "Consumer Group", params(ClusterPath),
+    responses((status = 200, body = Collection<ConsumerGroupData>), (status = 404, body = ErrorBody))))]
 pub(crate) async fn list_groups(
     Caller(state): Caller,
     base: Base,
@@ -214,9 +218,9 @@ pub(crate) async fn list_groups(
 }
 
 /// Returns a consumer group.
-#[utoipa::path(get, path = "/v3/clusters/{cluster_id}/consumer-groups/{consumer_group_id}", tag = "Consumer Group",
+#[cfg_attr(test, utoipa::path(get, path = "/v3/clusters/{cluster_id}/consumer-groups/{consumer_group_id}", tag = "Consumer Group",
     params(GroupPath),
-    responses((status = 200, body = Resource<ConsumerGroupData>), (status = 404, body = ErrorBody)))]
+    responses((status = 200, body = Resource<ConsumerGroupData>), (status = 404, body = ErrorBody))))]
 pub(crate) async fn get_group(
     Caller(state): Caller,
     base: Base,
@@ -228,9 +232,9 @@ pub(crate) async fn get_group(
 }
 
 /// Lists a group's lag by partition. Partitions whose lag is unknown are omitted.
-#[utoipa::path(get, path = "/v3/clusters/{cluster_id}/consumer-groups/{consumer_group_id}/lags",
+#[cfg_attr(test, utoipa::path(get, path = "/v3/clusters/{cluster_id}/consumer-groups/{consumer_group_id}/lags",
     tag = "Consumer Group", params(GroupPath),
-    responses((status = 200, body = Collection<ConsumerLagData>), (status = 404, body = ErrorBody)))]
+    responses((status = 200, body = Collection<ConsumerLagData>), (status = 404, body = ErrorBody))))]
 pub(crate) async fn list_lags(
     Caller(state): Caller,
     base: Base,
@@ -245,10 +249,10 @@ pub(crate) async fn list_lags(
 }
 
 /// Returns a group's lag on one partition.
-#[utoipa::path(get,
+#[cfg_attr(test, utoipa::path(get,
     path = "/v3/clusters/{cluster_id}/consumer-groups/{consumer_group_id}/lags/{topic_name}/partitions/{partition_id}",
     tag = "Consumer Group", params(GroupPath, PartitionOfGroup),
-    responses((status = 200, body = Resource<ConsumerLagData>), (status = 404, body = ErrorBody)))]
+    responses((status = 200, body = Resource<ConsumerLagData>), (status = 404, body = ErrorBody))))]
 pub(crate) async fn get_lag(
     Caller(state): Caller,
     base: Base,
@@ -276,9 +280,9 @@ pub(crate) async fn get_lag(
 }
 
 /// Returns a group's total lag and the partition with the highest lag.
-#[utoipa::path(get, path = "/v3/clusters/{cluster_id}/consumer-groups/{consumer_group_id}/lag-summary",
+#[cfg_attr(test, utoipa::path(get, path = "/v3/clusters/{cluster_id}/consumer-groups/{consumer_group_id}/lag-summary",
     tag = "Consumer Group", params(GroupPath),
-    responses((status = 200, body = Resource<LagSummaryData>), (status = 404, body = ErrorBody)))]
+    responses((status = 200, body = Resource<LagSummaryData>), (status = 404, body = ErrorBody))))]
 pub(crate) async fn lag_summary(
     Caller(state): Caller,
     base: Base,

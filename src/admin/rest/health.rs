@@ -7,7 +7,6 @@ use axum::extract::rejection::{PathRejection, QueryRejection};
 use axum::extract::{Path, Query, State};
 use axum::http::StatusCode;
 use serde::{Deserialize, Serialize};
-use utoipa::{IntoParams, ToSchema};
 
 use super::cluster::{ClusterPath, cluster_id_of, resolve_cluster};
 use super::resource::{Base, Resource};
@@ -26,7 +25,8 @@ const READY_TIMEOUT: Duration = Duration::from_secs(2);
 const SAMPLE_DURATION: Duration = Duration::from_millis(500);
 
 /// The response to a successful probe.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct Health {
     /// Always `ok`. Failures have another HTTP status.
     status: &'static str,
@@ -35,15 +35,15 @@ pub(crate) struct Health {
 const OK: Json<Health> = Json(Health { status: "ok" });
 
 /// Checks that the process is alive.
-#[utoipa::path(get, path = "/healthz", tag = "Health", responses((status = 200, body = Health)))]
+#[cfg_attr(test, utoipa::path(get, path = "/healthz", tag = "Health", responses((status = 200, body = Health))))]
 pub(crate) async fn healthz() -> Json<Health> {
     OK
 }
 
 /// Checks that the process is ready. In a broker, this means that its listener responds and there is an active
 /// controller. `logbus admin` is ready even while its clusters are down.
-#[utoipa::path(get, path = "/readyz", tag = "Health", responses(
-    (status = 200, body = Health), (status = 503, body = ErrorBody)))]
+#[cfg_attr(test, utoipa::path(get, path = "/readyz", tag = "Health", responses(
+    (status = 200, body = Health), (status = 503, body = ErrorBody))))]
 pub(crate) async fn readyz(State(daemon): State<Daemon>) -> ApiResult<Json<Health>> {
     // A daemon that runs on its own is needed most while a cluster is down.
     let ([managed], Some(_)) = (daemon.clusters(), &daemon.config().node_metrics) else { return Ok(OK) };
@@ -62,7 +62,8 @@ pub(crate) async fn readyz(State(daemon): State<Daemon>) -> ApiResult<Json<Healt
 }
 
 /// The health of a cluster, as reported by `logbus health`.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct ClusterHealth {
     cluster_id: String,
     /// The level of the worst check: `fail`, `warn`, `ok` or `unknown`.
@@ -72,7 +73,8 @@ pub(crate) struct ClusterHealth {
 }
 
 /// The result of one health check.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct HealthCheck {
     /// The name of the check, such as `under-replicated partitions`.
     check: &'static str,
@@ -110,17 +112,18 @@ const fn level_name(level: Level) -> &'static str {
 }
 
 /// Overrides for the default thresholds of `logbus health`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[cfg_attr(test, derive(utoipa::IntoParams))]
+#[cfg_attr(test, into_params(parameter_in = Query))]
 pub(crate) struct LimitsQuery {
     /// Maximum lag of a group on a topic, in records.
-    #[param(minimum = 0, example = 100_000)]
+    #[cfg_attr(test, param(minimum = 0, example = 100_000))]
     lag: Option<i32>,
     /// Maximum 99th percentile of request latency, in milliseconds.
-    #[param(minimum = 0, example = 100)]
+    #[cfg_attr(test, param(minimum = 0, example = 100))]
     p99_ms: Option<i32>,
     /// Maximum disk usage, in percent.
-    #[param(minimum = 0, example = 85)]
+    #[cfg_attr(test, param(minimum = 0, example = 85))]
     disk_percent: Option<i32>,
 }
 
@@ -141,9 +144,9 @@ impl LimitsQuery {
 }
 
 /// Runs the cluster health checks.
-#[utoipa::path(get, path = "/v3/clusters/{cluster_id}/health", operation_id = "judge",
+#[cfg_attr(test, utoipa::path(get, path = "/v3/clusters/{cluster_id}/health", operation_id = "judge",
     tag = "Health", params(ClusterPath, LimitsQuery),
-    responses((status = 200, body = Resource<ClusterHealth>), (status = 404, body = ErrorBody)))]
+    responses((status = 200, body = Resource<ClusterHealth>), (status = 404, body = ErrorBody))))]
 pub(crate) async fn check_health(
     Caller(state): Caller,
     base: Base,

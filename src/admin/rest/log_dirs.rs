@@ -4,7 +4,6 @@ use axum::Json;
 use axum::extract::Path;
 use axum::extract::rejection::PathRejection;
 use serde::Serialize;
-use utoipa::ToSchema;
 
 use super::cluster::{BrokerPath, broker_path, resolve_cluster};
 use super::resource::{Base, Collection, Resource};
@@ -14,7 +13,8 @@ use logbus_client::Topics;
 use logbus_ops::log_dirs::{self, LogDirDescription, Replica};
 
 /// A log directory.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct LogDirData {
     cluster_id: String,
     broker_id: i32,
@@ -29,7 +29,8 @@ pub(crate) struct LogDirData {
 }
 
 /// A replica in a log directory.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct LogDirReplica {
     topic_name: String,
     partition_id: i32,
@@ -53,8 +54,8 @@ impl From<Replica> for LogDirReplica {
 }
 
 /// Lists a broker's log directories, with their disk usage and replicas.
-#[utoipa::path(get, path = "/v3/clusters/{cluster_id}/brokers/{broker_id}/log-dirs", tag = "Broker", params(BrokerPath),
-    responses((status = 200, body = Collection<LogDirData>), (status = 404, body = ErrorBody)))]
+#[cfg_attr(test, utoipa::path(get, path = "/v3/clusters/{cluster_id}/brokers/{broker_id}/log-dirs", tag = "Broker", params(BrokerPath),
+    responses((status = 200, body = Collection<LogDirData>), (status = 404, body = ErrorBody))))]
 pub(crate) async fn list_log_dirs(
     Caller(state): Caller,
     base: Base,

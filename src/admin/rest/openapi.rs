@@ -1,111 +1,24 @@
-//! The OpenAPI document, generated from the handlers. A test keeps the committed copy, `docs/openapi.json`, up to date.
+//! The OpenAPI document. A test generates `docs/openapi.json` from the handlers' annotations, and the daemon serves that
+//! file, so a release build does not have to compile the generator.
 
-use axum::Json;
-use axum::http::StatusCode;
-use utoipa::OpenApi;
-use utoipa::openapi::security::{Http, HttpAuthScheme, SecurityRequirement, SecurityScheme};
-use utoipa::openapi::{RefOr, Response};
+#[cfg(test)]
+mod generate;
 
-use super::error_statuses::{self, ErrorStatus};
-use super::routes::Routes;
-use super::{cluster, configs, consumers, groups, health, partitions, snapshot, topics};
-use crate::access::is_query;
-use crate::metrics::scrape;
+use axum::http::header::CONTENT_TYPE;
+use axum::response::IntoResponse;
 
-/// The documented routes. A test checks that the router has the same ones.
-#[derive(OpenApi)]
-#[openapi(
-    info(
-        title = "logbus admin",
-        description = "The API of the logbus admin daemon: resources compatible with Confluent's REST API v3, health checks \
-             and metrics.",
-        license(name = "Apache-2.0", identifier = "Apache-2.0")
-    ),
-    paths(
-        cluster::list_clusters,
-        cluster::get_cluster,
-        health::check_health,
-        snapshot::get_picture,
-        snapshot::follow_events,
-        cluster::list_brokers,
-        cluster::get_broker,
-        topics::list_topics,
-        topics::create_topic,
-        topics::get_topic,
-        topics::delete_topic,
-        configs::list_topic_configs,
-        partitions::list_partitions,
-        partitions::get_partition,
-        partitions::list_replicas,
-        groups::list_groups,
-        groups::get_group,
-        consumers::list_consumers,
-        groups::list_lags,
-        groups::lag_summary,
-        health::healthz,
-        health::readyz,
-        scrape::serve,
-        serve,
-    )
-)]
-struct Api;
+const DOCUMENT: &str = include_str!("../../../docs/openapi.json");
 
-/// Builds the OpenAPI document.
+/// Returns the OpenAPI document.
+// Inlined, so that only a caller compiles the parser.
+#[inline]
 pub fn document() -> utoipa::openapi::OpenApi {
-    let mut api = Api::openapi().merge_from(Routes::openapi());
-    api.info.contact = None;
-    let components = api.components.get_or_insert_default();
-    components.responses.extend(error_statuses::ALL.iter().map(ErrorStatus::response));
-    // The empty requirement covers daemons that do not authenticate.
-    let mut requirements = vec![SecurityRequirement::default()];
-    for (name, scheme) in [("password", HttpAuthScheme::Basic), ("token", HttpAuthScheme::Bearer)] {
-        components.add_security_scheme(name, SecurityScheme::Http(Http::new(scheme)));
-        requirements.push(SecurityRequirement::new(name, [] as [&str; 0]));
-    }
-    api.security = Some(requirements);
-    for (path, item) in &mut api.paths.paths {
-        let methods = [&mut item.get, &mut item.post, &mut item.put, &mut item.patch, &mut item.delete];
-        for (at, operation) in methods.into_iter().enumerate().filter_map(|(at, slot)| Some((at, slot.as_mut()?))) {
-            error_statuses::add_to_operation(path, operation, at > 0 && !is_query(path));
-            for (status, response) in &mut operation.responses.responses {
-                if let RefOr::T(response) = response {
-                    set_default_description(status, response);
-                }
-            }
-        }
-    }
-    api
-}
-
-/// Defaults a response's description, which OpenAPI requires, to the reason phrase of its status.
-fn set_default_description(status: &str, response: &mut Response) {
-    if response.description.is_empty() {
-        let code = status.parse::<u16>().ok().and_then(|code| StatusCode::from_u16(code).ok());
-        response.description = code.and_then(|code| code.canonical_reason()).unwrap_or(status).to_owned();
-    }
+    serde_json::from_str(DOCUMENT).expect("a test parses the committed document")
 }
 
 /// Returns this OpenAPI document.
-#[utoipa::path(get, path = "/openapi.json", operation_id = "get_openapi", tag = "Document", responses((status = 200, body = Object)))]
-pub(crate) async fn serve() -> Json<utoipa::openapi::OpenApi> {
-    Json(document())
-}
-
-#[cfg(test)]
-mod tests {
-    use std::path::Path;
-
-    use super::*;
-
-    #[test]
-    fn committed_document_is_up_to_date() {
-        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/openapi.json");
-        let text = document().to_pretty_json().unwrap() + "\n";
-        if std::env::var_os("UPDATE_GOLDEN").is_some() {
-            std::fs::create_dir_all(path.parent().unwrap()).unwrap();
-            std::fs::write(&path, &text).unwrap();
-        }
-        let kept = std::fs::read_to_string(&path).unwrap_or_default();
-        assert!(kept == text, "docs/openapi.json is out of date: run the test with UPDATE_GOLDEN=1 to regenerate it");
-    }
+#[cfg_attr(test, utoipa::path(get, path = "/openapi.json", operation_id = "get_openapi", tag = "Document",
+    responses((status = 200, body = Object))))]
+pub(crate) async fn serve() -> impl IntoResponse {
+    ([(CONTENT_TYPE, "application/json")], DOCUMENT)
 }

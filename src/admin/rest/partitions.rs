@@ -4,7 +4,6 @@ use axum::Json;
 use axum::extract::rejection::{PathRejection, QueryRejection};
 use axum::extract::{Path, Query};
 use serde::{Deserialize, Serialize};
-use utoipa::{IntoParams, ToSchema};
 
 use super::cluster::{BrokerPath, broker_path, resolve_cluster};
 use super::resource::{Base, Collection, Relationship, Resource, ResourcePath};
@@ -15,30 +14,34 @@ use logbus_client::{ClientError, Isolation, OffsetAt, Partition, Topic, Topics};
 use logbus_model::ErrorCode;
 
 /// Path parameters of a replica below a partition.
-#[derive(Debug, Deserialize, IntoParams)]
-#[into_params(parameter_in = Path)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::IntoParams))]
+#[cfg_attr(test, into_params(parameter_in = Path))]
 pub(crate) struct ReplicaPath {
     /// The `node.id` of the broker that has the replica.
     broker_id: i32,
 }
 
 /// The offsets to return.
-#[derive(Debug, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::IntoParams))]
+#[cfg_attr(test, into_params(parameter_in = Query))]
 pub(crate) struct OffsetsQuery {
-    #[param(inline)]
+    #[cfg_attr(test, param(inline))]
     offset_type: Option<OffsetType>,
 }
 
 /// The offsets to return. Confluent's API defines only this choice.
-#[derive(Clone, Copy, Debug, Deserialize, ToSchema)]
+#[derive(Clone, Copy, Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum OffsetType {
     EarliestAndLatest,
 }
 
 /// The range of offsets in a partition.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct PartitionOffsetsData {
     cluster_id: String,
     topic_name: String,
@@ -50,7 +53,8 @@ pub(crate) struct PartitionOffsetsData {
 }
 
 /// A partition.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct PartitionData {
     cluster_id: String,
     topic_name: String,
@@ -63,7 +67,8 @@ pub(crate) struct PartitionData {
 }
 
 /// A replica.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct ReplicaData {
     cluster_id: String,
     topic_name: String,
@@ -117,9 +122,9 @@ fn replica_resource(
 }
 
 /// Lists the partitions of a topic.
-#[utoipa::path(get, path = "/v3/clusters/{cluster_id}/topics/{topic_name}/partitions", tag = "Partition",
+#[cfg_attr(test, utoipa::path(get, path = "/v3/clusters/{cluster_id}/topics/{topic_name}/partitions", tag = "Partition",
     params(TopicPath),
-    responses((status = 200, body = Collection<PartitionData>), (status = 404, body = ErrorBody)))]
+    responses((status = 200, body = Collection<PartitionData>), (status = 404, body = ErrorBody))))]
 pub(crate) async fn list_partitions(
     Caller(state): Caller,
     base: Base,
@@ -133,9 +138,9 @@ pub(crate) async fn list_partitions(
 }
 
 /// Returns a partition.
-#[utoipa::path(get, path = "/v3/clusters/{cluster_id}/topics/{topic_name}/partitions/{partition_id}",
+#[cfg_attr(test, utoipa::path(get, path = "/v3/clusters/{cluster_id}/topics/{topic_name}/partitions/{partition_id}",
     tag = "Partition", params(PartitionPath),
-    responses((status = 200, body = Resource<PartitionData>), (status = 404, body = ErrorBody)))]
+    responses((status = 200, body = Resource<PartitionData>), (status = 404, body = ErrorBody))))]
 pub(crate) async fn get_partition(
     Caller(state): Caller,
     base: Base,
@@ -148,9 +153,9 @@ pub(crate) async fn get_partition(
 }
 
 /// Lists the replicas of a partition, with the preferred leader first.
-#[utoipa::path(get, path = "/v3/clusters/{cluster_id}/topics/{topic_name}/partitions/{partition_id}/replicas",
+#[cfg_attr(test, utoipa::path(get, path = "/v3/clusters/{cluster_id}/topics/{topic_name}/partitions/{partition_id}/replicas",
     tag = "Partition", params(PartitionPath),
-    responses((status = 200, body = Collection<ReplicaData>), (status = 404, body = ErrorBody)))]
+    responses((status = 200, body = Collection<ReplicaData>), (status = 404, body = ErrorBody))))]
 pub(crate) async fn list_replicas(
     Caller(state): Caller,
     base: Base,
@@ -166,10 +171,10 @@ pub(crate) async fn list_replicas(
 }
 
 /// Returns the replica of a partition on one broker.
-#[utoipa::path(get,
+#[cfg_attr(test, utoipa::path(get,
     path = "/v3/clusters/{cluster_id}/topics/{topic_name}/partitions/{partition_id}/replicas/{broker_id}",
     tag = "Partition", params(PartitionPath, ReplicaPath),
-    responses((status = 200, body = Resource<ReplicaData>), (status = 404, body = ErrorBody)))]
+    responses((status = 200, body = Resource<ReplicaData>), (status = 404, body = ErrorBody))))]
 pub(crate) async fn get_replica(
     Caller(state): Caller,
     base: Base,
@@ -187,9 +192,9 @@ pub(crate) async fn get_replica(
 }
 
 /// Lists the replicas that are assigned to a broker, even if it is down.
-#[utoipa::path(get, path = "/v3/clusters/{cluster_id}/brokers/{broker_id}/partition-replicas", tag = "Broker",
+#[cfg_attr(test, utoipa::path(get, path = "/v3/clusters/{cluster_id}/brokers/{broker_id}/partition-replicas", tag = "Broker",
     params(BrokerPath),
-    responses((status = 200, body = Collection<ReplicaData>), (status = 404, body = ErrorBody)))]
+    responses((status = 200, body = Collection<ReplicaData>), (status = 404, body = ErrorBody))))]
 pub(crate) async fn list_broker_replicas(
     Caller(state): Caller,
     base: Base,
@@ -210,9 +215,9 @@ pub(crate) async fn list_broker_replicas(
 }
 
 /// Returns the earliest and latest offsets of a partition.
-#[utoipa::path(get, path = "/v3/clusters/{cluster_id}/topics/{topic_name}/partitions/{partition_id}/offset",
+#[cfg_attr(test, utoipa::path(get, path = "/v3/clusters/{cluster_id}/topics/{topic_name}/partitions/{partition_id}/offset",
     tag = "Partition", params(PartitionPath, OffsetsQuery),
-    responses((status = 200, body = Resource<PartitionOffsetsData>), (status = 404, body = ErrorBody)))]
+    responses((status = 200, body = Resource<PartitionOffsetsData>), (status = 404, body = ErrorBody))))]
 pub(crate) async fn get_partition_offsets(
     Caller(state): Caller,
     base: Base,

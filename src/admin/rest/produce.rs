@@ -16,7 +16,6 @@ use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse as _, Response};
 use serde::Serialize;
-use utoipa::ToSchema;
 
 use self::body::{Received, receive};
 use self::request::{DecodedRecord, EncodedPayload, PayloadType, ProduceRequest};
@@ -35,7 +34,8 @@ const MAX_RECORDS: usize = 10_000;
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The result of producing a record.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct ProduceData {
     /// Always 200.
     error_code: i32,
@@ -44,8 +44,9 @@ pub(crate) struct ProduceData {
 }
 
 /// The position of a record that was written.
-#[derive(Debug, Serialize, ToSchema)]
-#[schema(as = ProduceReceipt)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[cfg_attr(test, schema(as = ProduceReceipt))]
 pub(crate) struct Receipt {
     cluster_id: String,
     topic_name: String,
@@ -58,7 +59,8 @@ pub(crate) struct Receipt {
 }
 
 /// The type and size of a produced key or value.
-#[derive(Clone, Debug, Serialize, ToSchema)]
+#[derive(Clone, Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct SentPayload {
     #[serde(rename = "type")]
     kind: PayloadType,
@@ -176,10 +178,10 @@ async fn send(
 ///
 /// A chunked request without an `Idempotency-Key` that stays open is a stream: the status is 200, and each record gets a
 /// line with its receipt or its error, in order.
-#[utoipa::path(post, path = "/v3/clusters/{cluster_id}/topics/{topic_name}/records", tag = "Records", params(TopicPath),
+#[cfg_attr(test, utoipa::path(post, path = "/v3/clusters/{cluster_id}/topics/{topic_name}/records", tag = "Records", params(TopicPath),
     request_body = ProduceRequest,
     responses((status = 200, body = ProduceData), (status = 400, body = ErrorBody), (status = 404, body = ErrorBody),
-        (status = 413, body = ErrorBody)))]
+        (status = 413, body = ErrorBody))))]
 pub(crate) async fn produce(
     Caller(state): Caller,
     base: Base,

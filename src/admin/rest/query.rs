@@ -7,7 +7,6 @@ use axum::extract::rejection::{JsonRejection, PathRejection};
 use axum::extract::{Path, State};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
-use utoipa::ToSchema;
 
 use super::cluster::{ClusterPath, cluster_id_of, resolve_cluster};
 use super::resource::{Base, Resource};
@@ -22,30 +21,32 @@ const DEFAULT_ROWS: usize = 1_000;
 const MAX_ROWS: usize = 10_000;
 
 /// A statement to run.
-#[derive(Debug, Deserialize, ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct QueryRequest {
     /// One `SELECT`, `EXPLAIN`, `DESCRIBE` or `SHOW` statement, in the dialect of `logbus sql`.
-    #[schema(example = "SELECT key, count(*) AS records FROM orders GROUP BY key")]
+    #[cfg_attr(test, schema(example = "SELECT key, count(*) AS records FROM orders GROUP BY key"))]
     statement: String,
     /// Whether to skip unavailable partitions instead of failing. `summary.missing` lists them.
     #[serde(default)]
     allow_partial: bool,
     /// Maximum number of rows to return.
-    #[schema(minimum = 1, maximum = 10000, default = 1000)]
+    #[cfg_attr(test, schema(minimum = 1, maximum = 10000, default = 1000))]
     max_rows: Option<usize>,
     /// Maximum running time, in milliseconds.
-    #[schema(minimum = 1, maximum = 25000, default = 25000)]
+    #[cfg_attr(test, schema(minimum = 1, maximum = 25000, default = 25000))]
     timeout_ms: Option<u64>,
 }
 
 /// The result of a statement.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct QueryData {
     cluster_id: String,
     columns: Vec<QueryColumn>,
     /// One array of values for each row. JSON objects and arrays are embedded, and binary data is `{"base64": "…"}`.
-    #[schema(value_type = Vec<Vec<serde_json::Value>>)]
+    #[cfg_attr(test, schema(value_type = Vec<Vec<serde_json::Value>>))]
     rows: Box<RawValue>,
     /// Whether rows were left out, because of `max_rows` or the size limit of 8 MiB.
     is_truncated: bool,
@@ -53,7 +54,8 @@ pub(crate) struct QueryData {
 }
 
 /// A column of a result.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct QueryColumn {
     name: String,
     /// `INTEGER`, `REAL`, `TEXT`, `BOOLEAN`, `TIMESTAMP` (milliseconds since the Unix epoch), `JSON` or `ANY`.
@@ -62,7 +64,8 @@ pub(crate) struct QueryColumn {
 }
 
 /// The figures and warnings of a statement.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct QuerySummary {
     scanned_records: u64,
     /// The size of the scanned batches, after decompression.
@@ -106,10 +109,10 @@ impl From<Summary> for QuerySummary {
 }
 
 /// Runs a SQL statement over topics and cluster state. It only reads, and needs the right to read records.
-#[utoipa::path(post, path = "/v3/clusters/{cluster_id}/query", tag = "Records", params(ClusterPath),
+#[cfg_attr(test, utoipa::path(post, path = "/v3/clusters/{cluster_id}/query", tag = "Records", params(ClusterPath),
     request_body = QueryRequest,
     responses((status = 200, body = Resource<QueryData>), (status = 422, body = ErrorBody),
-        (status = 429, body = ErrorBody)))]
+        (status = 429, body = ErrorBody))))]
 pub(crate) async fn run_query(
     State(daemon): State<Daemon>,
     Caller(state): Caller,

@@ -7,7 +7,6 @@ use axum::extract::Path;
 use axum::extract::rejection::PathRejection;
 use axum::http::StatusCode;
 use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
 use super::audit::{self, Audit};
 use super::cluster::{ALL_REASSIGNMENTS, BrokerPath, ClusterPath, broker_path, cluster_id_of, resolve_cluster};
@@ -23,7 +22,8 @@ use logbus_ops::undo;
 use logbus_ops::workflows::drain::{self, DrainError};
 
 /// A partition reassignment in progress.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct ReassignmentData {
     cluster_id: String,
     topic_name: String,
@@ -40,7 +40,8 @@ pub(crate) struct ReassignmentData {
 }
 
 /// A request to move all replicas off a broker.
-#[derive(Debug, Deserialize, ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct DrainBrokerRequest {
     /// If `true` (the default), only returns the plan. Set to `false` to start the reassignment.
@@ -49,7 +50,7 @@ pub(crate) struct DrainBrokerRequest {
     /// The replication throttle in bytes per second. It is lowered while other replicas fall behind, and removed when
     /// the reassignment completes.
     #[serde(default)]
-    #[schema(minimum = 1)]
+    #[cfg_attr(test, schema(minimum = 1))]
     throttle: Option<u64>,
 }
 
@@ -60,7 +61,8 @@ impl Default for DrainBrokerRequest {
 }
 
 /// The reassignment plan that drains a broker.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct DrainData {
     cluster_id: String,
     broker_id: i32,
@@ -79,7 +81,8 @@ pub(crate) struct DrainData {
 }
 
 /// The planned reassignment of one partition.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct PlannedMove {
     topic_name: String,
     partition_id: i32,
@@ -117,9 +120,9 @@ fn resource(cluster: &ResourcePath, cluster_id: &str, p: PartitionProgress) -> R
 }
 
 /// Lists all partition reassignments in progress.
-#[utoipa::path(get, path = "/v3/clusters/{cluster_id}/topics/-/partitions/-/reassignment", tag = "Partition",
+#[cfg_attr(test, utoipa::path(get, path = "/v3/clusters/{cluster_id}/topics/-/partitions/-/reassignment", tag = "Partition",
     params(ClusterPath),
-    responses((status = 200, body = Collection<ReassignmentData>), (status = 404, body = ErrorBody)))]
+    responses((status = 200, body = Collection<ReassignmentData>), (status = 404, body = ErrorBody))))]
 pub(crate) async fn list_reassignments(
     Caller(state): Caller,
     base: Base,
@@ -134,9 +137,9 @@ pub(crate) async fn list_reassignments(
 }
 
 /// Lists the partition reassignments in progress for a topic.
-#[utoipa::path(get, path = "/v3/clusters/{cluster_id}/topics/{topic_name}/partitions/-/reassignment",
+#[cfg_attr(test, utoipa::path(get, path = "/v3/clusters/{cluster_id}/topics/{topic_name}/partitions/-/reassignment",
     tag = "Partition", params(TopicPath),
-    responses((status = 200, body = Collection<ReassignmentData>), (status = 404, body = ErrorBody)))]
+    responses((status = 200, body = Collection<ReassignmentData>), (status = 404, body = ErrorBody))))]
 pub(crate) async fn list_topic_reassignments(
     Caller(state): Caller,
     base: Base,
@@ -159,9 +162,9 @@ fn no_reassignment(path: &PartitionPath) -> Problem {
 }
 
 /// Returns the progress of a partition's reassignment, or 404 if none is in progress.
-#[utoipa::path(get, path = "/v3/clusters/{cluster_id}/topics/{topic_name}/partitions/{partition_id}/reassignment",
+#[cfg_attr(test, utoipa::path(get, path = "/v3/clusters/{cluster_id}/topics/{topic_name}/partitions/{partition_id}/reassignment",
     tag = "Partition", params(PartitionPath),
-    responses((status = 200, body = Resource<ReassignmentData>), (status = 404, body = ErrorBody)))]
+    responses((status = 200, body = Resource<ReassignmentData>), (status = 404, body = ErrorBody))))]
 pub(crate) async fn get_reassignment(
     Caller(state): Caller,
     base: Base,
@@ -176,9 +179,9 @@ pub(crate) async fn get_reassignment(
 }
 
 /// Cancels a partition's reassignment. The partition keeps its original replicas.
-#[utoipa::path(delete, path = "/v3/clusters/{cluster_id}/topics/{topic_name}/partitions/{partition_id}/reassignment",
+#[cfg_attr(test, utoipa::path(delete, path = "/v3/clusters/{cluster_id}/topics/{topic_name}/partitions/{partition_id}/reassignment",
     tag = "Partition", params(PartitionPath),
-    responses((status = 204, description = "The reassignment was cancelled."), (status = 404, body = ErrorBody)))]
+    responses((status = 204, description = "The reassignment was cancelled."), (status = 404, body = ErrorBody))))]
 pub(crate) async fn cancel_reassignment(
     Caller(state): Caller,
     base: Base,
@@ -207,10 +210,10 @@ fn spawn_throttle_monitor(config: ClientConfig, plan: Plan, throttle: Throttle) 
 /// Moves all replicas off a broker so that it can be decommissioned.
 ///
 /// The broker may already be down. Only returns the plan unless `validate_only` is `false`.
-#[utoipa::path(post, path = "/v3/clusters/{cluster_id}/brokers/{broker_id}:drain", tag = "Broker", params(BrokerPath),
+#[cfg_attr(test, utoipa::path(post, path = "/v3/clusters/{cluster_id}/brokers/{broker_id}:drain", tag = "Broker", params(BrokerPath),
     request_body = Option<DrainBrokerRequest>,
     responses((status = 200, body = Resource<DrainData>), (status = 202, body = Resource<DrainData>),
-        (status = 400, body = ErrorBody), (status = 404, body = ErrorBody), (status = 409, body = ErrorBody)))]
+        (status = 400, body = ErrorBody), (status = 404, body = ErrorBody), (status = 409, body = ErrorBody))))]
 pub(crate) async fn drain_broker(
     Caller(state): Caller,
     base: Base,

@@ -7,7 +7,6 @@ use axum::extract::rejection::{PathRejection, QueryRejection};
 use axum::extract::{Path, Query};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
-use utoipa::{IntoParams, ToSchema};
 
 use super::resource::{Base, Collection, Resource, ResourcePath};
 use super::topics::{PartitionPath, fetch_topic, find_partition, partition_place};
@@ -33,30 +32,33 @@ pub(crate) const MAX_BYTES: usize = 8 << 20;
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The range of records to read.
-#[derive(Debug, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::IntoParams))]
+#[cfg_attr(test, into_params(parameter_in = Query))]
 pub(crate) struct RecordsQuery {
     /// The start position: `earliest`, `latest`, an offset, `-N` for the last N records, or a time such as
     /// `2026-11-22T14:00:00Z` or `-1h`.
     #[serde(default)]
-    #[param(example = "earliest")]
+    #[cfg_attr(test, param(example = "earliest"))]
     from: Option<String>,
     /// Maximum number of records to return.
     #[serde(default)]
-    #[param(minimum = 1, maximum = 1000, default = 100)]
+    #[cfg_attr(test, param(minimum = 1, maximum = 1000, default = 100))]
     limit: Option<usize>,
 }
 
 /// Path parameters of a record.
-#[derive(Debug, Deserialize, IntoParams)]
-#[into_params(parameter_in = Path)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::IntoParams))]
+#[cfg_attr(test, into_params(parameter_in = Path))]
 pub(crate) struct RecordPath {
     /// The record's offset.
     offset: i64,
 }
 
 /// A record.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct RecordData {
     cluster_id: String,
     topic_name: String,
@@ -71,14 +73,16 @@ pub(crate) struct RecordData {
 }
 
 /// A header of a record.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct RecordHeader {
     name: String,
     value: Option<Content>,
 }
 
 /// Bytes, as text if they are valid UTF-8.
-#[derive(Debug, Default, Serialize, ToSchema)]
+#[derive(Debug, Default, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct Content {
     /// `STRING` for text, `BINARY` for base64.
     #[serde(rename = "type")]
@@ -86,7 +90,7 @@ pub(crate) struct Content {
     data: String,
     /// The decoded data, if it has a schema that the daemon's Schema Registry knows.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<serde_json::Value>)]
+    #[cfg_attr(test, schema(value_type = Option<serde_json::Value>))]
     decoded: Option<Box<RawValue>>,
     /// The ID of the schema that the data refers to.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -197,10 +201,10 @@ async fn read(
 }
 
 /// Lists existing records from a start position. `metadata.next` links to the next page.
-#[utoipa::path(get, path = "/v3/clusters/{cluster_id}/topics/{topic_name}/partitions/{partition_id}/records",
+#[cfg_attr(test, utoipa::path(get, path = "/v3/clusters/{cluster_id}/topics/{topic_name}/partitions/{partition_id}/records",
     tag = "Records", params(PartitionPath, RecordsQuery),
     responses((status = 200, body = Collection<RecordData>), (status = 400, body = ErrorBody),
-        (status = 404, body = ErrorBody)))]
+        (status = 404, body = ErrorBody))))]
 pub(crate) async fn list_records(
     Caller(state): Caller,
     base: Base,
@@ -220,10 +224,10 @@ pub(crate) async fn list_records(
 }
 
 /// Returns the record at an offset.
-#[utoipa::path(get, path = "/v3/clusters/{cluster_id}/topics/{topic_name}/partitions/{partition_id}/records/{offset}",
+#[cfg_attr(test, utoipa::path(get, path = "/v3/clusters/{cluster_id}/topics/{topic_name}/partitions/{partition_id}/records/{offset}",
     tag = "Records", params(PartitionPath, RecordPath),
     responses((status = 200, body = Resource<RecordData>), (status = 400, body = ErrorBody),
-        (status = 404, body = ErrorBody)))]
+        (status = 404, body = ErrorBody))))]
 pub(crate) async fn get_record(
     Caller(state): Caller,
     base: Base,

@@ -11,13 +11,13 @@ use axum::http::StatusCode;
 use axum::http::request::Parts;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use utoipa::ToSchema;
 
 use crate::Problem;
 use crate::http::public_url::Site;
 
 /// A resource: its kind and metadata, followed by its own fields.
-#[derive(Clone, Debug, Serialize, ToSchema)]
+#[derive(Clone, Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct Resource<T> {
     /// The resource kind, such as `KafkaTopic`.
     kind: &'static str,
@@ -27,8 +27,9 @@ pub(crate) struct Resource<T> {
 }
 
 /// The location of a resource.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-#[schema(as = ResourceMetadata)]
+#[derive(Clone, Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[cfg_attr(test, schema(as = ResourceMetadata))]
 pub(crate) struct Metadata {
     /// The URL of the resource.
     #[serde(rename = "self")]
@@ -39,7 +40,8 @@ pub(crate) struct Metadata {
 }
 
 /// A list of resources. Only record lists are paginated; for all others `next` is null.
-#[derive(Clone, Debug, Serialize, ToSchema)]
+#[derive(Clone, Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct Collection<T> {
     /// The list kind, such as `KafkaTopicList`.
     kind: &'static str,
@@ -48,8 +50,9 @@ pub(crate) struct Collection<T> {
 }
 
 /// The location of a list.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-#[schema(as = ResourceCollectionMetadata)]
+#[derive(Clone, Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[cfg_attr(test, schema(as = ResourceCollectionMetadata))]
 pub(crate) struct CollectionMetadata {
     /// The URL of the list.
     #[serde(rename = "self")]
@@ -59,7 +62,8 @@ pub(crate) struct CollectionMetadata {
 }
 
 /// A link to a related resource.
-#[derive(Clone, Debug, Serialize, ToSchema)]
+#[derive(Clone, Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct Relationship {
     /// The URL of the related resource.
     related: String,

@@ -2,7 +2,6 @@
 
 use axum::Router;
 use axum::routing::{get, patch, post, put};
-use utoipa::OpenApi;
 
 use super::{
     acls, audit, client_quotas, cluster, configs, consumers, elections, evidence, group_offsets, groups, health,
@@ -138,7 +137,8 @@ pub(crate) fn router() -> Router<Daemon> {
 }
 
 /// The same routes, for the OpenAPI document.
-#[derive(OpenApi)]
+#[cfg(test)]
+#[derive(utoipa::OpenApi)]
 #[openapi(paths(
     topics::update_topic,
     configs::get_topic_config,

@@ -25,8 +25,8 @@ use logbus_watch::document::{self, Document};
 
 /// Returns the cluster snapshot that `top` shows: current problems, brokers, topics, groups and their lag, and recent
 /// events. The first response arrives within seconds, and rates are available after the second poll.
-#[utoipa::path(get, path = "/v3/clusters/{cluster_id}/picture", tag = "Cluster", params(ClusterPath),
-    responses((status = 200, body = Resource<Document>), (status = 404, body = ErrorBody)))]
+#[cfg_attr(test, utoipa::path(get, path = "/v3/clusters/{cluster_id}/picture", tag = "Cluster", params(ClusterPath),
+    responses((status = 200, body = Resource<Document>), (status = 404, body = ErrorBody))))]
 pub(crate) async fn get_picture(
     Caller(state): Caller,
     base: Base,
@@ -41,8 +41,8 @@ pub(crate) async fn get_picture(
 
 /// Streams cluster changes as server-sent events: first the known events, then new ones as they are observed. A client
 /// that reconnects with `Last-Event-ID` receives the events that it missed.
-#[utoipa::path(get, path = "/v3/clusters/{cluster_id}/events", tag = "Cluster", params(ClusterPath),
-    responses((status = 200, body = document::Event, content_type = "text/event-stream"), (status = 404, body = ErrorBody)))]
+#[cfg_attr(test, utoipa::path(get, path = "/v3/clusters/{cluster_id}/events", tag = "Cluster", params(ClusterPath),
+    responses((status = 200, body = document::Event, content_type = "text/event-stream"), (status = 404, body = ErrorBody))))]
 pub(crate) async fn follow_events(
     Caller(state): Caller,
     base: Base,

@@ -9,7 +9,6 @@ use axum::http::StatusCode;
 use axum::http::header::LOCATION;
 use axum::response::IntoResponse;
 use serde::{Deserialize, Serialize};
-use utoipa::{IntoParams, ToSchema};
 
 use super::audit::{self, Audit};
 use super::cluster::{ClusterPath, cluster_id_of, resolve_cluster};
@@ -22,8 +21,9 @@ use logbus_ops::topics::{self, NewPartitions, NewTopic};
 use logbus_wire::messages::metadata::{MetadataRequest, MetadataRequestTopic};
 
 /// Path parameters that identify a topic.
-#[derive(Debug, Deserialize, IntoParams)]
-#[into_params(parameter_in = Path)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::IntoParams))]
+#[cfg_attr(test, into_params(parameter_in = Path))]
 pub(crate) struct TopicPath {
     /// The cluster ID.
     pub cluster_id: String,
@@ -32,8 +32,9 @@ pub(crate) struct TopicPath {
 }
 
 /// Path parameters that identify a partition.
-#[derive(Clone, Debug, Deserialize, IntoParams)]
-#[into_params(parameter_in = Path)]
+#[derive(Clone, Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::IntoParams))]
+#[cfg_attr(test, into_params(parameter_in = Path))]
 pub(crate) struct PartitionPath {
     /// The cluster ID.
     pub cluster_id: String,
@@ -44,7 +45,8 @@ pub(crate) struct PartitionPath {
 }
 
 /// A topic.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct TopicData {
     cluster_id: String,
     topic_name: String,
@@ -57,35 +59,37 @@ pub(crate) struct TopicData {
     partition_reassignments: Relationship,
     /// The operations that Kafka allows the caller on this topic. Present only if they were requested.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<Vec<String>>)]
+    #[cfg_attr(test, schema(value_type = Option<Vec<String>>))]
     authorized_operations: Option<Vec<Operation>>,
 }
 
 /// Options for describing a topic.
-#[derive(Debug, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::IntoParams))]
+#[cfg_attr(test, into_params(parameter_in = Query))]
 pub(crate) struct TopicQuery {
     /// Whether to return `authorized_operations`.
     include_authorized_operations: Option<bool>,
 }
 
 /// A request to create a topic.
-#[derive(Debug, Deserialize, ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct CreateTopicRequest {
-    #[schema(pattern = "^[a-zA-Z0-9._-]{1,249}$")]
+    #[cfg_attr(test, schema(pattern = "^[a-zA-Z0-9._-]{1,249}$"))]
     topic_name: String,
     /// The number of partitions. Defaults to the cluster's `num.partitions`.
     #[serde(default)]
-    #[schema(minimum = 1)]
+    #[cfg_attr(test, schema(minimum = 1))]
     partitions_count: Option<i32>,
     /// The replication factor. Defaults to the cluster's `default.replication.factor`.
     #[serde(default)]
-    #[schema(minimum = 1)]
+    #[cfg_attr(test, schema(minimum = 1))]
     replication_factor: Option<i16>,
     /// The broker IDs for each partition, keyed by partition index. Cannot be combined with `partitions_count` or
     /// `replication_factor`.
     #[serde(default)]
-    #[schema(value_type = BTreeMap<String, Vec<i32>>)]
+    #[cfg_attr(test, schema(value_type = BTreeMap<String, Vec<i32>>))]
     replicas_assignments: BTreeMap<i32, Vec<i32>>,
     /// The topic configs.
     #[serde(default)]
@@ -96,10 +100,11 @@ pub(crate) struct CreateTopicRequest {
 }
 
 /// A request to add partitions to a topic.
-#[derive(Debug, Deserialize, ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct UpdateTopicRequest {
     /// The new total number of partitions. Must be greater than the current number.
-    #[schema(minimum = 1)]
+    #[cfg_attr(test, schema(minimum = 1))]
     partitions_count: i32,
     /// If `true`, validates the request without adding partitions.
     #[serde(default)]
@@ -107,7 +112,8 @@ pub(crate) struct UpdateTopicRequest {
 }
 
 /// A config entry for a new topic.
-#[derive(Debug, Deserialize, ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct CreateTopicConfig {
     name: String,
     /// The value. Null keeps the default.
@@ -184,8 +190,8 @@ pub(crate) async fn fetch_topic(
 }
 
 /// Lists all topics, including internal topics.
-#[utoipa::path(get, path = "/v3/clusters/{cluster_id}/topics", tag = "Topic", params(ClusterPath),
-    responses((status = 200, body = Collection<TopicData>), (status = 404, body = ErrorBody)))]
+#[cfg_attr(test, utoipa::path(get, path = "/v3/clusters/{cluster_id}/topics", tag = "Topic", params(ClusterPath),
+    responses((status = 200, body = Collection<TopicData>), (status = 404, body = ErrorBody))))]
 pub(crate) async fn list_topics(
     Caller(state): Caller,
     base: Base,
@@ -198,10 +204,10 @@ pub(crate) async fn list_topics(
 }
 
 /// Creates a topic, or only validates the request if `validate_only` is `true`.
-#[utoipa::path(post, path = "/v3/clusters/{cluster_id}/topics", tag = "Topic", params(ClusterPath),
+#[cfg_attr(test, utoipa::path(post, path = "/v3/clusters/{cluster_id}/topics", tag = "Topic", params(ClusterPath),
     request_body = CreateTopicRequest,
     responses((status = 201, body = Resource<TopicData>), (status = 200, body = Resource<TopicData>),
-        (status = 400, body = ErrorBody), (status = 404, body = ErrorBody)))]
+        (status = 400, body = ErrorBody), (status = 404, body = ErrorBody))))]
 pub(crate) async fn create_topic(
     Caller(state): Caller,
     base: Base,
@@ -272,8 +278,8 @@ async fn authorized_operations(state: &ClusterContext, name: &str) -> ApiResult<
 }
 
 /// Returns a topic.
-#[utoipa::path(get, path = "/v3/clusters/{cluster_id}/topics/{topic_name}", tag = "Topic", params(TopicPath, TopicQuery),
-    responses((status = 200, body = Resource<TopicData>), (status = 404, body = ErrorBody)))]
+#[cfg_attr(test, utoipa::path(get, path = "/v3/clusters/{cluster_id}/topics/{topic_name}", tag = "Topic", params(TopicPath, TopicQuery),
+    responses((status = 200, body = Resource<TopicData>), (status = 404, body = ErrorBody))))]
 pub(crate) async fn get_topic(
     Caller(state): Caller,
     base: Base,
@@ -290,10 +296,10 @@ pub(crate) async fn get_topic(
 }
 
 /// Adds partitions to a topic. This changes the mapping of keys to partitions.
-#[utoipa::path(patch, path = "/v3/clusters/{cluster_id}/topics/{topic_name}", tag = "Topic", params(TopicPath),
+#[cfg_attr(test, utoipa::path(patch, path = "/v3/clusters/{cluster_id}/topics/{topic_name}", tag = "Topic", params(TopicPath),
     request_body = UpdateTopicRequest,
     responses((status = 200, body = Resource<TopicData>), (status = 400, body = ErrorBody),
-        (status = 404, body = ErrorBody)))]
+        (status = 404, body = ErrorBody))))]
 pub(crate) async fn update_topic(
     Caller(state): Caller,
     base: Base,
@@ -318,8 +324,8 @@ pub(crate) async fn update_topic(
 }
 
 /// Deletes a topic and its records.
-#[utoipa::path(delete, path = "/v3/clusters/{cluster_id}/topics/{topic_name}", tag = "Topic", params(TopicPath),
-    responses((status = 204, description = "The topic was deleted."), (status = 404, body = ErrorBody)))]
+#[cfg_attr(test, utoipa::path(delete, path = "/v3/clusters/{cluster_id}/topics/{topic_name}", tag = "Topic", params(TopicPath),
+    responses((status = 204, description = "The topic was deleted."), (status = 404, body = ErrorBody))))]
 pub(crate) async fn delete_topic(
     Caller(state): Caller,
     base: Base,

@@ -5,7 +5,6 @@ use axum::extract::Path;
 use axum::extract::rejection::PathRejection;
 use axum::http::StatusCode;
 use serde::{Deserialize, Serialize};
-use utoipa::{IntoParams, ToSchema};
 
 use super::cluster::{ClusterPath, broker_path, cluster_id_of, resolve_cluster};
 use super::resource::{Base, Collection, Relationship, Resource, ResourcePath};
@@ -17,8 +16,9 @@ use logbus_ops::times::rfc3339;
 use logbus_ops::transactions::{self, Described, HeldBack, ListFilter, Listed};
 
 /// Path parameters of a transaction.
-#[derive(Debug, Deserialize, IntoParams)]
-#[into_params(parameter_in = Path)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::IntoParams))]
+#[cfg_attr(test, into_params(parameter_in = Path))]
 pub(crate) struct TransactionPath {
     /// The cluster id.
     cluster_id: String,
@@ -27,7 +27,8 @@ pub(crate) struct TransactionPath {
 }
 
 /// A transactional id in a list.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct ListedTransactionData {
     cluster_id: String,
     transactional_id: String,
@@ -38,7 +39,8 @@ pub(crate) struct ListedTransactionData {
 }
 
 /// A transactional id as described by its coordinator.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct TransactionData {
     cluster_id: String,
     transactional_id: String,
@@ -56,7 +58,8 @@ pub(crate) struct TransactionData {
 }
 
 /// The transaction, if any, that holds back a partition's last stable offset.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct LastStableOffsetData {
     cluster_id: String,
     topic_name: String,
@@ -66,7 +69,8 @@ pub(crate) struct LastStableOffsetData {
 }
 
 /// An open transaction that blocks `read_committed` consumers.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct HeldBackData {
     /// The offset up to which `read_committed` consumers can read.
     last_stable_offset: i64,
@@ -104,8 +108,8 @@ fn resource(cluster: &ResourcePath, cluster_id: String, described: Described) ->
 }
 
 /// Lists transactional ids, with the state of the latest transaction of each.
-#[utoipa::path(get, path = "/v3/clusters/{cluster_id}/transactions", tag = "Transactions", params(ClusterPath),
-    responses((status = 200, body = Collection<ListedTransactionData>), (status = 404, body = ErrorBody)))]
+#[cfg_attr(test, utoipa::path(get, path = "/v3/clusters/{cluster_id}/transactions", tag = "Transactions", params(ClusterPath),
+    responses((status = 200, body = Collection<ListedTransactionData>), (status = 404, body = ErrorBody))))]
 pub(crate) async fn list_transactions(
     Caller(state): Caller,
     base: Base,
@@ -130,9 +134,9 @@ pub(crate) async fn list_transactions(
 }
 
 /// Returns a transactional id and the partitions in its open transaction.
-#[utoipa::path(get, path = "/v3/clusters/{cluster_id}/transactions/{transactional_id}", tag = "Transactions",
+#[cfg_attr(test, utoipa::path(get, path = "/v3/clusters/{cluster_id}/transactions/{transactional_id}", tag = "Transactions",
     params(TransactionPath),
-    responses((status = 200, body = Resource<TransactionData>), (status = 404, body = ErrorBody)))]
+    responses((status = 200, body = Resource<TransactionData>), (status = 404, body = ErrorBody))))]
 pub(crate) async fn get_transaction(
     Caller(state): Caller,
     base: Base,
@@ -145,9 +149,9 @@ pub(crate) async fn get_transaction(
 }
 
 /// Aborts the open transaction of a transactional id, and fences its producer.
-#[utoipa::path(post, path = "/v3/clusters/{cluster_id}/transactions/{transactional_id}:abort", tag = "Transactions",
+#[cfg_attr(test, utoipa::path(post, path = "/v3/clusters/{cluster_id}/transactions/{transactional_id}:abort", tag = "Transactions",
     params(TransactionPath),
-    responses((status = 204, description = "The transaction was aborted."), (status = 404, body = ErrorBody)))]
+    responses((status = 204, description = "The transaction was aborted."), (status = 404, body = ErrorBody))))]
 pub(crate) async fn abort_transaction(
     Caller(state): Caller,
     base: Base,
@@ -162,10 +166,10 @@ pub(crate) async fn abort_transaction(
 }
 
 /// Returns the open transaction, if any, that holds back a partition's last stable offset.
-#[utoipa::path(get,
+#[cfg_attr(test, utoipa::path(get,
     path = "/v3/clusters/{cluster_id}/topics/{topic_name}/partitions/{partition_id}/last-stable-offset",
     tag = "Transactions", params(PartitionPath),
-    responses((status = 200, body = Resource<LastStableOffsetData>), (status = 404, body = ErrorBody)))]
+    responses((status = 200, body = Resource<LastStableOffsetData>), (status = 404, body = ErrorBody))))]
 pub(crate) async fn last_stable_offset(
     Caller(state): Caller,
     base: Base,

@@ -7,7 +7,6 @@ use axum::extract::Path;
 use axum::extract::rejection::{JsonRejection, PathRejection};
 use axum::http::StatusCode;
 use serde::{Deserialize, Serialize};
-use utoipa::{IntoParams, ToSchema};
 
 use super::cluster::{ClusterPath, cluster_id_of, resolve_cluster};
 use super::resource::{Base, Collection, Resource, ResourcePath};
@@ -18,27 +17,30 @@ use logbus_model::{ErrorCode, ScramMechanism};
 use logbus_ops::scram::{self, Change, User};
 
 /// Path parameters of a user.
-#[derive(Debug, Deserialize, IntoParams)]
-#[into_params(parameter_in = Path)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::IntoParams))]
+#[cfg_attr(test, into_params(parameter_in = Path))]
 pub(crate) struct UserPath {
     /// The cluster id.
     cluster_id: String,
     /// The user name.
-    #[param(example = "alice")]
+    #[cfg_attr(test, param(example = "alice"))]
     user_name: String,
 }
 
 /// Path parameters of a credential.
-#[derive(Debug, Deserialize, IntoParams)]
-#[into_params(parameter_in = Path)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::IntoParams))]
+#[cfg_attr(test, into_params(parameter_in = Path))]
 pub(crate) struct MechanismPath {
     /// The SCRAM mechanism.
-    #[param(inline)]
+    #[cfg_attr(test, param(inline))]
     mechanism: Mechanism,
 }
 
 /// A SCRAM mechanism.
-#[derive(Clone, Copy, Debug, Deserialize, ToSchema)]
+#[derive(Clone, Copy, Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) enum Mechanism {
     #[serde(rename = "SCRAM-SHA-256")]
     Sha256,
@@ -56,7 +58,8 @@ impl From<Mechanism> for ScramMechanism {
 }
 
 /// A user.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct UserData {
     cluster_id: String,
     user_name: String,
@@ -65,7 +68,8 @@ pub(crate) struct UserData {
 }
 
 /// A SCRAM credential, without its secrets.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct CredentialData {
     /// `SCRAM-SHA-256` or `SCRAM-SHA-512`.
     mechanism: &'static str,
@@ -74,13 +78,14 @@ pub(crate) struct CredentialData {
 }
 
 /// A password to set.
-#[derive(Deserialize, ToSchema)]
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct SetPasswordRequest {
-    #[schema(min_length = 1, format = "password")]
+    #[cfg_attr(test, schema(min_length = 1, format = "password"))]
     password: String,
     /// The number of hash iterations. Higher values make the password harder to guess.
     #[serde(default)]
-    #[schema(minimum = 4096, maximum = 16384, default = 4096)]
+    #[cfg_attr(test, schema(minimum = 4096, maximum = 16384, default = 4096))]
     iterations: Option<i32>,
 }
 
@@ -114,8 +119,8 @@ fn user_not_found(name: &str) -> Problem {
 }
 
 /// Lists the users that have SCRAM credentials.
-#[utoipa::path(get, path = "/v3/clusters/{cluster_id}/users", tag = "User", params(ClusterPath),
-    responses((status = 200, body = Collection<UserData>), (status = 404, body = ErrorBody)))]
+#[cfg_attr(test, utoipa::path(get, path = "/v3/clusters/{cluster_id}/users", tag = "User", params(ClusterPath),
+    responses((status = 200, body = Collection<UserData>), (status = 404, body = ErrorBody))))]
 pub(crate) async fn list_users(
     Caller(state): Caller,
     base: Base,
@@ -130,8 +135,8 @@ pub(crate) async fn list_users(
 }
 
 /// Returns a user.
-#[utoipa::path(get, path = "/v3/clusters/{cluster_id}/users/{user_name}", tag = "User", params(UserPath),
-    responses((status = 200, body = Resource<UserData>), (status = 404, body = ErrorBody)))]
+#[cfg_attr(test, utoipa::path(get, path = "/v3/clusters/{cluster_id}/users/{user_name}", tag = "User", params(UserPath),
+    responses((status = 200, body = Resource<UserData>), (status = 404, body = ErrorBody))))]
 pub(crate) async fn get_user(
     Caller(state): Caller,
     base: Base,
@@ -145,8 +150,8 @@ pub(crate) async fn get_user(
 }
 
 /// Deletes all SCRAM credentials of a user.
-#[utoipa::path(delete, path = "/v3/clusters/{cluster_id}/users/{user_name}", tag = "User", params(UserPath),
-    responses((status = 204, description = "The user's credentials were deleted."), (status = 404, body = ErrorBody)))]
+#[cfg_attr(test, utoipa::path(delete, path = "/v3/clusters/{cluster_id}/users/{user_name}", tag = "User", params(UserPath),
+    responses((status = 204, description = "The user's credentials were deleted."), (status = 404, body = ErrorBody))))]
 pub(crate) async fn delete_user(
     Caller(state): Caller,
     base: Base,
@@ -165,10 +170,10 @@ pub(crate) async fn delete_user(
 }
 
 /// Sets a user's password for one mechanism, creating the user if necessary.
-#[utoipa::path(put, path = "/v3/clusters/{cluster_id}/users/{user_name}/credentials/{mechanism}", tag = "User",
+#[cfg_attr(test, utoipa::path(put, path = "/v3/clusters/{cluster_id}/users/{user_name}/credentials/{mechanism}", tag = "User",
     params(UserPath, MechanismPath), request_body = SetPasswordRequest,
     responses((status = 204, description = "The password was set."), (status = 400, body = ErrorBody),
-        (status = 404, body = ErrorBody)))]
+        (status = 404, body = ErrorBody))))]
 pub(crate) async fn set_password(
     Caller(state): Caller,
     base: Base,
@@ -193,10 +198,10 @@ pub(crate) async fn set_password(
 }
 
 /// Deletes a user's credential for one mechanism.
-#[utoipa::path(delete, path = "/v3/clusters/{cluster_id}/users/{user_name}/credentials/{mechanism}", tag = "User",
+#[cfg_attr(test, utoipa::path(delete, path = "/v3/clusters/{cluster_id}/users/{user_name}/credentials/{mechanism}", tag = "User",
     params(UserPath, MechanismPath),
     responses((status = 204, description = "The credential was deleted."),
-        (status = 404, body = ErrorBody)))]
+        (status = 404, body = ErrorBody))))]
 pub(crate) async fn delete_password(
     Caller(state): Caller,
     base: Base,

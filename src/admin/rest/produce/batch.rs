@@ -8,7 +8,6 @@ use axum::extract::rejection::{JsonRejection, PathRejection};
 use axum::http::StatusCode;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
-use utoipa::ToSchema;
 
 use super::request::{ProduceRequest, parse_record};
 use super::{MAX_RECORDS, Receipt, describe_change, send, too_many_records};
@@ -21,33 +20,37 @@ use crate::rest::topics::{TopicPath, fetch_topic};
 const MAX_ID_LEN: usize = 80;
 
 /// Records to produce.
-#[derive(Debug, Deserialize, ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct ProduceBatchRequest {
-    #[schema(value_type = Vec<ProduceBatchEntry>, min_items = 1, max_items = 10000)]
+    #[cfg_attr(test, schema(value_type = Vec<ProduceBatchEntry>, min_items = 1, max_items = 10000))]
     entries: Vec<Box<RawValue>>,
 }
 
 /// A record to produce, with an ID.
-#[derive(Debug, Deserialize, ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct ProduceBatchEntry {
     /// An ID that is unique within the request.
-    #[schema(min_length = 1, max_length = 80)]
+    #[cfg_attr(test, schema(min_length = 1, max_length = 80))]
     id: String,
     // Parsed separately, so that an invalid record fails only its own entry.
     #[serde(flatten)]
-    #[schema(value_type = ProduceRequest)]
+    #[cfg_attr(test, schema(value_type = ProduceRequest))]
     _record: serde::de::IgnoredAny,
 }
 
 /// The results of a batch, each list in the order of the request.
-#[derive(Debug, Default, Serialize, ToSchema)]
+#[derive(Debug, Default, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct ProduceBatchData {
     successes: Vec<ProduceBatchSuccess>,
     failures: Vec<ProduceBatchFailure>,
 }
 
 /// A record that was written.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct ProduceBatchSuccess {
     id: String,
     #[serde(flatten)]
@@ -55,7 +58,8 @@ pub(crate) struct ProduceBatchSuccess {
 }
 
 /// A record that was rejected or not acknowledged.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct ProduceBatchFailure {
     id: String,
     #[serde(flatten)]
@@ -81,9 +85,9 @@ fn entry_ids(entries: &[Box<RawValue>]) -> ApiResult<Vec<String>> {
 }
 
 /// Produces a batch of records. Each succeeds or fails on its own.
-#[utoipa::path(post, path = "/v3/clusters/{cluster_id}/topics/{topic_name}/records:batch", tag = "Records",
+#[cfg_attr(test, utoipa::path(post, path = "/v3/clusters/{cluster_id}/topics/{topic_name}/records:batch", tag = "Records",
     params(TopicPath), request_body = ProduceBatchRequest,
-    responses((status = 207, body = ProduceBatchData), (status = 400, body = ErrorBody), (status = 404, body = ErrorBody)))]
+    responses((status = 207, body = ProduceBatchData), (status = 400, body = ErrorBody), (status = 404, body = ErrorBody))))]
 pub(crate) async fn produce_batch(
     Caller(state): Caller,
     base: Base,

@@ -2,7 +2,6 @@
 
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
-use utoipa::ToSchema;
 
 use super::schemas::{SchemaChoice, UsedSchema};
 use super::{MAX_RECORDS, too_many_records};
@@ -12,7 +11,8 @@ use logbus_ops::times::parse_time;
 use logbus_schema::SchemaType;
 
 /// A record to produce. A request body may contain several in sequence, and each gets its own result.
-#[derive(Debug, Deserialize, ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct ProduceRequest {
     /// The partition. If omitted, it is chosen by the key, or arbitrarily without one.
     #[serde(default)]
@@ -29,7 +29,8 @@ pub(crate) struct ProduceRequest {
 }
 
 /// A header of a record to produce.
-#[derive(Debug, Deserialize, ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct ProduceHeader {
     name: String,
     /// The base64-encoded value.
@@ -38,14 +39,15 @@ pub(crate) struct ProduceHeader {
 }
 
 /// A key or a value.
-#[derive(Debug, Deserialize, ToSchema)]
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct Payload {
     /// The encoding of `data`. Defaults to `STRING` for a string, and to `JSON` for anything else.
     #[serde(default, rename = "type")]
     kind: Option<PayloadType>,
     /// Text for `STRING`, base64 for `BINARY`, or else any JSON value. Null produces a null key or value.
     #[serde(default)]
-    #[schema(value_type = serde_json::Value)]
+    #[cfg_attr(test, schema(value_type = serde_json::Value))]
     data: Option<Box<RawValue>>,
     /// The subject of the schema. Defaults to `TOPIC-key` or `TOPIC-value`.
     subject: Option<String>,
@@ -60,7 +62,8 @@ pub(crate) struct Payload {
 }
 
 /// The encoding of a key or a value.
-#[derive(Clone, Copy, Debug, Deserialize, Serialize, ToSchema)]
+#[derive(Clone, Copy, Debug, Deserialize, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "UPPERCASE")]
 pub(crate) enum PayloadType {
     String,
