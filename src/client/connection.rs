@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use tokio::io::DuplexStream;
+use tokio::io::{BufReader, DuplexStream};
 use tokio::net::TcpStream;
 use tokio::sync::{mpsc, oneshot};
 
@@ -183,7 +183,8 @@ impl Connection {
                 spawn_tasks(read, write, outgoing, &shared, config.max_frame)
             }
             (Stream::Tcp(stream), Some(tls)) => {
-                let handshake = tokio::time::timeout(step_timeout, tls.connect(address, stream)).await;
+                let stream = BufReader::with_capacity(TLS_READ_BYTES, stream);
+                let handshake = tokio::time::timeout(step_timeout, tls.connect_over(address, stream)).await;
                 let failure = match handshake {
                     Ok(Ok(stream)) => Ok(stream),
                     Ok(Err(TlsFailure::Closed)) if speaks_plain(address, PROBE_TIMEOUT).await => {
@@ -482,5 +483,7 @@ fn io_error_text(error: &std::io::Error) -> String {
     }
 }
 
+/// Size of one read from a TLS socket. Without a buffer, rustls makes a system call for every 4 KiB.
+const TLS_READ_BYTES: usize = 128 * 1024;
 /// Timeout for probing the protocol of a listener that closed the connection.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);

@@ -8,6 +8,7 @@ use rustls::client::Resumption;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{CertificateError, DigitallySignedStruct, OtherError, SignatureScheme};
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio_rustls::client::TlsStream;
 
@@ -137,6 +138,14 @@ impl Tls {
 
     /// Performs the handshake on a socket that is connected to `address` (`host:port`).
     pub async fn connect(&self, address: &str, socket: TcpStream) -> Result<TlsStream<TcpStream>, TlsFailure> {
+        self.connect_over(address, socket).await
+    }
+
+    /// Like [`Tls::connect`], over any stream.
+    pub(crate) async fn connect_over<S>(&self, address: &str, socket: S) -> Result<TlsStream<S>, TlsFailure>
+    where
+        S: AsyncRead + AsyncWrite + Unpin,
+    {
         let host = host_of(address);
         // `ServerVerifier` checks the name against the certificate even if it is not a valid DNS name.
         let name = ServerName::try_from(host.to_owned())
