@@ -1,17 +1,11 @@
 //! Reads and page cache checks on a [`FileSlice`].
 
 use std::io;
-use std::num::NonZeroU64;
 use std::os::unix::fs::FileExt as _;
 
-use rustix::fs::Advice;
 use rustix::io::{Errno, ReadWriteFlags};
 
 use super::read::FileSlice;
-
-/// Bytes to read ahead after a range. A reader that is catching up needs them next, and a disk that serves one request
-/// at a time reaches only half of its throughput.
-const READ_AHEAD: u64 = 4 * 1024 * 1024;
 
 /// Distance between page cache probes within a range. Read-ahead arrives in larger chunks, and a worker that sends a
 /// chunk that is still being read blocks all of its connections.
@@ -63,10 +57,8 @@ impl FileSlice {
 
     /// Reads the range into the page cache, through `buffer`. This may be slow, so never call it on an async worker.
     pub fn warm(&self, buffer: &mut [u8]) -> io::Result<()> {
-        // Send the disk one large request instead of one per chunk. FADV_SEQUENTIAL would apply to the whole open file,
-        // which tail readers share.
-        let ahead = NonZeroU64::new(self.len as u64 + READ_AHEAD);
-        let _ = rustix::fs::fadvise(&*self.file, self.position, ahead, Advice::WillNeed);
+        // The kernel's own read-ahead allocates large folios. FADV_WILLNEED allocates single pages, which triples the
+        // CPU time of reading, sending and evicting them.
         let mut at = 0;
         while at < self.len {
             let n = (self.len - at).min(buffer.len());

@@ -15,8 +15,8 @@ use logbus_log::{CachedRange, FileSlice};
 const THREADS: usize = 4;
 /// Maximum number of queued ranges. Further callers wait for a slot.
 const QUEUE_SLOTS: usize = 64;
-/// Size of one read, in bytes.
-const CHUNK: usize = 128 * 1024;
+/// Size of one read, in bytes. A large read becomes one large disk request, whatever the device's read-ahead setting.
+const CHUNK: usize = super::outbox::WRITE_QUANTUM;
 
 struct Job {
     slice: FileSlice,
