@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use super::layout::Layout;
+use super::layout::{Layout, Placed};
 use super::plan::Plan;
 use logbus_client::At;
 use logbus_model::SortRows as _;
@@ -26,7 +26,8 @@ pub fn even_leaders(layout: &Layout, plan: &Plan) -> Plan {
 /// The brokers, and the partitions through which they can pass leaderships to each other.
 struct Graph<'a> {
     layout: &'a Layout,
-    partitions: Vec<(&'a At, &'a mut Vec<i32>)>,
+    /// Each partition's current placement and planned replicas. Looking them up by name would dominate the search.
+    partitions: Vec<(Option<&'a Placed>, &'a mut Vec<i32>)>,
     /// The positions in `partitions` that each broker leads. A broker that is down keeps its preferred leaderships for
     /// when it returns, so it is not here. Neither is a broker without replicas.
     led: BTreeMap<i32, BTreeSet<usize>>,
@@ -34,7 +35,8 @@ struct Graph<'a> {
 
 impl<'a> Graph<'a> {
     fn new(layout: &'a Layout, assignment: &'a mut BTreeMap<At, Vec<i32>>) -> Graph<'a> {
-        let mut graph = Graph { layout, partitions: assignment.iter_mut().collect(), led: BTreeMap::new() };
+        let partitions = assignment.iter_mut().map(|(at, replicas)| (layout.partitions.get(at), replicas)).collect();
+        let mut graph = Graph { layout, partitions, led: BTreeMap::new() };
         for (position, (_, replicas)) in graph.partitions.iter().enumerate() {
             for (rank, id) in replicas.iter().enumerate().filter(|(_, id)| layout.brokers.contains_key(id)) {
                 graph.led.entry(*id).or_default().extend((rank == 0).then_some(position));
@@ -81,9 +83,9 @@ impl<'a> Graph<'a> {
         let mut has_minimum = false;
         while let Some(leader) = queue.pop_front().filter(|_| !has_minimum) {
             for &partition in self.led.get(&leader).into_iter().flatten() {
-                let (at, replicas) = &self.partitions[partition];
+                let (placed, replicas) = &self.partitions[partition];
                 for &id in &replicas[1..] {
-                    if id != from && !reached.contains_key(&id) && can_lead(self.layout, at, id) {
+                    if id != from && !reached.contains_key(&id) && can_lead(self.layout, *placed, id) {
                         reached.insert(id, (partition, leader));
                         queue.push_back(id);
                         has_minimum |= self.count(id) == min;
@@ -96,8 +98,8 @@ impl<'a> Graph<'a> {
 }
 
 /// Whether a replica is electable once the plan has run: its broker is up, and it is in the ISR or newly copied.
-fn can_lead(layout: &Layout, at: &At, id: i32) -> bool {
-    let is_lagging = layout.partitions.get(at).is_some_and(|p| p.replicas.contains(&id) && !p.isr.contains(&id));
+fn can_lead(layout: &Layout, placed: Option<&Placed>, id: i32) -> bool {
+    let is_lagging = placed.is_some_and(|p| p.replicas.contains(&id) && !p.isr.contains(&id));
     layout.brokers.contains_key(&id) && !is_lagging
 }
 
@@ -107,7 +109,7 @@ pub fn elections_after(layout: &Layout, plan: &Plan) -> BTreeMap<At, i32> {
     let target = plan.target();
     let needed = layout.partitions.iter().filter_map(|(at, placed)| {
         let preferred = *target.get(at).unwrap_or(&placed.replicas).first()?;
-        (placed.leader != Some(preferred) && can_lead(layout, at, preferred)).then(|| (at.clone(), preferred))
+        (placed.leader != Some(preferred) && can_lead(layout, Some(placed), preferred)).then(|| (at.clone(), preferred))
     });
     needed.collect()
 }

@@ -6,39 +6,47 @@ use std::collections::hash_map::DefaultHasher;
 use std::hash::{BuildHasherDefault, Hash, Hasher};
 use std::sync::Arc;
 
-/// Large enough to keep a shard of 100,000 topics small, and small enough to copy the shard array in a microsecond or
-/// two.
-const SHARDS: usize = 256;
+/// Number of groups, and of shards in each. With two levels, a change copies 32 pointers instead of 256.
+const FANOUT: usize = 16;
 
 /// The hasher has fixed keys, so that iteration order is the same in every run.
 type Shard<K, V> = HashMap<K, V, BuildHasherDefault<DefaultHasher>>;
+type Level<T> = Arc<[Arc<T>; FANOUT]>;
 
 /// A hash map split into 256 reference-counted shards. A clone shares all of them. Modifying a shared map copies one
-/// shard and the shard array, and modifying an unshared map copies nothing.
+/// shard and the two arrays above it, and modifying an unshared map copies nothing.
 #[derive(Clone, Debug)]
 pub struct Shards<K, V> {
-    shards: Arc<[Arc<Shard<K, V>>]>,
+    groups: Level<[Arc<Shard<K, V>>; FANOUT]>,
     len: usize,
 }
 
 impl<K, V> Default for Shards<K, V> {
     fn default() -> Self {
-        let empty = Arc::new(Shard::default());
-        Shards { shards: (0..SHARDS).map(|_| Arc::clone(&empty)).collect(), len: 0 }
+        fn level<T>(each: &Arc<T>) -> Level<T> {
+            Arc::new(std::array::from_fn(|_| Arc::clone(each)))
+        }
+        Shards { groups: level(&level(&Arc::default())), len: 0 }
     }
 }
 
 impl<K: Hash + Eq + Clone, V: Clone> Shards<K, V> {
-    fn shard_index<Q: Hash + ?Sized>(key: &Q) -> usize {
+    fn shard_index<Q: Hash + ?Sized>(key: &Q) -> (usize, usize) {
         let mut hasher = DefaultHasher::default();
         key.hash(&mut hasher);
         // Use the high bits, because the inner map picks buckets from the low bits of the same hash.
-        (hasher.finish() >> 56) as usize % SHARDS
+        let bits = (hasher.finish() >> 56) as usize;
+        (bits / FANOUT, bits % FANOUT)
     }
 
     fn shard_mut<Q: Hash + ?Sized>(&mut self, key: &Q) -> &mut Shard<K, V> {
-        let at = Self::shard_index(key);
-        Arc::make_mut(&mut Arc::make_mut(&mut self.shards)[at])
+        let (group, shard) = Self::shard_index(key);
+        let group = Arc::make_mut(&mut Arc::make_mut(&mut self.groups)[group]);
+        Arc::make_mut(&mut group[shard])
+    }
+
+    fn shards(&self) -> impl Iterator<Item = &Arc<Shard<K, V>>> {
+        self.groups.iter().flat_map(|group| group.iter())
     }
 
     /// Returns the value for `key`.
@@ -46,7 +54,8 @@ impl<K: Hash + Eq + Clone, V: Clone> Shards<K, V> {
     where
         K: Borrow<Q>,
     {
-        self.shards[Self::shard_index(key)].get(key)
+        let (group, shard) = Self::shard_index(key);
+        self.groups[group][shard].get(key)
     }
 
     /// Returns whether the map contains `key`.
@@ -100,7 +109,7 @@ impl<K: Hash + Eq + Clone, V: Clone> Shards<K, V> {
 
     /// Iterates over all entries, in an order that depends only on the keys.
     pub fn iter(&self) -> impl Iterator<Item = (&K, &V)> {
-        self.shards.iter().flat_map(|shard| shard.iter())
+        self.shards().flat_map(|shard| shard.iter())
     }
 
     /// Iterates over all keys.
@@ -118,9 +127,8 @@ impl<K: Hash + Eq + Clone, V: Clone> Shards<K, V> {
     where
         V: PartialEq,
     {
-        self.shards
-            .iter()
-            .zip(other.shards.iter())
+        self.shards()
+            .zip(other.shards())
             .filter(|(left, right)| !Arc::ptr_eq(left, right))
             .flat_map(|(left, right)| left.iter().filter(move |(key, value)| right.get(*key) != Some(*value)))
     }
