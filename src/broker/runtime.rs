@@ -44,6 +44,7 @@ pub(crate) mod share_state;
 pub mod transactions;
 pub mod waiters;
 pub mod workers;
+mod writeback;
 
 pub use partition::flusher;
 

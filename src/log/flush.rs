@@ -211,6 +211,7 @@ impl Log {
         self.write_pending_indexes()?;
         self.active_mut().seal()?;
         self.take_snapshot(self.end)?;
+        self.unlinked = None;
         (self.written_offset, self.uncheckpointed) = (self.end, 0);
         self.flush(self.end, now)?;
         if let Some(version) = self.epochs.unsynced() {
@@ -237,9 +238,22 @@ impl Log {
         replace_unsynced(&path, &self.producers.snapshot())?;
         let previous = std::mem::replace(&mut self.last_snapshot, offset);
         if !self.segments.iter().any(|segment| segment.base == previous) {
-            remove_all(vec![self.dir.join(segment_file_name(previous, FileKind::Snapshot))])?;
+            let path = self.dir.join(segment_file_name(previous, FileKind::Snapshot));
+            self.unlinked = File::open(&path).ok();
+            remove_all(vec![path])?;
         }
         Ok(())
+    }
+
+    /// Returns the snapshot that the last checkpoint or roll unlinked. Drop it without the log's lock: closing it frees
+    /// its blocks, which can wait for a busy disk for seconds.
+    pub fn take_unlinked(&mut self) -> Option<File> {
+        self.unlinked.take()
+    }
+
+    /// Returns whether [`Log::take_unlinked`] has a file.
+    pub const fn has_unlinked(&self) -> bool {
+        self.unlinked.is_some()
     }
 }
 

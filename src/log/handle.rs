@@ -34,6 +34,8 @@ pub struct Log {
     pub(super) producers: ProducerStates,
     /// Offset of the latest producer snapshot.
     pub(super) last_snapshot: Offset,
+    /// The previous snapshot, which is unlinked but still open. See [`Log::take_unlinked`].
+    pub(super) unlinked: Option<std::fs::File>,
     pub(super) epochs: LeaderEpochs,
     pub(super) last_flush: TimestampMs,
     pub(super) fence: Option<Arc<str>>,
@@ -265,6 +267,7 @@ impl Log {
         let sealed = self.write_pending_indexes().and_then(|()| self.active_mut().seal());
         self.fence_unless_disk_full(sealed)?;
         self.segments.iter().for_each(Segment::release);
+        self.unlinked = None;
         Ok(())
     }
 }

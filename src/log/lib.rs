@@ -40,6 +40,7 @@ mod time;
 mod truncate;
 mod txn_index;
 mod verify;
+mod writeback;
 
 #[cfg(test)]
 mod tests;
@@ -64,5 +65,6 @@ pub use source::{Source, warm};
 pub use time::TimestampOffset;
 pub use txn_index::{ABORTED_TXN_LEN, AbortedTxn, read_txn_index};
 pub use verify::Unchecked;
+pub use writeback::DirtyRange;
 
 pub use crate::compat::root::*;

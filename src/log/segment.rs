@@ -61,6 +61,8 @@ pub(crate) struct Segment {
     pub(crate) unchecked: Range<u64>,
     /// The position up to which [`Log::take_appended`](super::Log::take_appended) has reported the data.
     pub(crate) reported: u64,
+    /// The position up to which [`Log::take_dirty`](super::Log::take_dirty) has returned the data.
+    pub(crate) dirty_from: u64,
     /// The time of creation or opening. Used for time-based rolling if batches have no timestamps.
     pub(crate) created: TimestampMs,
     pub(crate) has_aborted: bool,
@@ -87,6 +89,7 @@ impl Segment {
             written_from: size,
             unchecked: 0..size,
             reported: size,
+            dirty_from: size,
             created,
             has_aborted: false,
             is_new: false,
@@ -330,6 +333,7 @@ impl Segment {
         self.size = position;
         self.written_from = self.written_from.min(position);
         self.reported = self.reported.min(position);
+        self.dirty_from = self.dirty_from.min(position);
         self.unchecked.end = self.unchecked.end.min(position);
         let (base, relative) = (self.base, self.relative(offset));
         if let Some(active) = self.active.as_deref_mut() {

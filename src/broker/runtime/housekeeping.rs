@@ -12,7 +12,7 @@ use tracing::{error, info, warn};
 use super::broker::Broker;
 use super::disk_usage::enforce_disk_usage_limit;
 use super::moves::mover::Mover;
-use super::offset_checkpoints::OffsetCheckpoints;
+use super::offset_checkpoints::CheckpointFile;
 use super::page_cache::MIN_REPORT_BYTES;
 use super::partition::Partition;
 use super::pending_maintenance::PartitionKey;
@@ -167,17 +167,17 @@ impl<'a> Housekeeper<'a> {
         if self.recovery_points.is_due() {
             self.sync_oldest(now);
             self.update_all_checkpoints();
-            write_checkpoints(&broker.replicas, OffsetCheckpoints::write_recovery_points);
-            write_checkpoints(&broker.replicas, OffsetCheckpoints::write_written);
+            write_checkpoints(&broker.replicas, CheckpointFile::RecoveryPoints);
+            write_checkpoints(&broker.replicas, CheckpointFile::Written);
         }
         if self.high_watermarks.is_due() {
             self.update_all_checkpoints();
-            write_checkpoints(&broker.replicas, OffsetCheckpoints::write_high_watermarks);
+            write_checkpoints(&broker.replicas, CheckpointFile::HighWatermarks);
         }
         if self.log_starts.is_due() {
             self.update_all_checkpoints();
-            write_checkpoints(&broker.replicas, OffsetCheckpoints::write_log_starts);
-            write_checkpoints(&broker.replicas, OffsetCheckpoints::write_compacted);
+            write_checkpoints(&broker.replicas, CheckpointFile::LogStarts);
+            write_checkpoints(&broker.replicas, CheckpointFile::Compacted);
         }
         if self.producers.is_due() {
             for_each_open(broker, |partition| {
@@ -218,7 +218,7 @@ impl<'a> Housekeeper<'a> {
                 Err(error) => handle_log_error(&self.broker.replicas, &partition, &error),
             }
         }
-        write_checkpoints(&self.broker.replicas, OffsetCheckpoints::write_written);
+        write_checkpoints(&self.broker.replicas, CheckpointFile::Written);
         self.next_written_checkpoint = Instant::now() + 10 * began.elapsed();
     }
 
@@ -394,10 +394,9 @@ pub(super) fn update_checkpoints(replicas: &Replicas, partition: &Partition) {
 }
 
 /// Writes one checkpoint file in every directory where its entries have changed.
-fn write_checkpoints(replicas: &Replicas, write: impl Fn(&mut OffsetCheckpoints, &Path) -> Result<(), LogError>) {
+fn write_checkpoints(replicas: &Replicas, file: CheckpointFile) {
     for dir in replicas.dirs().iter().filter(|dir| !dir.is_offline()) {
-        let written = write(&mut dir.checkpoints().lock(), dir.path());
-        if let Err(failure) = written {
+        if let Err(failure) = file.write_unlocked(dir.checkpoints(), dir.path()) {
             if !failure.is_full() {
                 error!(error = %failure, "cannot write a checkpoint file");
             }
@@ -437,11 +436,11 @@ pub(super) fn close_logs(mover: &Mover, epoch: i64) {
         update_checkpoints(replicas, &partition);
     }
     close_future_logs(mover, now);
-    write_checkpoints(replicas, OffsetCheckpoints::write_recovery_points);
-    write_checkpoints(replicas, OffsetCheckpoints::write_written);
-    write_checkpoints(replicas, OffsetCheckpoints::write_high_watermarks);
-    write_checkpoints(replicas, OffsetCheckpoints::write_log_starts);
-    write_checkpoints(replicas, OffsetCheckpoints::write_compacted);
+    write_checkpoints(replicas, CheckpointFile::RecoveryPoints);
+    write_checkpoints(replicas, CheckpointFile::Written);
+    write_checkpoints(replicas, CheckpointFile::HighWatermarks);
+    write_checkpoints(replicas, CheckpointFile::LogStarts);
+    write_checkpoints(replicas, CheckpointFile::Compacted);
     for dir in replicas.dirs().iter().filter(|dir| !dir.is_offline()) {
         if unclean.contains(dir.path()) {
             info!(dir = %dir.path().display(), "not writing the clean shutdown marker: some logs have not been recovered yet; recovery continues at \

@@ -3,7 +3,9 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use tracing::warn;
 
 use logbus_log::files::{
@@ -15,18 +17,75 @@ use logbus_model::{Offset, TopicPartition};
 
 pub use crate::compat::runtime_offset_checkpoints::*;
 
+type Entries = BTreeMap<TopicPartition, Offset>;
+
+/// One of the checkpoint files of a log directory.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum CheckpointFile {
+    LogStarts,
+    Compacted,
+    RecoveryPoints,
+    HighWatermarks,
+    Written,
+}
+
+impl CheckpointFile {
+    pub(super) const ALL: [CheckpointFile; 5] =
+        [Self::LogStarts, Self::Compacted, Self::RecoveryPoints, Self::HighWatermarks, Self::Written];
+
+    /// Writes the file in `dir` if it has changed. It does not hold the lock of `checkpoints` while it waits for the
+    /// disk, because creating, opening and deleting a partition need that lock.
+    pub(super) fn write_unlocked(self, checkpoints: &Mutex<OffsetCheckpoints>, dir: &Path) -> Result<(), LogError> {
+        let (entries, version, file) = {
+            let mut checkpoints = checkpoints.lock();
+            let current = checkpoints.of(self);
+            if current.saved_version == current.version {
+                return Ok(());
+            }
+            (current.offsets.clone(), current.version, Arc::clone(&current.file))
+        };
+        self.write_if_newer(dir, &entries, version, &file)?;
+        let mut checkpoints = checkpoints.lock();
+        let current = checkpoints.of(self);
+        current.saved_version = current.saved_version.max(version);
+        Ok(())
+    }
+
+    /// Writes `entries` unless another thread has already written this version or a later one.
+    fn write_if_newer(self, dir: &Path, entries: &Entries, version: u64, file: &Mutex<u64>) -> Result<(), LogError> {
+        let mut version_in_file = file.lock();
+        if *version_in_file >= version {
+            return Ok(());
+        }
+        match self {
+            Self::LogStarts => write_offsets(&dir.join(LOG_START_OFFSET_CHECKPOINT), entries),
+            Self::Compacted => write_offsets(&dir.join(CLEANER_OFFSET_CHECKPOINT), entries),
+            Self::RecoveryPoints => write_offsets(&dir.join(RECOVERY_POINT_CHECKPOINT), entries),
+            Self::HighWatermarks => write_offsets(&dir.join(REPLICATION_OFFSET_CHECKPOINT), entries),
+            Self::Written => write_written(dir, entries),
+        }?;
+        *version_in_file = version;
+        Ok(())
+    }
+}
+
 /// The entries of one checkpoint file. As in Kafka, a missing entry means offset 0, so empty partitions have none.
 #[derive(Debug, Default)]
 pub struct CheckpointedOffsets {
-    offsets: BTreeMap<TopicPartition, Offset>,
-    changed: bool,
-    /// Whether the file on disk has an entry that is higher than the one in memory.
-    lowered: bool,
+    offsets: Entries,
+    /// Number of changes to `offsets`.
+    version: u64,
+    /// The version that the file is known to have.
+    saved_version: u64,
+    /// The latest version that lowered or removed an entry.
+    lowered_version: u64,
+    /// The version in the file. The lock is held while the file is written.
+    file: Arc<Mutex<u64>>,
 }
 
 impl CheckpointedOffsets {
-    fn new(offsets: BTreeMap<TopicPartition, Offset>) -> CheckpointedOffsets {
-        CheckpointedOffsets { offsets, changed: false, lowered: false }
+    fn new(offsets: Entries) -> CheckpointedOffsets {
+        CheckpointedOffsets { offsets, ..CheckpointedOffsets::default() }
     }
 
     /// Returns the offset of a partition.
@@ -40,8 +99,7 @@ impl CheckpointedOffsets {
         if before == offset {
             return;
         }
-        self.changed = true;
-        self.lowered |= offset < before;
+        self.record_change(offset < before);
         if offset == Offset::ZERO {
             self.offsets.remove(name);
         } else if let Some(line) = self.offsets.get_mut(name) {
@@ -58,20 +116,21 @@ impl CheckpointedOffsets {
     fn retain(&mut self, is_hosted: &impl Fn(&TopicPartition) -> bool) {
         let before = self.offsets.len();
         self.offsets.retain(|name, _| is_hosted(name));
-        self.lowered |= self.offsets.len() != before;
-        self.changed |= self.lowered;
+        if self.offsets.len() != before {
+            self.record_change(true);
+        }
     }
 
-    /// Calls `write` with the entries if any has changed since the last successful write.
-    fn write_with(
-        &mut self,
-        write: impl FnOnce(&BTreeMap<TopicPartition, Offset>) -> Result<(), LogError>,
-    ) -> Result<(), LogError> {
-        if self.changed {
-            write(&self.offsets)?;
-            (self.changed, self.lowered) = (false, false);
+    const fn record_change(&mut self, is_lowering: bool) {
+        self.version += 1;
+        if is_lowering {
+            self.lowered_version = self.version;
         }
-        Ok(())
+    }
+
+    /// Returns whether the file may have an entry that is higher than the one in memory.
+    const fn is_lowered(&self) -> bool {
+        self.lowered_version > self.saved_version
     }
 }
 
@@ -148,47 +207,57 @@ impl OffsetCheckpoints {
 
     /// Writes the files in which an entry was lowered or removed.
     pub(crate) fn write_lowered(&mut self, dir: &Path) -> Result<(), LogError> {
-        if self.log_starts.lowered {
-            self.write_log_starts(dir)?;
+        for file in CheckpointFile::ALL {
+            if self.of(file).is_lowered() {
+                self.write(file, dir)?;
+            }
         }
-        if self.compacted.lowered {
-            self.write_compacted(dir)?;
+        Ok(())
+    }
+
+    const fn of(&mut self, file: CheckpointFile) -> &mut CheckpointedOffsets {
+        match file {
+            CheckpointFile::LogStarts => &mut self.log_starts,
+            CheckpointFile::Compacted => &mut self.compacted,
+            CheckpointFile::RecoveryPoints => &mut self.recovery_points,
+            CheckpointFile::HighWatermarks => &mut self.high_watermarks,
+            CheckpointFile::Written => &mut self.written,
         }
-        if self.recovery_points.lowered {
-            self.write_recovery_points(dir)?;
-        }
-        if self.high_watermarks.lowered {
-            self.write_high_watermarks(dir)?;
-        }
-        if self.written.lowered {
-            self.write_written(dir)?;
+    }
+
+    /// Writes a file if any of its entries has changed since the last successful write.
+    fn write(&mut self, file: CheckpointFile, dir: &Path) -> Result<(), LogError> {
+        let current = self.of(file);
+        if current.saved_version < current.version {
+            file.write_if_newer(dir, &current.offsets, current.version, &current.file)?;
+            current.saved_version = current.version;
         }
         Ok(())
     }
 
     /// Writes `cleaner-offset-checkpoint` if it has changed.
     pub fn write_compacted(&mut self, dir: &Path) -> Result<(), LogError> {
-        self.compacted.write_with(|offsets| write_offsets(&dir.join(CLEANER_OFFSET_CHECKPOINT), offsets))
+        self.write(CheckpointFile::Compacted, dir)
     }
 
     /// Writes `recovery-point-offset-checkpoint` if it has changed.
     pub fn write_recovery_points(&mut self, dir: &Path) -> Result<(), LogError> {
-        self.recovery_points.write_with(|offsets| write_offsets(&dir.join(RECOVERY_POINT_CHECKPOINT), offsets))
+        self.write(CheckpointFile::RecoveryPoints, dir)
     }
 
     /// Writes `replication-offset-checkpoint` if it has changed.
     pub fn write_high_watermarks(&mut self, dir: &Path) -> Result<(), LogError> {
-        self.high_watermarks.write_with(|offsets| write_offsets(&dir.join(REPLICATION_OFFSET_CHECKPOINT), offsets))
+        self.write(CheckpointFile::HighWatermarks, dir)
     }
 
     /// Writes `log-start-offset-checkpoint` if it has changed.
     pub fn write_log_starts(&mut self, dir: &Path) -> Result<(), LogError> {
-        self.log_starts.write_with(|offsets| write_offsets(&dir.join(LOG_START_OFFSET_CHECKPOINT), offsets))
+        self.write(CheckpointFile::LogStarts, dir)
     }
 
     /// Writes the checkpoint of written but unsynced offsets if it has changed.
     pub fn write_written(&mut self, dir: &Path) -> Result<(), LogError> {
-        self.written.write_with(|offsets| write_written(dir, offsets))
+        self.write(CheckpointFile::Written, dir)
     }
 }
 
@@ -218,6 +287,30 @@ mod tests {
         checkpoints.recovery_points.set(&name(1), Offset(6));
         checkpoints.write_recovery_points(dir.path()).unwrap();
         assert_eq!(OffsetCheckpoints::open(dir.path()).recovery_points.get(&name(1)), Offset(6));
+    }
+
+    #[test]
+    fn a_slow_periodic_write_blocks_no_update_and_never_undoes_a_lowered_entry() {
+        let dir = tempfile::tempdir().unwrap();
+        let checkpoints = Mutex::new(OffsetCheckpoints::open(dir.path()));
+        checkpoints.lock().high_watermarks.set(&name(0), Offset(9));
+        let file = Arc::clone(&checkpoints.lock().high_watermarks.file);
+        std::thread::scope(|scope| {
+            let busy_disk = file.lock();
+            scope.spawn(|| CheckpointFile::HighWatermarks.write_unlocked(&checkpoints, dir.path()).unwrap());
+            while Arc::strong_count(&file) < 3 {
+                std::thread::yield_now();
+            }
+            let mut checkpoints = checkpoints.lock();
+            checkpoints.high_watermarks.set(&name(0), Offset(4));
+            drop(busy_disk);
+            checkpoints.write_lowered(dir.path()).unwrap();
+        });
+        assert_eq!(OffsetCheckpoints::open(dir.path()).high_watermarks.get(&name(0)), Offset(4));
+        CheckpointFile::HighWatermarks
+            .write_if_newer(dir.path(), &Entries::from([(name(0), Offset(9))]), 1, &file)
+            .unwrap();
+        assert_eq!(OffsetCheckpoints::open(dir.path()).high_watermarks.get(&name(0)), Offset(4));
     }
 
     #[test]

@@ -127,8 +127,6 @@ impl CachedRanges {
         match event {
             CacheEvent::Read(range) => self.read.push(range).iter().for_each(CachedRange::release),
             CacheEvent::Written(range) => {
-                // Do not start writeback yet: the advice that starts it also drops the pages that a fast disk has
-                // already written.
                 for range in self.written.push(range) {
                     range.release();
                     self.evicting.push(range).iter().for_each(CachedRange::release);

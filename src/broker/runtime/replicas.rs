@@ -26,6 +26,7 @@ use super::page_cache::PageCacheBound;
 use super::partition::flusher::{Flusher, SYNCS_AT_ONCE};
 use super::partition::{Background, LogDirContext, LogPresence, Partition, PartitionConfig, Unopened};
 use super::pending_maintenance::PendingMaintenance;
+use super::writeback::Writeback;
 use logbus_log::LogError;
 use logbus_log::files::TopicIds;
 use logbus_model::{BrokerId, ErrorCode, Offset, PartitionId, TimestampMs, TopicName, TopicPartition, Uuid};
@@ -96,7 +97,13 @@ impl Replicas {
                         replicas.partition_failed(partition);
                     }
                 };
-                let flusher = Arc::new(Flusher::new(SYNCS_AT_ONCE, on_error));
+                let (replicas, path) = (Weak::clone(weak_self), dir.shared_path());
+                let writeback = Writeback::new(move |failure| {
+                    if let Some(replicas) = replicas.upgrade() {
+                        replicas.writeback_failed(&path, failure);
+                    }
+                });
+                let flusher = Arc::new(Flusher::new(SYNCS_AT_ONCE, on_error).with_writeback(writeback));
                 let (room, syncs) = (Arc::clone(dir.disk_space()), Arc::clone(dir.syncs()));
                 (
                     dir.path().to_owned(),
@@ -363,6 +370,15 @@ impl Replicas {
         }
         if matches!(error, LogError::Io { .. } | LogError::Fenced { .. }) && dir.fail() {
             self.fail_partitions_in(dir.path());
+        }
+    }
+
+    /// Takes a directory offline after its disk failed to write records that were already acknowledged. Unlike a
+    /// rejected append, this loses data even if the cause is a full disk.
+    fn writeback_failed(&self, log_dir: &Path, failure: &LogError) {
+        if self.dirs.at(log_dir).is_some_and(LogDir::fail) {
+            tracing::error!(error = %failure, "cannot write records to disk");
+            self.fail_partitions_in(log_dir);
         }
     }
 

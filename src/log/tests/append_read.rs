@@ -366,6 +366,25 @@ fn a_range_of_an_old_segment_with_a_gap_in_the_page_cache_is_not_resident() {
 }
 
 #[test]
+fn dirty_ranges_are_returned_once_and_survive_the_deletion_of_their_file() {
+    let root = tempfile::tempdir().unwrap();
+    let one = batch(1, 1000);
+    let size = one.len() as u64;
+    let mut log = open(root.path(), LogConfig::default());
+    append(&mut log, &one);
+    assert_eq!(log.take_dirty(2 * size), None, "below the minimum size");
+    append(&mut log, &one);
+    let range = log.take_dirty(2 * size).unwrap();
+    assert_eq!(log.take_dirty(1), None);
+    range.write_back(size / 3).unwrap();
+    log.truncate_to(Offset::ZERO, NOW).unwrap();
+    (0..2).for_each(|_| _ = append(&mut log, &one));
+    assert_eq!(log.take_dirty(1).as_ref(), Some(&range), "the range that was truncated and rewritten");
+    root.close().unwrap();
+    range.write_back(size).unwrap();
+}
+
+#[test]
 fn appended_ranges_are_reported_once_across_segments() {
     let root = tempfile::tempdir().unwrap();
     let one = batch(1, 1000);

@@ -6,6 +6,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use super::Partition;
 use crate::runtime::workers::Workers;
+use crate::runtime::writeback::{self, Writeback};
+use logbus_log::Log;
 use logbus_model::TimestampMs;
 
 /// Maximum number of concurrent syncs per directory. The file system merges their journal commits.
@@ -17,6 +19,7 @@ pub struct Flusher {
     workers: Workers<Arc<Partition>>,
     /// Number of submitted partitions whose sync has not started.
     pending: Arc<AtomicUsize>,
+    writeback: Option<Writeback>,
 }
 
 impl Flusher {
@@ -39,7 +42,21 @@ impl Flusher {
                 on_error(&partition);
             }
         };
-        Flusher { workers: Workers::new(threads, sync), pending }
+        Flusher { workers: Workers::new(threads, sync), pending, writeback: None }
+    }
+
+    /// Adds paced writeback for the appends that need no sync.
+    pub(in crate::runtime) fn with_writeback(self, writeback: Writeback) -> Flusher {
+        Flusher { writeback: Some(writeback), ..self }
+    }
+
+    /// Queues a log's latest appends for writeback, once there are enough.
+    pub(super) fn write_back(&self, log: &mut Log) {
+        if let Some(writeback) = &self.writeback
+            && let Some(range) = log.take_dirty(writeback::MIN_BYTES)
+        {
+            writeback.submit(range);
+        }
     }
 
     /// Queues a partition whose appends are waiting for a sync.

@@ -3,19 +3,23 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use parking_lot::MutexGuard;
+
 use super::super::waiters::Durable;
 use super::{Inner, MARK_EVERY, Partition};
 use logbus_log::{DeletedSegment, FlushTicket, Log, LogError};
 use logbus_model::{ErrorCode, LeaderEpoch, Offset, TimestampMs};
 
 impl Partition {
-    /// Reports the partition as active to maintenance, and requests a written-offset checkpoint if one is due.
+    /// Reports the partition as active to maintenance, and requests a written-offset checkpoint if one is due. That
+    /// also closes a file that a segment roll has unlinked.
     pub(super) fn mark_active(&self, inner: &mut Inner) {
         if !inner.is_active {
             inner.is_active = true;
             self.background.maintenance.stirred(self.key());
         }
-        if !inner.mark_requested && inner.log.uncheckpointed_bytes() >= MARK_EVERY {
+        let is_due = |log: &Log| log.uncheckpointed_bytes() >= MARK_EVERY || log.has_unlinked();
+        if !inner.mark_requested && inner.log.made().is_some_and(is_due) {
             inner.mark_requested = true;
             self.background.maintenance.unmarked(self.key());
         }
@@ -31,6 +35,9 @@ impl Partition {
     }
 
     pub(super) fn report_appended_locked(&self, inner: &mut Inner, min_bytes: u64) -> Result<(), LogError> {
+        if let Some(log) = inner.log.made_mut() {
+            self.home.load().flusher.write_back(log);
+        }
         if let Some(page_cache) = &self.background.page_cache {
             page_cache.written(inner.log.take_appended(min_bytes)?);
         }
@@ -44,7 +51,9 @@ impl Partition {
         if inner.unopened.is_none() {
             inner.log.checkpoint_unsynced()?;
         }
-        Ok(inner.log.marked())
+        let marked = inner.log.marked();
+        unlock_and_free_blocks(inner);
+        Ok(marked)
     }
 
     /// Releases the files of closed segments. If the log end offset still equals `seen`, releases all files and
@@ -107,6 +116,7 @@ impl Partition {
                 prepare(&mut inner.log)?;
                 let ticket = inner.log.flush_ticket()?;
                 inner.commits.sync_begins(Instant::now());
+                unlock_and_free_blocks(inner);
                 ticket
             };
             let started = Instant::now();
@@ -199,4 +209,11 @@ impl Partition {
         retired.remove()?;
         Ok(deleted)
     }
+}
+
+/// Releases a partition's lock, and only then closes the file that its log has unlinked.
+fn unlock_and_free_blocks(mut inner: MutexGuard<'_, Inner>) {
+    let unlinked = inner.log.made_mut().and_then(Log::take_unlinked);
+    drop(inner);
+    drop(unlinked);
 }
