@@ -33,7 +33,9 @@ pub use identity::{ANONYMOUS, Identity, KafkaUser, Role};
 pub use kafka_login::KafkaLogin;
 pub use oidc::{Oidc, OidcConfig};
 pub use password_file::PasswordFile;
-pub(crate) use permissions::{is_query, is_query_request};
+#[cfg(test)]
+pub(crate) use permissions::is_query;
+pub(crate) use permissions::is_query_request;
 pub use policy::AccessPolicy;
 pub(crate) use sessions::Sessions;
 

@@ -12,7 +12,9 @@ use super::audit::{self, Audit};
 use super::cluster::{ClusterPath, cluster_id_of, resolve_cluster};
 use super::resource::{Base, Collection, Resource, ResourcePath};
 use crate::clusters::{Caller, ClusterContext};
-use crate::error::{ApiResult, ErrorBody, Problem};
+#[cfg(test)]
+use crate::error::ErrorBody;
+use crate::error::{ApiResult, Problem};
 use logbus_client::Topics;
 use logbus_model::SortRows as _;
 use logbus_model::acl::{Operation, PatternType, Permission, ResourceType};

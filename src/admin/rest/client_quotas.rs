@@ -11,7 +11,9 @@ use super::cluster::{ClusterPath, cluster_id_of, resolve_cluster};
 use super::configs::AlterOperation;
 use super::resource::{Base, Collection, Resource, ResourcePath};
 use crate::clusters::Caller;
-use crate::error::{ApiResult, ErrorBody, Problem};
+#[cfg(test)]
+use crate::error::ErrorBody;
+use crate::error::{ApiResult, Problem};
 use logbus_client::Topics;
 use logbus_ops::quotas::{self, EntityType, Filter, Part, Quotas};
 

@@ -16,7 +16,9 @@ use super::resource::{Base, Collection, Relationship, Resource, ResourcePath};
 use crate::Daemon;
 use crate::access::Identity;
 use crate::clusters::{Caller, ClusterContext};
-use crate::error::{ApiResult, ErrorBody, Problem};
+#[cfg(test)]
+use crate::error::ErrorBody;
+use crate::error::{ApiResult, Problem};
 use logbus_client::{Broker, Metadata, Topics};
 
 /// The path of all reassignments, below a cluster.

@@ -13,7 +13,9 @@ use super::cluster::{BrokerPath, ClusterPath, broker_path, cluster_id_of, resolv
 use super::resource::{Base, Collection, Resource, ResourcePath};
 use super::topics::{TopicPath, topic_place};
 use crate::clusters::{Caller, ClusterContext};
-use crate::error::{ApiResult, ErrorBody, Problem};
+#[cfg(test)]
+use crate::error::ErrorBody;
+use crate::error::{ApiResult, Problem};
 use logbus_client::Topics;
 use logbus_model::ErrorCode;
 use logbus_ops::configs::{self, Change, ConfigEntry, Source};

@@ -9,7 +9,9 @@ use super::groups::{GroupPath, PartitionOfGroup, group_path, lag_path, resolve_g
 use super::resource::{Base, Collection, Relationship, Resource, ResourcePath};
 use super::topics::partition_place;
 use crate::clusters::Caller;
-use crate::error::{ApiResult, ErrorBody, Problem};
+#[cfg(test)]
+use crate::error::ErrorBody;
+use crate::error::{ApiResult, Problem};
 use logbus_client::At;
 use logbus_ops::groups::{DescribedGroup, Member};
 

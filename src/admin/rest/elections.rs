@@ -10,7 +10,9 @@ use super::cluster::{ClusterPath, cluster_id_of, resolve_cluster};
 use super::resource::{Base, Body, Collection, Resource, ResourcePath};
 use super::topics::{PartitionPath, partition_place};
 use crate::clusters::{Caller, ClusterContext};
-use crate::error::{ApiResult, ErrorBody, Problem};
+#[cfg(test)]
+use crate::error::ErrorBody;
+use crate::error::{ApiResult, Problem};
 use logbus_client::Topics;
 use logbus_ops::elections::{self, Election, ElectionOutcome, ElectionType};
 

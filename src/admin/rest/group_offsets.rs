@@ -13,7 +13,9 @@ use super::cluster::resolve_cluster;
 use super::groups::{GroupPath, group_path};
 use super::resource::{Base, Body, Relationship, Resource, ResourcePath, yes};
 use crate::clusters::{Caller, ClusterContext};
-use crate::error::{ApiResult, ErrorBody, Problem};
+#[cfg(test)]
+use crate::error::ErrorBody;
+use crate::error::{ApiResult, Problem};
 use logbus_client::{Cluster, Topics};
 use logbus_model::TimestampMs;
 use logbus_model::acl::ResourceType;

@@ -9,7 +9,9 @@ use super::cluster::{ClusterPath, broker_path, cluster_id_of, resolve_cluster};
 use super::resource::{Base, Collection, Relationship, Resource, ResourcePath};
 use super::topics::partition_place;
 use crate::clusters::{Caller, ClusterContext};
-use crate::error::{ApiResult, ErrorBody, Problem};
+#[cfg(test)]
+use crate::error::ErrorBody;
+use crate::error::{ApiResult, Problem};
 use logbus_client::{ClientError, Topics};
 use logbus_model::ErrorCode;
 use logbus_ops::groups::{self, DescribedGroup, Member, PartitionLag};

@@ -12,7 +12,9 @@ use super::cluster::{ClusterPath, cluster_id_of, resolve_cluster};
 use super::resource::{Base, Resource};
 use crate::Daemon;
 use crate::clusters::Caller;
-use crate::error::{ApiResult, ErrorBody, Problem};
+#[cfg(test)]
+use crate::error::ErrorBody;
+use crate::error::{ApiResult, Problem};
 use logbus_client::Topics;
 use logbus_model::acl::Operation;
 use logbus_ops::evidence::Evidence;

@@ -8,7 +8,9 @@ use serde::Serialize;
 use super::cluster::{BrokerPath, broker_path, resolve_cluster};
 use super::resource::{Base, Collection, Resource};
 use crate::clusters::Caller;
-use crate::error::{ApiResult, ErrorBody, Problem};
+#[cfg(test)]
+use crate::error::ErrorBody;
+use crate::error::{ApiResult, Problem};
 use logbus_client::Topics;
 use logbus_ops::log_dirs::{self, LogDirDescription, Replica};
 

@@ -9,7 +9,9 @@ use super::cluster::{BrokerPath, broker_path, resolve_cluster};
 use super::resource::{Base, Collection, Relationship, Resource, ResourcePath};
 use super::topics::{PartitionPath, TopicPath, fetch_topic, find_partition, partition_place, topic_place};
 use crate::clusters::Caller;
-use crate::error::{ApiResult, ErrorBody, Problem};
+#[cfg(test)]
+use crate::error::ErrorBody;
+use crate::error::{ApiResult, Problem};
 use logbus_client::{ClientError, Isolation, OffsetAt, Partition, Topic, Topics};
 use logbus_model::ErrorCode;
 

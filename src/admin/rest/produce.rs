@@ -18,12 +18,16 @@ use axum::response::{IntoResponse as _, Response};
 use serde::Serialize;
 
 use self::body::{Received, receive};
-use self::request::{DecodedRecord, EncodedPayload, PayloadType, ProduceRequest};
+#[cfg(test)]
+use self::request::ProduceRequest;
+use self::request::{DecodedRecord, EncodedPayload, PayloadType};
 use super::audit::Audit;
 use super::resource::Base;
 use super::topics::{TopicPath, fetch_topic};
 use crate::clusters::{Caller, ClusterContext};
-use crate::error::{ApiResult, ErrorBody, Problem};
+#[cfg(test)]
+use crate::error::ErrorBody;
+use crate::error::{ApiResult, Problem};
 use logbus_client::{Producer, ProducerConfig, ProducerRecord};
 use logbus_model::plural;
 use logbus_ops::times::rfc3339;

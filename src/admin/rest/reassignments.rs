@@ -13,7 +13,9 @@ use super::cluster::{ALL_REASSIGNMENTS, BrokerPath, ClusterPath, broker_path, cl
 use super::resource::{Base, Body, Collection, Relationship, Resource, ResourcePath, yes};
 use super::topics::{PartitionPath, TopicPath, fetch_topic, partition_place, topic_place};
 use crate::clusters::Caller;
-use crate::error::{ApiResult, ErrorBody, Problem};
+#[cfg(test)]
+use crate::error::ErrorBody;
+use crate::error::{ApiResult, Problem};
 use logbus_client::{At, ClientConfig, Cluster, Topics};
 use logbus_ops::reassign::apply::{self, StartOptions, Throttle};
 use logbus_ops::reassign::progress::{self, PartitionProgress};

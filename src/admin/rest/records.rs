@@ -11,7 +11,9 @@ use serde_json::value::RawValue;
 use super::resource::{Base, Collection, Resource, ResourcePath};
 use super::topics::{PartitionPath, fetch_topic, find_partition, partition_place};
 use crate::clusters::{Caller, ClusterContext};
-use crate::error::{ApiResult, ErrorBody, Problem};
+#[cfg(test)]
+use crate::error::ErrorBody;
+use crate::error::{ApiResult, Problem};
 use logbus_client::StartAt;
 use logbus_model::{ErrorCode, TimestampMs, base64_encode};
 use logbus_ops::OpsError;

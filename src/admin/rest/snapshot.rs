@@ -17,7 +17,9 @@ use super::cluster::{ClusterPath, cluster_id_of, resolve_cluster};
 use super::resource::{Base, Resource};
 use crate::clusters::Caller;
 use crate::clusters::monitor::Monitor;
-use crate::error::{ApiResult, ErrorBody};
+use crate::error::ApiResult;
+#[cfg(test)]
+use crate::error::ErrorBody;
 use logbus_client::Topics;
 use logbus_model::TimestampMs;
 use logbus_watch::ClusterSnapshot;

@@ -14,7 +14,9 @@ use super::audit::{self, Audit};
 use super::cluster::{ClusterPath, cluster_id_of, resolve_cluster};
 use super::resource::{Base, Collection, Relationship, Resource, ResourcePath};
 use crate::clusters::{Caller, ClusterContext};
-use crate::error::{ApiResult, ErrorBody, Problem};
+#[cfg(test)]
+use crate::error::ErrorBody;
+use crate::error::{ApiResult, Problem};
 use logbus_client::{ClientError, Metadata, Partition, Target, Topic, Topics};
 use logbus_model::acl::{Operation, ResourceType};
 use logbus_ops::topics::{self, NewPartitions, NewTopic};

@@ -10,7 +10,9 @@ use super::cluster::{ClusterPath, broker_path, cluster_id_of, resolve_cluster};
 use super::resource::{Base, Collection, Relationship, Resource, ResourcePath};
 use super::topics::{PartitionPath, fetch_topic, find_partition, partition_place};
 use crate::clusters::Caller;
-use crate::error::{ApiResult, ErrorBody};
+use crate::error::ApiResult;
+#[cfg(test)]
+use crate::error::ErrorBody;
 use logbus_client::{At, Topics};
 use logbus_ops::times::rfc3339;
 use logbus_ops::transactions::{self, Described, HeldBack, ListFilter, Listed};

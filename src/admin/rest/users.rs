@@ -11,7 +11,9 @@ use serde::{Deserialize, Serialize};
 use super::cluster::{ClusterPath, cluster_id_of, resolve_cluster};
 use super::resource::{Base, Collection, Resource, ResourcePath};
 use crate::clusters::Caller;
-use crate::error::{ApiResult, ErrorBody, Problem};
+#[cfg(test)]
+use crate::error::ErrorBody;
+use crate::error::{ApiResult, Problem};
 use logbus_client::Topics;
 use logbus_model::{ErrorCode, ScramMechanism};
 use logbus_ops::scram::{self, Change, User};

@@ -9,7 +9,9 @@ use axum::http::StatusCode;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
-use super::request::{ProduceRequest, parse_record};
+#[cfg(test)]
+use super::request::ProduceRequest;
+use super::request::parse_record;
 use super::{MAX_RECORDS, Receipt, describe_change, send, too_many_records};
 use crate::clusters::Caller;
 use crate::error::{ApiResult, ErrorBody, Problem};
