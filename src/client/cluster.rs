@@ -1,6 +1,7 @@
 //! A handle to a cluster: one connection per broker, request routing and retries.
 
 mod connections;
+mod retries;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -9,10 +10,11 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
+use self::retries::{Failure, Retries};
 use super::metadata::{Broker, Metadata, Topic, Topics};
 use super::routing::{Routed, found_no_controller, is_leader_error};
-use super::unresponsive::{NO_FALLBACK_FACTOR, UnresponsiveBrokers, describe_quorum_request, is_metadata_change};
-use super::{Backoff, BoxFuture, ClientConfig, ClientError, Connection, Guard, Result};
+use super::unresponsive::{NO_FALLBACK_FACTOR, UnresponsiveBrokers, describe_quorum_request};
+use super::{Backoff, BoxFuture, ClientConfig, ClientError, Connection, Result};
 use logbus_model::ErrorCode;
 use logbus_wire::messages::describe_quorum::DescribeQuorumResponse;
 use logbus_wire::messages::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
@@ -105,7 +107,7 @@ impl Cluster {
     /// [`ClientError`] if no response arrives within `default.api.timeout.ms`. Error codes in the response that are not
     /// about routing are left to the caller.
     pub async fn request<R: Routed>(&self, target: Target<'_>, request: &R) -> Result<R::Response> {
-        self.request_up_to(target, request, i16::MAX).await
+        self.send_with_retries(target, request, request, i16::MAX).await
     }
 
     /// Like [`Cluster::request`], but uses at most version `cap`.
@@ -134,64 +136,25 @@ impl Cluster {
         retry_request: &R,
         cap: i16,
     ) -> Result<R::Response> {
-        let config = &self.inner.config;
-        let awaits_election = config.patience.is_some() && is_metadata_change(R::KEY);
-        let mut backoff =
-            if awaits_election { Backoff::within(config, config.election_timeout()) } else { self.backoff() };
-        let mut reconnects = 0;
+        let mut retries = Retries::new(self, target, R::KEY);
         loop {
             let connected = self.connection(target).await;
-            let result = match &connected {
-                Ok(connection) => match connection.version_of::<R>() {
-                    Ok(version) => {
-                        connection.send_with_probe(request, version.min(cap), self.inner.config.request_timeout).await
-                    }
-                    Err(e) => Err(e),
-                },
-                Err(e) => Err(e.clone()),
+            let is_connected = connected.is_ok();
+            let result = match connected.and_then(|connection| Ok((connection.version_of::<R>()?, connection))) {
+                Ok((version, connection)) => {
+                    connection.send_with_probe(request, version.min(cap), self.inner.config.request_timeout).await
+                }
+                Err(error) => Err(error),
             };
-            match result {
-                Ok(response) => {
-                    if R::retriable(&response).is_none() && !(awaits_election && found_no_controller::<R>(&response)) {
-                        return Ok(response);
-                    }
-                    self.invalidate(target);
-                    if !backoff.pause().await {
-                        return Ok(response);
-                    }
-                }
-                Err(e) if connected.is_ok() && e.is_transport() => {
-                    self.invalidate(target);
-                    reconnects += 1;
-                    if reconnects > MAX_RECONNECTS || !backoff.pause().await {
-                        return Err(e);
-                    }
-                }
-                // The broker is unresponsive, and another can serve the request. Only read-only requests are resent.
-                Err(ClientError::TimedOut { .. })
-                    if matches!(target, Target::Any)
-                        && self.inner.config.patience.is_some()
-                        && Guard::is_read_only_api(R::KEY)
-                        && reconnects < MAX_RECONNECTS =>
-                {
-                    reconnects += 1;
-                }
-                Err(e @ ClientError::NoController { .. }) => return Err(e),
-                // Wait for a coordinator that is not ready yet.
-                Err(e) if e.code().is_some_and(super::routing::is_transient) => {
-                    self.invalidate(target);
-                    if !backoff.pause().await {
-                        return Err(e);
-                    }
-                }
-                // Wait for failover from a broker that is down, as long as some other broker responds.
-                Err(e) if e.is_unreachable() && !matches!(target, Target::Any | Target::Broker(_)) => {
-                    self.invalidate(target);
-                    if self.any().await.is_err() || !backoff.pause().await {
-                        return Err(e);
-                    }
-                }
-                Err(e) => return Err(e),
+            let failure = match &result {
+                Ok(response) if R::retriable(response).is_some() => Failure::Response,
+                Ok(response) if retries.awaits_election && found_no_controller::<R>(response) => Failure::Response,
+                Ok(_) => return result,
+                Err(error) if is_connected => Failure::Send(error),
+                Err(error) => Failure::Connect(error),
+            };
+            if !retries.wait(failure).await {
+                return result;
             }
             request = retry_request;
         }

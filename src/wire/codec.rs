@@ -250,7 +250,7 @@ impl Reader {
 
     /// Reads the length of an array. Returns `None` for null. Every element takes at least one byte, so a length above
     /// the remaining bytes is rejected before anything is allocated.
-    #[inline]
+    #[inline(never)]
     pub fn array_len(&mut self, flexible: bool) -> Result<Option<usize>, DecodeError> {
         let at = self.at;
         let len = if flexible { i64::from(self.uvarint()?) - 1 } else { i64::from(self.i32()?) };
@@ -323,6 +323,7 @@ pub trait Put {
     }
 
     /// Writes an array length; `None` is null.
+    #[inline(never)]
     fn put_array_len(&mut self, len: Option<usize>, flexible: bool) {
         match (len, flexible) {
             (Some(n), true) => self.put_uvarint(n as u32 + 1),

@@ -165,9 +165,11 @@ fn not_null(at: usize) -> DecodeError {
 }
 
 impl Wire for String {
+    #[inline(never)]
     fn encode(&self, out: &mut Writer, ctx: Ctx) {
         out.put_text(Some(self), ctx.flexible);
     }
+    #[inline(never)]
     fn decode(input: &mut Reader, ctx: Ctx) -> Result<Self, DecodeError> {
         Self::decode_opt(input, ctx)?.ok_or_else(|| not_null(input.position()))
     }
@@ -245,19 +247,16 @@ impl<T: Wire> Nullable for Vec<T> {
 }
 
 impl<T: Nullable + Default> Wire for Option<T> {
+    #[inline(never)]
     fn encode(&self, out: &mut Writer, ctx: Ctx) {
         match self {
             None if !ctx.nullable => T::default().encode(out, ctx),
             value => T::encode_opt(value.as_ref(), out, ctx),
         }
     }
+    #[inline(never)]
     fn decode(input: &mut Reader, ctx: Ctx) -> Result<Self, DecodeError> {
-        let at = input.position();
-        if !ctx.nullable {
-            return T::decode(input, ctx).map(Some);
-        }
-        let value = T::decode_opt(input, ctx)?;
-        if value.is_none() && !ctx.nullable { Err(not_null(at)) } else { Ok(value) }
+        if ctx.nullable { T::decode_opt(input, ctx) } else { T::decode(input, ctx).map(Some) }
     }
     fn json(&self, ctx: Ctx) -> Value {
         self.as_ref().map_or(Value::Null, |value| value.json(ctx))

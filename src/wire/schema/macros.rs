@@ -37,6 +37,9 @@ macro_rules! default {
 }
 
 /// Declares structs of one message. See the module's documentation for the form of a field.
+///
+/// The attributes save build time. An `#[inline]` function is compiled only if it is used, which few of these are.
+/// `#[inline(never)]` keeps a nested struct from being compiled again in each struct around it.
 macro_rules! structs {
     ($($name:ident {
         $($field:ident : $ty:ty $([ $($spec:tt)* ])? $(= $value:expr)?,)*
@@ -53,6 +56,7 @@ macro_rules! structs {
 
         #[allow(unused_variables, unused_mut, clippy::float_cmp)]
         impl $crate::schema::Wire for $name {
+            #[inline(never)]
             fn encode(&self, out: &mut $crate::codec::Writer, ctx: $crate::schema::Ctx) {
                 use $crate::codec::Put as _;
                 let $crate::schema::Ctx { version, flexible, .. } = ctx;
@@ -62,11 +66,16 @@ macro_rules! structs {
                         $crate::schema::Wire::encode(&self.$field, out, FIELD.ctx(version, flexible));
                     }
                 })*
-                if flexible {
+                if const { true $(&& field!($($($spec)*)?).tag.is_none())* } {
+                    if flexible {
+                        out.put(&[0]);
+                    }
+                } else if flexible {
                     let mut tagged: Vec<(u32, $crate::codec::Writer)> = Vec::new();
                     $({
                         const FIELD: $crate::schema::Field = field!($($($spec)*)?);
-                        if let Some((tag, versions)) = FIELD.tag
+                        if const { FIELD.tag.is_some() }
+                            && let Some((tag, versions)) = FIELD.tag
                             && versions.has(version)
                             && self.$field != default!($ty $(, $value)?)
                         {
@@ -83,6 +92,7 @@ macro_rules! structs {
                 }
             }
 
+            #[inline(never)]
             fn decode(
                 input: &mut $crate::codec::Reader,
                 ctx: $crate::schema::Ctx,
@@ -95,7 +105,11 @@ macro_rules! structs {
                         value.$field = $crate::schema::Wire::decode(input, FIELD.ctx(version, flexible))?;
                     }
                 })*
-                if flexible {
+                if const { true $(&& field!($($($spec)*)?).tag.is_none())* } {
+                    if flexible {
+                        input.skip_tags()?;
+                    }
+                } else if flexible {
                     $crate::schema::read_tagged(input, &mut |tag, body| {
                         $({
                             const FIELD: $crate::schema::Field = field!($($($spec)*)?);
@@ -112,6 +126,7 @@ macro_rules! structs {
                 Ok(value)
             }
 
+            #[inline]
             fn json(&self, ctx: $crate::schema::Ctx) -> serde_json::Value {
                 let $crate::schema::Ctx { version, flexible, .. } = ctx;
                 let mut map = serde_json::Map::new();
@@ -136,6 +151,7 @@ macro_rules! structs {
         }
 
         impl $crate::schema::Nullable for $name {
+            #[inline]
             fn encode_opt(value: Option<&Self>, out: &mut $crate::codec::Writer, ctx: $crate::schema::Ctx) {
                 use $crate::codec::Put as _;
                 match value {
@@ -146,6 +162,7 @@ macro_rules! structs {
                     None => out.put(if ctx.tagged { &[0] } else { &[0xff] }),
                 }
             }
+            #[inline]
             fn decode_opt(
                 input: &mut $crate::codec::Reader,
                 ctx: $crate::schema::Ctx,

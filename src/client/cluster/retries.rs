@@ -1,0 +1,80 @@
+//! The retry policy of routed requests. It is not generic, so that it is compiled once and not for every request type.
+
+use super::{Cluster, MAX_RECONNECTS, Target};
+use crate::routing::is_transient;
+use crate::unresponsive::is_metadata_change;
+use crate::{Backoff, BoxFuture, ClientError, Guard};
+use logbus_wire::api::ApiKey;
+
+/// The way in which an attempt failed.
+#[derive(Clone, Copy)]
+pub(super) enum Failure<'a> {
+    /// There is no connection to the target.
+    Connect(&'a ClientError),
+    /// The request got no valid response.
+    Send(&'a ClientError),
+    /// The response reports that the broker is the wrong one or is not ready.
+    Response,
+}
+
+/// The retry state of one request.
+pub(super) struct Retries<'a> {
+    cluster: &'a Cluster,
+    target: Target<'a>,
+    key: ApiKey,
+    backoff: Backoff,
+    reconnects: usize,
+    /// Whether the request waits for a controller to be elected.
+    pub(super) awaits_election: bool,
+}
+
+impl<'a> Retries<'a> {
+    pub(super) fn new(cluster: &'a Cluster, target: Target<'a>, key: ApiKey) -> Retries<'a> {
+        let config = cluster.config();
+        let awaits_election = config.patience.is_some() && is_metadata_change(key);
+        let backoff =
+            if awaits_election { Backoff::within(config, config.election_timeout()) } else { cluster.backoff() };
+        Retries { cluster, target, key, backoff, reconnects: 0, awaits_election }
+    }
+
+    /// Waits until the next attempt is due. Returns `false` if there should be none.
+    pub(super) fn wait<'b>(&'b mut self, failure: Failure<'b>) -> BoxFuture<'b, bool> {
+        Box::pin(async move {
+            let error = match failure {
+                Failure::Response => return self.reroute().await,
+                Failure::Send(error) if error.is_transport() => {
+                    self.cluster.invalidate(self.target);
+                    self.reconnects += 1;
+                    return self.reconnects <= MAX_RECONNECTS && self.backoff.pause().await;
+                }
+                Failure::Connect(error) | Failure::Send(error) => error,
+            };
+            match error {
+                // The broker is unresponsive, and another can serve the request. Only read-only requests are resent.
+                ClientError::TimedOut { .. }
+                    if matches!(self.target, Target::Any)
+                        && self.cluster.config().patience.is_some()
+                        && Guard::is_read_only_api(self.key)
+                        && self.reconnects < MAX_RECONNECTS =>
+                {
+                    self.reconnects += 1;
+                    true
+                }
+                ClientError::NoController { .. } => false,
+                // Wait for a coordinator that is not ready yet.
+                _ if error.code().is_some_and(is_transient) => self.reroute().await,
+                // Wait for failover from a broker that is down, as long as some other broker responds.
+                _ if error.is_unreachable() && !matches!(self.target, Target::Any | Target::Broker(_)) => {
+                    self.cluster.invalidate(self.target);
+                    self.cluster.any().await.is_ok() && self.backoff.pause().await
+                }
+                _ => false,
+            }
+        })
+    }
+
+    async fn reroute(&mut self) -> bool {
+        self.cluster.invalidate(self.target);
+        self.backoff.pause().await
+    }
+}
