@@ -184,6 +184,7 @@ fn append_all(
     if waiting.is_empty() {
         return Dispatched::Now(results.make_reply(broker, call, acks));
     }
+    results.topics.iter_mut().for_each(TopicView::release_frame);
     let (broker, call) = (Arc::clone(broker), call.clone());
     let wait = Duration::from_millis(u64::try_from(timeout_ms).unwrap_or(0));
     Dispatched::Later(Box::pin(async move {

@@ -46,6 +46,11 @@ impl TopicView {
         // Validated as UTF-8 during decoding.
         std::str::from_utf8(&self.name).unwrap_or_default()
     }
+
+    /// Copies the name out of the request's frame, so that the connection can reuse its receive buffer.
+    pub(super) fn release_frame(&mut self) {
+        self.name = Bytes::copy_from_slice(&self.name);
+    }
 }
 
 /// A partition in a request.
@@ -320,5 +325,15 @@ mod tests {
                 assert_eq!(written, expected, "version {version}");
             }
         }
+    }
+
+    #[test]
+    fn topics_that_wait_for_acks_do_not_hold_the_receive_buffer() {
+        let frame = request(9).to_bytes(9);
+        let mut topics = ProduceView::read(&mut Reader::new(frame.clone()), 9).unwrap().topics;
+        assert!(!frame.is_unique());
+        topics.iter_mut().for_each(TopicView::release_frame);
+        assert!(frame.is_unique());
+        assert_eq!(topics[0].name(), request(9).topic_data[0].name);
     }
 }

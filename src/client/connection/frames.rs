@@ -1,13 +1,30 @@
 //! A connection's two tasks: one writes requests, and the other delivers responses to their callers.
 
+use std::pin::pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::mpsc;
+use tokio::time::{Instant, timeout_at};
 
 use super::{Frame, ReaderTask, Shared};
 use crate::security::is_tls_record;
+
+/// Size from which a frame's buffer is reused. The allocator returns such blocks to the kernel, so a new one would cause
+/// a page fault for every 4 KiB.
+const MIN_REUSED_BYTES: usize = 128 << 10;
+/// A typical Fetch response fits in this size. Beyond it, a buffer grows as bytes arrive instead of trusting the length.
+const MAX_PREALLOCATED_BYTES: usize = 8 << 20;
+/// Time after which a connection frees a buffer that it has not reused.
+const REUSE_TIMEOUT: Duration = Duration::from_millis(200);
+
+/// The latest large frame. Its buffer can be reused once the caller has dropped the response.
+struct Spare {
+    frame: Bytes,
+    expires: Instant,
+}
 
 /// Starts the two tasks of a connection.
 pub(super) fn spawn_tasks<R, W>(
@@ -40,8 +57,9 @@ async fn write_frames(mut socket: impl AsyncWrite + Unpin, mut frames: mpsc::Unb
 }
 
 async fn read_frames(mut socket: impl AsyncRead + Unpin, shared: Arc<Shared>, max_frame: usize) {
+    let mut spare = None;
     loop {
-        match read_frame(&mut socket, max_frame).await {
+        match read_frame(&mut socket, max_frame, &mut spare).await {
             Ok(frame) => {
                 let Some(pending) = shared.queue.lock().pending.pop_front() else {
                     return shared.close("the broker sent an unexpected response");
@@ -63,10 +81,25 @@ async fn read_frames(mut socket: impl AsyncRead + Unpin, shared: Arc<Shared>, ma
 #[error("the listener responded with TLS")]
 pub(super) struct UnexpectedTls;
 
-async fn read_frame(socket: &mut (impl AsyncRead + Unpin), max_frame: usize) -> std::io::Result<Bytes> {
-    let mut start = [0; 4];
-    socket.read_exact(&mut start).await?;
-    let len = u32::from_be_bytes(start) as usize;
+/// Reads a length prefix, and frees the spare buffer if it expires first.
+async fn read_prefix(socket: &mut (impl AsyncRead + Unpin), spare: &mut Option<Spare>) -> std::io::Result<u32> {
+    let mut prefix = pin!(socket.read_u32());
+    if let Some(Spare { expires, .. }) = spare
+        && let Ok(read) = timeout_at(*expires, &mut prefix).await
+    {
+        return read;
+    }
+    *spare = None;
+    prefix.await
+}
+
+async fn read_frame(
+    socket: &mut (impl AsyncRead + Unpin),
+    max_frame: usize,
+    spare: &mut Option<Spare>,
+) -> std::io::Result<Bytes> {
+    let prefix = read_prefix(socket, spare).await?;
+    let (start, len) = (prefix.to_be_bytes(), prefix as usize);
     if len > max_frame {
         if is_tls_record(start) {
             return Err(std::io::Error::new(std::io::ErrorKind::InvalidData, UnexpectedTls));
@@ -77,8 +110,11 @@ async fn read_frame(socket: &mut (impl AsyncRead + Unpin), max_frame: usize) -> 
         };
         return Err(std::io::Error::new(std::io::ErrorKind::InvalidData, text));
     }
-    // A typical Fetch response fits at once. Beyond that, allocate as bytes arrive instead of trusting the length.
-    let mut frame = BytesMut::with_capacity(len.min(8 << 20));
+    let (is_large, capacity) = (len >= MIN_REUSED_BYTES, len.min(MAX_PREALLOCATED_BYTES));
+    let reused = spare.take_if(|_| is_large).and_then(|spare| spare.frame.try_into_mut().ok());
+    let mut frame =
+        reused.filter(|buffer| buffer.capacity() >= capacity).unwrap_or_else(|| BytesMut::with_capacity(capacity));
+    frame.clear();
     while frame.len() < len {
         let missing = len - frame.len();
         if frame.capacity() == frame.len() {
@@ -88,5 +124,47 @@ async fn read_frame(socket: &mut (impl AsyncRead + Unpin), max_frame: usize) -> 
             return Err(std::io::ErrorKind::UnexpectedEof.into());
         }
     }
-    Ok(frame.freeze())
+    let frame = frame.freeze();
+    if is_large {
+        *spare = Some(Spare { frame: frame.clone(), expires: Instant::now() + REUSE_TIMEOUT });
+    }
+    Ok(frame)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    async fn receive(byte: u8, len: usize, spare: &mut Option<Spare>) -> Bytes {
+        let sent = [(len as u32).to_be_bytes().to_vec(), vec![byte; len]].concat();
+        let frame = read_frame(&mut &sent[..], usize::MAX, spare).await.unwrap();
+        assert!(frame == sent[4..]);
+        frame
+    }
+
+    #[tokio::test]
+    async fn a_large_buffer_is_reused_only_after_its_response_is_dropped() {
+        let spare = &mut None;
+        let address = receive(1, 2 * MIN_REUSED_BYTES, spare).await.as_ptr();
+        assert_ne!(receive(2, 10, spare).await.as_ptr(), address);
+        let held = receive(3, MIN_REUSED_BYTES, spare).await;
+        assert_eq!(held.as_ptr(), address);
+        assert_ne!(receive(4, MIN_REUSED_BYTES, spare).await.as_ptr(), address);
+        assert!(held.iter().all(|byte| *byte == 3));
+    }
+
+    #[tokio::test]
+    async fn an_idle_connection_frees_its_buffer_and_keeps_a_partial_prefix() {
+        let spare = &mut None;
+        let frame = receive(1, MIN_REUSED_BYTES, spare).await;
+        let (mut broker, mut client) = tokio::io::duplex(8);
+        let send = async {
+            broker.write_all(&[0, 1]).await.unwrap();
+            while !frame.is_unique() {
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+            broker.write_all(&[0, 2]).await.unwrap();
+        };
+        assert_eq!(tokio::join!(read_prefix(&mut client, spare), send).0.unwrap(), 0x1_0002);
+    }
 }
