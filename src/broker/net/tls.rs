@@ -26,7 +26,7 @@ use logbus_credentials::tls::describe_error;
 
 /// Number of response bytes encrypted at a time. This is also the most that is buffered for a client that does not
 /// read.
-const CHUNK_SIZE: usize = 64 * 1024;
+const CHUNK_SIZE: usize = 256 * 1024;
 /// Maximum size of the client's handshake messages, which consist mostly of its certificates.
 const MAX_HANDSHAKE_BYTES: usize = 64 * 1024;
 
