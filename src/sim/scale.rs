@@ -11,7 +11,7 @@ use self::controller::Controller;
 pub use self::controller::{Clock, Cost};
 use logbus_model::{BrokerId, TimestampMs, Uuid};
 use logbus_state::controller::{
-    Decision, Refusal, alter_partition, balance_leaders, broker_heartbeat, create_topics, fence_broker, register_broker,
+    Decision, ElectionScan, Refusal, alter_partition, broker_heartbeat, create_topics, fence_broker, register_broker,
 };
 use logbus_state::metadata::{MetadataImage, SUPPORTED_FEATURES};
 use logbus_wire::messages::alter_partition::{
@@ -124,7 +124,8 @@ impl LargeCluster {
             }
         }
         let is_degraded = matches!(phase, Phase::BrokerFailure | Phase::RackLoss);
-        while !is_degraded && self.controller.execute(&mut |ctx, _, _| Ok(balance_leaders(ctx)))? {}
+        let mut scan = ElectionScan::default();
+        while !is_degraded && self.controller.execute(&mut |ctx, _, _| Ok(scan.preferred(ctx)))? {}
         self.check(is_degraded).map_err(|problem| format!("after {}, {problem}", phase.name()))?;
         Ok(self.controller.take_cost())
     }

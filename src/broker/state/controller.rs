@@ -41,7 +41,7 @@ pub use decision::{ConfigRules, Context, Decision, Defaults, Refusal, offsets_ta
 pub use directories::assign_replicas_to_dirs;
 pub use elections::{Acceptable, Election, PartitionEdit, Target};
 pub use features::{QuorumFacts, update_features};
-pub use leaders::{balance_leaders, elect_leaders, elect_unclean_leaders, no_elections};
+pub use leaders::{ElectionScan, balance_leaders, elect_leaders, elect_unclean_leaders, no_elections};
 pub use partitions::create_partitions;
 pub use placement::{Placer, UsableBroker};
 pub use producer_ids::{PRODUCER_ID_BLOCK, ProducerIdBlock, allocate_producer_ids};

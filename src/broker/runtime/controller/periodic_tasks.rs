@@ -7,17 +7,17 @@ use tokio::sync::oneshot;
 
 use super::{Active, EventLoop};
 use logbus_model::TimestampMs;
-use logbus_state::controller::{
-    ConfigRules, Context, Decision, balance_leaders, elect_unclean_leaders, remove_expired_tokens,
-};
+use logbus_state::controller::{ConfigRules, Context, Decision, ElectionScan, remove_expired_tokens};
 use logbus_state::metadata::ConfigKind;
 
+/// Runs one batch of a task. The result is `true` if there is another.
+type Decide = Box<dyn FnMut(&Context<'_>) -> Decision<bool> + Send + Sync>;
+
 /// A periodic task.
-#[derive(Clone, Copy, Debug)]
 pub(super) struct PeriodicTask {
     interval_ms: i64,
     due: TimestampMs,
-    decide: fn(&Context<'_>) -> Decision<bool>,
+    decide: Decide,
     log_message: &'static str,
 }
 
@@ -28,26 +28,32 @@ pub(super) fn tasks(rules: &dyn ConfigRules, now: TimestampMs) -> Vec<PeriodicTa
         setting(name).and_then(|text| text.trim().parse::<i64>().ok()).filter(|n| *n > 0).unwrap_or(fallback)
     };
     let mut tasks = Vec::new();
-    let mut add = |interval_ms: i64, log_message, decide| {
+    let mut add = |interval_ms: i64, log_message, decide: Decide| {
         tasks.push(PeriodicTask { interval_ms, due: now + interval_ms, decide, log_message });
     };
     if setting("auto.leader.rebalance.enable").is_none_or(|text| text.trim() == "true") {
         let interval = number("leader.imbalance.check.interval.seconds", 300).saturating_mul(1_000);
+        let mut scan = ElectionScan::default();
         add(
             interval,
             "preferred leader election moved leadership back to preferred replicas",
-            balance_leaders as fn(&Context<'_>) -> Decision<bool>,
+            Box::new(move |ctx| scan.preferred(ctx)),
         );
     }
     let interval = number("unclean.leader.election.interval.ms", 300_000);
+    let mut scan = ElectionScan::default();
     add(
         interval,
         "unclean leader election chose leaders from outside the ISR; records may be lost",
-        elect_unclean_leaders,
+        Box::new(move |ctx| scan.unclean(ctx)),
     );
     if setting("delegation.token.secret.key").is_some() {
         let interval = number("delegation.token.expiry.check.interval.ms", 3_600_000);
-        add(interval, "removed expired delegation tokens", |ctx| remove_expired_tokens(ctx, TimestampMs::now()));
+        add(
+            interval,
+            "removed expired delegation tokens",
+            Box::new(|ctx| remove_expired_tokens(ctx, TimestampMs::now())),
+        );
     }
     tasks
 }
@@ -67,17 +73,18 @@ impl EventLoop {
         for index in 0..count {
             let (reply, _) = oneshot::channel();
             let run_task = move |active: &mut Active, _| {
-                let Some(task) = active.tasks.get(index).copied().filter(|task| task.due <= now) else {
+                if active.tasks.get(index).is_none_or(|task| task.due > now) {
                     return Ok(Decision::only(()));
-                };
+                }
+                // The context borrows all of `active`, so the task runs outside it.
+                let mut task = active.tasks.remove(index);
                 let Decision { records, answer: more } = (task.decide)(&active.ctx());
                 if !records.is_empty() {
                     tracing::info!(changes = records.len(), "{}", task.log_message);
                 }
-                if let Some(task) = active.tasks.get_mut(index) {
-                    // Remaining work continues immediately, after any queued commands.
-                    task.due = if more { now } else { now + task.interval_ms };
-                }
+                // Remaining work continues immediately, after any queued commands.
+                task.due = if more { now } else { now + task.interval_ms };
+                active.tasks.insert(index, task);
                 Ok(Decision { records, answer: () })
             };
             self.process(run_task, reply);

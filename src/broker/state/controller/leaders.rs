@@ -7,7 +7,7 @@ use super::edits::{TopicEdits, is_acceptable_leader};
 use super::elections::{Election, PartitionEdit, Target};
 use super::partitions::default_directory;
 use crate::metadata::{MetadataImage, PartitionImage, Replicas, TopicImage};
-use logbus_model::{BrokerId, ErrorCode, PartitionId};
+use logbus_model::{BrokerId, ErrorCode, PartitionId, Uuid};
 use logbus_wire::messages::elect_leaders::{
     ElectLeadersRequest, ElectLeadersResponse, PartitionResult, ReplicaElectionResult, TopicPartitions,
 };
@@ -156,45 +156,75 @@ fn recreate_only_replica(
     PartitionEdit { election: Election::Unclean, unclean_shutdown: Some(only), ..edit }.change(target)
 }
 
-/// Runs up to [`MAX_ELECTIONS`] elections on the partitions that match `needs_election`, in the topics that match
-/// `topic_filter`. The result is `true` if more may be needed.
-fn run_elections(
-    ctx: &Context<'_>,
-    election: Election,
-    needs_election: impl Fn(&PartitionImage) -> bool,
-    topic_filter: impl Fn(&TopicEdits) -> bool,
-) -> Decision<bool> {
-    let acceptable = |partition: &PartitionImage, id: BrokerId| is_acceptable_leader(ctx.image, partition, id);
-    let mut records = Vec::new();
-    for topic in ctx.image.topics() {
-        if !topic.partitions.iter().any(|partition| needs_election(partition)) {
-            continue;
+/// A periodic scan of all topics for partitions that need an election. It runs in batches of [`MAX_ELECTIONS`]. Each
+/// batch continues where the last one stopped, because starting over would take quadratic time.
+#[derive(Clone, Debug, Default)]
+pub struct ElectionScan {
+    /// The topics that the scan has not finished, in reverse order. Empty between scans.
+    remaining: Vec<Uuid>,
+}
+
+impl ElectionScan {
+    /// Moves leadership back to preferred replicas where possible (`auto.leader.rebalance.enable`). The result is
+    /// `true` if the scan has another batch.
+    pub fn preferred(&mut self, ctx: &Context<'_>) -> Decision<bool> {
+        self.next_batch(ctx, Election::Preferred, |partition| !has_preferred_leader(partition), |_| true)
+    }
+
+    /// Runs unclean elections for leaderless partitions whose topic has `unclean.leader.election.enable`, which may
+    /// have been set after the leader was lost. The result is `true` if the scan has another batch.
+    pub fn unclean(&mut self, ctx: &Context<'_>) -> Decision<bool> {
+        self.next_batch(
+            ctx,
+            Election::Unclean,
+            |partition| partition.leader == BrokerId::NONE,
+            TopicEdits::allows_unclean,
+        )
+    }
+
+    fn next_batch(
+        &mut self,
+        ctx: &Context<'_>,
+        election: Election,
+        needs_election: impl Fn(&PartitionImage) -> bool,
+        topic_filter: impl Fn(&TopicEdits) -> bool,
+    ) -> Decision<bool> {
+        if self.remaining.is_empty() {
+            self.remaining.extend(ctx.image.topics().map(|topic| topic.id));
+            self.remaining.reverse();
         }
-        let edits = TopicEdits::new(ctx, topic);
-        if !topic_filter(&edits) {
-            continue;
-        }
-        for (index, partition) in topic.iter().filter(|(_, partition)| needs_election(partition)) {
-            let edit = PartitionEdit { election, ..edits.edit(index, partition, &acceptable) };
-            records.extend(edit.record(partition.isr.clone()).map(MetadataRecord::PartitionChangeRecord));
-            if records.len() >= MAX_ELECTIONS {
-                return Decision { records, answer: true };
+        let acceptable = |partition: &PartitionImage, id: BrokerId| is_acceptable_leader(ctx.image, partition, id);
+        let mut records = Vec::new();
+        while let Some(id) = self.remaining.pop() {
+            let Some(topic) = ctx.image.topic_by_id(id) else { continue };
+            if !topic.partitions.iter().any(|partition| needs_election(partition)) {
+                continue;
+            }
+            let edits = TopicEdits::new(ctx, topic);
+            if !topic_filter(&edits) {
+                continue;
+            }
+            for (index, partition) in topic.iter().filter(|(_, partition)| needs_election(partition)) {
+                let edit = PartitionEdit { election, ..edits.edit(index, partition, &acceptable) };
+                records.extend(edit.record(partition.isr.clone()).map(MetadataRecord::PartitionChangeRecord));
+                if records.len() >= MAX_ELECTIONS {
+                    self.remaining.push(id);
+                    return Decision { records, answer: true };
+                }
             }
         }
+        Decision { records, answer: false }
     }
-    Decision { records, answer: false }
 }
 
-/// Moves leadership back to preferred replicas where possible (`auto.leader.rebalance.enable`). The result is `true` if
-/// more elections may be needed.
+/// Runs the first batch of [`ElectionScan::preferred`].
 pub fn balance_leaders(ctx: &Context<'_>) -> Decision<bool> {
-    run_elections(ctx, Election::Preferred, |partition| !has_preferred_leader(partition), |_| true)
+    ElectionScan::default().preferred(ctx)
 }
 
-/// Runs unclean elections for leaderless partitions whose topic has `unclean.leader.election.enable`, which may have
-/// been set after the leader was lost. The result is `true` if more elections may be needed.
+/// Runs the first batch of [`ElectionScan::unclean`].
 pub fn elect_unclean_leaders(ctx: &Context<'_>) -> Decision<bool> {
-    run_elections(ctx, Election::Unclean, |partition| partition.leader == BrokerId::NONE, TopicEdits::allows_unclean)
+    ElectionScan::default().unclean(ctx)
 }
 
 #[cfg(test)]
@@ -318,5 +348,25 @@ mod tests {
         let decision = elect_unclean_leaders(&cluster.ctx());
         cluster.apply(&decision.records);
         assert_eq!((leader(&cluster, 0), decision.answer), (1, false));
+    }
+
+    #[test]
+    fn a_scan_resumes_within_a_topic_and_starts_over_after_its_last_batch() {
+        let mut scan = ElectionScan::default();
+        for _ in 0..2 {
+            let mut cluster = led_by_broker_2(MAX_ELECTIONS as i32 + 3);
+            for expected in [(MAX_ELECTIONS, true), (3, false)] {
+                let decision = scan.preferred(&cluster.ctx());
+                assert_eq!((decision.records.len(), decision.answer), expected);
+                cluster.apply(&decision.records);
+            }
+        }
+    }
+
+    #[test]
+    fn a_scan_skips_a_topic_that_was_deleted_between_batches() {
+        let mut scan = ElectionScan::default();
+        assert!(scan.preferred(&led_by_broker_2(MAX_ELECTIONS as i32 + 3).ctx()).answer);
+        assert_eq!(scan.preferred(&Cluster::with_brokers(2).ctx()), Decision::only(false));
     }
 }
