@@ -190,7 +190,8 @@ fn candidate_moves(draft: &Draft<'_>, at: &At) -> Vec<((i32, i32), Cost)> {
 /// Returns whether a step keeps the replicas on as many racks as before.
 fn keeps_spread(layout: &Layout, placed: &super::Placed, replicas: &[i32], from: i32, to: i32) -> bool {
     let after: Vec<i32> = replicas.iter().map(|id| if *id == from { to } else { *id }).collect();
-    layout.spread(&after) >= layout.spread(&placed.replicas).min(layout.spread(replicas))
+    let spread = layout.spread(&after);
+    spread >= layout.spread(replicas) || (replicas != placed.replicas && spread >= layout.spread(&placed.replicas))
 }
 
 fn apply_step(draft: &mut Draft<'_>, step: &Step) {

@@ -17,6 +17,7 @@ pub fn even_leaders(layout: &Layout, plan: &Plan) -> Plan {
         layout.partitions.iter().map(|(at, placed)| (at.clone(), placed.replicas.clone())).collect();
     now.extend(plan.target());
     let mut graph = Graph::new(layout, &mut now);
+    graph.pass_directly();
     while let Some(path) = graph.next_path() {
         path.into_iter().for_each(|(partition, to)| graph.pass(partition, to));
     }
@@ -56,6 +57,24 @@ impl<'a> Graph<'a> {
         self.led.entry(replicas[0]).or_default().remove(&partition);
         self.led.entry(to).or_default().insert(partition);
         replicas.swap(0, index);
+    }
+
+    /// Passes leaderships from brokers above the mean straight to brokers below it. This one scan does nearly all of the
+    /// work, whereas each search for a path may visit every partition.
+    fn pass_directly(&mut self) {
+        let (total, brokers) = (self.led.values().map(BTreeSet::len).sum::<usize>(), self.led.len().max(1));
+        let (floor, ceiling) = (total / brokers, total.div_ceil(brokers));
+        for partition in 0..self.partitions.len() {
+            let (placed, replicas) = &self.partitions[partition];
+            if replicas.first().is_none_or(|leader| self.count(*leader) <= ceiling) {
+                continue;
+            }
+            let takers =
+                replicas[1..].iter().filter(|id| self.count(**id) < floor && can_lead(self.layout, *placed, **id));
+            if let Some(&to) = takers.min_by_key(|id| (self.count(**id), **id)) {
+                self.pass(partition, to);
+            }
+        }
     }
 
     /// Finds a path that passes one leadership from the most loaded broker that can give one up. Returns the partitions
