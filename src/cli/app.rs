@@ -230,6 +230,8 @@ pub fn command() -> clap::Command {
 /// Runs the command line and returns the exit code. The program name or the first argument may name a Kafka tool.
 pub fn main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
     let args: Vec<OsString> = args.into_iter().collect();
+    // A tool may connect to a thousand brokers. If it runs out of files after all, that error names the cause.
+    let _ = crate::open_files::raise_limit();
     // Kafka's tools have their own option syntax, so dispatch to them before clap parses anything.
     for at in 0..2 {
         if let Some(name) = args.get(at).and_then(|arg| arg.to_str()).filter(|name| kafka::is_tool(name)) {

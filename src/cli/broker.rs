@@ -89,7 +89,9 @@ impl Broker {
     /// Fails if the configuration is invalid, or if the broker cannot start or hits a fatal error.
     pub fn run(self) -> Result<Exit, CliError> {
         log::start(self.log_format);
-        raise_open_file_limit();
+        if let Err(error) = crate::open_files::raise_limit() {
+            tracing::warn!(%error, "cannot raise the open file limit");
+        }
         let variables = Variables::of_process();
         let config = settings::load(&self, &variables)?;
         if self.from_env {
@@ -102,17 +104,6 @@ impl Broker {
             .build()
             .map_err(|e| CliError::failed(format!("cannot start the runtime: {e}")))?;
         runtime.block_on(serve(config, self.status_socket.as_deref()))
-    }
-}
-
-/// Raises the soft limit on open files to the hard limit, as the JVM does (`MaxFDLimit`).
-fn raise_open_file_limit() {
-    use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-    let limit = getrlimit(Resource::Nofile);
-    if limit.current != limit.maximum
-        && let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, maximum: limit.maximum })
-    {
-        tracing::warn!(%error, "cannot raise the open file limit");
     }
 }
 

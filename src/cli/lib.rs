@@ -44,6 +44,7 @@ mod metadata;
 mod metrics;
 mod migrate;
 mod offsets;
+mod open_files;
 mod output;
 mod overview;
 mod partial_result;

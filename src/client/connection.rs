@@ -226,11 +226,7 @@ impl Connection {
     /// its own range (KIP-511).
     async fn negotiate(&self, within: Duration) -> Result<ApiVersionsResponse> {
         let within = if self.shared.probe_config.is_some() { within } else { self.shared.request_timeout };
-        let request = ApiVersionsRequest {
-            client_software_name: "logbus".into(),
-            client_software_version: env!("CARGO_PKG_VERSION").into(),
-            ..ApiVersionsRequest::default()
-        };
+        let request = api_versions_request();
         let mut version = *ApiVersionsRequest::VERSIONS.end();
         loop {
             let frame = self.exchange(&request, version, within)?.await?;
@@ -480,6 +476,15 @@ fn io_error_text(error: &std::io::Error) -> String {
             let text = error.to_string();
             text.split(" (os error").next().unwrap_or(&text).to_lowercase()
         }
+    }
+}
+
+/// Builds an ApiVersions request that identifies this client.
+pub fn api_versions_request() -> ApiVersionsRequest {
+    ApiVersionsRequest {
+        client_software_name: "logbus".into(),
+        client_software_version: env!("CARGO_PKG_VERSION").into(),
+        ..ApiVersionsRequest::default()
     }
 }
 

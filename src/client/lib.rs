@@ -40,7 +40,7 @@ pub use committed::{Committed, CommittedOffset};
 pub use config::{
     BrokerConnector, ClientConfig, InProcess, effective as effective_properties, parse_bootstrap, set_base,
 };
-pub use connection::{BrokerVersions, Connection};
+pub use connection::{BrokerVersions, Connection, api_versions_request};
 pub use consumer::{Consumer, ConsumerConfig, GroupProtocol, PartitionRecords, Rebalance, StartAt};
 pub use error::{ClientError, Result};
 pub use guard::{Guard, glob_matches};

@@ -14,7 +14,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::Result;
-use logbus_client::{ClientError, Cluster, Metadata, Target, Topics};
+use logbus_client::{Broker, ClientError, Cluster, Metadata, Target, Topics};
 use logbus_model::{ErrorCode, SortRows as _};
 use logbus_wire::messages::describe_quorum::DescribeQuorumResponse;
 use logbus_wire::messages::metadata::MetadataRequest;
@@ -31,6 +31,8 @@ const MAX_TIMEOUT: Duration = Duration::from_secs(5);
 const NO_CONTROLLER: &str = "no active controller is responding";
 /// Number of times to check again whether an unreachable broker is still listed as live.
 const LIVENESS_RECHECKS: usize = 3;
+/// Maximum number of other brokers through which to look for the controller.
+const MAX_CONTROLLER_LOOKUPS: usize = 32;
 /// Delay between retries.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
@@ -183,12 +185,18 @@ async fn controller(cluster: &Cluster, metadata: &Metadata) -> Result<Option<i32
         sleep(RETRY_DELAY).await;
     }
     // One broker may have lost the controller while others have not.
-    for (id, broker) in &metadata.brokers {
-        let until = Instant::now() + RETRY_DELAY.max(round_trip * ROUND_TRIPS / 4).min(MAX_TIMEOUT);
-        if let Ok(response) = timeout_at(until, cluster.describe_quorum(Target::Broker(*id))).await
-            && let Ok(leader) = active_controller(response, metadata)
-        {
-            cluster.prefer_broker(broker);
+    let until = Instant::now() + RETRY_DELAY.max(round_trip * ROUND_TRIPS / 4).min(MAX_TIMEOUT);
+    let mut brokers: Vec<&Broker> = metadata.brokers.values().collect();
+    // Scrambling the IDs spreads the sample over the racks, however they are numbered.
+    brokers.sort_rows_by_key(|broker| broker.id.unsigned_abs().wrapping_mul(0x9e37_79b9));
+    let mut lookups = JoinSet::new();
+    for broker in brokers.into_iter().take(MAX_CONTROLLER_LOOKUPS).cloned() {
+        let cluster = cluster.clone();
+        lookups.spawn(async move { (cluster.describe_quorum(Target::Broker(broker.id)).await, broker) });
+    }
+    while let Ok(Some(Ok((response, broker)))) = timeout_at(until, lookups.join_next()).await {
+        if let Ok(leader) = active_controller(response, metadata) {
+            cluster.prefer_broker(&broker);
             return Ok(leader);
         }
     }

@@ -9,7 +9,6 @@ use tokio::task::JoinSet;
 use crate::Result;
 use crate::quotas::{self, EntityType, Part, Quotas};
 use logbus_client::{ClientConfig, Cluster, Connection, Topics};
-use logbus_wire::messages::api_versions::ApiVersionsRequest;
 use logbus_wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 
 pub use crate::compat::throttle::*;
@@ -189,12 +188,7 @@ async fn probe_throttle_time(address: &str, config: &ClientConfig, kind: Kind) -
         let request = ProduceRequest { acks: 1, timeout_ms: 1000, topic_data: vec![topic], ..Default::default() };
         connection.send_within(&request, TIMEOUT).await.ok()?.throttle_time_ms
     } else {
-        let request = ApiVersionsRequest {
-            client_software_name: "logbus".into(),
-            client_software_version: env!("CARGO_PKG_VERSION").into(),
-            ..Default::default()
-        };
-        connection.send_within(&request, TIMEOUT).await.ok()?.throttle_time_ms
+        connection.send_within(&logbus_client::api_versions_request(), TIMEOUT).await.ok()?.throttle_time_ms
     })
 }
 

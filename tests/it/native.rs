@@ -18,6 +18,7 @@ mod flink;
 mod group_offsets;
 mod health;
 mod lag;
+mod large_cluster;
 mod manifest;
 mod memory;
 mod metrics;

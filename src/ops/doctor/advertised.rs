@@ -53,10 +53,9 @@ async fn is_other_node(connection: &Connection, broker: &Broker, metadata: &Meta
     let newest = connection.version_of::<ApiVersionsRequest>().unwrap_or_default();
     if let (NODE_ID_VERSION.., Some(cluster_id)) = (newest, &metadata.cluster_id) {
         let request = ApiVersionsRequest {
-            client_software_name: "logbus".into(),
-            client_software_version: env!("CARGO_PKG_VERSION").into(),
             cluster_id: Some(cluster_id.clone()),
             node_id: broker.id,
+            ..logbus_client::api_versions_request()
         };
         return match connection.send(&request).await {
             Ok(response) => response.error_code == ErrorCode::RebootstrapRequired.code(),

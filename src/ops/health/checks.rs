@@ -69,10 +69,18 @@ fn controller(facts: &Facts) -> Check {
 /// Checks for live brokers that are unreachable, and describes the impact of each.
 fn unreachable_brokers(facts: &Facts) -> Check {
     let silent: BTreeSet<i32> = facts.evidence.silent().collect();
-    let causes = facts.causes.iter().filter(|cause| silent.contains(&cause.broker));
-    let detail = causes.map(ToString::to_string).collect::<Vec<_>>().join("; ");
+    let detail = impacts(facts.causes.iter().filter(|cause| silent.contains(&cause.broker)));
     let next = silent.first().map_or_else(String::new, |id| SuggestedCommand::new("brokers describe").arg(id).into());
     count("brokers that do not answer", silent.len(), 0, detail).with_next(next)
+}
+
+/// Describes the first few causes, and counts the rest.
+fn impacts<'a>(mut causes: impl Iterator<Item = &'a Cause>) -> String {
+    let mut parts: Vec<String> = causes.by_ref().take(MAX_NAMED).map(Cause::to_string).collect();
+    if let more @ 1.. = causes.count() {
+        parts.push(format!("and {}", plural(more, "more broker")));
+    }
+    parts.join("; ")
 }
 
 impl Check {
@@ -162,9 +170,8 @@ fn brokers(facts: &Facts) -> Check {
     let Some(fenced) = &facts.fenced else {
         return unknown(NAME, 0.0, Unit::Count, "the cluster does not list fenced brokers");
     };
-    let impacts: Vec<String> =
-        facts.causes.iter().filter(|c| fenced.contains(&c.broker)).map(Cause::to_string).collect();
-    let detail = if impacts.is_empty() { id_list(fenced) } else { impacts.join("; ") };
+    let impacts = impacts(facts.causes.iter().filter(|cause| fenced.contains(&cause.broker)));
+    let detail = if impacts.is_empty() { id_list(fenced) } else { impacts };
     // The partition checks fail for any damage that a fenced broker causes.
     warn_only(count(NAME, fenced.len(), 0, detail)).with_next("logbus brokers list")
 }
@@ -509,5 +516,18 @@ mod tests {
     fn long_lists_are_truncated_with_a_count() {
         let all: Vec<At> = (0..7).map(|p| ("t".into(), p)).collect();
         assert_eq!(partition_list(&all), "t-0, t-1, t-2, t-3, t-4 and 2 more");
+    }
+
+    #[test]
+    fn the_loss_of_a_rack_names_only_a_few_brokers() {
+        let cause = |broker| Cause { broker, what: "is fenced".into(), replicas: 9, ..Cause::default() };
+        let facts =
+            Facts { fenced: Some((0..334).collect()), causes: (0..334).map(cause).collect(), ..Facts::default() };
+        let check = brokers(&facts);
+        assert_eq!(check.value, Some(334.0));
+        assert!(
+            check.detail.ends_with("broker 4 is fenced: 9 replicas unavailable; and 329 more brokers"),
+            "{check:?}"
+        );
     }
 }

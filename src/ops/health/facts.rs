@@ -1,8 +1,10 @@
 //! Collects the cluster state that the health checks evaluate.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
 use super::consumers::LagGaps;
@@ -17,16 +19,17 @@ use crate::quorum::{self, Quorum};
 use crate::reassign::requests::{Moving, moving};
 use crate::transactions;
 use crate::{Result, in_sync};
-use logbus_client::{At, Cluster, Metadata, Target, Topics};
+use logbus_client::{At, Cluster, Metadata, Target, Topics, api_versions_request};
 use logbus_model::{ErrorCode, SortRows as _, TimestampMs};
 use logbus_wire::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
-use logbus_wire::messages::metadata::MetadataRequest;
 
 /// Maximum number of topics per DescribeConfigs request.
 const TOPICS_PER_REQUEST: usize = 1_000;
 const MIN_ISR: &str = "min.insync.replicas";
 /// Minimum number of requests for a latency percentile.
 const MIN_PROBE_REQUESTS: usize = 20;
+/// Maximum number of probe requests in flight. With more, the latencies would measure this process and not the brokers.
+const MAX_PROBES_IN_FLIGHT: usize = 64;
 /// Minimum time between two ISR polls.
 const ISR_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Large clusters are polled less often, so that polling takes 1/50 of the time. It would otherwise distort the latency
@@ -295,19 +298,22 @@ fn changed_isrs(first: &Metadata, second: &Metadata) -> Vec<At> {
 
 /// Measures the latency of small sequential requests, to all brokers concurrently.
 async fn probe(cluster: &Cluster, brokers: &[i32], sample: Duration) -> BTreeMap<i32, Vec<f64>> {
-    let mut probes = JoinSet::new();
+    let (mut probes, permits) = (JoinSet::new(), Arc::new(Semaphore::new(MAX_PROBES_IN_FLIGHT)));
     for &id in brokers {
-        let cluster = cluster.clone();
+        let (cluster, permits) = (cluster.clone(), Arc::clone(&permits));
         probes.spawn(async move {
-            let request = MetadataRequest { topics: Some(Vec::new()), ..Default::default() };
+            // Unlike a Metadata response, this one does not grow with the number of brokers.
+            let request = api_versions_request();
             let (started, mut times) = (Instant::now(), Vec::new());
             while times.len() < MIN_PROBE_REQUESTS || started.elapsed() < sample {
                 let Ok(connection) = cluster.connection(Target::Broker(id)).await else { break };
+                let permit = permits.acquire().await;
                 let sent = Instant::now();
                 if connection.send(&request).await.is_err() {
                     break;
                 }
                 times.push(sent.elapsed().as_secs_f64() * 1e3);
+                drop(permit);
                 if times.len() >= MIN_PROBE_REQUESTS {
                     tokio::time::sleep(Duration::from_millis(10)).await;
                 }
