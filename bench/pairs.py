@@ -42,7 +42,7 @@ ROWS = SINGLE_NODE_ROWS + REPLICATED_ROWS
 
 
 def interval(ratios: list[float]) -> tuple[float, float]:
-    """Between which two of the sorted ratios their median lies, in 95 of 100 cases: by counting, without an idea of the noise."""
+    """Returns the 95% confidence interval of the median. It uses ranks, so it assumes nothing about the noise."""
     ordered, n = sorted(ratios), len(ratios)
     rank, below = 0, 0.5**n
     while below + math.comb(n, rank + 1) * 0.5**n <= 0.025:

@@ -1,7 +1,10 @@
 """The rows of bench/pairs.py for three nodes: 1 KB records, replication factor 3 and acks=all."""
 
+import os
 import statistics
+import tempfile
 import time
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 
 import brokers
@@ -16,6 +19,8 @@ RECORDS = 400_000
 # Enough for the disk to fall behind: the three replicas together are more than Linux lets become dirty on 24 GiB.
 SATURATING_RECORDS = 2_500_000
 LATENCY_SECONDS = 60
+# The client's JIT compiler takes half a core for about this long.
+LATENCY_WARM_UP_SECONDS = 20
 
 
 def java_produce(by: Clients, cluster: brokers.Process, topic: str) -> Readings:
@@ -37,7 +42,7 @@ def at_half_rate(by: Clients, clusters: list[brokers.Process], topic: str) -> Me
     top_rates = [statistics.median(java_produce(by, each, topic)["MB/s"] for _ in range(3)) for each in clusters]
     rate = top_rates[0] / 2 * 1e6 / SIZE
     for each in clusters:
-        by.java.latency(each, topic, SIZE, rate, 10)
+        by.java.latency(each, topic, SIZE, rate, LATENCY_WARM_UP_SECONDS)
 
     def measure(by: Clients, cluster: brokers.Process, topic: str) -> Readings:
         settle(0)
@@ -53,12 +58,26 @@ def at_half_rate(by: Clients, clusters: list[brokers.Process], topic: str) -> Me
     return measure
 
 
+def worst_sync_seconds(directory: str, is_done: Callable[[], bool]) -> float:
+    """Returns the longest time that the disk takes to sync a small append, which any metadata change has to wait for."""
+    worst = 0.0
+    with tempfile.TemporaryFile(dir=directory, buffering=0) as file:
+        while not is_done():
+            started = time.monotonic()
+            file.write(bytes(100))
+            os.fdatasync(file)
+            worst = max(worst, time.monotonic() - started)
+            time.sleep(1)
+    return worst
+
+
 def saturated(by: Clients, cluster: brokers.Process, topic: str) -> Readings:
     """Produces faster than the disk writes, and creates a topic every second meanwhile."""
     settle(0)
     creations: list[float] = []
-    with ThreadPoolExecutor(1) as pool:
+    with ThreadPoolExecutor(2) as pool:
         producing = pool.submit(by.light.produce, cluster, topic, SATURATING_RECORDS, SIZE, acks="all")
+        syncing = pool.submit(worst_sync_seconds, cluster.directory, producing.done)
         while not producing.done():
             started = time.monotonic()
             name = f"created-{topic}-{len(creations)}"
@@ -70,6 +89,7 @@ def saturated(by: Clients, cluster: brokers.Process, topic: str) -> Readings:
         "produce p99 ms": load.latency["p99_ms"],
         "worst produce ms": load.latency["max_ms"],
         "worst topic creation ms": max(creations) * 1e3,
+        "worst plain fdatasync ms": syncing.result() * 1e3,
     }
 
 
