@@ -121,7 +121,7 @@ bench: setup release ## Benchmark logbus and Apache Kafka (hours; BENCH="--workl
 	@scripts/setup-bench-env
 	bench/run.py $(BENCH)
 
-bench-row: setup release ## Benchmark one workload against Apache Kafka in under ten minutes: ROW=produce-1k
+bench-row: setup release ## Benchmark one workload against Apache Kafka: ROW=produce-1k
 	@scripts/setup-bench-env
 	bench/pairs.py kafka $(TARGET)/release/logbus --rows $(or $(ROW),produce-1k)
 
