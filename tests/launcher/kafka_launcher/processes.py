@@ -1,0 +1,52 @@
+"""Child processes that cannot outlive the test, and ports for them."""
+
+import random
+import signal
+import socket
+import subprocess
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+
+# Below Linux's ephemeral range, so that no outgoing connection takes the port of a stopped server.
+PORTS = range(20000, 32000)
+_assigned_ports: set[int] = set()
+
+
+def free_port() -> int:
+    """Returns a loopback port that is free now, and that this process has not returned before."""
+    while True:
+        port = random.SystemRandom().choice(PORTS)
+        with socket.socket() as probe:
+            try:
+                probe.bind(("127.0.0.1", port))
+            except OSError:
+                continue
+        if port not in _assigned_ports:
+            _assigned_ports.add(port)
+            return port
+
+
+class Processes:
+    """A process group whose leader kills the group when its stdin closes, which also happens if Python is killed."""
+
+    def __init__(self) -> None:
+        self._leader = subprocess.Popen(["sh", "-c", "read _; kill -KILL 0"], stdin=subprocess.PIPE, process_group=0)
+        self._children: list[subprocess.Popen[bytes]] = []
+
+    def start(self, command: Sequence[str], log: Path, env: Mapping[str, str] | None = None) -> subprocess.Popen[bytes]:
+        """Starts `command`, and appends its stdout and stderr to `log`."""
+        with open(log, "ab") as output:
+            child = subprocess.Popen(
+                command, stdin=subprocess.DEVNULL, stdout=output, stderr=output, env=env, process_group=self._leader.pid
+            )
+        self._children.append(child)
+        return child
+
+    def close(self) -> None:
+        """Kills all processes, and waits until they have exited."""
+        for child in self._children:
+            child.send_signal(signal.SIGKILL)
+        for child in self._children:
+            child.wait()
+        if self._leader.returncode is None:
+            self._leader.communicate()
