@@ -1,5 +1,6 @@
 """Command lines for Kafka's servers and tools, tuned for a fast start on a small machine."""
 
+import zipfile
 from pathlib import Path
 
 from .errors import LaunchError
@@ -7,30 +8,20 @@ from .jars import Release
 
 CHEAP_JVM = ["-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData", "-Djava.net.preferIPv4Stack=true"]
 
-# The class of each tool, with the release that introduced that name, newest first. Kafka moved its tools from Scala
-# to Java one by one.
+# The class of each tool. Its package depends on the release, because Kafka moved the tools from Scala to Java.
 TOOLS = {
-    "kafka-acls": [("4.0", "org.apache.kafka.tools.AclCommand"), ("0", "kafka.admin.AclCommand")],
-    "kafka-configs": [("0", "kafka.admin.ConfigCommand")],
-    "kafka-console-consumer": [
-        ("3.8", "org.apache.kafka.tools.consumer.ConsoleConsumer"),
-        ("0", "kafka.tools.ConsoleConsumer"),
-    ],
-    "kafka-console-producer": [("4.0", "org.apache.kafka.tools.ConsoleProducer"), ("0", "kafka.tools.ConsoleProducer")],
-    "kafka-consumer-groups": [
-        ("3.8", "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand"),
-        ("0", "kafka.admin.ConsumerGroupCommand"),
-    ],
-    "kafka-dump-log": [("0", "kafka.tools.DumpLogSegments")],
-    "kafka-features": [("3.5", "org.apache.kafka.tools.FeatureCommand"), ("0", "kafka.admin.FeatureCommand")],
-    "kafka-metadata-quorum": [("3.4", "org.apache.kafka.tools.MetadataQuorumCommand")],
-    "kafka-reassign-partitions": [
-        ("3.7", "org.apache.kafka.tools.reassign.ReassignPartitionsCommand"),
-        ("0", "kafka.admin.ReassignPartitionsCommand"),
-    ],
-    "kafka-storage": [("0", "kafka.tools.StorageTool")],
-    "kafka-topics": [("3.7", "org.apache.kafka.tools.TopicCommand"), ("0", "kafka.admin.TopicCommand")],
-    "kafka-transactions": [("3.0", "org.apache.kafka.tools.TransactionsCommand")],
+    "kafka-acls": "AclCommand",
+    "kafka-configs": "ConfigCommand",
+    "kafka-console-consumer": "ConsoleConsumer",
+    "kafka-console-producer": "ConsoleProducer",
+    "kafka-consumer-groups": "ConsumerGroupCommand",
+    "kafka-dump-log": "DumpLogSegments",
+    "kafka-features": "FeatureCommand",
+    "kafka-metadata-quorum": "MetadataQuorumCommand",
+    "kafka-reassign-partitions": "ReassignPartitionsCommand",
+    "kafka-storage": "StorageTool",
+    "kafka-topics": "TopicCommand",
+    "kafka-transactions": "TransactionsCommand",
 }
 
 LOG4J_1 = """\
@@ -58,9 +49,11 @@ def tool_class(release: Release, tool: str) -> str:
     """Returns the class of a tool such as `kafka-topics`. A name with a dot is already a class."""
     if "." in tool:
         return tool
-    for since, name in TOOLS.get(tool, []):
-        if release.at_least(since):
-            return name
+    for artifact in ("kafka-tools", "kafka_2.13") if tool in TOOLS else ():
+        with zipfile.ZipFile(release.libs() / f"{artifact}-{release.version}.jar") as jar:
+            for entry in jar.namelist():
+                if entry.endswith(f"/{TOOLS[tool]}.class"):
+                    return entry.removesuffix(".class").replace("/", ".")
     raise LaunchError(f"the launcher knows no class for {tool} in Kafka {release.version}: pass the class name instead")
 
 
