@@ -1,0 +1,182 @@
+"""Reassignments, elections, throttles and moves between log directories."""
+
+import threading
+from pathlib import Path
+
+from ..check import Check, one, pick
+from ..oracle import wait_for
+from ..table import Access, Situation, row
+
+FOLLOWER_RATE = "follower.replication.throttled.rate"
+FOLLOWER_REPLICAS = "follower.replication.throttled.replicas"
+
+
+def plan_file(c: Check, topic: str, replicas: list[int]) -> Path:
+    return c.file("plan.json", {"version": 1, "partitions": [{"topic": topic, "partition": 0, "replicas": replicas}]})
+
+
+def stalled_reassignment(c: Check) -> str:
+    """Returns a topic whose replica moves from broker 1 to broker 2, too slowly to finish. Needs exclusive access."""
+    topic = c.new_topic(["x" * 10_000] * 100, replicas=[1], configs={FOLLOWER_REPLICAS: "*"})
+    c.oracle.set_config("broker", 2, FOLLOWER_RATE, "1")
+    c.cleanup.callback(wait_for, "the reassignment to end", lambda: topic not in c.oracle.reassigning())
+    c.cleanup.callback(c.oracle.set_config, "broker", 2, FOLLOWER_RATE, None)
+    c.cleanup.callback(c.oracle.reassign, topic, None)
+    # Brokers apply changes in order, and do not report this rate.
+    c.oracle.set_config("topic", topic, "retention.ms", "999999999")
+    c.eventually(lambda: c.oracle.config_value("topic", topic, "retention.ms"), "999999999")
+    c.oracle.reassign(topic, [2])
+    c.eventually(lambda: sorted(c.oracle.replicas(topic)[0]), [1, 2])
+    return topic
+
+
+def topic_with_wrong_leader(c: Check) -> str:
+    """Returns a topic that broker 1 leads, although broker 2 is preferred."""
+    topic = c.new_topic()
+    c.oracle.reassign(topic, [2, 1])
+    c.eventually(lambda: c.oracle.replicas(topic), [[2, 1]])
+    c.equal(c.oracle.topics()[topic][0].leader, 1, "leader before the election")
+    return topic
+
+
+def check_elected(c: Check, topic: str) -> None:
+    c.eventually(lambda: c.oracle.topics()[topic][0].leader, 2, "leader")
+
+
+@row("partitions elect", access=Access.WRITE)
+def elect_preferred_leader(c: Check) -> None:
+    topic = topic_with_wrong_leader(c)
+    c.run(f"partitions elect {topic}:0", cluster_acl=True)
+    check_elected(c, topic)
+
+
+@row("partitions move-dir", access=Access.WRITE)
+def move_to_other_log_dir(c: Check) -> None:
+    topic = c.new_topic(["a"])
+    (other,) = set(c.cluster.nodes[1].home.glob("data*")) - {c.world.partition_dir(1, topic).parent}
+    c.run(f"partitions move-dir {topic}:0 --broker 1 --to {other}", cluster_acl=True)
+    c.eventually((other / f"{topic}-0").exists, True, "the replica in the other directory:")
+
+
+@row("partitions reassign plan", access=Access.WRITE)
+def plan_reassignment(c: Check) -> None:
+    topic = c.new_topic(["a"], replicas=[1])
+    # A plan needs the replicas' sizes.
+    plan = c.json(f"partitions reassign plan --topic {topic} --onto 2", exit=5, cluster_acl=True)
+    c.equal(pick(plan["moves"], "topic", "from", "to", "bytes"), [(topic, [1], [2], c.world.segment_bytes(1, topic))])
+
+
+@row("partitions reassign apply", access=Access.EXCLUSIVE)
+def apply_reassignment(c: Check) -> None:
+    topic = c.new_topic(["a", "b"], replicas=[1])
+    c.run(f"partitions reassign apply {plan_file(c, topic, [2])} --throttle 10MB", cluster_acl=True)
+    c.eventually(lambda: c.oracle.replicas(topic), [[2]])
+    c.equal(c.oracle.values(topic), ["a", "b"])
+    c.eventually(lambda: c.oracle.config_value("topic", topic, FOLLOWER_REPLICAS), "", "throttled replicas")
+
+
+@row("partitions reassign status", access=Access.EXCLUSIVE)
+def reassignment_status(c: Check) -> None:
+    topic = None if c.limited else stalled_reassignment(c)
+    moving = c.json("partitions reassign status --sample 0s", cluster_acl=True)["partitions"]
+    c.equal(pick(moving, "topic", "adding", "removing"), [(topic, [2], [1])])
+
+
+@row("partitions reassign cancel", access=Access.EXCLUSIVE)
+def cancel_reassignment(c: Check) -> None:
+    topic = "app-flights" if c.limited else stalled_reassignment(c)
+    c.run(f"partitions reassign cancel --partition {topic}:0 --yes", cluster_acl=True)
+    c.eventually(lambda: c.oracle.replicas(topic), [[1]])
+
+
+@row("brokers drain")
+def plan_drain(c: Check) -> None:
+    """A broker of this cluster cannot be drained, because some topics have a replica on each."""
+    output = c.run("brokers drain 3", cluster_acl=True, exit=1)
+    c.matches(output.err, "app-flights|__consumer_offsets|__transaction_state")
+
+
+@row("brokers drain", "brokers rebalance", access=Access.EXCLUSIVE, situations=[Situation.SUPER_USER])
+def drain_and_rebalance(c: Check) -> None:
+    def replicas() -> dict[tuple[str, int], list[int]]:
+        return {(name, n): p.replicas for name, topic in c.oracle.topics().items() for n, p in enumerate(topic)}
+
+    def assign(wanted: dict[tuple[str, int], list[int]]) -> None:
+        c.oracle.reassign_all(wanted)
+        wait_for("the reassignment", lambda: replicas() == wanted and not c.oracle.reassigning())
+
+    c.world.remove_scratch()
+    before = replicas()
+    c.cleanup.callback(assign, before)
+    assign({at: [1, 2] if len(brokers) == 3 else brokers for at, brokers in before.items()})
+    factors = {at: len(brokers) for at, brokers in replicas().items()}
+
+    c.run("brokers drain 3 --execute")
+    c.eventually(lambda: [at for at, brokers in replicas().items() if 3 in brokers], [], "replicas on broker 3")
+    c.run("brokers rebalance --execute")
+    c.eventually(lambda: {at: len(brokers) for at, brokers in replicas().items()}, factors, "replication factors")
+    c.holds(any(3 in brokers for brokers in replicas().values()), "replicas on broker 3 again")
+    c.equal(c.oracle.records("app-flights"), c.world.flights)
+
+
+@row("brokers rebalance")
+def plan_rebalance(c: Check) -> None:
+    before = c.oracle.topics()
+    for move in c.json("brokers rebalance", cluster_acl=True)["moves"]:
+        c.equal(move["from"], before[move["topic"]][move["partition"]].replicas)
+        c.equal(len(set(move["to"])), len(move["from"]), "replication factor")
+        c.holds(set(move["to"]) - set(move["from"]) <= set(c.live_brokers), "new replicas only on live brokers")
+    c.equal(c.oracle.topics(), before)
+
+
+@row("brokers throttle", access=Access.EXCLUSIVE)
+def throttle(c: Check) -> None:
+    topic = c.new_topic()
+    c.run(f"brokers throttle --rate 20000000 --topic {topic}", cluster_acl=True)
+    c.eventually(lambda: c.oracle.config_value("topic", topic, FOLLOWER_REPLICAS), "*")
+    c.eventually(lambda: c.json("brokers throttle")["brokers"], {str(n): 20_000_000 for n in c.live_brokers})
+    c.run("brokers throttle --clear")
+    c.eventually(lambda: c.oracle.config_value("topic", topic, FOLLOWER_REPLICAS), "")
+    c.eventually(lambda: c.json("brokers throttle")["brokers"], {})
+
+
+@row("brokers throttle", situations=[Situation.LIMITED_USER])
+def throttles_are_not_shown_as_absent(c: Check) -> None:
+    c.run("brokers throttle", cluster_acl=True)
+
+
+@row("brokers throttle", access=Access.EXCLUSIVE, situations=[Situation.SUPER_USER])
+def throttle_while_topics_are_deleted(c: Check) -> None:
+    doomed = [c.new_topic(replicas=[1]) for _ in range(6)]
+
+    def delete_one_by_one() -> None:
+        for topic in doomed:
+            c.oracle.delete_topics([topic])
+
+    deleter = threading.Thread(target=delete_one_by_one)
+    c.cleanup.callback(c.run, "brokers throttle --clear")
+    c.cleanup.callback(deleter.join)
+    deleter.start()
+    c.run("brokers throttle --rate 20000000")
+    c.eventually(lambda: c.oracle.config_value("topic", "app-flights", FOLLOWER_REPLICAS), "*")
+
+
+@row(
+    "GET ~/topics/-/partitions/-/reassignment",
+    "GET ~/topics/{topic_name}/partitions/-/reassignment",
+    "GET ~/topics/{topic_name}/partitions/{partition_id}/reassignment",
+    "DELETE ~/topics/{topic_name}/partitions/{partition_id}/reassignment",
+    access=Access.EXCLUSIVE,
+)
+def reassignment_routes(c: Check) -> None:
+    if c.limited:
+        for path in ("-/partitions/-", "app-flights/partitions/-", "app-flights/partitions/0"):
+            c.denied(f"GET ~/topics/{path}/reassignment")
+        c.denied("DELETE ~/topics/app-flights/partitions/0/reassignment")
+        return
+    topic = stalled_reassignment(c)
+    for path in ("-/partitions/-", f"{topic}/partitions/-"):
+        one(c.http(f"GET ~/topics/{path}/reassignment")["data"], topic_name=topic, adding_replicas=[2])
+    c.equal(c.http(f"GET ~/topics/{topic}/partitions/0/reassignment")["removing_replicas"], [1])
+    c.http(f"DELETE ~/topics/{topic}/partitions/0/reassignment", status=204)
+    c.eventually(lambda: c.oracle.replicas(topic), [[1]])
