@@ -37,7 +37,11 @@ import machine
 clients = importlib.import_module("clients")
 
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-JVM_WARM_UP_SECONDS = 20
+# On two cores, Kafka's rate more than doubles between its first minute and its fifth.
+JVM_WARM_UP_SECONDS = 300
+# Each burst of the warm-up has a topic of its own, so that the disk does not fill up.
+WARM_UP_BURST_RECORDS = 1_000_000
+WARM_UP_BURST_SECONDS = 20
 ROWS = SINGLE_NODE_ROWS + REPLICATED_ROWS
 
 
@@ -54,6 +58,10 @@ def interval(ratios: list[float]) -> tuple[float, float]:
 def remove(side: brokers.Process, topic: str) -> None:
     """Deletes a topic, and waits until its files are gone."""
     side.delete(topic)
+    wait_for_removal(side, topic)
+
+
+def wait_for_removal(side: brokers.Process, topic: str) -> None:
     deadline = time.monotonic() + 300
     while any(glob.glob(os.path.join(log_dir, f"{topic}-*")) for log_dir in deployments.log_dirs(side)):
         if time.monotonic() > deadline:
@@ -90,9 +98,25 @@ def compare(row: Row, by: Clients, sides: list[brokers.Process], pairs: int) -> 
     return [readings[warm_up_runs:] for readings in read]
 
 
+def warm_up(side: brokers.Process, deployment: Deployment, by: Clients, seconds: float) -> None:
+    """Loads a JVM until its compiler has had this much time."""
+    deadline = time.monotonic() + seconds
+    for burst in itertools.count():
+        if time.monotonic() >= deadline:
+            return
+        if deployment is Deployment.ONE_NODE:
+            clients.warm_up(by.light, side, WARM_UP_BURST_SECONDS)
+            wait_for_removal(side, "warm-up")
+        else:
+            topic = f"warm-up-{burst}"
+            side.create(topic, deployment.nodes)
+            by.java.produce(side, topic, 1000, WARM_UP_BURST_RECORDS)
+            remove(side, topic)
+
+
 @contextlib.contextmanager
 def running(
-    deployment: Deployment, names: list[str], tools: brokers.Tools, by: Clients
+    deployment: Deployment, names: list[str], tools: brokers.Tools, by: Clients, warm_up_seconds: float
 ) -> Iterator[list[brokers.Process]]:
     """Starts the deployment for each contestant, and warms up the JVMs."""
     with contextlib.ExitStack() as stack:
@@ -101,14 +125,9 @@ def running(
             directory = stack.enter_context(tempfile.TemporaryDirectory(prefix="logbus-bench-"))
             side = stack.enter_context(deployments.build(deployment, name, tools, directory))
             sides.append(side)
-            if side.is_jvm and deployment is Deployment.ONE_NODE:
-                clients.warm_up(by.light, side, JVM_WARM_UP_SECONDS)
-            elif side.is_jvm and deployment.nodes > 1:
-                side.create("warm-up", deployment.nodes)
-                deadline = time.monotonic() + 2 * JVM_WARM_UP_SECONDS
-                while time.monotonic() < deadline:
-                    by.java.produce(side, "warm-up", 1000, 100_000)
-                remove(side, "warm-up")
+            # The handshake rows warm up on their own load.
+            if side.is_jvm and deployment is not Deployment.ONE_NODE_TLS:
+                warm_up(side, deployment, by, warm_up_seconds)
         yield sides
 
 
@@ -140,6 +159,9 @@ def main() -> int:
     parser.add_argument("contestants", nargs="+", help=who)
     parser.add_argument("--rows", help=f"(default: all that the contestants support) {', '.join(r.name for r in ROWS)}")
     parser.add_argument("--pairs", type=int, default=8, help="of each row; six at least (default: %(default)s)")
+    parser.add_argument(
+        "--warm-up", type=float, default=JVM_WARM_UP_SECONDS, help="seconds of load for a JVM (default: %(default)s)"
+    )
     parser.add_argument("--load", default=os.path.join(ROOT, "target/release/logbus"), help="the binary that loads both")
     parser.add_argument("--jars", default=os.path.join(ROOT, ".cache/kafka-libs"))
     parser.add_argument("--librdkafka", default=os.path.join(ROOT, ".cache/librdkafka/rdkafka_performance"))
@@ -165,7 +187,7 @@ def main() -> int:
     print(f"| figure | {given.contestants[-1]} | beside | ratio | sure |\n|---|---|---|---|---|", flush=True)
     with contextlib.closing(by.java):
         for deployment, its_rows in itertools.groupby(rows, lambda row: row.deployment):
-            with running(deployment, given.contestants, tools, by) as sides:
+            with running(deployment, given.contestants, tools, by, given.warm_up) as sides:
                 for row in its_rows:
                     kept[row.name] = compare(row, by, sides, given.pairs)
                     print("\n".join(lines(row, given.contestants, kept[row.name])), flush=True)
