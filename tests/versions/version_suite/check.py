@@ -108,6 +108,10 @@ class Check:
             self.oracle.produce(name, [Record(0, None, value) for value in values])
         return name
 
+    def wait_for_brokers(self) -> None:
+        """Waits until every broker has applied the changes so far. They do so in order, so a new topic is a marker."""
+        self.new_topic(replicas=[1])
+
     def new_group(self, offsets: Sequence[int]) -> str:
         """Creates a group with committed offsets on app-flights."""
         name = self.new_name()

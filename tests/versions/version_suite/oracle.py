@@ -253,7 +253,10 @@ class Oracle:
 
     def reassign_all(self, wanted: Mapping[tuple[str, int], list[int] | None]) -> None:
         with self.python_admin() as client:
-            client.alter_partition_reassignments({kafka.TopicPartition(*at): to for at, to in wanted.items()})
+            errors = client.alter_partition_reassignments({kafka.TopicPartition(*at): to for at, to in wanted.items()})
+        # A cancellation may find that the reassignment has ended.
+        if failed := {at: error for at, error in errors.items() if error and wanted[at] is not None}:
+            raise RuntimeError(f"cannot reassign {failed}")
 
     def reassigning(self) -> set[str]:
         with self.python_admin() as client:

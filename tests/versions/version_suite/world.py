@@ -127,7 +127,12 @@ class World:
         """Deletes the topics and groups that rows have created."""
         self.oracle.delete_groups([group for group in self.oracle.groups() if group.startswith(SCRATCH_PREFIX)])
         self.oracle.delete_topics([topic for topic in self.oracle.topics() if topic.startswith(SCRATCH_PREFIX)])
-        wait_for("the deletions", lambda: not any(topic.startswith(SCRATCH_PREFIX) for topic in self.oracle.topics()))
+
+        def is_deleted() -> bool:
+            views = [self.cluster.metadata(node).topics for node in self.cluster.running_nodes()]
+            return not any(topic.startswith(SCRATCH_PREFIX) for topics in views for topic in topics)
+
+        wait_for("all brokers to apply the deletions", is_deleted)
         self._wait_until_settled()
 
     def _choose_entry(self) -> Node:

@@ -26,10 +26,17 @@ def describe_cluster(c: Check) -> None:
     c.equal(found["cluster_id"], c.world.cluster_id)
     live = [node for node in found["nodes"] if not node["fenced"]]
     c.equal(pick(live, "id", "port"), [(node.id, node.port) for node in c.cluster.running_nodes()])
-    if c.cluster.zookeeper:
-        c.equal(found["controller"], c.cluster.metadata().controller, "controller")
-    elif not c.limited:
-        c.equal(found["controller"], c.oracle.quorum()[0], "controller")
+
+
+@row("cluster describe", "brokers list")
+def controller_is_not_a_random_broker(c: Check) -> None:
+    """KRaft brokers name a random broker as the controller. Only the quorum, which needs an ACL, has the real one."""
+    allowed = {c.cluster.metadata().controller if c.cluster.zookeeper else c.oracle.quorum()[0]}
+    if c.limited and not c.cluster.zookeeper:
+        allowed |= {-1}
+    for command in ("brokers list", "cluster describe") * 4:
+        controller = c.json(command)["controller"]
+        c.holds((-1 if controller is None else controller) in allowed, f"a controller in {allowed}")
 
 
 @row("brokers list", situations=BOTH_USERS_UP_AND_DOWN, smoke=True)
@@ -143,7 +150,7 @@ def check_migration(c: Check) -> None:
     if c.cluster.zookeeper:
         c.matches(c.run("migrate check", exit=(1, 5)).text, "ZooKeeper", "KRaft", "copy")
     elif c.limited:
-        c.refusal(c.run("migrate check", exit=(1, 4, 5)).text)
+        c.matches(c.run("migrate check", exit=5).err, "view is partial")
     else:
         # The files lack `logbus.quorum.handover.enable`.
         findings = c.json(f"migrate check {node_files(c)}", exit=5)["findings"]
@@ -155,16 +162,18 @@ def check_migration(c: Check) -> None:
 def plan_migration(c: Check) -> None:
     if c.cluster.zookeeper:
         c.matches(c.run("migrate plan", exit=(1, 5)).text, "ZooKeeper", "KRaft", "copy")
+    elif c.limited:
+        c.matches(c.run("migrate plan", exit=5).err, "view is partial")
     else:
-        c.equal(pick(c.json("migrate plan", cluster_acl=True, exit=(0, 5))["steps"], "node"), [1, 2, 3])
+        c.equal(pick(c.json("migrate plan", exit=(0, 5))["steps"], "node"), [1, 2, 3])
 
 
 @row("migrate status")
 def migration_status(c: Check) -> None:
-    if c.cluster.zookeeper:
-        c.matches(c.run("migrate status", exit=5).err, "ZooKeeper", "KRaft", "copy")
+    if c.cluster.zookeeper or c.limited:
+        c.matches(c.run("migrate status", exit=5).err, "ZooKeeper.*KRaft" if c.cluster.zookeeper else "view is partial")
         return
-    status = c.json("migrate status", cluster_acl=True, exit=5 if c.down else 0)
+    status = c.json("migrate status", exit=5 if c.down else 0)
     c.equal([one(status["nodes"], id=n)["software"] for n in c.live_brokers], ["kafka"] * len(c.live_brokers))
     c.equal([node["id"] for node in status["nodes"] if node["problems"]], [STOPPED_BROKER] if c.down else [])
 

@@ -38,6 +38,7 @@ def change_topic_config(c: Check) -> None:
     c.matches(c.run(f"configs set --topic {topic} retention.ms=1 --dry-run", warns=True).text, "2 of 2 records")
     c.run(f"configs set --topic {topic} retention.ms=999999999 max.message.bytes=2000000")
     c.eventually(lambda: c.oracle.config_value("topic", topic, "retention.ms"), "999999999")
+    c.wait_for_brokers()
     c.run(f"configs unset --topic {topic} max.message.bytes")
     c.eventually(lambda: c.oracle.config_value("topic", topic, "max.message.bytes"), "1048588")
     # The limited user cannot read the broker's retention, which may be shorter.
@@ -92,6 +93,7 @@ def set_quota(c: Check) -> None:
 def unset_quota(c: Check) -> None:
     user = c.new_name()
     c.run(f"quotas set --user {user} consumer_byte_rate=4096", user=SUPER_USER)
+    c.wait_for_brokers()
     c.eventually(lambda: byte_rates(c, user), [4096])
     c.run(f"quotas unset --user {user} consumer_byte_rate", cluster_acl=True)
     c.eventually(lambda: byte_rates(c, user), [])

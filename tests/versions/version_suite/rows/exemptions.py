@@ -18,7 +18,8 @@ BY_REASON = {
         storage random-uuid""",
     "runs on simulated time": "sim, sim check, sim scale",
     "only explains that it needs a JVM": """
-        connect-distributed, connect-mirror-maker, connect-plugin-path, connect-standalone, kafka-jmx, trogdor""",
+        connect-distributed, connect-mirror-maker, connect-plugin-path, connect-standalone, kafka-jmx,
+        kafka-mirror-maker, trogdor""",
 }
 
 EXEMPTIONS = {name.strip(): reason for reason, names in BY_REASON.items() for name in names.split(",")}

@@ -3,6 +3,8 @@
 import json
 import re
 
+from kafka_launcher import free_port
+
 from ..check import Check, one, pick
 from ..features import CLIENT_METRICS, KRAFT, REPLICATION_FACTOR_GUARD, TRANSACTION_APIS
 from ..table import Access, Situation, row
@@ -136,6 +138,15 @@ def kafka_leader_election(c: Check) -> None:
     check_elected(c, topic)
 
 
+@row("kafka-preferred-replica-election", access=Access.WRITE)
+def kafka_preferred_replica_election(c: Check) -> None:
+    topic = topic_with_wrong_leader(c)
+    partitions = c.file("partitions.json", {"partitions": [{"topic": topic, "partition": 0}]})
+    options = f"--bootstrap-server {c.bootstrap} --admin.config {c.config_file} --path-to-json-file {partitions}"
+    c.run(f"kafka-preferred-replica-election {options}", connect=False, cluster_acl=True, warns=True)
+    check_elected(c, topic)
+
+
 @row("kafka-reassign-partitions", access=Access.WRITE)
 def kafka_reassign_partitions(c: Check) -> None:
     topic = c.new_topic(["a"], replicas=[1])
@@ -251,8 +262,9 @@ def zookeeper_shell(c: Check) -> None:
 
 @row("zookeeper-shell", situations=[Situation.SUPER_USER])
 def zookeeper_shell_does_not_claim_to_reach_zookeeper(c: Check) -> None:
-    """Without ZooKeeper, the address is the daemon's, which does not speak Kafka's protocol either."""
-    address = c.cluster.zookeeper.address if c.cluster.zookeeper else f"127.0.0.1:{c.world.daemon.port}"
+    """Without ZooKeeper, the address is a port on which nothing listens."""
+    address = c.cluster.zookeeper.address if c.cluster.zookeeper else f"127.0.0.1:{free_port()}"
     output = c.run(f"zookeeper-shell {address} ls /brokers/ids", connect=False, exit=(1, 3))
     c.holds("SyncConnected" not in output.text, "no claim of a connection")
-    c.matches(output.text, "broker")
+    if c.cluster.zookeeper:
+        c.matches(output.text, "broker")

@@ -116,7 +116,7 @@ def share_group(c: Check) -> str:
     name = c.new_topic(["a", "b"])
     if c.has(SHARE_GROUPS):
         c.oracle.set_config("group", name, "share.auto.offset.reset", "earliest")
-        c.eventually(lambda: c.oracle.config_value("group", name, "share.auto.offset.reset"), "earliest")
+        c.wait_for_brokers()
     return name
 
 

@@ -22,10 +22,9 @@ def stalled_reassignment(c: Check) -> str:
     c.cleanup.callback(wait_for, "the reassignment to end", lambda: topic not in c.oracle.reassigning())
     c.cleanup.callback(c.oracle.set_config, "broker", 2, FOLLOWER_RATE, None)
     c.cleanup.callback(c.oracle.reassign, topic, None)
-    # Brokers apply changes in order, and do not report this rate.
-    c.oracle.set_config("topic", topic, "retention.ms", "999999999")
-    c.eventually(lambda: c.oracle.config_value("topic", topic, "retention.ms"), "999999999")
+    c.wait_for_brokers()
     c.oracle.reassign(topic, [2])
+    c.wait_for_brokers()
     c.eventually(lambda: sorted(c.oracle.replicas(topic)[0]), [1, 2])
     return topic
 
@@ -34,6 +33,7 @@ def topic_with_wrong_leader(c: Check) -> str:
     """Returns a topic that broker 1 leads, although broker 2 is preferred."""
     topic = c.new_topic()
     c.oracle.reassign(topic, [2, 1])
+    c.wait_for_brokers()
     c.eventually(lambda: c.oracle.replicas(topic), [[2, 1]])
     c.equal(c.oracle.topics()[topic][0].leader, 1, "leader before the election")
     return topic
@@ -109,6 +109,8 @@ def drain_and_rebalance(c: Check) -> None:
     before = replicas()
     c.cleanup.callback(assign, before)
     assign({at: [1, 2] if len(brokers) == 3 else brokers for at, brokers in before.items()})
+    c.wait_for_brokers()
+    c.world.remove_scratch()
     factors = {at: len(brokers) for at, brokers in replicas().items()}
 
     c.run("brokers drain 3 --execute")

@@ -67,7 +67,9 @@ def query_cluster_state(c: Check) -> None:
     lag = len(c.world.flights) - sum(BILLING_OFFSETS)
     c.equal(query("SELECT sum(lag) FROM groups() WHERE group_id = 'app-billing'"), [str(lag)])
     c.equal(query("SELECT count(*) FROM partitions() WHERE topic = 'app-flights'"), ["3"])
-    c.holds("-1" in query("SELECT value FROM configs() WHERE name = 'retention.ms'"), "app-flights' retention.ms")
+    # For the limited user, a warning says that the brokers' configs are missing.
+    configs = c.run("""sql "SELECT value FROM configs() WHERE name = 'retention.ms'" -o csv""", warns=c.limited)
+    c.holds("-1" in configs.out.split(), "app-flights' retention.ms")
 
 
 @row("copy", access=Access.WRITE)

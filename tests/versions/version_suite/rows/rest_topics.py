@@ -58,6 +58,7 @@ def put_topic_configs(c: Check) -> None:
     check("7200000")
     c.http(f"POST ~/topics/{topic}/configs:alter", {"data": [{"name": "retention.ms", "value": "9000000"}]}, status=204)
     check("9000000")
+    c.wait_for_brokers()
     c.http(f"DELETE ~/topics/{topic}/configs/retention.ms", status=204)
     check("604800000")
 
@@ -100,9 +101,9 @@ def post_records(c: Check) -> None:
 
 @row(f"GET {PARTITION}/last-stable-offset")
 def get_last_stable_offset(c: Check) -> None:
-    held = c.http("GET ~/topics/app-payments/partitions/0/last-stable-offset")["held_back"]
+    held = c.http("GET ~/topics/app-payments/partitions/0/last-stable-offset", needs=TRANSACTION_APIS)["held_back"]
     c.equal(held["last_stable_offset"], OPEN_TRANSACTION_START)
-    c.equal(held["transactional_id"], OPEN_TRANSACTION if c.has(TRANSACTION_APIS) else None)
+    c.equal(held["transactional_id"], OPEN_TRANSACTION)
 
 
 @row(f"POST {PARTITION}:elect", access=Access.WRITE)

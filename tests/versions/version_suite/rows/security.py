@@ -10,6 +10,7 @@ def user_with_acl(c: Check) -> str:
     """Returns a new user who may read app-flights."""
     user = c.new_name()
     c.oracle.allow(user, "TOPIC", "app-flights", "READ")
+    c.wait_for_brokers()
     c.eventually(lambda: c.oracle.acls(user), [("app-flights", "READ")])
     return user
 
@@ -17,7 +18,8 @@ def user_with_acl(c: Check) -> str:
 def user_with_password(c: Check) -> str:
     user = c.new_name()
     c.oracle.set_scram(user, 4096)
-    c.eventually(lambda: c.oracle.scram_iterations(user), [4096])
+    c.wait_for_brokers()
+    c.equal(c.oracle.scram_iterations(user), [4096])
     return user
 
 
@@ -76,6 +78,7 @@ def token_life_cycle(c: Check) -> None:
     def expiry_times() -> list[int]:
         return [found["expires_ms"] for found in c.json("tokens list") if found["token_id"] == token["token_id"]]
 
+    c.wait_for_brokers()
     c.eventually(expiry_times, [token["expires_ms"]])
     c.run(f"tokens renew {token['hmac']} --for 1h")
     c.eventually(lambda: [(ms - token["issued_ms"]) // 3_600_000 for ms in expiry_times()], [1], "lifetime in hours")
