@@ -86,7 +86,10 @@ fn times(items: &[(At, i64)], response: &FetchResponse) -> BTreeMap<At, Peeked> 
                 } else {
                     Peeked::Written(time_at(&header, offset))
                 };
-                found.insert(at, peeked);
+                // Records of magic 0 have no timestamp.
+                if !matches!(peeked, Peeked::Written(..0)) {
+                    found.insert(at, peeked);
+                }
             }
         }
     }

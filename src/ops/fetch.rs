@@ -190,7 +190,7 @@ impl Fetcher {
                 (Some(data), ErrorCode::None) => batches::committed(&at, data, &offsets)?,
                 (_, ErrorCode::OffsetOutOfRange) => (Vec::new(), self.log_start_after(&at, offsets.start).await?),
                 _ => {
-                    let error = ClientError::refused(format!("cannot fetch {}-{}", at.0, at.1), code, None).into();
+                    let error = logbus_client::fetch_error(&at, offsets.start, code).into();
                     if !Cluster::is_leadership_error(code) {
                         return Err(error);
                     }

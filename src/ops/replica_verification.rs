@@ -10,7 +10,8 @@ use tokio::task::JoinSet;
 use crate::{OpsError, Result, offsets};
 use logbus_client::{At, ClientError, Cluster, Isolation, OffsetAt, Topics};
 use logbus_model::ErrorCode;
-use logbus_wire::batch::batches;
+use logbus_offline::dump::Batch;
+use logbus_wire::batch::BatchError;
 use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
 
 /// The replica ID that may fetch from any replica without becoming a follower (`FetchRequest.DEBUGGING_CONSUMER_ID`).
@@ -84,6 +85,7 @@ pub struct Verification {
     pub partitions: Vec<At>,
     by_broker: BTreeMap<i32, Vec<At>>,
     offsets: HashMap<At, i64>,
+    unreadable: Option<ClientError>,
 }
 
 impl Verification {
@@ -100,6 +102,7 @@ impl Verification {
             partitions: Vec::new(),
             by_broker: BTreeMap::new(),
             offsets: HashMap::new(),
+            unreadable: None,
         };
         for topic in metadata.topics.into_values().filter(|t| t.error.is_ok() && wanted(&t.name)) {
             for partition in topic.partitions {
@@ -169,6 +172,13 @@ impl Verification {
             let Some(replicas) = fetched.get(at) else { continue };
             let (offset, go_on) = compare(at, from, replicas, &mut on_difference);
             self.offsets.insert(at.clone(), offset);
+            for (id, replica) in replicas {
+                // A later batch is reported once the comparison has reached it.
+                if let Some(Err(source)) = entries(&replica.records).next() {
+                    let partition = format!("replica {id} of {}-{}", at.0, at.1);
+                    self.unreadable = Some(ClientError::Records { partition, offset, source });
+                }
+            }
             let highest = replicas.values().map(|replica| replica.high_watermark).max().unwrap_or(-1);
             verified.push(Verified { at: at.clone(), offset, lag: highest - offset });
             if !go_on {
@@ -176,6 +186,12 @@ impl Verification {
             }
         }
         verified
+    }
+
+    /// Returns the error for a batch that cannot be parsed, if a round has found one. Its partition cannot advance.
+    #[doc(hidden)]
+    pub const fn unreadable(&self) -> Option<&ClientError> {
+        self.unreadable.as_ref()
     }
 
     fn request(&self, partitions: &[At]) -> FetchRequest {
@@ -201,6 +217,21 @@ impl Verification {
     }
 }
 
+/// Returns the last offset and the stored checksum of each complete batch, of any magic. Ends after an error.
+fn entries(mut rest: &[u8]) -> impl Iterator<Item = Result<(i64, u32), BatchError>> {
+    std::iter::from_fn(move || match Batch::parse(rest) {
+        Ok(batch) => {
+            rest = rest.get(batch.size_in_bytes()..)?;
+            Some(Ok((batch.last_offset().0, batch.crc())))
+        }
+        Err(BatchError::Truncated { .. }) => None,
+        Err(error) => {
+            rest = &[];
+            Some(Err(error))
+        }
+    })
+}
+
 /// Compares a partition's batches one by one, as far as all replicas have them. Returns the offset after the last
 /// common batch, and whether to continue.
 fn compare(
@@ -211,18 +242,17 @@ fn compare(
 ) -> (i64, bool) {
     let mut logs: Vec<_> = replicas
         .iter()
-        .map(|(id, replica)| (*id, replica.high_watermark, batches(&replica.records).map_while(|batch| batch.ok())))
+        .map(|(id, replica)| (*id, replica.high_watermark, entries(&replica.records).map_while(|batch| batch.ok())))
         .collect();
     let mut verified = from;
     loop {
         let mut first: Option<(i32, i64, i64, u32)> = None;
         let mut in_all = !logs.is_empty();
         for (id, high_watermark, log) in &mut logs {
-            let Some((batch, _)) = log.next() else {
+            let Some((offset, crc)) = log.next() else {
                 in_all = false;
                 continue;
             };
-            let (offset, crc) = (batch.last_offset().0, batch.crc);
             // Replicas may differ above the high watermark.
             if offset >= *high_watermark {
                 in_all = false;
@@ -230,7 +260,7 @@ fn compare(
             }
             let differs = match first {
                 None => {
-                    first = Some((*id, offset, batch.next_offset().0, crc));
+                    first = Some((*id, offset, offset.saturating_add(1), crc));
                     continue;
                 }
                 Some((other, expected, ..)) if expected != offset => {
@@ -289,6 +319,17 @@ mod tests {
         assert_eq!(compared([log(8, &same), log(7, &same)]), (7, vec![]), "above one replica's high watermark");
         assert_eq!(compared([log(8, &same), log(8, &same[..1])]), (6, vec![]), "not fetched from one replica");
         assert_eq!(compared([log(8, &same), Fetched::NOTHING]), (5, vec![]), "one replica did not respond");
+    }
+
+    #[test]
+    fn compares_old_message_formats_by_their_own_checksums() {
+        let segment = std::fs::read("../../tests/fixtures/old-formats/v1-none.log").unwrap();
+        let mut changed = segment.clone();
+        changed[12] ^= 1;
+        let replica = |bytes: &[u8]| Fetched { high_watermark: 5, records: Bytes::copy_from_slice(bytes) };
+        let (offset, differences) = compared([replica(&segment), replica(&changed)]);
+        assert_eq!(offset, 5);
+        assert!(matches!(differences[..], [Difference::Checksum { offset: 0, .. }]), "{differences:?}");
     }
 
     #[test]

@@ -181,6 +181,8 @@ impl<'a> Cursor<'a> {
         match &column.source {
             Source::Partition => Value::Integer(partition.into()),
             Source::Offset => Value::Integer(record.offset.0),
+            // Records of magic 0 have no timestamp.
+            Source::Timestamp if record.timestamp.0 == -1 => Value::Null,
             Source::Timestamp => Value::Integer(record.timestamp.0),
             Source::IsTombstone => Value::Integer(record.value.is_none().into()),
             Source::Key => self.contents.key(partition, &record),

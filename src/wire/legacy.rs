@@ -4,6 +4,10 @@
 //! Each message is its own batch, and a compressed message wraps a message set. Inner offsets are absolute in magic 0.
 //! In magic 1 they are relative, and the wrapper has the offset of the *last* inner message (KIP-31).
 
+mod upconvert;
+
+#[doc(hidden)]
+pub use self::upconvert::{Upconverted, upconvert};
 use crate::batch::{BatchError, LOG_OVERHEAD, MAGIC_OFFSET, TimestampType};
 use crate::compression::{self, Codec};
 use logbus_model::{Offset, TimestampMs};
@@ -31,7 +35,7 @@ pub struct LegacyMessage<'a> {
     pub key: Option<&'a [u8]>,
     /// The value: compressed messages, if there is a codec.
     pub value: Option<&'a [u8]>,
-    crc_ok: bool,
+    computed_crc: u32,
 }
 
 /// A magic 0 or 1 message, extracted from its wrapper if it had one.
@@ -100,7 +104,7 @@ impl<'a> LegacyMessage<'a> {
         let key = field("key is longer than the message")?;
         let value = field("value is longer than the message")?;
         let crc = i32_at(bytes, CRC_OFFSET).unwrap_or_default() as u32;
-        let computed = crc_fast::checksum(crc_fast::CrcAlgorithm::Crc32IsoHdlc, &bytes[MAGIC_OFFSET..]) as u32;
+        let computed_crc = crc_fast::checksum(crc_fast::CrcAlgorithm::Crc32IsoHdlc, &bytes[MAGIC_OFFSET..]) as u32;
         Ok(LegacyMessage {
             magic,
             offset: Offset(offset),
@@ -110,13 +114,13 @@ impl<'a> LegacyMessage<'a> {
             timestamp: TimestampMs(timestamp),
             key,
             value,
-            crc_ok: crc == computed,
+            computed_crc,
         })
     }
 
     /// Whether the CRC matches.
     pub const fn is_valid(&self) -> bool {
-        self.crc_ok
+        self.crc == self.computed_crc
     }
 
     /// Returns the codec of a wrapper, or [`Codec::None`] for a plain message.
@@ -151,7 +155,7 @@ impl<'a> LegacyMessage<'a> {
             key: m.key.map(<[u8]>::to_vec),
             value: m.value.map(<[u8]>::to_vec),
             crc: m.crc,
-            is_valid: m.crc_ok,
+            is_valid: m.is_valid(),
         };
         let codec = self.codec()?;
         if codec == Codec::None {

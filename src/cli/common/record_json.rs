@@ -33,11 +33,12 @@ pub fn write(
     out.write_all(b"{\"topic\":")?;
     serde_json::to_writer(&mut *out, topic)?;
     let (offset, timestamp) = (record.offset.0, record.timestamp.0);
-    write!(
-        out,
-        r#","partition":{partition},"offset":{offset},"time":"{}","timestamp":{timestamp}"#,
-        rfc3339(timestamp)
-    )?;
+    write!(out, r#","partition":{partition},"offset":{offset},"#)?;
+    match timestamp {
+        // Records of magic 0 have no timestamp.
+        -1 => write!(out, r#""time":null,"timestamp":-1"#)?,
+        _ => write!(out, r#""time":"{}","timestamp":{timestamp}"#, rfc3339(timestamp))?,
+    }
     for (part, data) in [(Part::Key, record.key), (Part::Value, record.value)] {
         out.write_all(b",")?;
         let Some(data) = data else {

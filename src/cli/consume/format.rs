@@ -154,6 +154,7 @@ fn write_field(
         Field::Topic => out.write_all(topic.as_bytes()),
         Field::Partition => write!(out, "{partition}"),
         Field::Offset => write!(out, "{}", record.offset),
+        Field::Time if record.timestamp.0 == -1 => out.write_all(display::EMPTY.as_bytes()),
         Field::Time => out.write_all(display::rfc3339(record.timestamp.0).as_bytes()),
         Field::Timestamp => write!(out, "{}", record.timestamp),
         Field::Key => write_decoded(records::Part::Key, record.key),

@@ -5,11 +5,11 @@ use std::time::Instant;
 
 use super::{Consumer, Fetched, PartitionRecords};
 use crate::offsets::At;
-use crate::records::AbortedTransactions;
+use crate::records::{AbortedTransactions, batch_error, fetch_error};
 use crate::routing::is_leader_error;
 use crate::{ClientError, Isolation, Result, Target};
 use logbus_model::ErrorCode;
-use logbus_wire::batch::batches;
+use logbus_wire::batch::{BatchError, batches};
 use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
 
 impl Consumer {
@@ -119,14 +119,20 @@ impl Consumer {
                         continue;
                     }
                     code => {
-                        failed = Some(ClientError::refused(format!("cannot fetch {}-{}", at.0, at.1), code, None));
+                        failed = Some(fetch_error(&at, position.fetch, code));
                         continue;
                     }
                 }
                 let raw = p.records.unwrap_or_default();
                 let from = position.fetch;
-                let next = batches(&raw).map_while(std::result::Result::ok).last().map(|(h, _)| h.next_offset().0);
-                let Some(next) = next.filter(|&next| next > from) else { continue };
+                let next = match next_offset(&raw, from) {
+                    Ok(next) if next > from => next,
+                    Ok(_) => continue,
+                    Err(source) => {
+                        failed = Some(batch_error(&format!("{}-{}", at.0, at.1), from, source));
+                        continue;
+                    }
+                };
                 position.fetch = next;
                 position.consumed = next;
                 self.dirty = true;
@@ -155,6 +161,21 @@ impl Consumer {
             }
         }
     }
+}
+
+/// Returns the offset after the complete batches of a response. An invalid batch is an error only if it prevents all
+/// progress. Otherwise the caller gets the error when it decodes the records.
+fn next_offset(raw: &[u8], from: i64) -> Result<i64, BatchError> {
+    let mut next = from;
+    for batch in batches(raw) {
+        match batch {
+            Ok((header, _)) => next = next.max(header.next_offset().0),
+            Err(BatchError::Truncated { .. }) => break,
+            Err(error) if next == from => return Err(error),
+            Err(_) => break,
+        }
+    }
+    Ok(next)
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use crate::records::{AbortedTransactions, for_each_record};
 use crate::{ClientError, Result};
-use logbus_wire::batch::{Record, TimestampType, batches};
+use logbus_wire::batch::{BatchError, Record, TimestampType, batches};
 use logbus_wire::messages::share_fetch::AcquiredRecords;
 
 /// A sanity limit, above what any broker delivers at once (`group.share.partition.max.record.locks` is at most 10000).
@@ -102,11 +102,14 @@ impl ShareRecords {
         Ok((present, gaps))
     }
 
-    /// Returns whether every offset in every batch has a record, so that no batch needs decoding.
+    /// Returns whether every batch is valid and has a record at every offset, so that no batch needs decoding.
     fn is_dense(&self) -> bool {
-        batches(&self.raw).map_while(std::result::Result::ok).all(|(header, _)| {
-            let offsets = header.last_offset().0 - header.base_offset.0 + 1;
-            !header.is_control() && i64::from(header.record_count) == offsets
+        batches(&self.raw).all(|batch| match batch {
+            Ok((header, _)) => {
+                let offsets = header.last_offset().0 - header.base_offset.0 + 1;
+                !header.is_control() && i64::from(header.record_count) == offsets
+            }
+            Err(error) => matches!(error, BatchError::Truncated { .. }),
         })
     }
 }

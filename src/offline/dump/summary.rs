@@ -7,14 +7,14 @@ use serde::Serialize;
 
 use super::{Batch, DumpError, Entries};
 use logbus_wire::batch::BatchError;
+use logbus_wire::compression::DEFAULT_DECOMPRESSED_LIMIT;
 
 /// A summary of a `.log` file.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct SegmentSummary {
     /// The offset in its name.
     pub base_offset: i64,
-    /// Number of records. After compaction this is less than the offset range. Before magic 2, a compressed wrapper
-    /// counts as one.
+    /// Number of records. After compaction this is less than the offset range.
     pub records: u64,
     /// Batches.
     pub batches: u64,
@@ -65,7 +65,8 @@ pub enum Fault {
 }
 
 impl SegmentSummary {
-    /// Reads all batches of a segment without decoding their records. `progress` receives the current position.
+    /// Reads all batches of a segment without decoding their records, except in wrappers of magic 0 and 1, which have
+    /// no count. `progress` receives the current position.
     ///
     /// # Errors
     /// If the file cannot be read. Corruption is reported in [`SegmentSummary::fault`] instead.
@@ -112,15 +113,20 @@ impl SegmentSummary {
             self.fault.get_or_insert(Fault::OutOfOrder { offset: base, position });
         }
         self.batches += 1;
-        self.records += match batch {
-            Batch::V2 { header, .. } => u64::try_from(header.record_count).unwrap_or_default(),
-            Batch::Legacy(_) => 1,
+        let (records, first) = match batch {
+            Batch::V2 { header, .. } => {
+                (u64::try_from(header.record_count).unwrap_or_default(), header.base_timestamp.0)
+            }
+            Batch::Legacy(message) => match message.records(DEFAULT_DECOMPRESSED_LIMIT) {
+                Ok(records) => (records.len() as u64, records.first().map_or(-1, |record| record.timestamp.0)),
+                Err(reason) => {
+                    self.unreadable(position, &reason);
+                    (0, message.timestamp.0)
+                }
+            },
         };
+        self.records += records;
         self.last_offset = Some(last);
-        let first = match batch {
-            Batch::V2 { header, .. } => header.base_timestamp.0,
-            Batch::Legacy(message) => message.timestamp.0,
-        };
         if self.first_timestamp.is_none() {
             self.first_timestamp = Some(first).filter(|&at| at >= 0);
         }
@@ -145,6 +151,12 @@ mod tests {
         assert_eq!((summary.records, summary.batches, summary.last_offset), (3, 1, Some(2)));
         assert_eq!(summary.codecs.iter().copied().collect::<Vec<_>>(), ["gzip"]);
         assert_eq!(summary.fault, None);
+    }
+
+    #[test]
+    fn counts_the_messages_in_old_wrappers() {
+        let summary = summary("../../fixtures/old-formats/v1-gzip.log");
+        assert_eq!((summary.records, summary.batches, summary.last_offset, summary.fault), (5, 2, Some(4), None));
     }
 
     #[test]

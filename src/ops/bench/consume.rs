@@ -13,8 +13,9 @@ use super::targets::assign_partitions;
 use super::{Progress, thread_panicked};
 use logbus_client::{ClientError, Cluster, Isolation, OffsetAt, Result};
 use logbus_wire::api::ApiKey;
-use logbus_wire::batch::{BatchHeader, batches};
+use logbus_wire::batch::{BatchError, BatchHeader, batches};
 use logbus_wire::codec::DecodeError;
+use logbus_wire::legacy::upconvert;
 use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
 
 /// The last Fetch version without compact encodings, which is the fastest to parse by hand. Kafka 4 supports it.
@@ -171,20 +172,32 @@ impl Fetcher {
         self.socket.send(&mut Frame::new(&self.socket.client_id, &request, FETCH_VERSION, Bytes::new()), 0)?;
         let positions = &mut self.positions;
         let response = self.socket.read_response("Fetch")?;
-        let mut error_code = None;
+        let (mut error_code, mut invalid) = (None, None);
         let read = parse_response(response, |partition, code, records| {
             if code != 0 {
                 error_code.get_or_insert(code);
             }
             let Some(position) = positions.iter_mut().find(|p| p.partition == partition) else { return };
-            for (header, bytes) in batches(records).map_while(std::result::Result::ok) {
-                if header.last_offset().get() >= position.offset {
-                    position.offset = header.next_offset().get();
-                    on_batch(bytes.len(), &header);
+            // This socket bypasses the client, which would convert the old message formats.
+            let converted = upconvert(records);
+            for batch in batches(converted.as_ref().map_or(records, |converted| &converted.bytes)) {
+                match batch {
+                    Ok((header, bytes)) if header.last_offset().get() >= position.offset => {
+                        position.offset = header.next_offset().get();
+                        on_batch(bytes.len(), &header);
+                    }
+                    Ok(_) | Err(BatchError::Truncated { .. }) => {}
+                    Err(error) => invalid = Some((partition, position.offset, error)),
                 }
+            }
+            if let Some((offset, error)) = converted.and_then(|converted| converted.error) {
+                invalid = Some((partition, offset.get(), error));
             }
         });
         read.map_err(|source| self.socket.malformed("Fetch", source))?;
+        if let Some((partition, offset, source)) = invalid {
+            return Err(ClientError::Records { partition: format!("{}-{partition}", self.topic), offset, source });
+        }
         error_code.map_or(Ok(()), |code| ClientError::check(code, None, || format!("cannot read {}", self.topic)))
     }
 }

@@ -66,6 +66,7 @@ pub async fn first_unread(cluster: &Cluster, groups: &[Vec<PartitionLag>]) -> Ve
     };
     let mut behind: BTreeMap<LogPosition, i64> =
         groups.iter().flatten().filter_map(resumes_at).filter(|(_, left)| *left > 0).collect();
+    behind.retain(|((topic, _), _), _| unread::may_read(cluster, topic));
     let mut found = peek(cluster, &behind).await;
     behind.retain(|place, _| !found.contains_key(place));
     let mut missing: Vec<(LogPosition, i64)> = behind.into_iter().collect();
@@ -142,11 +143,16 @@ async fn read(
             let at = (records.topic.clone(), records.partition);
             let Some(&next) = places.get(&at) else { continue };
             let place = (at, next);
+            let mut timestamp = None;
             let seen = records.for_each(|record| {
-                found.entry(place.clone()).or_insert(Next::Written(record.timestamp.0));
+                timestamp = Some(record.timestamp.0);
                 false
             });
-            if seen.is_ok() && found.contains_key(&place) {
+            // The age stays unknown if the record is corrupt, or has no timestamp, as in magic 0.
+            if let Some(time @ 0..) = timestamp {
+                found.entry(place.clone()).or_insert(Next::Written(time));
+            }
+            if seen.is_err() || timestamp.is_some() {
                 consumer.drop_partition(&place.0.0, place.0.1);
                 missing = missing.saturating_sub(1);
             }

@@ -109,6 +109,9 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
                     return Err(Stop::Exit(1));
                 }
             }
+            if let Some(error) = verification.unreadable() {
+                return Err(Stop::Failure(format!("Error in processing {error}")));
+            }
             if let Some(text) = report.update(&verified) {
                 print_line(streams, &text)?;
             }
