@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::display;
+use logbus_ops::topics::log_size::LogSize;
 
 /// How a table's values are formatted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,6 +33,12 @@ impl Style {
     /// Formats a number of bytes.
     pub fn size(self, bytes: i64) -> String {
         if self.is_exact() { bytes.to_string() } else { display::size(bytes) }
+    }
+
+    /// Formats the size of a log in both tiers. For a person, `~` marks an estimate.
+    pub(crate) fn log_size(self, size: LogSize) -> String {
+        let mark = if size.is_estimate() && !self.is_exact() { "~" } else { "" };
+        display::or_empty(size.bytes(), |bytes| format!("{mark}{}", self.size(bytes)))
     }
 
     /// Formats a duration.

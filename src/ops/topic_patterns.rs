@@ -4,12 +4,12 @@
 use std::collections::BTreeMap;
 
 use crate::{OpsError, Result};
-use logbus_client::{Metadata, glob_matches};
+use logbus_client::{Cluster, Metadata, Topic, glob_matches};
 use logbus_model::TopicName;
 
 /// The topic in which a Schema Registry stores its schemas.
 pub(crate) const SCHEMAS_TOPIC: &str = "_schemas";
-/// Topics that hold the state of one cluster, although brokers do not mark them as internal.
+/// Topics that hold the state of one cluster, and that clients can write to.
 const SERVICE_TOPICS: [&str; 2] = [SCHEMAS_TOPIC, "__remote_log_metadata"];
 
 /// Returns whether `text` is a pattern and not a plain name.
@@ -46,14 +46,23 @@ impl TopicSelection {
         Ok(names.iter().filter(|name| is_selected(name)).map(|&name| name.to_owned()).collect())
     }
 
+    /// Fails if the selection names a topic that ACLs hide, which would otherwise look as if it did not exist.
+    pub(crate) async fn check_not_hidden(&self, cluster: &Cluster, metadata: &Metadata) -> Result<()> {
+        let unlisted = self.include.iter().filter(|name| !is_pattern(name) && !metadata.topics.contains_key(*name));
+        Ok(cluster.check_not_hidden(&unlisted.cloned().collect::<Vec<_>>()).await?)
+    }
+
     /// Returns the selected topics of a cluster. Internal topics are never selected, and the topics of cluster
     /// services only by their exact name.
     ///
     /// # Errors
     /// See [`TopicSelection::select`].
     pub fn select_in_cluster(&self, metadata: &Metadata) -> Result<Vec<String>> {
-        let names = metadata.topics.values().filter(|topic| !topic.internal).map(|topic| topic.name.as_str());
-        let names = names.filter(|name| !SERVICE_TOPICS.contains(name) || self.include.iter().any(|own| own == name));
+        let is_selectable = |topic: &&Topic| match SERVICE_TOPICS.contains(&topic.name.as_str()) {
+            true => self.include.contains(&topic.name),
+            false => !topic.internal,
+        };
+        let names = metadata.topics.values().filter(is_selectable).map(|topic| topic.name.as_str());
         let hint = "`logbus topics list` shows the topics; internal topics cannot be selected";
         self.select(&names.collect::<Vec<_>>(), "the cluster", hint)
     }

@@ -5,10 +5,16 @@ pub mod busy;
 mod change;
 mod describe;
 mod list;
+#[doc(hidden)]
+pub mod log_size;
 mod rate;
 pub mod skew;
 
 pub use change::{CreatedTopic, NewPartitions, NewTopic, create, create_checking_min_isr, create_partitions, delete};
 pub use describe::{DescribedPartition, DescribedTopic, PartitionProblem, Problem, describe, problems};
 pub use list::{ListedTopic, TopicDetail, list, sizes};
+#[doc(hidden)]
+pub use list::{SizedTopic, list_with_tiers};
 pub use rate::{Written, rates};
+
+pub use crate::compat::topics::*;

@@ -30,6 +30,7 @@ pub fn old_and_new(change: &ValueChange) -> [String; 2] {
 
 fn value_text(change: &ValueChange, value: &Effective) -> String {
     let readable = match value.value.trim().parse::<i64>() {
+        Ok(-2) if change.name.contains("local.retention.") => Some("same as the total retention".to_owned()),
         Ok(-1) if change.name.contains("retention.") => Some("unlimited".to_owned()),
         Ok(ms @ 1000..) if change.name.ends_with(".ms") => Some(display::millis(ms)),
         Ok(bytes @ 1024..) if change.name.ends_with(".bytes") => Some(display::size(bytes)),
@@ -61,6 +62,11 @@ fn risk_lines(risk: &RecordsAtRisk) -> Vec<String> {
         Cause::MinCompactionLagMs(ms) => format!("superseded and older than {}", display::millis(ms)),
         Cause::DeleteRetentionMs(ms) => format!("tombstones older than {}", display::millis(ms)),
         _ => "no longer retained".to_owned(),
+    };
+    let reason = if risk.remote_size_estimated {
+        format!("{reason}; the size in remote storage is an estimate")
+    } else {
+        reason
     };
     let bound = if matches!(risk.cause, Cause::RetentionBytes(_)) { "about" } else { "up to" };
     let counted = format!("{}: {bound} {records} of {total} records ({reason})", risk.topic);
@@ -94,6 +100,9 @@ pub fn warn(impact: &Impact, output: &Output, is_preview: bool) -> Result<(), Cl
         Some(text) if is_preview && output.is_table() && !output.is_arranged() => print_out(&format!("{text}\n"))?,
         Some(text) => note!("{text}"),
         None => {}
+    }
+    for text in &impact.notes {
+        note!("note: {text}");
     }
     warn_min_isr(&impact.min_isr);
     Ok(())

@@ -1,5 +1,6 @@
 //! `logbus report capacity`.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::Serialize;
@@ -11,14 +12,16 @@ use crate::output::Listing;
 use crate::partial_result::PartialResult;
 use crate::style::Style;
 use crate::table::Table;
-use logbus_ops::report::capacity::{self, Load, Measured, Needs};
+use logbus_ops::report::capacity::{self, Load, Measured, Needs, Storage};
 
 /// Estimate the disk space and network bandwidth that topics need
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Disk space is estimated as rate × record size × retention × replication factor.
 Rates are measured from record timestamps over the last --window, or over a shorter period if the
 topic's records do not go back that far (column OVER). A topic with less than a minute of records
-gets no disk estimate. With --rate, the command does not connect to a cluster.
+gets no disk estimate. A tiered topic needs disk space only for its local retention. `~` marks a
+record size from a sample, which is used if the brokers report no size.
+With --rate, the command does not connect to a cluster.
 
 Examples:
   logbus report capacity
@@ -60,6 +63,11 @@ struct Row {
     #[serde(flatten)]
     load: Load,
     needs: Needs,
+    #[serde(flatten)]
+    storage: Storage,
+    /// The bytes in remote storage at full retention, for a tiered topic.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    remote_needed: Option<f64>,
 }
 
 #[derive(Serialize)]
@@ -79,25 +87,24 @@ impl Args {
         if !(self.growth.is_finite() && self.growth > 0.0) {
             return Err(CliError::usage(format!("invalid --growth {}: expected a factor greater than 0", self.growth)));
         }
-        let measured = match (self.rate, self.record_size) {
-            (Some(rate), Some(size)) => Measured {
-                loads: vec![self.hypothetical_load(rate, size)],
-                disk_total: None,
-                disk_free: None,
-                untold: vec![],
-            },
+        let (measured, storage) = match (self.rate, self.record_size) {
+            (Some(rate), Some(size)) => {
+                let loads = vec![self.hypothetical_load(rate, size)];
+                (Measured { loads, disk_total: None, disk_free: None, untold: vec![] }, BTreeMap::new())
+            }
             _ => {
                 let names = (!self.topics.is_empty()).then(|| self.topics.clone());
                 let window = self.window;
-                self.connect
-                    .run(|cluster| async move { capacity::measure(&cluster, names.as_deref(), window).await })?
+                self.connect.run(|cluster| async move {
+                    capacity::measure_with_storage(&cluster, names.as_deref(), window).await
+                })?
             }
         };
         let mut partial = PartialResult::default();
         for what in &measured.untold {
             partial.add_line(what);
         }
-        let report = estimate(measured, self.growth);
+        let report = estimate(measured, &storage, self.growth);
         let names = || report.topics.iter().map(|row| row.load.topic.clone()).collect();
         let page = |_| format!("{}{}", table(&report, Style::Human).render(), total_line(&report));
         self.output.show_pages("capacity", &report, names, page, |_, style| table(&report, style))?;
@@ -120,28 +127,30 @@ impl Args {
     }
 }
 
-fn estimate(measured: Measured, growth: f64) -> CapacityReport {
+fn estimate(measured: Measured, storage: &BTreeMap<String, Storage>, growth: f64) -> CapacityReport {
     let mut total = Needs { disk: Some(0.0), network_in: 0.0, network_out: 0.0 };
     let mut topics = Vec::new();
     for mut load in measured.loads {
         load.records_per_second *= growth;
-        let needs = load.needs();
+        let storage = storage.get(&load.topic).copied().unwrap_or_default();
+        let (needs, remote_needed) = storage.tiering.map_or((load.needs(), None), |tiering| tiering.needs(&load));
         // A topic without a retention limit needs at least its current size.
         let disk = needs.disk.or(load.disk_now.map(|bytes| bytes as f64)).unwrap_or(0.0);
         total.disk = total.disk.map(|sum| sum + disk);
         total.network_in += needs.network_in;
         total.network_out += needs.network_out;
-        topics.push(Row { load, needs });
+        topics.push(Row { load, needs, storage, remote_needed });
     }
     CapacityReport { topics, total, disk_total: measured.disk_total, disk_free: measured.disk_free }
 }
 
+/// Formats a number of bytes, which is NaN if it is unknown.
 fn bytes(n: f64, style: Style) -> String {
-    style.size(n as i64)
+    if n.is_nan() { display::EMPTY.into() } else { style.size(n as i64) }
 }
 
 fn table(report: &CapacityReport, style: Style) -> Table {
-    let columns = [
+    let mut columns = vec![
         "TOPIC",
         ">IN REC/S",
         ">RECORD",
@@ -154,8 +163,13 @@ fn table(report: &CapacityReport, style: Style) -> Table {
         ">NET OUT/S",
         ">OVER",
     ];
+    let has_tiers = report.topics.iter().any(|row| row.storage.tiering.is_some());
+    if has_tiers {
+        columns.extend([">REMOTE NOW", ">REMOTE NEEDED"]);
+    }
+    let mark = if style.is_exact() { "" } else { "~" };
     let mut table = Table::new(&columns);
-    for Row { load, needs } in &report.topics {
+    for Row { load, needs, storage, remote_needed } in &report.topics {
         let retention = match (load.compacted, load.retention_ms, load.retention_bytes) {
             (true, ..) => "compacted".to_owned(),
             (_, Some(ms), None) => style.millis(ms),
@@ -163,10 +177,10 @@ fn table(report: &CapacityReport, style: Style) -> Table {
             (_, None, Some(n)) => style.size(n),
             (_, None, None) => "unlimited".to_owned(),
         };
-        table.row([
+        let mut row = vec![
             load.topic.clone(),
-            style.rate(load.records_per_second),
-            bytes(load.record_bytes, style),
+            display::or_empty(Some(load.records_per_second).filter(|rate| !rate.is_nan()), |rate| style.rate(rate)),
+            format!("{}{}", if storage.record_bytes_sampled { mark } else { "" }, bytes(load.record_bytes, style)),
             retention,
             load.replication_factor.to_string(),
             load.readers.to_string(),
@@ -175,7 +189,13 @@ fn table(report: &CapacityReport, style: Style) -> Table {
             bytes(needs.network_in, style),
             bytes(needs.network_out, style),
             display::or_empty(load.measured_s, |seconds| style.duration(Duration::from_secs_f64(seconds))),
-        ]);
+        ];
+        if has_tiers {
+            let now = storage.tiering.and_then(|tiering| tiering.remote_now);
+            row.push(display::or_empty(now, |bytes| format!("{mark}{}", style.size(bytes))));
+            row.push(display::or_empty(*remote_needed, |needed| bytes(needed, style)));
+        }
+        table.row(row);
     }
     table
 }
@@ -203,5 +223,12 @@ fn total_line(report: &CapacityReport) -> String {
         _ => String::new(),
     };
     let (into, out) = (bytes(report.total.network_in, Style::Human), bytes(report.total.network_out, Style::Human));
-    format!("total: disk {at_least}{}{disks}, network {into}/s in, {out}/s out\n{young}", bytes(needed, Style::Human))
+    let network =
+        if report.total.network_in.is_nan() { "unknown".to_owned() } else { format!("{into}/s in, {out}/s out") };
+    let is_unknown = |row: &Row| row.needs.disk.is_none() && row.load.disk_now.is_none();
+    let disk = match needed == 0.0 && report.topics.iter().any(is_unknown) {
+        true => "unknown".to_owned(),
+        false => format!("{at_least}{}{disks}", bytes(needed, Style::Human)),
+    };
+    format!("total: disk {disk}, network {network}\n{young}")
 }

@@ -6,8 +6,8 @@ use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
 use logbus_model::{ErrorCode, SuggestedCommand, plural};
-use logbus_ops::topics::ListedTopic;
 use logbus_ops::topics::busy::{BusyTopic, RecreatedTopic, busy};
+use logbus_ops::topics::{ListedTopic, SizedTopic};
 use logbus_ops::workflows::topic_deletion::TopicDeletion;
 use logbus_ops::{OpsError, Outcome, topics};
 
@@ -59,11 +59,12 @@ impl Args {
     fn preview(&self) -> Result<Exit, CliError> {
         let names = &self.names;
         let (listed, active) = self.connect.run(|cluster| async move {
-            Ok::<_, OpsError>((topics::list(&cluster, true, true).await?, busy(&cluster, names).await?))
+            cluster.check_not_hidden(names).await?;
+            Ok::<_, OpsError>((topics::list_with_tiers(&cluster, true, true).await?, busy(&cluster, names).await?))
         })?;
         let mut actions = Actions::new(&self.output, "delete", "topic", true)?;
         for name in &self.names {
-            match listed.iter().find(|t| t.name == *name) {
+            match listed.iter().find(|t| t.topic.name == *name) {
                 Some(topic) => actions.succeeded(name, &would_delete(topic))?,
                 None if self.if_exists => {}
                 None => actions.failed(name, &not_found(name)),
@@ -75,21 +76,24 @@ impl Args {
 }
 
 /// Describes what deleting a topic would remove.
-pub fn would_delete(topic: &ListedTopic) -> String {
-    let ListedTopic { name, partitions, detail, .. } = topic;
-    let records = display::or_empty(detail.records, display::count);
-    let size = display::or_empty(detail.bytes, display::size);
+pub fn would_delete(sized: &SizedTopic) -> String {
+    let ListedTopic { name, partitions, detail, .. } = &sized.topic;
+    let records = detail.records.map(|records| plural(display::count(records), "record"));
+    let records = records.unwrap_or_else(|| "an unknown number of records".to_owned());
+    let size = match (sized.size().bytes().map(display::size), sized.remote) {
+        (Some(size), None) => size,
+        (Some(size), Some(_)) => format!("about {size} including remote storage"),
+        (None, None) => "size unknown".to_owned(),
+        (None, Some(_)) => "size unknown, including remote storage".to_owned(),
+    };
     let consequence = match name.as_str() {
         "_schemas" => {
             ", which erases the Schema Registry, so that records become unreadable; `logbus schemas export` saves it"
         }
+        _ if sized.topic.internal => ", an internal topic in which the cluster keeps its own state",
         _ => "",
     };
-    format!(
-        "would delete topic {name} ({}, {}, {size}){consequence}",
-        plural(partitions, "partition"),
-        plural(records, "record")
-    )
+    format!("would delete topic {name} ({}, {records}, {size}){consequence}", plural(partitions, "partition"))
 }
 
 /// Returns the error for a topic that does not exist.

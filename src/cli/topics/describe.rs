@@ -1,7 +1,5 @@
 //! `logbus topics describe`.
 
-use std::collections::BTreeMap;
-
 use serde::Serialize;
 
 use crate::connect::Connect;
@@ -11,8 +9,9 @@ use crate::output::Listing;
 use crate::partial_result::PartialResult;
 use crate::style::Style;
 use crate::table::Table;
-use logbus_client::{Cluster, Isolation, OffsetAt, Topics};
+use logbus_client::{Cluster, Topics};
 use logbus_model::plural;
+use logbus_ops::topics::log_size::{self, LogSize, RemoteTier};
 use logbus_ops::topics::{self, DescribedTopic, PartitionProblem, Problem};
 use logbus_ops::{OpsError, Refusal};
 
@@ -52,7 +51,12 @@ struct Extent {
     partition: i32,
     start: Option<i64>,
     end: Option<i64>,
+    /// The size of the leader's local segments.
     bytes: Option<i64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    remote: Option<RemoteTier>,
+    #[serde(skip)]
+    size: LogSize,
 }
 
 impl Args {
@@ -114,7 +118,7 @@ impl Args {
                     display::ids(&p.partition.replicas),
                     display::ids(&p.partition.isr),
                     display::ids(&out),
-                    p.min_isr.to_string(),
+                    display::min_isr(p.min_isr),
                     display::ids(&p.partition.offline),
                 ]);
             }
@@ -159,20 +163,12 @@ async fn fetch_topics(
     let metadata = cluster.metadata(Topics::Named(&found)).await?;
     let all: Vec<(String, i32)> =
         described.iter().flat_map(|t| t.partitions.iter().map(|p| (t.name.clone(), p.partition))).collect();
-    let at = |offset| {
-        cluster.list_offsets(all.iter().map(|at| (at.clone(), offset)).collect::<Vec<_>>(), Isolation::ReadUncommitted)
-    };
-    let (starts, ends, sizes) =
-        tokio::join!(at(OffsetAt::Earliest), at(OffsetAt::Latest), topics::sizes(cluster, &metadata));
-    let (starts, ends) = (starts?, ends?);
-    let offset = |map: &BTreeMap<(String, i32), _>, at: &(String, i32)| {
-        map.get(at).and_then(|r: &Result<logbus_client::FoundOffset, _>| r.as_ref().ok()).map(|f| f.offset)
-    };
+    let logs = log_size::measure(cluster, &all, &Vec::from_iter(metadata.brokers.into_keys())).await?;
     let shown = described.into_iter().map(|topic| {
         let extents = topic.partitions.iter().map(|p| {
-            let at = (topic.name.clone(), p.partition);
-            let bytes = p.leader.and_then(|leader| sizes.get(&(topic.name.clone(), p.partition, leader)).copied());
-            Extent { partition: p.partition, start: offset(&starts, &at), end: offset(&ends, &at), bytes }
+            let log = logs.partitions.get(&(topic.name.clone(), p.partition)).copied().unwrap_or_default();
+            let (start, end, size) = (log.start, log.end, log.size);
+            Extent { partition: p.partition, start, end, bytes: size.local_bytes, remote: size.remote, size }
         });
         TopicView { extents: extents.collect(), topic }
     });
@@ -188,7 +184,7 @@ fn details(shown: &TopicView, wide: bool) -> String {
         topic.id,
         plural(topic.partitions.len(), "partition"),
         topic.replication_factor(),
-        topic.min_isr(),
+        topic.known_min_isr().map_or_else(|| "unknown".to_owned(), |min_isr| min_isr.to_string()),
         retention(topic),
     );
     let overrides: Vec<String> =
@@ -201,6 +197,7 @@ fn details(shown: &TopicView, wide: bool) -> String {
     let table = partitions(std::slice::from_ref(shown), wide, Style::Human);
     let columns: Vec<usize> = (1..table.headers().count()).collect();
     text.push_str(&table.with_columns(&columns).render());
+    text.push_str(&tiers(LogSize::sum(shown.extents.iter().map(|extent| extent.size))));
     text.push_str(&under_replicated(topic));
     text
 }
@@ -224,7 +221,7 @@ fn partitions(all: &[TopicView], wide: bool, style: Style) -> Table {
             display::ids(&out),
             display::or_empty(extent.start, |n| style.grouped(n)),
             display::or_empty(extent.end, |n| style.grouped(n)),
-            display::or_empty(extent.bytes, |bytes| style.size(bytes)),
+            style.log_size(extent.size),
             display::or_empty((p.leader_epoch >= 0).then_some(p.leader_epoch), |e| e.to_string()),
         ];
         if wide {
@@ -235,6 +232,18 @@ fn partitions(all: &[TopicView], wide: bool, style: Style) -> Table {
         table.row(row);
     }
     table
+}
+
+/// Returns a line about the two tiers, or an empty string if all records are local.
+fn tiers(size: LogSize) -> String {
+    let Some(remote) = size.remote else { return String::new() };
+    let unknown = || "size unknown".to_owned();
+    format!(
+        "tiered: {} only in remote storage ({}); local segments: {}\n",
+        remote.records.map_or_else(|| "an unknown number of records".into(), |n| plural(display::grouped(n), "record")),
+        remote.estimated_bytes.map_or_else(unknown, |bytes| format!("estimated at {}", display::size(bytes))),
+        size.local_bytes.map_or_else(unknown, display::size),
+    )
 }
 
 /// Returns a line about under-replicated partitions, or an empty string if there are none.

@@ -8,7 +8,7 @@ use crate::partial_result::PartialResult;
 use crate::style::Style;
 use crate::table::Table;
 use logbus_model::TimestampMs;
-use logbus_ops::topics::{self, ListedTopic};
+use logbus_ops::topics::{self, ListedTopic, SizedTopic};
 
 /// List topics with their size and state
 #[derive(Debug, clap::Args)]
@@ -29,14 +29,17 @@ impl Args {
 
     fn report(self) -> Result<Exit, CliError> {
         let detail = self.output.needs_rows();
-        let operation = |cluster| async move { topics::list(&cluster, self.internal, detail).await };
+        let operation = |cluster| async move { topics::list_with_tiers(&cluster, self.internal, detail).await };
         let (listed, evidence) = self.connect.run_with_evidence("querying all brokers", operation)?;
         let missing = PartialResult::from_evidence(&evidence);
-        let names = || listed.iter().map(|t| t.name.clone()).collect();
+        let names = || listed.iter().map(|t| t.topic.name.clone()).collect();
         self.output
             .show("topics", &listed, names, |wide, style| table(&listed, evidence.is_complete(), wide, style))?;
         if listed.is_empty() && missing.is_empty() && self.output.is_table() {
             note!("no topics; next: logbus topics create NAME");
+        }
+        if listed.iter().any(|topic| topic.size().is_estimate() && topic.size().bytes().is_some()) {
+            note!("sizes of tiered topics include an estimate of their records in remote storage");
         }
         Ok(missing.finish(true))
     }
@@ -52,19 +55,19 @@ fn state(topic: &ListedTopic, is_complete: bool) -> String {
     }
 }
 
-fn table(listed: &[ListedTopic], is_complete: bool, wide: bool, style: Style) -> Table {
+fn table(listed: &[SizedTopic], is_complete: bool, wide: bool, style: Style) -> Table {
     let mut columns = vec!["TOPIC", ">PARTITIONS", ">RF", ">SIZE", ">RECORDS", "LAST RECORD", "STATE"];
     if wide {
         columns.push("ID");
     }
     let mut table = Table::new(&columns);
     let now = TimestampMs::now().0;
-    for topic in listed {
+    for sized @ SizedTopic { topic, .. } in listed {
         let mut row = vec![
             topic.name.clone(),
             topic.partitions.to_string(),
             topic.replication_factor.to_string(),
-            display::or_empty(topic.detail.bytes, |bytes| style.size(bytes)),
+            style.log_size(sized.size()),
             display::or_empty(topic.detail.records, |n| style.count(n)),
             display::or_empty(topic.detail.last_record_ms, |ms| style.ago(ms, now)),
             state(topic, is_complete),

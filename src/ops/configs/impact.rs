@@ -10,9 +10,10 @@ use super::layers::{Edits, Layers, MIN_ISR, RETENTION_KEYS, ReplicaConfigs, brok
 pub use super::retention::Cause;
 use super::retention::{Retention, records_over_limit};
 use super::{Change, ConfigEntry, Resource, ResourceType, Source, describe};
-use crate::{Result, log_dirs};
+use crate::Result;
+use crate::topics::log_size::{self, PartitionLog};
 use logbus_client::{At, Cluster, Isolation, OffsetAt, Topic, Topics};
-use logbus_model::TimestampMs;
+use logbus_model::{TimestampMs, format};
 
 /// Records that expire this soon count as expired: they do so before the broker's next retention check.
 const LOOKAHEAD_MS: i64 = 60_000;
@@ -62,6 +63,9 @@ pub struct RecordsAtRisk {
     pub total_records: i64,
     /// Affected partitions that could not be counted, for example because they have no leader.
     pub uncounted_partitions: usize,
+    /// Whether the count depends on an estimate of the size in remote storage.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub remote_size_estimated: bool,
 }
 
 /// A topic whose `min.insync.replicas` exceeds its replication factor.
@@ -96,6 +100,8 @@ pub struct Impact {
     pub uncounted: Vec<String>,
     /// Topics that would need more in-sync replicas than they have replicas.
     pub min_isr: Vec<MinIsrExcess>,
+    /// Explanations of changes that remove no records, although their names suggest it.
+    pub notes: Vec<String>,
 }
 
 impl Impact {
@@ -125,6 +131,7 @@ pub async fn preview(cluster: &Cluster, proposed: &[Proposal]) -> Result<Impact>
     }
     let uncountable = impact.values.iter().filter_map(uncountable_removal);
     impact.uncounted = uncountable.collect();
+    impact.notes = impact.values.iter().filter_map(|change| local_retention_note(change, &configs, &edits)).collect();
     if let Err(error) = inspect_topics(cluster, proposed, &edits, configs, &mut impact).await
         && proposed.iter().any(changes_retention)
     {
@@ -159,6 +166,20 @@ fn uncountable_removal(change: &ValueChange) -> Option<String> {
         }
         _ => None,
     }
+}
+
+/// Explains a limit on a topic's local tier. Kafka applies it only to segments that are in remote storage (KIP-405).
+fn local_retention_note(change: &ValueChange, configs: &Configs, edits: &Edits<'_>) -> Option<String> {
+    let (topic, key) = (change.resource.name.as_str(), change.name.as_str());
+    let is_limit = change.new.as_ref()?.value.trim().parse::<i64>().is_ok_and(|limit| limit >= 0);
+    if change.resource.kind != ResourceType::Topic || !key.starts_with("local.retention.") || !is_limit {
+        return None;
+    }
+    let replica = ReplicaConfigs { topic, topic_entries: configs.topic(topic)?, broker: None };
+    Some(match replica.value("remote.storage.enable", edits)?.1.trim().eq_ignore_ascii_case("true") {
+        true => format!("{topic}: {key} deletes no records; those beyond it are read from remote storage"),
+        false => format!("{topic}: {key} has no effect, because remote.storage.enable is false"),
+    })
 }
 
 /// The current configs of the resources involved, as far as they can be read.
@@ -282,8 +303,7 @@ async fn inspect_topics(
         }
     }
     let brokers: Vec<i32> = metadata.brokers.keys().copied().collect();
-    impact.at_risk = count(cluster, &exposed, &brokers).await?;
-    Ok(())
+    count(cluster, &exposed, &brokers, impact).await
 }
 
 /// Returns the excess that the changes cause. One that they leave as it is does not count.
@@ -334,39 +354,33 @@ fn exposed_partitions<'a>(
 }
 
 /// Counts the records that each cause may remove.
-async fn count(cluster: &Cluster, exposed: &[(At, Cause)], brokers: &[i32]) -> Result<Vec<RecordsAtRisk>> {
+async fn count(cluster: &Cluster, exposed: &[(At, Cause)], brokers: &[i32], impact: &mut Impact) -> Result<()> {
     if exposed.is_empty() {
-        return Ok(Vec::new());
+        return Ok(());
     }
-    let all = |at: OffsetAt| exposed.iter().map(|(partition, _)| (partition.clone(), at)).collect::<Vec<_>>();
+    let mut partitions: Vec<At> = exposed.iter().map(|(at, _)| at.clone()).collect();
+    partitions.dedup();
     let now = TimestampMs::now().0;
     let cutoffs = exposed.iter().filter_map(|(partition, cause)| {
         let Cause::RetentionMs(ms) = cause else { return None };
         Some((partition.clone(), OffsetAt::Time(TimestampMs((now + LOOKAHEAD_MS).saturating_sub(*ms).max(0)))))
     });
     let needs_sizes = exposed.iter().any(|(_, cause)| matches!(cause, Cause::RetentionBytes(_)));
-    let (starts, ends, first_kept, dirs) = tokio::join!(
-        cluster.list_offsets(all(OffsetAt::Earliest), Isolation::ReadUncommitted),
-        cluster.list_offsets(all(OffsetAt::Latest), Isolation::ReadUncommitted),
+    let (logs, first_kept) = tokio::join!(
+        log_size::measure(cluster, &partitions, if needs_sizes { brokers } else { &[] }),
         cluster.list_offsets(cutoffs.collect::<Vec<_>>(), Isolation::ReadUncommitted),
-        log_dirs::describe(cluster, if needs_sizes { brokers } else { &[] }),
     );
-    let (starts, ends, first_kept) = (starts?, ends?, first_kept?);
-    let mut sizes: BTreeMap<At, i64> = BTreeMap::new();
-    for replica in dirs.into_values().flatten().flatten().flat_map(|dir| dir.replicas) {
-        let size = sizes.entry((replica.topic, replica.partition)).or_default();
-        *size = replica.size.max(*size);
-    }
-    let count_one = |at: &At, cause: Cause| {
-        let (start, end) = (starts.get(at)?.as_ref().ok()?.offset, ends.get(at)?.as_ref().ok()?.offset);
-        let total = (end - start).max(0);
+    let (logs, first_kept) = (logs?, first_kept?);
+    let count_one = |at: &At, log: &PartitionLog, cause: Cause| {
+        let (start, total) = (log.start?, log.records()?);
         let records = match cause {
             _ if total == 0 => 0,
             Cause::RetentionMs(_) => match first_kept.get(at)?.as_ref().ok()?.offset {
                 ..0 => total,
                 kept => (kept - start).clamp(0, total),
             },
-            Cause::RetentionBytes(limit) => records_over_limit(total, *sizes.get(at)?, limit),
+            // The limit applies to both tiers together (KIP-405).
+            Cause::RetentionBytes(limit) => records_over_limit(total, log.size.bytes()?, limit),
             _ => total,
         };
         Some((records, total))
@@ -379,8 +393,11 @@ async fn count(cluster: &Cluster, exposed: &[(At, Cause)], brokers: &[i32]) -> R
             records: 0,
             total_records: 0,
             uncounted_partitions: 0,
+            remote_size_estimated: false,
         });
-        match count_one(at, *cause) {
+        let log = logs.partitions.get(at).copied().unwrap_or_default();
+        sum.remote_size_estimated |= matches!(cause, Cause::RetentionBytes(_)) && log.size.is_estimate();
+        match count_one(at, &log, *cause) {
             Some((records, total)) => {
                 sum.records = sum.records.saturating_add(records);
                 sum.total_records = sum.total_records.saturating_add(total);
@@ -388,7 +405,21 @@ async fn count(cluster: &Cluster, exposed: &[(At, Cause)], brokers: &[i32]) -> R
             None => sum.uncounted_partitions += 1,
         }
     }
-    Ok(sums.into_values().filter(|sum| sum.records > 0 || sum.uncounted_partitions > 0).collect())
+    for sum in sums.into_values() {
+        if sum.records > 0 || sum.uncounted_partitions > 0 {
+            impact.at_risk.push(sum);
+        } else if sum.remote_size_estimated {
+            // Remote records may be larger than the local ones, so an estimate does not prove that all are kept.
+            let largest = logs.of_topic(&sum.topic).filter_map(|(_, log)| log.size.bytes()).max().unwrap_or_default();
+            impact.uncounted.push(format!(
+                "{}: the largest partition has about {}, which is within the limit, but its size in remote storage \
+                 is only an estimate",
+                sum.topic,
+                format::size(largest)
+            ));
+        }
+    }
+    Ok(())
 }
 
 /// Returns the topics whose `min.insync.replicas` exceeds the replication factor given for them. Topics whose configs

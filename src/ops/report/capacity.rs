@@ -6,25 +6,29 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use crate::log_dirs::{self, Directories};
+use crate::log_dirs::Directories;
+use crate::topics::DescribedTopic;
+use crate::topics::log_size::{self, Logs, ReplicaSizes};
 use crate::{Result, groups, topics};
-use logbus_client::{At, Cluster, FoundOffset, Isolation, OffsetAt, Topics};
+use logbus_client::{At, Cluster, Isolation, OffsetAt, Topics};
 use logbus_model::{ErrorCode, TimestampMs};
 
 /// Maximum number of partitions per request.
 const PARTITIONS_PER_REQUEST: i32 = 2_000;
+/// Number of records before the end of a partition at which a sample of record sizes starts.
+const SAMPLED_RECORDS: i64 = 1_000;
 
 /// The traffic and retention of a topic.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Load {
     /// The topic.
     pub topic: String,
-    /// Records produced per second.
+    /// Records produced per second. NaN, which is null in JSON, if it is unknown for every partition.
     pub records_per_second: f64,
     /// Seconds over which the rate was measured: the window, or the age of the topic's records if that is less. `None`
     /// if the rate was given.
     pub measured_s: Option<f64>,
-    /// Average record size on disk in bytes, after compression.
+    /// Average record size on disk in bytes, after compression. NaN, which is null in JSON, if it is unknown.
     pub record_bytes: f64,
     /// `retention.ms`, or `None` if unlimited.
     pub retention_ms: Option<i64>,
@@ -43,10 +47,11 @@ pub struct Load {
 /// Minimum measurement time in seconds for a projection.
 const MIN_MEASURED_S: f64 = 60.0;
 
-/// The capacity that a topic needs.
+/// The capacity that a topic needs. The network figures are NaN if the rate or the record size is unknown.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub struct Needs {
-    /// Size of all replicas in bytes at full retention. `None` if the topic is unbounded, compacted or too new.
+    /// Size of all replicas in bytes at full retention. `None` if the topic is unbounded, compacted or too new, or
+    /// if the rate or the record size is unknown.
     pub disk: Option<f64>,
     /// Inbound bytes per second, from producers and replication.
     pub network_in: f64,
@@ -62,12 +67,12 @@ impl Load {
 
     /// Returns the capacity that this load needs.
     pub fn needs(&self) -> Needs {
-        let rate = self.records_per_second * self.record_bytes;
+        let rate = if self.records_per_second == 0.0 { 0.0 } else { self.records_per_second * self.record_bytes };
         let replicas = self.replication_factor.max(1) as f64;
         let by_time = self.retention_ms.map(|ms| rate * ms as f64 / 1e3);
         let by_size = self.retention_bytes.map(|bytes| bytes as f64);
         let kept = match (by_time, by_size) {
-            _ if self.compacted || self.is_too_young() => None,
+            _ if self.compacted || self.is_too_young() || rate.is_nan() => None,
             (Some(a), Some(b)) => Some(a.min(b)),
             (a, b) => a.or(b),
         };
@@ -77,6 +82,41 @@ impl Load {
             network_out: rate * (replicas - 1.0 + self.readers as f64),
         }
     }
+}
+
+/// The local retention of a tiered topic, which decides how much of it is on the brokers' disks.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct Tiering {
+    /// `local.retention.ms`, or `None` if unlimited.
+    pub local_retention_ms: Option<i64>,
+    /// `local.retention.bytes` summed over all partitions, or `None` if unlimited.
+    pub local_retention_bytes: Option<i64>,
+    /// An estimate of the bytes that are only in remote storage now, or `None` if unknown.
+    pub remote_now: Option<i64>,
+}
+
+impl Tiering {
+    /// Returns the capacity that the brokers need, and the bytes in remote storage, which keeps one copy.
+    pub fn needs(&self, load: &Load) -> (Needs, Option<f64>) {
+        let (retention_ms, retention_bytes) = (self.local_retention_ms, self.local_retention_bytes);
+        let local = Load { retention_ms, retention_bytes, ..load.clone() };
+        (local.needs(), Load { replication_factor: 1, ..load.clone() }.needs().disk)
+    }
+}
+
+/// The facts about a topic's storage that [`Load`] lacks.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, Default, Serialize)]
+#[non_exhaustive]
+pub struct Storage {
+    /// Whether the record size comes from a sample of records, because the brokers report no size for them.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub record_bytes_sampled: bool,
+    /// The local retention, if the topic is tiered.
+    #[serde(flatten)]
+    pub tiering: Option<Tiering>,
 }
 
 /// The loads of topics, and the available disk space.
@@ -94,6 +134,16 @@ pub struct Measured {
 
 /// Measures the load of topics over the last `window`.
 pub async fn measure(cluster: &Cluster, names: Option<&[String]>, window: Duration) -> Result<Measured> {
+    Ok(measure_with_storage(cluster, names, window).await?.0)
+}
+
+/// Like [`measure`], and also returns the storage facts by topic.
+#[doc(hidden)]
+pub async fn measure_with_storage(
+    cluster: &Cluster,
+    names: Option<&[String]>,
+    window: Duration,
+) -> Result<(Measured, BTreeMap<String, Storage>)> {
     let (mut described, mut omitted) = (Vec::new(), Vec::new());
     for (name, topic) in topics::describe(cluster, names, PARTITIONS_PER_REQUEST).await? {
         match topic {
@@ -106,89 +156,97 @@ pub async fn measure(cluster: &Cluster, names: Option<&[String]>, window: Durati
     let metadata = cluster.metadata(Topics::All).await?;
     let now = TimestampMs::now();
     let since = now + -(window.as_millis() as i64);
-    let list_offsets = |at: OffsetAt| {
-        let all = described.iter().flat_map(|t| t.partitions.iter().map(|p| (t.name.clone(), p.partition)));
-        cluster.list_offsets(all.map(|p| (p, at)).collect::<Vec<_>>(), Isolation::ReadUncommitted)
-    };
+    let all: Vec<At> =
+        described.iter().flat_map(|t| t.partitions.iter().map(|p| (t.name.clone(), p.partition))).collect();
+    let in_window: Vec<_> = all.iter().map(|at| (at.clone(), OffsetAt::Time(since))).collect();
     let ids: Vec<i32> = metadata.brokers.keys().copied().collect();
-    let (starts, ends, firsts, readers, disks) = tokio::join!(
-        list_offsets(OffsetAt::Earliest),
-        list_offsets(OffsetAt::Latest),
-        list_offsets(OffsetAt::Time(since)),
+    let (logs, firsts, readers) = tokio::join!(
+        log_size::measure(cluster, &all, &ids),
+        cluster.list_offsets(in_window, Isolation::ReadUncommitted),
         count_readers(cluster, &mut omitted),
-        log_dirs::describe(cluster, &ids)
     );
-    let (starts, ends, firsts, readers) = (starts?, ends?, firsts?, readers?);
-    let sizes = Sizes::from_log_dirs(&disks);
-    let mut loads = Vec::new();
+    let (logs, firsts, readers) = (logs?, firsts?, readers?);
+    let samples = described.iter().filter_map(|topic| sample_position(&logs, &topic.name));
+    let sampled = log_size::sample_record_bytes(cluster, samples.collect()).await;
+    let sizes = ReplicaSizes::new(&logs.directories);
+    let (mut loads, mut storage) = (Vec::new(), BTreeMap::new());
     for topic in &described {
+        let name = &topic.name;
         // Without its config, the topic would appear to have unlimited retention.
         if topic.configs.is_empty() {
-            omitted.push(format!("{}: its config cannot be read, so its requirements are unknown", topic.name));
+            omitted.push(format!("{name}: its config cannot be read, so its requirements are unknown"));
             continue;
         }
-        let (mut kept, mut bytes, mut logs) = (0, 0, Vec::new());
-        for p in &topic.partitions {
-            let at = (topic.name.clone(), p.partition);
-            let offset_in = |map: &BTreeMap<At, std::result::Result<FoundOffset, ErrorCode>>| match map.get(&at) {
-                Some(Ok(found)) => Some(*found),
-                _ => None,
-            };
-            let (Some(start), Some(end), Some(first)) = (offset_in(&starts), offset_in(&ends), offset_in(&firsts))
-            else {
-                omitted.push(format!(
-                    "{}-{}: its offsets are unavailable, so its rate is unknown",
-                    topic.name, p.partition
-                ));
-                continue;
-            };
-            logs.push(topics::Written { start: start.offset, end: end.offset, first });
-            if let Some(size) = p.leader.and_then(|leader| sizes.of_replica(&at, leader)) {
-                kept += end.offset - start.offset;
-                bytes += size;
+        let mut written = Vec::new();
+        for (at, log) in logs.of_topic(name) {
+            match (log.start, log.end, firsts.get(at)) {
+                (Some(start), Some(end), Some(&Ok(first))) => written.push(topics::Written { start, end, first }),
+                (.., Some(Err(ErrorCode::UnsupportedForMessageFormat))) => {
+                    omitted
+                        .push(format!("{name}-{}: its message format has no timestamps, so its rate is unknown", at.1));
+                }
+                _ => omitted.push(format!("{name}-{}: its offsets are unavailable, so its rate is unknown", at.1)),
             }
         }
-        let (rates, measured) = topics::rates(&logs, now, window);
-        let setting = |name: &str| topic.configs.iter().find(|c| c.name == name).and_then(|c| c.value.as_deref());
-        let number = |name: &str| setting(name).and_then(|v| v.parse::<i64>().ok()).filter(|&n| n >= 0);
+        let (rates, measured) = topics::rates(&written, now, window);
+        let is_empty = logs.of_topic(name).all(|(_, log)| log.records() == Some(0));
+        let record_bytes = logs.local_record_bytes(name).or(sampled.get(name).copied()).or(is_empty.then_some(0.0));
+        if record_bytes.is_none() {
+            omitted.push(format!("{name}: its size and its records cannot be read, so its record size is unknown"));
+        }
+        let replica_size = |(partition, id): (i32, i32)| {
+            let at = (name.clone(), partition);
+            let is_empty = logs.partitions.get(&at).is_some_and(|log| log.records() == Some(0));
+            sizes.get(&at, id, is_empty)
+        };
         let replicas = topic.partitions.iter().flat_map(|p| p.replicas.iter().map(move |id| (p.partition, *id)));
-        loads.push(Load {
-            topic: topic.name.clone(),
-            records_per_second: rates.into_iter().sum(),
+        let load = Load {
+            topic: name.clone(),
+            records_per_second: if rates.is_empty() { f64::NAN } else { rates.into_iter().sum() },
             measured_s: Some(measured.as_secs_f64()),
-            record_bytes: if kept > 0 { bytes as f64 / kept as f64 } else { 0.0 },
-            retention_ms: number("retention.ms"),
-            retention_bytes: number("retention.bytes").map(|bytes| bytes * topic.partitions.len() as i64),
-            compacted: setting("cleanup.policy").is_some_and(|policy| !policy.contains("delete")),
+            record_bytes: record_bytes.unwrap_or(f64::NAN),
+            retention_ms: limit(topic, "retention.ms"),
+            retention_bytes: size_limit(topic, "retention.bytes"),
+            compacted: setting(topic, "cleanup.policy").is_some_and(|policy| !policy.contains("delete")),
             replication_factor: topic.replication_factor(),
-            readers: readers.get(&topic.name).copied().unwrap_or(0),
-            disk_now: replicas.map(|(p, id)| sizes.of_replica(&(topic.name.clone(), p), id)).sum(),
-        });
+            readers: readers.get(name).copied().unwrap_or(0),
+            disk_now: replicas.map(replica_size).sum(),
+        };
+        let tiering = tiering(topic, &load, &logs);
+        storage.insert(name.clone(), Storage { record_bytes_sampled: sampled.contains_key(name), tiering });
+        loads.push(load);
     }
-    let (disk_total, disk_free) = disk_space(&disks);
-    Ok(Measured { loads, disk_total, disk_free, untold: omitted })
+    let (disk_total, disk_free) = disk_space(&logs.directories);
+    Ok((Measured { loads, disk_total, disk_free, untold: omitted }, storage))
 }
 
-/// Replica sizes from the brokers that responded.
-struct Sizes {
-    brokers: BTreeSet<i32>,
-    replicas: BTreeMap<(At, i32), i64>,
+/// Returns where to sample a topic's record size, if it has records and the brokers' sizes do not show it.
+fn sample_position(logs: &Logs, topic: &str) -> Option<(At, i64)> {
+    let (at, log) = logs.of_topic(topic).max_by_key(|(_, log)| log.records())?;
+    let is_needed = log.records()? > 0 && logs.local_record_bytes(topic).is_none();
+    is_needed.then_some((at.clone(), log.start?.max(log.end? - SAMPLED_RECORDS)))
 }
 
-impl Sizes {
-    fn from_log_dirs(disks: &BTreeMap<i32, Directories>) -> Sizes {
-        let reported = || disks.iter().filter_map(|(id, dirs)| Some((*id, dirs.as_ref().ok()?)));
-        let replicas = reported().flat_map(|(id, dirs)| {
-            let here = dirs.iter().flat_map(|dir| &dir.replicas).filter(|replica| !replica.is_future);
-            here.map(move |replica| (((replica.topic.clone(), replica.partition), id), replica.size))
-        });
-        Sizes { brokers: reported().map(|(id, _)| id).collect(), replicas: replicas.collect() }
-    }
+fn setting<'a>(topic: &'a DescribedTopic, name: &str) -> Option<&'a str> {
+    topic.configs.iter().find(|config| config.name == name)?.value.as_deref()
+}
 
-    /// Returns `None` if the broker did not respond. A replica that it omits is still empty.
-    fn of_replica(&self, at: &At, broker: i32) -> Option<i64> {
-        self.brokers.contains(&broker).then(|| self.replicas.get(&(at.clone(), broker)).copied().unwrap_or(0))
-    }
+fn limit(topic: &DescribedTopic, name: &str) -> Option<i64> {
+    setting(topic, name)?.parse().ok().filter(|limit| *limit >= 0)
+}
+
+fn size_limit(topic: &DescribedTopic, name: &str) -> Option<i64> {
+    Some(limit(topic, name)?.saturating_mul(topic.partitions.len() as i64))
+}
+
+fn tiering(topic: &DescribedTopic, load: &Load, logs: &Logs) -> Option<Tiering> {
+    // A local limit of -2 means the total limit. Kafka does not allow one that exceeds it.
+    let is_on = |name| setting(topic, name).is_some_and(|value| value.eq_ignore_ascii_case("true"));
+    (is_on("remote.storage.enable") && !is_on("remote.log.copy.disable")).then(|| Tiering {
+        local_retention_ms: limit(topic, "local.retention.ms").or(load.retention_ms),
+        local_retention_bytes: size_limit(topic, "local.retention.bytes").or(load.retention_bytes),
+        remote_now: logs.topic_size(&topic.name).remote.map_or(Some(0), |remote| remote.estimated_bytes),
+    })
 }
 
 /// Returns the total and the free disk space, or `None` if a broker does not report them.
@@ -232,6 +290,7 @@ async fn count_readers(cluster: &Cluster, omitted: &mut Vec<String>) -> Result<B
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::log_dirs;
 
     fn load() -> Load {
         Load {
@@ -288,8 +347,24 @@ mod tests {
         let both = |other| BTreeMap::from([(1, Ok(vec![dir.clone()])), (2, other)]);
         assert_eq!(disk_space(&both(failed())), (None, None));
         assert_eq!(disk_space(&both(Ok(vec![dir.clone()]))), (Some(200), Some(80)));
-        let sizes = Sizes::from_log_dirs(&both(failed()));
-        let at = ("t".to_owned(), 0);
-        assert_eq!((sizes.of_replica(&at, 1), sizes.of_replica(&at, 2)), (Some(0), None));
+        let (directories, at) = (both(failed()), ("t".to_owned(), 0));
+        let sizes = ReplicaSizes::new(&directories);
+        assert_eq!([sizes.get(&at, 1, true), sizes.get(&at, 1, false), sizes.get(&at, 2, true)], [Some(0), None, None]);
+    }
+
+    #[test]
+    fn an_unknown_record_size_is_not_zero() {
+        let needs = Load { record_bytes: f64::NAN, retention_bytes: Some(1_000), ..load() }.needs();
+        assert_eq!(
+            serde_json::json!(needs),
+            serde_json::json!({"disk": null, "network_in": null, "network_out": null})
+        );
+    }
+
+    #[test]
+    fn a_tiered_topic_needs_disk_for_its_local_retention_and_one_remote_copy() {
+        let tiering = Tiering { local_retention_ms: Some(60_000), local_retention_bytes: None, remote_now: None };
+        let (needs, remote) = tiering.needs(&load());
+        assert_eq!((needs.disk, remote), (Some(100_000.0 * 60.0 * 3.0), Some(100_000.0 * 3_600.0)));
     }
 }

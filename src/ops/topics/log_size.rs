@@ -1,0 +1,256 @@
+//! Measures the logs of partitions, including the remote tier of tiered topics (KIP-405).
+//!
+//! DescribeLogDirs reports only local segments, and no request reports the remote ones. Their size is estimated from
+//! the number of offsets that are no longer local, and the average size of a record.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde::Serialize;
+use tokio::task::JoinSet;
+
+use crate::Result;
+use crate::log_dirs::{self, Directories};
+use logbus_client::{At, Cluster, FoundOffset, Isolation, OffsetAt};
+use logbus_model::ErrorCode;
+use logbus_wire::batch::batches;
+use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
+
+/// Size of a sample of records. A broker returns a larger first batch in full.
+const SAMPLE_BYTES: i32 = 256 << 10;
+/// The broker's time limit for a sample, which may come from remote storage.
+const SAMPLE_WAIT: Duration = Duration::from_secs(2);
+const MAX_CONCURRENT_SAMPLES: usize = 8;
+
+/// The records that are only in remote storage. A figure is `None` if it is unknown.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct RemoteTier {
+    /// Their number, counted by offsets.
+    pub records: Option<i64>,
+    /// An estimate of their size in bytes.
+    pub estimated_bytes: Option<i64>,
+}
+
+/// The size of a partition's log, or of several.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct LogSize {
+    /// Bytes on the leader's disk, or `None` if the leader does not report them.
+    pub local_bytes: Option<i64>,
+    /// The remote tier, or `None` if all records are local.
+    pub remote: Option<RemoteTier>,
+}
+
+impl LogSize {
+    /// Returns the bytes in both tiers, or `None` if either is unknown.
+    pub fn bytes(&self) -> Option<i64> {
+        Some(self.local_bytes?.saturating_add(self.remote.map_or(Some(0), |remote| remote.estimated_bytes)?))
+    }
+
+    /// Returns whether [`LogSize::bytes`] is an estimate.
+    pub const fn is_estimate(&self) -> bool {
+        self.remote.is_some()
+    }
+
+    /// Adds sizes. A figure is unknown if any of its parts is, because a partial sum would look complete.
+    pub fn sum(sizes: impl IntoIterator<Item = LogSize>) -> LogSize {
+        let add = |a: Option<i64>, b: Option<i64>| Some(a?.saturating_add(b?));
+        sizes.into_iter().fold(LogSize { local_bytes: Some(0), remote: None }, |sum, size| LogSize {
+            local_bytes: add(sum.local_bytes, size.local_bytes),
+            remote: match (sum.remote, size.remote) {
+                (Some(a), Some(b)) => Some(RemoteTier {
+                    records: add(a.records, b.records),
+                    estimated_bytes: add(a.estimated_bytes, b.estimated_bytes),
+                }),
+                (a, b) => a.or(b),
+            },
+        })
+    }
+}
+
+/// The offsets and size of a partition. An offset is `None` if the leader does not return it.
+#[derive(Clone, Copy, Debug, Default)]
+#[non_exhaustive]
+pub struct PartitionLog {
+    /// The log start offset, which may be in remote storage.
+    pub start: Option<i64>,
+    /// The first offset on the leader's disk.
+    pub local_start: Option<i64>,
+    /// The high watermark.
+    pub end: Option<i64>,
+    /// The size.
+    pub size: LogSize,
+}
+
+impl PartitionLog {
+    /// Returns the number of records in both tiers, counted by offsets.
+    pub fn records(&self) -> Option<i64> {
+        Some((self.end? - self.start?).max(0))
+    }
+
+    fn local_records(&self) -> Option<i64> {
+        Some((self.end? - self.local_start?).max(0))
+    }
+}
+
+/// The logs of some partitions.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Logs {
+    /// The log of each requested partition.
+    pub partitions: BTreeMap<At, PartitionLog>,
+    /// The log directories that the sizes come from, by broker.
+    pub directories: BTreeMap<i32, Directories>,
+}
+
+impl Logs {
+    /// Returns the logs of a topic's partitions.
+    pub fn of_topic(&self, topic: &str) -> impl Iterator<Item = (&At, &PartitionLog)> + use<'_> {
+        self.partitions.range((topic.to_owned(), i32::MIN)..=(topic.to_owned(), i32::MAX))
+    }
+
+    /// Returns the size of a topic.
+    pub fn topic_size(&self, topic: &str) -> LogSize {
+        let mut sizes = self.of_topic(topic).map(|(_, log)| log.size).peekable();
+        // A topic whose metadata is unavailable has no partitions here.
+        if sizes.peek().is_some() { LogSize::sum(sizes) } else { LogSize::default() }
+    }
+
+    /// Returns the average size of a topic's local records, or `None` if it has none of known size.
+    pub fn local_record_bytes(&self, topic: &str) -> Option<f64> {
+        average(self.of_topic(topic).map(|(_, log)| log))
+    }
+}
+
+fn average<'a>(logs: impl Iterator<Item = &'a PartitionLog>) -> Option<f64> {
+    let known = logs.filter_map(|log| Some((log.size.local_bytes?, log.local_records().filter(|n| *n > 0)?)));
+    let (bytes, records) = known.fold((0.0, 0.0), |sum, (bytes, n)| (sum.0 + bytes as f64, sum.1 + n as f64));
+    (records > 0.0).then(|| bytes / records)
+}
+
+/// Measures the logs of `partitions`, with the log directories of `brokers`.
+///
+/// # Errors
+/// [`crate::OpsError`] if the cluster is unreachable. An offset or a size that is unavailable is not an error.
+pub async fn measure(cluster: &Cluster, partitions: &[At], brokers: &[i32]) -> Result<Logs> {
+    let look_up = |partitions: &[At], kind: OffsetAt| {
+        let wanted: Vec<_> = partitions.iter().map(|at| (at.clone(), kind)).collect();
+        cluster.list_offsets(wanted, Isolation::ReadUncommitted)
+    };
+    let (starts, local_starts, ends, directories) = tokio::join!(
+        look_up(partitions, OffsetAt::Earliest),
+        look_up(partitions, OffsetAt::EarliestLocal),
+        look_up(partitions, OffsetAt::Latest),
+        log_dirs::describe(cluster, brokers)
+    );
+    let (mut starts, local_starts, ends) = (starts?, local_starts?, ends?);
+    // Retention may have run between the two lookups, which would look like a remote tier.
+    let has_gap = |at: &&At| offset(&starts, at).is_some_and(|start| Some(start) < offset(&local_starts, at));
+    let with_gap: Vec<At> = partitions.iter().filter(has_gap).cloned().collect();
+    if !with_gap.is_empty() {
+        starts.extend(look_up(&with_gap, OffsetAt::Earliest).await?);
+    }
+    let replicas = ReplicaSizes::new(&directories);
+    let log_of = |at: &At| {
+        let (start, end) = (offset(&starts, at), offset(&ends, at));
+        let local_start = match local_starts.get(at) {
+            // A broker that cannot look this offset up is too old for tiered storage.
+            Some(Err(ErrorCode::UnsupportedVersion)) => start,
+            _ => offset(&local_starts, at).zip(start).map(|(local, start)| local.max(start)),
+        };
+        let is_empty = end.is_some() && end == local_start;
+        let local_bytes = cluster.leader(&at.0, at.1).and_then(|leader| replicas.get(at, leader, is_empty));
+        let remote = match local_start.zip(start).map(|(local, start)| local - start) {
+            Some(0) => None,
+            None if local_bytes.is_none() => None,
+            records => Some(RemoteTier { records, estimated_bytes: None }),
+        };
+        (at.clone(), PartitionLog { start, local_start, end, size: LogSize { local_bytes, remote } })
+    };
+    let partitions = partitions.iter().map(log_of).collect();
+    let mut logs = Logs { partitions, directories };
+    estimate_remote_tiers(cluster, &mut logs).await;
+    Ok(logs)
+}
+
+fn offset(found: &BTreeMap<At, std::result::Result<FoundOffset, ErrorCode>>, at: &At) -> Option<i64> {
+    Some(found.get(at)?.as_ref().ok()?.offset).filter(|offset| *offset >= 0)
+}
+
+/// Fills in the size of each remote tier. The record size comes from the partition's local records, else from the
+/// topic's, else from a sample.
+async fn estimate_remote_tiers(cluster: &Cluster, logs: &mut Logs) {
+    let tiered = logs.partitions.iter().filter(|(_, log)| log.size.remote.is_some());
+    let first_remote: BTreeMap<&String, (At, i64)> =
+        tiered.filter_map(|(at, log)| Some((&at.0, (at.clone(), log.start?)))).collect();
+    let (mut by_topic, mut to_sample) = (BTreeMap::new(), Vec::new());
+    for (topic, position) in first_remote {
+        match logs.local_record_bytes(topic) {
+            Some(bytes) => drop(by_topic.insert(topic.clone(), bytes)),
+            None => to_sample.push(position),
+        }
+    }
+    by_topic.extend(sample_record_bytes(cluster, to_sample).await);
+    for (at, log) in &mut logs.partitions {
+        let record_bytes = average(std::iter::once(&*log)).or_else(|| by_topic.get(&at.0).copied());
+        if let Some(remote) = &mut log.size.remote {
+            remote.estimated_bytes = remote.records.zip(record_bytes).map(|(n, bytes)| (n as f64 * bytes) as i64);
+        }
+    }
+}
+
+/// Returns the average stored size of the records at one position per topic. Omits a topic that cannot be read.
+pub(crate) async fn sample_record_bytes(cluster: &Cluster, positions: Vec<(At, i64)>) -> BTreeMap<String, f64> {
+    let mut found = BTreeMap::new();
+    // Each sample is a request of its own, because Kafka reads only one remote partition per request.
+    for positions in positions.chunks(MAX_CONCURRENT_SAMPLES) {
+        let mut requests = JoinSet::new();
+        for (at, from) in positions.iter().cloned() {
+            let cluster = cluster.clone();
+            requests.spawn(async move { sample(&cluster, &at, from).await.map(|bytes| (at.0, bytes)) });
+        }
+        found.extend(requests.join_all().await.into_iter().flatten());
+    }
+    found
+}
+
+async fn sample(cluster: &Cluster, (topic, partition): &At, fetch_offset: i64) -> Option<f64> {
+    let wanted =
+        FetchPartition { partition: *partition, fetch_offset, partition_max_bytes: SAMPLE_BYTES, ..Default::default() };
+    let request = FetchRequest {
+        max_wait_ms: SAMPLE_WAIT.as_millis() as i32,
+        min_bytes: 1,
+        topics: vec![FetchTopic { topic: topic.clone(), partitions: vec![wanted], ..Default::default() }],
+        ..Default::default()
+    };
+    let timeout = SAMPLE_WAIT + cluster.config().request_timeout;
+    let response = cluster.send_to(cluster.leader(topic, *partition)?, &request, timeout).await.ok()?;
+    let records = response.responses.into_iter().next()?.partitions.into_iter().next()?.records?;
+    let headers: Vec<_> = batches(&records).map_while(|batch| batch.ok()).map(|(header, _)| header).collect();
+    let offsets = headers.last()?.next_offset().0.checked_sub(headers.first()?.base_offset.0).filter(|n| *n > 0)?;
+    Some(headers.iter().map(|header| header.size_in_bytes()).sum::<usize>() as f64 / offsets as f64)
+}
+
+/// The sizes of replicas, by broker.
+pub(crate) struct ReplicaSizes<'a>(BTreeMap<i32, BTreeMap<(&'a str, i32), i64>>);
+
+impl<'a> ReplicaSizes<'a> {
+    pub(crate) fn new(directories: &'a BTreeMap<i32, Directories>) -> ReplicaSizes<'a> {
+        let reported = directories.iter().filter_map(|(id, dirs)| Some((*id, dirs.as_ref().ok()?)));
+        let by_broker = reported.map(|(id, dirs)| {
+            let replicas = dirs.iter().flat_map(|dir| &dir.replicas).filter(|replica| !replica.is_future);
+            (id, replicas.map(|replica| ((replica.topic.as_str(), replica.partition), replica.size)).collect())
+        });
+        ReplicaSizes(by_broker.collect())
+    }
+
+    /// Returns the size of a replica, or `None` if it is unknown. A broker may omit a replica that `is_empty`.
+    pub(crate) fn get(&self, at: &At, broker: i32, is_empty: bool) -> Option<i64> {
+        let replicas: &BTreeMap<(&str, i32), i64> = self.0.get(&broker)?;
+        replicas.get(&(at.0.as_str(), at.1)).copied().or(is_empty.then_some(0))
+    }
+}
+
+#[cfg(test)]
+mod tests;
