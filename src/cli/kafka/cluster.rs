@@ -21,10 +21,14 @@ use crate::report;
 use logbus_cli_common::run_future::run_future;
 use logbus_client::security::{SaslFailure, TlsFailure};
 use logbus_client::text_file::{how_to_save, reason};
-use logbus_client::{ClientConfig, ClientError, Cluster, ConsumerConfig, Properties, Topics, parse_bootstrap};
+use logbus_client::{
+    ClientConfig, ClientError, Cluster, ConsumerConfig, ErrorKind, Properties, Topics, parse_bootstrap,
+};
 use logbus_java_regex::JavaRegex;
 use logbus_model::ErrorCode;
+use logbus_ops::configs::{self, Resource};
 use logbus_ops::evidence::Evidence;
+use logbus_ops::topics::DescribedTopic;
 use logbus_ops::{OpsError, Refusal};
 use logbus_wire::api::ApiKey;
 
@@ -68,15 +72,17 @@ impl Failure {
     /// Creates the failure of a Java list call that cannot find the brokers. `request` names the request that it would
     /// have sent to each of them.
     pub fn without_brokers(error: &OpsError, request: &str) -> Failure {
-        if matches!(error, OpsError::Client(error) if error.is_unreachable()) {
-            report::unreachable();
+        match error.kind() {
+            ErrorKind::Unsupported | ErrorKind::Denied => return Failure::from_ops_error(error, request),
+            ErrorKind::Unreachable => report::unreachable(),
+            _ => {}
         }
         Failure::new("org.apache.kafka.common.KafkaException", format!("Failed to find brokers to send {request}"))
     }
 
     /// Creates the failure for a protocol error code.
     pub fn from_code(code: ErrorCode, message: Option<&str>) -> Failure {
-        let message = message.unwrap_or(code.message());
+        let message = logbus_client::error_text(code, message);
         Failure::new(&format!("org.apache.kafka.common.errors.{}", code.exception()), message)
     }
 
@@ -107,7 +113,10 @@ impl Failure {
                 let message = match detail == ClientError::REQUEST_UNKNOWN {
                     true if *api == ApiKey::ShareGroupHeartbeat => NO_SHARE_GROUPS.to_owned(),
                     true if *api == ApiKey::ConsumerGroupHeartbeat => NO_CONSUMER_PROTOCOL.to_owned(),
-                    true => format!("The node does not support {}", screaming_snake_case(api.name())),
+                    // The first line is Java's, and the cause names the Kafka release that has the API.
+                    true => {
+                        format!("The node does not support {}\nCaused by: {error}", screaming_snake_case(api.name()))
+                    }
                     false => error.to_string(),
                 };
                 Failure::new("org.apache.kafka.common.errors.UnsupportedVersionException", message)
@@ -250,6 +259,16 @@ pub async fn warn_if_incomplete(cluster: &Cluster, streams: &mut Streams<'_>) ->
         report::condition_failed(warning);
     }
     Err(Stop::Exit(1))
+}
+
+/// Fails if a topic was described without its configs, which would otherwise look like a topic with the defaults.
+pub(crate) async fn require_configs(cluster: &Cluster, topic: &DescribedTopic) -> Result<(), OpsError> {
+    if topic.configs.is_empty() {
+        for described in configs::describe(cluster, &[Resource::topic(&topic.name)], false).await? {
+            described.result.map_err(|refusal| refusal.about(&topic.name))?;
+        }
+    }
+    Ok(())
 }
 
 /// Returns the topics that match a pattern subscription (`Consumer.subscribe(Pattern)`).
@@ -397,7 +416,10 @@ mod tests {
                 ClientError::Unsupported { broker: "b:1".into(), api: ApiKey::DescribeAcls, detail: detail.into() };
             Failure::from_ops_error(&error.into(), "describeAcls").message
         };
-        assert_eq!(unsupported(ClientError::REQUEST_UNKNOWN), "The node does not support DESCRIBE_ACLS");
+        assert!(
+            unsupported(ClientError::REQUEST_UNKNOWN)
+                .starts_with("The node does not support DESCRIBE_ACLS\nCaused by: b:1")
+        );
         assert_eq!(unsupported("versions"), "b:1 does not support DescribeAcls: versions");
     }
 }

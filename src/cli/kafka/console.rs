@@ -3,6 +3,7 @@
 pub mod consumer;
 pub(super) mod formatter;
 pub(super) mod line_reader;
+mod old_formatter;
 pub(super) mod options;
 pub mod producer;
 pub(super) mod schemas;

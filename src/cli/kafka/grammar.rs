@@ -3,6 +3,6 @@
 pub mod argparse;
 pub mod commands;
 pub mod jopt;
+pub(super) mod old_flags;
 pub(super) mod options;
-pub(super) mod removed_flags;
 pub mod usage;

@@ -12,6 +12,10 @@ const TABLE: &[(&str, &str)] = &[
         "JMX requires a JVM; read a logbus broker's metrics from /metrics on its admin daemon, as in `curl \
          http://127.0.0.1:8082/metrics`",
     ),
+    (
+        "kafka-mirror-maker",
+        "MirrorMaker 1 was removed in Kafka 4.0; use `logbus copy`, or connect-mirror-maker from Apache Kafka",
+    ),
     ("kafka-run-class", "Java classes require a JVM; run a tool by its name instead, as in `logbus kafka-topics`"),
     ("trogdor", "Trogdor runs fault injection and workloads in JVMs, so use the script from Apache Kafka"),
 ];

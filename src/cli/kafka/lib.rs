@@ -30,6 +30,7 @@ use std::io::{self, Write as _};
 use std::process::ExitCode;
 
 use grammar::usage::{Stop, Streams};
+use partitions::preferred_election;
 pub use tool::{Grammar, Tool};
 
 use logbus_machine::profiles::{ProfileError, Profiles};
@@ -98,12 +99,12 @@ pub fn names() -> impl Iterator<Item = &'static str> {
 /// Returns the names of all recognized Kafka programs, without `.sh`. This includes those that only print an
 /// explanation.
 pub fn programs() -> impl Iterator<Item = &'static str> {
-    names().chain(jvm_only::names())
+    names().chain([preferred_election::NAME]).chain(jvm_only::names())
 }
 
 /// Returns whether `name` is a recognized program, ignoring a directory and `.sh`.
 pub fn is_tool(name: &str) -> bool {
-    find(name).is_some() || base_name(name) == run_class::NAME || jvm_only::reason(base_name(name)).is_some()
+    programs().any(|program| program == base_name(name))
 }
 
 /// Strips the directory and `.sh` from a name.
@@ -130,6 +131,9 @@ pub fn run(tool_name: &str, args: Vec<OsString>) -> ExitCode {
     if base_name(tool_name) == run_class::NAME {
         return run_by_class(args);
     }
+    if base_name(tool_name) == preferred_election::NAME {
+        return run(partitions::leader_election::TOOL.name, preferred_election::arguments(args));
+    }
     let Some(tool) = find(tool_name) else {
         if let Some(reason) = jvm_only::reason(base_name(tool_name)) {
             note!("{}: {reason}.", base_name(tool_name));
@@ -151,6 +155,7 @@ pub fn run(tool_name: &str, args: Vec<OsString>) -> ExitCode {
         }
     };
     let args: Vec<String> = args.into_iter().map(|arg| arg.to_string_lossy().into_owned()).collect();
+    let args = grammar::old_flags::translate(tool, &args);
     report::begin(tool, mode);
     ExitCode::from(if mode.json { run_with_json_output(tool, &args) } else { run_with_text_output(tool, &args) })
 }
@@ -166,7 +171,7 @@ fn run_with_text_output(tool: &Tool, args: &[String]) -> u8 {
         (Err(stop), _) => stop,
         (Ok(()), Err(error)) => Stop::Io(error),
     };
-    let stop = grammar::removed_flags::with_hint(tool.name, args, stop);
+    let stop = grammar::old_flags::with_hint(tool.name, args, stop);
     report::exit_code(stop.finish(tool.options(), &mut streams), Some(&stop))
 }
 

@@ -4,6 +4,7 @@ pub mod delete_records;
 pub mod get_offsets;
 pub mod leader_election;
 pub mod log_dirs;
+pub(crate) mod preferred_election;
 pub mod reassign;
 pub(super) mod reassign_text;
 pub mod replica_verification;

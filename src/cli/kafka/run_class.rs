@@ -1,5 +1,7 @@
 //! `kafka-run-class.sh CLASS args`: runs a tool by its Java class, as runbooks do for tools that had no script.
 
+use crate::partitions::preferred_election;
+
 /// The name of the script.
 pub const NAME: &str = "kafka-run-class";
 
@@ -18,10 +20,12 @@ pub fn split(args: &[String]) -> Option<(&str, &[String])> {
 
 /// Returns the name of the tool for a class.
 pub fn tool_for_class(class: &str) -> Option<&'static str> {
-    // Both JmxTool class names map to the explanation for `kafka-jmx`.
-    let is_jmx = ["org.apache.kafka.tools.JmxTool", "kafka.tools.JmxTool"].contains(&class);
-    let found = super::tools().find(|tool| tool.classes.contains(&class)).map(|tool| tool.name);
-    found.or(is_jmx.then_some("kafka-jmx"))
+    match class {
+        "org.apache.kafka.tools.JmxTool" | "kafka.tools.JmxTool" => Some("kafka-jmx"),
+        "kafka.tools.MirrorMaker" => Some("kafka-mirror-maker"),
+        preferred_election::CLASS => Some(preferred_election::NAME),
+        _ => super::tools().find(|tool| tool.classes.contains(&class)).map(|tool| tool.name),
+    }
 }
 
 #[cfg(test)]

@@ -12,10 +12,9 @@ use crate::grammar::commands::{Command, Commands, Line};
 use crate::grammar::usage::{Stop, Streams};
 use crate::report;
 use crate::tool::{Grammar, Tool};
-use logbus_client::ClientError;
-use logbus_model::ErrorCode;
+use logbus_client::{Capability, ErrorKind};
+use logbus_ops::brokers;
 use logbus_ops::cluster::{self, Nodes, Side};
-use logbus_ops::{OpsError, brokers};
 
 /// `kafka-cluster`.
 pub(crate) const TOOL: Tool = Tool {
@@ -176,8 +175,13 @@ fn cluster_id(target: &AdminTarget, out: &mut dyn Write) -> Result<(), Stop> {
 }
 
 fn describe_nodes(target: &AdminTarget, fenced: bool) -> Result<Nodes, Stop> {
-    block_on(async { Ok(cluster::nodes(&target.cluster, target.side, fenced).await) })?
-        .map_err(|error| admin_error(&error, "listNodes"))
+    let nodes = async {
+        if fenced {
+            target.cluster.require(Capability::FencedBrokers).await?;
+        }
+        cluster::nodes(&target.cluster, target.side, fenced).await
+    };
+    block_on(async { Ok(nodes.await) })?.map_err(|error| admin_error(&error, "listNodes"))
 }
 
 fn unregister(target: &AdminTarget, node: Side, id: i32, out: &mut dyn Write) -> Result<(), Stop> {
@@ -192,10 +196,7 @@ fn unregister(target: &AdminTarget, node: Side, id: i32, out: &mut dyn Write) ->
         }
         Err(error) => {
             // A broker that knows the request still returns UNSUPPORTED_VERSION if metadata.version is too old.
-            let is_old = |e: &ClientError| {
-                matches!(e, ClientError::Unsupported { .. }) || e.code() == Some(ErrorCode::UnsupportedVersion)
-            };
-            if matches!(&error, OpsError::Client(e) if is_old(e)) {
+            if error.kind() == ErrorKind::Unsupported {
                 writeln!(out, "The target cluster does not support the {name} unregistration API.")?;
             }
             Err(admin_error(&error, call))

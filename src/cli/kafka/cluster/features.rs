@@ -9,6 +9,7 @@ use crate::cluster::admin::{CONTROLLER, SERVER, admin_error, connect_admin};
 use crate::cluster::block_on;
 use crate::grammar::argparse::{Argument, Group, Namespace, Parser, Type};
 use crate::grammar::commands::{Command, CommandLineError, Commands, Line};
+use crate::grammar::old_flags;
 use crate::grammar::usage::{Stop, Streams};
 use crate::report;
 use crate::tool::{Grammar, Tool};
@@ -145,6 +146,9 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
             report::usage_error();
             // Kafka's tool prints this error without a trailing newline.
             write!(streams.err, "Command line error: {message}. Type --help for help.")?;
+            if let Some(hint) = old_flags::hint(PROG, args, &message) {
+                writeln!(streams.err, "\n{hint}")?;
+            }
             return Err(Stop::Exit(1));
         }
         Err(help) => return help.stop(0, streams),

@@ -11,7 +11,7 @@ use crate::grammar::usage::{Stop, Streams};
 use crate::java::millis;
 use crate::report;
 use crate::tool::{Grammar, Tool};
-use logbus_client::Cluster;
+use logbus_client::{Cluster, ErrorKind};
 use logbus_model::Uuid;
 use logbus_ops::OpsError;
 use logbus_ops::cluster::{self, Side};
@@ -304,8 +304,7 @@ fn remove(target: &AdminTarget, options: &Namespace, out: &mut dyn Write) -> Res
 /// Returns the error for a failed voter removal, with a hint if the controller can still be unregistered.
 fn removal_error(error: &OpsError, id: i32, unregister: bool) -> Stop {
     let failure = Failure::from_ops_error(error, "removeRaftVoter");
-    let is_gone =
-        ["UnsupportedVersionException", "VoterNotFoundException"].iter().any(|e| failure.exception.ends_with(e));
+    let is_gone = error.kind() == ErrorKind::Unsupported || failure.exception.ends_with("VoterNotFoundException");
     if unregister && is_gone {
         return with_unregister_hint(&format!("Failed to remove KRaft voter {id}: {}", failure.message), id);
     }

@@ -4,7 +4,7 @@ use std::io::{self, Write};
 use std::sync::Arc;
 
 use crate::cluster::{Settings, settings_of};
-use crate::console::schemas;
+use crate::console::{old_formatter, schemas};
 use crate::grammar::jopt::Options;
 use crate::grammar::usage::{Stop, Streams, key_values, log4j};
 use logbus_offline::dump::{CoordinatorRecord, CoordinatorTopic, GROUP_METADATA, Unreadable, jackson};
@@ -53,6 +53,8 @@ enum Format {
     NoOp,
     /// Prints the selected record types of a coordinator topic as JSON.
     Coordinator(CoordinatorTopic, RecordTypes),
+    /// Prints them in the text format of the classes before Kafka 4.0.
+    OldCoordinator(CoordinatorTopic, RecordTypes),
 }
 
 /// The record types of a coordinator topic to print.
@@ -75,10 +77,44 @@ impl RecordTypes {
     }
 }
 
-/// Returns the format for a formatter class. The class names from before 4.0 (`kafka.coordinator.…`) are not supported.
+/// Returns the format for a formatter class from before Kafka 4.0.
+fn format_for_old_class(class: &str) -> Option<Format> {
+    let topic = |topic, kinds| Some(Format::OldCoordinator(topic, kinds));
+    match class {
+        "kafka.tools.DefaultMessageFormatter" | "kafka.tools.LoggingMessageFormatter" => Some(Format::Default),
+        "kafka.tools.NoOpMessageFormatter" => Some(Format::NoOp),
+        "kafka.coordinator.group.GroupMetadataManager$OffsetsMessageFormatter" => {
+            topic(CoordinatorTopic::Offsets, RecordTypes::Commits)
+        }
+        "kafka.coordinator.group.GroupMetadataManager$GroupMetadataMessageFormatter" => {
+            topic(CoordinatorTopic::Offsets, RecordTypes::ClassicGroups)
+        }
+        "kafka.coordinator.transaction.TransactionLog$TransactionLogMessageFormatter" => {
+            topic(CoordinatorTopic::Transactions, RecordTypes::All)
+        }
+        _ => None,
+    }
+}
+
+/// Returns Kafka's error for an unknown formatter class, which is only its name, with a hint if there is one.
+fn unknown_class(class: &str) -> Stop {
+    let hint = match class {
+        "kafka.coordinator.group.GroupMetadataManager" | "kafka.coordinator.transaction.TransactionLog" => {
+            "\nhint: put the class name in single quotes, because the shell removes the part that starts with $"
+        }
+        "kafka.tools.ChecksumMessageFormatter" => {
+            "\nhint: this formatter was removed in Kafka 3.0: kafka-dump-log prints the checksums of batches"
+        }
+        _ => "",
+    };
+    Stop::Usage(format!("{class}{hint}"))
+}
+
+/// Returns the format for a formatter class.
 fn format_for_class(class: &str) -> Option<Format> {
     let topic = |topic, kinds| Some(Format::Coordinator(topic, kinds));
-    match class.strip_prefix(PACKAGE)? {
+    let Some(name) = class.strip_prefix(PACKAGE) else { return format_for_old_class(class) };
+    match name {
         "DefaultMessageFormatter" => Some(Format::Default),
         // The logging formatter also logs each record, but below the log level of the tools.
         "LoggingMessageFormatter" => Some(Format::Default),
@@ -92,16 +128,17 @@ fn format_for_class(class: &str) -> Option<Format> {
     }
 }
 
-/// Prints a record of a coordinator topic. Like Kafka's formatters, it adds no newline.
+/// Prints a record of a coordinator topic, if it has one of the selected types.
 fn write_coordinator(
     topic: CoordinatorTopic,
     kinds: RecordTypes,
     record: &Record<'_>,
+    format: &dyn Fn(&CoordinatorRecord) -> String,
     out: &mut dyn Write,
 ) -> io::Result<()> {
     let Some(key) = record.key else { return Ok(()) };
     match CoordinatorRecord::read(topic, key, record.value, false) {
-        Ok(read) if kinds.contains(read.ty) => out.write_all(jackson(&read.to_json()).as_bytes()),
+        Ok(read) if kinds.contains(read.ty) => out.write_all(format(&read).as_bytes()),
         Ok(_) | Err(Unreadable::UnknownType(_)) => Ok(()),
         Err(Unreadable::Broken(why)) => {
             let text = format!("Could not read record at offset {} due to: {why}", record.offset.0);
@@ -184,11 +221,8 @@ impl Formatter {
         let class = value("formatter")?.unwrap_or_default();
         let has_schemas =
             has_schemas && !options.has("formatter") || schemas::type_of_class(class, "Formatter").is_some();
-        let form = if has_schemas {
-            Format::Default
-        } else {
-            format_for_class(class).ok_or_else(|| Stop::Usage(class.to_owned()))?
-        };
+        let form =
+            if has_schemas { Format::Default } else { format_for_class(class).ok_or_else(|| unknown_class(class))? };
         if options.has("formatter-property") && options.has("property") {
             return Err(Stop::Usage(
                 "Options --property and --formatter-property cannot be specified together.".to_owned(),
@@ -278,7 +312,13 @@ impl Formatter {
     ) -> io::Result<()> {
         match self.format {
             Format::NoOp => Ok(()),
-            Format::Coordinator(topic, kinds) => write_coordinator(topic, kinds, record, out),
+            // Like Kafka's JSON formatters, this adds no newline.
+            Format::Coordinator(topic, kinds) => {
+                write_coordinator(topic, kinds, record, &|read| jackson(&read.to_json()), out)
+            }
+            Format::OldCoordinator(topic, kinds) => {
+                write_coordinator(topic, kinds, record, &|read| old_formatter::line(topic, read), out)
+            }
             Format::Default => self.write_default(topic, partition, timestamp_type, record, delivery_count, out),
         }
     }
@@ -470,6 +510,5 @@ mod tests {
         );
         assert_eq!(shown(commits, None), format!(r#"{{"key":{data},"value":null}}"#));
         assert_eq!(shown("GroupMetadataMessageFormatter", Some(&value)), "");
-        assert_eq!(format_for_class("kafka.coordinator.group.GroupMetadataManager$OffsetsMessageFormatter"), None);
     }
 }

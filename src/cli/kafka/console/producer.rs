@@ -28,6 +28,8 @@ pub(crate) const TOOL: Tool = Tool {
 };
 
 const READER: &str = "org.apache.kafka.tools.LineMessageReader";
+/// The same class before Kafka 4.0.
+const OLD_READER: &str = "kafka.tools.ConsoleProducer$LineMessageReader";
 
 /// The options, in the order of the help table.
 pub const OPTIONS: &[Opt] = &[
@@ -190,7 +192,7 @@ pub(super) fn run_with(kind: Option<SchemaType>, args: &[String], streams: &mut 
     }
     let class = options.value("line-reader").map_err(option_error)?.unwrap_or(READER);
     let kind = if options.has("line-reader") { schemas::type_of_class(class, "Reader") } else { kind };
-    if class != READER && kind.is_none() {
+    if class != READER && class != OLD_READER && kind.is_none() {
         return Err(Stop::Failure(format!("java.lang.ClassNotFoundException: {class}")));
     }
     let (reader, settings) = LineReader::from_options(&options, reader_pairs)?;

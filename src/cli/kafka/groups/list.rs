@@ -90,8 +90,8 @@ async fn list_groups(options: &Options) -> Result<Vec<ListedGroup>, Failure> {
         return Err(refusal.into());
     }
     hash_map_order(&mut all, |group| &group.group);
-    // Brokers send group types in lower case, and Java capitalizes them.
-    for group in &mut all {
+    // Brokers send group types in lower case, and Java capitalizes them. Brokers before 3.8 send none.
+    for group in all.iter_mut().filter(|group| !group.kind.is_empty()) {
         let known = TYPES.iter().find(|kind| kind.eq_ignore_ascii_case(&group.kind));
         group.kind = (*known.unwrap_or(&"Unknown")).to_owned();
     }

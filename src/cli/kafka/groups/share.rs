@@ -206,6 +206,8 @@ async fn list_groups(cluster: &Cluster, states: &[String]) -> Result<Vec<ListedG
     if let Some((_, refusal)) = broker_errors.into_iter().next() {
         return Err(Failure::from(refusal).inside(EXECUTION));
     }
+    // `--delete --all-groups` deletes whatever is listed, so do not rely on the broker's filter alone.
+    all.retain(|group| group.kind.eq_ignore_ascii_case("share"));
     hash_map_order(&mut all, |group| &group.group);
     Ok(all)
 }

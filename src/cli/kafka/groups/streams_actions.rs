@@ -71,7 +71,7 @@ async fn list_groups(cluster: &Cluster, states: &[String]) -> Result<Vec<ListedG
     if let Some((broker, refusal)) = broker_errors.into_iter().next() {
         return Err(refusal.about(format!("groups of broker {broker}")));
     }
-    // Older brokers ignore the type filter.
+    // `--delete --all-groups` deletes whatever is listed, so do not rely on the broker's filter alone.
     all.retain(|group| group.kind.eq_ignore_ascii_case("streams"));
     hash_map_order(&mut all, |group| &group.group);
     Ok(all)

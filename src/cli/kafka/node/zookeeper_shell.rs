@@ -1,19 +1,24 @@
 //! `zookeeper-shell.sh`, for runbooks that predate KRaft. It emulates the ZooKeeper paths that they read, with data
 //! from the cluster. The address must be a broker's.
 //!
-//! The protocol does not expose registration times, so the `timestamp` field of ZooKeeper's JSON is omitted.
+//! The protocol does not expose registration times, nor the controller epoch of a cluster with ZooKeeper, so those
+//! fields of ZooKeeper's JSON are omitted.
 
 use std::collections::BTreeMap;
 use std::io::BufRead;
+use std::time::Duration;
 
 use serde_json::{Map, Value, json};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
+use tokio::time::timeout;
 
-use crate::cluster::{Failure, block_on};
+use crate::cluster::{Failure, block_on, require_configs};
 use crate::grammar::usage::{Stop, Streams};
 use crate::report;
 use crate::tool::{Grammar, Tool};
 use logbus_cli_common::lines;
-use logbus_client::{Broker, ClientConfig, Cluster, Properties, Topics};
+use logbus_client::{Broker, Capability, ClientConfig, Cluster, ErrorKind, Properties, Topics};
 use logbus_ops::cluster::Side;
 use logbus_ops::configs::{self, Resource};
 use logbus_ops::topics::{self, DescribedTopic};
@@ -32,6 +37,8 @@ pub(crate) const TOOL: Tool = Tool {
 
 /// Maximum number of partitions per request.
 const PAGE_SIZE: i32 = 2_000;
+/// Time after which a server that has not responded to Kafka's protocol is checked for ZooKeeper's.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Runs the tool.
 pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
@@ -45,6 +52,8 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
         .map_err(|error| Stop::Failure(error.to_string()))?;
     let cluster = Cluster::new(config);
     writeln!(streams.out, "Connecting to {address}")?;
+    streams.out.flush()?;
+    connect(&cluster)?;
     if !command.is_empty() {
         writeln!(streams.out, "\nWATCHER::\n\nWatchedEvent state:SyncConnected type:None path:null")?;
         return run_command(&cluster, command, streams);
@@ -68,6 +77,37 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
         streams.out.flush()?;
     }
     Ok(())
+}
+
+/// Connects to a broker. Fails early if the address is a real ZooKeeper's.
+fn connect(cluster: &Cluster) -> Result<(), Stop> {
+    let zookeeper = block_on(async {
+        if !matches!(timeout(PROBE_TIMEOUT, cluster.metadata(Topics::None)).await, Ok(Ok(_))) {
+            for server in &cluster.config().bootstrap {
+                if matches!(timeout(PROBE_TIMEOUT, is_zookeeper(server)).await, Ok(Ok(true))) {
+                    return Ok(Some(server));
+                }
+            }
+        }
+        Ok(None)
+    })?;
+    match zookeeper {
+        Some(server) => Err(Stop::Failure(format!(
+            "{server} is a ZooKeeper server, and this zookeeper-shell reads its paths from a Kafka broker\n\
+             hint: use the address of a broker, or the zookeeper-shell.sh of Apache Kafka 3.9 or earlier"
+        ))),
+        None => query(cluster, |cluster| async move { Ok(cluster.metadata(Topics::None).await.map(drop)?) }),
+    }
+}
+
+/// Sends `srvr`, the only four-letter command that ZooKeeper allows by default. It also responds if that is disabled.
+async fn is_zookeeper(address: &str) -> std::io::Result<bool> {
+    let mut stream = TcpStream::connect(address).await?;
+    stream.write_all(b"srvr").await?;
+    let mut response = Vec::new();
+    stream.take(64).read_to_end(&mut response).await?;
+    let response = String::from_utf8_lossy(&response).to_lowercase();
+    Ok(response.contains("zookeeper") || response.starts_with("srvr is not executed"))
 }
 
 fn address_and_command(args: &[String]) -> Option<(&str, &[String])> {
@@ -102,7 +142,7 @@ fn run_command(cluster: &Cluster, words: &[String], streams: &mut Streams<'_>) -
         }
         ("ls" | "ls2" | "get" | "stat", None) => Err(Stop::Failure(format!("{} path", words[0]))),
         (other, _) => Err(Stop::Failure(format!(
-            "{other} is not supported: use ls, get or stat, because nothing is stored in ZooKeeper any more"
+            "{other} is not supported: use ls, get or stat, because this shell only reads from a broker"
         ))),
     }
 }
@@ -157,21 +197,40 @@ async fn value(cluster: &Cluster, path: &str) -> logbus_ops::Result<Option<Strin
         }
         ["brokers", "topics", name] => topic(cluster, name).await?.map(|topic| assignment(&topic).to_string()),
         ["brokers", "topics", name, "partitions", index, "state"] => {
-            let epoch = quorum::describe(cluster, Side::Brokers).await?.leader_epoch;
+            let epoch = match quorum::describe(cluster, Side::Brokers).await {
+                Ok(quorum) => Some(quorum.leader_epoch),
+                Err(error) if matches!(error.kind(), ErrorKind::Unsupported | ErrorKind::Denied) => None,
+                Err(error) => return Err(error),
+            };
             topic(cluster, name).await?.and_then(|topic| state(&topic, index, epoch)).map(|state| state.to_string())
         }
-        ["config", "topics", name] => topic(cluster, name).await?.map(|topic| {
-            let overrides = topic.overrides().map(|c| (c.name.clone(), json!(c.value.clone().unwrap_or_default())));
-            json!({"version": 1, "config": overrides.collect::<Map<String, Value>>()}).to_string()
-        }),
+        ["config", "topics", name] => match topic(cluster, name).await? {
+            Some(topic) => {
+                require_configs(cluster, &topic).await?;
+                let overrides = topic.overrides().map(|c| (c.name.clone(), json!(c.value.clone().unwrap_or_default())));
+                Some(json!({"version": 1, "config": overrides.collect::<Map<String, Value>>()}).to_string())
+            }
+            None => None,
+        },
         ["controller"] => {
-            let leader = quorum::describe(cluster, Side::Brokers).await?.leader_id;
-            Some(json!({"version": 1, "brokerid": leader}).to_string())
+            // With KRaft, Metadata names a random broker as the controller.
+            let id = match cluster.supports(Capability::KRaft).await? {
+                true => quorum::describe(cluster, Side::Brokers).await?.leader_id,
+                false => cluster.metadata(Topics::None).await?.controller,
+            };
+            (id >= 0).then(|| json!({"version": 1, "brokerid": id}).to_string())
         }
-        ["controller_epoch"] => Some(quorum::describe(cluster, Side::Brokers).await?.leader_epoch.to_string()),
+        ["controller_epoch"] => {
+            if !cluster.supports(Capability::KRaft).await? {
+                let text = "brokers do not report the controller epoch of a cluster with ZooKeeper: read it with the \
+                            zookeeper-shell.sh of Apache Kafka";
+                return Err(OpsError::Invalid(text.to_owned()));
+            }
+            Some(quorum::describe(cluster, Side::Brokers).await?.leader_epoch.to_string())
+        }
         ["cluster", "id"] => {
-            let id = quorum::describe(cluster, Side::Brokers).await?.cluster_id;
-            Some(json!({"version": "1", "id": id}).to_string())
+            let id = cluster.metadata(Topics::None).await?.cluster_id;
+            id.map(|id| json!({"version": "1", "id": id}).to_string())
         }
         // ZooKeeper prints null as the data of a parent znode.
         _ => children(cluster, path).await?.map(|_| "null".to_owned()),
@@ -180,7 +239,10 @@ async fn value(cluster: &Cluster, path: &str) -> logbus_ops::Result<Option<Strin
 
 async fn topic(cluster: &Cluster, name: &str) -> logbus_ops::Result<Option<DescribedTopic>> {
     let found = topics::describe(cluster, Some(&[name.to_owned()]), PAGE_SIZE).await?;
-    Ok(found.into_iter().find_map(|(_, topic)| topic.ok()))
+    match found.into_iter().next() {
+        Some((name, Err(refusal))) if refusal.kind() == ErrorKind::Denied => Err(refusal.about(name)),
+        found => Ok(found.and_then(|(_, topic)| topic.ok())),
+    }
 }
 
 async fn broker_configs(cluster: &Cluster, id: i32) -> logbus_ops::Result<BTreeMap<String, String>> {
@@ -246,15 +308,17 @@ fn assignment(topic: &DescribedTopic) -> Value {
 }
 
 /// Builds `/brokers/topics/T/partitions/P/state`.
-fn state(topic: &DescribedTopic, index: &str, controller_epoch: i32) -> Option<Value> {
+fn state(topic: &DescribedTopic, index: &str, controller_epoch: Option<i32>) -> Option<Value> {
     let p = topic.partitions.iter().find(|p| p.partition.to_string() == index)?;
-    Some(json!({
+    let mut state = json!({
         "controller_epoch": controller_epoch,
         "leader": p.leader.unwrap_or(-1),
         "version": 1,
         "leader_epoch": p.leader_epoch,
         "isr": p.isr,
-    }))
+    });
+    state.as_object_mut()?.retain(|_, value| !value.is_null());
+    Some(state)
 }
 
 #[cfg(test)]
@@ -289,10 +353,11 @@ mod tests {
             configs: Vec::new(),
         };
         assert_eq!(
-            state(&topic, "0", 4).unwrap().to_string(),
+            state(&topic, "0", Some(4)).unwrap().to_string(),
             "{\"controller_epoch\":4,\"leader\":2,\"version\":1,\"leader_epoch\":7,\"isr\":[2]}"
         );
-        assert_eq!(state(&topic, "1", 4), None);
+        assert_eq!(state(&topic, "0", None).unwrap().get("controller_epoch"), None);
+        assert_eq!(state(&topic, "1", Some(4)), None);
     }
 
     #[test]

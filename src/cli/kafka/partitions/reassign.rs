@@ -441,6 +441,16 @@ async fn clear_throttles(
             wrap_in_execution(Failure::from_code(code, message.as_deref()))
         }
         other => execution_error("incrementalAlterConfigs")(other),
+    })?;
+    if client.by_controller {
+        return Ok(());
+    }
+    // Clearing skips a topic that does not exist, but Kafka's tool fails, so that a misspelled plan does not pass.
+    let metadata = cluster.metadata(Topics::Named(&Vec::from_iter(topics))).await.map_err(OpsError::from);
+    let mut topics = metadata.map_err(execution_error("describeTopics"))?.topics.into_values();
+    topics.find(|topic| topic.error == ErrorCode::UnknownTopicOrPartition).map_or(Ok(()), |topic| {
+        let message = format!("The topic '{}' does not exist.", topic.name);
+        Err(wrap_in_execution(Failure::from_code(topic.error, Some(&message))))
     })
 }
 

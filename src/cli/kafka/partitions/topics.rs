@@ -17,7 +17,7 @@ use crate::java::TopicPattern;
 use crate::report;
 use crate::tool::{Grammar, Tool};
 use logbus_client::{Cluster, Topics};
-use logbus_model::{ErrorCode, SortRows as _};
+use logbus_model::{ErrorCode, SortRows as _, TopicName};
 use logbus_ops::Outcome;
 use logbus_ops::topics::{self, NewPartitions, NewTopic, PartitionProblem};
 
@@ -399,6 +399,10 @@ async fn matching_topics(cluster: &Cluster, options: &Options) -> Result<Vec<Str
 /// Like [`matching_topics`], but no match is an error unless `--if-exists` is given.
 async fn existing_topics(cluster: &Cluster, options: &Options) -> Result<Vec<String>, ActionError> {
     let names = matching_topics(cluster, options).await?;
+    if let Some(name) = options.value("topic")?.filter(|name| names.is_empty() && TopicName::new(name).is_ok()) {
+        let visible = cluster.check_not_hidden(&[name.to_owned()]).await;
+        visible.map_err(|e| Failure::from_ops_error(&e.into(), "describeTopics"))?;
+    }
     match options.value("topic")? {
         Some(requested) if names.is_empty() && !requested.is_empty() && !options.has("if-exists") => {
             Err(illegal_argument(format!("Topic '{requested}' does not exist as expected")).into())

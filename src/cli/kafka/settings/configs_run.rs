@@ -11,7 +11,7 @@ use crate::grammar::usage::{Stop, Streams};
 use crate::java;
 use crate::report;
 use crate::settings::configs::{Changes, Plan, fail, option_error, plan};
-use logbus_client::{ClientError, Cluster, Properties, Topics};
+use logbus_client::{Capability, ClientError, Cluster, ErrorKind, Properties, Topics};
 use logbus_model::{ErrorCode, ScramMechanism, SortRows as _, TopicName};
 use logbus_ops::cluster::{Side, nodes};
 use logbus_ops::configs::{self, Change, ConfigEntry, Resource, ResourceType, Source};
@@ -147,9 +147,13 @@ impl ConfigsClient<'_> {
         let all: Vec<(String, Change)> = set.chain(unset).collect();
         match configs::alter_at(&self.cluster, self.side, &resource(kind, name), &all, false).await {
             Ok(()) => Ok(()),
-            Err(OpsError::Client(ClientError::Unsupported { .. })) => fail(
-                "The INCREMENTAL_ALTER_CONFIGS API is not supported by the cluster. The API is supported starting from version 2.3.0. You may want to use an older version of this tool to interact with your cluster, or upgrade your brokers to version 2.3.0 or newer to avoid this error.",
-            ),
+            Err(OpsError::Client(ClientError::Unsupported { detail, .. }))
+                if detail == ClientError::REQUEST_UNKNOWN =>
+            {
+                fail(
+                    "The INCREMENTAL_ALTER_CONFIGS API is not supported by the cluster. The API is supported starting from version 2.3.0. You may want to use an older version of this tool to interact with your cluster, or upgrade your brokers to version 2.3.0 or newer to avoid this error.",
+                )
+            }
             Err(error) => Err(self.request_error(&error, "incrementalAlterConfigs")),
         }
     }
@@ -262,6 +266,10 @@ impl ConfigsClient<'_> {
                 let is_default = kind.starts_with("broker") && name.is_empty();
                 let known = self.names(kind, Some(name)).await?;
                 if !is_default && !known.contains(name) {
+                    if kind == "topics" {
+                        let visible = self.cluster.check_not_hidden(std::slice::from_ref(name)).await;
+                        visible.map_err(|error| self.request_error(&error.into(), "describeTopics"))?;
+                    }
                     report::missing(format!("{} {name} does not exist", singular(kind)));
                     writeln!(out, "The {} '{name}' doesn't exist and doesn't have dynamic config.", singular(kind))?;
                     return Ok(());
@@ -329,6 +337,8 @@ impl ConfigsClient<'_> {
             }
             _ => {
                 self.require_brokers()?;
+                let supported = self.cluster.require(Capability::GroupConfigs).await;
+                supported.map_err(|error| self.request_error(&error.into(), "describeConfigs"))?;
                 let listed = groups::list(&self.cluster, &[], &[]).await;
                 let (listed, broker_errors) = listed.map_err(|error| self.request_error(&error, "listGroups"))?;
                 if let Some((_, refusal)) = broker_errors.into_iter().next() {
@@ -344,7 +354,7 @@ impl ConfigsClient<'_> {
                         names.extend(more);
                     }
                     // Brokers before 4.1 list only client metrics resources.
-                    Err(OpsError::Client(ClientError::Unsupported { .. })) => {}
+                    Err(error) if error.kind() == ErrorKind::Unsupported => {}
                     Err(error) => return Err(self.request_error(&error, "listConfigResources")),
                 }
                 Ok(names)

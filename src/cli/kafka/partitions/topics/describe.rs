@@ -5,7 +5,7 @@ use std::io::{self, Write};
 
 use super::{PROBLEM_FILTERS, existing_topics, illegal_argument};
 use crate::action_error::ActionError;
-use crate::cluster::Failure;
+use crate::cluster::{Failure, require_configs};
 use crate::grammar::jopt::Options;
 use crate::java::hash_map_order_sized;
 use crate::report;
@@ -33,8 +33,20 @@ pub(super) async fn describe(cluster: &Cluster, options: &Options, out: &mut dyn
     for name in names {
         let Some(at) = found.iter().position(|(found, _)| *found == name) else { continue };
         let topic = found.swap_remove(at).1.map_err(Failure::from)?;
+        require_configs(cluster, &topic).await.map_err(|e| Failure::from_ops_error(&e, "describeConfigs"))?;
         view.report_rows(&topic);
         view.print(&topic, out)?;
+    }
+    // Runbooks take an empty result of a filter as proof that the whole cluster is healthy.
+    if !view.problems.is_empty() && !options.has("topic") && !options.has("topic-id") {
+        let visibility = cluster.visibility().await.map_err(|e| Failure::from_ops_error(&e.into(), "listTopics"))?;
+        if let Some(gap) = visibility.ignoring_cluster().ignoring_groups().gap() {
+            out.flush()?;
+            report::missing(&gap);
+            if !report::is_json() {
+                note!("WARNING: {gap}");
+            }
+        }
     }
     Ok(())
 }
