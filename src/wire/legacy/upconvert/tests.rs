@@ -2,9 +2,19 @@ use super::*;
 use crate::batch::{RecordsIter, batches, validate_crc};
 use proptest::prelude::*;
 
-/// Returns a segment that Kafka 2.8.2 wrote. `tests/fixtures/old-formats/README.md` describes its records.
+macro_rules! segments {
+    ($($name:literal)*) => {
+        &[$(($name, include_bytes!(concat!("../../../../tests/fixtures/old-formats/", $name, ".log")))),*]
+    };
+}
+
+/// Segments that Kafka 2.8.2 wrote. The README in their directory describes their records.
+const SEGMENTS: &[(&str, &[u8])] = segments!(
+    "v0-none" "v0-gzip" "v0-snappy" "v0-lz4" "v1-none" "v1-gzip" "v1-snappy" "v1-lz4" "v1-append-time" "mixed"
+);
+
 fn segment(name: &str) -> Vec<u8> {
-    std::fs::read(format!("../../tests/fixtures/old-formats/{name}.log")).unwrap()
+    SEGMENTS.iter().find(|(known, _)| *known == name).unwrap().1.to_vec()
 }
 
 /// Returns the offset and timestamp of each record in the complete batches, and checks its key and value.
