@@ -26,7 +26,8 @@ pub fn format_if_new(config: &BrokerConfig) -> Result<(), FormatError> {
     let (log_dirs, metadata_dir) = (config.log_dirs(), config.metadata_log_dir());
     let all: BTreeSet<_> = log_dirs.iter().chain([&metadata_dir]).collect();
     let found = all.iter().map(|dir| MetaProperties::read(dir)).collect::<Result<Vec<_>, LogError>>()?;
-    if found.iter().all(Option::is_some) {
+    // The directories of a broker from ZooKeeper mode are not those of a standalone node.
+    if found.iter().all(Option::is_some) || found.iter().flatten().any(MetaProperties::is_version_0) {
         return Ok(());
     }
     let cluster_id =

@@ -8,6 +8,7 @@ pub mod preflight;
 mod registration;
 mod settings;
 mod sockets;
+mod zookeeper;
 
 use std::io;
 use std::net::SocketAddr;
@@ -33,6 +34,7 @@ use self::settings::{
     quorum_settings, static_voter_entry,
 };
 use self::sockets::{Bound, addresses_of, bind};
+use self::zookeeper::refuse_zookeeper_mode;
 use super::net::{KernelTls, Listener, NetContext};
 use super::runtime::access::Access;
 use super::runtime::audit::Audit;
@@ -132,6 +134,7 @@ impl Server {
     pub async fn start(config: BrokerConfig) -> Result<Server, StartError> {
         let config = Arc::new(config);
         limit_open_log_files();
+        refuse_zookeeper_mode(&config).map_err(StartError::Unsupported)?;
         let metadata_dir = config.metadata_log_dir();
         let meta = logbus_log::files::MetaProperties::read(&metadata_dir)
             .map_err(LogDirError::from)?

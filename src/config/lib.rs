@@ -37,3 +37,8 @@ pub use validate::{
 pub use value::{Value, ValueError};
 
 pub use crate::compat::root::*;
+
+/// The advice for a cluster that still uses ZooKeeper.
+#[doc(hidden)]
+pub const ZOOKEEPER_ROUTES: &str = "migrate the cluster to KRaft with Kafka 3.9 first, or start a new cluster and move the \
+                                    records with `logbus copy`; see docs/migration.md";

@@ -76,14 +76,14 @@ pub struct TopicConfig {
 impl TopicConfig {
     /// Applies a topic's overrides to the broker's values.
     ///
-    /// Invalid overrides are ignored. Overrides are validated before they are stored, so only a later release can have
+    /// Invalid overrides are ignored. Overrides are validated before they are stored, so only another release can have
     /// written one, and it must not take the partition offline.
     pub fn new<'a>(broker: &BrokerConfig, overrides: impl IntoIterator<Item = (&'a str, &'a str)>) -> TopicConfig {
         let own: Vec<(&'static str, Value)> = overrides
             .into_iter()
             .filter_map(|(name, text)| {
                 let setting = table::find(Scope::Topic, name)?;
-                Some((setting.name, Value::parse(setting, text).ok()?))
+                Some((setting.name, Value::parse_stored(setting, text).ok()?))
             })
             .collect();
         let read = Reader { broker, override_of: own };

@@ -66,6 +66,17 @@ impl Value {
         Ok(value)
     }
 
+    /// Parses a topic's stored override. Kafka accepted a `segment.bytes` below 1 MiB until 4.1, and the topic's retention
+    /// depends on it, so such a value keeps its effect.
+    pub(crate) fn parse_stored(setting: &Setting, text: &str) -> Result<Value, ValueError> {
+        /// The minimum of those releases (`LegacyRecord.RECORD_OVERHEAD_V0`).
+        const FORMER_MIN_SEGMENT_BYTES: i32 = 14;
+        match text.trim().parse() {
+            Ok(bytes @ FORMER_MIN_SEGMENT_BYTES..) if setting.name == "segment.bytes" => Ok(Value::Int(bytes)),
+            _ => Value::parse(setting, text),
+        }
+    }
+
     fn parse_type(setting: &Setting, text: &str) -> Result<Value, ValueError> {
         let not_a_number = || invalid(setting, text, format!("Not a number of type {}", setting.kind.name()));
         Ok(match setting.kind {

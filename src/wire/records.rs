@@ -15,3 +15,6 @@ pub mod share_group;
 pub mod streams_group;
 pub mod transaction;
 pub mod voters;
+
+#[cfg(test)]
+mod tests;

@@ -9,6 +9,14 @@ use logbus_wire::messages::update_features::{UpdateFeaturesRequest, UpdateFeatur
 
 /// Handles UpdateFeatures.
 pub async fn update(broker: Arc<Broker>, call: Call, request: UpdateFeaturesRequest) -> UpdateFeaturesResponse {
-    let done = broker.controller.forward(&call.origin, request.clone()).await;
-    done.map_or_else(|refusal| request.refused(&refusal), |done| done.answer)
+    let done = broker.controller.forward_in(call.version, &call.origin, request.clone()).await;
+    let mut response = done.map_or_else(|refusal| request.refused(&refusal), |done| done.answer);
+    // A Kafka 3.9 controller reports errors only per feature, and version 2 has no field for those.
+    if call.version >= 2
+        && response.error_code == 0
+        && let Some(failed) = response.results.iter().find(|result| result.error_code != 0)
+    {
+        (response.error_code, response.error_message) = (failed.error_code, failed.error_message.clone());
+    }
+    response
 }

@@ -268,7 +268,12 @@ pub fn list_groups(
             && wanted(&request.states_filter, &group.group_state)
             && may_see(&group.group_id)
     };
+    // No API lists share state, so a request for share groups in particular reports that it failed to load.
+    let names_share = request.types_filter.iter().any(|wanted| wanted.eq_ignore_ascii_case("share"));
     match coordinator.list_all() {
+        Ok(_) if names_share && coordinator.share_coordinator().is_ok_and(|share| share.has_failed_shard()) => {
+            response.error_code = ErrorCode::CoordinatorNotAvailable.code();
+        }
         Ok(groups) => response.groups = groups.into_iter().filter(is_listed).collect(),
         Err(error) => response.error_code = error as i16,
     }

@@ -1,9 +1,10 @@
 //! Vote (52), which only voters that run Apache Kafka send, during a migration (decision 0014).
 //!
 //! No vote is ever granted. The response names the leader, which the voter then follows. Without a response it would
-//! stop using pre-votes, and increase its epoch for ever.
+//! stop using pre-votes, and increase its epoch for ever. Kafka 3.9 has no pre-votes, so the leader has to catch up with it.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::call::Call;
 use super::metadata_log::{catch_up_with_epoch, leader_endpoint};
@@ -14,6 +15,39 @@ use logbus_wire::messages::vote::{
     VoteResponseTopicData,
 };
 
+/// A candidate gains about one epoch a second, so this allows for an hour without a leader.
+const MAX_CANDIDATE_EPOCHS_AHEAD: i32 = 3_600;
+/// How long a candidate's request waits for elections. Kafka gives up on a request after two seconds.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_millis(1_500);
+
+/// Passes the leadership on until the quorum has a leader in the candidate's epoch. One election per request would never
+/// get there, because the candidate increases its epoch after each rejection. The other voters get the same request, so
+/// whichever of them is elected continues.
+async fn catch_up_with_candidate(broker: &Broker, candidate_epoch: i32) {
+    let mut leadership = broker.controller.leadership();
+    let first = *leadership.borrow();
+    let is_in_reach = candidate_epoch.saturating_sub(first.epoch.get()) <= MAX_CANDIDATE_EPOCHS_AHEAD;
+    if !(is_in_reach && first.leader.is_some() && broker.controller.quorum().votes()) {
+        return;
+    }
+    let elections = async {
+        loop {
+            let now = *leadership.borrow_and_update();
+            if now.epoch.get() >= candidate_epoch && now.working_leader(broker.id).is_some() {
+                return;
+            }
+            if now.active {
+                broker.controller.quorum().hand_over().await;
+            }
+            if leadership.changed().await.is_err() {
+                return;
+            }
+        }
+    };
+    // After a timeout, the candidate's next request continues.
+    let _ = tokio::time::timeout(CATCH_UP_TIMEOUT, elections).await;
+}
+
 /// Handles Vote.
 pub async fn reject(broker: Arc<Broker>, call: Call, request: VoteRequest) -> VoteResponse {
     let refuse = |code: ErrorCode| VoteResponse { error_code: code.code(), ..VoteResponse::default() };
@@ -23,10 +57,14 @@ pub async fn reject(broker: Arc<Broker>, call: Call, request: VoteRequest) -> Vo
     let [VoteRequestTopicData { topic_name, partitions }] = &request.topics[..] else {
         return refuse(ErrorCode::InvalidRequest);
     };
-    let [VoteRequestPartitionData { partition_index, replica_epoch, .. }] = partitions[..] else {
+    let [VoteRequestPartitionData { partition_index, replica_epoch, pre_vote, .. }] = partitions[..] else {
         return refuse(ErrorCode::InvalidRequest);
     };
-    catch_up_with_epoch(&broker, replica_epoch).await;
+    if pre_vote {
+        catch_up_with_epoch(&broker, replica_epoch).await;
+    } else {
+        catch_up_with_candidate(&broker, replica_epoch).await;
+    }
     let now = *broker.controller.leadership().borrow();
     // A node that follows Kafka's leader may name one that has stopped, and must not hold up the election of the next.
     let is_known = broker.controller.quorum().votes() && now.epoch.get() >= replica_epoch;

@@ -9,8 +9,8 @@ use parking_lot::Mutex;
 
 use logbus_config::{
     BrokerConfig, ConfigError, ConfigValidationError, Role, Scope, Type, describe, has_placeholder,
-    is_provider_setting, table, validate_broker_config, validate_client_metrics_config, validate_group_configs,
-    validate_topic_configs,
+    is_provider_setting, table, validate_broker_config, validate_client_metrics_config, validate_group_config,
+    validate_group_configs, validate_topic_config, validate_topic_configs,
 };
 use logbus_java_regex::JavaRegex;
 use logbus_model::{BrokerId, ErrorCode};
@@ -179,6 +179,20 @@ fn check_broker(
     overlay(config, &kept).map(drop).map_err(bad)
 }
 
+/// Leaves out the stored configs that this change does not touch and that `validate` rejects. Another release accepted
+/// them, so they must not block the change. They stay stored, for a migration back to that release.
+fn without_obsolete(
+    image: &MetadataImage,
+    resource: &ConfigResource,
+    values: &Settings,
+    validate: fn(&str, &str) -> Result<(), ConfigValidationError>,
+) -> Settings {
+    let stored = dynamic_configs(image, resource);
+    let mut values = values.clone();
+    values.retain(|name, value| stored.get(name) != Some(&*value) || validate(name, value).is_ok());
+    values
+}
+
 /// Validates a topic's configs on top of the broker's defaults.
 fn check_topic(
     config: &BrokerConfig,
@@ -187,7 +201,7 @@ fn check_topic(
     values: &Settings,
 ) -> Result<(), ConfigValidationError> {
     const REMOTE: &str = "remote.storage.enable";
-    validate_topic_configs(config, pairs(values))?;
+    validate_topic_configs(config, pairs(&without_obsolete(image, resource, values, validate_topic_config)))?;
     let enables_remote_storage =
         |settings: &Settings| settings.get(REMOTE).is_some_and(|value| value.trim().eq_ignore_ascii_case("true"));
     // Tiered storage is not supported. A value set before this check existed has no effect and may stay.
@@ -221,11 +235,13 @@ impl ConfigRules for TableRules {
             ConfigKind::Topic => check_topic(&self.effective_config(image), image, resource, values),
             ConfigKind::Group => {
                 let broker = self.effective_config(image);
+                let values = &without_obsolete(image, resource, values, validate_group_config);
                 validate_group_configs(&broker, pairs(values)).map_err(|why| refusal(resource.kind, &why))?;
                 return group::check(&broker, values)
                     .map_err(|message| Refusal::new(ErrorCode::InvalidConfig, message));
             }
-            ConfigKind::ClientMetrics => pairs(values).try_for_each(|(name, value)| check_client_metrics(name, value)),
+            ConfigKind::ClientMetrics => pairs(&without_obsolete(image, resource, values, check_client_metrics))
+                .try_for_each(|(name, value)| check_client_metrics(name, value)),
         };
         checked.map_err(|why| refusal(resource.kind, &why))
     }
@@ -324,6 +340,26 @@ mod tests {
             image.apply(&record, &mut MetadataChanges::default()).unwrap();
         }
         image
+    }
+
+    #[test]
+    fn stored_configs_of_other_releases_block_no_change_but_cannot_be_set() {
+        let rules = TableRules::new(BrokerConfig::standalone());
+        let (topic, group) = (ConfigResource::topic("t"), ConfigResource::new(ConfigKind::Group, "g"));
+        let retention = ("retention.ms", "5");
+        for (resource, old, new) in [
+            (&topic, ("message.downconversion.enable", "false"), retention),
+            (&topic, ("message.format.version", "2.8"), retention),
+            (&topic, ("segment.bytes", "1000"), retention),
+            (&group, ("from.a.later.release", "1"), ("consumer.session.timeout.ms", "50000")),
+        ] {
+            let image = image(&[(resource.clone(), old.0, old.1)]);
+            assert_eq!(rules.validate(&image, resource, &settings(&[old, new])), Ok(()), "{old:?}");
+            assert!(rules.validate(&image, resource, &settings(&[old, (new.0, "soon")])).is_err());
+            assert!(rules.validate(&image, resource, &settings(&[(old.0, "999")])).is_err());
+        }
+        let small = logbus_config::TopicConfig::new(&BrokerConfig::standalone(), [("segment.bytes", "1000")]);
+        assert_eq!(small.segment_bytes, 1000);
     }
 
     #[test]

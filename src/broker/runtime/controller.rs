@@ -115,6 +115,7 @@ impl Controller {
             metadata: Arc::clone(&metadata),
             active: None,
             predecessor: None,
+            refused_epoch: None,
             staged: Vec::new(),
             proposals: Arc::default(),
             last_proposal: None,

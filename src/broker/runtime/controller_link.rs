@@ -269,6 +269,9 @@ impl ControllerLink {
             SendMode::Direct => connection.send(request).await.map_err(lost),
             SendMode::Forwarded(origin, max_version) => {
                 let version = connection.version_of::<R>().map_err(lost)?.min(max_version);
+                // During a migration, the controller may run an older release of Kafka.
+                let too_old = |error: ClientError| Refusal::new(ErrorCode::UnsupportedVersion, error.to_string());
+                connection.check_fields(request).map_err(too_old)?;
                 let wrapped = envelope::wrap(origin, request, version);
                 let response = connection.send_within(&wrapped, FORWARD_TIMEOUT).await.map_err(lost)?;
                 if response.error_code != 0 {

@@ -29,6 +29,9 @@ pub use partition_log::PartitionLog;
 #[cfg(test)]
 pub(crate) use memory::MemoryLog;
 
+/// A function like [`Persisted::encode`].
+pub(crate) type Encoder<M> = fn(&<M as Machine>::Record) -> (Bytes, Option<Bytes>);
+
 /// A state machine whose records are stored in an internal topic.
 pub trait Persisted: Machine {
     /// The internal topic that stores the records.
@@ -36,6 +39,12 @@ pub trait Persisted: Machine {
 
     /// Returns the key and value of a record. A missing value is a tombstone.
     fn encode(record: &Self::Record) -> (Bytes, Option<Bytes>);
+
+    /// Returns the encoder for the record versions that the cluster's feature levels allow now.
+    #[doc(hidden)]
+    fn encoder(&self) -> Encoder<Self> {
+        Self::encode
+    }
 
     /// Decodes a record. Returns `None` if this state machine does not handle its key type.
     ///

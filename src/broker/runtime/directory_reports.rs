@@ -76,6 +76,11 @@ pub async fn run(
             reports.wake.notified().await;
             continue;
         }
+        if !metadata.peek().features().assigns_directories() {
+            // The assignments wait for an upgrade of metadata.version.
+            tokio::time::sleep(RETRY_BACKOFF).await;
+            continue;
+        }
         let epoch = metadata.peek().broker(broker_id).map(|broker| broker.epoch);
         let result = match epoch {
             Some(epoch) => controller.assign_replicas_to_dirs(request(broker_id, epoch, &batch)).await,

@@ -149,13 +149,15 @@ impl Lifecycle {
         if starting {
             metadata.wait_served(Offset(self.epoch())).await;
         }
+        // Below that level, the controller may be too old for a request that has them.
+        let cordoning = self.replicas.as_ref().filter(|_| metadata.peek().features().cordons_directories());
         let request = BrokerHeartbeatRequest {
             broker_id: self.id.get(),
             broker_epoch: self.epoch(),
             current_metadata_offset: metadata.peek().offset().get(),
             want_fence: false,
             want_shut_down: self.shutdown_requested.load(Ordering::Acquire),
-            cordoned_log_dirs: self.replicas.as_ref().map(|replicas| replicas.cordoned_dirs()),
+            cordoned_log_dirs: cordoning.map(|replicas| replicas.cordoned_dirs()),
             offline_log_dirs: self.replicas.as_ref().map(|replicas| replicas.failed_dirs()).unwrap_or_default(),
         };
         let response = controller.heartbeat(request).await?;

@@ -90,6 +90,11 @@ impl ShareCoordinator {
         }
     }
 
+    /// Returns whether a partition of the topic failed to load.
+    pub(crate) fn has_failed_shard(&self) -> bool {
+        matches!(self.engine.all_shards(), Err(ErrorCode::CoordinatorNotAvailable))
+    }
+
     /// Stops all shards.
     pub(crate) fn shutdown(&self) {
         self.engine.shutdown();

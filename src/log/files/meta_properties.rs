@@ -11,7 +11,10 @@ use logbus_model::{BrokerId, Uuid};
 /// The file's name.
 pub const META_PROPERTIES_FILE: &str = "meta.properties";
 
-/// The content of `meta.properties`, version 1. Unknown keys are preserved.
+/// The content of `meta.properties`. Unknown keys are preserved.
+///
+/// A broker that started with ZooKeeper wrote version 0, which has `broker.id` for `node.id`. Kafka keeps that version
+/// after the migration to KRaft.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MetaProperties {
     /// `cluster.id`.
@@ -20,7 +23,7 @@ pub struct MetaProperties {
     pub node_id: BrokerId,
     /// `directory.id` (KIP-858); absent in files from before 3.7.
     pub directory_id: Option<Uuid>,
-    /// All other properties, in file order.
+    /// All other properties, in file order. They include `version` if it is 0.
     pub other: Vec<(String, String)>,
 }
 
@@ -46,7 +49,13 @@ impl MetaProperties {
         write_atomically(&log_dir.join(META_PROPERTIES_FILE), self.render().as_bytes())
     }
 
-    /// Parses the text of a version 1 file.
+    /// Returns whether a broker in ZooKeeper mode created the directory.
+    #[doc(hidden)]
+    pub fn is_version_0(&self) -> bool {
+        self.other.iter().any(|(key, value)| key == "version" && value == "0")
+    }
+
+    /// Parses the text of a file.
     pub fn parse(text: &str) -> Result<MetaProperties, String> {
         let (mut version, mut cluster_id, mut node_id, mut directory_id) = (None, None, None, None);
         let mut other = Vec::new();
@@ -59,17 +68,18 @@ impl MetaProperties {
                 _ => other.push((key, value)),
             }
         }
-        match version.as_deref() {
-            Some("1") => {}
-            Some(v) => {
-                return Err(format!(
-                    "version `{v}` is not supported, expected 1 (a version 0 directory was written for ZooKeeper: upgrade it with Kafka 3 first)"
-                ));
+        let id_key = match version.as_deref() {
+            Some("1") => "node.id",
+            Some("0") => {
+                node_id = other.iter().position(|(key, _)| key == "broker.id").map(|at| other.remove(at).1);
+                other.push(("version".to_owned(), "0".to_owned()));
+                "broker.id"
             }
+            Some(v) => return Err(format!("version `{v}` is not supported, expected 0 or 1")),
             None => return Err("`version` is missing".to_owned()),
-        }
-        let node_id = node_id.ok_or("`node.id` is missing")?;
-        let node_id = node_id.parse().map_err(|_| format!("node.id `{node_id}` is not a number"))?;
+        };
+        let node_id = node_id.ok_or_else(|| format!("`{id_key}` is missing"))?;
+        let node_id = node_id.parse().map_err(|_| format!("{id_key} `{node_id}` is not a number"))?;
         let directory_id = directory_id.map(|id| id.parse().map_err(|e| format!("directory.id: {e}"))).transpose()?;
         let cluster_id = cluster_id.ok_or("`cluster.id` is missing")?;
         Ok(MetaProperties { cluster_id, node_id: BrokerId(node_id), directory_id, other })
@@ -77,11 +87,12 @@ impl MetaProperties {
 
     /// Renders the file, with sorted keys.
     pub fn render(&self) -> String {
-        let mut pairs = vec![
-            ("version".to_owned(), "1".to_owned()),
-            ("cluster.id".to_owned(), self.cluster_id.clone()),
-            ("node.id".to_owned(), self.node_id.to_string()),
-        ];
+        let mut pairs = vec![("cluster.id".to_owned(), self.cluster_id.clone())];
+        if self.is_version_0() {
+            pairs.push(("broker.id".to_owned(), self.node_id.to_string()));
+        } else {
+            pairs.extend([("version".to_owned(), "1".to_owned()), ("node.id".to_owned(), self.node_id.to_string())]);
+        }
         pairs.extend(self.directory_id.map(|id| ("directory.id".to_owned(), id.to_string())));
         pairs.extend(self.other.iter().cloned());
         pairs.sort();
@@ -169,9 +180,18 @@ mod tests {
     }
 
     #[test]
+    fn a_file_from_zookeeper_mode_keeps_its_version() {
+        let text = "broker.id=3\ncluster.id=x\ndirectory.id=AAAAAAAAAAAAAAAAAAAAAQ\nversion=0\n";
+        let meta = MetaProperties::parse(text).unwrap();
+        assert_eq!((meta.node_id, meta.is_version_0(), &*meta.render()), (BrokerId(3), true, text));
+        assert!(!MetaProperties::parse(FROM_KAFKA).unwrap().is_version_0());
+    }
+
+    #[test]
     fn reports_missing_keys_and_unsupported_versions() {
         assert!(MetaProperties::parse("version=1\ncluster.id=x\n").unwrap_err().contains("node.id"));
-        assert!(MetaProperties::parse("version=0\n").unwrap_err().contains("version `0`"));
+        assert!(MetaProperties::parse("version=0\ncluster.id=x\nnode.id=1\n").unwrap_err().contains("broker.id"));
+        assert!(MetaProperties::parse("version=2\n").unwrap_err().contains("version `2`"));
         assert!(MetaProperties::parse("").unwrap_err().contains("version"));
     }
 }

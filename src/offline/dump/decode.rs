@@ -255,6 +255,51 @@ mod tests {
         assert_eq!(tombstone.payload.as_deref(), Some("<DELETE>"));
     }
 
+    /// The fixtures are from `tests/fixtures/records/generate.py`.
+    #[test]
+    fn decodes_every_record_of_the_internal_topics_that_kafka_wrote() {
+        let lines = include_str!("../../../tests/fixtures/records/kafka.jsonl").lines();
+        let fixtures: Vec<Value> = lines.map(|line| serde_json::from_str(line).unwrap()).collect();
+        let framed = |prefix: &[u8], fixture: &Value| {
+            let hex = fixture["hex"].as_str().unwrap();
+            let body = (0..hex.len()).step_by(2).map(|at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap());
+            prefix.iter().copied().chain(body).collect::<Vec<u8>>()
+        };
+        let mut decoded_count = 0;
+        for fixture in &fixtures {
+            let (name, version) = (fixture["name"].as_str().unwrap(), fixture["version"].as_u64().unwrap() as u8);
+            let Some(ty) = fixture["type"].as_u64().map(|ty| ty as u8) else { continue };
+            let mut expected = fixture["json"].clone();
+            let payload = if let Some(stem) = name.strip_suffix("Value") {
+                let decoder = match stem {
+                    "TransactionLog" => Decoder::Transactions,
+                    "ShareSnapshot" | "ShareUpdate" => Decoder::ShareGroupState,
+                    _ => Decoder::Offsets,
+                };
+                let key = fixtures.iter().find(|key| key["name"] == format!("{stem}Key")).unwrap();
+                let (key_bytes, value) = (framed(&[0, ty], key), framed(&[0, version], fixture));
+                let decoded = decoder.decode(&record(Some(&key_bytes), Some(&value))).unwrap();
+                assert_eq!(decoded.key, Some(json!({"type": ty.to_string(), "data": key["json"]}).to_string()));
+                decoded.payload
+            } else if name.ends_with("Record") && !name.starts_with("Remote") {
+                Decoder::ClusterMetadata
+                    .decode(&record(None, Some(&framed(&[1, ty, version], fixture))))
+                    .unwrap()
+                    .payload
+            } else {
+                continue;
+            };
+            let payload: Value = serde_json::from_str(&payload.unwrap()).unwrap();
+            if let Some(status) = expected.get_mut("transactionStatus") {
+                *status =
+                    ["Empty", "Ongoing", "PrepareCommit", "PrepareAbort"][status.as_u64().unwrap() as usize].into();
+            }
+            assert_eq!(payload["data"], expected, "{name} version {version}");
+            decoded_count += 1;
+        }
+        assert!(decoded_count > 100, "only {decoded_count} fixtures were decoded");
+    }
+
     #[test]
     fn decoding_errors_are_shown_in_place_of_the_key() {
         let unknown = Decoder::Offsets.decode(&record(Some(&[0, 99]), None)).unwrap();

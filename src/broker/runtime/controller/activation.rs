@@ -7,7 +7,7 @@ use logbus_log::LogError;
 use logbus_log::storage::{BOOTSTRAP_CHECKPOINT, CheckpointRecord, FIRST_CHECKPOINT, METADATA_DIR, read_checkpoint};
 use logbus_model::BrokerId;
 use logbus_state::controller::Decision;
-use logbus_state::metadata::{ConfigKind, ELR_FEATURE, bootstrap_records};
+use logbus_state::metadata::{ConfigKind, ELR_FEATURE, MetadataChanges, bootstrap_records};
 use logbus_wire::records::metadata::{AbortTransactionRecord, ConfigRecord, MetadataRecord};
 
 /// Aborts a metadata transaction that a previous controller left open (KIP-868), which discards its records.
@@ -38,7 +38,13 @@ pub(super) fn activation(active: &Active) -> Decision<()> {
         }
     }
     let own = &active.settings.registration;
-    if active.tip.controller(BrokerId(own.controller_id)) != Some(own) {
+    let mut bootstrapped = active.tip.clone();
+    // `EventLoop::process` reports bootstrap records that cannot be applied.
+    let _ = records.iter().try_for_each(|record| bootstrapped.apply(record, &mut MetadataChanges::default()));
+    // Below that level, Kafka cannot write a snapshot of an image that has a registration.
+    if bootstrapped.features().registers_controllers()
+        && active.tip.controller(BrokerId(own.controller_id)) != Some(own)
+    {
         records.push(MetadataRecord::RegisterControllerRecord(own.clone()));
     }
     Decision { records, answer: () }

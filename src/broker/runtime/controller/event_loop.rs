@@ -77,6 +77,8 @@ pub(super) struct EventLoop {
     pub(super) active: Option<Active>,
     /// The last other node that this node saw as leader.
     pub(super) predecessor: Option<BrokerId>,
+    /// The last epoch in which this node led the quorum but could not become active, so that it logs that once.
+    pub(super) refused_epoch: Option<LeaderEpoch>,
     pub(super) staged: Vec<StagedCommand>,
     pub(super) proposals: Arc<Proposals>,
     /// The outcome of the latest proposal, once it is known.
@@ -234,6 +236,12 @@ impl EventLoop {
         }
         if self.proposals.in_flight.load(Ordering::Acquire) > 0 {
             // Earlier proposals of this controller may still commit, and must be in the image that it starts from.
+            return;
+        }
+        if let Err(error) = self.metadata.peek().check_zk_migration_finished() {
+            if self.refused_epoch.replace(leadership.epoch) != Some(leadership.epoch) {
+                tracing::error!("cannot become the active controller: {error}");
+            }
             return;
         }
         self.proposals.lost.store(false, Ordering::Release);

@@ -60,7 +60,14 @@ impl Controller {
     /// # Errors
     /// NOT_CONTROLLER.
     pub async fn register_controller(&self, record: RegisterControllerRecord) -> Result<(), Refusal> {
-        self.execute(move |_, _| Ok(register_controller(record))).await.map(|done| done.answer)
+        let registered = self.execute(move |active, _| {
+            if !active.tip.features().registers_controllers() {
+                let text = "Controllers cannot register before metadata.version 3.7-IV0.";
+                return Err(Refusal::new(ErrorCode::UnsupportedVersion, text));
+            }
+            Ok(register_controller(record))
+        });
+        registered.await.map(|done| done.answer)
     }
 
     /// Handles IncrementalAlterConfigs.

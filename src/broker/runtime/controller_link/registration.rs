@@ -63,19 +63,23 @@ pub fn record_of(request: ControllerRegistrationRequest) -> RegisterControllerRe
 
 impl ControllerLink {
     /// Keeps this node's controller registered as `own`, across leader changes. Runs for the life of the node. The
-    /// active controller writes its own registration.
+    /// active controller writes its own registration when it is activated, if `metadata.version` allows it then.
     pub async fn keep_registered(self, own: RegisterControllerRecord, metadata: Arc<MetadataCache>) {
         let mut leadership = self.leadership();
+        let mut awaited_upgrade = false;
         loop {
             let now = *leadership.borrow_and_update();
             let id = BrokerId(own.controller_id);
             let is_registered = metadata.peek().controller(id) == Some(&own);
             let mut pause = Duration::from_hours(1);
-            if now.leader.is_some_and(|leader| leader != id) && !is_registered {
+            let features = metadata.peek().features().clone();
+            if features.metadata_version() > 0 && !features.registers_controllers() {
+                (pause, awaited_upgrade) = (RETRY_BACKOFF, true);
+            } else if now.leader.is_some_and(|leader| leader != id || awaited_upgrade) && !is_registered {
                 // An accepted registration appears in the image shortly afterwards, so check again then.
                 pause = RETRY_BACKOFF;
                 if let Err(refusal) = self.register_controller(&own).await
-                    && refusal.code != ErrorCode::NotController
+                    && !matches!(refusal.code, ErrorCode::NotController | ErrorCode::UnsupportedVersion)
                 {
                     tracing::warn!("controller registration failed: {}", refusal.text());
                 }

@@ -196,6 +196,18 @@ impl<M: Persisted> Engine<M> {
         (loading, live.collect())
     }
 
+    /// Returns all shards of this broker, for a listing, which must not be incomplete without saying so.
+    ///
+    /// # Errors
+    /// COORDINATOR_NOT_AVAILABLE if a partition failed to load, or else COORDINATOR_LOAD_IN_PROGRESS if one is loading.
+    pub(crate) fn all_shards(&self) -> Result<Vec<Arc<LiveShard<M>>>, ErrorCode> {
+        let (loading, shards) = self.live_shards();
+        if self.0.shards.read().values().any(|slot| matches!(slot.phase, Phase::Failed)) {
+            return Err(ErrorCode::CoordinatorNotAvailable);
+        }
+        if loading { Err(ErrorCode::CoordinatorLoadInProgress) } else { Ok(shards) }
+    }
+
     /// Submits a command to the shard that its key maps to.
     ///
     /// # Errors
@@ -273,14 +285,24 @@ impl<M: Persisted> Inner<M> {
         let took_ms = self.clock.now().monotonic - started.monotonic;
         slot.phase = match loaded {
             Ok(loaded) => {
-                let (topic, records, foreign, broken) =
-                    (M::TOPIC, loaded.records, loaded.unknown_type, loaded.malformed);
+                let (topic, records) = (M::TOPIC, loaded.records);
                 // Log empty partitions at debug level, because a new cluster has fifty of them.
                 if records == 0 {
                     tracing::debug!(topic, partition, took_ms, "coordinator finished loading");
                 } else {
-                    tracing::info!(topic, partition, records, foreign, broken, took_ms, "coordinator finished loading");
+                    tracing::info!(topic, partition, records, took_ms, "coordinator finished loading");
                 }
+                if loaded.unknown_type > 0 {
+                    let skipped = loaded.unknown_type;
+                    tracing::warn!(
+                        topic,
+                        partition,
+                        skipped,
+                        "skipped records of a type that this release does not know"
+                    );
+                }
+                // The config may have changed during the load.
+                machine.configure(Arc::clone(&self.config.read()));
                 if let Some(input) = &*self.input.read() {
                     input(&mut machine);
                 }
@@ -298,8 +320,8 @@ impl<M: Persisted> Inner<M> {
                     topic = M::TOPIC,
                     partition,
                     %error,
-                    "coordinator failed to load its partition; its groups or transactions are unavailable until the \
-                     partition changes leader"
+                    "coordinator failed to load its partition; its groups or transactions are unavailable until a \
+                     broker that can read it becomes its leader. `logbus dump-log` shows its records"
                 );
                 Phase::Failed
             }

@@ -1,4 +1,8 @@
 //! Replays a partition of an internal topic into a state machine.
+//!
+//! As in Kafka (`CoordinatorLoaderImpl`), a record of an unknown type is skipped, because a later release may have left it.
+//! Any other record that cannot be decoded fails the load: without it, the coordinator would serve wrong offsets or
+//! leave a transaction open for ever.
 
 use bytes::Bytes;
 
@@ -18,8 +22,6 @@ pub(super) struct LoadStats {
     pub(super) records: u64,
     /// Records of a type that this state machine does not handle.
     pub(super) unknown_type: u64,
-    /// Records that could not be decoded.
-    pub(super) malformed: u64,
 }
 
 /// The reason that a load failed.
@@ -29,6 +31,10 @@ pub(super) enum LoadError {
     Read { at: Offset, code: ErrorCode },
     #[error("corrupt batch at offset {at}: {cause}")]
     Batch { at: Offset, cause: BatchError },
+    #[error("cannot decode the record at offset {at}: {cause}")]
+    Record { at: Offset, cause: DecodeError },
+    #[error("the record at offset {at} has no key")]
+    NoKey { at: Offset },
 }
 
 /// Replays the whole log.
@@ -67,37 +73,29 @@ impl<M: Persisted> Replay<'_, M> {
         let mut next = from;
         for batch in batches(chunk) {
             let (header, bytes) = batch.map_err(|cause| LoadError::Batch { at: next, cause })?;
-            self.batch(&header, bytes).map_err(|cause| LoadError::Batch { at: header.base_offset, cause })?;
+            self.batch(&header, bytes)?;
             next = next.max(header.base_offset + i64::from(header.last_offset_delta) + 1);
         }
         Ok(next)
     }
 
-    fn batch(&mut self, header: &BatchHeader, bytes: &[u8]) -> Result<(), BatchError> {
+    fn batch(&mut self, header: &BatchHeader, bytes: &[u8]) -> Result<(), LoadError> {
+        let corrupt = |cause| LoadError::Batch { at: header.base_offset, cause };
         let mut scratch = std::mem::take(&mut self.scratch);
-        for record in RecordsIter::of(header, bytes, &mut scratch, DECOMPRESSED_LIMIT)? {
-            let record = record?;
+        for record in RecordsIter::of(header, bytes, &mut scratch, DECOMPRESSED_LIMIT).map_err(corrupt)? {
+            let record = record.map_err(corrupt)?;
             if header.is_control() {
-                if let Some(marker) = EndTxnMarker::read(record.key, record.value)? {
+                if let Some(marker) = EndTxnMarker::read(record.key, record.value).map_err(corrupt)? {
                     // No request is pending during a load, so there are no replies.
                     let _ = self.machine.end_transaction(header.producer_id, marker.committed, self.now);
                 }
                 continue;
             }
+            let at = record.offset;
+            let key = record.key.ok_or(LoadError::NoKey { at })?;
+            let is_known = self.record(header, key, record.value).map_err(|cause| LoadError::Record { at, cause })?;
             self.stats.records += 1;
-            match record.key.map(|key| self.record(header, key, record.value)) {
-                Some(Ok(true)) => {}
-                Some(Ok(false)) => self.stats.unknown_type += 1,
-                // One bad record must not make the whole partition unavailable.
-                Some(Err(error)) => {
-                    self.stats.malformed += 1;
-                    tracing::error!(offset = record.offset.get(), %error, topic = M::TOPIC, "skipping a record that cannot be decoded");
-                }
-                None => {
-                    self.stats.malformed += 1;
-                    tracing::error!(offset = record.offset.get(), topic = M::TOPIC, "skipping a record without a key");
-                }
-            }
+            self.stats.unknown_type += u64::from(!is_known);
         }
         self.scratch = scratch;
         Ok(())

@@ -5,7 +5,7 @@ use std::mem;
 use bytes::Bytes;
 use tokio::sync::oneshot;
 
-use super::Persisted;
+use super::{Encoder, Persisted};
 use logbus_model::{ErrorCode, LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
 use logbus_state::coordinator::{EncodedRecord, OutcomeOf, Replies};
 use logbus_state::produce::TransactionTerms;
@@ -68,8 +68,14 @@ impl<M: Persisted> Batch<M> {
 
 /// Packs writes into as few batches of at most `max` bytes as possible. The records of one outcome stay together unless
 /// they exceed a batch on their own, and its replies go with its last record. A transaction gets its own batches.
-pub(super) fn pack<M: Persisted>(writes: Vec<Write<M>>, max: usize, now: TimestampMs) -> Vec<Batch<M>> {
+pub(super) fn pack<M: Persisted>(
+    writes: Vec<Write<M>>,
+    encode: Encoder<M>,
+    max: usize,
+    now: TimestampMs,
+) -> Vec<Batch<M>> {
     let mut packer = Packer {
+        encode,
         max,
         now,
         batches: Vec::new(),
@@ -100,6 +106,7 @@ fn record_size_bound(key: &Bytes, value: Option<&Bytes>) -> usize {
 }
 
 struct Packer<M: Persisted> {
+    encode: Encoder<M>,
     max: usize,
     now: TimestampMs,
     batches: Vec<Batch<M>>,
@@ -113,7 +120,7 @@ struct Packer<M: Persisted> {
 
 impl<M: Persisted> Packer<M> {
     fn outcome(&mut self, outcome: OutcomeOf<M>, transaction: Option<Transaction>) {
-        let encoded: Vec<(Bytes, Option<Bytes>)> = outcome.records.iter().map(M::encode).collect();
+        let encoded: Vec<(Bytes, Option<Bytes>)> = outcome.records.iter().map(self.encode).collect();
         let size: usize = encoded.iter().map(|(k, v)| record_size_bound(k, v.as_ref())).sum();
         if self.size() + size > self.max || transaction.is_some() || self.transaction.is_some() {
             self.close();

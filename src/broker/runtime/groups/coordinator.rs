@@ -407,7 +407,7 @@ impl GroupCoordinator {
     /// Returns the classic groups that this broker coordinates.
     ///
     /// # Errors
-    /// COORDINATOR_LOAD_IN_PROGRESS while any shard is loading.
+    /// COORDINATOR_LOAD_IN_PROGRESS while any shard is loading, or COORDINATOR_NOT_AVAILABLE if one failed to load.
     pub fn list(&self) -> Result<Vec<GroupListing>, ErrorCode> {
         self.collect(|machine, groups| groups.extend(machine.list()))
     }
@@ -418,12 +418,8 @@ impl GroupCoordinator {
     }
 
     fn collect<T>(&self, add: impl Fn(&Shard, &mut Vec<T>)) -> Result<Vec<T>, ErrorCode> {
-        let (loading, shards) = self.engine.live_shards();
-        if loading {
-            return Err(ErrorCode::CoordinatorLoadInProgress);
-        }
         let mut groups = Vec::new();
-        for shard in shards {
+        for shard in self.engine.all_shards()? {
             // A shard that has just stopped has no groups on this broker.
             let _ = shard.read(|machine| add(machine, &mut groups));
         }

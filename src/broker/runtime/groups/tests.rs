@@ -345,3 +345,29 @@ async fn transactional_offsets_apply_only_after_a_commit_marker() {
         assert_eq!(committed(&coordinator, "g", topic).await, expected, "{topic}");
     }
 }
+
+#[tokio::test]
+async fn an_unknown_record_type_is_skipped_but_an_undecodable_record_fails_the_load() {
+    let offset_key: &[u8] = b"\0\x01\0\x01g\0\x01t\0\0\0\0";
+    let consumer_group_key: &[u8] = b"\0\x03\0\x01g";
+    let cases: [(Option<&[u8]>, &[u8], _); 5] = [
+        (Some(b"\0\x63"), b"\0\0", Ok(0)),
+        (Some(offset_key), b"\0\x03cut", Err(ErrorCode::CoordinatorNotAvailable)),
+        (Some(offset_key), b"\0\x63", Err(ErrorCode::CoordinatorNotAvailable)),
+        (Some(consumer_group_key), b"\0\0", Err(ErrorCode::CoordinatorNotAvailable)),
+        (None, b"\0\0", Err(ErrorCode::CoordinatorNotAvailable)),
+    ];
+    for (key, value, expected) in cases {
+        let log = MemoryLog::new();
+        let mut batch = BatchBuilder::new(BuilderOptions::default());
+        batch.append(&RecordToWrite { key, value: Some(value), ..RecordToWrite::default() });
+        log.put(0, &batch.build().unwrap());
+        let coordinator = GroupCoordinator::new(Arc::new(log), settings());
+        coordinator.engine().on_leadership(0, LeaderEpoch(0));
+        while coordinator.engine().live_shards().0 {
+            tokio::task::yield_now().await;
+        }
+        assert_eq!(coordinator.list().map(|groups| groups.len()), expected, "{key:?} {value:?}");
+        assert_eq!(coordinator.engine().shard_at(0).is_ok(), expected.is_ok());
+    }
+}

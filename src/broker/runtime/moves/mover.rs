@@ -17,8 +17,6 @@ use logbus_log::{Log, LogError};
 use logbus_model::{BrokerId, Offset, TimestampMs};
 use logbus_state::moves::{DirAssignmentState, MoveStatus, Span, Step};
 
-/// `IBP_3_7_IV2`, the first metadata version with directory assignments.
-const DIRECTORY_ASSIGNMENT_VERSION: i16 = 17;
 /// Backoff after records could not be copied.
 const BACKOFF: Duration = Duration::from_secs(30);
 
@@ -222,7 +220,7 @@ impl Mover {
 
     fn controller_view(&self, future: &FutureReplica) -> DirAssignmentState {
         let image = self.metadata.peek();
-        if image.features().metadata_version() < DIRECTORY_ASSIGNMENT_VERSION {
+        if !image.features().assigns_directories() {
             return DirAssignmentState::NeedNot;
         }
         let (topic_id, index) = future.partition().replica_key();

@@ -1,11 +1,11 @@
-//! Encoding and decoding of `__transaction_state` records, as Kafka 4 writes them (`TransactionLog`).
+//! Encoding and decoding of `__transaction_state` records, as Kafka writes them (`TransactionLog`).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::runtime::coordinator::Persisted;
+use crate::runtime::coordinator::{Encoder, Persisted};
 use logbus_model::{PartitionId, ProducerEpoch, ProducerId, TRANSACTIONS_TOPIC, TimestampMs};
 use logbus_state::transactions::{Level, Producer, Record, Shard, Status, Transaction};
 use logbus_wire::codec::{DecodeError, Reader};
@@ -14,8 +14,6 @@ use logbus_wire::schema::Message;
 
 /// The key type of a transaction record.
 const KEY_TYPE: i16 = 0;
-/// The version that values are written at: the first with the previous and next producer ids.
-const VALUE_VERSION: i16 = 1;
 
 fn tagged(tag: i16, message: &impl Message, version: i16) -> Bytes {
     let mut out = Vec::with_capacity(64);
@@ -28,8 +26,12 @@ impl Persisted for Shard {
     const TOPIC: &'static str = TRANSACTIONS_TOPIC;
 
     fn encode(record: &Record) -> (Bytes, Option<Bytes>) {
-        let key = TransactionLogKey { transactional_id: record.id.to_string() };
-        (tagged(KEY_TYPE, &key, 0), record.value.as_ref().map(encode))
+        encode_record(record, 1)
+    }
+
+    /// Values have version 1 only from `transaction.version` 1 on (`TransactionVersion.transactionLogValueVersion`).
+    fn encoder(&self) -> Encoder<Shard> {
+        if self.config().level >= Level(1) { Shard::encode } else { |record| encode_record(record, 0) }
     }
 
     fn decode(key: &[u8], value: Option<&[u8]>) -> Result<Option<Record>, DecodeError> {
@@ -43,7 +45,12 @@ impl Persisted for Shard {
     }
 }
 
-fn encode(transaction: &Transaction) -> Bytes {
+fn encode_record(record: &Record, version: i16) -> (Bytes, Option<Bytes>) {
+    let key = TransactionLogKey { transactional_id: record.id.to_string() };
+    (tagged(KEY_TYPE, &key, 0), record.value.as_ref().map(|transaction| encode(transaction, version)))
+}
+
+fn encode(transaction: &Transaction, version: i16) -> Bytes {
     let mut topics: BTreeMap<&Arc<str>, Vec<PartitionId>> = BTreeMap::new();
     for (topic, partition) in &transaction.partitions {
         topics.entry(topic).or_default().push(*partition);
@@ -62,7 +69,7 @@ fn encode(transaction: &Transaction) -> Bytes {
         client_transaction_version: transaction.level.0,
         ..TransactionLogValue::default()
     };
-    tagged(VALUE_VERSION, &value, VALUE_VERSION)
+    tagged(version, &value, version)
 }
 
 fn decode(value: &[u8]) -> Result<Transaction, DecodeError> {
@@ -93,6 +100,8 @@ fn decode(value: &[u8]) -> Result<Transaction, DecodeError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use logbus_state::coordinator::Machine as _;
+    use logbus_state::transactions::TransactionConfig;
 
     fn open() -> Transaction {
         Transaction {
@@ -135,6 +144,17 @@ mod tests {
         ];
         let hex: String = value.unwrap().iter().map(|byte| format!("{byte:02x}")).collect();
         assert_eq!(hex, fields.concat());
+    }
+
+    #[test]
+    fn transaction_version_0_writes_version_0_which_has_no_tagged_fields() {
+        let encode_at = |level| {
+            let shard = Shard::new(Arc::new(TransactionConfig { level: Level(level), ..TransactionConfig::default() }));
+            shard.encoder()(&Record { id: "id".into(), value: Some(open()) }).1.unwrap()
+        };
+        assert_eq!([0, 1, 2].map(|level| encode_at(level)[1]), [0, 1, 1]);
+        let stored = Transaction { previous_id: ProducerId::NONE, level: Level(0), ..open() };
+        assert_eq!(decode(&encode_at(0)), Ok(stored));
     }
 
     #[test]

@@ -103,14 +103,10 @@ impl TransactionCoordinator {
     /// Returns every transaction that this broker coordinates.
     ///
     /// # Errors
-    /// COORDINATOR_LOAD_IN_PROGRESS while any partition is loading.
+    /// COORDINATOR_LOAD_IN_PROGRESS while any partition is loading, or COORDINATOR_NOT_AVAILABLE if one failed to load.
     pub fn list(&self) -> Result<Vec<(Arc<str>, Transaction)>, ErrorCode> {
-        let (loading, shards) = self.0.live_shards();
-        if loading {
-            return Err(ErrorCode::CoordinatorLoadInProgress);
-        }
         let mut all = Vec::new();
-        for shard in shards {
+        for shard in self.0.all_shards()? {
             // A shard that has just stopped has no transactions on this broker.
             let _ = shard.read(|machine| {
                 all.extend(machine.transactions().map(|(id, transaction)| (Arc::clone(id), transaction.clone())));

@@ -93,7 +93,8 @@ pub fn register_broker(
         rack: request.rack.clone(),
         fenced: kept.is_none_or(|broker| broker.fenced),
         in_controlled_shutdown: kept.is_some_and(|broker| broker.in_controlled_shutdown),
-        log_dirs: request.log_dirs.clone(),
+        // The controller's own image must not have what the record's version cannot store.
+        log_dirs: if ctx.image.features().assigns_directories() { request.log_dirs.clone() } else { Vec::new() },
         cordoned_log_dirs: kept.and_then(|broker| broker.cordoned_log_dirs.clone()),
     }));
     Ok(Decision { records, answer: epoch })

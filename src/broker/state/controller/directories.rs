@@ -12,11 +12,6 @@ use logbus_wire::messages::assign_replicas_to_dirs::{
 };
 use logbus_wire::records::metadata::{BrokerRegistrationChangeRecord, MetadataRecord};
 
-/// `IBP_3_7_IV2`, the first `metadata.version` with directory assignments.
-const DIRECTORY_ASSIGNMENT_VERSION: i16 = 17;
-/// `IBP_4_3_IV0`, the first `metadata.version` with cordoned log directories (KIP-1066).
-const CORDONED_DIRS_VERSION: i16 = 30;
-
 /// Handles AssignReplicasToDirs, in which a broker reports the log directories of its replicas. A replica assigned to
 /// an offline directory leaves the ISR and loses leadership.
 ///
@@ -27,7 +22,7 @@ pub fn assign_replicas_to_dirs(
     ctx: &Context<'_>,
     request: &AssignReplicasToDirsRequest,
 ) -> Result<Decision<AssignReplicasToDirsResponse>, Refusal> {
-    if ctx.image.features().metadata_version() < DIRECTORY_ASSIGNMENT_VERSION {
+    if !ctx.image.features().assigns_directories() {
         return Err(Refusal::new(ErrorCode::UnsupportedVersion, "Directory assignment is not supported yet."));
     }
     let id = BrokerId(request.broker_id);
@@ -86,7 +81,7 @@ pub(super) fn heartbeat_directories(
     offline: &[Uuid],
     cordoned: Option<&[Uuid]>,
 ) -> Vec<MetadataRecord> {
-    let level = ctx.image.features().metadata_version();
+    let features = ctx.image.features();
     let mut records = Vec::new();
     let change = BrokerRegistrationChangeRecord {
         broker_id: broker.id.get(),
@@ -94,7 +89,7 @@ pub(super) fn heartbeat_directories(
         ..BrokerRegistrationChangeRecord::default()
     };
     let failed: Vec<Uuid> = broker.log_dirs.iter().copied().filter(|dir| offline.contains(dir)).collect();
-    if level >= DIRECTORY_ASSIGNMENT_VERSION && !failed.is_empty() {
+    if features.assigns_directories() && !failed.is_empty() {
         records = remove_failed_replicas(ctx, broker.id, &failed);
         let log_dirs = broker.log_dirs.iter().copied().filter(|dir| !failed.contains(dir)).collect();
         records.push(MetadataRecord::BrokerRegistrationChangeRecord(BrokerRegistrationChangeRecord {
@@ -102,7 +97,7 @@ pub(super) fn heartbeat_directories(
             ..change.clone()
         }));
     }
-    if let Some(cordoned) = cordoned.filter(|_| level >= CORDONED_DIRS_VERSION) {
+    if let Some(cordoned) = cordoned.filter(|_| features.cordons_directories()) {
         let sorted = |dirs: &[Uuid]| {
             let mut dirs = dirs.to_vec();
             dirs.sort();

@@ -14,9 +14,6 @@ use logbus_wire::records::metadata::{ConfigRecord, FeatureLevelRecord, MetadataR
 
 const MIN_ISR: &str = "min.insync.replicas";
 
-/// `IBP_3_7_IV0`, the first `metadata.version` in which controllers register their supported features (KIP-919).
-const CONTROLLER_REGISTRATION_VERSION: i16 = 15;
-
 /// Levels of `metadata.version` that added records or fields (`MetadataVersion.didMetadataChange`). A downgrade across
 /// one of them could lose metadata.
 const METADATA_CHANGING_VERSIONS: [i16; 10] = [8, 11, 13, 14, 15, 17, 23, 30, 32, 33];
@@ -209,7 +206,7 @@ fn reason_not_supported(image: &MetadataImage, quorum: &QuorumFacts<'_>, name: &
             return Some(reason);
         }
     }
-    if image.features().metadata_version() < CONTROLLER_REGISTRATION_VERSION {
+    if !image.features().registers_controllers() {
         return None;
     }
     for controller in image.controllers().filter(|controller| controller.controller_id != quorum.node.get()) {

@@ -139,16 +139,26 @@ impl MetadataImage {
                 changes.controllers = true;
             }
             MetadataRecord::ClearElrRecord(r) => self.clear_elr(r, changes)?,
-            MetadataRecord::ZkMigrationStateRecord(r) if !matches!(r.zk_migration_state, 0 | 3) => {
-                return Err(ApplyError::ZkMigration(r.zk_migration_state));
-            }
-            MetadataRecord::ZkMigrationStateRecord(_)
-            | MetadataRecord::NoOpRecord(_)
+            MetadataRecord::ZkMigrationStateRecord(r) => self.zk_migration_state = r.zk_migration_state,
+            MetadataRecord::NoOpRecord(_)
             | MetadataRecord::BeginTransactionRecord(_)
             | MetadataRecord::EndTransactionRecord(_)
             | MetadataRecord::AbortTransactionRecord(_) => {}
         }
         Ok(())
+    }
+
+    /// Checks that no migration from ZooKeeper is under way, because its controller also has to write to ZooKeeper. Only
+    /// the end of the log can tell: a finished migration leaves its earlier states there.
+    ///
+    /// # Errors
+    /// [`ApplyError::ZkMigration`] unless the state is NONE or POST_MIGRATION.
+    #[doc(hidden)]
+    pub fn check_zk_migration_finished(&self) -> Result<(), ApplyError> {
+        match self.zk_migration_state {
+            0 | 3 => Ok(()),
+            state => Err(ApplyError::ZkMigration(state)),
+        }
     }
 
     fn register_broker(&mut self, record: &RegisterBrokerRecord, changes: &mut MetadataChanges) {

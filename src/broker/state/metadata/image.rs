@@ -111,6 +111,24 @@ impl Features {
         self.level(METADATA_VERSION_FEATURE)
     }
 
+    /// Returns whether `metadata.version` has records for controller registrations (KIP-919, 3.7-IV0).
+    #[doc(hidden)]
+    pub fn registers_controllers(&self) -> bool {
+        self.metadata_version() >= 15
+    }
+
+    /// Returns whether `metadata.version` stores the log directories of brokers and replicas (KIP-858, 3.7-IV2).
+    #[doc(hidden)]
+    pub fn assigns_directories(&self) -> bool {
+        self.metadata_version() >= 17
+    }
+
+    /// Returns whether `metadata.version` stores cordoned log directories (KIP-1066, 4.3-IV0).
+    #[doc(hidden)]
+    pub fn cordons_directories(&self) -> bool {
+        self.metadata_version() >= 30
+    }
+
     /// Returns all enabled features, sorted by name.
     pub fn iter(&self) -> impl Iterator<Item = (&str, i16)> {
         self.levels.iter().map(|(name, level)| (name.as_str(), *level))
@@ -157,6 +175,8 @@ pub struct MetadataImage {
     pub(super) scram: Arc<BTreeMap<(String, i8), UserScramCredentialRecord>>,
     pub(super) tokens: Arc<BTreeMap<String, DelegationTokenRecord>>,
     pub(super) next_producer_id: i64,
+    /// The code of Kafka's `ZkMigrationState`. It is 0 unless the cluster began with ZooKeeper.
+    pub(super) zk_migration_state: i8,
     pub(super) partition_count: usize,
     pub(super) placement: super::placement::Placement,
 }

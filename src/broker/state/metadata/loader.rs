@@ -6,7 +6,7 @@ use super::apply::ApplyError;
 use super::changes::MetadataChanges;
 use super::image::{LogPosition, MetadataImage};
 use logbus_model::{LeaderEpoch, Offset};
-use logbus_wire::records::metadata::MetadataRecord;
+use logbus_wire::records::metadata::{MetadataRecord, PartitionRecord};
 
 /// A transition from one published image to the next.
 #[derive(Clone, Debug)]
@@ -49,6 +49,9 @@ pub struct MetadataLoader {
     changes: MetadataChanges,
     /// The image and the accumulated changes at the start of the open transaction.
     before_transaction: Option<(MetadataImage, MetadataChanges)>,
+    /// Partitions of the open transaction that came before a lower one of their topic. A migration from ZooKeeper writes
+    /// them in any order.
+    early_partitions: Vec<PartitionRecord>,
     published: Arc<MetadataImage>,
     /// Position of the last record, even if it changed nothing or is in an open transaction.
     last: LogPosition,
@@ -111,21 +114,39 @@ impl MetadataLoader {
             }
             MetadataRecord::EndTransactionRecord(_) => match self.before_transaction.take() {
                 Some((_, before)) => {
+                    self.apply_early_partitions().map_err(|source| LoadError::Apply { offset, source })?;
                     let later = std::mem::replace(&mut self.changes, before);
                     self.changes.merge(later);
                 }
                 None => return invalid("EndTransactionRecord without an open transaction"),
             },
             MetadataRecord::AbortTransactionRecord(_) => match self.before_transaction.take() {
-                Some((image, changes)) => (self.working, self.changes) = (image, changes),
+                Some((image, changes)) => {
+                    (self.working, self.changes) = (image, changes);
+                    self.early_partitions.clear();
+                }
                 None => return invalid("AbortTransactionRecord without an open transaction"),
             },
+            MetadataRecord::PartitionRecord(partition) if self.in_transaction() && self.is_early(partition) => {
+                self.early_partitions.push(partition.clone());
+            }
             other => {
                 self.working.apply(other, &mut self.changes).map_err(|source| LoadError::Apply { offset, source })?
             }
         }
         self.advance(offset, epoch);
         Ok(())
+    }
+
+    fn is_early(&self, partition: &PartitionRecord) -> bool {
+        let (topic, index) = (self.working.topic_by_id(partition.topic_id), usize::try_from(partition.partition_id));
+        topic.zip(index.ok()).is_some_and(|(topic, index)| index > topic.partitions.len())
+    }
+
+    fn apply_early_partitions(&mut self) -> Result<(), ApplyError> {
+        let mut partitions = std::mem::take(&mut self.early_partitions);
+        partitions.sort_by_key(|partition| partition.partition_id);
+        partitions.into_iter().try_for_each(|partition| self.working.apply(&partition.into(), &mut self.changes))
     }
 
     /// Returns the update since the last call, or `None` if the image has not advanced or a transaction is open.
@@ -169,7 +190,7 @@ mod tests {
     use super::*;
     use logbus_model::Uuid;
     use logbus_wire::records::metadata::{
-        AbortTransactionRecord, BeginTransactionRecord, EndTransactionRecord, TopicRecord,
+        AbortTransactionRecord, BeginTransactionRecord, EndTransactionRecord, TopicRecord, ZkMigrationStateRecord,
     };
 
     fn topic(n: u128) -> MetadataRecord {
@@ -229,6 +250,25 @@ mod tests {
         assert!(update.new.topic("t1").is_some() && update.new.topic("t2").is_none());
         assert_eq!(update.changes.topics().count(), 1);
         assert_eq!(update.new.offset(), Offset(3));
+    }
+
+    #[test]
+    fn loads_the_log_of_a_migration_from_zookeeper() {
+        let state = |zk_migration_state| MetadataRecord::from(ZkMigrationStateRecord { zk_migration_state });
+        let partition = |partition_id| {
+            let (topic_id, replicas) = (Uuid(1001), vec![partition_id]);
+            MetadataRecord::from(PartitionRecord { partition_id, topic_id, replicas, ..PartitionRecord::default() })
+        };
+        let end = || MetadataRecord::from(EndTransactionRecord::default());
+        let mut loader = MetadataLoader::default();
+        let copied = [begin(), topic(1), partition(3), partition(0), partition(2), partition(1), state(1), end()];
+        load(&mut loader, &[state(2)]).and_then(|()| load(&mut loader, &copied)).unwrap();
+        let partitions = &loader.stable().topic("t1").unwrap().partitions;
+        assert_eq!(partitions.iter().map(|p| p.replicas[0].get()).collect::<Vec<_>>(), [0, 1, 2, 3]);
+        assert_eq!(loader.stable().check_zk_migration_finished(), Err(ApplyError::ZkMigration(1)));
+        load(&mut loader, &[state(3)]).unwrap();
+        assert_eq!(loader.stable().check_zk_migration_finished(), Ok(()));
+        assert!(matches!(load(&mut loader, &[begin(), partition(5), end()]), Err(LoadError::Apply { .. })));
     }
 
     #[test]

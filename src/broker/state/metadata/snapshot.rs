@@ -4,6 +4,7 @@ use super::features::METADATA_VERSION_FEATURE;
 use super::image::MetadataImage;
 use logbus_wire::records::metadata::{
     ClientQuotaRecord, ConfigRecord, EntityData, FeatureLevelRecord, MetadataRecord, ProducerIdsRecord, TopicRecord,
+    ZkMigrationStateRecord,
 };
 
 /// Returns the snapshot records of `image` lazily, so that a snapshot of 100,000 partitions is never fully in memory.
@@ -14,6 +15,8 @@ pub fn image_records(image: &MetadataImage) -> impl Iterator<Item = MetadataReco
     let features = levels.into_iter().map(|(name, feature_level)| {
         MetadataRecord::FeatureLevelRecord(FeatureLevelRecord { name: name.to_owned(), feature_level })
     });
+    let zk_migration_state = image.zk_migration_state;
+    let zk_migration = (zk_migration_state != 0).then(|| ZkMigrationStateRecord { zk_migration_state }.into());
     let brokers = image.brokers().map(|broker| MetadataRecord::RegisterBrokerRecord(broker.to_record()));
     let controllers = image.controllers().map(|c| MetadataRecord::RegisterControllerRecord(c.clone()));
     let topics = image.topics().flat_map(|topic| {
@@ -59,6 +62,7 @@ pub fn image_records(image: &MetadataImage) -> impl Iterator<Item = MetadataReco
     let scram = image.scram_credentials().map(|c| MetadataRecord::UserScramCredentialRecord(c.clone()));
     let tokens = image.delegation_tokens().map(|t| MetadataRecord::DelegationTokenRecord(t.clone()));
     features
+        .chain(zk_migration)
         .chain(brokers)
         .chain(controllers)
         .chain(topics)
@@ -80,6 +84,7 @@ mod tests {
     fn sample() -> Vec<MetadataRecord> {
         let topic_id = Uuid(0x1234_5678_9abc);
         let mut records = bootstrap_records();
+        records.push(ZkMigrationStateRecord { zk_migration_state: 3 }.into());
         records.push(MetadataRecord::RegisterBrokerRecord(RegisterBrokerRecord {
             broker_id: 1,
             incarnation_id: Uuid(900),

@@ -41,6 +41,14 @@ pub struct Shard {
     timers: Timers<Timer>,
 }
 
+impl Shard {
+    /// Returns the config that the shard runs with.
+    #[doc(hidden)]
+    pub fn config(&self) -> &TransactionConfig {
+        &self.config
+    }
+}
+
 impl Machine for Shard {
     type Config = TransactionConfig;
     type Command = Command;

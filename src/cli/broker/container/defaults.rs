@@ -41,10 +41,7 @@ pub(in crate::broker) fn apply(properties: &mut Properties) -> Result<Option<&'s
 /// Fails if the configuration is meant for a cluster, whose nodes would each start a cluster of their own.
 fn refuse_cluster_member(properties: &Properties) -> Result<(), CliError> {
     let (problem, hint) = if properties.contains("zookeeper.connect") {
-        (
-            "zookeeper.connect is set, but logbus supports only KRaft",
-            "migrate the cluster to KRaft with Kafka 3.9 first",
-        )
+        ("zookeeper.connect is set, but logbus supports only KRaft", logbus_config::ZOOKEEPER_ROUTES)
     } else if properties.iter().any(|(name, _)| name.starts_with("cfg.")) {
         (
             "KAFKA_CFG_* variables belong to Bitnami's image, but logbus follows the apache/kafka image",

@@ -271,6 +271,9 @@ fn list(out: &mut dyn Write, what: &str, lines: &[String]) -> std::io::Result<()
 /// Formats like `MetaProperties.toString`, which sorts by key.
 fn format_meta_properties(meta: &MetaProperties) -> String {
     let directory = meta.directory_id.map(|id| format!("directory.id={id}, ")).unwrap_or_default();
+    if meta.is_version_0() {
+        return format!("{{broker.id={}, cluster.id={}, {directory}version=0}}", meta.node_id, meta.cluster_id);
+    }
     format!("{{cluster.id={}, {directory}node.id={}, version=1}}", meta.cluster_id, meta.node_id)
 }
 

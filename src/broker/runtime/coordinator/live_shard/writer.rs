@@ -25,15 +25,15 @@ impl<M: Persisted> LiveShard<M> {
     pub(super) async fn write(self: Arc<Self>) {
         let mut is_retry = false;
         loop {
-            let writes = {
+            let (writes, encode) = {
                 let mut state = self.state.lock();
-                if state.queue.is_empty() || state.machine.is_none() {
+                let Some(encode) = state.machine.as_ref().map(M::encoder).filter(|_| !state.queue.is_empty()) else {
                     state.writing = false;
                     return;
-                }
-                mem::take(&mut state.queue)
+                };
+                (mem::take(&mut state.queue), encode)
             };
-            let mut batches = VecDeque::from(pack::<M>(writes, self.max_batch, self.clock.now().wall));
+            let mut batches = VecDeque::from(pack::<M>(writes, encode, self.max_batch, self.clock.now().wall));
             let (mut failed, mut unwritten) = (None, Vec::new());
             while let Some(mut batch) = batches.pop_front() {
                 let result = match failed {
