@@ -15,6 +15,7 @@ use super::error::{CliError, Exit};
 use super::output::Output;
 use logbus_broker::server::preflight::max_feature_level;
 use logbus_client::{ClientConfig, Cluster};
+use logbus_ops::OpsError;
 use logbus_ops::migration::{self, Finding, Software, Status};
 
 /// Subcommands of `logbus migrate`.
@@ -84,7 +85,10 @@ impl Nodes {
 
 async fn describe(cluster: &Cluster, files: &[NodeConfig]) -> Result<Status, CliError> {
     let controllers: Option<(String, ClientConfig)> = files.iter().find_map(|file| file.controllers(cluster.config()));
-    Ok(migration::status(cluster, controllers.as_ref()).await?)
+    migration::status(cluster, controllers.as_ref()).await.map_err(|error| match error {
+        OpsError::Blocked { .. } => CliError::from(error).with_exit(Exit::ConditionFails),
+        other => other.into(),
+    })
 }
 
 impl Args {

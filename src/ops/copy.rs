@@ -23,6 +23,8 @@ pub use route::{Partitioning, Route};
 pub use run::run;
 pub use state::Resume;
 pub(crate) use tail::{Fingerprint, record_fingerprint};
+#[doc(hidden)]
+pub use topics::{Prepared, prepare_destinations_with_known_configs};
 pub use topics::{match_topics, prepare_destinations};
 pub use translate::{Translation, translate_offsets};
 

@@ -3,6 +3,8 @@
 mod check;
 mod plan;
 mod status;
+mod topic_configs;
+mod versions;
 
 use std::fmt;
 

@@ -6,6 +6,7 @@ mod clients;
 mod config;
 mod config_usage;
 mod connect;
+mod coordinator_load;
 mod dynamic_configs;
 mod error_codes;
 mod from_env;

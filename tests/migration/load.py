@@ -5,7 +5,7 @@ import itertools
 import threading
 import time
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Any, Self
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Producer
@@ -17,18 +17,24 @@ WAIT_SECONDS = 90
 
 
 class Load:
-    def __init__(self, config: dict[str, str], log: Callable[[str], None]) -> None:
+    def __init__(
+        self,
+        config: dict[str, str],
+        log: Callable[[str], None],
+        groups: Sequence[str] = GROUPS,
+        max_pause_seconds: float = MAX_PAUSE_SECONDS,
+    ) -> None:
         # librdkafka waits up to ten seconds between attempts to reconnect, which would hide the cluster's own pauses.
         self.config: dict[str, Any] = {**config, "log_level": 0, "reconnect.backoff.max.ms": 1000}
-        self.log = log
+        self.log, self.max_pause_seconds = log, max_pause_seconds
         self.acknowledged: set[str] = set()
-        self.read: dict[str, Counter[str]] = {group: Counter() for group in GROUPS}
+        self.read: dict[str, Counter[str]] = {group: Counter() for group in groups}
         self.longest_pause = dict.fromkeys(TOPICS, 0.0)
         self.problems: list[str] = []
         self.is_warm = False
         self.stop_producing, self.stop_consuming = threading.Event(), threading.Event()
         self.producers = [self.thread(self.produce), self.thread(self.produce_transactions)]
-        self.consumers = [self.thread(functools.partial(self.consume, group)) for group in GROUPS]
+        self.consumers = [self.thread(functools.partial(self.consume, group)) for group in groups]
 
     def __enter__(self) -> Self:
         """Waits for the first records, because creating the internal topics is no part of the migration."""
@@ -118,8 +124,8 @@ class Load:
             consumer.join(WAIT_SECONDS)
         pauses = ", ".join(f"{topic} {pause:.1f}s" for topic, pause in self.longest_pause.items())
         self.log(f"{len(self.acknowledged)} records acknowledged; longest pauses: {pauses}")
-        if max(self.longest_pause.values()) > MAX_PAUSE_SECONDS:
-            self.problems.append(f"a producer paused for more than {MAX_PAUSE_SECONDS}s: {pauses}")
+        if max(self.longest_pause.values()) > self.max_pause_seconds:
+            self.problems.append(f"a producer paused for more than {self.max_pause_seconds}s: {pauses}")
         for group, read in self.read.items():
             wrong = {
                 "lost": self.acknowledged - set(read),

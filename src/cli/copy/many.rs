@@ -13,7 +13,7 @@ use crate::error::{CliError, Exit};
 use crate::groups::translated;
 use crate::note;
 use logbus_client::Cluster;
-use logbus_ops::copy::{self, Job, Report, Resume, Route, Translation, Until};
+use logbus_ops::copy::{self, Job, Prepared, Report, Resume, Route, Translation, Until};
 use logbus_ops::topic_patterns::is_pattern;
 
 #[derive(Serialize)]
@@ -35,7 +35,14 @@ impl CopyArgs {
         self.common.output.validate(&(), |_, style| table(&[], style))?;
         let (created, copies, translation) = block_on(async {
             let pairs = copy::match_topics(&template.source, &template.destination, &self.from, &self.to).await?;
-            let created = copy::prepare_destinations(template, &pairs, self.create_topics).await?;
+            let Prepared { created, left_out, .. } =
+                copy::prepare_destinations_with_known_configs(template, &pairs, self.create_topics).await?;
+            for (config, topics) in left_out {
+                note!(
+                    "warning: {config} of {} is left out, because the destination has no such config",
+                    topics.join(", ")
+                );
+            }
             let jobs = pairs.into_iter().map(|(from, to)| self.job_for(template, from, to, &created));
             let copies = run_all(jobs.filter_map(Result::transpose).collect::<Result<_, _>>()?).await?;
             let is_finished = !template.dry_run && copies.iter().all(|(_, report)| !report.interrupted);

@@ -176,17 +176,21 @@ impl ManifestArgs {
         if declared.is_empty() && declared.cluster.is_none() {
             return Ok(Vec::new());
         }
-        // A name close to a known one is a typo. Other names may be known to a cluster that is not logbus.
+        // A cluster of another release may know a name that logbus does not.
         let mut unknown = if self.allow_unknown { Vec::new() } else { declared.unknown_names() };
-        self.reject_unknown(unknown.iter().filter(|unknown| unknown.nearest.is_some()))?;
         let (prune, wanted) = (self.prune, declared);
-        let (changes, names) = connect.run(|cluster| async move {
+        let compared = connect.run(|cluster| async move {
             let cluster_id = cluster.metadata(logbus_client::Topics::None).await?.cluster_id;
             check_cluster_id(wanted, cluster_id.as_deref())?;
             let read = manifest::read(&cluster, Kinds::of(wanted)).await?;
             Ok::<_, OpsError>((manifest::diff(wanted, &read, prune), read.names))
-        })?;
-        unknown.retain(|unknown| !names.contains(&(unknown.kind, unknown.name.clone())));
+        });
+        if let Ok((_, names)) = &compared {
+            unknown.retain(|unknown| !names.contains(&(unknown.kind, unknown.name.clone())));
+        }
+        // A name close to a known one is a typo, which is worth reporting even without a cluster.
+        self.reject_unknown(unknown.iter().filter(|unknown| unknown.nearest.is_some()))?;
+        let (changes, _) = compared?;
         self.reject_unknown(unknown.iter())?;
         if self.prune && declared.topics.is_some() && declared.owns.is_empty() {
             note!("note: no topics are pruned, because the manifest lists no topic prefixes in `owns`");

@@ -8,7 +8,7 @@ use logbus_broker::runtime::peers::security::PeerKind;
 use logbus_broker::server::preflight;
 use logbus_client::text_file::not_text;
 use logbus_client::{ClientConfig, Security};
-use logbus_config::{BrokerConfig, Role, Warning};
+use logbus_config::{BrokerConfig, Role, Warning, ZOOKEEPER_ROUTES};
 use logbus_model::{Properties, TimestampMs};
 use logbus_ops::doctor::Health;
 use logbus_ops::migration::{Finding, NodeFile};
@@ -17,6 +17,7 @@ use logbus_ops::migration::{Finding, NodeFile};
 const EXPIRY_WARNING_MS: i64 = 30 * 86_400_000;
 /// The endings of the configs that name a Java class which changes what clients may do.
 const PLUG_IN_CONFIGS: [&str; 3] = [".class", ".class.name", "security.providers"];
+const ZK_MIGRATION: &str = "zookeeper.metadata.migration.enable";
 
 /// A node's file.
 pub(super) struct NodeConfig {
@@ -29,10 +30,12 @@ impl NodeConfig {
     pub(super) fn read(path: &Path) -> Result<NodeConfig, CliError> {
         let bytes = std::fs::read(path).map_err(|e| CliError::file("read", path, &e))?;
         let properties = Properties::read_of_node(&bytes).map_err(|e| CliError::file("read", path, &not_text(e)))?;
+        let uses_zookeeper = properties.contains("zookeeper.connect") && !properties.contains("process.roles");
+        let hint =
+            if uses_zookeeper { ZOOKEEPER_ROUTES } else { "pass the server.properties with which the node runs" };
         NodeConfig::parse(properties).map_err(|why| {
-            CliError::failed(format!("{}: {why}", path.display()))
-                .with_exit(Exit::ConditionFails)
-                .with_hint("pass the server.properties with which the node runs")
+            let why = if uses_zookeeper { "the broker uses ZooKeeper, but logbus supports only KRaft" } else { &why };
+            CliError::failed(format!("{}: {why}", path.display())).with_exit(Exit::ConditionFails).with_hint(hint)
         })
     }
 
@@ -68,6 +71,12 @@ impl NodeConfig {
             findings.push(
                 Finding::new("handover", Health::Failed, "logbus would not start beside Kafka's voters")
                     .with_hint("add logbus.quorum.handover.enable=true to the file; Kafka ignores it"),
+            );
+        }
+        if self.properties.get(ZK_MIGRATION).is_some_and(|value| value.trim().eq_ignore_ascii_case("true")) {
+            findings.push(
+                Finding::new("ZooKeeper", Health::Failed, "the migration to KRaft is not finalized")
+                    .with_hint(format!("remove {ZK_MIGRATION}, and restart the node with Kafka")),
             );
         }
         let without_effect = self.warnings.iter().filter(|warning| self.custom_plug_in(warning).is_none());
@@ -130,6 +139,7 @@ mod tests {
         assert_eq!(problems("authorizer.class.name=com.example.Guard"), [("plug-ins", Health::Failed)]);
         assert_eq!(problems("create.topic.policy.class.name=com.example.Policy"), [("plug-ins", Health::Failed)]);
         assert_eq!(problems("metric.reporters=com.example.Reporter"), [("config", Health::Warning)]);
+        assert!(problems("zookeeper.metadata.migration.enable=true").contains(&("ZooKeeper", Health::Failed)));
         let kerberos = protocol("SASL_PLAINTEXT") + inter_broker;
         assert!(problems(&kerberos).contains(&("authentication", Health::Failed)));
         let keystore = protocol("SSL") + inter_broker + "ssl.keystore.location=/nowhere.p12";

@@ -16,6 +16,10 @@ const QUOTA_KEYS: [&str; 5] = [
     "connection_creation_rate",
 ];
 
+/// The topic configs that Kafka 4.0 removed. Whether they are valid depends on the cluster, which validates them.
+const FORMER_TOPIC_CONFIGS: [&str; 3] =
+    ["message.downconversion.enable", "message.format.version", "message.timestamp.difference.max.ms"];
+
 /// An unknown config or quota key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Unknown {
@@ -79,7 +83,12 @@ fn check_configs(kind: Kind, resource: &str, configs: &BTreeMap<String, Scalar>,
     };
     for name in configs.keys() {
         let base = table::listener_base_name(name).filter(|_| kind == Kind::Broker).unwrap_or(name);
-        if table::find(scope, base).is_none() {
+        let is_former = match kind {
+            Kind::Topic => FORMER_TOPIC_CONFIGS.contains(&base),
+            Kind::Broker => base.strip_prefix("log.").is_some_and(|name| FORMER_TOPIC_CONFIGS.contains(&name)),
+            _ => false,
+        };
+        if table::find(scope, base).is_none() && !is_former {
             let nearest = table::nearest(scope, base);
             found.push(Unknown { kind, of: resource.to_owned(), name: name.clone(), nearest });
         }
@@ -126,6 +135,13 @@ mod tests {
             warnings("topics: {t: {configs: {vendor.tier.enable: true}}}"),
             ["topic t: unknown setting vendor.tier.enable"]
         );
+    }
+
+    #[test]
+    fn the_configs_of_older_releases_are_not_typos() {
+        let file = "topics: {t: {configs: {message.timestamp.difference.max.ms: 5, message.format.version: '2.8'}}}\n\
+                    configs: {all_brokers: {log.message.timestamp.difference.max.ms: 5}}";
+        assert_eq!(warnings(file), [""; 0]);
     }
 
     #[test]

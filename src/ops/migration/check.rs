@@ -4,14 +4,12 @@ use std::collections::BTreeSet;
 
 use serde::Serialize;
 
-use super::{Software, Status};
+use super::{Software, Status, topic_configs, versions};
 use crate::Result;
 use crate::doctor::Health;
-use crate::features::{LATEST_METADATA_VERSION, METADATA_VERSION};
 use crate::restart::{self, Reason};
 use crate::topics::{self, DescribedTopic};
-use logbus_client::{Cluster, Target};
-use logbus_model::feature_levels::level_text;
+use logbus_client::Cluster;
 use logbus_model::plural;
 
 /// Maximum number of partitions per request.
@@ -47,7 +45,7 @@ impl Finding {
         Finding { hint: Some(hint.into()), ..self }
     }
 
-    fn about(self, node: i32) -> Finding {
+    pub(super) fn about(self, node: i32) -> Finding {
         Finding { nodes: vec![node], ..self }
     }
 }
@@ -79,12 +77,15 @@ pub async fn check(
         findings.push(check_availability(cluster, status).await?);
     }
     if to == Software::Logbus {
-        findings.extend(check_versions(cluster, status, max_level).await?);
         let described = topics::describe(cluster, None, PARTITIONS_PER_REQUEST).await?;
         let unreadable = described.iter().filter(|(_, topic)| topic.is_err()).count();
         let described: Vec<_> = described.into_iter().filter_map(|(_, topic)| topic.ok()).collect();
+        findings.extend(versions::check_for_logbus(cluster, status, &described, max_level).await?);
         findings.push(check_tiered_storage(&described, unreadable));
+        findings.extend(topic_configs::check(&described));
         findings.extend(check_files(status, files));
+    } else if status.stable {
+        findings.push(versions::check_for_kafka(cluster).await?);
     }
     let mut merged: Vec<Finding> = Vec::new();
     for finding in findings {
@@ -96,7 +97,7 @@ pub async fn check(
     Ok(merged)
 }
 
-fn names<'a>(names: impl IntoIterator<Item = &'a str>) -> String {
+pub(super) fn names<'a>(names: impl IntoIterator<Item = &'a str>) -> String {
     let names: Vec<&str> = names.into_iter().collect();
     let more = if names.len() > MAX_NAMES { format!(" and {} more", names.len() - MAX_NAMES) } else { String::new() };
     names[..names.len().min(MAX_NAMES)].join(", ") + &more
@@ -151,40 +152,6 @@ async fn check_availability(cluster: &Cluster, status: &Status) -> Result<Findin
     }
     let detail = format!("not writable while a broker restarts: {}", names(topics.iter().map(String::as_str)));
     Ok(Finding::new(CHECK, Health::Warning, detail).with_hint("give them more replicas than min.insync.replicas"))
-}
-
-async fn check_versions(cluster: &Cluster, status: &Status, max_level: fn(&str) -> i16) -> Result<Vec<Finding>> {
-    let mut findings = Vec::new();
-    for node in status.nodes.iter().filter(|node| node.broker && node.software == Some(Software::Kafka)) {
-        let connection = cluster.connection(Target::Broker(node.id)).await?;
-        let supported = &connection.versions().response.supported_features;
-        let newest = supported.iter().find(|feature| feature.name == METADATA_VERSION).map_or(0, |f| f.max_version);
-        findings.push(check_release(newest).about(node.id));
-    }
-    let features = crate::features::describe(cluster, crate::cluster::Side::Brokers).await?.features;
-    for feature in features.iter().filter(|feature| feature.finalized > 0) {
-        let level = format!("{} is {}", feature.name, level_text(&feature.name, feature.finalized));
-        if feature.finalized > max_level(&feature.name) {
-            let detail = format!("{level}, which logbus does not support");
-            findings.push(Finding::new("features", Health::Failed, detail).with_hint("use a newer release of logbus"));
-        } else if feature.name == METADATA_VERSION {
-            findings.push(Finding::new("features", Health::Ok, level));
-        }
-    }
-    Ok(findings)
-}
-
-/// Checks a Kafka broker's release, which the newest metadata version that it supports identifies.
-fn check_release(newest_metadata_version: i16) -> Finding {
-    match newest_metadata_version.cmp(&LATEST_METADATA_VERSION) {
-        std::cmp::Ordering::Less => {
-            Finding::new("version", Health::Failed, "Kafka is older than 4.4").with_hint("upgrade to Kafka 4.4 first")
-        }
-        std::cmp::Ordering::Equal => Finding::new("version", Health::Ok, "Kafka 4.4"),
-        std::cmp::Ordering::Greater => {
-            Finding::new("version", Health::Warning, "Kafka is newer than 4.4, with which logbus is tested")
-        }
-    }
 }
 
 fn check_tiered_storage(described: &[DescribedTopic], unreadable: usize) -> Finding {

@@ -5,12 +5,13 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 
 use super::Software;
-use crate::Result;
 use crate::cluster::{self, Side};
 use crate::configs::{self, Resource};
 use crate::evidence::Evidence;
 use crate::quorum::{self, Quorum};
-use logbus_client::{ClientConfig, Cluster, Connection, Metadata, Topics};
+use crate::{OpsError, Result, coordinators};
+use logbus_client::{Capability, ClientConfig, Cluster, Connection, Metadata, Topics};
+use logbus_config::ZOOKEEPER_ROUTES;
 use logbus_model::plural;
 use logbus_wire::api::ApiKey;
 
@@ -74,12 +75,20 @@ impl Status {
 /// config for it.
 ///
 /// # Errors
-/// [`crate::OpsError`] if no broker or no active controller responds.
+/// [`crate::OpsError`] if no broker or no active controller responds, if the cluster uses ZooKeeper, or if ACLs hide
+/// topics, whose replicas may be out of sync.
 pub async fn status(cluster: &Cluster, controllers: Option<&(String, ClientConfig)>) -> Result<Status> {
+    if !cluster.supports(Capability::KRaft).await? {
+        return Err(OpsError::blocked("the cluster uses ZooKeeper, but logbus supports only KRaft", ZOOKEEPER_ROUTES));
+    }
     let evidence = Evidence::gather(cluster).await?;
     if let Some(missing) = evidence.missing.first().filter(|_| !evidence.has_controller()) {
         let (code, message) = (logbus_model::ErrorCode::NotController, Some(missing.to_string()));
         return Err(logbus_client::ClientError::refused("cannot describe the nodes", code, message).into());
+    }
+    if let Some(gap) = cluster.visibility().await?.ignoring_groups().gap() {
+        let hint = "use a principal with Describe and DescribeConfigs on the cluster and on all topics";
+        return Err(OpsError::blocked(format!("cannot verify that the nodes are in sync: {gap}"), hint));
     }
     let quorum = quorum::describe(cluster, Side::Brokers).await?;
     let metadata = cluster.metadata(Topics::All).await?;
@@ -94,6 +103,12 @@ pub async fn status(cluster: &Cluster, controllers: Option<&(String, ClientConfi
             broker_software(cluster, broker.id).await
         };
         node.software = software.map_err(|problem| node.problems.push(problem)).ok();
+        if node.software.is_some() {
+            match coordinators::unready(cluster, broker.id).await {
+                Ok(unready) => node.problems.extend(unready.iter().map(ToString::to_string)),
+                Err(error) => node.problems.push(format!("cannot check its coordinators: {}", error.reason())),
+            }
+        }
         node.problems.extend(out_of_sync(&metadata, broker.id));
         nodes.insert(broker.id, node);
     }

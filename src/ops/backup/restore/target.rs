@@ -9,11 +9,11 @@ use super::survey::Survey;
 use super::{RestoreOptions, RestoredTopic};
 use crate::configs::{Change, Resource};
 use crate::copy::record_fingerprint;
+use crate::destination_topic::{self, Hints};
 use crate::topics::{self, DescribedTopic, NewTopic};
-use crate::{OpsError, Refusal, Result, fetch};
-use logbus_client::{At, Cluster, OffsetAt, Target};
+use crate::{OpsError, Result, fetch};
+use logbus_client::{At, Cluster, OffsetAt};
 use logbus_model::{ErrorCode, SuggestedCommand, TimestampMs, format, plural};
-use logbus_wire::messages::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
 
 const PARTITIONS_PER_REQUEST: i32 = 2_000;
 const CONFLICT_HINT: &str = "restore it under another name with --rename OLD=NEW, or leave it out with --exclude";
@@ -112,32 +112,13 @@ fn max_message_bytes(value: Option<&str>) -> i64 {
 
 /// Validates the creation of a topic, and returns the configs that it would have, including defaults.
 async fn validate_creation(cluster: &Cluster, topic: &NewTopic, configs: &Configs) -> Result<Configs> {
-    let config =
-        |(name, value): (&String, &String)| CreatableTopicConfig { name: name.clone(), value: Some(value.clone()) };
-    let creatable = CreatableTopic {
-        name: topic.name.clone(),
-        num_partitions: topic.partitions.unwrap_or(-1),
-        replication_factor: topic.replication_factor.unwrap_or(-1),
-        configs: configs.iter().map(config).collect(),
-        ..Default::default()
+    let hints = Hints {
+        replication_factor: "choose another one with --replication-factor",
+        config: "replace a config with --config NAME=VALUE, or remove it with --config NAME=",
     };
-    let timeout_ms = i32::try_from(cluster.config().request_timeout.as_millis()).unwrap_or(i32::MAX);
-    let request = CreateTopicsRequest { topics: vec![creatable], timeout_ms, validate_only: true };
+    let reported = destination_topic::validate(cluster, topic, configs, &hints).await?;
     let mut effective = configs.clone();
-    for result in cluster.request(Target::Controller, &request).await?.topics {
-        Refusal::check(result.error_code, result.error_message).map_err(|refusal| {
-            let subject = format!("cannot create topic {}", topic.name);
-            let hint = match refusal.code {
-                ErrorCode::InvalidReplicationFactor => "choose another one with --replication-factor",
-                ErrorCode::InvalidConfig | ErrorCode::PolicyViolation => {
-                    "replace a config with --config NAME=VALUE, or remove it with --config NAME="
-                }
-                _ => return refusal.about(subject),
-            };
-            OpsError::blocked(format!("{subject}: {}", refusal.text()), hint)
-        })?;
-        effective.extend(result.configs.into_iter().flatten().filter_map(|config| Some((config.name, config.value?))));
-    }
+    effective.extend(reported.into_iter().filter_map(|(name, value)| Some((name, value?))));
     Ok(effective)
 }
 

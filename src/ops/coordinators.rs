@@ -1,0 +1,80 @@
+//! Finds the coordinators of a broker that have not loaded all their partitions.
+//!
+//! A coordinator refuses to list its groups or transactions while a partition is loading. One of logbus also refuses if
+//! a load has failed, whereas Kafka's then only logs the error.
+
+use std::fmt;
+
+use tokio::task::JoinSet;
+
+use crate::health::{Check, Level, Unit};
+use logbus_client::{Capability, ClientError, Cluster, Target};
+use logbus_model::{ErrorCode, SortRows as _};
+use logbus_wire::messages::list_groups::ListGroupsRequest;
+use logbus_wire::messages::list_transactions::ListTransactionsRequest;
+
+/// A state that next to no group or transaction is in, which keeps the responses small.
+const DEAD: &str = "Dead";
+
+/// A coordinator that refused a listing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Unready {
+    /// `group`, `share` or `transaction`.
+    coordinator: &'static str,
+    error: ErrorCode,
+}
+
+impl fmt::Display for Unready {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "its {} coordinator ", self.coordinator)?;
+        match self.error {
+            ErrorCode::CoordinatorLoadInProgress => f.write_str("is still loading"),
+            ErrorCode::CoordinatorNotAvailable => f.write_str("is not available (the broker's log has the cause)"),
+            other => write!(f, "responds with {}", other.name()),
+        }
+    }
+}
+
+/// Returns the coordinators of a broker that are not ready.
+pub(crate) async fn unready(cluster: &Cluster, broker: i32) -> Result<Vec<Unready>, ClientError> {
+    let (target, dead) = (Target::Broker(broker), || vec![DEAD.to_owned()]);
+    let connection = cluster.connection(target).await?;
+    let groups = ListGroupsRequest { states_filter: dead(), types_filter: Vec::new() };
+    let mut codes = vec![("group", cluster.request(target, &groups).await?.error_code)];
+    if codes[0].1 == 0 && connection.versions().supports(Capability::GroupTypes) {
+        let share_groups = ListGroupsRequest { types_filter: vec!["share".to_owned()], ..groups };
+        codes.push(("share", cluster.request(target, &share_groups).await?.error_code));
+    }
+    if connection.versions().supports(Capability::TransactionListing) {
+        let transactions = ListTransactionsRequest { state_filters: dead(), ..Default::default() };
+        codes.push(("transaction", cluster.request(target, &transactions).await?.error_code));
+    }
+    let refused = codes.into_iter().filter(|(_, code)| *code != 0);
+    Ok(refused.map(|(coordinator, code)| Unready { coordinator, error: ErrorCode::from_code(code) }).collect())
+}
+
+/// Returns a failed health check if a coordinator of these brokers is not available. Other checks report the brokers
+/// that do not respond.
+pub(crate) async fn health_check(cluster: &Cluster, brokers: impl Iterator<Item = i32>) -> Option<Check> {
+    let mut requests = JoinSet::new();
+    for broker in brokers {
+        let cluster = cluster.clone();
+        requests.spawn(async move { (broker, unready(&cluster, broker).await.unwrap_or_default()) });
+    }
+    let responses = requests.join_all().await.into_iter();
+    let mut failed: Vec<(i32, Unready)> =
+        responses.flat_map(|(broker, found)| found.into_iter().map(move |unready| (broker, unready))).collect();
+    failed.retain(|(_, unready)| unready.error == ErrorCode::CoordinatorNotAvailable);
+    failed.sort_rows_by_key(|(broker, _)| *broker);
+    let (broker, first) = failed.first()?;
+    let more = if failed.len() > 1 { format!(", and {} more", failed.len() - 1) } else { String::new() };
+    Some(Check {
+        check: "unavailable coordinators",
+        level: Level::Fail,
+        value: Some(failed.len() as f64),
+        limit: 0.0,
+        unit: Unit::Count,
+        detail: format!("broker {broker}: {first}{more}"),
+        next: None,
+    })
+}
