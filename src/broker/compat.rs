@@ -594,7 +594,44 @@ impl crate::runtime::log_dirs::DiskSpace {
     }
 }
 
+impl crate::runtime::groups::GroupCoordinator {
+    #[deprecated(note = "use `engine().configure`")]
+    pub fn configure(&self, config: logbus_state::groups::GroupConfig) {
+        self.engine().configure(config)
+    }
+
+    #[deprecated(note = "use `engine().on_leadership`")]
+    pub fn on_leadership(&self, partition: i32, epoch: logbus_model::LeaderEpoch) {
+        self.engine().on_leadership(partition, epoch)
+    }
+
+    #[deprecated(note = "use `engine().on_resign`")]
+    pub fn on_resign(&self, partition: i32) {
+        self.engine().on_resign(partition)
+    }
+
+    #[deprecated(note = "use `engine().partition_of`")]
+    pub fn partition_of(&self, group: &str) -> i32 {
+        self.engine().partition_of(group)
+    }
+
+    #[deprecated(note = "use `engine().set_partition_count`")]
+    pub fn set_partition_count(&self, partitions: i32) {
+        self.engine().set_partition_count(partitions)
+    }
+
+    #[deprecated(note = "use `engine().shutdown`")]
+    pub fn shutdown(&self) {
+        self.engine().shutdown()
+    }
+}
+
 impl crate::runtime::log_dirs::LogDir {
+    #[deprecated(note = "use `checkpoints`")]
+    pub const fn books(&self) -> &parking_lot::Mutex<crate::runtime::offset_checkpoints::OffsetCheckpoints> {
+        self.checkpoints()
+    }
+
     #[deprecated(note = "use `disk_space`")]
     pub const fn room(&self) -> &std::sync::Arc<crate::runtime::log_dirs::DiskSpace> {
         self.disk_space()
@@ -691,7 +728,26 @@ impl crate::runtime::peers::Peers {
     }
 }
 
+impl crate::runtime::origin::ListenerRole {
+    #[deprecated(note = "use `api::table::served`")]
+    pub fn served(self) -> &'static [logbus_wire::api::ApiKey] {
+        static SERVED: [std::sync::OnceLock<Vec<logbus_wire::api::ApiKey>>; 2] =
+            [const { std::sync::OnceLock::new() }; 2];
+        SERVED[usize::from(self == Self::Controller)].get_or_init(|| crate::api::table::served(self).collect())
+    }
+}
+
 impl crate::runtime::replicas::Replicas {
+    #[deprecated(note = "use `maintenance`")]
+    pub const fn chores(&self) -> &std::sync::Arc<crate::runtime::pending_maintenance::PendingMaintenance> {
+        self.maintenance()
+    }
+
+    #[deprecated(note = "use `remove_deleted_dirs`")]
+    pub fn dig(&self, now: logbus_model::TimestampMs) {
+        self.remove_deleted_dirs(now)
+    }
+
     #[deprecated(note = "use `handle_dir_error`")]
     pub fn judge_fault(&self, dir: &crate::runtime::log_dirs::LogDir, error: &logbus_log::LogError) {
         self.handle_dir_error(dir, error)

@@ -206,6 +206,11 @@ impl BrokerConfig {
         self.raw(name).map(str::trim).filter(|text| Some(*text) != default)?.parse().ok()
     }
 
+    /// Returns `listener.security.protocol.map`, with the entries that are implied.
+    pub(crate) fn protocol_map(&self) -> &[(String, SecurityProtocol)] {
+        &self.inner.protocols
+    }
+
     pub(super) fn layer(&self, source: super::describe::Source) -> &BTreeMap<String, String> {
         use super::describe::Source;
         match source {

@@ -2,7 +2,11 @@
 
 #![allow(missing_docs, deprecated)]
 
+mod log_dir;
+
 pub(crate) mod root {
+    pub use super::log_dir::{Checkpoints, LogDir, LogDirError};
+
     #[deprecated(note = "use `set_max_open_files`")]
     pub fn keep_open_at_most(files: usize) {
         crate::set_max_open_files(files)
@@ -27,6 +31,13 @@ pub(crate) mod producers {
         origin: crate::producers::AppendOrigin,
     ) -> Result<(), crate::producers::ProducerRefusal> {
         crate::producers::validate_first_sequence(batch, end, origin)
+    }
+}
+
+impl crate::CachedRange {
+    #[deprecated(note = "use `release`, which also starts writeback")]
+    pub fn write_out(&self) {
+        self.release()
     }
 }
 
@@ -92,6 +103,11 @@ impl crate::files::TopicIds {
 }
 
 impl crate::producers::ProducerStates {
+    #[deprecated(note = "use `iter` and `ProducerEntry::txn_first_offset`")]
+    pub fn has_open_transactions(&self) -> bool {
+        self.iter().any(|(_, producer)| producer.txn_first_offset.is_some())
+    }
+
     #[deprecated(note = "use `validate`")]
     pub fn judge(
         &self,

@@ -262,6 +262,11 @@ pub(crate) mod reassign_throttle {
     }
 }
 
+pub(crate) mod records {
+    #[deprecated(note = "use -1, which DeleteRecords defines as the high watermark")]
+    pub const HIGH_WATERMARK: i64 = -1;
+}
+
 pub(crate) mod report_stale {
     #[deprecated(note = "use `StaleReason`")]
     pub use crate::report::stale::StaleReason as Why;
@@ -281,6 +286,19 @@ pub(crate) mod times {
     #[deprecated(note = "use `parse_lookback`")]
     pub fn parse_back(text: &str) -> Result<std::time::Duration, String> {
         crate::times::parse_lookback(text)
+    }
+}
+
+pub(crate) mod topics {
+    #[deprecated(note = "use `rates`")]
+    pub fn rate(
+        start: i64,
+        end: i64,
+        first: logbus_client::FoundOffset,
+        now: logbus_model::TimestampMs,
+        window: std::time::Duration,
+    ) -> f64 {
+        crate::topics::rates(&[crate::topics::Written { start, end, first }], now, window).0[0]
     }
 }
 

@@ -9,6 +9,8 @@ use logbus_client::{At, ClientError, Cluster, Isolation, OffsetAt, Target, Topic
 use logbus_model::{ErrorCode, TimestampMs};
 use logbus_wire::messages::delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
 
+pub use crate::compat::records::*;
+
 /// The result for one partition: its new log start offset, or an error.
 pub type Deleted = Result<i64, ErrorCode>;
 

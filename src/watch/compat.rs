@@ -124,6 +124,20 @@ impl crate::parts::PollStatus {
     }
 }
 
+impl crate::samples::GroupOffset {
+    #[deprecated(note = "use the field `lag`, which leaves out deleted records")]
+    pub fn lag(&self) -> Option<u64> {
+        Some(u64::try_from(self.end? - self.committed?).unwrap_or(0))
+    }
+}
+
+impl crate::samples::PartitionSample {
+    #[deprecated(note = "compare `replicas` with `isr`")]
+    pub fn out_of_sync(&self) -> Vec<i32> {
+        self.replicas.iter().copied().filter(|id| !self.isr.contains(id)).collect()
+    }
+}
+
 impl crate::verdict::Verdict {
     #[deprecated(note = "use `is_problem`")]
     pub fn is_fault(&self) -> bool {

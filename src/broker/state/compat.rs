@@ -246,3 +246,10 @@ impl crate::replication::FollowerState {
         self.appendable_batches(batch_epochs)
     }
 }
+
+impl crate::groups::Shard {
+    #[deprecated(note = "use `Machine::configure`")]
+    pub fn set_config(&mut self, config: std::sync::Arc<crate::groups::GroupConfig>) {
+        crate::coordinator::Machine::configure(self, config)
+    }
+}

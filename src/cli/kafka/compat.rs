@@ -3,6 +3,17 @@
 #![allow(missing_docs, deprecated)]
 
 pub(crate) mod root {
+    #[deprecated(note = "use `find` and `Tool::grammar`")]
+    pub fn grammar(name: &str) -> Option<crate::Grammar> {
+        let grammar = crate::find(name)?.grammar;
+        matches!(grammar, crate::Grammar::Options(_) | crate::Grammar::Commands(_)).then_some(grammar)
+    }
+
+    #[deprecated(note = "use `find` and `Tool::options`")]
+    pub fn options(name: &str) -> &'static [crate::grammar::jopt::Opt] {
+        crate::find(name).map_or(&[], crate::Tool::options)
+    }
+
     #[deprecated(note = "use `settings::acls`")]
     pub mod acls {
         pub use crate::settings::acls::*;

@@ -7,7 +7,7 @@ use super::{BrokerConfig, Role};
 use logbus_model::BrokerId;
 
 impl BrokerConfig {
-    pub(super) fn int(&self, name: &str) -> i32 {
+    pub(crate) fn int(&self, name: &str) -> i32 {
         match self.inner.values.get(name) {
             Some(Value::Int(v)) => *v,
             Some(Value::Short(v)) => i32::from(*v),

@@ -87,7 +87,7 @@ fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("src")
 }
 
-/// Returns the source of those crates, without the config table, its typed getters and unit tests.
+/// Returns the source of those crates, without the config table, its typed getters, deprecated items and unit tests.
 fn code(is_wanted: impl Fn(&Path) -> bool) -> String {
     let mut all = String::new();
     let mut folders: Vec<PathBuf> = CRATES.iter().map(|name| root().join(name)).collect();
@@ -99,6 +99,7 @@ fn code(is_wanted: impl Fn(&Path) -> bool) -> String {
                 folders.push(path);
             } else if path.extension().is_some_and(|ext| ext == "rs")
                 && !path.ends_with("tests.rs")
+                && !path.ends_with("compat.rs")
                 && !path.ends_with("config/table.rs")
                 && is_wanted(&path)
             {
