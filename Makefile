@@ -2,9 +2,14 @@
 TARGET := $(or $(CARGO_TARGET_DIR),target)
 QUICK := $(abspath $(TARGET))/quick/logbus
 RELEASE := $(abspath $(TARGET))/release/logbus
+NODE_TEST := node --test --test-reporter=spec --test-reporter-destination=stdout \
+	--test-reporter=./tests/console/support/skip-reporter.js --test-reporter-destination=stderr
+
+# scripts/skip collects the skipped tests in this file.
+export LOGBUS_TEST_SKIP_LOG := $(abspath $(TARGET))/skipped-tests.txt
 
 .DEFAULT_GOAL := help
-.PHONY: help run release test test-suites lint-when-idle test-full test-release test-build test-console test-schemas test-groups test-migration test-sql screenshots parity-stored lint check unit soak flights parity parity-record runbooks contract sim chaos nightly golden dist package package-test container-test deny setup bench bench-row bench-smoke bench-baseline
+.PHONY: help run release test test-suites lint-when-idle test-full test-release test-timing test-api test-build test-console test-schemas test-groups test-migration test-versions versions-smoke test-sql screenshots parity-stored lint check unit soak flights parity parity-record runbooks contract sim chaos nightly golden dist package package-test container-test deny setup bench bench-row bench-smoke bench-baseline
 
 help: ## List the targets
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 23
@@ -20,29 +25,43 @@ test test-release: export RUST_TEST_THREADS ?= $(shell expr $$(nproc) + 2)
 
 # The test suites wait a lot, so the linters run beside them and get the CPU time that they leave.
 test: setup test-build ## Run the quick tier, which every change must pass; installs what the tests need
+	@rm -f $(LOGBUS_TEST_SKIP_LOG)
 	$(MAKE) --no-print-directory --output-sync -j2 test-suites lint-when-idle
+	@scripts/skip --summary
 
 test-suites:
 	cargo test --profile quick
 	$(MAKE) --no-print-directory parity-stored
+	$(MAKE) --no-print-directory versions-smoke
 	$(MAKE) --no-print-directory test-console
 
 lint-when-idle:
-	nice -n 19 $(MAKE) --no-print-directory lint
+	nice -n 19 $(MAKE) --no-print-directory test-api lint
 
-test-full: test test-release test-schemas test-groups test-migration test-sql parity flights sim chaos contract package-test container-test ## Run both tiers, as root (about two hours)
+test-full: export LOGBUS_TEST_NO_SKIPS = 1
+test-full: test test-release test-timing test-schemas test-groups test-migration test-versions test-sql parity flights sim chaos contract package-test container-test ## Run both tiers, as root (about two hours)
 	PROPTEST_CASES=3000 cargo test --profile quick --lib cleaner::
 	EXHAUSTIVE=1 cargo test --profile quick --lib -- torn:: no_screen_panics
+	cargo test --profile quick --lib -- --ignored tasks_have_one_owner_in_many_histories
+	@scripts/skip --summary
 
 test-release: setup release ## Run all integration tests, the slow ones included, on the release binary
 	LOGBUS_BIN=$(RELEASE) cargo test --profile quick --test it -- --include-ignored
-	LOGBUS_BIN=$(RELEASE) node --test --test-reporter=spec --test-concurrency=1 tests/console/*.test.js
+	LOGBUS_BIN=$(RELEASE) $(NODE_TEST) --test-concurrency=1 tests/console/*.test.js
+
+test-timing: release ## Assert failover times and throttle rates on the release binary; needs an idle machine
+	LOGBUS_BIN=$(RELEASE) LOGBUS_TEST_TIMING=1 cargo test --profile quick --test it -- \
+		--include-ignored --test-threads=1 cluster::failover:: cluster::throttle::
+
+test-api: ## Compare the library's public API with that of the latest release
+	python3 -m unittest discover --quiet tests/api
+	tests/api/check.py
 
 test-build:
 	cargo test --profile quick --no-run
 
 test-console: ## Drive every view and action of the web console in Chromium, after `make setup test-build`
-	LOGBUS_BIN=$(QUICK) node --test --test-reporter=spec tests/console/console.test.js
+	LOGBUS_BIN=$(QUICK) $(NODE_TEST) tests/console/console.test.js
 
 test-schemas: setup release ## Test the Schema Registry with real clients, under failover, and against Apache Avro
 	tests/schemas/setup
@@ -55,8 +74,17 @@ test-groups: setup release ## Test consumer, share and Streams groups with real 
 	.cache/venv/bin/python tests/groups/clients.py --logbus $(RELEASE)
 	.cache/venv/bin/python tests/groups/migration.py --logbus $(RELEASE)
 
-test-migration: setup release ## Migrate a secured cluster from Apache Kafka and back, under load
+test-migration: setup release ## Migrate clusters from Apache Kafka and back, under load (MIGRATION="--release 4.1.1" for another than 3.9.1)
 	.cache/venv/bin/python tests/migration/round_trip.py --logbus $(RELEASE)
+	.cache/venv/bin/python tests/migration/older_release.py --logbus $(RELEASE) $(MIGRATION)
+	.cache/venv/bin/python tests/migration/from_zookeeper.py --logbus $(RELEASE)
+
+test-versions: setup release ## Run every command on Kafka 2.8 to 4.4 (VERSIONS="--release 3.6.2 --rows lag" for less)
+	.cache/venv/bin/python tests/versions/run.py --logbus $(RELEASE) $(VERSIONS)
+	$(if $(VERSIONS),,LOGBUS_BIN=$(RELEASE) python3 -m unittest discover --start-directory tests/versions/storage)
+
+versions-smoke:
+	.cache/venv/bin/python tests/versions/run.py --logbus $(QUICK) --smoke
 
 test-sql: setup release ## Compare SQL results with DuckDB's, kill continuous queries, and run a join on Flink
 	tests/sql/setup

@@ -76,18 +76,20 @@ def compare(now, baseline, binding):
     for line in worse if binding else []:
         print(f"FAILED {line}", file=sys.stderr)
     if not binding:
-        print(
-            f"nothing is judged: the baseline is of another rustc than {compiler()} (make bench-baseline)",
-            file=sys.stderr,
-        )
-    return not (worse and binding)
+        return skip(f"the baseline is of another rustc than {compiler()} (make bench-baseline)") == 0
+    return not worse
+
+
+def skip(reason):
+    """Reports that the counts are not checked, and returns the exit code."""
+    script = os.path.join(os.path.dirname(os.path.abspath(__file__)), "../scripts/skip")
+    return subprocess.run([script, "instruction counts", reason]).returncode
 
 
 def check(rewrite=False):
     """Counts and compares, or counts and writes; the exit code."""
     if not shutil.which("valgrind"):
-        print("SKIPPED instruction counts: no valgrind (scripts/setup-test-env installs it)", file=sys.stderr)
-        return 0
+        return skip("no valgrind")
     now = counted()
     if rewrite:
         with open(BASELINE, "w") as f:

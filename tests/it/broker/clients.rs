@@ -66,10 +66,7 @@ impl Clients {
     }
 
     fn names(&self) -> Vec<&'static str> {
-        let mut names = Vec::new();
-        if logbus(["produce", "--help"]).output().is_ok_and(|output| output.status.success()) {
-            names.push("logbus");
-        }
+        let mut names = vec!["logbus"];
         if self.kcat {
             names.push("kcat");
         }

@@ -5,7 +5,7 @@
 use std::fs::File;
 use std::process::{Command, Stdio};
 
-use crate::support::harness::{logbus_bin, repository, skip};
+use crate::support::harness::{logbus_bin, repository, skip, skip_privileged};
 
 /// Exit code of the script when its prerequisites are missing.
 const EXIT_SKIPPED: i32 = 77;
@@ -33,6 +33,7 @@ fn run_chaos(options: &[&str]) {
     let stdout = String::from_utf8_lossy(&output.stdout);
     let stderr = String::from_utf8_lossy(&output.stderr);
     match output.status.code() {
+        Some(EXIT_SKIPPED) if stderr.contains("run it as root") => skip_privileged("chaos", "cannot create namespaces"),
         Some(EXIT_SKIPPED) => skip("chaos", stderr.trim()),
         Some(0) => assert!(stdout.contains("chaos: green"), "{stdout}{stderr}"),
         code => panic!("exit code {code:?}\n{stdout}{stderr}"),

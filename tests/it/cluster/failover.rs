@@ -1,6 +1,6 @@
 //! Failover guarantees, tested with three real processes.
 //!
-//! Failover times are printed, but asserted only with `LOGBUS_STRICT=1`, which needs an idle machine.
+//! Failover times are printed, but asserted only by `make test-timing`, which needs an idle machine.
 
 use std::fs;
 use std::time::{Duration, Instant};
@@ -13,7 +13,7 @@ use logbus::wire::messages::alter_partition_reassignments::{
 use logbus::wire::messages::elect_leaders::{ElectLeadersRequest, TopicPartitions};
 use serde_json::Value;
 
-use crate::support::harness::{command_result, logbus, wait_until};
+use crate::support::harness::{asserts_timing, command_result, logbus, wait_until};
 use crate::support::local_cluster::LocalCluster;
 use crate::support::test_client::{TestClient, batch_of, code};
 
@@ -21,9 +21,9 @@ use crate::support::test_client::{TestClient, batch_of, code};
 const SESSION: &[&str] = &["broker.session.timeout.ms=3000", "broker.heartbeat.interval.ms=500"];
 const SESSION_TIME: Duration = Duration::from_secs(3);
 
-/// Asserts that `took` is within the limit, if `LOGBUS_STRICT` is set.
+/// Asserts that `took` is within the limit, if time limits apply to this run.
 fn check_time(took: Duration, limit: Duration) {
-    assert!(took <= limit || std::env::var_os("LOGBUS_STRICT").is_none(), "took {took:?}, limit {limit:?}");
+    assert!(took <= limit || !asserts_timing(), "took {took:?}, limit {limit:?}");
 }
 
 #[test]

@@ -4,7 +4,7 @@ use std::io::{BufRead as _, BufReader};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use crate::support::harness::{signal_term, skip};
+use crate::support::harness::{signal_term, skip_privileged};
 use crate::support::local_cluster::LocalCluster;
 
 /// Longer than the leader's lease and the broker session timeout of this test.
@@ -50,7 +50,7 @@ fn slow_syncs_on_every_node_cause_no_election_and_fence_no_broker() {
     let nodes = cluster.status();
     let slow: Option<Vec<SlowSyncs>> =
         nodes.iter().map(|node| SlowSyncs::inject(node["pid"].as_u64().unwrap())).collect();
-    let Some(slow) = slow else { return skip("slow syncs", "strace cannot trace a process") };
+    let Some(slow) = slow else { return skip_privileged("slow syncs", "strace cannot trace a process") };
     let start = Instant::now();
     cluster.tool("topics create during --partitions 3 --replication-factor 3 --timeout 60s");
     assert!(start.elapsed() >= SYNC_DELAY, "a commit waits for the disk");

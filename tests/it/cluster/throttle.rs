@@ -1,12 +1,12 @@
 //! Replication throttles, measured by the bytes that arrive. The rate must never exceed the limit by more than 10%,
-//! whatever the machine's load. The lower bound needs an idle machine, and is checked only with `LOGBUS_STRICT=1`.
+//! whatever the machine's load. The lower bound needs an idle machine, and is checked only by `make test-timing`.
 
 use std::fs;
 use std::time::{Duration, Instant};
 
 use serde_json::json;
 
-use crate::support::harness::wait_until;
+use crate::support::harness::{asserts_timing, wait_until};
 use crate::support::local_cluster::LocalCluster;
 
 /// Throttle rate in bytes per second.
@@ -44,7 +44,7 @@ fn check_rate(cluster: &LocalCluster, node: i32, topic: &str, from: u64) {
     eprintln!("{topic}: {} bytes arrived at {rate:.0} B/s", all - first);
     assert!(all - first > 20_000_000, "the measurement started late: {first} bytes had already arrived");
     assert!(rate <= 1.1 * RATE, "{rate:.0} B/s");
-    assert!(rate >= 0.9 * RATE || std::env::var_os("LOGBUS_STRICT").is_none(), "{rate:.0}");
+    assert!(rate >= 0.9 * RATE || !asserts_timing(), "{rate:.0}");
 }
 
 #[test]
@@ -89,7 +89,7 @@ fn a_restarted_node_catches_up_no_faster_than_the_broker_throttle() {
     let began = Instant::now();
     cluster.tool("bench produce missed -n 30000 -s 1000 --batch-records 100 --acks all");
     eprintln!("30 MB more were copied in {:?}", began.elapsed());
-    assert!(std::env::var_os("LOGBUS_STRICT").is_none() || began.elapsed() < Duration::from_secs(2));
+    assert!(!asserts_timing() || began.elapsed() < Duration::from_secs(2));
 }
 
 #[test]

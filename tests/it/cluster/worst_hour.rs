@@ -9,7 +9,7 @@ use std::process::{Command, Stdio};
 use std::sync::Mutex;
 use std::time::Duration;
 
-use crate::support::harness::{CommandResult, command_result, logbus, logbus_bin, repository};
+use crate::support::harness::{CommandResult, command_result, logbus, logbus_bin, repository, skip};
 use crate::support::local_cluster::LocalCluster;
 
 /// Read-only native commands and their arguments. [`prepared_cluster`] creates the resources that they need.
@@ -174,6 +174,8 @@ fn assert_none_succeeds(cluster: &LocalCluster, missing: &[&str]) {
             assert_ne!(ran.code, 4, "{line} claims to have changed something: {}{}", ran.out, ran.err);
             check(line, ran);
         }
+    } else {
+        skip("runbooks while a node is down", "no jq");
     }
     assert!(
         wrong.is_empty(),

@@ -1,12 +1,12 @@
 //! Kafka's server start and stop scripts, and the verifiable clients that system tests use.
 
-use std::io::Write as _;
 use std::net::TcpStream;
 use std::process::{Child, Command, Stdio};
 
 use crate::support::apache_kafka::ApacheKafka;
 use crate::support::harness::{
-    CommandResult, collect, command_result, free_port, logbus, logbus_bin, signal_term, wait_for_exit, wait_until,
+    CommandResult, collect, command_result, free_port, logbus, logbus_bin, signal_term, skip_privileged, wait_for_exit,
+    wait_until,
 };
 
 /// A child process that is killed on drop.
@@ -90,20 +90,16 @@ fn kafka_named_tools_start_use_and_stop_a_broker() {
 #[test]
 fn server_stop_fails_when_no_broker_is_running() {
     // Use a separate PID namespace, because this machine may be running other brokers.
-    let run_isolated = |command_line: &str| {
+    let isolated = || {
         let mut unshare = Command::new("unshare");
-        unshare.args(["--pid", "--fork", "--mount-proc"]).arg(logbus_bin()).args(command_line.split(' '));
-        unshare.output().map(command_result)
+        unshare.args(["--pid", "--fork", "--mount-proc"]);
+        unshare
     };
-    if !run_isolated("--version").is_ok_and(|version| version.code == 0) {
-        let _ = writeln!(
-            std::io::stderr(),
-            "SKIPPED kafka-server-stop without a broker: cannot create a PID namespace (needs root)"
-        );
-        return;
+    if !isolated().arg("true").output().is_ok_and(|output| output.status.success()) {
+        return skip_privileged("kafka-server-stop without a broker", "cannot create a PID namespace");
     }
     let stop = |command_line: &str| {
-        let stopped = run_isolated(command_line).unwrap();
+        let stopped = command_result(isolated().arg(logbus_bin()).args(command_line.split(' ')).output().unwrap());
         (stopped.code, stopped.out)
     };
     assert_eq!(stop("kafka-server-stop"), (1, "No kafka server to stop\n".to_owned()));

@@ -1,7 +1,5 @@
 //! `logbus explain throttle`, which must behave the same against Apache Kafka and logbus.
 
-use std::io::Write as _;
-
 use serde_json::Value;
 
 use crate::support::apache_kafka::ApacheKafka;
@@ -77,10 +75,5 @@ fn names_the_throttling_quota_on_apache_kafka() {
 #[test]
 fn names_the_throttling_quota_on_logbus() {
     let broker = Broker::start();
-    if run(&broker.bootstrap(), "quotas list").err.contains("does not support") {
-        let test = "names_the_throttling_quota_on_logbus";
-        let _ = writeln!(std::io::stderr(), "SKIPPED {test}: this broker does not support quotas");
-        return;
-    }
     check_explain_throttle(&broker.bootstrap());
 }

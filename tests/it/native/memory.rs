@@ -1,5 +1,6 @@
 //! Peak memory of short-lived commands.
 
+use std::path::Path;
 use std::process::Command;
 
 use crate::support::harness::{Broker, command_result, logbus, logbus_bin, skip};
@@ -13,7 +14,7 @@ print(resource.getrusage(resource.RUSAGE_CHILDREN).ru_maxrss)
 sys.exit(done.returncode)
 ";
 
-/// Documented memory limit in MiB, enforced with `LOGBUS_STRICT=1`. An unoptimized binary is five times as large, and its mapped pages count too.
+/// Documented memory limit in MiB.
 const LIMIT_MIB: u64 = 40;
 
 #[test]
@@ -27,7 +28,9 @@ fn a_short_lived_command_stays_below_40_mib() {
         let done = command_result(logbus(words.split(' ')).args(["-b", &bootstrap]).output().unwrap());
         assert_eq!(done.code, 0, "{words}: {}", done.err);
     }
-    let limit = if std::env::var_os("LOGBUS_STRICT").is_some() { LIMIT_MIB } else { LIMIT_MIB * 3 };
+    // An unoptimized binary is five times as large, and its mapped pages count too.
+    let is_unoptimized = cfg!(debug_assertions) && logbus_bin() == Path::new(env!("CARGO_BIN_EXE_logbus"));
+    let limit = if is_unoptimized { LIMIT_MIB * 3 } else { LIMIT_MIB };
     for words in [
         "topics list -b @B",
         "kafka-topics --list --bootstrap-server @B",

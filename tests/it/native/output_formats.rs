@@ -210,7 +210,7 @@ fn progress_is_shown_on_a_terminal_but_not_in_a_pipe() {
         let line = format!("{} {words} -b {at}", logbus_bin().display());
         // `script` runs the command in a pseudo-terminal.
         let Ok(seen) = Command::new("script").args(["-qec", &line, "/dev/null"]).env("TERM", "xterm").output() else {
-            return skip("progress on a terminal", "script");
+            return skip("progress on a terminal", "no script");
         };
         let seen = String::from_utf8_lossy(&seen.stdout).into_owned();
         assert!(seen.contains(progress), "{words}: {seen}");

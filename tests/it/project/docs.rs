@@ -5,7 +5,7 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 
-use crate::support::harness::{logbus_bin, repository, skip};
+use crate::support::harness::{logbus_bin, repository, skip_privileged};
 
 #[test]
 fn completions_and_man_pages_are_up_to_date() {
@@ -38,7 +38,7 @@ fn readme_example_runs_as_written() {
     let script = repository().join("scripts/pictures.py");
     let ran = Command::new(script).arg(logbus_bin()).arg("--check").output().unwrap();
     if ran.status.code() == Some(77) {
-        return skip("the example of the README", "no network namespaces");
+        return skip_privileged("the example of the README", "cannot create namespaces");
     }
     assert!(ran.status.success(), "{}", String::from_utf8_lossy(&ran.stderr));
 }

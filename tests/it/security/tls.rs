@@ -410,6 +410,7 @@ fn tls_errors_at_startup_name_the_listener_setting_and_file() {
         ),
     ] {
         if settings.contains("/etc/ssl") && !Path::new("/etc/ssl/certs/ca-certificates.crt").exists() {
+            skip("a truststore with the system's CAs", "no CA certificates");
             continue;
         }
         let message = refused(&settings);

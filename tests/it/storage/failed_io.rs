@@ -7,7 +7,7 @@ use std::process::{Child, Command, Stdio};
 use logbus::model::{ErrorCode, TimestampMs};
 use logbus::wire::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 
-use crate::support::harness::{Broker, signal_term, skip, wait_until};
+use crate::support::harness::{Broker, signal_term, skip, skip_privileged, wait_until};
 use crate::support::test_client::{TestClient, batch_of, code};
 
 /// Makes the next call of one system call on one file fail with EIO. Dropping it ends the injection.
@@ -33,7 +33,7 @@ impl InjectedFault {
             other => {
                 let _ = child.kill();
                 let _ = child.wait();
-                skip(test, &format!("strace cannot trace a process: {other:?}"));
+                skip_privileged(test, &format!("strace cannot trace a process: {other:?}"));
                 None
             }
         }

@@ -22,7 +22,8 @@ pub fn class_path(test: &str) -> Option<String> {
         skip(test, "no Apache Kafka jars");
         return None;
     }
-    if !std::env::split_paths(&std::env::var_os("PATH")?).any(|folder| folder.join("javac").exists()) {
+    if !std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default()).any(|folder| folder.join("javac").exists())
+    {
         skip(test, "no JDK");
         return None;
     }

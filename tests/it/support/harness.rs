@@ -9,6 +9,8 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, mpsc};
 use std::time::{Duration, Instant};
 
+pub use super::skips::{asserts_timing, skip, skip_privileged};
+
 /// Maximum time that a test waits for a hung process. A passing test never waits this long.
 pub const TEST_TIMEOUT: Duration = Duration::from_secs(300);
 
@@ -80,11 +82,6 @@ pub fn free_port() -> u16 {
             return port;
         }
     }
-}
-
-/// Reports a skipped test on stderr, bypassing the test runner's output capture.
-pub fn skip(test: &str, missing: &str) {
-    let _ = writeln!(std::io::stderr(), "SKIPPED {test}: {missing} (scripts/setup-test-env installs it)");
 }
 
 /// A running `logbus broker`. Dropping it kills the process and removes its directory.
@@ -230,7 +227,7 @@ impl TinyDisk {
         mount.args(["-t", "tmpfs", "-o", &format!("size={mib}m"), "tmpfs"]).arg(directory.path());
         let mounted = mount.stdout(Stdio::null()).stderr(Stdio::null()).status();
         if !mounted.is_ok_and(|status| status.success()) {
-            let _ = writeln!(std::io::stderr(), "SKIPPED {test}: cannot mount a tmpfs (needs root)");
+            skip_privileged(test, "cannot mount a tmpfs");
             return None;
         }
         Some(TinyDisk { directory })

@@ -15,6 +15,9 @@ use logbus_credentials::ListenerTls;
 use logbus_log::FileSlice;
 use logbus_model::{self as model, Offset};
 
+#[path = "../../../../tests/skips/skip.rs"]
+mod skip;
+
 type Client = tokio_rustls::client::TlsStream<TcpStream>;
 
 /// A TLS transport under test.
@@ -31,7 +34,8 @@ impl TestTransport for TlsStream {
 
 impl TestTransport for KernelStream {
     fn from_connection(connection: TlsConnection) -> Option<KernelStream> {
-        KernelStream::offload(connection, KernelTls::probe()?).unwrap().ok()
+        let offloaded = KernelStream::offload(connection, KernelTls::probe()?).unwrap();
+        Some(offloaded.unwrap_or_else(|_| panic!("the kernel has kTLS, but the connection was not offloaded")))
     }
 }
 
@@ -53,7 +57,7 @@ async fn pair<T: TestTransport>() -> Option<(T, Client)> {
     // Client data may arrive together with the end of the handshake.
     let server = T::from_connection(server);
     if server.is_none() {
-        eprintln!("this kernel does not support kTLS");
+        skip::skip("kernel TLS", "no kernel TLS module");
         client.shutdown().await.unwrap();
     }
     Some((server?, client))

@@ -120,10 +120,9 @@ fn client_config_errors_are_reported_with_the_setting_to_fix() {
 
     setup.assert_diagnoses(setup.ssl, "", "the listener requires TLS", "security.protocol=SSL", (setup.ssl, &ssl));
     setup.assert_diagnoses(setup.plain, &ssl, "does not use TLS", "security.protocol=PLAINTEXT", (setup.plain, ""));
-    if let Some(untrusting) = only_certificate(&setup, &untrusting, &own) {
-        let expected = "is not signed by a trusted CA";
-        setup.assert_diagnoses(setup.ssl, &untrusting, expected, "ssl.truststore.location", (setup.ssl, &ssl));
-    }
+    let untrusting = only_certificate(&setup, &untrusting, &own);
+    let expected = "is not signed by a trusted CA";
+    setup.assert_diagnoses(setup.ssl, &untrusting, expected, "ssl.truststore.location", (setup.ssl, &ssl));
     let expected = "the broker sent the TLS alert \"certificate required\"";
     setup.assert_diagnoses(setup.mutual, &ssl, expected, "ssl.keystore.location", (setup.mutual, &with_key));
 
@@ -160,12 +159,12 @@ fn client_config_errors_are_reported_with_the_setting_to_fix() {
 }
 
 /// Returns the config of a client that trusts only its own certificate and no CA.
-fn only_certificate(setup: &Fixture, properties: &str, pem: &str) -> Option<String> {
-    let text = fs::read_to_string(pem).ok()?;
-    let own = text.split_inclusive("-----END CERTIFICATE-----").next()?;
+fn only_certificate(setup: &Fixture, properties: &str, pem: &str) -> String {
+    let text = fs::read_to_string(pem).unwrap();
+    let own = text.split_inclusive("-----END CERTIFICATE-----").next().unwrap();
     let file = setup.files.path().join("strange.pem");
-    fs::write(&file, &own[own.find("-----BEGIN CERTIFICATE")?..]).ok()?;
-    Some(properties.replace(pem, &file.display().to_string()))
+    fs::write(&file, &own[own.find("-----BEGIN CERTIFICATE").unwrap()..]).unwrap();
+    properties.replace(pem, &file.display().to_string())
 }
 
 #[test]
