@@ -1,5 +1,6 @@
 //! Checks of the project itself: its docs, examples, runbooks and crate layering.
 
+mod compat;
 mod completion;
 mod docs;
 mod examples;
@@ -7,4 +8,7 @@ mod house;
 mod packaging;
 mod rest_walkthrough;
 mod runbook;
+mod record_fixtures;
 mod runbooks;
+mod skips;
+mod version;
