@@ -147,7 +147,9 @@ class Check:
                 check=False,
             )
         except subprocess.TimeoutExpired as timeout:
-            self.calls.append((shlex.join(words), f"{timeout.stdout!r}\n{timeout.stderr!r}"))
+            self.calls.append(
+                (shlex.join(words), f"stderr: {timeout.stderr or b''!r}\nstdout: {timeout.stdout or b''!r}")
+            )
             raise Mismatch(f"expected the command to end within {COMMAND_TIMEOUT_S} s") from None
         output = Output(done.returncode, done.stdout, done.stderr)
         self.calls.append((shlex.join(words), f"exit code {output.code}\nstderr: {output.err}\nstdout: {output.out}"))

@@ -6,6 +6,7 @@ from pathlib import Path
 from ..check import Check, one, pick
 from ..oracle import wait_for
 from ..table import Access, Situation, row
+from .configs import BROKER_CONFIG, BROKER_DEFAULT
 
 FOLLOWER_RATE = "follower.replication.throttled.rate"
 FOLLOWER_REPLICAS = "follower.replication.throttled.replicas"
@@ -17,12 +18,17 @@ def plan_file(c: Check, topic: str, replicas: list[int]) -> Path:
 
 def stalled_reassignment(c: Check) -> str:
     """Returns a topic whose replica moves from broker 1 to broker 2, too slowly to finish. Needs exclusive access."""
-    topic = c.new_topic(["x" * 10_000] * 100, replicas=[1], configs={FOLLOWER_REPLICAS: "*"})
+    topic = c.new_topic(["x" * 10_000] * 100, replicas=[1])
+    # With ZooKeeper, brokers ignore this config if it is set when the topic is created.
+    c.oracle.set_config("topic", topic, FOLLOWER_REPLICAS, "*")
     c.oracle.set_config("broker", 2, FOLLOWER_RATE, "1")
     c.cleanup.callback(wait_for, "the reassignment to end", lambda: topic not in c.oracle.reassigning())
     c.cleanup.callback(c.oracle.set_config, "broker", 2, FOLLOWER_RATE, None)
     c.cleanup.callback(c.oracle.reassign, topic, None)
-    c.wait_for_brokers()
+    # A broker applies config changes in order, and does not report the rate, so another config serves as a marker.
+    for value in ("19000", None):
+        c.oracle.set_config("broker", 2, BROKER_CONFIG, value)
+        c.eventually(lambda: c.oracle.config_value("broker", 2, BROKER_CONFIG), value or BROKER_DEFAULT)
     c.oracle.reassign(topic, [2])
     c.wait_for_brokers()
     c.eventually(lambda: sorted(c.oracle.replicas(topic)[0]), [1, 2])
