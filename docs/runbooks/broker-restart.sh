@@ -24,15 +24,17 @@ ID=${arguments# }
 case $ID in *[!0-9]* | "") misused "name one broker by its id" ;; esac
 export ID
 
-# The broker's row: down, fenced, or serving with so many replicas out of sync.
+# The broker's row: hidden by ACLs, down, fenced, or serving with so many replicas out of sync.
 state() {
     brokers=$(partly brokers list -o json)
-    of "$brokers" --argjson id "$ID" '.data.brokers | map(select(.id == $id)) | if . == [] then "down"
+    of "$brokers" --argjson id "$ID" '.data.partial_view as $partial | .data.brokers | map(select(.id == $id))
+        | if $partial then "hidden" elif . == [] or .[0].host == "" then "down"
         elif .[0].fenced then "fenced" elif .[0].silent then "silent"
         elif .[0].out_of_sync > 0 then "\(.[0].out_of_sync) replicas not in sync" else "ok" end'
 }
 
 now=$(state)
+[ "$now" != hidden ] || broken "cannot tell: this principal may not describe the whole cluster"
 case $now in
     down | fenced | silent) say "found: broker $ID is $now" ;;
     *)
@@ -42,7 +44,11 @@ case $now in
             say "do: wait until the others can do without broker $ID, at most $timeout"
             holds wait --until "can-restart=$ID" --quiet --timeout "$timeout"
         fi
-        verdict=$(holds brokers can-restart "$ID" -o json)
+        verdict=$(holds brokers can-restart "$ID" -o json) || {
+            code=$?
+            [ "$code" = 4 ] || exit "$code"
+            broken "cannot tell whether broker $ID can be restarted"
+        }
         if [ "$(of "$verdict" .data.can_restart)" != true ]; then
             of "$verdict" '.data.reasons[:5][] | [.reason, (if .topic then "\(.topic)-\(.partition)" else empty end),
                 (if .left != null then "\(.left) would be left" else empty end)] | join(": ")' | each found:

@@ -207,6 +207,13 @@ answered() {
     broken "not everybody answers, so nobody can call it well: logbus health"
 }
 
+# sees_everything: ends the script if ACLs hide a part of the cluster, because that part may be broken.
+sees_everything() {
+    around
+    [ "$(of "$brokers" .data.partial_view)" = true ] || return 0
+    broken "cannot tell: this principal may not describe the whole cluster"
+}
+
 well() {
     answered
     say "well: $*"

@@ -48,14 +48,15 @@ is_well() {
     now=$(look) && [ "$(offline "$now")$(full "$now")" = "[][]" ]
 }
 
+sees_everything
 now=$(look)
 # Where a whole broker is gone, nobody can be asked about its disks.
-around
 silent=$(of "$brokers" '[.data.brokers[] | select(.fenced or .silent) | .id] | join(",")')
 for id in $(echo "$silent" | tr , ' '); do
     say "left: broker $id does not serve: look at its disks with df, then broker-restart.sh $id"
 done
 if [ "$(offline "$now")$(full "$now")" = "[][]" ]; then
+    [ "$(of "$now" 'any(.used == null)')" = false ] || broken "cannot tell: disk sizes need Kafka 3.3 or later"
     [ -z "$silent" ] || broken "the brokers that serve have room; not asked: $silent"
     well "$(of "$now" --argjson limit "$limit" '"\(length) log directories, none more than \($limit) % full"
         + (map(.used // 0) | max | ", the fullest \(. | floor) %")')"

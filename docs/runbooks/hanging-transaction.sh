@@ -28,17 +28,7 @@ ask_around
 # Those that no coordinator knows, and those that one still waits for.
 # shellcheck disable=SC2086 # words, two a topic
 hanging() { noting transactions find-hanging $topics --older-than "$older" -o json; }
-open_for_long() {
-    _refused=0
-    noting transactions list --state Ongoing,PrepareCommit,PrepareAbort --longer-than "$older" -o json 2>"$_around/told" || _refused=$?
-    if grep -q 'does not support ListTransactions' "$_around/told"; then
-        # A broker without transaction coordinator has none to tell of.
-        echo '{"data": []}'
-    else
-        cat "$_around/told" >&2
-        return "$_refused"
-    fi
-}
+open_for_long() { noting transactions list --state Ongoing,PrepareCommit,PrepareAbort --longer-than "$older" -o json; }
 # The same, without those that write only to other topics than the named ones.
 ongoing() {
     _listed=$(open_for_long) || return
@@ -64,6 +54,7 @@ of "$late" --arg older "$older" "$name_filters"' .data[]
     | "\(.transactional_id | shown): \(.state) for longer than \($older), known to its coordinator \(.coordinator)"' | each found:
 if [ "$(of "$hang" '.data | length')" = 0 ] && [ "$(of "$late" '.data | length')" = 0 ]; then
     is_complete "some transactions could not be checked: logbus explain lso"
+    [ -n "$topics" ] || sees_everything
     well "no transaction is open for longer than $older"
 fi
 

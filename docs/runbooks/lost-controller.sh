@@ -37,7 +37,14 @@ followed() {
     seen=$(quorum 2>/dev/null) && is_led "$seen" && [ -z "$(silent "$seen")" ]
 }
 
-if seen=$(quorum 2>/dev/null) && is_led "$seen"; then
+code=0
+seen=$(quorum 2>"$_around/refused") || code=$?
+# A cluster with ZooKeeper, or a principal without Describe on the cluster, gets a refusal.
+if [ "$code" = 1 ]; then
+    cat "$_around/refused" >&2
+    say "broken: cannot tell: the cluster does not describe a metadata quorum"
+    exit 1
+elif [ "$code" = 0 ] && is_led "$seen"; then
     down=$(silent "$seen")
     told=$(of "$seen" '.data | "controller \(.leader_id) is active in epoch \(.leader_epoch), \(.voters | length) voters"')
     [ -n "$down" ] || well "$told follow it"

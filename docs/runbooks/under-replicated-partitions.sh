@@ -23,7 +23,7 @@ done
 ask_around
 
 isr=$(partly isr -o json)
-[ "$(of "$isr" '.data | length')" != 0 ] || well "every replica is in sync"
+[ "$(of "$isr" '.data | length')" != 0 ] || { sees_everything && well "every replica is in sync"; }
 of "$isr" '.data | group_by([.replica, .why])[]
     | "broker \(.[0].replica): \(length) replicas out (\(.[0].why)), for example \(.[0].topic)-\(.[0].partition)"
     + (map(.behind_records // 0) | max | if . > 0 then ", up to \(.) records behind" else "" end)' | each found:

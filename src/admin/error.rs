@@ -7,7 +7,7 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use serde::Serialize;
 
-use logbus_client::ClientError;
+use logbus_client::{ClientError, ErrorKind};
 use logbus_model::ErrorCode;
 use logbus_ops::OpsError;
 
@@ -175,11 +175,7 @@ fn map_error_code(code: ErrorCode) -> (StatusCode, i32) {
         | ErrorCode::InvalidTxnState
         | ErrorCode::InvalidProducerEpoch => (StatusCode::CONFLICT, 409),
         ErrorCode::SaslAuthenticationFailed => (StatusCode::UNAUTHORIZED, 40101),
-        ErrorCode::TopicAuthorizationFailed
-        | ErrorCode::GroupAuthorizationFailed
-        | ErrorCode::TransactionalIdAuthorizationFailed
-        | ErrorCode::DelegationTokenAuthorizationFailed
-        | ErrorCode::ClusterAuthorizationFailed => (StatusCode::FORBIDDEN, 40301),
+        code if ErrorKind::of(code) == ErrorKind::Denied => (StatusCode::FORBIDDEN, 40301),
         ErrorCode::TopicAlreadyExists
         | ErrorCode::InvalidTopicException
         | ErrorCode::InvalidPartitions

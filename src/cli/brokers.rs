@@ -8,6 +8,7 @@ mod leaders;
 mod list;
 pub mod log_dirs;
 pub(super) mod throttle;
+mod viewed;
 
 use clap::Subcommand;
 

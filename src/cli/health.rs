@@ -7,6 +7,7 @@ use super::connectors::ConnectUrl;
 use super::display;
 use super::error::{CliError, Exit};
 use super::output::Listing;
+use super::partial_result;
 use super::table::Table;
 use crate::style::Style;
 use logbus_connect::{ConnectClient, ConnectError};
@@ -127,6 +128,9 @@ impl Args {
         let connect_error = connect_error.map(CliError::from);
         connect_error.iter().for_each(CliError::print);
         if failed.is_empty() {
+            if let Some(gap) = health::hidden(&checks) {
+                return Err(partial_result::hidden(gap, "check your own topics with `logbus isr` and `logbus lag`"));
+            }
             return Ok(if connect_error.is_some() { Exit::Partly } else { Exit::Done });
         }
         let names: Vec<&str> = failed.iter().map(|check| check.check).collect();

@@ -84,8 +84,8 @@ pub async fn elect(
 
 /// Describes what deleting a topic would remove.
 pub async fn preview_topic_deletion(cluster: &Cluster, name: &str) -> Result<Report, CliError> {
-    let listed = topics::list(cluster, true, true).await?;
-    let found = listed.iter().find(|t| t.name == name).ok_or_else(|| topic::not_found(name))?;
+    let listed = topics::list_with_tiers(cluster, true, true).await?;
+    let found = listed.iter().find(|t| t.topic.name == name).ok_or_else(|| topic::not_found(name))?;
     let warnings = busy(cluster, &[name.to_owned()]).await?.iter().map(topic::warning).collect();
     Ok(Report { warnings, can_run: true, ..Report::new(topic::would_delete(found)) })
 }

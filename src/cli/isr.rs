@@ -7,7 +7,9 @@ use super::output::Listing;
 use super::partial_result::PartialResult;
 use super::table::Table;
 use crate::style::Style;
+use logbus_client::Cluster;
 use logbus_model::TimestampMs;
+use logbus_ops::OpsError;
 use logbus_ops::isr::{self, OutOfSync, OutOfSyncReason};
 
 /// Show out-of-sync replicas, their lag and the cause
@@ -30,12 +32,17 @@ impl Args {
 
     fn report(self) -> Result<Exit, CliError> {
         let names = (!self.topics.is_empty()).then_some(self.topics);
-        let operation = |cluster| async move { isr::out_of_sync(&cluster, names.as_deref()).await };
-        let (found, evidence) = self.connect.run_with_evidence("querying all brokers", operation)?;
+        let operation = |cluster: Cluster| async move {
+            let found = isr::out_of_sync(&cluster, names.as_deref()).await?;
+            let is_partial_view = found.is_empty() && names.is_none() && !cluster.visibility().await?.all_topics;
+            Ok::<_, OpsError>((found, is_partial_view))
+        };
+        let ((found, is_partial_view), evidence) = self.connect.run_with_evidence("querying all brokers", operation)?;
         let missing = PartialResult::from_evidence(&evidence);
         if found.is_empty() && self.output.is_table() {
             if missing.is_empty() {
-                note!("all replicas are in sync");
+                let visible = if is_partial_view { " of the topics that this principal may describe" } else { "" };
+                note!("all replicas{visible} are in sync");
             }
             return Ok(missing.finish(false));
         }
@@ -66,7 +73,7 @@ fn table(found: &[OutOfSync], style: Style) -> Table {
             f.partition.to_string(),
             display::or_empty(f.leader, |id| id.to_string()),
             display::ids(&f.isr),
-            f.min_isr.to_string(),
+            display::min_isr(f.min_isr),
             f.replica.to_string(),
             display::or_empty(f.since_ms, |since| style.millis((now - since).max(0))),
             display::or_empty(f.behind_records, |records| records.to_string()),

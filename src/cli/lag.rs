@@ -12,7 +12,9 @@ use super::partial_result::PartialResult;
 use super::table::Table;
 use crate::style::Style;
 use logbus_cli_common::terminal::cell;
+use logbus_client::{Cluster, ErrorKind};
 use logbus_model::{SortRows as _, SuggestedCommand, plural};
+use logbus_ops::OpsError;
 use logbus_ops::groups::Deliveries;
 use logbus_ops::lag::{self, Lags, TopicDeliveries, TopicLag, Verdict};
 
@@ -75,10 +77,24 @@ impl Args {
         // A user who names a group wants its consumption rate. A user who lists all groups wants a quick overview.
         let sample = self.sample.unwrap_or(if groups.is_some() { NAMED_SAMPLE } else { ALL_SAMPLE });
         let activity = format!("measuring consumption for {}", display::duration(sample));
-        let operation = |cluster| async move { lag::lag_with_deliveries(&cluster, groups.as_deref(), sample).await };
-        let ((Lags { mut rows, untold: silent }, deliveries), evidence) =
+        let has_limit = self.max.is_some() || self.max_time.is_some();
+        let operation = |cluster: Cluster| async move {
+            let (lags, deliveries) = lag::lag_with_deliveries(&cluster, groups.as_deref(), sample).await?;
+            // "Within the limit" and "no group has offsets" are statements about all groups.
+            let is_verdict = groups.is_none() && (has_limit || lags.rows.is_empty());
+            let gap = if is_verdict { cluster.visibility().await?.ignoring_cluster().gap() } else { None };
+            Ok::<_, OpsError>((lags, deliveries, gap))
+        };
+        let ((Lags { mut rows, untold: mut silent }, deliveries, gap), evidence) =
             self.connect.run_with_evidence(&activity, operation)?;
         let mut missing = PartialResult::from_evidence(&evidence);
+        if self.groups.is_empty() && (!has_limit || gap.is_some()) {
+            // With Describe on the cluster, the list has other people's groups too.
+            silent.retain(|(_, error)| error.kind() != ErrorKind::Denied);
+        }
+        if let Some(gap) = gap.as_ref().filter(|_| has_limit) {
+            missing.add_hidden(gap, "name the groups to check");
+        }
         silent.into_iter().for_each(|(subject, error)| missing.add(&subject, error));
         for group in rows.chunk_by(|a, b| a.group == b.group) {
             missing.add_partitions(&group[0].group, group.iter().flat_map(|row| &row.partitions).map(|p| &p.standing));
@@ -92,10 +108,10 @@ impl Args {
             self.output.show("lag", &shown, names, |_, style| table(&shown, style))?;
         }
         if missing.is_empty() && self.output.is_table() {
-            self.print_hints(&rows);
+            self.print_hints(&rows, gap.is_some());
         }
         let exit = missing.finish(!rows.is_empty());
-        if self.max.is_none() && self.max_time.is_none() {
+        if !has_limit {
             return Ok(exit);
         }
         let hint = "`logbus groups describe GROUP` shows the lag of each partition";
@@ -119,9 +135,10 @@ impl Args {
         Ok(exit)
     }
 
-    fn print_hints(&self, rows: &[TopicLag]) {
+    fn print_hints(&self, rows: &[TopicLag], is_partial_view: bool) {
         if rows.is_empty() && self.groups.is_empty() {
-            note!("no group has committed offsets");
+            let visible = if is_partial_view { " that this principal may describe" } else { "" };
+            note!("no group{visible} has committed offsets");
         }
         for name in self.groups.iter().filter(|name| rows.iter().all(|row| row.group != **name)) {
             note!("group {} has no committed offsets and no subscription, so its lag is unknown", cell(name));

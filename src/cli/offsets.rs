@@ -7,7 +7,7 @@ use super::display;
 use super::error::{CliError, Exit};
 use super::output::Listing;
 use super::table::Table;
-use logbus_client::{Isolation, OffsetAt};
+use logbus_client::{ClientError, Isolation, OffsetAt};
 use logbus_model::TimestampMs;
 use logbus_ops::offsets;
 
@@ -93,6 +93,13 @@ impl GetArgs {
             table
         })?;
         let failed = rows.iter().filter(|r| r.error.is_some()).count();
+        if let Some((row, code)) = rows.iter().find_map(|row| Some((row, row.error?))) {
+            let more = if failed > 1 { format!(" and {} more", failed - 1) } else { String::new() };
+            let subject = format!("cannot look up the offset of {}-{}{more}", row.topic, row.partition);
+            let error = CliError::from(ClientError::refused(subject, code, None));
+            let hint = "`logbus topics describe --unavailable` shows leaderless partitions and their replicas";
+            if error.has_hint() { error.print() } else { error.with_hint(hint).print() }
+        }
         Ok(match failed {
             0 => Exit::Done,
             n if n == rows.len() => Exit::Failed,

@@ -14,6 +14,12 @@ const MAX_NAMED_PARTITIONS: usize = 3;
 #[derive(Debug, Default)]
 pub struct PartialResult(Vec<CliError>);
 
+/// Returns the error for a verdict that ACLs keep from being complete. `alternative` is what the user can do instead.
+pub(crate) fn hidden(gap: &str, alternative: &str) -> CliError {
+    let hint = format!("{alternative}, or pass an administrator's credentials with --command-config");
+    CliError::failed(gap).with_exit(Exit::Partly).with_hint(hint)
+}
+
 impl PartialResult {
     /// Records that the request for `subject` failed.
     pub fn add(&mut self, subject: &str, error: OpsError) {
@@ -29,6 +35,11 @@ impl PartialResult {
             error.with_hint(format!("`{}` shows more", missing.next()))
         });
         PartialResult(missing.collect())
+    }
+
+    /// Records that ACLs hide a part of what the verdict is about. `gap` says which.
+    pub(crate) fn add_hidden(&mut self, gap: &str, alternative: &str) {
+        self.0.push(hidden(gap, alternative));
     }
 
     /// Records a missing part with a one-line message.

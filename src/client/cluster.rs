@@ -2,6 +2,7 @@
 
 mod connections;
 mod retries;
+mod zookeeper;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -11,14 +12,17 @@ use std::time::Duration;
 use parking_lot::Mutex;
 
 use self::retries::{Failure, Retries};
+use self::zookeeper::ZooKeeperProbe;
+use super::denials::{Denials, Permission};
 use super::metadata::{Broker, Metadata, Topic, Topics};
 use super::routing::{Routed, found_no_controller, is_leader_error};
 use super::unresponsive::{NO_FALLBACK_FACTOR, UnresponsiveBrokers, describe_quorum_request};
 use super::{Backoff, BoxFuture, ClientConfig, ClientError, Connection, Result};
 use logbus_model::ErrorCode;
-use logbus_wire::messages::describe_quorum::DescribeQuorumResponse;
+use logbus_wire::api::ApiKey;
+use logbus_wire::messages::describe_quorum::{DescribeQuorumRequest, DescribeQuorumResponse};
 use logbus_wire::messages::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
-use logbus_wire::messages::metadata::MetadataRequest;
+use logbus_wire::messages::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponseTopic};
 use logbus_wire::schema::Request;
 
 /// Maximum number of times that a request is resent on a new connection. A broker that disconnects on every attempt is
@@ -55,6 +59,8 @@ struct MetadataCache {
     topics: HashMap<String, Topic>,
     coordinators: HashMap<CoordinatorKey, i32>,
     preferred_address: Option<String>,
+    /// Whether a broker has failed to forward a request to the controller.
+    must_find_controller: bool,
 }
 
 struct Inner {
@@ -65,12 +71,15 @@ struct Inner {
     cache: Mutex<MetadataCache>,
     unresponsive: UnresponsiveBrokers,
     expects_no_elections: AtomicBool,
+    zookeeper: tokio::sync::Mutex<ZooKeeperProbe>,
+    denials: Denials,
 }
 
 /// A handle to a cluster. Clones share connections and cached metadata. Creating one does no I/O.
 #[derive(Clone)]
 pub struct Cluster {
     inner: Arc<Inner>,
+    is_polling: bool,
 }
 
 impl std::fmt::Debug for Cluster {
@@ -91,8 +100,23 @@ impl Cluster {
                 cache,
                 unresponsive: UnresponsiveBrokers::default(),
                 expects_no_elections: AtomicBool::new(false),
+                zookeeper: tokio::sync::Mutex::default(),
+                denials: Denials::default(),
             }),
+            is_polling: false,
         }
+    }
+
+    /// Returns a handle for background polls, which shares this one's connections. It does not repeat a denied request
+    /// for some minutes, but fails it at once.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn for_polling(&self) -> Cluster {
+        Cluster { inner: Arc::clone(&self.inner), is_polling: true }
+    }
+
+    pub(super) fn denials(&self) -> Option<&Denials> {
+        self.is_polling.then_some(&self.inner.denials)
     }
 
     /// Returns the client config.
@@ -136,6 +160,7 @@ impl Cluster {
         retry_request: &R,
         cap: i16,
     ) -> Result<R::Response> {
+        self.check_not_denied(R::KEY)?;
         let mut retries = Retries::new(self, target, R::KEY);
         loop {
             let connected = self.connection(target).await;
@@ -149,7 +174,10 @@ impl Cluster {
             let failure = match &result {
                 Ok(response) if R::retriable(response).is_some() => Failure::Response,
                 Ok(response) if retries.awaits_election && found_no_controller::<R>(response) => Failure::Response,
-                Ok(_) => return result,
+                Ok(response) => {
+                    self.note_response(R::KEY, response);
+                    return result;
+                }
                 Err(error) if is_connected => Failure::Send(error),
                 Err(error) => Failure::Connect(error),
             };
@@ -175,7 +203,7 @@ impl Cluster {
         match target {
             Target::Group(group) => drop(cache.coordinators.remove(&(GROUP, group.to_owned()))),
             Target::Transaction(id) => drop(cache.coordinators.remove(&(TRANSACTION, id.to_owned()))),
-            Target::Controller => cache.controller = -1,
+            Target::Controller => (cache.controller, cache.must_find_controller) = (-1, true),
             Target::Any | Target::Broker(_) => {}
         }
     }
@@ -191,7 +219,12 @@ impl Cluster {
     /// # Errors
     /// [`ClientError`] if the broker is unreachable or does not support the request.
     pub async fn describe_quorum(&self, target: Target<'_>) -> Result<DescribeQuorumResponse> {
-        self.dedicated_connection(target).await?.send(&describe_quorum_request()).await
+        let connection = self.dedicated_connection(target).await?;
+        connection.version_of::<DescribeQuorumRequest>()?;
+        self.check_not_denied(ApiKey::DescribeQuorum)?;
+        let response = connection.send(&describe_quorum_request()).await?;
+        self.note_response(ApiKey::DescribeQuorum, &response);
+        Ok(response)
     }
 
     /// Opens the connection for [`Cluster::describe_quorum`] ahead of time, so that the request's latency excludes it.
@@ -314,8 +347,23 @@ impl Cluster {
 
     /// Sends one Metadata request on `connection` and caches the result.
     async fn fetch_metadata_from(&self, connection: &Connection, topics: Topics<'_>) -> Result<Metadata> {
-        let request: MetadataRequest = Metadata::request(topics);
-        let metadata = Metadata::from_response(connection.send(&request).await?);
+        let mut request: MetadataRequest = Metadata::request(topics);
+        let was_denied = |name: &String| self.was_denied(&Permission::DescribeTopic(name.clone()));
+        let denied: Vec<MetadataRequestTopic> = match &mut request.topics {
+            Some(named) if self.is_polling => {
+                named.extract_if(.., |t| t.name.as_ref().is_some_and(was_denied)).collect()
+            }
+            _ => Vec::new(),
+        };
+        let mut response = connection.send(&request).await?;
+        let error_code = ErrorCode::TopicAuthorizationFailed.code();
+        for name in response.topics.iter().filter(|t| t.error_code == error_code).filter_map(|t| t.name.clone()) {
+            self.record_denial(Permission::DescribeTopic(name));
+        }
+        let replayed =
+            denied.into_iter().map(|t| MetadataResponseTopic { name: t.name, error_code, ..Default::default() });
+        response.topics.extend(replayed);
+        let metadata = Metadata::from_response(response);
         let mut cache = self.inner.cache.lock();
         if !metadata.brokers.is_empty() {
             cache.brokers.clone_from(&metadata.brokers);
@@ -412,7 +460,6 @@ impl Cluster {
 mod tests {
     use super::*;
     use crate::scripted;
-    use logbus_wire::api::ApiKey;
     use logbus_wire::messages::delete_groups::{DeletableGroupResult, DeleteGroupsRequest, DeleteGroupsResponse};
     use logbus_wire::messages::find_coordinator::Coordinator;
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::offsets::At;
 use super::routing::is_transient;
-use super::{ClientError, Cluster, Result, Target};
+use super::{ClientError, Cluster, ErrorKind, Permission, Result, Target};
 use logbus_model::ErrorCode;
 use logbus_wire::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
@@ -163,6 +163,16 @@ impl Cluster {
         let connection = self.connection(Target::Broker(coordinator)).await?;
         let mut results = Vec::with_capacity(groups.len());
         let mut one_by_one: Vec<String> = Vec::new();
+        let permission = |group: &String| Permission::DescribeGroup(group.clone());
+        let (denied, groups): (Vec<String>, Vec<String>) =
+            groups.iter().cloned().partition(|group| self.was_denied(&permission(group)));
+        for group in denied {
+            let what = format!("cannot read the offsets of group {group}");
+            results.push((group, Err(ClientError::refused(what, ErrorCode::GroupAuthorizationFailed, None))));
+        }
+        if groups.is_empty() {
+            return Ok(results);
+        }
         if connection.version_of::<OffsetFetchRequest>()? >= 8 {
             let group =
                 |id: &String| OffsetFetchRequestGroup { group_id: id.clone(), topics: None, ..Default::default() };
@@ -178,11 +188,16 @@ impl Cluster {
                 }
             }
         } else {
-            one_by_one = groups.to_vec();
+            one_by_one = groups;
         }
         for group in one_by_one {
             let result = fetch(self, &group, None).await;
             results.push((group, result));
+        }
+        for (group, result) in &results {
+            if result.as_ref().is_err_and(|error| error.kind() == ErrorKind::Denied) {
+                self.record_denial(permission(group));
+            }
         }
         Ok(results)
     }

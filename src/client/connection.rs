@@ -20,7 +20,7 @@ use self::frames::{UnexpectedTls, spawn_tasks};
 pub use self::versions::BrokerVersions;
 use self::versions::max_version_with_topic_names;
 use super::security::{Carrier, TlsFailure, speaks_plain};
-use super::{BoxFuture, ClientConfig, ClientError, Guard, Result};
+use super::{BoxFuture, ClientConfig, ClientError, Guard, Result, capabilities};
 use logbus_model::ErrorCode;
 use logbus_wire::api::ApiKey;
 use logbus_wire::codec::Reader;
@@ -287,6 +287,9 @@ impl Connection {
     fn unsupported(&self, api: ApiKey, client_range: &RangeInclusive<i16>) -> ClientError {
         let span = |versions: &RangeInclusive<i16>| format!("{} to {}", versions.start(), versions.end());
         let detail = match self.versions.ranges.get(&api.code()) {
+            Some(broker_range) if broker_range.end() < client_range.start() => {
+                capabilities::needs("the API", api, *client_range.start())
+            }
             Some(broker_range) => {
                 format!(
                     "the broker supports versions {}, and this client supports {}",
@@ -315,7 +318,7 @@ impl Connection {
     /// Sends a request in the given version.
     pub async fn send_in<R: Request>(&self, request: &R, version: i16, timeout: Duration) -> Result<R::Response> {
         let frame = self.exchange(request, version, timeout)?.await?;
-        self.decode::<R>(frame, version)
+        self.response_to(request, frame, version)
     }
 
     /// Sends a request that has no response (Produce with acks=0) and waits until it is written. This wait is the only
@@ -347,7 +350,14 @@ impl Connection {
         self.shared.unresponsive_since.get().copied()
     }
 
-    pub(super) fn decode<R: Request>(&self, frame: Bytes, version: i16) -> Result<R::Response> {
+    /// Decodes the response to `request`, and converts any records in an old message format.
+    pub(super) fn response_to<R: Request>(&self, request: &R, frame: Bytes, version: i16) -> Result<R::Response> {
+        let mut response = self.decode::<R>(frame, version)?;
+        super::old_formats::convert(request, &mut response);
+        Ok(response)
+    }
+
+    fn decode<R: Request>(&self, frame: Bytes, version: i16) -> Result<R::Response> {
         let mut reader = Reader::new(frame);
         read_response_header(&mut reader, R::KEY, version)
             .and_then(|_| R::Response::read(&mut reader, version))
@@ -411,6 +421,7 @@ impl Connection {
 
     fn enqueue<R: Request>(&self, request: &R, version: i16, reply: Reply) -> Result<()> {
         self.shared.guard.check(request)?;
+        self.check_fields(request)?;
         let write = |out: &mut Vec<u8>| request.write(out, version);
         self.enqueue_frame(R::KEY.code(), R::KEY.name(), version, &write, reply)
     }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::security::{SaslFailure, TlsFailure};
+use super::{ErrorKind, capabilities, error_text};
 use logbus_credentials::store::StoreError;
 use logbus_model::{ErrorCode, SuggestedCommand};
 use logbus_wire::api::ApiKey;
@@ -50,7 +51,7 @@ pub enum ClientError {
         what: &'static str,
     },
     /// The cluster returned an error code.
-    #[error("{subject}: {}", .message.as_deref().unwrap_or(.code.message()))]
+    #[error("{subject}: {}", error_text(*.code, .message.as_deref()))]
     Refused {
         /// The operation that failed, such as `cannot create clicks`.
         subject: String,
@@ -60,7 +61,7 @@ pub enum ClientError {
         message: Option<String>,
     },
     /// The broker and this client have no version of the request in common.
-    #[error("{broker} does not support {api}: {detail}")]
+    #[error("{broker} does not support {api}: {}", unsupported_text(*.api, .detail))]
     Unsupported {
         /// The broker's address.
         broker: String,
@@ -121,6 +122,13 @@ pub enum ClientError {
     /// An unusable keystore, truststore, SASL config or other security config.
     #[error("{0}")]
     Security(String),
+}
+
+fn unsupported_text(api: ApiKey, detail: &str) -> String {
+    match detail {
+        ClientError::REQUEST_UNKNOWN => capabilities::needs("the API", api, *api.versions().start()),
+        detail => detail.to_owned(),
+    }
 }
 
 impl From<StoreError> for ClientError {
@@ -209,9 +217,7 @@ impl ClientError {
                 ErrorCode::UnknownTopicOrPartition => "`logbus topics list` shows the existing topics".into(),
                 ErrorCode::BrokerIdNotRegistered => "`logbus brokers list` shows the registered brokers".into(),
                 ErrorCode::GroupIdNotFound => "`logbus groups list` shows the existing groups".into(),
-                ErrorCode::TopicAuthorizationFailed
-                | ErrorCode::GroupAuthorizationFailed
-                | ErrorCode::ClusterAuthorizationFailed => {
+                code if ErrorKind::of(*code) == ErrorKind::Denied => {
                     "this principal is not authorized; pass other credentials with --command-config".into()
                 }
                 ErrorCode::NotEnoughReplicas | ErrorCode::NotEnoughReplicasAfterAppend => {
@@ -235,8 +241,10 @@ impl ClientError {
                 }
                 ErrorCode::SecurityDisabled => "set authorizer.class.name on brokers and controllers".into(),
                 // If the broker sent its own message, that is more accurate than this hint.
-                ErrorCode::UnsupportedVersion if message.is_none() => {
-                    "the cluster is too old for this operation; see `logbus brokers api-versions`".into()
+                ErrorCode::UnsupportedVersion if message.as_deref().is_none_or(|text| text == code.message()) => {
+                    "the cluster is too old for this, or has it disabled; see `logbus features describe` and `logbus \
+                     brokers api-versions`"
+                        .into()
                 }
                 _ => return None,
             },

@@ -10,18 +10,22 @@ use std::pin::Pin;
 
 pub mod assignor;
 mod backoff;
+mod capabilities;
 mod cluster;
 mod committed;
 mod compat;
 mod config;
 mod connection;
 mod consumer;
+mod denials;
 mod error;
+mod error_kind;
 mod group_member;
 mod guard;
 mod known_configs;
 mod metadata;
 mod offsets;
+mod old_formats;
 mod outage;
 mod peek;
 mod producer;
@@ -33,6 +37,7 @@ pub mod security;
 mod share;
 pub mod text_file;
 mod unresponsive;
+mod visibility;
 
 pub use backoff::Backoff;
 pub use cluster::{Cluster, Target};
@@ -44,17 +49,30 @@ pub use connection::{BrokerVersions, Connection, api_versions_request};
 pub use consumer::{Consumer, ConsumerConfig, GroupProtocol, PartitionRecords, Rebalance, StartAt};
 pub use error::{ClientError, Result};
 pub use guard::{Guard, glob_matches};
+#[doc(hidden)]
+pub use metadata::is_internal_topic;
 pub use metadata::{Broker, Metadata, Partition, Topic, Topics};
 pub use offsets::{At, FoundOffset, Isolation, OffsetAt};
 pub use peek::Peeked;
 pub use producer::{Delivery, Producer, ProducerConfig, ProducerRecord};
 pub use properties::Properties;
+#[doc(hidden)]
+pub use records::fetch_error;
 pub use records::{AbortedTransactions, for_each_record};
 pub use routing::Routed;
 pub use security::Security;
 pub use share::{Acknowledge, Acknowledged, ShareConfig, ShareConsumer, ShareRecord, ShareRecords};
 pub use text_file::read_text;
 pub use unresponsive::describe_quorum_request;
+
+// For the other crates of logbus. These are not part of the library's API.
+#[doc(hidden)]
+pub use {
+    capabilities::Capability,
+    denials::Permission,
+    error_kind::{ErrorKind, error_text},
+    visibility::Visibility,
+};
 
 pub use crate::compat::root::*;
 

@@ -123,7 +123,8 @@ impl Metadata {
             partitions.sort_by_key(|p| p.index);
             let name = t.name?;
             let error = ErrorCode::from_code(t.error_code);
-            Some((name.clone(), Topic { name, id: t.topic_id, internal: t.is_internal, error, partitions }))
+            let internal = is_internal_topic(&name, t.is_internal);
+            Some((name.clone(), Topic { name, id: t.topic_id, internal, error, partitions }))
         });
         Metadata {
             cluster_id: response.cluster_id,
@@ -132,4 +133,10 @@ impl Metadata {
             brokers: response.brokers.into_iter().map(broker).collect(),
         }
     }
+}
+
+/// Returns whether a topic is internal. Brokers do not flag the topic in which tiered storage keeps the locations of
+/// its segments, although the remote records of every tiered topic are lost without it.
+pub fn is_internal_topic(name: &str, is_flagged: bool) -> bool {
+    is_flagged || name == "__remote_log_metadata"
 }

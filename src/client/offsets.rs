@@ -54,7 +54,7 @@ impl OffsetAt {
     }
 
     /// Returns the first ListOffsets version that supports this spec.
-    const fn since_version(self) -> i16 {
+    pub(crate) const fn since_version(self) -> i16 {
         match self {
             OffsetAt::Latest | OffsetAt::Earliest | OffsetAt::Time(_) => 0,
             OffsetAt::MaxTimestamp => 7,

@@ -91,7 +91,11 @@ routed! {
     describe_quorum::DescribeQuorumRequest, |r| one(r.error_code);
     add_raft_voter::AddRaftVoterRequest, |r| one(r.error_code);
     remove_raft_voter::RemoveRaftVoterRequest, |r| one(r.error_code);
-    elect_leaders::ElectLeadersRequest, |r| one(r.error_code);
+    elect_leaders::ElectLeadersRequest, |r| {
+        // With ZooKeeper, NOT_CONTROLLER is reported for each partition.
+        let partitions = r.replica_election_results.iter().flat_map(|t| t.partition_result.iter().map(|p| p.error_code));
+        partitions.filter(|code| *code == ErrorCode::NotController.code()).chain(one(r.error_code))
+    };
     update_features::UpdateFeaturesRequest, |r| one(r.error_code);
     unregister_broker::UnregisterBrokerRequest, |r| one(r.error_code);
     unregister_controller::UnregisterControllerRequest, |r| one(r.error_code);

@@ -70,6 +70,26 @@ impl MockRequest {
         self.answer(&MetadataResponse { brokers: vec![broker], controller_id: NODE, topics, ..Default::default() })
     }
 
+    /// Responds to ApiVersions as Kafka 2.8 with ZooKeeper does, as far as the client cares. Leaves other requests alone.
+    #[doc(hidden)]
+    pub fn versions_of_kafka_2_8(&self) -> Option<Bytes> {
+        let version = |key: &ApiKey| {
+            let max_version = match key {
+                ApiKey::DescribeQuorum => return None,
+                _ if key.code() > ApiKey::DescribeProducers.code() => return None,
+                ApiKey::AlterPartitionReassignments | ApiKey::UpdateFeatures | ApiKey::DescribeCluster => 0,
+                ApiKey::CreateDelegationToken | ApiKey::DescribeLogDirs => 2,
+                ApiKey::ListGroups => 4,
+                ApiKey::ListOffsets => 6,
+                _ => *key.versions().end(),
+            };
+            Some(ApiVersion { api_key: key.code(), min_version: 0, max_version })
+        };
+        let api_keys = ApiKey::ALL.iter().filter_map(version).collect();
+        (self.key == ApiKey::ApiVersions)
+            .then(|| ApiVersionsResponse { api_keys, ..Default::default() }.to_bytes(self.version))
+    }
+
     /// Returns the default response for requests that the script does not handle. `None` closes the connection.
     fn default_response(&self) -> Option<Bytes> {
         match self.key {

@@ -117,7 +117,7 @@ impl Connection {
         limit: Duration,
     ) -> Result<R::Response> {
         let frame = self.await_with_probe(R::KEY, self.exchange(request, version, limit)?).await?;
-        self.decode::<R>(frame, version)
+        self.response_to(request, frame, version)
     }
 
     fn await_with_probe<'a>(

@@ -3,15 +3,13 @@
 use std::collections::BTreeMap;
 
 use serde::Serialize;
-use tokio::task::JoinSet;
 
-use crate::cluster::{Side, nodes};
+use crate::cluster::{Side, all_brokers, nodes};
+use crate::log_dirs::{self, LogDirDescription};
 use crate::{Result, in_sync};
 use logbus_client::{BrokerVersions, ClientError, Cluster, Target, Topics};
 use logbus_model::SortRows as _;
 use logbus_wire::api::ApiKey;
-use logbus_wire::messages::describe_cluster::DescribeClusterRequest;
-use logbus_wire::messages::describe_log_dirs::DescribeLogDirsRequest;
 
 pub use crate::compat::brokers::*;
 
@@ -65,7 +63,7 @@ pub struct LogDirSpace {
     pub usable_bytes: Option<i64>,
 }
 
-/// Lists brokers with their leader and replica counts. Includes fenced brokers if the cluster reports them.
+/// Lists brokers with their leader and replica counts. Includes fenced brokers, as [`nodes`] does.
 pub async fn list(cluster: &Cluster) -> Result<ClusterSummary> {
     let metadata = cluster.metadata(Topics::All).await?;
     let mut brokers: BTreeMap<i32, BrokerSummary> = BTreeMap::new();
@@ -85,11 +83,8 @@ pub async fn list(cluster: &Cluster) -> Result<ClusterSummary> {
     for b in metadata.brokers.values() {
         brokers.insert(b.id, blank(b.id, &b.host, b.port, &b.rack, false));
     }
-    let request = DescribeClusterRequest { include_fenced_brokers: true, ..Default::default() };
-    if let Ok(described) = cluster.request(Target::Any, &request).await {
-        for b in described.brokers.iter().filter(|b| b.is_fenced) {
-            brokers.insert(b.broker_id, blank(b.broker_id, &b.host, b.port, &b.rack, true));
-        }
+    for b in all_brokers(cluster, &metadata).await?.nodes.iter().filter(|b| b.fenced) {
+        brokers.insert(b.id, blank(b.id, &b.host, b.port, &b.rack, true));
     }
     let adding = in_sync::adding_replicas(cluster, &metadata).await;
     for (name, p) in metadata.topics.iter().flat_map(|(name, t)| t.partitions.iter().map(move |p| (name, p))) {
@@ -104,33 +99,21 @@ pub async fn list(cluster: &Cluster) -> Result<ClusterSummary> {
             }
         }
     }
-    let mut requests = JoinSet::new();
-    for id in brokers.values().filter(|b| !b.fenced).map(|b| b.id) {
-        let cluster = cluster.clone();
-        let request = DescribeLogDirsRequest { topics: None };
-        requests.spawn(async move { (id, cluster.request(Target::Broker(id), &request).await) });
-    }
-    for (id, response) in requests.join_all().await {
+    let live: Vec<i32> = brokers.values().filter(|b| !b.fenced).map(|b| b.id).collect();
+    for (id, directories) in log_dirs::describe(cluster, &live).await {
         let Some(broker) = brokers.get_mut(&id) else { continue };
-        let response = match response {
-            Ok(response) => response,
-            Err(e) => {
-                broker.silent = e.is_unreachable().then(|| e.reason());
-                continue;
+        match directories {
+            Ok(directories) => {
+                broker.bytes = Some(directories.iter().flat_map(|dir| &dir.replicas).map(|r| r.size).sum());
+                let space = |dir: LogDirDescription| LogDirSpace {
+                    path: dir.path,
+                    total_bytes: dir.total_bytes,
+                    usable_bytes: dir.usable_bytes,
+                };
+                broker.log_dirs = directories.into_iter().map(space).collect();
             }
-        };
-        let sizes = response.results.iter().flat_map(|d| &d.topics).flat_map(|t| &t.partitions);
-        broker.bytes = Some(sizes.map(|p| p.partition_size).sum());
-        let known = |bytes: i64| (bytes >= 0).then_some(bytes);
-        broker.log_dirs = response
-            .results
-            .into_iter()
-            .map(|d| LogDirSpace {
-                path: d.log_dir,
-                total_bytes: known(d.total_bytes),
-                usable_bytes: known(d.usable_bytes),
-            })
-            .collect();
+            Err(e) => broker.silent = e.is_unreachable().then(|| e.reason()),
+        }
     }
     Ok(ClusterSummary {
         cluster_id: metadata.cluster_id,

@@ -1,9 +1,11 @@
 //! Lists and unregisters brokers and controllers.
 
+use std::collections::BTreeSet;
+
 use serde::Serialize;
 
 use crate::Result;
-use logbus_client::{ClientError, Cluster, Target};
+use logbus_client::{Broker, Capability, ClientError, Cluster, ErrorKind, Metadata, Target, Topics};
 use logbus_wire::messages::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
 use logbus_wire::messages::unregister_broker::UnregisterBrokerRequest;
 use logbus_wire::messages::unregister_controller::UnregisterControllerRequest;
@@ -61,11 +63,56 @@ impl Node {
     }
 }
 
-/// Lists the brokers or the controllers.
+/// Lists the brokers or the controllers. Before Kafka 4.0, the fenced brokers are those that hold replicas but are not
+/// listed. Their host is empty and their port is -1.
 ///
 /// # Errors
 /// [`crate::OpsError`] if the request fails or the bootstrap address has the other endpoint type.
 pub async fn nodes(cluster: &Cluster, side: Side, include_fenced: bool) -> Result<Nodes> {
+    if side == Side::Brokers && include_fenced && !cluster.supports(Capability::FencedBrokers).await? {
+        return all_brokers(cluster, &cluster.metadata(Topics::All).await?).await;
+    }
+    describe(cluster, side, include_fenced).await
+}
+
+/// Lists the brokers, with the fenced ones if the cluster reports them.
+///
+/// # Errors
+/// [`crate::OpsError`] if the request fails.
+#[doc(hidden)]
+pub async fn listed_brokers(cluster: &Cluster) -> Result<Nodes> {
+    match describe(cluster, Side::Brokers, cluster.supports(Capability::FencedBrokers).await?).await {
+        // Some Kafka-compatible services have no DescribeCluster.
+        Err(error) if error.kind() == ErrorKind::Unsupported => {
+            let Metadata { cluster_id, controller, brokers, .. } = cluster.metadata(Topics::None).await?;
+            let node = |b: Broker| Node { id: b.id, host: b.host, port: b.port, rack: b.rack, fenced: false };
+            let nodes = brokers.into_values().map(node).collect();
+            Ok(Nodes { cluster_id: cluster_id.unwrap_or_default(), controller, nodes })
+        }
+        listed => listed,
+    }
+}
+
+/// Lists the brokers with the fenced ones. If the cluster does not report those, they follow from the replica lists.
+pub(crate) async fn all_brokers(cluster: &Cluster, metadata: &Metadata) -> Result<Nodes> {
+    let mut known = listed_brokers(cluster).await?;
+    if !cluster.supports(Capability::FencedBrokers).await? {
+        let replicas = metadata.topics.values().flat_map(|topic| &topic.partitions).flat_map(|p| &p.replicas);
+        let unlisted = unlisted_brokers(known.nodes.iter().map(|node| node.id), replicas.copied());
+        let node = |id| Node { id, host: String::new(), port: -1, rack: None, fenced: true };
+        known.nodes.extend(unlisted.into_iter().map(node));
+    }
+    Ok(known)
+}
+
+/// Returns the brokers that hold replicas but are not listed, which means that they are down.
+#[doc(hidden)]
+pub fn unlisted_brokers(listed: impl Iterator<Item = i32>, replicas: impl Iterator<Item = i32>) -> BTreeSet<i32> {
+    let listed: BTreeSet<i32> = listed.collect();
+    replicas.filter(|id| !listed.contains(id)).collect()
+}
+
+async fn describe(cluster: &Cluster, side: Side, include_fenced: bool) -> Result<Nodes> {
     let request = DescribeClusterRequest {
         endpoint_type: side.endpoint_type(),
         include_fenced_brokers: include_fenced,

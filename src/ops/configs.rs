@@ -3,14 +3,17 @@
 pub mod impact;
 mod layers;
 mod retention;
+mod topic_values;
 
 use std::collections::BTreeMap;
 
 use serde::Serialize;
 
+pub(crate) use self::topic_values::topic_values;
 use crate::cluster::{Side, administrator};
+use crate::evidence::NO_ZOOKEEPER;
 use crate::{Refusal, Result};
-use logbus_client::{ClientError, Cluster, Target, Topics};
+use logbus_client::{Capability, ClientError, Cluster, Target, Topics};
 use logbus_model::ErrorCode;
 use logbus_wire::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
 use logbus_wire::messages::incremental_alter_configs::{
@@ -38,6 +41,15 @@ pub enum ResourceType {
 }
 
 impl ResourceType {
+    /// Returns what a cluster needs for resources of this type. An older broker rejects a whole request that has one.
+    const fn capability(self) -> Option<Capability> {
+        match self {
+            ResourceType::Group => Some(Capability::GroupConfigs),
+            ResourceType::ClientMetrics => Some(Capability::ClientMetrics),
+            ResourceType::Topic | ResourceType::Broker | ResourceType::BrokerLogger => None,
+        }
+    }
+
     /// Returns the name used in JSON output.
     pub const fn name(self) -> &'static str {
         match self {
@@ -199,6 +211,16 @@ pub struct Synonym {
     pub source: Source,
 }
 
+/// Fails if the topics' configs are in a ZooKeeper that is down. Each request for them would occupy one of the broker's
+/// request handlers until it is back.
+async fn check_zookeeper(cluster: &Cluster, topics: &[&str]) -> Result<(), ClientError> {
+    if !topics.is_empty() && cluster.has_lost_zookeeper(topics).await? {
+        let message = Some(NO_ZOOKEEPER.to_owned());
+        return Err(ClientError::refused("cannot read topic configs", ErrorCode::RequestTimedOut, message));
+    }
+    Ok(())
+}
+
 /// Fails if the target is an unknown broker. A request would otherwise wait for that broker to appear.
 async fn check_registered(cluster: &Cluster, target: Target<'_>) -> Result<()> {
     match target {
@@ -237,8 +259,21 @@ pub async fn describe_at(
     let cluster = &administrator(cluster, side).await?;
     let target_of = |resource: &Resource| if side == Side::Brokers { resource.target() } else { Target::Any };
     let mut described = Vec::with_capacity(resources.len());
+    let mut supported = Vec::with_capacity(resources.len());
+    for resource in resources {
+        match resource.kind.capability() {
+            Some(capability) if !cluster.supports(capability).await? => {
+                let refusal = Refusal { code: ErrorCode::UnsupportedVersion, message: Some(capability.requirement()) };
+                described.push(ResourceConfigs { resource: resource.clone(), result: Err(refusal) });
+            }
+            _ => supported.push(resource),
+        }
+    }
+    let topics = supported.iter().filter(|r| r.kind == ResourceType::Topic).map(|topic| topic.name.as_str());
+    check_zookeeper(cluster, &topics.collect::<Vec<_>>()).await?;
     // Only a broker itself serves its configs. Any broker serves the other resources.
-    let (own, shared): (Vec<_>, Vec<_>) = resources.iter().partition(|r| matches!(target_of(r), Target::Broker(_)));
+    let (own, shared): (Vec<_>, Vec<_>) =
+        supported.into_iter().partition(|r| matches!(target_of(r), Target::Broker(_)));
     let batches = own.into_iter().map(|r| vec![r]).chain(shared.chunks(10 * RESOURCES_PER_REQUEST).map(<[_]>::to_vec));
     for batch in batches {
         let target = batch.first().map_or(Target::Any, |r| target_of(r));
@@ -313,6 +348,9 @@ pub async fn alter_at(
     validate_only: bool,
 ) -> Result<()> {
     let cluster = &administrator(cluster, side).await?;
+    if let Some(capability) = resource.kind.capability() {
+        cluster.require(capability).await?;
+    }
     let request = IncrementalAlterConfigsRequest { resources: vec![alteration(resource, changes)], validate_only };
     let target = match (side, resource.target()) {
         (Side::Controllers, _) => Target::Any,
@@ -383,7 +421,9 @@ pub(crate) async fn alter_many(
 
 /// Lists the resources of one type that have their own configs (KIP-1142). Older brokers list only client metrics.
 pub async fn list(cluster: &Cluster, kind: ResourceType) -> Result<Vec<String>> {
-    let request = ListConfigResourcesRequest { resource_types: vec![kind as i8] };
+    // Version 0 has no types, and lists client metrics subscriptions.
+    let is_implied = kind == ResourceType::ClientMetrics && !cluster.supports(Capability::ConfigResourceTypes).await?;
+    let request = ListConfigResourcesRequest { resource_types: if is_implied { Vec::new() } else { vec![kind as i8] } };
     let response = cluster.request(Target::Any, &request).await?;
     ClientError::check(response.error_code, None, || "cannot list config resources".into())?;
     let of_kind = response.config_resources.into_iter().filter(|r| r.resource_type == kind as i8);

@@ -95,6 +95,7 @@ pub async fn preview(
 ) -> Result<Vec<Election>> {
     let topics = cluster.metadata(Topics::All).await?.topics;
     let Some(requested) = partitions else {
+        cluster.visibility().await?.ignoring_cluster().ignoring_groups().require("cannot preview all elections")?;
         let all = topics.iter().flat_map(|(name, topic)| topic.partitions.iter().map(move |p| (name, p)));
         let all = all.map(|(name, p)| Election {
             topic: name.clone(),
@@ -103,6 +104,8 @@ pub async fn preview(
         });
         return Ok(all.filter(|election| election.outcome != ElectionOutcome::NotNeeded).collect());
     };
+    let unlisted = requested.iter().map(|(name, _)| name.clone()).filter(|name| !topics.contains_key(name));
+    cluster.check_not_hidden(&unlisted.collect::<Vec<_>>()).await?;
     let election = |(name, index): &(String, i32)| {
         let found = topics.get(name).and_then(|topic| topic.partitions.iter().find(|p| p.index == *index));
         let missing = || refused(ErrorCode::UnknownTopicOrPartition);

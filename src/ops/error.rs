@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use logbus_client::ClientError;
+use logbus_client::{ClientError, ErrorKind, error_text};
 use logbus_model::ErrorCode;
 
 /// The result of an operation.
@@ -44,6 +44,16 @@ impl OpsError {
     /// Creates the error for a task that panicked.
     pub(crate) fn task_failed(error: &tokio::task::JoinError) -> OpsError {
         OpsError::blocked(format!("internal error: {error}"), "this is a bug in logbus; please report it")
+    }
+
+    /// Classifies the error.
+    #[doc(hidden)]
+    pub fn kind(&self) -> ErrorKind {
+        match self {
+            OpsError::Client(e) => e.kind(),
+            OpsError::Leaderless { .. } => ErrorKind::Unreachable,
+            OpsError::Invalid(_) | OpsError::Blocked { .. } => ErrorKind::Other,
+        }
     }
 
     /// Returns whether a retry may succeed, for example because a broker is down or has stale metadata.
@@ -94,7 +104,13 @@ impl Refusal {
 
     /// Returns the broker's message, or the default message of the code.
     pub fn text(&self) -> &str {
-        self.message.as_deref().unwrap_or(self.code.message())
+        error_text(self.code, self.message.as_deref())
+    }
+
+    /// Classifies the error.
+    #[doc(hidden)]
+    pub const fn kind(&self) -> ErrorKind {
+        ErrorKind::of(self.code)
     }
 
     /// Converts this into the error of a single operation on `subject`.

@@ -14,7 +14,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::Result;
-use logbus_client::{Broker, ClientError, Cluster, Metadata, Target, Topics};
+use logbus_client::{Broker, ClientError, Cluster, ErrorKind, Metadata, Target, Topics};
 use logbus_model::{ErrorCode, SortRows as _};
 use logbus_wire::messages::describe_quorum::DescribeQuorumResponse;
 use logbus_wire::messages::metadata::MetadataRequest;
@@ -29,6 +29,8 @@ const ROUND_TRIPS: u32 = 20;
 const MAX_TIMEOUT: Duration = Duration::from_secs(5);
 /// The message used when the cluster gives no reason.
 const NO_CONTROLLER: &str = "no active controller is responding";
+/// The reason why the controller of a ZooKeeper cluster can do nothing.
+pub(crate) const NO_ZOOKEEPER: &str = "ZooKeeper does not respond to the brokers";
 /// Number of times to check again whether an unreachable broker is still listed as live.
 const LIVENESS_RECHECKS: usize = 3;
 /// Maximum number of other brokers through which to look for the controller.
@@ -75,9 +77,16 @@ impl fmt::Display for Missing {
 }
 
 impl Missing {
+    /// Returns whether it is ZooKeeper that the controller is missing.
+    #[doc(hidden)]
+    pub fn is_zookeeper(&self) -> bool {
+        matches!(self, Missing::Controller { why } if why == NO_ZOOKEEPER)
+    }
+
     /// Returns the command that shows more detail.
     pub fn next(&self) -> String {
         match self {
+            Missing::Controller { .. } if self.is_zookeeper() => "logbus brokers list".to_owned(),
             Missing::Controller { .. } => "logbus quorum describe".to_owned(),
             Missing::Broker { id, .. } => format!("logbus brokers describe {id}"),
         }
@@ -99,6 +108,18 @@ impl Evidence {
             }
         };
         Ok(Evidence { controller, missing: why.into_iter().chain(silent).collect() })
+    }
+
+    /// Adds the evidence that ZooKeeper is available, if the cluster uses it. This can occupy a broker's request handler,
+    /// so it is only for verdicts that read topic configs anyway. Fetch the topics' metadata first.
+    #[doc(hidden)]
+    pub async fn check_zookeeper(&mut self, cluster: &Cluster) {
+        // A broker that does not respond is already listed as missing.
+        if self.has_controller() && cluster.has_lost_zookeeper(&[]).await.unwrap_or(false) {
+            self.controller = None;
+            self.missing.insert(0, Missing::Controller { why: NO_ZOOKEEPER.to_owned() });
+            cluster.expect_no_elections();
+        }
     }
 
     /// Returns the active controller, or the reason why there seems to be none. Does not wait for an election.
@@ -208,17 +229,18 @@ fn active_controller(
     response: Result<DescribeQuorumResponse, ClientError>,
     metadata: &Metadata,
 ) -> Result<Option<i32>, Option<String>> {
-    let named = || Ok((metadata.controller >= 0).then_some(metadata.controller));
     let response = match response {
         Ok(response) => response,
         // Without DescribeQuorum, the controller ID in the metadata is the only evidence.
-        Err(ClientError::Unsupported { .. }) if metadata.controller >= 0 => return named(),
+        Err(ClientError::Unsupported { .. }) if metadata.controller >= 0 => return Ok(Some(metadata.controller)),
+        // A poller does not repeat the request, and reports that its view is partial.
+        Err(error) if error.kind() == ErrorKind::Denied => return Ok(None),
         Err(_) => return Err(None),
     };
     match ErrorCode::from_code(response.error_code) {
         ErrorCode::None => {}
-        // The authorization error came from the controller, so there is one.
-        ErrorCode::ClusterAuthorizationFailed => return named(),
+        // The authorization error came from the controller, so there is one. Metadata names a random broker instead.
+        ErrorCode::ClusterAuthorizationFailed => return Ok(None),
         _ => return Err(response.error_message.filter(|message| !message.is_empty())),
     }
     let leader = response.topics.iter().flat_map(|topic| &topic.partitions).map(|p| p.leader_id).find(|id| *id >= 0);
@@ -251,10 +273,7 @@ mod tests {
     fn only_a_leader_id_or_an_authorization_error_proves_an_active_controller() {
         let metadata = Metadata { controller: 2, ..Default::default() };
         assert_eq!(active_controller(response_of(3, ErrorCode::None, ""), &metadata), Ok(Some(3)));
-        assert_eq!(
-            active_controller(response_of(-1, ErrorCode::ClusterAuthorizationFailed, ""), &metadata),
-            Ok(Some(2))
-        );
+        assert_eq!(active_controller(response_of(-1, ErrorCode::ClusterAuthorizationFailed, ""), &metadata), Ok(None));
         assert_eq!(active_controller(response_of(-1, ErrorCode::None, ""), &metadata), Err(None));
         let message =
             active_controller(response_of(3, ErrorCode::NotController, "no active controller since noon"), &metadata);

@@ -54,6 +54,19 @@ pub async fn describe(cluster: &Cluster, side: Side) -> Result<Features> {
     Ok(Features { epoch, features: features.into_values().collect() })
 }
 
+/// Returns the feature levels of the release with this metadata version. It leaves out the features that the release
+/// has disabled and the cluster does not know, because an older controller rejects their names.
+///
+/// # Errors
+/// [`crate::OpsError`] if the cluster is unreachable.
+#[doc(hidden)]
+pub async fn levels_of_release(cluster: &Cluster, side: Side, metadata_version: i16) -> Result<BTreeMap<String, i16>> {
+    let known = describe(cluster, side).await?.features;
+    let levels =
+        levels_of(metadata_version).filter(|(name, level)| *level > 0 || known.iter().any(|f| f.name == *name));
+    Ok(levels.chain([(METADATA_VERSION, metadata_version)]).map(|(name, level)| (name.to_owned(), level)).collect())
+}
+
 /// The allowed direction of a change (`UpgradeType`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]

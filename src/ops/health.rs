@@ -9,6 +9,7 @@ mod checks;
 mod consumers;
 mod facts;
 mod lags;
+mod partial_view;
 mod tombstones;
 
 use std::time::Duration;
@@ -16,11 +17,12 @@ use std::time::Duration;
 use serde::Serialize;
 
 pub use checks::evaluate;
-pub(crate) use facts::min_isrs;
 pub use facts::{Facts, GroupLag, gather};
+#[doc(hidden)]
+pub use partial_view::hidden;
 
 use crate::Result;
-use logbus_client::Cluster;
+use logbus_client::{Capability, Cluster};
 use logbus_model::SortRows as _;
 
 pub use crate::compat::health::*;
@@ -137,6 +139,7 @@ pub struct Check {
 /// [`crate::OpsError`] if the cluster is unreachable. A value that it does not report gives a check of level unknown.
 pub async fn check(cluster: &Cluster, sampling: Sampling, limits: &Limits) -> Result<Vec<Check>> {
     let (facts, gaps) = facts::gather_with_gaps(cluster, sampling).await?;
+    let visibility = cluster.visibility().await?;
     let mut checks = evaluate(&facts, limits);
     if let Some(lag) = checks.iter_mut().find(|check| check.check == consumers::LAG_CHECK) {
         consumers::qualify_lag(lag, &gaps);
@@ -144,7 +147,12 @@ pub async fn check(cluster: &Cluster, sampling: Sampling, limits: &Limits) -> Re
     if !sampling.sample.is_zero() {
         checks.extend(consumers::rebalancing(cluster, facts.lags.as_deref().unwrap_or_default(), &gaps, limits).await);
     }
-    checks.extend(tombstones::waiting(cluster, &facts, limits).await);
+    if facts.evidence.has_controller() || facts.under_min_isr.is_some() {
+        let responding = facts.live.iter().copied().filter(|id| facts.evidence.silent().all(|silent| silent != *id));
+        checks.extend(crate::coordinators::health_check(cluster, responding).await);
+        checks.extend(tombstones::waiting(cluster, &facts, limits).await);
+    }
+    partial_view::qualify(&mut checks, &facts, visibility, cluster.supports(Capability::FencedBrokers).await?);
     checks.sort_rows_by_key(|check| check.level);
     Ok(checks)
 }

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use super::reassign::requests::moving;
-use logbus_client::{At, Cluster, Metadata, Partition};
+use crate::configs;
+use logbus_client::{At, Capability, ClientError, Cluster, Metadata, Partition};
 
 pub use crate::compat::in_sync::*;
 
@@ -23,9 +24,55 @@ pub fn out_of(topic: &str, partition: &Partition, adding: &AddingReplicas) -> Ve
     out_of_sync(&partition.replicas, &partition.isr, leader, adding)
 }
 
-/// Returns the number of in-sync replicas that `acks=all` requires: `min.insync.replicas`, capped at the replica count.
+/// Returns the number of in-sync replicas that `acks=all` requires since Kafka 3.7: `min.insync.replicas`, capped at
+/// the replica count.
 pub fn needed(min_isr: usize, replicas: usize) -> usize {
-    min_isr.min(replicas)
+    MinIsrRule::Capped.needed(min_isr, replicas)
+}
+
+/// How leaders treat a `min.insync.replicas` that exceeds the replica count.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MinIsrRule {
+    /// All replicas are enough.
+    Capped,
+    /// Every write with `acks=all` is rejected, as before Kafka 3.7.
+    Uncapped,
+}
+
+impl MinIsrRule {
+    /// Returns the cluster's rule.
+    ///
+    /// # Errors
+    /// [`ClientError`] if no broker is reachable.
+    pub async fn of(cluster: &Cluster) -> Result<MinIsrRule, ClientError> {
+        Ok(if cluster.supports(Capability::CappedMinIsr).await? { MinIsrRule::Capped } else { MinIsrRule::Uncapped })
+    }
+
+    /// Returns the number of in-sync replicas that `acks=all` requires.
+    pub fn needed(self, min_isr: usize, replicas: usize) -> usize {
+        match self {
+            MinIsrRule::Capped => min_isr.min(replicas),
+            MinIsrRule::Uncapped => min_isr,
+        }
+    }
+}
+
+/// Returns `min.insync.replicas` of the topics that still exist. A topic whose configs cannot be read has `None`.
+///
+/// # Errors
+/// [`ClientError`] if a request fails as a whole.
+#[doc(hidden)]
+pub async fn min_isrs(cluster: &Cluster, topics: &[&str]) -> Result<BTreeMap<String, Option<usize>>, ClientError> {
+    let values = configs::topic_values(cluster, topics, "min.insync.replicas").await?;
+    // A service that does not report the config does not enforce it.
+    let parse = |value: Option<String>| value.and_then(|value| value.parse().ok()).unwrap_or(1);
+    Ok(values.into_iter().map(|(topic, value)| (topic, value.ok().map(parse))).collect())
+}
+
+/// Serializes a `min.insync.replicas` of 0, which stands for an unknown one, as null.
+pub(crate) fn serialize_min_isr<S: serde::Serializer>(min_isr: &usize, out: S) -> Result<S::Ok, S::Error> {
+    if *min_isr == 0 { out.serialize_none() } else { out.serialize_some(min_isr) }
 }
 
 /// Returns the replicas that reassignments are adding. Sends a request only if some replica is out of sync, which is
@@ -51,7 +98,8 @@ mod tests {
     }
 
     #[test]
-    fn min_isr_is_capped_at_the_replica_count() {
+    fn min_isr_is_capped_at_the_replica_count_since_kafka_3_7() {
         assert_eq!((needed(2, 1), needed(2, 3)), (1, 2));
+        assert_eq!(MinIsrRule::Uncapped.needed(2, 1), 2);
     }
 }

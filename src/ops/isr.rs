@@ -41,7 +41,8 @@ pub struct OutOfSync {
     pub leader: Option<i32>,
     /// The in-sync replicas.
     pub isr: Vec<i32>,
-    /// `min.insync.replicas` of the topic.
+    /// `min.insync.replicas` of the topic. 0 if the topic's configs cannot be read, which is `null` in JSON.
+    #[serde(serialize_with = "crate::in_sync::serialize_min_isr")]
     pub min_isr: usize,
     /// The replica.
     pub replica: i32,
@@ -109,7 +110,7 @@ pub async fn out_of_sync(cluster: &Cluster, names: Option<&[String]>) -> Result<
                     partition: p.partition,
                     leader: p.leader,
                     isr: p.isr.clone(),
-                    min_isr: topic.min_isr(),
+                    min_isr: topic.known_min_isr().unwrap_or(0),
                     replica,
                     behind_records: None,
                     behind_bytes: None,
@@ -140,9 +141,8 @@ fn classify(live: &BTreeSet<i32>, fenced: &BTreeSet<i32>, offline: &[i32], repli
 
 async fn brokers(cluster: &Cluster) -> Result<Brokers> {
     let live: BTreeSet<i32> = cluster.metadata(Topics::None).await?.brokers.into_keys().collect();
-    // Clusters older than 4.0 do not list fenced brokers, and some listeners do not serve DescribeQuorum. Neither is
-    // needed to find out-of-sync replicas.
-    let fenced = match cluster::nodes(cluster, Side::Brokers, true).await {
+    // Neither the fenced brokers nor the quorum are needed to find out-of-sync replicas.
+    let fenced = match cluster::listed_brokers(cluster).await {
         Ok(nodes) => nodes.nodes.into_iter().filter(|node| node.fenced).map(|node| node.id).collect(),
         Err(_) => BTreeSet::new(),
     };

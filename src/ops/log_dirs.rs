@@ -6,9 +6,9 @@ use serde::Serialize;
 use tokio::task::JoinSet;
 
 use crate::Result;
-use logbus_client::{ClientError, Cluster, Target};
+use logbus_client::{ClientError, Cluster, Permission, Target};
 use logbus_model::ErrorCode;
-use logbus_wire::messages::describe_log_dirs::DescribeLogDirsRequest;
+use logbus_wire::messages::describe_log_dirs::{DescribeLogDirsRequest, DescribeLogDirsResponse};
 
 pub use crate::compat::log_dirs::*;
 
@@ -80,9 +80,27 @@ pub async fn describe(cluster: &Cluster, brokers: &[i32]) -> BTreeMap<i32, Direc
     requests.join_all().await.into_iter().collect()
 }
 
+/// Sends DescribeLogDirs to a broker, and checks the response as a whole.
+pub(crate) async fn request(
+    cluster: &Cluster,
+    id: i32,
+    request: &DescribeLogDirsRequest,
+) -> Result<DescribeLogDirsResponse, ClientError> {
+    let subject = || format!("cannot read the log directories of broker {id}");
+    let response = cluster.request(Target::Broker(id), request).await?;
+    ClientError::check(response.error_code, None, subject)?;
+    // Before version 3, the response has no error code, and a broker denies the request by listing no directory.
+    if response.results.is_empty()
+        && cluster.connection(Target::Broker(id)).await?.version_of::<DescribeLogDirsRequest>()? < 3
+    {
+        cluster.record_denial(Permission::DescribeCluster);
+        return Err(ClientError::refused(subject(), ErrorCode::ClusterAuthorizationFailed, None));
+    }
+    Ok(response)
+}
+
 async fn describe_broker(cluster: &Cluster, id: i32) -> Directories {
-    let response = cluster.request(Target::Broker(id), &DescribeLogDirsRequest { topics: None }).await?;
-    ClientError::check(response.error_code, None, || format!("cannot read the log directories of broker {id}"))?;
+    let response = request(cluster, id, &DescribeLogDirsRequest { topics: None }).await?;
     let known = |bytes: i64| (bytes >= 0).then_some(bytes);
     let directory = |d: logbus_wire::messages::describe_log_dirs::DescribeLogDirsResult| LogDirDescription {
         path: d.log_dir,

@@ -3,7 +3,7 @@
 use serde::Serialize;
 
 use crate::Result;
-use logbus_client::{At, ClientError, Cluster, Isolation, OffsetAt, Topics};
+use logbus_client::{At, Capability, ClientError, Cluster, Isolation, OffsetAt, Topics};
 use logbus_model::ErrorCode;
 use logbus_model::plural;
 
@@ -34,6 +34,7 @@ pub async fn get(
     at: OffsetAt,
     isolation: Isolation,
 ) -> Result<Vec<LookedUp>> {
+    cluster.require(Capability::OffsetSpec(at)).await?;
     let mut all: Vec<At> = Vec::new();
     let names: Vec<String> = if topics.is_empty() {
         let metadata = cluster.metadata(Topics::All).await?;

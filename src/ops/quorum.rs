@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::cluster::{self, Side};
 use crate::Result;
-use logbus_client::{ClientError, Cluster, Target, describe_quorum_request};
+use logbus_client::{Capability, ClientError, Cluster, Target, describe_quorum_request};
 use logbus_model::{ErrorCode, Uuid, address, uuid_as_text};
 use logbus_wire::messages::describe_quorum::{DescribeQuorumResponse, ReplicaState};
 
@@ -132,6 +132,7 @@ impl Quorum {
 /// # Errors
 /// [`crate::OpsError`] if the cluster is unreachable or does not use KRaft.
 pub async fn describe(cluster: &Cluster, side: Side) -> Result<Quorum> {
+    cluster.require(Capability::KRaft).await?;
     let cluster = cluster::administrator(cluster, side).await?;
     let cluster_id = cluster::nodes(&cluster, side, false).await?.cluster_id;
     Quorum::from_response(cluster_id, cluster.request(Target::Any, &describe_quorum_request()).await?)

@@ -1,14 +1,17 @@
 //! Checks whether a broker can be restarted safely, for rolling restarts.
 
+use std::collections::BTreeMap;
+
 use serde::Serialize;
 
 use super::cluster::Side;
 use super::evidence::{Evidence, Missing};
+use super::in_sync;
 use super::quorum::{self, Quorum};
 use super::reassign::requests::moving;
 use super::topics::{self, DescribedTopic};
-use crate::{OpsError, Result};
-use logbus_client::{ClientError, Cluster, Target, Topics};
+use crate::Result;
+use logbus_client::{ClientError, Cluster, ErrorKind, Target, Topics};
 use logbus_model::ErrorCode;
 use logbus_model::plural;
 
@@ -31,7 +34,7 @@ pub struct Verdict {
     pub replicas: usize,
     /// Number of partitions that it leads, which would get new leaders.
     pub leads: usize,
-    /// Messages about checks that were skipped because the cluster does not report the data.
+    /// Messages about what ACLs hide from the check. If there are any, a restart is not known to be safe.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub untold: Vec<String>,
 }
@@ -96,19 +99,21 @@ pub enum Reason {
 /// # Errors
 /// [`crate::OpsError`] if the cluster is unreachable or the broker does not exist.
 pub async fn can_restart(cluster: &Cluster, id: i32) -> Result<Verdict> {
-    let evidence = Evidence::gather(cluster).await?;
+    let mut evidence = Evidence::gather(cluster).await?;
+    let metadata = cluster.metadata(Topics::All).await?;
+    evidence.check_zookeeper(cluster).await;
     let others =
         evidence.missing.iter().filter(|who| !matches!(who, Missing::Broker { id: silent, .. } if *silent == id));
     let mut reasons: Vec<Reason> = others.map(|who| Reason::Unanswered { who: who.to_string() }).collect();
     if !evidence.has_controller() {
         return Ok(Verdict { broker: id, can_restart: false, reasons, replicas: 0, leads: 0, untold: Vec::new() });
     }
-    let metadata = cluster.metadata(Topics::None).await?;
-    let mut skipped = Vec::new();
-    let quorum =
-        skip_if_unavailable("the metadata quorum was", quorum::describe(cluster, Side::Brokers).await, &mut skipped)?;
+    let visibility = cluster.visibility().await?.ignoring_groups();
+    let mut unchecked: Vec<String> = visibility.gap().into_iter().collect();
+    let quorum = if visibility.cluster { quorum_if_any(cluster).await? } else { None };
     let is_voter = quorum.iter().flat_map(|quorum| &quorum.voters).any(|voter| voter.id == id);
-    if !metadata.brokers.contains_key(&id) && !is_voter {
+    // Without the quorum, the node may be a controller.
+    if !metadata.brokers.contains_key(&id) && !is_voter && visibility.cluster {
         let message = Some(format!("broker {id} is not registered, or is already down"));
         let subject = format!("cannot check broker {id}");
         return Err(ClientError::refused(subject, ErrorCode::BrokerIdNotRegistered, message).into());
@@ -118,14 +123,15 @@ pub async fn can_restart(cluster: &Cluster, id: i32) -> Result<Verdict> {
         .into_iter()
         .filter_map(|(_, topic)| topic.ok())
         .collect();
-    let moves =
-        skip_if_unavailable("reassignments were", moving(cluster, None).await, &mut skipped)?.unwrap_or_default();
+    let moves = if visibility.cluster { moving(cluster, None).await } else { Ok(BTreeMap::new()) };
+    let moves = match moves {
+        // Such a cluster cannot have any.
+        Err(error) if error.kind() == ErrorKind::Unsupported => BTreeMap::new(),
+        moves => moves?,
+    };
     let unreadable = described.iter().filter(|topic| topic.known_min_isr().is_none()).count();
     if unreadable > 0 {
-        skipped.push(format!(
-            "cannot read min.insync.replicas of {}: assuming that all other replicas are needed",
-            plural(unreadable, "topic")
-        ));
+        unchecked.push(format!("cannot read min.insync.replicas of {}", plural(unreadable, "topic")));
     }
     reasons.extend(described.iter().flat_map(|topic| at_risk(topic, id)));
     let involved = moves.into_iter().filter(|(_, moving)| moving.replicas.contains(&id) || moving.adding.contains(&id));
@@ -134,40 +140,28 @@ pub async fn can_restart(cluster: &Cluster, id: i32) -> Result<Verdict> {
     let partitions = || described.iter().flat_map(|topic| &topic.partitions);
     Ok(Verdict {
         broker: id,
-        can_restart: reasons.is_empty(),
+        can_restart: reasons.is_empty() && unchecked.is_empty(),
         reasons,
         replicas: partitions().filter(|p| p.replicas.contains(&id)).count(),
         leads: partitions().filter(|p| p.leader == Some(id)).count(),
-        untold: skipped,
+        untold: unchecked,
     })
 }
 
-/// Returns `None`, and records why, if the cluster is too old for the request or denies it. Other failures, such as a
-/// missing active controller, are errors.
-fn skip_if_unavailable<T>(what: &str, result: Result<T>, skipped: &mut Vec<String>) -> Result<Option<T>> {
-    let why = match result {
-        Ok(value) => return Ok(Some(value)),
-        Err(OpsError::Client(ClientError::Unsupported { .. })) => "the cluster does not support the request".to_owned(),
-        Err(OpsError::Client(e)) if e.code().is_some_and(is_denied_or_unsupported) => e.to_string(),
-        Err(e) => return Err(e),
-    };
-    skipped.push(format!("{what} not checked: {why}"));
-    Ok(None)
-}
-
-const fn is_denied_or_unsupported(code: ErrorCode) -> bool {
-    matches!(code, ErrorCode::ClusterAuthorizationFailed | ErrorCode::UnsupportedVersion | ErrorCode::InvalidRequest)
+/// Describes the metadata quorum, or returns `None` for a cluster with ZooKeeper.
+async fn quorum_if_any(cluster: &Cluster) -> Result<Option<Quorum>> {
+    match quorum::describe(cluster, Side::Brokers).await {
+        Err(error) if error.kind() == ErrorKind::Unsupported => Ok(None),
+        quorum => quorum.map(Some),
+    }
 }
 
 /// Returns the reasons why a restarted broker has not recovered yet. It has recovered when it is live, all its replicas
 /// are in sync and, if it is a voter, it follows the metadata log.
 pub async fn not_recovered(cluster: &Cluster, id: i32) -> Result<Vec<String>> {
+    cluster.visibility().await?.ignoring_groups().require(&format!("cannot tell whether broker {id} has recovered"))?;
     let metadata = cluster.metadata(Topics::All).await?;
-    let quorum = skip_if_unavailable(
-        "the metadata quorum was",
-        quorum::describe(cluster, Side::Brokers).await,
-        &mut Vec::new(),
-    )?;
+    let quorum = quorum_if_any(cluster).await?;
     let mut problems = Vec::new();
     let vote = quorum.as_ref().and_then(|quorum| Some((quorum, quorum.voters.iter().find(|voter| voter.id == id)?)));
     // The cluster lists a crashed broker as live until its session expires.
@@ -206,9 +200,9 @@ fn at_risk(topic: &DescribedTopic, id: i32) -> impl Iterator<Item = Reason> {
             let out = p.replicas.iter().copied().filter(|replica| *replica != id).collect();
             return Some(Reason::LastInSync { topic, partition, out });
         }
-        // The controller caps the minimum at the replica count (`getEffectiveMinIsr`).
+        // An unknown minimum is assumed to need all other replicas.
         let replicas = p.replicas.len();
-        let min_isr = min_isr.map_or(replicas - 1, |min_isr| min_isr.min(replicas));
+        let min_isr = in_sync::needed(min_isr.unwrap_or(replicas - 1), replicas);
         (left < min_isr).then_some(Reason::UnderMinIsr { topic, partition, left, min_isr, replicas })
     })
 }

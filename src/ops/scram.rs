@@ -11,6 +11,9 @@ use logbus_wire::messages::alter_user_scram_credentials::{
 };
 use logbus_wire::messages::describe_user_scram_credentials::{DescribeUserScramCredentialsRequest, UserName};
 
+/// The name of a mechanism that this build does not know.
+pub(crate) const UNKNOWN_MECHANISM: &str = "UNKNOWN";
+
 /// A user and their SCRAM credentials.
 #[derive(Clone, Debug, Serialize)]
 pub struct User {
@@ -48,8 +51,9 @@ pub enum Change {
 
 /// Describes the credentials of `users`, or of all users. Users without credentials are omitted.
 pub async fn describe(cluster: &Cluster, users: &[String]) -> Result<Vec<User>> {
-    let named = || users.iter().map(|name| UserName { name: name.clone() }).collect();
-    let request = DescribeUserScramCredentialsRequest { users: (!users.is_empty()).then(named) };
+    // An empty list means all users, as null does. Kafka never responds when it denies a request with null.
+    let users = Some(users.iter().map(|name| UserName { name: name.clone() }).collect());
+    let request = DescribeUserScramCredentialsRequest { users };
     let response = cluster.request(Target::Any, &request).await?;
     ClientError::check(response.error_code, response.error_message.as_deref(), || "cannot read users".into())?;
     let known =
@@ -61,7 +65,7 @@ pub async fn describe(cluster: &Cluster, users: &[String]) -> Result<Vec<User>> 
                 mechanism: [ScramMechanism::Sha256, ScramMechanism::Sha512]
                     .into_iter()
                     .find(|mechanism| mechanism.code() == c.mechanism)
-                    .map_or("UNKNOWN", ScramMechanism::name),
+                    .map_or(UNKNOWN_MECHANISM, ScramMechanism::name),
                 iterations: c.iterations,
             };
             r.credential_infos.into_iter().map(credential).collect()

@@ -40,6 +40,11 @@ fn format_principal(kind: &str, name: &str) -> String {
     format!("{kind}:{name}")
 }
 
+/// Before Kafka 3.3, the requester is not reported, because it is always the owner.
+fn requester(kind: &str, name: &str, owner: String) -> String {
+    if name.is_empty() { owner } else { format_principal(kind, name) }
+}
+
 /// Creates a token for `owner`, or for the caller, with a maximum lifetime of `max_lifetime_ms`. -1 uses the brokers'
 /// default.
 pub async fn create(
@@ -62,7 +67,11 @@ pub async fn create(
         token_id: t.token_id,
         hmac: base64_encode(&t.hmac),
         owner: format_principal(&t.principal_type, &t.principal_name),
-        requester: format_principal(&t.token_requester_principal_type, &t.token_requester_principal_name),
+        requester: requester(
+            &t.token_requester_principal_type,
+            &t.token_requester_principal_name,
+            format_principal(&t.principal_type, &t.principal_name),
+        ),
         renewers: renewers.iter().map(|(kind, name)| format_principal(kind, name)).collect(),
         issued_ms: t.issue_timestamp_ms,
         expires_ms: t.expiry_timestamp_ms,
@@ -86,7 +95,11 @@ pub async fn describe(cluster: &Cluster, owners: &[Principal]) -> Result<Vec<Tok
         token_id: t.token_id,
         hmac: base64_encode(&t.hmac),
         owner: format_principal(&t.principal_type, &t.principal_name),
-        requester: format_principal(&t.token_requester_principal_type, &t.token_requester_principal_name),
+        requester: requester(
+            &t.token_requester_principal_type,
+            &t.token_requester_principal_name,
+            format_principal(&t.principal_type, &t.principal_name),
+        ),
         renewers: t.renewers.iter().map(|r| format_principal(&r.principal_type, &r.principal_name)).collect(),
         issued_ms: t.issue_timestamp,
         expires_ms: t.expiry_timestamp,

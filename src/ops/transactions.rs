@@ -8,6 +8,8 @@ mod producers;
 
 pub use abort::{AbortSpec, abort, terminate};
 pub use hanging::{Hanging, Search, find_hanging, partitions_to_search};
+#[doc(hidden)]
+pub use held_back::held_back_by_anyone;
 pub use held_back::{HeldBack, HeldBackReport, held_back};
 pub use owners::{Owner, owner};
 pub use producers::{Producer, ProducersOf, describe_producers};
@@ -16,9 +18,8 @@ use serde::{Deserialize, Serialize};
 use tokio::task::JoinSet;
 
 use crate::Result;
-use logbus_client::{At, ClientError, Cluster, Target, Topics};
-use logbus_model::SortRows as _;
-use logbus_wire::api::ApiKey;
+use logbus_client::{At, Capability, ClientError, Cluster, ErrorKind, Target, Topics};
+use logbus_model::{SortRows as _, TimestampMs};
 use logbus_wire::messages::describe_transactions::DescribeTransactionsRequest;
 use logbus_wire::messages::list_transactions::ListTransactionsRequest;
 
@@ -94,14 +95,15 @@ pub async fn list(cluster: &Cluster, filter: &ListFilter) -> Result<TransactionL
 }
 
 async fn list_from_broker(cluster: &Cluster, broker: i32, filter: &ListFilter) -> Result<Vec<Listed>, ClientError> {
+    let versions = cluster.connection(Target::Broker(broker)).await?.versions().clone();
+    let own_filter = filter.longer_than_ms.filter(|_| !versions.supports(Capability::TransactionDurationFilter));
     let request = ListTransactionsRequest {
         state_filters: filter.states.clone(),
         producer_id_filters: filter.producer_ids.clone(),
-        duration_filter: filter.longer_than_ms.unwrap_or(-1),
+        duration_filter: filter.longer_than_ms.filter(|_| own_filter.is_none()).unwrap_or(-1),
         transactional_id_pattern: filter.pattern.clone(),
     };
     let response = cluster.request(Target::Broker(broker), &request).await?;
-    check_filter_support(cluster, broker, filter).await?;
     ClientError::check(response.error_code, None, || format!("cannot list the transactions of broker {broker}"))?;
     let listed = response.transaction_states.into_iter().map(|t| Listed {
         transactional_id: t.transactional_id,
@@ -109,21 +111,25 @@ async fn list_from_broker(cluster: &Cluster, broker: i32, filter: &ListFilter) -
         producer_id: t.producer_id,
         state: t.transaction_state,
     });
-    Ok(listed.collect())
+    match own_filter {
+        Some(duration_ms) => {
+            started_before(cluster, listed.collect(), TimestampMs::now().0.saturating_sub(duration_ms)).await
+        }
+        None => Ok(listed.collect()),
+    }
 }
 
-/// Fails if the broker's request version lacks a filter that is set, because its response would be unfiltered.
-async fn check_filter_support(cluster: &Cluster, broker: i32, filter: &ListFilter) -> Result<(), ClientError> {
-    let connection = cluster.connection(Target::Broker(broker)).await?;
-    let version = connection.version_of::<ListTransactionsRequest>()?;
-    let unsupported = match (filter.longer_than_ms.is_some(), filter.pattern.is_some()) {
-        (_, true) if version < 2 => "ID pattern",
-        (true, _) if version < 1 => "duration",
-        _ => return Ok(()),
-    };
-    let detail = format!("version {version} cannot filter transactions by {unsupported}");
-    let broker = connection.address().to_owned();
-    Err(ClientError::Unsupported { broker, api: ApiKey::ListTransactions, detail })
+/// Filters by duration as a coordinator of Kafka 3.8 does, for which an id without a transaction counts as old.
+async fn started_before(cluster: &Cluster, listed: Vec<Listed>, time_ms: i64) -> Result<Vec<Listed>, ClientError> {
+    let mut older = Vec::new();
+    for one in listed {
+        match describe(cluster, &one.transactional_id).await {
+            Ok(described) if described.started_ms.is_none_or(|started| started < time_ms) => older.push(one),
+            Err(error) if error.kind() != ErrorKind::Absent => return Err(error),
+            _ => {}
+        }
+    }
+    Ok(older)
 }
 
 /// A transactional ID as its coordinator describes it.

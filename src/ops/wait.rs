@@ -10,7 +10,7 @@ use super::lag::{GroupPosition, Verdict, discount_markers};
 use super::reassign::progress;
 use super::restart;
 use crate::{OpsError, Result};
-use logbus_client::{Cluster, Topics};
+use logbus_client::{ClientError, Cluster, ErrorKind, Topics};
 use logbus_model::ErrorCode;
 use logbus_model::plural;
 
@@ -77,6 +77,10 @@ async fn evaluate(cluster: &Cluster, condition: &Condition) -> Result<Result<(),
         Condition::CanRestart(id) => {
             let verdict = restart::can_restart(cluster, *id).await?;
             let reasons = verdict.reasons.len();
+            // Waiting does not change the ACLs.
+            if let Some(hidden) = verdict.untold.first() {
+                return Err(denied(format!("cannot tell whether broker {id} can be restarted"), hidden));
+            }
             Ok(if verdict.can_restart {
                 Ok(())
             } else {
@@ -85,6 +89,10 @@ async fn evaluate(cluster: &Cluster, condition: &Condition) -> Result<Result<(),
         }
         Condition::Recovered(id) => Ok(summarize(restart::not_recovered(cluster, *id).await?)),
     }
+}
+
+fn denied(subject: String, why: &str) -> OpsError {
+    ClientError::refused(subject, ErrorCode::ClusterAuthorizationFailed, Some(why.to_owned())).into()
 }
 
 fn summarize(all: Vec<String>) -> Result<(), String> {
@@ -98,6 +106,9 @@ fn summarize(all: Vec<String>) -> Result<(), String> {
 async fn healthy(cluster: &Cluster) -> Result<Result<(), String>> {
     let sampling = Sampling { sample: Duration::ZERO, network: None };
     let checks = health::check(cluster, sampling, &Limits::default()).await?;
+    if let Some(hidden) = health::hidden(&checks) {
+        return Err(denied("cannot tell whether the cluster is healthy".to_owned(), hidden));
+    }
     let failed = checks.iter().filter(|check| check.level == Level::Fail);
     Ok(summarize(failed.map(|check| format!("{}: {}", check.check, check.detail)).collect()))
 }
@@ -118,6 +129,7 @@ async fn topics_ready(cluster: &Cluster, topics: &[String]) -> Result<Result<(),
 }
 
 async fn topics_gone(cluster: &Cluster, topics: &[String]) -> Result<Result<(), String>> {
+    cluster.check_not_hidden(topics).await?;
     let metadata = cluster.metadata(Topics::Named(topics)).await?;
     let exists =
         |name: &&String| metadata.topics.get(*name).is_some_and(|t| t.error != ErrorCode::UnknownTopicOrPartition);
@@ -125,6 +137,11 @@ async fn topics_gone(cluster: &Cluster, topics: &[String]) -> Result<Result<(), 
 }
 
 async fn in_sync(cluster: &Cluster, topics: &[String]) -> Result<Result<(), String>> {
+    if topics.is_empty() {
+        let visibility = cluster.visibility().await?.ignoring_cluster().ignoring_groups();
+        visibility.require("cannot tell whether all topics are in sync")?;
+    }
+    cluster.check_not_hidden(topics).await?;
     let metadata = cluster.metadata(if topics.is_empty() { Topics::All } else { Topics::Named(topics) }).await?;
     let adding = in_sync::adding_replicas(cluster, &metadata).await;
     let mut behind = Vec::new();
@@ -156,6 +173,7 @@ async fn groups_are(
             Ok(group) => {
                 unmet.push(format!("{name} is {} with {}", group.state, plural(group.members.len(), "member")))
             }
+            Err(e) if e.kind() == ErrorKind::Denied => return Err(e.into()),
             Err(e) => unmet.push(e.to_string()),
         }
     }

@@ -6,7 +6,7 @@ use crate::execution::Execution;
 use crate::snapshot::unavailable_reason;
 use crate::table_ref::ClusterTable;
 use crate::{ColumnType, Result};
-use logbus_client::{Isolation, Metadata, OffsetAt, Topics};
+use logbus_client::{ErrorKind, Isolation, Metadata, OffsetAt, Topics};
 use logbus_model::{ErrorCode, plural};
 use logbus_ops::configs::{self, Resource};
 use logbus_ops::groups::{self, DescribedGroup, PartitionLag};
@@ -72,6 +72,16 @@ impl ClusterTable {
     }
 }
 
+/// Says once that rows are left out. Like `topics()`, every table has what the principal may describe.
+fn note_denied(execution: &Execution, what: &str) {
+    let note = format!("the result leaves out the {what} that this principal may not describe");
+    execution.update(|tally| {
+        if !tally.notes.contains(&note) {
+            tally.notes.push(note);
+        }
+    });
+}
+
 fn topics(metadata: Metadata) -> Rows {
     let row = |topic: logbus_client::Topic| {
         let replication_factor = topic.partitions.iter().map(|partition| partition.replicas.len() as i64).min();
@@ -121,6 +131,7 @@ fn groups(execution: &Execution) -> Result<Rows> {
     for (name, result) in execution.wait(groups::describe_listed(cluster, &listed))?? {
         match result {
             Ok(group) => described.push(group),
+            Err(error) if error.kind() == ErrorKind::Denied => note_denied(execution, "groups"),
             Err(error) => execution.report_missing(&format!("group {name}"), &error.to_string())?,
         }
     }
@@ -180,6 +191,9 @@ fn configs(execution: &Execution, metadata: &Metadata) -> Result<Rows> {
                     let source = entry.source.kafka_name().to_owned();
                     row![kind.to_owned(), configs.resource.name.clone(), entry.name, entry.value, source]
                 })),
+                Err(refusal) if refusal.kind() == ErrorKind::Denied => {
+                    note_denied(execution, &format!("{kind} configs"))
+                }
                 Err(refusal) => {
                     execution.report_missing(&format!("the configs of {}", configs.resource), refusal.text())?
                 }

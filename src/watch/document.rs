@@ -55,6 +55,9 @@ pub struct Document {
     findings: Vec<Finding>,
     /// Reasons why the data is incomplete.
     missing: Vec<String>,
+    /// Present and true if ACLs hide a part of the cluster. The document then covers only what the principal may describe.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    partial_view: Option<bool>,
     totals: Totals,
     brokers: Vec<Broker>,
     topics: Vec<Topic>,
@@ -210,6 +213,7 @@ impl ClusterSnapshot {
             controller_id: self.snapshot.controller,
             findings,
             missing,
+            partial_view: self.is_partial_view().then_some(true),
             totals,
             brokers,
             topics,

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::connect;
 use super::format;
+use super::merge::NOT_LISTED;
 use super::partition::Trust;
 use super::parts::Part;
 use super::rows::Health;
@@ -104,12 +105,18 @@ pub fn findings(cluster: &ClusterSnapshot) -> Vec<Finding> {
     }
     if let Some(since) = &snapshot.leaderless {
         let effect = "the brokers' partition metadata may be stale".to_owned();
-        add(Health::Broken, true, no_controller(since), vec![effect], "logbus quorum describe");
+        let missing = Missing::Controller { why: since.why.clone() };
+        let effects = missing.is_zookeeper().then(|| since.why.clone()).into_iter().chain([effect]).collect();
+        add(Health::Broken, true, no_controller(since), effects, &missing.next());
     }
     for cause in broker_causes(cluster) {
         let broker = snapshot.brokers.iter().find(|b| b.id == cause.broker);
         let is_silent = broker.is_some_and(|b| b.standing == BrokerStatus::Silent);
-        let what = if is_silent { "is unreachable" } else { "is fenced" };
+        let what = match broker.and_then(|b| b.out.as_ref()) {
+            _ if is_silent => "is unreachable",
+            Some(since) if since.why == NOT_LISTED => "is down",
+            _ => "is fenced",
+        };
         let since = broker.and_then(|b| b.out.as_ref()).map(|since| format!(" {}", format::since(since)));
         let text = format!("broker {} {what}{}", cause.broker, since.unwrap_or_default());
         add(Health::Broken, is_silent || cause.offline > 0, text, effects(&cause), &cause.next());

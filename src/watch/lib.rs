@@ -5,6 +5,7 @@
 //! pure. `top` and the admin daemon's web UI show the same [`ClusterSnapshot`], so they describe an incident in the same words.
 
 mod activity;
+mod caveat;
 pub mod commit_rhythm;
 mod compat;
 pub mod connect;
@@ -13,6 +14,7 @@ pub mod document;
 pub mod events;
 pub mod findings;
 pub mod format;
+mod group_listing;
 pub mod history;
 mod merge;
 pub mod on_demand;

@@ -1,10 +1,14 @@
 //! Merges a poll response into the snapshot. Each part replaces its own data and keeps that of the other parts.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::HashMap;
 
 use super::parts::{Brokers, ByPartition, Groups, Node, PartData, Sizes};
 use super::samples::{BrokerSample, BrokerStatus, GroupOffset, GroupSample, Since, Snapshot, TopicSample, Waiting};
 use logbus_model::SortRows as _;
+use logbus_ops::cluster::unlisted_brokers;
+
+/// The reason for a broker that only the replica lists mention.
+pub(super) const NOT_LISTED: &str = "not listed";
 
 /// The data that a response replaced, used to derive events.
 #[derive(Debug)]
@@ -75,15 +79,13 @@ impl Snapshot {
 
     /// Adds brokers that appear only in replica lists. Brokers older than KIP-1073 do not list fenced brokers.
     fn add_unlisted(&mut self, before: &[BrokerSample], started: i64) {
-        let listed: BTreeSet<i32> = self.brokers.iter().map(|b| b.id).collect();
         let replicas = self.topics.iter().flat_map(|t| &t.partitions).flat_map(|p| &p.replicas);
-        let unlisted: BTreeSet<i32> = replicas.copied().filter(|id| !listed.contains(id)).collect();
-        for id in unlisted {
+        for id in unlisted_brokers(self.brokers.iter().map(|b| b.id), replicas.copied()) {
             let old = before.iter().find(|b| b.id == id).cloned().unwrap_or_default();
             let out = old.out.clone().unwrap_or_else(|| Since {
                 at: started,
                 or_before: before.is_empty(),
-                why: "not listed".to_owned(),
+                why: NOT_LISTED.to_owned(),
             });
             self.brokers.push(BrokerSample { id, standing: BrokerStatus::Fenced, out: Some(out), ..old });
         }

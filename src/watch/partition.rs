@@ -82,10 +82,16 @@ impl Trust {
 
     /// Returns the state of a partition.
     pub fn state(&self, p: &PartitionSample, min_isr: Option<usize>) -> State {
+        self.state_needing(p, min_isr.map(|min| in_sync::needed(min, p.replicas.len())))
+    }
+
+    /// Like [`Trust::state`], with the number of in-sync replicas that this cluster needs for `acks=all`.
+    #[doc(hidden)]
+    pub fn state_needing(&self, p: &PartitionSample, needed: Option<usize>) -> State {
         let Some(leader) = p.leader else { return State::Offline };
         if self.away.contains(&leader) {
             State::Unanswered
-        } else if min_isr.is_some_and(|min| self.count_in_sync(p) < in_sync::needed(min, p.replicas.len())) {
+        } else if needed.is_some_and(|needed| self.count_in_sync(p) < needed) {
             State::UnderMinIsr
         } else if !self.out(p).is_empty() {
             State::UnderReplicated

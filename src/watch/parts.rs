@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use super::caveat::Caveat;
 use super::samples::{BrokerStatus, GroupSample, Since, TopicSample, Waiting};
 use logbus_ops::quorum::Quorum;
 use logbus_ops::reassign::progress::Progress;
@@ -238,21 +239,29 @@ struct PartStatus {
     /// Start and reason of the current run of failed polls.
     failing: Option<Since>,
     gaps: Vec<Gap>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    caveats: Vec<Caveat>,
 }
 
 impl PollStatus {
+    pub(crate) fn has(&self, caveat: Caveat) -> bool {
+        self.0.get(&Part::Groups).is_some_and(|known| known.caveats.contains(&caveat))
+    }
+
     /// Records the result of a poll.
     pub fn note(&mut self, polled: &PollResult) {
         let known = self.0.entry(polled.part).or_default();
         match &polled.answer {
             Ok(look) => {
-                let gaps = match look {
+                let mut gaps = match look {
                     PartData::Groups(groups) => groups.gaps.clone(),
                     PartData::Sizes(sizes) => sizes.gaps.clone(),
                     PartData::Transactions(transactions) => transactions.gaps.clone(),
                     _ => Vec::new(),
                 };
-                *known = PartStatus { last: Some(polled.at), failing: None, gaps };
+                let caveats = gaps.iter().filter_map(Caveat::from_gap).collect();
+                gaps.retain(|gap| Caveat::from_gap(gap).is_none());
+                *known = PartStatus { last: Some(polled.at), failing: None, gaps, caveats };
             }
             Err(why) => {
                 let or_before = known.last.is_none();

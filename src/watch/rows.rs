@@ -300,7 +300,7 @@ pub fn topics(snapshot: &ClusterSnapshot) -> Vec<TopicRow> {
 /// Returns one row per partition, sorted by topic and index.
 pub fn partitions(snapshot: &ClusterSnapshot) -> Vec<PartitionRow> {
     let trust = Trust::of(snapshot);
-    let of = |t: &TopicSample| t.partitions.iter().map(|p| partition_row(t, p, &trust)).collect::<Vec<_>>();
+    let of = |t: &TopicSample| t.partitions.iter().map(|p| partition_row(snapshot, t, p, &trust)).collect::<Vec<_>>();
     snapshot.snapshot.topics.iter().flat_map(of).collect()
 }
 
@@ -348,7 +348,7 @@ fn topic_row(snapshot: &ClusterSnapshot, topic: &TopicSample, trust: &Trust) -> 
     let partitions = &topic.partitions;
     let records = partitions.iter().map(|p| u64::try_from(p.end? - p.start?).ok()).sum::<Option<u64>>();
     let mut tally = Tally::default();
-    partitions.iter().for_each(|p| tally.add(p, trust.state(p, topic.min_isr), trust));
+    partitions.iter().for_each(|p| tally.add(p, trust.state_needing(p, snapshot.needed_in_sync(topic, p)), trust));
     TopicRow {
         name: topic.name.clone(),
         partitions: partitions.len(),
@@ -361,8 +361,8 @@ fn topic_row(snapshot: &ClusterSnapshot, topic: &TopicSample, trust: &Trust) -> 
     }
 }
 
-fn partition_row(topic: &TopicSample, p: &PartitionSample, trust: &Trust) -> PartitionRow {
-    let (out, state) = (trust.out(p), trust.state(p, topic.min_isr));
+fn partition_row(snapshot: &ClusterSnapshot, topic: &TopicSample, p: &PartitionSample, trust: &Trust) -> PartitionRow {
+    let (out, state) = (trust.out(p), trust.state_needing(p, snapshot.needed_in_sync(topic, p)));
     PartitionRow { topic: topic.name.clone(), sample: p.clone(), out, state }
 }
 

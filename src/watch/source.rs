@@ -9,19 +9,20 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
+use super::caveat::Caveat;
 use super::details::{self, DetailsRequest, DetailsResponse};
+use super::group_listing::GroupListing;
 use super::open_transactions;
 use super::parts::{Brokers, ByPartition, Disk, Gap, Groups, Node, Part, PartData, Sizes};
 use super::poller::Source;
 use super::samples::{BrokerStatus, GroupOffset, GroupSample, PartitionSample, Since, TopicSample, Waiting};
 use super::search::{self, Progress, SearchRequest};
 use super::waiting::WaitingPoller;
-use logbus_client::{ClientConfig, Cluster, Isolation, Metadata, OffsetAt, Topics};
+use logbus_client::{ClientConfig, Cluster, ErrorKind, Isolation, Metadata, OffsetAt, Topics};
 use logbus_connect::ConnectClient;
 use logbus_model::SortRows as _;
 use logbus_ops::batching::{PARTITIONS_PER_GROUP, batches};
 use logbus_ops::cluster::{self, Side};
-use logbus_ops::configs::{self, Resource};
 use logbus_ops::evidence::{Evidence, Missing};
 use logbus_ops::groups::{self, DescribedGroup, PartitionLag};
 use logbus_ops::in_sync::{self, AddingReplicas};
@@ -31,8 +32,6 @@ use logbus_records::Decoder;
 
 /// Refresh interval of `min.insync.replicas`, which rarely changes.
 const MIN_ISR_REFRESH: Duration = Duration::from_secs(60);
-/// Maximum number of topics per DescribeConfigs request. The configs of a topic take about 10 kB of memory.
-const TOPICS_PER_CONFIG_REQUEST: usize = 250;
 /// Timeout for listing reassignments. The request hangs if there is no controller.
 const REASSIGNMENTS_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -100,6 +99,7 @@ pub struct ClusterSource {
     unreachable_nodes: Mutex<UnreachableNodes>,
     adding_replicas: Mutex<AddingReplicas>,
     min_isr: Mutex<MinIsrCache>,
+    group_listing: GroupListing,
     connect: Option<ConnectClient>,
     decoder: Arc<Decoder>,
 }
@@ -124,13 +124,14 @@ impl ClusterSource {
         let config = cluster.config().clone();
         let timeout = config.patience.map(|timeout| timeout.min(UNREACHABLE_AFTER));
         ClusterSource {
-            cluster: Cluster::new(ClientConfig { patience: timeout, ..config }),
+            cluster: Cluster::new(ClientConfig { patience: timeout, ..config }).for_polling(),
             metadata: Shared::default(),
             groups: Shared::default(),
             waiting: tokio::sync::Mutex::default(),
             unreachable_nodes: Mutex::default(),
             adding_replicas: Mutex::default(),
             min_isr: Mutex::default(),
+            group_listing: GroupListing::default(),
             connect: None,
             decoder: Arc::default(),
         }
@@ -149,40 +150,18 @@ impl ClusterSource {
     }
 
     async fn brokers(&self) -> Result<Brokers> {
-        let (evidence, nodes) =
-            tokio::join!(Evidence::gather(&self.cluster), cluster::nodes(&self.cluster, Side::Brokers, true));
-        let evidence = evidence?;
-        let mut response = match nodes {
-            Ok(nodes) => {
-                let node = |n: cluster::Node| Node {
-                    id: n.id,
-                    endpoint: n.address(),
-                    standing: if n.fenced { BrokerStatus::Fenced } else { BrokerStatus::Serves },
-                    rack: n.rack,
-                    why: String::new(),
-                };
-                Brokers {
-                    cluster_id: nodes.cluster_id,
-                    nodes: nodes.nodes.into_iter().map(node).collect(),
-                    ..Brokers::default()
-                }
-            }
-            // Brokers older than 2.8 do not support DescribeCluster.
-            Err(_) => {
-                let metadata = self.cluster.metadata(Topics::None).await?;
-                let node = |b: &logbus_client::Broker| Node {
-                    id: b.id,
-                    endpoint: b.address(),
-                    rack: b.rack.clone(),
-                    ..Node::default()
-                };
-                Brokers {
-                    cluster_id: metadata.cluster_id.clone().unwrap_or_default(),
-                    nodes: metadata.brokers.values().map(node).collect(),
-                    ..Brokers::default()
-                }
-            }
+        let (evidence, listed) = tokio::join!(Evidence::gather(&self.cluster), cluster::listed_brokers(&self.cluster));
+        let (mut evidence, listed) = (evidence?, listed?);
+        evidence.check_zookeeper(&self.cluster).await;
+        let node = |n: cluster::Node| Node {
+            id: n.id,
+            endpoint: n.address(),
+            standing: if n.fenced { BrokerStatus::Fenced } else { BrokerStatus::Serves },
+            rack: n.rack,
+            why: String::new(),
         };
+        let nodes = listed.nodes.into_iter().map(node).collect();
+        let mut response = Brokers { cluster_id: listed.cluster_id, nodes, ..Brokers::default() };
         response.controller = evidence.controller;
         for missing in evidence.missing {
             match missing {
@@ -255,7 +234,7 @@ impl ClusterSource {
 
     async fn groups(&self) -> Result<Groups> {
         let brokers = self.cluster.metadata(Topics::None).await?.brokers;
-        let (listed, silent) = groups::list(&self.cluster, &[], &[]).await?;
+        let (listed, silent) = self.group_listing.list(&self.cluster).await?;
         let told_by = brokers.into_keys().filter(|id| silent.iter().all(|(silent, _)| silent != id)).collect();
         let gap = |(id, why): (i32, logbus_ops::Refusal)| Gap {
             broker: Some(id),
@@ -276,7 +255,12 @@ impl ClusterSource {
         for (name, response) in groups::describe_listed(&self.cluster, &readers).await? {
             match response {
                 Ok(group) => described.push(group),
-                Err(why) => samples.push(name_only(name, why.to_string())),
+                // Other people's groups are part of what a partial view leaves out.
+                Err(why) if why.kind() == ErrorKind::Denied => {}
+                Err(why) => {
+                    self.group_listing.invalidate();
+                    samples.push(name_only(name, why.to_string()));
+                }
             }
         }
         let mut positions = (Vec::new(), Vec::new());
@@ -296,7 +280,8 @@ impl ClusterSource {
         }
         samples.sort_rows_by(|a, b| a.id.cmp(&b.id));
         self.groups.set(Arc::new(positions));
-        Ok(Groups { groups: samples, told_by, gaps: silent.into_iter().map(gap).collect() })
+        let caveats = Caveat::all_of(&self.cluster).await?.map(Caveat::into_gap);
+        Ok(Groups { groups: samples, told_by, gaps: silent.into_iter().map(gap).chain(caveats).collect() })
     }
 
     async fn waiting(&self) -> HashMap<String, ByPartition<Waiting>> {
@@ -319,6 +304,8 @@ impl ClusterSource {
         for (id, reply) in directories.into_iter().flatten() {
             match reply {
                 Ok(dirs) => add_log_dirs(&mut response, id, dirs),
+                // No retry will bring the sizes, and the view is marked as partial.
+                Err(why) if why.kind() == ErrorKind::Denied => {}
                 Err(why) => drop(gaps.insert(id, why.to_string())),
             }
         }
@@ -330,29 +317,17 @@ impl ClusterSource {
     /// Fetches `min.insync.replicas` for new topics, and periodically for all topics.
     async fn min_isr(&self) -> HashMap<String, usize> {
         let metadata = self.metadata.get().await.unwrap_or_default();
-        let wanted: Vec<Resource> = {
+        let wanted: Vec<&str> = {
             let mut settings = self.min_isr.lock();
             if settings.fetched_at.is_none_or(|requested| requested.elapsed() >= MIN_ISR_REFRESH) {
                 *settings = MinIsrCache { known: HashMap::new(), fetched_at: Some(Instant::now()) };
             }
-            metadata
-                .topics
-                .iter()
-                .map(|(name, _)| name)
-                .filter(|name| !settings.known.contains_key(*name))
-                .map(|name| Resource::topic(name))
-                .collect()
+            let names = metadata.topics.iter().map(|(name, _)| name.as_str());
+            names.filter(|name| !settings.known.contains_key(*name)).collect()
         };
-        for batch in wanted.chunks(TOPICS_PER_CONFIG_REQUEST) {
-            // Without permission to read configs, only this value is missing, so the poll does not fail.
-            let Ok(described) = configs::describe(&self.cluster, batch, false).await else { break };
-            for described in described {
-                let entries = described.result.unwrap_or_default();
-                let value = entries.into_iter().find(|e| e.name == "min.insync.replicas").and_then(|e| e.value);
-                let min_isr = value.and_then(|v| v.parse().ok()).unwrap_or(0);
-                self.min_isr.lock().known.insert(described.resource.name, min_isr);
-            }
-        }
+        // Without permission to read configs, only this value is missing, so the poll does not fail.
+        let found = in_sync::min_isrs(&self.cluster, &wanted).await.unwrap_or_default();
+        self.min_isr.lock().known.extend(found.into_iter().map(|(topic, min_isr)| (topic, min_isr.unwrap_or(0))));
         let settings = self.min_isr.lock();
         settings.known.iter().filter(|(_, min)| **min > 0).map(|(name, min)| (name.clone(), *min)).collect()
     }

@@ -90,6 +90,15 @@ pub trait Wire: Sized {
     /// error code.
     #[allow(unused_variables)]
     fn error_codes(&self, is_code: bool, visit: &mut dyn FnMut(i16)) {}
+    /// Calls the callback with the name and first version of every field that is set, but is too new for `version`.
+    #[doc(hidden)]
+    #[allow(unused_variables)]
+    fn newer_fields(&self, version: i16, visit: &mut dyn FnMut(&'static str, i16)) {}
+    /// Returns whether the value is null.
+    #[doc(hidden)]
+    fn is_null(&self) -> bool {
+        false
+    }
 }
 
 /// A value that has a null form.
@@ -224,6 +233,11 @@ impl<T: Wire> Wire for Vec<T> {
     fn error_codes(&self, _: bool, visit: &mut dyn FnMut(i16)) {
         self.iter().for_each(|item| item.error_codes(false, visit));
     }
+    fn newer_fields(&self, version: i16, visit: &mut dyn FnMut(&'static str, i16)) {
+        for item in self {
+            item.newer_fields(version, visit);
+        }
+    }
 }
 
 impl<T: Wire> Nullable for Vec<T> {
@@ -265,6 +279,14 @@ impl<T: Nullable + Default> Wire for Option<T> {
         if let Some(value) = self {
             value.error_codes(false, visit);
         }
+    }
+    fn newer_fields(&self, version: i16, visit: &mut dyn FnMut(&'static str, i16)) {
+        if let Some(value) = self {
+            value.newer_fields(version, visit);
+        }
+    }
+    fn is_null(&self) -> bool {
+        self.is_none()
     }
 }
 

@@ -21,7 +21,7 @@ impl EvidenceCache {
         if let Some((_, missing)) = last.as_ref().filter(|(fetched_at, _)| fetched_at.elapsed() < CACHE_TTL) {
             return missing.clone();
         }
-        let missing: Vec<String> = match Evidence::gather(cluster).await {
+        let missing: Vec<String> = match Evidence::gather(&cluster.for_polling()).await {
             Ok(evidence) => evidence.missing.iter().map(ToString::to_string).collect(),
             Err(error) => vec![error.to_string()],
         };

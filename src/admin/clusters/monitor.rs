@@ -92,7 +92,7 @@ impl Monitor {
             tasks: JoinSet::new(),
         };
         Arc::new(Monitor {
-            health: HealthChecks::new(client.clone()),
+            health: HealthChecks::new(client.for_polling()),
             client,
             connect,
             snapshot: watch::Sender::new(snapshot),

@@ -15,7 +15,6 @@ mod schemas;
 mod status;
 mod topics;
 
-use std::fmt::Display;
 use std::time::Duration;
 
 use axum::Router;
@@ -24,6 +23,7 @@ use axum::routing::get;
 
 use crate::clusters::ClusterContext;
 use crate::{Daemon, Problem};
+use logbus_client::{ClientError, ErrorKind};
 use logbus_watch::ClusterSnapshot;
 use logbus_watch::findings::missing_data;
 use logbus_watch::parts::Part;
@@ -64,11 +64,29 @@ async fn view<T>(state: &ClusterContext, build: impl FnOnce(&ClusterSnapshot) ->
 }
 
 /// Fetches details directly from the cluster, with a short timeout.
-async fn details<T, E: Display>(fetch: impl Future<Output = Result<T, E>>) -> Result<T, String> {
+async fn details<T>(what: &str, fetch: impl Future<Output = Result<T, ClientError>>) -> Result<T, Problem> {
     match tokio::time::timeout(DETAILS_TIMEOUT, fetch).await {
-        Ok(result) => result.map_err(|error| error.to_string()),
-        Err(_) => Err(format!("no response within {} s", DETAILS_TIMEOUT.as_secs())),
+        Ok(Ok(found)) => Ok(found),
+        Ok(Err(error)) if matches!(error.kind(), ErrorKind::Denied | ErrorKind::Unsupported) => Err(error.into()),
+        Ok(Err(error)) => Err(unavailable(format!("cannot fetch {what}: {error}"))),
+        Err(_) => Err(unavailable(format!("cannot fetch {what}: no response within {} s", DETAILS_TIMEOUT.as_secs()))),
     }
+}
+
+/// Replaces the error for a resource that is not in a partial view with 403, if `check` shows that ACLs hide it.
+async fn unless_denied<T>(
+    state: &ClusterContext,
+    found: Result<T, Problem>,
+    check: impl Future<Output = Result<(), ClientError>>,
+) -> Result<T, Problem> {
+    if found.is_err()
+        && state.data.monitor.read(ClusterSnapshot::is_partial_view)
+        && let Ok(Err(error)) = tokio::time::timeout(DETAILS_TIMEOUT, check).await
+        && error.kind() == ErrorKind::Denied
+    {
+        return Err(error.into());
+    }
+    found
 }
 
 /// Returns the error for something that is not in the snapshot. Only fresh data proves that it does not exist.

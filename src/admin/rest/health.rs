@@ -16,7 +16,6 @@ use crate::clusters::Caller;
 use crate::error::ErrorBody;
 use crate::error::{ApiResult, Problem};
 use logbus_client::Topics;
-use logbus_model::acl::Operation;
 use logbus_ops::evidence::Evidence;
 use logbus_ops::health::{self as checks, Check, Level, Limits, Sampling};
 
@@ -159,11 +158,11 @@ pub(crate) async fn check_health(
     let limits = limits.limits()?;
     let (cluster, _) = resolve_cluster(&state, &base, cluster_id_of(&path), Topics::None).await?;
     let look = Sampling { sample: SAMPLE_DURATION, network: None };
-    let found = checks::check(&state.cluster, look, &limits).await?;
+    let found = checks::check(&state.cluster.for_polling(), look, &limits).await?;
     let judged = |check: &&Check| check.level != Level::Unknown;
     let level = found.iter().filter(judged).map(|check| check.level).min().unwrap_or(Level::Unknown);
     // ACLs hide problems with resources that the caller cannot describe, so finding none proves nothing.
-    let is_partial_view = state.authorize_cluster(Operation::Describe).await.is_err();
+    let is_partial_view = checks::hidden(&found).is_some();
     let level = if level == Level::Ok && is_partial_view { Level::Unknown } else { level };
     let checks = found.into_iter().map(HealthCheck::from).collect();
     let data = ClusterHealth { cluster_id: cluster_id_of(&path).to_owned(), level: level_name(level), checks };

@@ -4,6 +4,7 @@ use crate::connect::Connect;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
+use crate::partial_result;
 use crate::table::Table;
 use logbus_model::{SuggestedCommand, plural};
 use logbus_ops::restart::{self, Reason, Verdict};
@@ -32,6 +33,11 @@ impl Args {
         if verdict.can_restart {
             return Ok(Exit::Done);
         }
+        if verdict.reasons.is_empty() {
+            let gap = format!("cannot tell whether broker {} can be restarted safely", verdict.broker);
+            let needed = "grant Describe on the cluster, and Describe and DescribeConfigs on all topics";
+            return Err(partial_result::hidden(&gap, needed));
+        }
         let error = CliError::failed(format!("broker {} cannot be restarted safely", verdict.broker));
         let hint = verdict.reasons.first().map(hint).unwrap_or_default();
         Err(error.with_exit(Exit::ConditionFails).with_hint(hint))
@@ -59,14 +65,18 @@ fn hint(reason: &Reason) -> String {
 }
 
 fn yes_or_no(verdict: &Verdict) -> &'static str {
-    if verdict.can_restart { "yes" } else { "no" }
+    match (verdict.can_restart, verdict.reasons.is_empty()) {
+        (true, _) => "yes",
+        (false, true) => "unknown",
+        (false, false) => "no",
+    }
 }
 
 fn table(verdict: &Verdict) -> Table {
     let mut table = Table::new(&[">BROKER", "CAN RESTART", "REASON"]);
     let mut row = |reason: String| table.row([verdict.broker.to_string(), yes_or_no(verdict).to_owned(), reason]);
     if verdict.reasons.is_empty() {
-        row(String::new());
+        row(verdict.untold.join("; "));
     }
     verdict.reasons.iter().for_each(|reason| row(describe_reason(reason)));
     table
@@ -77,6 +87,8 @@ fn text(verdict: &Verdict) -> String {
     let (replicas, leads) = (plural(*replicas, "replica"), plural(*leads, "leader"));
     let head = if verdict.can_restart {
         format!("yes: broker {broker} can be restarted   {replicas}, {leads} will move\n")
+    } else if reasons.is_empty() {
+        format!("unknown: a restart of broker {broker} may take hidden topics offline\n")
     } else {
         format!("no: broker {broker} cannot be restarted safely\n")
     };

@@ -2,13 +2,14 @@
 
 use serde::Serialize;
 
+use super::viewed::Viewed;
 use crate::connect::Connect;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
 use crate::style::Style;
 use crate::table::Table;
-use logbus_client::Cluster;
+use logbus_client::{Cluster, ErrorKind};
 use logbus_ops::brokers::{self, BrokerSummary};
 use logbus_ops::isr::{self, OutOfSync};
 use logbus_ops::log_dirs::{self, LogDirDescription};
@@ -40,15 +41,19 @@ impl Args {
 
     fn report(self) -> Result<Exit, CliError> {
         let id = self.broker;
-        let described = self.connect.run(|cluster| async move { describe(&cluster, id).await })?;
+        let (described, visibility) = self.connect.run(|cluster| async move {
+            Ok::<_, CliError>((describe(&cluster, id).await?, cluster.visibility().await?))
+        })?;
+        let shown = Viewed::new(&described, visibility);
         let names = || vec![id.to_string()];
         self.output.show_pages(
             "broker",
-            &described,
+            &shown,
             names,
             |_| text(&described),
             |_, style| log_dirs_table(&described, style),
         )?;
+        shown.print_note();
         Ok(Exit::Done)
     }
 }
@@ -65,6 +70,8 @@ async fn describe(cluster: &Cluster, id: i32) -> Result<BrokerDescription, CliEr
     let directories = if broker.fenced { None } else { log_dirs::describe(cluster, &[id]).await.remove(&id) };
     let mut out_of_sync = isr::out_of_sync(cluster, None).await?;
     out_of_sync.retain(|replica| replica.replica == id);
+    // The note about the partial view explains a denial.
+    let directories = directories.filter(|found| !found.as_ref().is_err_and(|e| e.kind() == ErrorKind::Denied));
     let log_dirs = directories.transpose()?.unwrap_or_default();
     Ok(BrokerDescription { broker, log_dirs, out_of_sync_replicas: out_of_sync })
 }
@@ -87,10 +94,11 @@ fn log_dirs_table(described: &BrokerDescription, style: Style) -> Table {
 fn text(described: &BrokerDescription) -> String {
     let b = &described.broker;
     let rack = b.rack.as_ref().map(|rack| format!("   rack {rack}")).unwrap_or_default();
-    let state = if b.fenced { "fenced" } else { "active" };
+    let state = if b.fenced { display::fenced(&b.host) } else { "active" };
+    let address = if b.host.is_empty() { String::new() } else { format!("   {}", display::address(&b.host, b.port)) };
     let mut text = format!(
-        "broker {}   {}:{}{rack}   {state}   leaders {}   replicas {}   {} out of sync\n",
-        b.id, b.host, b.port, b.leaders, b.replicas, b.out_of_sync
+        "broker {}{address}{rack}   {state}   leaders {}   replicas {}   {} out of sync\n",
+        b.id, b.leaders, b.replicas, b.out_of_sync
     );
     if !described.log_dirs.is_empty() {
         text.push_str(&format!("\n{}", log_dirs_table(described, Style::Human).render()));

@@ -1,5 +1,6 @@
 //! `logbus brokers list`.
 
+use super::viewed::Viewed;
 use crate::connect::Connect;
 use crate::display;
 use crate::error::{CliError, Exit};
@@ -7,7 +8,9 @@ use crate::output::Listing;
 use crate::partial_result::PartialResult;
 use crate::style::Style;
 use crate::table::Table;
-use logbus_model::{address, plural};
+use logbus_client::Cluster;
+use logbus_model::plural;
+use logbus_ops::OpsError;
 use logbus_ops::brokers::{self, BrokerSummary, ClusterSummary};
 
 /// List brokers with their leader and replica counts
@@ -25,27 +28,34 @@ impl Args {
     }
 
     fn report(self) -> Result<Exit, CliError> {
-        let operation = |cluster| async move { brokers::list(&cluster).await };
-        let (cluster, evidence) = self.connect.run_with_evidence("querying all brokers", operation)?;
+        let operation = |cluster: Cluster| async move {
+            Ok::<_, OpsError>((brokers::list(&cluster).await?, cluster.visibility().await?))
+        };
+        let ((mut cluster, visibility), evidence) =
+            self.connect.run_with_evidence("querying all brokers", operation)?;
+        // In KRaft mode, Metadata names a random broker.
+        cluster.controller = evidence.controller.unwrap_or(-1);
         let names = || cluster.brokers.iter().map(|b| b.id.to_string()).collect();
-        self.output
-            .show("brokers", &cluster, names, |wide, style| table(&cluster, evidence.has_controller(), wide, style))?;
+        let shown = Viewed::new(&cluster, visibility);
+        let is_verified = evidence.has_controller() && !shown.partial_view;
+        self.output.show("brokers", &shown, names, |wide, style| table(&cluster, is_verified, wide, style))?;
+        shown.print_note();
         Ok(PartialResult::from_evidence(&evidence).finish(true))
     }
 }
 
 /// Returns the STATE cell. Without an active controller the ISR is unknown, so no broker is "ok".
-fn state(broker: &BrokerSummary, has_controller: bool) -> String {
+fn state(broker: &BrokerSummary, is_verified: bool) -> String {
     match (broker.fenced, &broker.silent, broker.out_of_sync) {
-        (true, ..) => "fenced".into(),
+        (true, ..) => display::fenced(&broker.host).into(),
         (false, Some(cause), _) => format!("unreachable: {cause}"),
-        (false, None, 0) if has_controller => "ok".into(),
+        (false, None, 0) if is_verified => "ok".into(),
         (false, None, 0) => "answers".into(),
         (false, None, n) => format!("{} out of sync", plural(n, "replica")),
     }
 }
 
-fn table(cluster: &ClusterSummary, has_controller: bool, wide: bool, style: Style) -> Table {
+fn table(cluster: &ClusterSummary, is_verified: bool, wide: bool, style: Style) -> Table {
     let mut columns = vec![">ID", "ADDRESS", "RACK", ">LEADERS", ">REPLICAS", ">SIZE", ">DISK FREE", "STATE"];
     if wide {
         columns.push("LOG DIRS");
@@ -55,13 +65,13 @@ fn table(cluster: &ClusterSummary, has_controller: bool, wide: bool, style: Styl
         let free: Option<i64> = b.log_dirs.iter().map(|d| d.usable_bytes).sum();
         let mut row = vec![
             b.id.to_string(),
-            address(&b.host, b.port),
+            display::address(&b.host, b.port),
             b.rack.clone().unwrap_or_default(),
             b.leaders.to_string(),
             b.replicas.to_string(),
             display::or_empty(b.bytes, |bytes| style.size(bytes)),
             display::or_empty(free.filter(|_| !b.log_dirs.is_empty()), |bytes| style.size(bytes)),
-            state(b, has_controller),
+            state(b, is_verified),
         ];
         if wide {
             row.push(b.log_dirs.iter().map(|d| d.path.as_str()).collect::<Vec<_>>().join(","));

@@ -3,11 +3,12 @@
 use serde::Serialize;
 
 use crate::connect::Connect;
+use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::{Listing, Output, print_out};
+use crate::partial_result::PartialResult;
 use crate::table::Table;
-use logbus_model::address;
-use logbus_ops::cluster::{Nodes, Side, nodes};
+use logbus_ops::cluster::{Nodes, Side, listed_brokers, nodes};
 
 /// Show the ID, controller and brokers of a cluster
 #[derive(Debug, clap::Args)]
@@ -32,27 +33,26 @@ struct Id {
     cluster_id: String,
 }
 
-fn fetch_nodes(connect: &Connect) -> Result<Nodes, CliError> {
-    connect.run(|cluster| async move { nodes(&cluster, Side::Brokers, true).await })
-}
-
 impl DescribeArgs {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         self.connect.clone().verify_after(|| self.report())
     }
 
     fn report(self) -> Result<Exit, CliError> {
-        let found = fetch_nodes(&self.connect)?;
+        let operation = |cluster| async move { nodes(&cluster, Side::Brokers, true).await };
+        let (mut found, evidence) = self.connect.run_with_evidence("querying all brokers", operation)?;
+        // In KRaft mode, DescribeCluster names a random broker.
+        found.controller = evidence.controller.unwrap_or(-1);
         let names = || vec![found.cluster_id.clone()];
         let page = |_| format!("cluster {}\n\n{}", found.cluster_id, table(&found).render());
         self.output.show_pages("cluster", &found, names, page, |_, _| table(&found))?;
-        Ok(Exit::Done)
+        Ok(PartialResult::from_evidence(&evidence).finish(true))
     }
 }
 
 impl IdArgs {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        let cluster_id = fetch_nodes(&self.connect)?.cluster_id;
+        let cluster_id = self.connect.run(|cluster| async move { listed_brokers(&cluster).await })?.cluster_id;
         if self.output.is_table() && !self.output.is_arranged() {
             print_out(&format!("{cluster_id}\n"))?;
             return Ok(Exit::Done);
@@ -77,9 +77,9 @@ fn table(found: &Nodes) -> Table {
     for node in &found.nodes {
         table.row([
             node.id.to_string(),
-            address(&node.host, node.port),
+            display::address(&node.host, node.port),
             node.rack.clone().unwrap_or_default(),
-            if node.fenced { "fenced" } else { "ok" }.to_owned(),
+            if node.fenced { display::fenced(&node.host) } else { "ok" }.to_owned(),
             if node.id == found.controller { "yes" } else { "" }.to_owned(),
         ]);
     }

@@ -1,5 +1,7 @@
 //! `logbus explain lso`.
 
+use serde::Serialize;
+
 use crate::connect::Connect;
 use crate::display;
 use crate::error::{CliError, Exit};
@@ -25,6 +27,15 @@ pub struct Args {
     output: Listing,
 }
 
+#[derive(Clone, Copy, Serialize)]
+struct Row<'a> {
+    #[serde(flatten)]
+    held: &'a HeldBack,
+    /// Whether no coordinator can tell if the transaction is running or hanging.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    owner_unknown: bool,
+}
+
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         self.connect.clone().verify_after(|| self.report())
@@ -38,9 +49,15 @@ impl Args {
             let is_wanted =
                 |at: &At| targets.iter().any(|(topic, one)| *topic == at.0 && one.is_none_or(|one| one == at.1));
             partitions.retain(|at| targets.is_empty() || is_wanted(at));
-            Ok::<_, logbus_ops::OpsError>((partitions.len(), transactions::held_back(&cluster, &partitions).await?))
+            Ok::<_, logbus_ops::OpsError>((
+                partitions.len(),
+                transactions::held_back_by_anyone(&cluster, &partitions).await?,
+            ))
         })?;
         let now = TimestampMs::now().0;
+        let is_unknown =
+            |held: &HeldBack| unreported.iter().any(|(at, _)| at.0 == held.topic && at.1 == held.partition);
+        let rows: Vec<Row<'_>> = held_back.iter().map(|held| Row { held, owner_unknown: is_unknown(held) }).collect();
         if held_back.is_empty() && self.output.is_table() {
             if unreported.is_empty() && checked > 0 {
                 let partitions = if checked == 1 { "partition" } else { "partitions" };
@@ -48,13 +65,16 @@ impl Args {
             }
         } else {
             let names = || held_back.iter().map(|h| format!("{}:{}", h.topic, h.partition)).collect();
-            self.output.show("held_back", &held_back, names, |_, style| table(&held_back, now, style))?;
+            self.output.show("held_back", &rows, names, |_, style| table(&rows, now, style))?;
         }
         if self.output.is_table() {
-            advice(&held_back, now).iter().for_each(|line| note!("{line}"));
+            advice(&rows, now).iter().for_each(|line| note!("{line}"));
         }
         for ((topic, partition), refusal) in &unreported {
-            CliError::from(refusal.clone().about(format!("{topic}-{partition}"))).print();
+            let error = CliError::from(refusal.clone().about(format!("{topic}-{partition}")));
+            let producers = SuggestedCommand::new("producers list").arg(topic);
+            if error.has_hint() { error } else { error.with_hint(format!("`{producers}` shows its producers")) }
+                .print();
         }
         if checked == 0 {
             let error = CliError::failed(format!("partition {} does not exist", self.targets.join(", ")));
@@ -62,7 +82,7 @@ impl Args {
         }
         Ok(match unreported.len() {
             0 => Exit::Done,
-            n if n == checked => Exit::Failed,
+            n if n == checked && rows.is_empty() => Exit::Failed,
             _ => Exit::Partly,
         })
     }
@@ -73,9 +93,9 @@ fn parse_target(target: &str) -> (String, Option<i32>) {
     both.map_or_else(|| (target.to_owned(), None), |(topic, partition)| (topic.to_owned(), Some(partition)))
 }
 
-fn table(held_back: &[HeldBack], now: i64, style: Style) -> Table {
+fn table(rows: &[Row<'_>], now: i64, style: Style) -> Table {
     let mut table = Table::new(&["TOPIC", ">P", ">LSO", ">BEHIND", "TRANSACTION", "STATE", ">OPEN FOR", "ENDS"]);
-    for held in held_back {
+    for &Row { held, owner_unknown } in rows {
         let (transaction, producer) = (held.transaction.as_ref(), held.producer.as_ref());
         let producer_label = || producer.map(|p| format!("producer {}", p.producer_id));
         table.row([
@@ -84,10 +104,14 @@ fn table(held_back: &[HeldBack], now: i64, style: Style) -> Table {
             style.grouped(held.stable_offset),
             style.grouped(held.end_offset - held.stable_offset),
             display::or_empty(transaction.map(|t| t.transactional_id.clone()).or_else(producer_label), |id| id),
-            transaction
-                .map_or_else(|| if producer.is_some() { "hangs" } else { "ended" }.to_owned(), |t| t.state.clone()),
+            match (transaction, producer) {
+                _ if owner_unknown => "unknown".to_owned(),
+                (Some(transaction), _) => transaction.state.clone(),
+                (None, Some(_)) => "hangs".to_owned(),
+                (None, None) => "ended".to_owned(),
+            },
             display::or_empty(held.began_ms(), |began| style.since(began, now)),
-            ends(held, now, style),
+            if owner_unknown { String::new() } else { ends(held, now, style) },
         ]);
     }
     table
@@ -110,7 +134,9 @@ fn ends(held: &HeldBack, now: i64, style: Style) -> String {
 }
 
 /// Returns the next steps. Suggests an abort only for a hanging transaction, because any other may still commit.
-fn advice(held_back: &[HeldBack], now: i64) -> Vec<String> {
+fn advice(rows: &[Row<'_>], now: i64) -> Vec<String> {
+    // Aborting a transaction that is still running would lose its records.
+    let held_back: Vec<&HeldBack> = rows.iter().filter(|row| !row.owner_unknown).map(|row| row.held).collect();
     let is_running = |t: &Described| {
         t.state == "Ongoing" && t.started_ms.is_none_or(|started| now - started <= i64::from(t.timeout_ms))
     };

@@ -6,7 +6,9 @@ use crate::actions::Actions;
 use crate::connect::{Connect, Controllers, block_on};
 use crate::error::{CliError, Exit};
 use crate::output::Output;
+use logbus_client::Cluster;
 use logbus_ops::Outcome;
+use logbus_ops::cluster::Side;
 use logbus_ops::features::{self, METADATA_VERSION, UpgradeType, level_text};
 
 /// Arguments shared by `upgrade` and `downgrade`.
@@ -62,15 +64,14 @@ impl DowngradeArgs {
 }
 
 impl UpdateArgs {
-    fn levels(&self) -> Result<BTreeMap<String, i16>, CliError> {
+    fn levels(&self, cluster: &Cluster, side: Side) -> Result<BTreeMap<String, i16>, CliError> {
         if let Some(release) = &self.release {
             let level = features::metadata_version_level(release).ok_or_else(|| {
                 CliError::usage(format!(
                     "unknown release `{release}`: expected 3.3 to 4.4, or a metadata version such as 4.0-IV1"
                 ))
             })?;
-            let all = features::levels_of(level).map(|(name, level)| (name.to_owned(), level));
-            return Ok(all.chain([(METADATA_VERSION.to_owned(), level)]).collect());
+            return Ok(block_on(features::levels_of_release(cluster, side, level))??);
         }
         let mut levels = BTreeMap::new();
         for pair in &self.features {
@@ -89,8 +90,8 @@ impl UpdateArgs {
     }
 
     fn run(self, kind: UpgradeType) -> Result<Exit, CliError> {
-        let levels = self.levels()?;
         let (cluster, side) = self.connect.cluster_or_controllers(&self.controllers)?;
+        let levels = self.levels(&cluster, side)?;
         let verb = if kind == UpgradeType::Upgrade { "upgrade" } else { "downgrade" };
         let mut actions = Actions::new(&self.output, verb, "feature", !self.execute)?;
         let outcomes = block_on(features::update(&cluster, side, &levels, kind, !self.execute))??;

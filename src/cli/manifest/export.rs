@@ -10,6 +10,7 @@ use crate::output::print_out;
 use crate::partial_result::PartialResult;
 use crate::yaml;
 use logbus_model::SuggestedCommand;
+use logbus_ops::configs::Resource;
 use logbus_ops::manifest::{self, Kinds};
 
 /// Export the cluster's state as a manifest for `plan` and `apply`
@@ -61,7 +62,7 @@ impl Args {
             acls: wants(Section::Acls),
             internal: self.internal || !self.topics.is_empty(),
             lenient: self.only.is_empty(),
-            named: Vec::new(),
+            named: self.topics.iter().map(|name| Resource::topic(name)).collect(),
         };
         let mut read = self.connect.run(|cluster| async move { manifest::read(&cluster, kinds).await })?;
         if !self.topics.is_empty() {

@@ -8,7 +8,7 @@ use crate::connect::{Connect, block_on};
 use crate::error::{CliError, Exit};
 use crate::output::{Output, print_out};
 use crate::table::Table;
-use logbus_client::At;
+use logbus_client::{At, ClientError};
 use logbus_model::ErrorCode;
 use logbus_ops::reassign::name;
 use logbus_ops::reassign::requests::{self, LogDirs};
@@ -79,6 +79,13 @@ impl Args {
         if refused.contains(&&ErrorCode::LogDirNotFound) {
             CliError::failed(format!("broker {} has no log directory {}", self.broker, self.to))
                 .with_hint("`logbus brokers log-dirs` lists its log directories")
+                .print();
+        }
+        for ((at, _), code) in
+            codes.iter().filter(|(_, code)| !matches!(code, ErrorCode::None | ErrorCode::LogDirNotFound))
+        {
+            let error = CliError::from(ClientError::refused(format!("cannot move {}", name(at)), *code, None));
+            if error.has_hint() { error } else { error.with_hint("`logbus brokers log-dirs` lists the replicas") }
                 .print();
         }
         Ok(match refused.len() {

@@ -8,7 +8,7 @@ use tokio::task::JoinSet;
 use super::{Cluster, GROUP, MetadataCache, TRANSACTION, Target};
 use crate::metadata::{Broker, Topics};
 use crate::unresponsive::{DEFAULT_RESPONSE_TIMEOUT, NO_FALLBACK_FACTOR};
-use crate::{BoxFuture, ClientConfig, ClientError, Connection, Result};
+use crate::{BoxFuture, Capability, ClientConfig, ClientError, Connection, Result};
 use logbus_model::ErrorCode;
 
 impl Cluster {
@@ -54,11 +54,12 @@ impl Cluster {
 impl Cluster {
     /// Returns the connection for admin requests, which go to the broker that Metadata reports as controller. In a
     /// KRaft cluster every broker forwards them, so the first connection is used until a response has NOT_CONTROLLER.
+    /// With ZooKeeper, only the controller accepts them.
     pub(super) async fn controller(&self) -> Result<Connection> {
         let entry = self.any().await?;
         let controller = {
             let view = self.inner.cache.lock();
-            if view.controller < 0 && view.brokers.is_empty() {
+            if view.brokers.is_empty() && !view.must_find_controller && entry.versions().supports(Capability::KRaft) {
                 return Ok(entry);
             }
             view.controller

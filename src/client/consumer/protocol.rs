@@ -7,11 +7,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use super::{Consumer, Member, Rebalance};
+use crate::capabilities::explain_disabled;
 use crate::{At, ClientError, Cluster, Result, Target, Topics};
 use logbus_model::{ErrorCode, Uuid};
 use logbus_wire::messages::consumer_group_heartbeat::{
     ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatRequestTopicPartitions, ConsumerGroupHeartbeatResponse,
 };
+use logbus_wire::schema::Request as _;
 
 /// The member epoch for joining the group.
 const JOIN_EPOCH: i32 = 0;
@@ -145,7 +147,10 @@ impl ConsumerMember {
             ErrorCode::None => self.handle_response(response),
             // The member was fenced. It revokes all partitions and rejoins.
             ErrorCode::UnknownMemberId | ErrorCode::FencedMemberEpoch => self.fence(),
-            code => return Err(ClientError::refused(format!("group {}", self.group), code, response.error_message)),
+            code => {
+                let message = explain_disabled(ConsumerGroupHeartbeatRequest::KEY, code, response.error_message);
+                return Err(ClientError::refused(format!("group {}", self.group), code, message));
+            }
         }
         // The brokers may not know a newly created topic yet.
         if self.has_unnamed() {

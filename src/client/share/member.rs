@@ -3,9 +3,11 @@
 use std::time::{Duration, Instant};
 
 use super::session::TopicIdPartition;
+use crate::capabilities::explain_disabled;
 use crate::{ClientError, Cluster, Result, Target};
 use logbus_model::{ErrorCode, Uuid};
 use logbus_wire::messages::share_group_heartbeat::ShareGroupHeartbeatRequest;
+use logbus_wire::schema::Request as _;
 
 /// The member epoch for joining the group.
 const JOIN_EPOCH: i32 = 0;
@@ -53,7 +55,10 @@ impl ShareMember {
                 self.next_heartbeat = Instant::now();
                 return Ok(Some(Vec::new()));
             }
-            code => return Err(ClientError::refused(format!("group {}", self.group), code, response.error_message)),
+            code => {
+                let message = explain_disabled(ShareGroupHeartbeatRequest::KEY, code, response.error_message);
+                return Err(ClientError::refused(format!("group {}", self.group), code, message));
+            }
         }
         self.epoch = response.member_epoch;
         let interval = u64::try_from(response.heartbeat_interval_ms).unwrap_or_default().max(1);

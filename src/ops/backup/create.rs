@@ -103,6 +103,7 @@ pub async fn create(
 ) -> Result<CreateReport, BackupError> {
     let started = Instant::now();
     let metadata = cluster.metadata(Topics::All).await?;
+    options.topics.check_not_hidden(cluster, &metadata).await?;
     let names = options.topics.select_in_cluster(&metadata)?;
     let (output, mut manifest) = open(destination, metadata.cluster_id)?;
     let run = Run { started_ms: TimestampMs::now().0, all_topics: options.topics.is_everything(), ..Run::default() };

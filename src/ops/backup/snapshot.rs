@@ -52,7 +52,12 @@ impl Snapshot {
             snapshot.add_groups(SourceOffsets::read(cluster, &|_| true).await?, names, manifest);
         }
         snapshot.add_ranges(cluster, &partitions, manifest).await?;
-        if options.acls {
+        let visibility = cluster.visibility().await?;
+        if !visibility.all_topics && options.topics.is_everything() {
+            snapshot.warnings.push("the backup has only the topics that this principal may describe".to_owned());
+        }
+        // A team that backs up its own topics is not expected to read the cluster's ACLs.
+        if options.acls && (visibility.cluster || visibility.all_topics || manifest.acls.is_some()) {
             snapshot.add_acls(cluster, manifest).await?;
         }
         if let Some(registry) = &options.registry {

@@ -8,7 +8,7 @@ use super::Progress;
 use super::meter::{Growth, Meter};
 use crate::topics::{NewTopic, create, delete};
 use crate::{Refusal, Result};
-use logbus_client::Cluster;
+use logbus_client::{Backoff, ClientError, Cluster, Topics};
 
 /// Options for the idle partitions benchmark.
 #[derive(Clone, Debug)]
@@ -97,8 +97,7 @@ pub async fn partitions(cluster: &Cluster, bench: &PartitionsBench, progress: &P
         progress.add(chunk.iter().filter_map(|t| t.partitions).map(|n| n as u64).sum());
     }
     let names: Vec<String> = wanted.into_iter().map(|topic| topic.name).collect();
-    let metadata = cluster.metadata(logbus_client::Topics::Named(&names)).await?;
-    let partitions = metadata.topics.values().map(|topic| topic.partitions.len() as u64).sum();
+    let partitions = count_partitions(cluster, &names).await?;
     let seconds = started.elapsed().as_secs_f64();
     let idle = bench.broker_pid.map(Meter::start).transpose()?;
     tokio::time::sleep(bench.hold).await;
@@ -124,6 +123,19 @@ pub async fn partitions(cluster: &Cluster, bench: &PartitionsBench, progress: &P
         broker: growth,
         bytes_per_partition: growth.map(|g| g.bytes_per_item(partitions)),
     })
+}
+
+/// Counts the partitions of new topics, once a broker's metadata has caught up with the controller.
+async fn count_partitions(cluster: &Cluster, names: &[String]) -> Result<u64> {
+    let mut backoff = Backoff::new(cluster.config());
+    loop {
+        let topics = cluster.metadata(Topics::Named(names)).await?.topics;
+        match topics.values().find(|topic| topic.partitions.is_empty()) {
+            None => return Ok(topics.values().map(|topic| topic.partitions.len() as u64).sum()),
+            Some(_) if backoff.pause().await => {}
+            Some(missing) => return Err(ClientError::refused(&missing.name, missing.error, None).into()),
+        }
+    }
 }
 
 #[cfg(test)]

@@ -27,8 +27,11 @@ pub(super) async fn check(cluster: &Cluster) -> Vec<Step> {
     let mut steps = vec![Step::new(CONTROLLER, "the cluster", Health::Ok, detail)];
     if let Ok(known) = cluster::nodes(cluster, Side::Brokers, true).await {
         steps.extend(known.nodes.iter().filter(|node| node.fenced).map(|node| {
-            let subject = format!("broker {} at {}", node.id, node.address());
-            Step::new("brokers", &subject, Health::Warning, "it is registered but fenced").with_hint(
+            let (subject, detail) = match node.host.as_str() {
+                "" => (format!("broker {}", node.id), "it holds replicas, but is down"),
+                _ => (format!("broker {} at {}", node.id, node.address()), "it is registered but fenced"),
+            };
+            Step::new("brokers", &subject, Health::Warning, detail).with_hint(
                 "check that it is running; on its machine, `logbus doctor --node server.properties` shows why it \
                  cannot join the cluster",
             )

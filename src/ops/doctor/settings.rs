@@ -3,7 +3,7 @@
 
 use super::{Checkup, Health, Step};
 use crate::configs::{self, Resource};
-use crate::{health, in_sync};
+use crate::in_sync::{self, MinIsrRule};
 use logbus_client::{Cluster, Metadata, Topic};
 use logbus_model::plural;
 use logbus_model::{OFFSETS_TOPIC, SuggestedCommand};
@@ -17,11 +17,12 @@ const MAX_NAMED: usize = 3;
 /// Checks the configs that the cluster reports, and skips the others.
 pub(super) async fn check(cluster: &Cluster, metadata: &Metadata, checkup: &Checkup) -> Vec<Step> {
     let mut steps = Vec::new();
-    if let Some(min_isrs) = health::min_isrs(cluster, metadata).await {
+    let names: Vec<&str> = metadata.topics.keys().map(String::as_str).collect();
+    if let (Ok(min_isrs), Ok(rule)) = (in_sync::min_isrs(cluster, &names).await, MinIsrRule::of(cluster).await) {
         let wanted = |topic: &&Topic| checkup.topic.as_ref().is_none_or(|name| *name == topic.name);
         let topics = metadata.topics.values().filter(wanted);
-        let with_min_isr = topics.filter_map(|topic| Some((topic, *min_isrs.get(&topic.name)?)));
-        steps.extend(check_min_isr(&with_min_isr.collect::<Vec<_>>()));
+        let with_min_isr = topics.filter_map(|topic| Some((topic, (*min_isrs.get(&topic.name)?)?)));
+        steps.extend(check_min_isr(&with_min_isr.collect::<Vec<_>>(), rule));
     }
     if !metadata.topics.contains_key(OFFSETS_TOPIC)
         && let Some(replicas) = offsets_replicas(cluster, metadata).await
@@ -32,12 +33,12 @@ pub(super) async fn check(cluster: &Cluster, metadata: &Metadata, checkup: &Chec
 }
 
 /// Finds topics that do not meet `min.insync.replicas`, or that cannot lose a replica.
-fn check_min_isr(topics: &[(&Topic, usize)]) -> Option<Step> {
+fn check_min_isr(topics: &[(&Topic, usize)], rule: MinIsrRule) -> Option<Step> {
     let mut below_min = Vec::new();
     let mut no_spare = Vec::new();
     for (topic, min_isr) in topics {
         let replicas = topic.partitions.iter().map(|p| p.replicas.len()).min().unwrap_or_default();
-        let refuses = |p: &&logbus_client::Partition| p.isr.len() < in_sync::needed(*min_isr, p.replicas.len());
+        let refuses = |p: &&logbus_client::Partition| p.isr.len() < rule.needed(*min_isr, p.replicas.len());
         let refusing = topic.partitions.iter().filter(refuses).count();
         let summary = format!("{} has {MIN_ISR}={min_isr} and {}", topic.name, plural(replicas, "replica"));
         if refusing > 0 {
@@ -119,7 +120,8 @@ mod tests {
     }
 
     fn evaluate(replicas: &[i32], isr: &[i32], min_isr: usize) -> Option<(Health, String)> {
-        check_min_isr(&[(&topic(replicas, isr), min_isr)]).map(|step| (step.health, step.hint.unwrap()))
+        check_min_isr(&[(&topic(replicas, isr), min_isr)], MinIsrRule::Capped)
+            .map(|step| (step.health, step.hint.unwrap()))
     }
 
     #[test]

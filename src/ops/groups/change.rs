@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::DescribedGroup;
 use crate::{Outcome, Refusal, Result};
-use logbus_client::{At, ClientError, Cluster, Target};
+use logbus_client::{At, ClientError, Cluster, ErrorKind, Target};
 use logbus_model::ErrorCode;
 use logbus_wire::messages::delete_groups::DeleteGroupsRequest;
 use logbus_wire::messages::offset_delete::{
@@ -19,8 +19,12 @@ pub async fn delete(cluster: &Cluster, groups: &[String]) -> Result<Vec<Outcome>
     let mut outcomes = Vec::with_capacity(groups.len());
     for group in groups {
         let request = DeleteGroupsRequest { groups_names: vec![group.clone()] };
-        let response = cluster.request(Target::Group(group), &request).await?;
-        let code = response.results.first().map_or(ErrorCode::UnknownServerError.code(), |r| r.error_code);
+        let code = match cluster.request(Target::Group(group), &request).await {
+            Ok(response) => response.results.first().map_or(ErrorCode::UnknownServerError.code(), |r| r.error_code),
+            // The coordinator of a group that ACLs hide cannot be found. That is no reason to skip the other groups.
+            Err(error) if error.kind() == ErrorKind::Denied => ErrorCode::GroupAuthorizationFailed.code(),
+            Err(error) => return Err(error.into()),
+        };
         outcomes.push(Outcome { name: group.clone(), result: Refusal::check(code, None) });
     }
     Ok(outcomes)

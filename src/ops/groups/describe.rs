@@ -8,7 +8,7 @@ use tokio::task::JoinSet;
 use super::ListedGroup;
 use super::coordinator::find_coordinator;
 use crate::Result;
-use logbus_client::{At, ClientError, Cluster, Target, Topics, assignor};
+use logbus_client::{At, ClientError, Cluster, ErrorKind, Permission, Target, Topics, assignor};
 use logbus_model::{ErrorCode, SortRows as _};
 use logbus_wire::messages::consumer_group_describe::{self, Assignment, ConsumerGroupDescribeRequest};
 use logbus_wire::messages::describe_groups::{self, DescribeGroupsRequest};
@@ -100,7 +100,8 @@ pub async fn describe(
 pub async fn describe_one(cluster: &Cluster, group: &str) -> Result<DescribedGroup, ClientError> {
     let coordinator = find_coordinator(cluster, group).await?;
     let found = match describe_consumer_group(cluster, group).await {
-        Err(e) if matches!(e, ClientError::Unsupported { .. }) || e.code() == Some(ErrorCode::GroupIdNotFound) => {
+        // Kafka 3.8 and 3.9 advertise the API, but have it disabled.
+        Err(e) if matches!(e.kind(), ErrorKind::Unsupported | ErrorKind::Absent) => {
             describe_classic_group(cluster, group).await
         }
         other => other,
@@ -137,12 +138,15 @@ pub async fn describe_any_type(cluster: &Cluster, group: &str) -> Result<Describ
     if !is_missing {
         return result;
     }
-    // Ignore errors: a cluster that does not support a group type has no such group.
-    if let Ok(share) = super::share::describe(cluster, group).await {
-        return Ok(share);
+    // A cluster that does not support a group type has no such group.
+    let is_inconclusive = |error: &ClientError| matches!(error.kind(), ErrorKind::Denied | ErrorKind::Unreachable);
+    match super::share::describe(cluster, group).await {
+        Err(error) if !is_inconclusive(&error) => {}
+        share => return share,
     }
-    if let Ok(streams) = super::streams::describe(cluster, group).await {
-        return Ok(streams.into_described());
+    match super::streams::describe(cluster, group).await {
+        Err(error) if !is_inconclusive(&error) => {}
+        streams => return streams.map(super::streams::StreamsGroup::into_described),
     }
     result.and_then(|_dead| Err(ClientError::refused(format!("group {group}"), ErrorCode::GroupIdNotFound, None)))
 }
@@ -177,7 +181,10 @@ pub async fn describe_listed(
     let mut requests = JoinSet::new();
     let mut by_coordinator: BTreeMap<(i32, bool), Vec<String>> = BTreeMap::new();
     let is_batchable = |group: &&ListedGroup| !["share", "streams"].contains(&group.kind.to_lowercase().as_str());
-    let (batchable, others): (Vec<&ListedGroup>, Vec<&ListedGroup>) = listed.iter().partition(is_batchable);
+    // With Describe on the cluster, a principal can list groups that it may not describe.
+    let (denied, allowed): (Vec<&ListedGroup>, Vec<&ListedGroup>) =
+        listed.iter().partition(|listed| cluster.was_denied(&Permission::DescribeGroup(listed.group.clone())));
+    let (batchable, others): (Vec<&ListedGroup>, Vec<&ListedGroup>) = allowed.into_iter().partition(is_batchable);
     for group in batchable {
         by_coordinator.entry((group.coordinator, group.kind == "Consumer")).or_default().push(group.group.clone());
     }
@@ -200,6 +207,15 @@ pub async fn describe_listed(
         };
         described.push((group.clone(), result));
     }
+    for (group, result) in &described {
+        if result.as_ref().is_err_and(|error| error.code() == Some(ErrorCode::GroupAuthorizationFailed)) {
+            cluster.record_denial(Permission::DescribeGroup(group.clone()));
+        }
+    }
+    described.extend(denied.into_iter().map(|ListedGroup { group, .. }| {
+        let subject = format!("cannot describe group {group}");
+        (group.clone(), Err(ClientError::refused(subject, ErrorCode::GroupAuthorizationFailed, None)))
+    }));
     described.retain(|(_, result)| match result {
         Ok(group) => group.state != "Dead",
         Err(e) => e.code() != Some(ErrorCode::GroupIdNotFound),
@@ -223,9 +239,7 @@ async fn describe_batch(
     let mut described = Vec::with_capacity(results.len());
     for (name, result) in results {
         let result = match result {
-            Err(e) if e.code().is_some_and(|code| code != ErrorCode::GroupAuthorizationFailed) => {
-                describe_one(cluster, &name).await
-            }
+            Err(e) if e.code().is_some() && e.kind() != ErrorKind::Denied => describe_one(cluster, &name).await,
             result => result.map(|group| group.with_coordinator(coordinator.clone())),
         };
         described.push((name, result));

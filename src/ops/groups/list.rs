@@ -6,16 +6,18 @@ use serde::Serialize;
 use tokio::task::JoinSet;
 
 use crate::{Refusal, Result};
-use logbus_client::{ClientError, Cluster, Target, Topics};
+use logbus_client::{Capability, ClientError, Cluster, Target, Topics};
 use logbus_model::{ErrorCode, SortRows as _};
 use logbus_wire::messages::list_groups::{ListGroupsRequest, ListGroupsResponse};
+
+const CLASSIC: &str = "Classic";
 
 /// A group from a ListGroups response.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub struct ListedGroup {
     /// `group.id`.
     pub group: String,
-    /// `Classic`, `Consumer`, `Share`, `Streams`; empty from brokers older than 3.8.
+    /// `Classic`, `Consumer`, `Share`, `Streams`. Brokers older than 3.8 do not report it: see [`list`].
     #[serde(rename = "type")]
     pub kind: String,
     /// `consumer`, `connect`, …; empty for groups that only hold offsets.
@@ -27,13 +29,14 @@ pub struct ListedGroup {
 }
 
 /// Lists the groups of every broker, optionally filtered by state and type. Also returns the brokers that failed to
-/// respond, so that callers can tell when the list is incomplete.
+/// respond, so that callers can tell when the list is incomplete. Before Kafka 3.8, every group is of type `Classic`.
 pub async fn list(
     cluster: &Cluster,
     states: &[String],
     types: &[String],
 ) -> Result<(Vec<ListedGroup>, Vec<(i32, Refusal)>)> {
     let (mut groups, failed_brokers) = list_unsorted(cluster, states, types).await?;
+    groups.iter_mut().filter(|group| group.kind.is_empty()).for_each(|group| CLASSIC.clone_into(&mut group.kind));
     groups.sort_rows();
     Ok((groups, failed_brokers))
 }
@@ -48,6 +51,8 @@ pub async fn list_unsorted(
     types: &[String],
 ) -> Result<(Vec<ListedGroup>, Vec<(i32, Refusal)>)> {
     let metadata = cluster.metadata(Topics::None).await?;
+    let selects_all = types.iter().any(|kind| kind.eq_ignore_ascii_case(CLASSIC));
+    let types = if selects_all && !cluster.supports(Capability::GroupTypes).await? { &[] } else { types };
     let mut requests = JoinSet::new();
     for &broker in metadata.brokers.keys() {
         let request = ListGroupsRequest { states_filter: states.to_vec(), types_filter: types.to_vec() };

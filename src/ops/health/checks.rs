@@ -15,24 +15,30 @@ const MAX_NAMED: usize = 5;
 /// A voter that has not fetched for this many milliseconds is not following the leader.
 const MAX_VOTER_FETCH_AGE_MS: i64 = 10_000;
 
+const OFFLINE: &str = "offline partitions";
+const UNDER_REPLICATED: &str = "under-replicated partitions";
+const UNDER_MIN_ISR: &str = "partitions under min ISR";
+const IMBALANCE: &str = "leader imbalance";
+const HELD_BACK: &str = "partitions held back";
+const ISR_CHANGES: &str = "ISR changes";
+pub(super) const FENCED: &str = "fenced brokers";
+/// The checks that pass only if no topic is hidden.
+pub(super) const PARTITION_CHECKS: [&str; 6] =
+    [OFFLINE, UNDER_REPLICATED, UNDER_MIN_ISR, IMBALANCE, HELD_BACK, ISR_CHANGES];
+
 /// Returns every check, in a fixed order.
 pub fn evaluate(facts: &Facts, limits: &Limits) -> Vec<Check> {
     let mut checks = vec![
         controller(facts),
         unreachable_brokers(facts),
-        count("offline partitions", facts.offline.len(), limits.offline, partition_list(&facts.offline))
+        count(OFFLINE, facts.offline.len(), limits.offline, partition_list(&facts.offline))
             .with_next("logbus topics describe --unavailable"),
         under_replicated(facts, limits),
     ];
     checks.push(match &facts.under_min_isr {
-        Some(under) => count("partitions under min ISR", under.len(), limits.under_min_isr, partition_list(under))
+        Some(under) => count(UNDER_MIN_ISR, under.len(), limits.under_min_isr, partition_list(under))
             .with_next("logbus topics describe --under-min-isr"),
-        None => unknown(
-            "partitions under min ISR",
-            limits.under_min_isr as f64,
-            Unit::Count,
-            "the topic configs cannot be read",
-        ),
+        None => unknown(UNDER_MIN_ISR, limits.under_min_isr as f64, Unit::Count, "the topic configs cannot be read"),
     });
     checks.push(reassignments(facts));
     checks.push(leader_imbalance(facts, limits));
@@ -62,8 +68,9 @@ fn mark_unknown(check: &mut Check) {
 
 fn controller(facts: &Facts) -> Check {
     let why = facts.evidence.missing.iter().filter(|missing| matches!(missing, Missing::Controller { .. }));
+    let next = why.clone().next().map(Missing::next).unwrap_or_default();
     let why: Vec<String> = why.map(ToString::to_string).collect();
-    count("missing active controller", why.len(), 0, why.join("; ")).with_next("logbus quorum describe")
+    count("missing active controller", why.len(), 0, why.join("; ")).with_next(next)
 }
 
 /// Checks for live brokers that are unreachable, and describes the impact of each.
@@ -101,7 +108,7 @@ fn count(check: &'static str, found: usize, limit: u64, detail: String) -> Check
     above(check, found as f64, limit as f64, Unit::Count, detail)
 }
 
-fn unknown(check: &'static str, limit: f64, unit: Unit, why: impl Into<String>) -> Check {
+pub(super) fn unknown(check: &'static str, limit: f64, unit: Unit, why: impl Into<String>) -> Check {
     Check { check, level: Level::Unknown, value: None, limit, unit, detail: why.into(), next: None }
 }
 
@@ -127,8 +134,7 @@ fn under_replicated(facts: &Facts, limits: &Limits) -> Check {
     let names = abbreviated_list(facts.under_replicated.iter().map(|((topic, p), _)| format!("{topic}-{p}")));
     let detail =
         if out.is_empty() { String::new() } else { format!("{names}: out of sync on broker {}", id_list(&out)) };
-    count("under-replicated partitions", facts.under_replicated.len(), limits.under_replicated, detail)
-        .with_next("logbus isr")
+    count(UNDER_REPLICATED, facts.under_replicated.len(), limits.under_replicated, detail).with_next("logbus isr")
 }
 
 /// Downgrades a failure to a warning, for conditions that are acceptable temporarily.
@@ -150,7 +156,7 @@ fn reassignments(facts: &Facts) -> Check {
 
 /// Checks the share of non-preferred leaders on the worst affected broker.
 fn leader_imbalance(facts: &Facts, limits: &Limits) -> Check {
-    const NAME: &str = "leader imbalance";
+    const NAME: &str = IMBALANCE;
     let lost = |own: usize, lost: usize| lost as f64 / own as f64 * 100.0;
     let worst = facts.preferred.iter().map(|(id, (own, other))| (lost(*own, *other), *id, *own, *other));
     let Some((percent, id, own, other)) = worst.max_by(|a, b| a.0.total_cmp(&b.0)) else {
@@ -166,7 +172,7 @@ fn leader_imbalance(facts: &Facts, limits: &Limits) -> Check {
 }
 
 fn brokers(facts: &Facts) -> Check {
-    const NAME: &str = "fenced brokers";
+    const NAME: &str = FENCED;
     let Some(fenced) = &facts.fenced else {
         return unknown(NAME, 0.0, Unit::Count, "the cluster does not list fenced brokers");
     };
@@ -194,11 +200,14 @@ fn quorum(facts: &Facts) -> Check {
 }
 
 fn offline_dirs(facts: &Facts) -> Check {
+    const NAME: &str = "offline log directories";
     let dirs = facts.log_dirs.iter().flat_map(|(id, dirs)| dirs.iter().map(move |dir| (id, dir)));
     let offline: Vec<String> =
         dirs.filter(|(_, dir)| !dir.error.is_ok()).map(|(id, dir)| format!("broker {id}, {}", dir.path)).collect();
-    count("offline log directories", offline.len(), 0, abbreviated_list(offline.into_iter()))
-        .with_next("logbus brokers log-dirs")
+    if offline.is_empty() && facts.live.iter().any(|id| !facts.log_dirs.contains_key(id)) {
+        return unknown(NAME, 0.0, Unit::Count, "not every broker reports its log directories");
+    }
+    count(NAME, offline.len(), 0, abbreviated_list(offline.into_iter())).with_next("logbus brokers log-dirs")
 }
 
 /// Checks for uncleanable replicas, which grow without limit. The check appears only if there are any, because Apache
@@ -261,7 +270,7 @@ fn lag(facts: &Facts, limits: &Limits) -> Check {
 
 /// Checks for partitions where a long transaction blocks `read_committed` consumers.
 fn transactions(facts: &Facts, limits: &Limits) -> Check {
-    const NAME: &str = "partitions held back";
+    const NAME: &str = HELD_BACK;
     let Some(report) = &facts.held_back else {
         return unknown(NAME, 0.0, Unit::Count, "no broker reports its transactions");
     };
@@ -304,7 +313,7 @@ fn request_latency(facts: &Facts, limits: &Limits) -> Check {
 }
 
 fn isr_changes(facts: &Facts, limits: &Limits) -> Check {
-    const NAME: &str = "ISR changes";
+    const NAME: &str = ISR_CHANGES;
     let limit = limits.isr_changes as f64;
     let Some(changed) = &facts.isr_changes else {
         return unknown(NAME, limit, Unit::PerMinute, "requires --sample");

@@ -10,22 +10,18 @@ use tokio::task::JoinSet;
 use super::consumers::LagGaps;
 use super::lags::lags;
 use super::{Sampling, certificates};
+use crate::Result;
 use crate::causes::{self, Cause, Placed};
 use crate::cluster::{self, Side};
-use crate::configs::ResourceType;
 use crate::evidence::Evidence;
+use crate::in_sync::{self, MinIsrRule};
 use crate::log_dirs::{self, LogDirDescription};
 use crate::quorum::{self, Quorum};
 use crate::reassign::requests::{Moving, moving};
 use crate::transactions;
-use crate::{Result, in_sync};
 use logbus_client::{At, Cluster, Metadata, Target, Topics, api_versions_request};
-use logbus_model::{ErrorCode, SortRows as _, TimestampMs};
-use logbus_wire::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
+use logbus_model::{SortRows as _, TimestampMs};
 
-/// Maximum number of topics per DescribeConfigs request.
-const TOPICS_PER_REQUEST: usize = 1_000;
-const MIN_ISR: &str = "min.insync.replicas";
 /// Minimum number of requests for a latency percentile.
 const MIN_PROBE_REQUESTS: usize = 20;
 /// Maximum number of probe requests in flight. With more, the latencies would measure this process and not the brokers.
@@ -105,8 +101,10 @@ pub async fn gather(cluster: &Cluster, sampling: Sampling) -> Result<Facts> {
 
 pub(super) async fn gather_with_gaps(cluster: &Cluster, sampling: Sampling) -> Result<(Facts, LagGaps)> {
     let started = Instant::now();
-    let evidence = Evidence::gather(cluster).await?;
+    let mut evidence = Evidence::gather(cluster).await?;
     let first = cluster.metadata(Topics::All).await?;
+    evidence.check_zookeeper(cluster).await;
+    let rule = MinIsrRule::of(cluster).await?;
     let live: Vec<i32> = first.brokers.keys().copied().collect();
     let is_led = evidence.has_controller();
     let from_controller = async {
@@ -117,15 +115,17 @@ pub(super) async fn gather_with_gaps(cluster: &Cluster, sampling: Sampling) -> R
         let (moving, quorum) = tokio::join!(moving(cluster, None), quorum::describe(cluster, Side::Brokers));
         (moving.ok(), quorum.ok())
     };
+    let names: Vec<&str> = first.topics.keys().map(String::as_str).collect();
+    let min_isrs = async { in_sync::min_isrs(cluster, &names).await.ok() };
     let led =
         first.topics.values().flat_map(|t| t.partitions.iter().filter(|p| p.leader >= 0).map(|p| (&t.name, p.index)));
     let led: Vec<At> = led.map(|(topic, partition)| (topic.clone(), partition)).collect();
     let ((dirs, lags, nodes), (min_isr, (moving, quorum)), held_back, certificates) = tokio::join!(
         async {
-            let nodes = cluster::nodes(cluster, Side::Brokers, true);
+            let nodes = cluster::all_brokers(cluster, &first);
             tokio::join!(log_dirs::describe(cluster, &live), lags(cluster), nodes)
         },
-        async { tokio::join!(min_isrs(cluster, &first), from_controller) },
+        async { tokio::join!(min_isrs, from_controller) },
         transactions::held_back(cluster, &led),
         certificates::fetch_all(cluster, first.brokers.values().cloned()),
     );
@@ -144,10 +144,11 @@ pub(super) async fn gather_with_gaps(cluster: &Cluster, sampling: Sampling) -> R
     let log_dirs: BTreeMap<i32, Vec<LogDirDescription>> =
         dirs.into_iter().filter_map(|(id, d)| Some((id, d.ok()?))).collect();
     let (lags, gaps) = lags.ok().unzip();
+    let nodes = nodes.ok().map(|known| known.nodes);
     let mut facts = Facts {
         evidence,
         live: live.clone(),
-        fenced: nodes.ok().map(|n| n.nodes.iter().filter(|node| node.fenced).map(|node| node.id).collect()),
+        fenced: nodes.as_ref().map(|nodes| nodes.iter().filter(|node| node.fenced).map(|node| node.id).collect()),
         quorum,
         lags,
         held_back: held_back.ok(),
@@ -174,9 +175,14 @@ pub(super) async fn gather_with_gaps(cluster: &Cluster, sampling: Sampling) -> R
         }
     }
     facts.log_dirs = log_dirs;
-    classify_partitions(&last, min_isr.as_ref(), moving.as_ref().unwrap_or(&BTreeMap::new()), &mut facts);
+    classify_partitions(&last, min_isr.as_ref(), rule, moving.as_ref().unwrap_or(&BTreeMap::new()), &mut facts);
     facts.moving = moving.map(|moving| moving.into_keys().collect());
     facts.causes = causes(&facts, &last);
+    for cause in &mut facts.causes {
+        if nodes.iter().flatten().any(|node| node.id == cause.broker && node.host.is_empty()) {
+            "is down".clone_into(&mut cause.what);
+        }
+    }
     Ok((facts, gaps.unwrap_or_default()))
 }
 
@@ -220,7 +226,8 @@ fn size(dirs: &[LogDirDescription]) -> i64 {
 
 fn classify_partitions(
     metadata: &Metadata,
-    min_isr: Option<&BTreeMap<String, usize>>,
+    min_isr: Option<&BTreeMap<String, Option<usize>>>,
+    rule: MinIsrRule,
     moving: &BTreeMap<At, Moving>,
     facts: &mut Facts,
 ) {
@@ -234,8 +241,8 @@ fn classify_partitions(
             if p.leader < 0 || silent.contains(&p.leader) {
                 facts.offline.push(at.clone());
             }
-            let wanted = min_isr.and_then(|all| all.get(&topic.name)).copied().unwrap_or(1);
-            let wanted = in_sync::needed(wanted, p.replicas.len());
+            let wanted = min_isr.and_then(|all| *all.get(&topic.name)?).unwrap_or(1);
+            let wanted = rule.needed(wanted, p.replicas.len());
             if let Some(under) = facts.under_min_isr.as_mut().filter(|_| isr.len() < wanted) {
                 under.push(at.clone());
             }
@@ -251,34 +258,10 @@ fn classify_partitions(
             }
         }
     }
-}
-
-/// Returns `min.insync.replicas` of every topic. Requests only this config, because there may be many topics.
-pub(crate) async fn min_isrs(cluster: &Cluster, metadata: &Metadata) -> Option<BTreeMap<String, usize>> {
-    let names: Vec<&String> = metadata.topics.keys().collect();
-    let mut found = BTreeMap::new();
-    for page in names.chunks(TOPICS_PER_REQUEST) {
-        let resource = |name: &&String| DescribeConfigsResource {
-            resource_type: ResourceType::Topic as i8,
-            resource_name: (*name).clone(),
-            configuration_keys: Some(vec![MIN_ISR.to_owned()]),
-        };
-        let request = DescribeConfigsRequest {
-            resources: page.iter().map(resource).collect(),
-            ..DescribeConfigsRequest::default()
-        };
-        for one in cluster.request(Target::Any, &request).await.ok()?.results {
-            match ErrorCode::from_code(one.error_code) {
-                ErrorCode::None => {}
-                // The topic was deleted after it was listed.
-                ErrorCode::UnknownTopicOrPartition => continue,
-                _ => return None,
-            }
-            let value = one.configs.iter().find(|c| c.name == MIN_ISR).and_then(|c| c.value.as_deref());
-            found.insert(one.resource_name, value.and_then(|v| v.parse().ok()).unwrap_or(1));
-        }
+    // A partition that is under its minimum is a fact. That there is none needs the configs of every topic.
+    if min_isr.is_some_and(|all| all.values().any(Option::is_none)) {
+        facts.under_min_isr.take_if(|under| under.is_empty());
     }
-    Some(found)
 }
 
 /// Returns the partitions whose ISR differs between two snapshots.
@@ -344,7 +327,26 @@ mod tests {
         let metadata = scripted::cluster(script).await.metadata(Topics::All).await.unwrap();
         let missing = vec![Missing::Broker { id: 2, address: String::new(), why: String::new() }];
         let mut facts = Facts { evidence: Evidence { controller: None, missing }, ..Facts::default() };
-        classify_partitions(&metadata, None, &BTreeMap::new(), &mut facts);
+        classify_partitions(&metadata, None, MinIsrRule::Capped, &BTreeMap::new(), &mut facts);
         assert_eq!(facts.offline, [("t".to_owned(), 1), ("t".to_owned(), 2)]);
+    }
+
+    #[tokio::test]
+    async fn min_isr_follows_the_clusters_rule_and_needs_every_config() {
+        let mut topic = scripted::topic("t", &[scripted::NODE]);
+        topic.partitions[0].isr_nodes = vec![scripted::NODE];
+        let script = move |request: &scripted::MockRequest| {
+            (request.key == logbus_wire::api::ApiKey::Metadata)
+                .then(|| request.metadata(std::slice::from_ref(&topic)))?
+        };
+        let metadata = scripted::cluster(script).await.metadata(Topics::All).await.unwrap();
+        let under = |min_isr, rule| {
+            let (min_isrs, mut facts) = (BTreeMap::from([("t".to_owned(), min_isr)]), Facts::default());
+            classify_partitions(&metadata, Some(&min_isrs), rule, &BTreeMap::new(), &mut facts);
+            facts.under_min_isr.map(|under| under.len())
+        };
+        assert_eq!(under(Some(2), MinIsrRule::Capped), Some(0));
+        assert_eq!(under(Some(2), MinIsrRule::Uncapped), Some(1));
+        assert_eq!(under(None, MinIsrRule::Capped), None);
     }
 }

@@ -3,14 +3,11 @@
 use std::collections::BTreeSet;
 
 use super::{Check, Facts, Level, Limits, Unit};
-use crate::configs::ResourceType;
-use logbus_client::{At, Cluster, Target};
-use logbus_model::ErrorCode;
-use logbus_wire::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
+use crate::configs;
+use logbus_client::{At, Cluster};
 
 const CHECK: &str = "compacted partitions missing a replica";
 const POLICY: &str = "cleanup.policy";
-const TOPICS_PER_REQUEST: usize = 1_000;
 const MAX_NAMED: usize = 5;
 
 /// Returns a check if an under-replicated partition is compacted, or may be.
@@ -27,21 +24,9 @@ pub(super) async fn waiting(cluster: &Cluster, facts: &Facts, limits: &Limits) -
 /// Returns those of `topics` that are compacted, or `None` if their configs cannot be read.
 async fn compacted(cluster: &Cluster, topics: &[&str]) -> Option<BTreeSet<String>> {
     let mut found = BTreeSet::new();
-    for page in topics.chunks(TOPICS_PER_REQUEST) {
-        let resource = |name: &&str| DescribeConfigsResource {
-            resource_type: ResourceType::Topic as i8,
-            resource_name: (*name).to_owned(),
-            configuration_keys: Some(vec![POLICY.to_owned()]),
-        };
-        let request = DescribeConfigsRequest { resources: page.iter().map(resource).collect(), ..Default::default() };
-        for topic in cluster.request(Target::Any, &request).await.ok()?.results {
-            if !matches!(ErrorCode::from_code(topic.error_code), ErrorCode::None | ErrorCode::UnknownTopicOrPartition) {
-                return None;
-            }
-            let policy = topic.configs.iter().find(|config| config.name == POLICY);
-            if policy.and_then(|config| config.value.as_deref()).is_some_and(|policy| policy.contains("compact")) {
-                found.insert(topic.resource_name);
-            }
+    for (topic, policy) in configs::topic_values(cluster, topics, POLICY).await.ok()? {
+        if policy.ok()?.is_some_and(|policy| policy.contains("compact")) {
+            found.insert(topic);
         }
     }
     Some(found)

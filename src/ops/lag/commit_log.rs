@@ -11,7 +11,9 @@ use tokio::time::{Instant, timeout_at};
 
 use super::history::GroupHistory;
 use super::rebalances::Timeline;
-use logbus_client::{At, Cluster, Consumer, ConsumerConfig, Isolation, OffsetAt, StartAt, Topics, assignor};
+use logbus_client::{
+    At, Cluster, Consumer, ConsumerConfig, ErrorKind, Isolation, OffsetAt, Permission, StartAt, Topics, assignor,
+};
 use logbus_model::{OFFSETS_TOPIC, TimestampMs, partition_for_coordinator};
 use logbus_wire::codec::Reader;
 use logbus_wire::records::consumer_group::{ConsumerGroupMemberMetadataValue, MemberKey};
@@ -74,6 +76,9 @@ async fn read_into(
     complete: &mut HashMap<String, GroupHistory>,
     visit: Visitor<'_>,
 ) -> Option<()> {
+    if !super::unread::may_read(cluster, OFFSETS_TOPIC) {
+        return None;
+    }
     let metadata = cluster.metadata(Topics::Named(&[OFFSETS_TOPIC.to_owned()])).await.ok()?;
     let partitions = &metadata.topics.get(OFFSETS_TOPIC)?.partitions;
     let count = i32::try_from(partitions.len()).ok()?;
@@ -102,7 +107,11 @@ async fn read_into(
     };
     let mut consumer = Consumer::assign(cluster.clone(), config, starts).await.ok()?;
     while !scans.is_empty() {
-        for records in consumer.poll(Duration::from_millis(100)).await.ok()? {
+        let polled = consumer.poll(Duration::from_millis(100)).await;
+        if polled.as_ref().is_err_and(|error| error.kind() == ErrorKind::Denied) {
+            cluster.record_denial(Permission::ReadTopic(OFFSETS_TOPIC.to_owned()));
+        }
+        for records in polled.ok()? {
             let index = records.partition;
             let (Some(scan), Some(groups)) = (scans.get_mut(&index), histories.get_mut(&index)) else { continue };
             let mut is_decoded = true;

@@ -13,6 +13,8 @@ pub async fn held_back<'a>(cluster: &Cluster, rows: impl Iterator<Item = &'a Par
     let mut behind: Vec<At> = behind.map(|row| (row.topic.clone(), row.partition)).collect();
     behind.sort_unstable();
     behind.dedup();
+    // DescribeProducers needs Read.
+    behind.retain(|(topic, _)| super::unread::may_read(cluster, topic));
     if behind.is_empty() {
         return BTreeMap::new();
     }

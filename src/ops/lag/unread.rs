@@ -11,7 +11,8 @@ use tokio::time::{Instant, timeout_at};
 
 use super::waiting::{LogPosition, rounds};
 use crate::groups::PartitionLag;
-use logbus_client::{At, Cluster, Target};
+use logbus_client::{At, Cluster, Permission, Target};
+use logbus_model::ErrorCode;
 use logbus_wire::batch::BatchHeader;
 use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic, PartitionData};
 
@@ -113,6 +114,7 @@ async fn fetch(
     bytes: i32,
     deadline: Instant,
 ) -> BTreeMap<At, PartitionData> {
+    let wanted = wanted.into_iter().filter(|((topic, _), _)| may_read(cluster, topic));
     let (by_leader, _) = cluster.by_leader(wanted, |((topic, partition), _)| (topic, *partition));
     let mut requests = JoinSet::new();
     for (leader, places) in by_leader {
@@ -126,10 +128,18 @@ async fn fetch(
     let responses = requests.join_all().await.into_iter().filter_map(|response| response.ok().flatten());
     let mut found = BTreeMap::new();
     for topic in responses.flat_map(|response| response.responses) {
+        if topic.partitions.iter().any(|data| data.error_code == ErrorCode::TopicAuthorizationFailed.code()) {
+            cluster.record_denial(Permission::ReadTopic(topic.topic.clone()));
+        }
         let served = topic.partitions.into_iter().filter(|data| data.error_code == 0);
         found.extend(served.map(|data| ((topic.topic.clone(), data.partition_index), data)));
     }
     found
+}
+
+/// Returns `false` if a poller has just been denied the topic's records.
+pub(super) fn may_read(cluster: &Cluster, topic: &str) -> bool {
+    !cluster.was_denied(&Permission::ReadTopic(topic.to_owned()))
 }
 
 fn request(places: &[LogPosition], partition_max_bytes: i32) -> FetchRequest {

@@ -10,8 +10,7 @@ use crate::configs::impact::Proposal;
 use crate::configs::{self, ResourceType};
 use crate::topics::{self, NewPartitions};
 use crate::{OpsError, Outcome, Refusal, Result};
-use logbus_client::{ClientError, Cluster};
-use logbus_model::ErrorCode;
+use logbus_client::{ClientError, Cluster, ErrorKind};
 
 /// ACLs per request; a controller rejects more than 10,000.
 const ACLS_PER_REQUEST: usize = 2_000;
@@ -29,13 +28,8 @@ pub(super) struct Failure {
 
 impl From<Refusal> for Failure {
     fn from(refusal: Refusal) -> Failure {
-        Failure { reason: refusal.text().to_owned(), depends_on_caller: is_unauthorized(refusal.code) }
+        Failure { reason: refusal.text().to_owned(), depends_on_caller: refusal.kind() == ErrorKind::Denied }
     }
-}
-
-fn is_unauthorized(code: ErrorCode) -> bool {
-    use ErrorCode::{ClusterAuthorizationFailed, GroupAuthorizationFailed, TopicAuthorizationFailed};
-    matches!(code, TopicAuthorizationFailed | GroupAuthorizationFailed | ClusterAuthorizationFailed)
 }
 
 /// The result of each change that was sent.
@@ -108,7 +102,7 @@ fn without_result<'a>(changes: &'a [Change], done: &[ChangeResult<'a>]) -> Vec<&
 fn classify_result(result: Result<()>) -> Result<Result<(), Failure>> {
     let depends_on_caller = match &result {
         Err(OpsError::Client(e)) if e.is_unreachable() => return Err(e.clone().into()),
-        Err(OpsError::Client(e)) => matches!(e, ClientError::Guarded { .. }) || e.code().is_some_and(is_unauthorized),
+        Err(OpsError::Client(e)) => matches!(e, ClientError::Guarded { .. }) || e.kind() == ErrorKind::Denied,
         _ => false,
     };
     Ok(result.map_err(|error| Failure { reason: error.to_string(), depends_on_caller }))

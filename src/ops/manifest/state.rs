@@ -8,8 +8,8 @@ use super::{acls, quotas, users};
 use crate::acls::{Filter, list};
 use crate::cluster::Side;
 use crate::configs::{self, ConfigEntry, Resource, ResourceType, Source};
-use crate::{OpsError, Refusal, Result, groups, topics};
-use logbus_client::{ClientError, Cluster, Topics};
+use crate::{Result, groups, topics};
+use logbus_client::{Capability, Cluster, ErrorKind, Topics};
 use logbus_model::ErrorCode;
 
 /// Maximum number of partitions per request.
@@ -40,6 +40,7 @@ pub struct Kinds {
 impl Kinds {
     /// Returns the parts that a manifest declares.
     pub fn of(declared: &Declared) -> Kinds {
+        let topics = declared.topics.iter().flat_map(|topics| topics.keys()).map(|name| Resource::topic(name));
         Kinds {
             topics: declared.topics.is_some(),
             configs: declared.configs.is_some(),
@@ -48,7 +49,7 @@ impl Kinds {
             acls: declared.acls.is_some(),
             internal: true,
             lenient: false,
-            named: declared.configs.iter().flat_map(resources).collect(),
+            named: declared.configs.iter().flat_map(resources).chain(topics).collect(),
         }
     }
 }
@@ -84,18 +85,17 @@ pub async fn read(cluster: &Cluster, kinds: Kinds) -> Result<Read> {
     if kinds.topics {
         read.now.topics = Some(read_topics(cluster, kinds.internal, &mut read).await?);
     }
+    let (named_topics, named): (Vec<Resource>, Vec<Resource>) =
+        kinds.named.into_iter().partition(|resource| resource.kind == ResourceType::Topic);
+    if let Some(listed) = &read.now.topics {
+        let unlisted = named_topics.into_iter().map(|topic| topic.name).filter(|name| !listed.contains_key(name));
+        cluster.check_not_hidden(&unlisted.collect::<Vec<_>>()).await?;
+    }
     if kinds.configs {
-        let mut resources = vec![Resource::broker(None)];
-        resources.extend(metadata.brokers.keys().map(|&id| Resource::broker(Some(id))));
-        // Before KIP-1142, config resources cannot be listed, so fall back to the existing groups.
-        let groups = match configs::list(cluster, ResourceType::Group).await {
-            Ok(names) => names,
-            Err(_) => groups::list(cluster, &[], &[]).await?.0.into_iter().map(|listed| listed.group).collect(),
-        };
-        resources.extend(groups.iter().map(|name| Resource::group(name)));
-        let missing: Vec<Resource> = kinds.named.into_iter().filter(|named| !resources.contains(named)).collect();
-        resources.extend(missing);
-        read.now.configs = Some(read_configs(cluster, &resources, &mut read).await?);
+        let brokers = metadata.brokers.keys().map(|&id| Resource::broker(Some(id)));
+        let resources = [Resource::broker(None)].into_iter().chain(brokers).collect();
+        let found = read_all_configs(cluster, resources, named, &mut read).await;
+        read.now.configs = skip_if_unserved("configs", found, kinds.lenient, &mut read.silent)?;
     }
     if kinds.quotas {
         read.now.quotas = skip_if_unserved("quotas", quotas::read(cluster).await, kinds.lenient, &mut read.silent)?;
@@ -112,7 +112,7 @@ pub async fn read(cluster: &Cluster, kinds: Kinds) -> Result<Read> {
 
 fn skip_if_unserved<T>(what: &str, result: Result<T>, lenient: bool, skipped: &mut Vec<String>) -> Result<Option<T>> {
     match result {
-        Err(OpsError::Client(e)) if lenient && is_unserved(&e) => {
+        Err(e) if lenient && matches!(e.kind(), ErrorKind::Unsupported | ErrorKind::Denied) => {
             skipped.push(format!("skipped {what}: {e}"));
             Ok(None)
         }
@@ -120,13 +120,31 @@ fn skip_if_unserved<T>(what: &str, result: Result<T>, lenient: bool, skipped: &m
     }
 }
 
-/// Returns whether the cluster does not offer the feature to this client, as opposed to failing.
-fn is_unserved(e: &ClientError) -> bool {
-    matches!(e, ClientError::Unsupported { .. })
-        || matches!(
-            e.code(),
-            Some(ErrorCode::UnsupportedVersion | ErrorCode::ClusterAuthorizationFailed | ErrorCode::SecurityDisabled)
-        )
+/// Reads the configs of the brokers in `resources`, of all groups, and of the `named` resources.
+async fn read_all_configs(
+    cluster: &Cluster,
+    mut resources: Vec<Resource>,
+    named: Vec<Resource>,
+    read: &mut Read,
+) -> Result<DeclaredConfigs> {
+    // A manifest that names only groups needs no ACL on the cluster.
+    if named.is_empty() {
+        let defaults = configs::describe(cluster, &[Resource::broker(None)], false).await?.pop();
+        if let Some(refusal) = defaults.and_then(|d| d.result.err()).filter(|r| r.kind() == ErrorKind::Denied) {
+            return Err(refusal.about("cannot read the configs of the brokers"));
+        }
+    }
+    if cluster.supports(Capability::GroupConfigs).await? {
+        // Before KIP-1142, config resources cannot be listed, so fall back to the existing groups.
+        let groups = match configs::list(cluster, ResourceType::Group).await {
+            Ok(names) => names,
+            Err(_) => groups::list(cluster, &[], &[]).await?.0.into_iter().map(|listed| listed.group).collect(),
+        };
+        resources.extend(groups.iter().map(|name| Resource::group(name)));
+    }
+    let missing: Vec<Resource> = named.into_iter().filter(|named| !resources.contains(named)).collect();
+    resources.extend(missing);
+    read_configs(cluster, &resources, read).await
 }
 
 async fn read_topics(cluster: &Cluster, internal: bool, read: &mut Read) -> Result<BTreeMap<String, DeclaredTopic>> {
@@ -180,12 +198,6 @@ async fn read_configs(cluster: &Cluster, resources: &[Resource], read: &mut Read
         };
         let entries = match one.result {
             Ok(entries) => entries,
-            // This cluster does not support group configs.
-            Err(Refusal { code: ErrorCode::InvalidRequest | ErrorCode::UnsupportedVersion, .. })
-                if kind == Kind::Group =>
-            {
-                continue;
-            }
             Err(refusal) => {
                 read.unread.insert((kind, shown), refusal.text().to_owned());
                 continue;

@@ -2,11 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::Result;
-use crate::cluster::{Side, nodes};
-use logbus_client::{At, ClientError, Cluster, Target, Topics};
+use crate::cluster::listed_brokers;
+use crate::{Result, log_dirs};
+use logbus_client::{At, ClientError, Cluster, ErrorKind, Topics};
 use logbus_model::ErrorCode;
-use logbus_wire::messages::describe_log_dirs::DescribeLogDirsRequest;
 
 /// The current placement of replicas.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -58,6 +57,9 @@ pub(super) enum Rack<'a> {
 /// # Errors
 /// [`crate::OpsError`] if the cluster is unreachable or a topic does not exist.
 pub async fn gather(cluster: &Cluster, topics: Option<&[String]>) -> Result<Layout> {
+    if topics.is_none() {
+        cluster.visibility().await?.ignoring_groups().require("cannot plan for the whole cluster")?;
+    }
     let metadata = cluster.metadata(topics.map_or(Topics::All, Topics::Named)).await?;
     let mut layout = Layout::default();
     for broker in metadata.brokers.values() {
@@ -65,14 +67,16 @@ pub async fn gather(cluster: &Cluster, topics: Option<&[String]>) -> Result<Layo
     }
     let replicas = metadata.topics.values().flat_map(|topic| &topic.partitions).flat_map(|p| &p.replicas);
     if replicas.into_iter().any(|id| !layout.brokers.contains_key(id))
-        // Older clusters do not list fenced brokers.
-        && let Ok(all) = nodes(cluster, Side::Brokers, true).await
+        && let Ok(all) = listed_brokers(cluster).await
     {
         layout.down = all.nodes.into_iter().filter(|node| node.fenced).map(|node| (node.id, node.rack)).collect();
     }
     for topic in metadata.topics.into_values() {
         if topic.error == ErrorCode::UnknownTopicOrPartition && topics.is_some() {
             return Err(ClientError::refused(topic.name, topic.error, Some("there is no such topic".into())).into());
+        }
+        if ErrorKind::of(topic.error) == ErrorKind::Denied {
+            return Err(ClientError::refused(topic.name, topic.error, None).into());
         }
         for p in topic.partitions {
             let leader = (p.leader >= 0).then_some(p.leader);
@@ -81,14 +85,10 @@ pub async fn gather(cluster: &Cluster, topics: Option<&[String]>) -> Result<Layo
         }
     }
     let mut sizes: BTreeMap<(At, i32), u64> = BTreeMap::new();
-    for id in layout.brokers.keys().copied() {
-        let request = DescribeLogDirsRequest { topics: None };
-        let Ok(response) = cluster.request(Target::Broker(id), &request).await else { continue };
-        for topic in response.results.iter().flat_map(|dir| &dir.topics) {
-            for p in topic.partitions.iter().filter(|p| !p.is_future_key) {
-                let at = (topic.name.clone(), p.partition_index);
-                sizes.insert((at, id), u64::try_from(p.partition_size).unwrap_or(0));
-            }
+    for (id, directories) in log_dirs::describe(cluster, &Vec::from_iter(layout.brokers.keys().copied())).await {
+        // Another replica stands in for one on a broker that does not respond, or that may not report its size.
+        for replica in directories.into_iter().flatten().flat_map(|dir| dir.replicas).filter(|r| !r.is_future) {
+            sizes.insert(((replica.topic, replica.partition), id), u64::try_from(replica.size).unwrap_or(0));
         }
     }
     for (at, placed) in &mut layout.partitions {

@@ -105,10 +105,7 @@ pub async fn on_disk(cluster: &Cluster, replicas: &BTreeSet<(At, i32)>) -> Resul
         let here = by_topic(replicas.iter().filter(|(_, on)| *on == id).map(|(at, _)| at));
         let topics = here.map(|(topic, partitions)| DescribableLogDirTopic { topic, partitions }).collect();
         let request = DescribeLogDirsRequest { topics: Some(topics) };
-        let response = cluster.request(Target::Broker(id), &request).await?;
-        ClientError::check(response.error_code, None, || {
-            format!("cannot describe the log directories of broker {id}")
-        })?;
+        let response = log_dirs::request(cluster, id, &request).await?;
         for dir in response.results.iter().filter(|dir| dir.error_code == 0) {
             for topic in &dir.topics {
                 for p in &topic.partitions {

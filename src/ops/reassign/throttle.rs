@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::requests::Moving;
 use crate::configs::{self, Change, Resource, ResourceType, Source};
 use crate::{OpsError, Refusal, Result};
-use logbus_client::{At, Cluster, Target, Topics};
+use logbus_client::{At, Cluster, ErrorKind, Target, Topics};
 use logbus_wire::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
@@ -112,9 +112,17 @@ pub async fn clear_brokers(cluster: &Cluster, brokers: &BTreeSet<i32>) -> Result
 /// Removes the throttled replica lists from topics.
 pub async fn clear_topics(cluster: &Cluster, topics: &BTreeSet<String>) -> Result<()> {
     for topic in topics {
-        configs::alter(cluster, &Resource::topic(topic), &unset(LISTS), false).await?;
+        clear_topic(cluster, topic, false).await?;
     }
     Ok(())
+}
+
+async fn clear_topic(cluster: &Cluster, topic: &str, dry_run: bool) -> Result<()> {
+    match configs::alter(cluster, &Resource::topic(topic), &unset(LISTS), dry_run).await {
+        // A deleted topic has no throttle.
+        Err(error) if error.kind() == ErrorKind::Absent => Ok(()),
+        result => result,
+    }
 }
 
 /// Removes broker and topic throttles through a controller listener, which accepts configs for any broker.
@@ -189,8 +197,14 @@ pub async fn available_limits(cluster: &Cluster) -> Result<(Limits, Silent)> {
     }
     let mut limits = Limits::default();
     for described in described {
-        let name = described.resource.name;
-        for entry in described.result.unwrap_or_default() {
+        let (subject, name) = (described.resource.to_string(), described.resource.name);
+        let entries = match described.result {
+            // The topic was deleted after it was listed.
+            Err(refusal) if refusal.kind() == ErrorKind::Absent => continue,
+            Err(refusal) => return Err(refusal.about(format!("cannot read the throttles of {subject}"))),
+            Ok(entries) => entries,
+        };
+        for entry in entries {
             let value = entry.value.as_deref().unwrap_or_default();
             match entry.name.as_str() {
                 LEADER_RATE | FOLLOWER_RATE if entry.source == Source::DynamicBroker => {
@@ -243,12 +257,27 @@ pub async fn set_throttle(
     let metadata = cluster.metadata(Topics::All).await?;
     let brokers: BTreeSet<i32> =
         if brokers.is_empty() { metadata.brokers.into_keys().collect() } else { brokers.iter().copied().collect() };
-    let topics: BTreeSet<String> =
-        if topics.is_empty() { metadata.topics.into_keys().collect() } else { topics.iter().cloned().collect() };
-    for topic in &topics {
-        configs::alter(cluster, &Resource::topic(topic), &replicas(ALL_REPLICAS, ALL_REPLICAS), dry_run).await?;
-    }
     let rates = [LEADER_RATE, FOLLOWER_RATE].map(|name| (name.to_owned(), Change::Set(rate.to_string())));
+    // A principal that may not set the rates must not leave throttled replicas behind.
+    if let Some(&id) = brokers.first()
+        && let Err(error) = configs::alter(cluster, &Resource::broker(Some(id)), &rates, true).await
+        && error.kind() == ErrorKind::Denied
+    {
+        return Err(error);
+    }
+    let are_named = !topics.is_empty();
+    if !are_named {
+        cluster.visibility().await?.ignoring_cluster().ignoring_groups().require("cannot throttle all topics")?;
+    }
+    let wanted: Vec<String> = if are_named { topics.to_vec() } else { metadata.topics.into_keys().collect() };
+    let mut topics = BTreeSet::new();
+    for topic in wanted {
+        match configs::alter(cluster, &Resource::topic(&topic), &replicas(ALL_REPLICAS, ALL_REPLICAS), dry_run).await {
+            Ok(()) => drop(topics.insert(topic)),
+            Err(error) if !are_named && error.kind() == ErrorKind::Absent => {}
+            Err(error) => return Err(error),
+        }
+    }
     let (mut throttled, mut failed) = (BTreeMap::new(), Silent::new());
     for id in brokers {
         match configs::alter(cluster, &Resource::broker(Some(id)), &rates, dry_run).await {
@@ -289,7 +318,7 @@ pub async fn remove_throttle(
     found.whole_topics.retain(|topic| everything || topics.contains(topic));
     found.moved_topics.retain(|topic| everything || topics.contains(topic));
     for topic in found.whole_topics.union(&found.moved_topics) {
-        configs::alter(cluster, &Resource::topic(topic), &unset(LISTS), dry_run).await?;
+        clear_topic(cluster, topic, dry_run).await?;
     }
     for id in found.brokers.keys().copied().collect::<Vec<_>>() {
         if let Err(error) = configs::alter(cluster, &Resource::broker(Some(id)), &unset(ALL_RATES), dry_run).await {

@@ -10,7 +10,7 @@ use crate::configs::{self, Resource};
 use crate::groups::{self, DescribedGroup, PartitionLag};
 use crate::topics::{self, ListedTopic};
 use crate::{OpsError, Result};
-use logbus_client::{At, ClientError, Cluster, Isolation, OffsetAt, Topics};
+use logbus_client::{At, Capability, ClientError, Cluster, ErrorKind, Isolation, OffsetAt, Topics};
 use logbus_model::{ErrorCode, TimestampMs};
 
 pub use crate::compat::report_stale::*;
@@ -117,14 +117,64 @@ impl Reader {
 
 /// Finds the topics and groups that appear unused.
 pub async fn stale(cluster: &Cluster, older_than_ms: i64, now_ms: i64) -> Result<Report> {
-    let topics = topics::list(cluster, false, true).await?;
-    let (mut readers, failures) = describe_readers(cluster).await?;
+    let mut topics = topics::list(cluster, false, true).await?;
+    let (mut readers, mut failures) = describe_readers(cluster).await?;
     let before_ms = now_ms - older_than_ms;
+    // A hidden group may consume any topic, and a group's offsets for hidden topics are left out.
+    let visibility = cluster.visibility().await?.ignoring_cluster();
+    if let Err(error) = visibility.require("cannot tell what is unused") {
+        failures.retain(|(_, failure)| failure.kind() != ErrorKind::Denied);
+        failures.push(("cannot tell what is unused".to_owned(), error.into()));
+        readers.retain(|_| visibility.all_topics);
+    }
+    if !cluster.supports(Capability::OffsetSpec(OffsetAt::MaxTimestamp)).await? {
+        find_last_records(cluster, &mut topics, before_ms).await?;
+    }
     check_recent_activity(cluster, &mut readers, before_ms).await?;
     let mut stale = classify(&topics, &readers, before_ms);
     stale.retain(|one| failures.is_empty() || one.kind == Kind::Group);
     recheck_topics(cluster, &mut stale).await?;
     Ok(Report { stale, untold: failures })
+}
+
+/// Finds the last timestamp of the topics that have no record since `before_ms`, on a cluster that cannot look it up.
+/// Each round bisects the time between a partition's newest known record and the time since which it has none.
+async fn find_last_records(cluster: &Cluster, topics: &mut [ListedTopic], before_ms: i64) -> Result<()> {
+    let first_since = async |times: Vec<(At, i64)>| {
+        let wanted: Vec<_> = times.into_iter().map(|(at, ms)| (at, OffsetAt::Time(TimestampMs(ms.max(0))))).collect();
+        cluster.list_offsets(wanted, Isolation::ReadUncommitted).await
+    };
+    let all = topics.iter().flat_map(|t| (0..).take(t.partitions).map(|p| ((t.name.clone(), p), before_ms)));
+    let recent = first_since(all.collect()).await?;
+    let mut in_use: BTreeSet<String> =
+        recent.iter().filter(|(_, first)| !first.is_ok_and(|f| f.offset < 0)).map(|(at, _)| at.0.clone()).collect();
+    // The newest known timestamp of each partition, or -1, and the time since which it has no record.
+    let mut ranges: BTreeMap<At, (i64, i64)> =
+        recent.into_keys().filter(|(topic, _)| !in_use.contains(topic)).map(|at| (at, (-1, before_ms))).collect();
+    let middle = |(newest, none_since): (i64, i64)| newest + (none_since - newest) / 2;
+    loop {
+        let open = ranges.iter().filter(|(_, (newest, none_since))| newest + 1 < *none_since);
+        let times: Vec<(At, i64)> = open.map(|(at, range)| (at.clone(), middle(*range))).collect();
+        if times.is_empty() {
+            break;
+        }
+        let found = first_since(times.clone()).await?;
+        for (at, time) in times {
+            match (found.get(&at), ranges.get_mut(&at)) {
+                (Some(Ok(first)), Some(range)) if first.offset >= 0 => range.0 = first.timestamp.max(time),
+                (Some(Ok(_)), Some(range)) => range.1 = time,
+                _ => {
+                    ranges.remove(&at);
+                    in_use.insert(at.0);
+                }
+            }
+        }
+    }
+    for topic in topics.iter_mut().filter(|topic| !in_use.contains(&topic.name)) {
+        let own = ranges.range((topic.name.clone(), 0)..=(topic.name.clone(), i32::MAX));
+        topic.detail.last_record_ms = own.map(|(_, (newest, _))| *newest).max().filter(|newest| *newest >= 0);
+    }
+    Ok(())
 }
 
 /// Drops topics that grow between two polls, because copied records may have old timestamps. Also marks compacted

@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use crate::configs::{self, ConfigEntry, Resource};
 use crate::{Refusal, Result};
-use logbus_client::{Cluster, Target, Topics};
+use logbus_client::{Cluster, ErrorKind, Target, Topics};
 use logbus_model::{ErrorCode, SortRows as _, Uuid};
 use logbus_wire::messages::describe_topic_partitions::{
     DescribeTopicPartitionsRequest, DescribeTopicPartitionsRequestCursor, TopicRequest,
@@ -75,7 +75,8 @@ pub struct Problem {
     /// The partition.
     #[serde(flatten)]
     pub partition: DescribedPartition,
-    /// `min.insync.replicas` of the topic.
+    /// `min.insync.replicas` of the topic. 0 if the topic's configs cannot be read, which is `null` in JSON.
+    #[serde(serialize_with = "crate::in_sync::serialize_min_isr")]
     pub min_isr: usize,
 }
 
@@ -144,10 +145,13 @@ pub async fn describe(
     if names.is_empty() {
         return Ok(Vec::new());
     }
-    let connection = cluster.connection(Target::Any).await?;
-    let mut topics = match connection.version_of::<DescribeTopicPartitionsRequest>() {
-        Ok(_) => by_pages(cluster, names, page).await?,
-        Err(_) => by_metadata(cluster, names).await?,
+    // With ZooKeeper, some releases advertise DescribeTopicPartitions but reject it for each topic.
+    let is_disabled =
+        |found: &Found| found.values().any(|t| t.as_ref().is_err_and(|e| e.kind() == ErrorKind::Unsupported));
+    let mut topics = match by_pages(cluster, names, page).await {
+        Ok(found) if !is_disabled(&found) => found,
+        Err(error) if error.kind() != ErrorKind::Unsupported => return Err(error),
+        _ => by_metadata(cluster, names).await?,
     };
     let found: Vec<Resource> = topics.iter().filter(|(_, t)| t.is_ok()).map(|(n, _)| Resource::topic(n)).collect();
     // The caller may have Describe but not DescribeConfigs. Return the partitions anyway.
@@ -194,9 +198,9 @@ async fn by_pages(cluster: &Cluster, names: &[String], page: i32) -> Result<Foun
             // A topic may continue from the previous page.
             let topic = found.entry(name.clone()).or_insert_with(|| {
                 Ok(DescribedTopic {
+                    internal: logbus_client::is_internal_topic(&name, t.is_internal),
                     name,
                     id: t.topic_id,
-                    internal: t.is_internal,
                     partitions: Vec::new(),
                     configs: Vec::new(),
                 })
@@ -253,9 +257,14 @@ pub async fn problems(
     wanted: &[PartitionProblem],
 ) -> Result<Vec<Problem>> {
     let live: BTreeSet<i32> = cluster.metadata(Topics::None).await?.brokers.into_keys().collect();
+    let needs_min_isr = wanted.iter().any(|p| matches!(p, PartitionProblem::UnderMinIsr | PartitionProblem::AtMinIsr));
     let mut found = Vec::new();
     for topic in topics {
-        let min_isr = topic.min_isr();
+        if needs_min_isr && topic.configs.is_empty() {
+            let message = format!("cannot read min.insync.replicas of topic {}", topic.name);
+            return Err(crate::OpsError::blocked(message, "this needs the DescribeConfigs ACL on the topic"));
+        }
+        let min_isr = topic.known_min_isr().unwrap_or(0);
         let bad = topic.partitions.iter().filter(|p| wanted.iter().any(|&problem| p.has(problem, min_isr, &live)));
         found.extend(bad.map(|p| Problem { topic: topic.name.clone(), partition: p.clone(), min_isr }));
     }

@@ -1,6 +1,6 @@
 //! Finds what blocks `read_committed` consumers: the oldest open transaction of each partition, and its producer.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
@@ -56,6 +56,18 @@ pub struct HeldBackReport {
 
 /// Finds the transaction that blocks `read_committed` consumers in each of `partitions`.
 pub async fn held_back(cluster: &Cluster, partitions: &[At]) -> Result<HeldBackReport> {
+    let mut report = held_back_by_anyone(cluster, partitions).await?;
+    // Without a transaction, an entry would look like a hanging one.
+    let unknown: BTreeSet<(&str, i32)> = report.untold.iter().map(|((topic, p), _)| (topic.as_str(), *p)).collect();
+    report.held_back.retain(|held| !unknown.contains(&(held.topic.as_str(), held.partition)));
+    Ok(report)
+}
+
+/// Like [`held_back`], but a partition whose transaction no coordinator confirms or denies is in both lists.
+///
+/// # Errors
+/// As for [`held_back`].
+pub async fn held_back_by_anyone(cluster: &Cluster, partitions: &[At]) -> Result<HeldBackReport> {
     let mut report = HeldBackReport::default();
     let mut held = BTreeMap::new();
     for batch in batches(partitions, partitions.len()) {
@@ -92,17 +104,13 @@ pub async fn held_back(cluster: &Cluster, partitions: &[At]) -> Result<HeldBackR
     let open: Vec<(At, Producer)> = report.held_back.iter().filter_map(open).collect();
     let owners = owners(cluster, &open, None, MAX_TIMEOUT_MS).await?;
     let mut owners: BTreeMap<At, Owner> = open.into_iter().map(|(at, _)| at).zip(owners).collect();
-    report.held_back.retain_mut(|held| {
+    for held in &mut report.held_back {
         match owners.remove_entry(&(held.topic.clone(), held.partition)) {
             Some((_, Owner::Coordinator(described))) => held.transaction = Some(described),
             Some((_, Owner::Ended)) => held.producer = None,
-            Some((at, Owner::Unknown(refusal))) => {
-                report.untold.push((at, refusal));
-                return false;
-            }
+            Some((at, Owner::Unknown(refusal))) => report.untold.push((at, refusal)),
             Some((_, Owner::Hanging)) | None => {}
         }
-        true
-    });
+    }
     Ok(report)
 }

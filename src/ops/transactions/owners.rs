@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use super::{Described, ListFilter, Producer, describe, describe_producers, list};
 use crate::{Refusal, Result};
-use logbus_client::{At, Cluster, Target, Topics};
+use logbus_client::{At, Capability, Cluster, Target, Topics};
 use logbus_model::acl::{Operation, Permission, ResourceType};
 use logbus_model::{ErrorCode, TRANSACTIONS_TOPIC, TimestampMs};
 use logbus_wire::messages::describe_acls::DescribeAclsRequest;
@@ -59,6 +59,10 @@ pub(super) async fn owners(
     if open.is_empty() {
         return Ok(Vec::new());
     }
+    if !cluster.supports(Capability::TransactionListing).await? {
+        let why = Capability::TransactionListing.requirement();
+        return Ok(open.iter().map(|(_, producer)| unknown(producer, ErrorCode::UnsupportedVersion, &why)).collect());
+    }
     let producer_ids = open.iter().map(|(_, producer)| producer.producer_id).collect();
     let mut known: BTreeMap<i64, Described> = BTreeMap::new();
     for listed in list(cluster, &ListFilter { producer_ids, ..ListFilter::default() }).await?.whole()? {
@@ -109,6 +113,10 @@ fn unlisted(producer: &Producer, listing: &Listing, is_expired: bool) -> Owner {
         Listing::Authorized => (ErrorCode::InvalidTxnState, "it is recent, and an ACL may hide its transactional id"),
         Listing::Incomplete(refusal) => (refusal.code, refusal.text()),
     };
+    unknown(producer, code, why)
+}
+
+fn unknown(producer: &Producer, code: ErrorCode, why: &str) -> Owner {
     let message =
         format!("cannot determine whether the open transaction of producer {} is hanging: {why}", producer.producer_id);
     Owner::Unknown(Refusal { code, message: Some(message) })

@@ -60,6 +60,9 @@ fn summary_line(model: &Model, theme: &Theme, totals: &Totals) -> (Vec<Segment>,
         left.push(Segment(1, brokers, theme.health(health)));
         let controller = format::or_dash(s.controller, |id| id.to_string());
         left.push(Segment(4, format!("ctrl {controller}"), Style::new()));
+        if model.picture.is_partial_view() {
+            left.push(Segment(1, "partial view".to_owned(), Style::new()));
+        }
     }
     if !s.topics.is_empty() {
         let bytes = totals.bytes_in.known.filter(|_| !totals.bytes_in.is_partial);
@@ -149,7 +152,11 @@ fn status_line(model: &Model, theme: &Theme, t: &Totals) -> (Vec<Segment>, Vec<S
         };
         let is_healthy =
             t.groups_not_known == 0 && findings(&model.picture).is_empty() && poll_warnings(&model.picture).is_empty();
-        let status = if is_healthy { format!("✓ Healthy: {all}") } else { format!("✓ {all}") };
+        let status = match (model.picture.is_partial_view(), is_healthy) {
+            (true, _) => format!("✓ Partial view: {all}"),
+            (false, true) => format!("✓ Healthy: {all}"),
+            (false, false) => format!("✓ {all}"),
+        };
         return (vec![Segment(0, status, Style::new()), Segment(1, groups, theme.dim())], help);
     }
     if let Some(first) = left.first_mut() {

@@ -148,6 +148,18 @@ macro_rules! structs {
                     visit,
                 );)*
             }
+
+            #[inline]
+            fn newer_fields(&self, version: i16, visit: &mut dyn FnMut(&'static str, i16)) {
+                $({
+                    const SINCE: i16 = field!($($($spec)*)?).versions.from;
+                    if SINCE == 0 || version >= SINCE {
+                        $crate::schema::Wire::newer_fields(&self.$field, version, visit);
+                    } else if !$crate::schema::Wire::is_null(&self.$field) && self.$field != default!($ty $(, $value)?) {
+                        visit(stringify!($field), SINCE);
+                    }
+                })*
+            }
         }
 
         impl $crate::schema::Nullable for $name {

@@ -5,7 +5,7 @@ use axum::extract::Path;
 use axum::extract::rejection::PathRejection;
 use serde_json::{Value, json};
 
-use super::{details, unavailable, view};
+use super::{details, view};
 use crate::clusters::Caller;
 use crate::{ApiResult, Problem};
 use logbus_ops::log_dirs::{self, LogDirDescription};
@@ -24,9 +24,9 @@ pub(super) async fn list_log_dirs(
     path: Result<Path<(String, i32)>, PathRejection>,
 ) -> ApiResult<Json<Vec<Value>>> {
     let Path((_, id)) = path?;
-    let fetch = async { Ok::<_, String>(log_dirs::describe(&state.cluster, &[id]).await.remove(&id)) };
-    let failed = |reason| unavailable(format!("cannot fetch the log directories of broker {id}: {reason}"));
-    let dirs = details(fetch).await.map_err(failed)?;
+    // The view fetches this again and again.
+    let fetch = async { log_dirs::describe(&state.cluster.for_polling(), &[id]).await.remove(&id).transpose() };
+    let dirs = details(&format!("the log directories of broker {id}"), fetch).await?;
     let dirs = dirs.ok_or_else(|| Problem::not_found(format!("broker {id} is not registered")))?;
     let describe = |dir: &LogDirDescription| {
         json!({
@@ -38,7 +38,7 @@ pub(super) async fn list_log_dirs(
             "log_bytes": dir.replicas.iter().map(|replica| replica.size).sum::<i64>(),
         })
     };
-    Ok(Json(dirs.map_err(|error| failed(error.to_string()))?.iter().map(describe).collect()))
+    Ok(Json(dirs.iter().map(describe).collect()))
 }
 
 pub(super) async fn get_quorum(Caller(state): Caller) -> Json<Value> {

@@ -6,7 +6,7 @@ use axum::extract::rejection::QueryRejection;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{details, not_in_snapshot, unavailable, view};
+use super::{details, not_in_snapshot, unless_denied, view};
 use crate::ApiResult;
 use crate::clusters::Caller;
 use logbus_ops::groups::{self, Member};
@@ -72,7 +72,8 @@ pub(super) async fn get_group(
     query: Result<Query<GroupQuery>, QueryRejection>,
 ) -> ApiResult<Json<Value>> {
     let Query(GroupQuery { id }) = query?;
-    view(&state, |snapshot| group_details(snapshot, &id)).await.map(Json)
+    let found = view(&state, |snapshot| group_details(snapshot, &id)).await;
+    unless_denied(&state, found, state.cluster.for_polling().check_group_not_hidden(&id)).await.map(Json)
 }
 
 fn group_details(snapshot: &ClusterSnapshot, id: &str) -> ApiResult<Value> {
@@ -107,7 +108,7 @@ pub(super) async fn list_members(
     query: Result<Query<GroupQuery>, QueryRejection>,
 ) -> ApiResult<Json<Value>> {
     let Query(GroupQuery { id }) = query?;
-    let group = details(groups::describe_any_type(&state.cluster, &id)).await.map_err(unavailable)?;
+    let group = details(&format!("the members of group {id}"), groups::describe_any_type(&state.cluster, &id)).await?;
     let describe = |member: &Member| {
         json!({
             "id": member.id,

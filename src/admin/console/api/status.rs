@@ -57,6 +57,8 @@ pub(super) struct Status {
     /// The time of the last successful poll of the partitions.
     polled_at: Option<i64>,
     is_stale: bool,
+    /// Whether ACLs hide a part of the cluster, so that the level covers only the caller's own topics and groups.
+    is_partial: bool,
     cluster_id: String,
     brokers: usize,
     brokers_down: usize,
@@ -101,6 +103,7 @@ impl Status {
             missing,
             polled_at: snapshot.seen.last(Part::Partitions),
             is_stale: !snapshot.is_fresh(Part::Partitions),
+            is_partial: snapshot.is_partial_view(),
             cluster_id: snapshot.snapshot.cluster_id.clone(),
             brokers: snapshot.snapshot.brokers.len(),
             brokers_down: totals.silent + totals.fenced,

@@ -6,7 +6,7 @@ use axum::extract::{Path, Query};
 use serde::{Deserialize, Serialize};
 
 use super::groups::GroupSummary;
-use super::{not_in_snapshot, view};
+use super::{not_in_snapshot, unless_denied, view};
 use crate::ApiResult;
 use crate::clusters::Caller;
 use logbus_watch::ClusterSnapshot;
@@ -66,8 +66,14 @@ pub(super) struct PartitionSummary {
 }
 
 impl PartitionSummary {
-    fn new(topic: &TopicSample, partition: &PartitionSample, trust: &Trust) -> PartitionSummary {
-        let (out, state) = (trust.out(partition), trust.state(partition, topic.min_isr));
+    fn new(
+        snapshot: &ClusterSnapshot,
+        topic: &TopicSample,
+        partition: &PartitionSample,
+        trust: &Trust,
+    ) -> PartitionSummary {
+        let (out, state) =
+            (trust.out(partition), trust.state_needing(partition, snapshot.needed_in_sync(topic, partition)));
         let row = PartitionRow { topic: topic.name.clone(), sample: partition.clone(), out, state };
         PartitionSummary {
             level: row.health().into(),
@@ -111,7 +117,9 @@ pub(super) async fn get_topic(
     path: Result<Path<(String, String)>, PathRejection>,
 ) -> ApiResult<Json<TopicDetails>> {
     let Path((_, name)) = path?;
-    view(&state, |snapshot| topic_details(snapshot, &name)).await.map(Json)
+    let found = view(&state, |snapshot| topic_details(snapshot, &name)).await;
+    let cluster = state.cluster.for_polling();
+    unless_denied(&state, found, cluster.check_not_hidden(std::slice::from_ref(&name))).await.map(Json)
 }
 
 fn topic_details(snapshot: &ClusterSnapshot, name: &str) -> ApiResult<TopicDetails> {
@@ -127,7 +135,11 @@ fn topic_details(snapshot: &ClusterSnapshot, name: &str) -> ApiResult<TopicDetai
     Ok(TopicDetails {
         topic: TopicSummary::all(snapshot).swap_remove(at),
         id: topic.id.to_string(),
-        partitions: topic.partitions.iter().map(|partition| PartitionSummary::new(topic, partition, &trust)).collect(),
+        partitions: topic
+            .partitions
+            .iter()
+            .map(|partition| PartitionSummary::new(snapshot, topic, partition, &trust))
+            .collect(),
         consumers: consumers.collect(),
     })
 }
@@ -150,8 +162,11 @@ pub(super) async fn list_partitions(
         let trust = Trust::of(snapshot);
         let all = snapshot.snapshot.topics.iter().flat_map(|topic| topic.partitions.iter().map(move |p| (topic, p)));
         all.filter(|(_, partition)| filter.broker.is_none_or(|id| partition.replicas.contains(&id)))
-            .filter(|(topic, partition)| !filter.problems || trust.state(partition, topic.min_isr) != State::Ok)
-            .map(|(topic, partition)| PartitionSummary::new(topic, partition, &trust))
+            .filter(|(topic, partition)| {
+                !filter.problems
+                    || trust.state_needing(partition, snapshot.needed_in_sync(topic, partition)) != State::Ok
+            })
+            .map(|(topic, partition)| PartitionSummary::new(snapshot, topic, partition, &trust))
             .collect()
     });
     Ok(Json(list.await))

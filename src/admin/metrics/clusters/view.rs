@@ -5,7 +5,6 @@ use std::sync::Arc;
 use crate::clusters::ManagedCluster;
 use crate::clusters::health::HealthReport;
 use crate::metrics::probe::Probe;
-use logbus_ops::in_sync;
 use logbus_watch::ClusterSnapshot;
 use logbus_watch::partition::Trust;
 use logbus_watch::parts::Part;
@@ -104,7 +103,7 @@ impl<'a> View<'a> {
 
     /// Returns the number of in-sync replicas that `acks=all` needs, if the topic's configs may be read.
     pub(super) fn min_isr(&self, topic: &TopicSample, partition: &PartitionSample) -> Option<usize> {
-        self.if_current(Part::Settings, in_sync::needed(topic.min_isr?, partition.replicas.len()))
+        self.if_current(Part::Settings, self.cluster.needed_in_sync(topic, partition)?)
     }
 }
 

@@ -45,6 +45,7 @@ export interface Status {
   topics: number;
   groups: number;
   groups_not_known: number;
+  is_partial: boolean;
   connectors_failed: number;
   totals: {
     partitions: number;

@@ -27,6 +27,9 @@ export function summary({ data, error, at }) {
   if (!data) return { level: "not_known", text: "Checking the cluster…", label: "Checking" };
   const [first] = data.problems;
   if (first) return { level: data.level, text: sentence(first), label: plural(data.problems.length, "problem") };
+  if (data.level === "ok" && data.is_partial) {
+    return { level: "ok", text: "No problems in the part of the cluster that you may describe", label: "Partial view" };
+  }
   if (data.level === "ok") return { level: "ok", text: "No problems found", label: "Healthy" };
   return {
     level: data.level,

@@ -1,0 +1,78 @@
+//! Finds out whether the brokers can reach ZooKeeper. Without it, they go on naming a controller that can do nothing.
+//!
+//! A broker reads topic configs from ZooKeeper, and a request for them occupies one of its few request handlers until
+//! ZooKeeper is back. So a client has at most one probe in flight, however long that takes.
+
+use std::time::Duration;
+
+use tokio::task::JoinHandle;
+use tokio::time::{Instant, timeout_at};
+
+use super::{Cluster, Target};
+use crate::{Capability, Connection, Permission, Result, api_versions_request};
+use logbus_wire::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
+
+/// Time after which ZooKeeper counts as unavailable.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
+/// Minimum time between a response and the next probe.
+const PROBE_INTERVAL: Duration = Duration::from_secs(3);
+/// Time after which a probe is given up, and another may be sent.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(3_600);
+/// `ConfigResource.Type` on the wire.
+const TOPIC: i8 = 2;
+
+/// The connection for probes, and the latest probe.
+#[derive(Default)]
+pub(super) struct ZooKeeperProbe {
+    connection: Option<Connection>,
+    in_flight: Option<(Instant, JoinHandle<()>)>,
+    responded_at: Option<Instant>,
+}
+
+impl Cluster {
+    /// Returns whether the cluster uses ZooKeeper and a broker is waiting for it. The probe needs a topic: one of
+    /// `topics`, or one whose metadata has been fetched.
+    ///
+    /// # Errors
+    /// [`crate::ClientError`] if no broker responds.
+    #[doc(hidden)]
+    pub async fn has_lost_zookeeper(&self, topics: &[&str]) -> Result<bool> {
+        let shared = self.connection(Target::Any).await?;
+        if shared.versions().supports(Capability::KRaft) {
+            return Ok(false);
+        }
+        let mut probe = self.inner.zookeeper.lock().await;
+        if probe.in_flight.is_none() && probe.responded_at.is_none_or(|at| at.elapsed() >= PROBE_INTERVAL) {
+            self.send_probe(&mut probe, shared.address(), topics).await?;
+        }
+        let Some((sent, response)) = &mut probe.in_flight else { return Ok(false) };
+        let timeout = RESPONSE_TIMEOUT.max(self.config().patience.unwrap_or_default());
+        if timeout_at(*sent + timeout, response).await.is_ok() {
+            (probe.in_flight, probe.responded_at) = (None, Some(Instant::now()));
+            return Ok(false);
+        }
+        // A broker that responds to nothing says nothing about ZooKeeper.
+        shared.send(&api_versions_request()).await.map(|_| true)
+    }
+
+    async fn send_probe(&self, probe: &mut ZooKeeperProbe, address: &str, topics: &[&str]) -> Result<()> {
+        let topic = {
+            let cache = self.inner.cache.lock();
+            let known = cache.topics.values().filter(|topic| topic.error.is_ok()).map(|topic| topic.name.as_str());
+            let mut names = topics.iter().copied().chain(known).map(str::to_owned);
+            names.find(|name| !self.was_denied(&Permission::DescribeTopicConfigs(name.clone())))
+        };
+        let Some(resource_name) = topic else { return Ok(()) };
+        let connection = match probe.connection.take().filter(|own| !own.is_closed() && own.address() == address) {
+            Some(connection) => connection,
+            None => Connection::open(address, self.config()).await?,
+        };
+        probe.connection = Some(connection.clone());
+        let configuration_keys = Some(vec!["min.insync.replicas".to_owned()]);
+        let resources = vec![DescribeConfigsResource { resource_type: TOPIC, resource_name, configuration_keys }];
+        let request = DescribeConfigsRequest { resources, ..Default::default() };
+        let response = tokio::spawn(async move { drop(connection.send_within(&request, PROBE_TIMEOUT).await) });
+        probe.in_flight = Some((Instant::now(), response));
+        Ok(())
+    }
+}

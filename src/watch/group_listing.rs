@@ -1,0 +1,37 @@
+//! Lists the groups for the poller, without flooding the brokers' logs.
+//!
+//! Older brokers log a denial for every group that they leave out of a listing. A principal who sees only some groups
+//! therefore lists them rarely there. The groups that it knows are still described in every poll.
+
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+
+use logbus_client::{Capability, Cluster};
+use logbus_ops::groups::{self, ListedGroup};
+use logbus_ops::{Refusal, Result};
+
+/// Time after which such a principal sees a new group.
+const FILTERED_INTERVAL: Duration = Duration::from_secs(60);
+
+/// The last complete listing, if it is to be reused.
+#[derive(Default)]
+pub(super) struct GroupListing(Mutex<Option<(Instant, Vec<ListedGroup>)>>);
+
+impl GroupListing {
+    /// Returns the groups, and the brokers that did not list theirs.
+    pub(super) async fn list(&self, cluster: &Cluster) -> Result<(Vec<ListedGroup>, Vec<(i32, Refusal)>)> {
+        if let Some((_, known)) = self.0.lock().as_ref().filter(|(at, _)| at.elapsed() < FILTERED_INTERVAL) {
+            return Ok((known.clone(), Vec::new()));
+        }
+        let (listed, failed) = groups::list(cluster, &[], &[]).await?;
+        let logs_denials = !cluster.supports(Capability::GroupTypes).await? && !cluster.visibility().await?.cluster;
+        *self.0.lock() = (logs_denials && failed.is_empty()).then(|| (Instant::now(), listed.clone()));
+        Ok((listed, failed))
+    }
+
+    /// Discards the listing, because a coordinator may have moved.
+    pub(super) fn invalidate(&self) {
+        *self.0.lock() = None;
+    }
+}
