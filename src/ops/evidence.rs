@@ -114,8 +114,15 @@ impl Evidence {
     /// so it is only for verdicts that read topic configs anyway. Fetch the topics' metadata first.
     #[doc(hidden)]
     pub async fn check_zookeeper(&mut self, cluster: &Cluster) {
-        // A broker that does not respond is already listed as missing.
-        if self.has_controller() && cluster.has_lost_zookeeper(&[]).await.unwrap_or(false) {
+        if !self.has_controller() {
+            return;
+        }
+        let is_lost = match cluster.has_lost_zookeeper(&[]).await {
+            // The probe may have taken the broker's last free request handler. The client now uses another broker.
+            Err(_) => cluster.has_lost_zookeeper(&[]).await.unwrap_or(false),
+            Ok(is_lost) => is_lost,
+        };
+        if is_lost {
             self.controller = None;
             self.missing.insert(0, Missing::Controller { why: NO_ZOOKEEPER.to_owned() });
             cluster.expect_no_elections();

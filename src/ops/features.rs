@@ -11,7 +11,7 @@ use serde::Serialize;
 
 use super::cluster::{self, Side};
 use crate::{Outcome, Refusal, Result};
-use logbus_client::{Cluster, Target};
+use logbus_client::{Capability, Cluster, Target};
 use logbus_wire::messages::update_features::{FeatureUpdateKey, UpdateFeaturesRequest};
 
 /// The features of a cluster.
@@ -87,6 +87,7 @@ pub async fn update(
     kind: UpgradeType,
     dry_run: bool,
 ) -> Result<Vec<Outcome>> {
+    cluster.require(Capability::KRaft).await?;
     let cluster = cluster::administrator(cluster, side).await?;
     let change = |(feature, level): (&String, &i16)| FeatureUpdateKey {
         feature: feature.clone(),

@@ -1,10 +1,14 @@
 //! Finds out whether the brokers can reach ZooKeeper. Without it, they go on naming a controller that can do nothing.
 //!
 //! A broker reads topic configs from ZooKeeper, and a request for them occupies one of its few request handlers until
-//! ZooKeeper is back. So a client has at most one probe in flight, however long that takes.
+//! ZooKeeper is back. So a process has at most one probe in flight to a broker, however long that takes and however
+//! many clients it has.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout_at};
 
@@ -20,6 +24,9 @@ const PROBE_INTERVAL: Duration = Duration::from_secs(3);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3_600);
 /// `ConfigResource.Type` on the wire.
 const TOPIC: i8 = 2;
+
+/// By broker address, the lock that a probe holds until its response. The admin daemon has clients for each of its users.
+static TURNS: Mutex<BTreeMap<String, Arc<tokio::sync::Mutex<()>>>> = Mutex::new(BTreeMap::new());
 
 /// The connection for probes, and the latest probe.
 #[derive(Default)]
@@ -42,7 +49,9 @@ impl Cluster {
             return Ok(false);
         }
         let mut probe = self.inner.zookeeper.lock().await;
-        if probe.in_flight.is_none() && probe.responded_at.is_none_or(|at| at.elapsed() >= PROBE_INTERVAL) {
+        // A caller who is about to read these topics' configs needs a fresh result.
+        let is_due = !topics.is_empty() || probe.responded_at.is_none_or(|at| at.elapsed() >= PROBE_INTERVAL);
+        if probe.in_flight.is_none() && is_due {
             self.send_probe(&mut probe, shared.address(), topics).await?;
         }
         let Some((sent, response)) = &mut probe.in_flight else { return Ok(false) };
@@ -71,7 +80,11 @@ impl Cluster {
         let configuration_keys = Some(vec!["min.insync.replicas".to_owned()]);
         let resources = vec![DescribeConfigsResource { resource_type: TOPIC, resource_name, configuration_keys }];
         let request = DescribeConfigsRequest { resources, ..Default::default() };
-        let response = tokio::spawn(async move { drop(connection.send_within(&request, PROBE_TIMEOUT).await) });
+        let turn = Arc::clone(TURNS.lock().entry(address.to_owned()).or_default());
+        let response = tokio::spawn(async move {
+            let _turn = turn.lock().await;
+            drop(connection.send_within(&request, PROBE_TIMEOUT).await);
+        });
         probe.in_flight = Some((Instant::now(), response));
         Ok(())
     }
