@@ -12,7 +12,7 @@ use super::partial_result::PartialResult;
 use super::table::Table;
 use crate::style::Style;
 use logbus_cli_common::terminal::cell;
-use logbus_client::{Cluster, ErrorKind};
+use logbus_client::{Cluster, ErrorKind, Visibility};
 use logbus_model::{SortRows as _, SuggestedCommand, plural};
 use logbus_ops::OpsError;
 use logbus_ops::groups::Deliveries;
@@ -80,15 +80,20 @@ impl Args {
         let has_limit = self.max.is_some() || self.max_time.is_some();
         let operation = |cluster: Cluster| async move {
             let (lags, deliveries) = lag::lag_with_deliveries(&cluster, groups.as_deref(), sample).await?;
+            let has_denied = lags.untold.iter().any(|(_, error)| error.kind() == ErrorKind::Denied);
             // "Within the limit" and "no group has offsets" are statements about all groups.
-            let is_verdict = groups.is_none() && (has_limit || lags.rows.is_empty());
-            let gap = if is_verdict { cluster.visibility().await?.ignoring_cluster().gap() } else { None };
+            let is_verdict = groups.is_none() && (has_limit || lags.rows.is_empty() || has_denied);
+            let visibility = if is_verdict { cluster.visibility().await? } else { Visibility::COMPLETE };
+            let gap = visibility.ignoring_cluster().gap();
+            if has_limit && gap.is_none() && !visibility.cluster {
+                note!("note: without Describe on the cluster, a group that a deny rule hides would go unnoticed");
+            }
             Ok::<_, OpsError>((lags, deliveries, gap))
         };
         let ((Lags { mut rows, untold: mut silent }, deliveries, gap), evidence) =
             self.connect.run_with_evidence(&activity, operation)?;
         let mut missing = PartialResult::from_evidence(&evidence);
-        if self.groups.is_empty() && (!has_limit || gap.is_some()) {
+        if gap.is_some() {
             // With Describe on the cluster, the list has other people's groups too.
             silent.retain(|(_, error)| error.kind() != ErrorKind::Denied);
         }

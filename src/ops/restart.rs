@@ -34,7 +34,7 @@ pub struct Verdict {
     pub replicas: usize,
     /// Number of partitions that it leads, which would get new leaders.
     pub leads: usize,
-    /// Messages about what ACLs hide from the check. If there are any, a restart is not known to be safe.
+    /// Messages about what could not be checked. If ACLs are the cause, `can_restart` is false.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub untold: Vec<String>,
 }
@@ -111,6 +111,7 @@ pub async fn can_restart(cluster: &Cluster, id: i32) -> Result<Verdict> {
     let visibility = cluster.visibility().await?.ignoring_groups();
     let mut unchecked: Vec<String> = visibility.gap().into_iter().collect();
     let quorum = if visibility.cluster { quorum_if_any(cluster).await? } else { None };
+    let has_quorum = quorum.is_some();
     let is_voter = quorum.iter().flat_map(|quorum| &quorum.voters).any(|voter| voter.id == id);
     // Without the quorum, the node may be a controller.
     if !metadata.brokers.contains_key(&id) && !is_voter && visibility.cluster {
@@ -138,9 +139,13 @@ pub async fn can_restart(cluster: &Cluster, id: i32) -> Result<Verdict> {
     reasons.extend(involved.map(|((topic, partition), _)| Reason::Reassignment { topic, partition }));
     reasons.extend(quorum.and_then(|quorum| check_majority(&quorum, id)));
     let partitions = || described.iter().flat_map(|topic| &topic.partitions);
+    let can_restart = reasons.is_empty() && unchecked.is_empty();
+    if can_restart && !has_quorum {
+        unchecked.push("the metadata quorum was not checked: the cluster has none, or does not describe it".to_owned());
+    }
     Ok(Verdict {
         broker: id,
-        can_restart: reasons.is_empty() && unchecked.is_empty(),
+        can_restart,
         reasons,
         replicas: partitions().filter(|p| p.replicas.contains(&id)).count(),
         leads: partitions().filter(|p| p.leader == Some(id)).count(),
@@ -200,9 +205,9 @@ fn at_risk(topic: &DescribedTopic, id: i32) -> impl Iterator<Item = Reason> {
             let out = p.replicas.iter().copied().filter(|replica| *replica != id).collect();
             return Some(Reason::LastInSync { topic, partition, out });
         }
-        // An unknown minimum is assumed to need all other replicas.
+        // The verdict reports an unknown minimum separately.
         let replicas = p.replicas.len();
-        let min_isr = in_sync::needed(min_isr.unwrap_or(replicas - 1), replicas);
+        let min_isr = in_sync::needed(min_isr?, replicas);
         (left < min_isr).then_some(Reason::UnderMinIsr { topic, partition, left, min_isr, replicas })
     })
 }

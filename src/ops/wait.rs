@@ -78,7 +78,7 @@ async fn evaluate(cluster: &Cluster, condition: &Condition) -> Result<Result<(),
             let verdict = restart::can_restart(cluster, *id).await?;
             let reasons = verdict.reasons.len();
             // Waiting does not change the ACLs.
-            if let Some(hidden) = verdict.untold.first() {
+            if let Some(hidden) = verdict.untold.first().filter(|_| !verdict.can_restart) {
                 return Err(denied(format!("cannot tell whether broker {id} can be restarted"), hidden));
             }
             Ok(if verdict.can_restart {

@@ -205,7 +205,7 @@ impl ClusterSnapshot {
         partitions.truncate(MAX_PARTITIONS);
         let levels = findings.iter().map(|f| f.level).chain(brokers.iter().map(|b| b.level));
         let levels = levels.chain(topics.iter().map(|t| t.level)).chain(groups.iter().map(|g| g.level));
-        let base_level = if missing.is_empty() { Level::Ok } else { Level::NotKnown };
+        let base_level = if missing.is_empty() && !self.is_partial_view() { Level::Ok } else { Level::NotKnown };
         Document {
             cluster_id: self.snapshot.cluster_id.clone(),
             at: rfc3339(self.now),

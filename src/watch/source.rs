@@ -280,7 +280,9 @@ impl ClusterSource {
         }
         samples.sort_rows_by(|a, b| a.id.cmp(&b.id));
         self.groups.set(Arc::new(positions));
-        let caveats = Caveat::all_of(&self.cluster).await?.map(Caveat::into_gap);
+        let lacks_configs = self.min_isr.lock().known.values().any(|min_isr| *min_isr == 0);
+        let caveats = Caveat::all_of(&self.cluster).await?.chain(lacks_configs.then_some(Caveat::PartialView));
+        let caveats = caveats.map(Caveat::into_gap);
         Ok(Groups { groups: samples, told_by, gaps: silent.into_iter().map(gap).chain(caveats).collect() })
     }
 

@@ -76,7 +76,7 @@ fn table(verdict: &Verdict) -> Table {
     let mut table = Table::new(&[">BROKER", "CAN RESTART", "REASON"]);
     let mut row = |reason: String| table.row([verdict.broker.to_string(), yes_or_no(verdict).to_owned(), reason]);
     if verdict.reasons.is_empty() {
-        row(verdict.untold.join("; "));
+        row(if verdict.can_restart { String::new() } else { verdict.untold.join("; ") });
     }
     verdict.reasons.iter().for_each(|reason| row(describe_reason(reason)));
     table

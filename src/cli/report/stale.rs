@@ -81,8 +81,11 @@ const fn kind(kind: Kind) -> &'static str {
 
 /// Formats the reason why a resource is stale, with a caveat for compacted topics.
 fn reason(item: &Stale, style: Style) -> String {
-    let caveat =
-        if item.compacted { "; but it is compacted, so it may store schemas, connector state or similar" } else { "" };
+    let caveat = if item.compacted {
+        "; but it is compacted or its configs are hidden, so it may store schemas, connector state or similar"
+    } else {
+        ""
+    };
     format!("{}{caveat}", reason_text(&item.why, style))
 }
 

@@ -85,6 +85,9 @@ pub async fn read(cluster: &Cluster, kinds: Kinds) -> Result<Read> {
     if kinds.topics {
         read.now.topics = Some(read_topics(cluster, kinds.internal, &mut read).await?);
     }
+    if kinds.topics && !kinds.internal && !cluster.visibility().await?.all_topics {
+        read.silent.push("skipped the topics that this principal may not describe".to_owned());
+    }
     let (named_topics, named): (Vec<Resource>, Vec<Resource>) =
         kinds.named.into_iter().partition(|resource| resource.kind == ResourceType::Topic);
     if let Some(listed) = &read.now.topics {

@@ -121,11 +121,12 @@ pub async fn stale(cluster: &Cluster, older_than_ms: i64, now_ms: i64) -> Result
     let (mut readers, mut failures) = describe_readers(cluster).await?;
     let before_ms = now_ms - older_than_ms;
     // A hidden group may consume any topic, and a group's offsets for hidden topics are left out.
-    let visibility = cluster.visibility().await?.ignoring_cluster();
+    // Only a principal that may list the ACLs can rule out a deny rule for one of them.
+    let visibility = cluster.visibility().await?;
     if let Err(error) = visibility.require("cannot tell what is unused") {
         failures.retain(|(_, failure)| failure.kind() != ErrorKind::Denied);
         failures.push(("cannot tell what is unused".to_owned(), error.into()));
-        readers.retain(|_| visibility.all_topics);
+        readers.retain(|_| visibility.all_topics && visibility.cluster);
     }
     if !cluster.supports(Capability::OffsetSpec(OffsetAt::MaxTimestamp)).await? {
         find_last_records(cluster, &mut topics, before_ms).await?;
