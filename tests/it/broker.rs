@@ -18,6 +18,7 @@ mod offsets;
 mod partitions;
 mod quotas;
 mod rebalances;
+mod share_delivery;
 mod streams;
 mod transactions;
 mod wire;

@@ -10,6 +10,7 @@ pub mod local_cluster;
 pub mod mock_connect;
 pub mod mutation;
 pub mod node;
+pub mod share_member;
 pub mod skips;
 pub mod terminal;
 pub mod test_client;

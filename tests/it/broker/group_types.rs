@@ -11,12 +11,10 @@ use logbus::wire::messages::streams_group_heartbeat::{StreamsGroupHeartbeatReque
 
 use crate::support::harness::{Broker, command_result, logbus, wait_until};
 use crate::support::http::get;
+use crate::support::share_member::{ACCEPT, RELEASE};
 use crate::support::test_client::{TestClient, batch_of};
 
-const ACCEPT: i8 = 1;
-const RELEASE: i8 = 2;
-
-fn tool(broker: &Broker, words: &str) -> String {
+pub(super) fn tool(broker: &Broker, words: &str) -> String {
     let ran = command_result(logbus(words.split(' ')).args(["-b", &broker.bootstrap()]).output().unwrap());
     assert_eq!(ran.code, 0, "{words}\n{}{}", ran.out, ran.err);
     ran.out

@@ -48,6 +48,9 @@ impl ShareFetch<'_> {
             let is_late = Instant::now() >= self.deadline;
             let too_few_bytes = (self.min_bytes > 1 && !is_late).then(|| self.measure(&config));
             let pass = too_few_bytes.filter(|pass| pass.missing_bytes > 0).unwrap_or_else(|| self.acquire(&config));
+            if let Some((first, _)) = pass.outcomes.iter().find(|(_, outcome)| outcome.is_ok()) {
+                leader.with_sessions(|sessions| sessions.end_turn(self.group, &self.request.member, *first));
+            }
             // A partition that keeps failing must not end long polling for the others.
             let errors = pass.outcomes.len();
             if pass.has_records || pass.watched.is_empty() || errors > *initial_errors.get_or_insert(errors) {

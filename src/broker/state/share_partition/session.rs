@@ -23,7 +23,9 @@ struct Session<C> {
     /// The epoch of the next request.
     epoch: i32,
     connection: C,
-    partitions: BTreeSet<SharePartitionKey>,
+    /// The partitions, each with the number of its last turn, or 0 if it has had none.
+    partitions: BTreeMap<SharePartitionKey, u64>,
+    turns: u64,
 }
 
 /// The partitions that one ShareFetch reads.
@@ -31,7 +33,7 @@ struct Session<C> {
 pub struct SessionFetch {
     /// The session.
     pub id: SessionId,
-    /// All its partitions. Each epoch starts at another one, so that none is starved.
+    /// All its partitions. The one that has waited longest for its turn comes first, so that none is starved.
     pub partitions: Vec<SharePartitionKey>,
     /// The partitions that this request added.
     pub added: BTreeSet<SharePartitionKey>,
@@ -80,7 +82,7 @@ impl<C: PartialEq> ShareSessions<C> {
         }
         self.opened += 1;
         let id = SessionId(self.opened);
-        let session = Session { id, epoch: INITIAL_EPOCH, connection, partitions: BTreeSet::new() };
+        let session = Session { id, epoch: INITIAL_EPOCH, connection, partitions: BTreeMap::new(), turns: 0 };
         self.groups.entry(group.into()).or_default().insert(member.into(), session);
         Ok(())
     }
@@ -110,14 +112,25 @@ impl<C: PartialEq> ShareSessions<C> {
         forgotten: impl IntoIterator<Item = SharePartitionKey>,
     ) -> Result<SessionFetch, ErrorCode> {
         let session = self.advance(group, member, epoch)?;
-        let added = requested.into_iter().filter(|key| session.partitions.insert(*key)).collect();
+        let added: BTreeSet<_> = requested.into_iter().filter(|key| !session.partitions.contains_key(key)).collect();
+        session.partitions.extend(added.iter().map(|key| (*key, 0)));
         for key in forgotten {
             session.partitions.remove(&key);
         }
-        let mut partitions: Vec<_> = session.partitions.iter().copied().collect();
-        let first = usize::try_from(epoch).unwrap_or(0).checked_rem(partitions.len()).unwrap_or(0);
-        partitions.rotate_left(first);
+        let mut by_turn: Vec<_> = session.partitions.iter().map(|(key, turn)| (*turn, *key)).collect();
+        by_turn.sort_unstable();
+        let partitions = by_turn.into_iter().map(|(_, key)| key).collect();
         Ok(SessionFetch { id: session.id, partitions, added })
+    }
+
+    /// Moves the first partition that a fetch took records from to the end of the session. The later ones keep their
+    /// places, because they got only what it left of the fetch's limits.
+    #[doc(hidden)]
+    pub fn end_turn(&mut self, group: &str, member: &str, key: SharePartitionKey) {
+        if let Some(session) = self.groups.get_mut(group).and_then(|members| members.get_mut(member)) {
+            session.turns += 1;
+            session.partitions.entry(key).and_modify(|turn| *turn = session.turns);
+        }
     }
 
     /// Applies a ShareAcknowledge to its session.
@@ -173,8 +186,9 @@ mod tests {
     }
 
     #[test]
-    fn both_requests_advance_the_epoch_and_fetches_rotate_the_partitions() {
+    fn both_requests_advance_the_epoch() {
         let (mut sessions, id) = opened();
+        sessions.end_turn("g", "m", A);
         let fetch = sessions.fetch("g", "m", 1, [A, B], []).unwrap();
         assert_eq!((fetch.partitions, fetch.added), (vec![B, A], BTreeSet::from([B])));
         assert_eq!(sessions.acknowledge("g", "m", 2), Ok(id));
@@ -184,6 +198,26 @@ mod tests {
         assert_eq!(sessions.fetch("g", "m", 3, [], [A]).unwrap().partitions, [B]);
         assert_eq!(sessions.acknowledge("g", "m", FINAL_EPOCH), Ok(id));
         assert_eq!(sessions.acknowledge("g", "other", FINAL_EPOCH), Err(ErrorCode::ShareSessionNotFound));
+    }
+
+    #[test]
+    fn partitions_take_turns_whatever_requests_come_between_two_fetches() {
+        for (count, between) in (2..=6).flat_map(|count| (0..=6).map(move |between| (count, between))) {
+            let ((mut sessions, _), mut epochs) = (opened(), 1..);
+            for turn in 0..3 * count {
+                let all = (0..count).map(|index| (Uuid(1), index));
+                let first = sessions.fetch("g", "m", epochs.next().unwrap(), all, []).unwrap().partitions[0];
+                assert_eq!(first.1, turn % count, "{count} partitions, {between} requests in between");
+                sessions.end_turn("g", "m", first);
+                for (index, epoch) in (0..between).zip(&mut epochs) {
+                    if index % 2 == 0 {
+                        sessions.acknowledge("g", "m", epoch).unwrap();
+                    } else {
+                        sessions.fetch("g", "m", epoch, [], []).unwrap();
+                    }
+                }
+            }
+        }
     }
 
     #[test]

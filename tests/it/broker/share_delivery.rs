@@ -1,0 +1,44 @@
+//! Which records the members of a share group get, and in which fetch.
+
+use std::collections::BTreeSet;
+
+use logbus::model::TimestampMs;
+
+use super::group_types::tool;
+use crate::support::harness::Broker;
+use crate::support::share_member::{ACCEPT, ShareMember};
+use crate::support::test_client::{TestClient, batch_of};
+
+/// Starts a broker with an empty topic `t`, and a member that reads it from the start.
+fn start(partitions: i32) -> (Broker, ShareMember) {
+    let broker = Broker::with(&["offsets.topic.num.partitions=1", "share.coordinator.state.topic.num.partitions=1"]);
+    TestClient::connect(&broker.bootstrap()).create("t", partitions, &[]);
+    tool(&broker, "configs set --group g share.auto.offset.reset=earliest");
+    let member = ShareMember::join(&broker.bootstrap(), "a");
+    (broker, member)
+}
+
+/// Appends `records` batches of one record to each of the member's partitions.
+fn produce(broker: &Broker, member: &ShareMember, records: usize) {
+    let client = TestClient::connect(&broker.bootstrap());
+    for partition in member.partitions.repeat(records) {
+        assert_eq!(client.produce("t", partition, batch_of(b"v", TimestampMs::now())).error_code, 0);
+    }
+}
+
+#[test]
+fn a_member_that_acknowledges_after_each_fetch_reads_all_partitions_during_a_backlog() {
+    let (broker, mut member) = start(6);
+    let mut read = BTreeSet::new();
+    for _ in 0..1_000 {
+        produce(&broker, &member, 1);
+        let records = member.fetch(1);
+        member.acknowledge(&records, ACCEPT).unwrap();
+        // A partition's first records may be delivered only because the others are still loading.
+        read.extend(records.iter().filter(|(_, offset)| *offset == 5).map(|(partition, _)| *partition));
+        if read.len() == 6 {
+            return;
+        }
+    }
+    panic!("only partitions {read:?} were read");
+}
