@@ -6,7 +6,7 @@ use logbus::model::TimestampMs;
 
 use super::group_types::tool;
 use crate::support::harness::Broker;
-use crate::support::share_member::{ACCEPT, ShareMember};
+use crate::support::share_member::{ACCEPT, RELEASE, ShareMember};
 use crate::support::test_client::{TestClient, batch_of};
 
 /// Starts a broker with an empty topic `t`, and a member that reads it from the start.
@@ -41,4 +41,28 @@ fn a_member_that_acknowledges_after_each_fetch_reads_all_partitions_during_a_bac
         }
     }
     panic!("only partitions {read:?} were read");
+}
+
+#[test]
+fn a_bad_record_does_not_use_up_the_attempts_of_records_in_any_partition() {
+    const BAD: (i32, i64) = (0, 2);
+    for limit in [2, 3, 5] {
+        let (broker, mut member) = start(6);
+        tool(&broker, &format!("configs set --group g share.delivery.count.limit={limit}"));
+        // Load the share partitions, so that the first fetch with records has some of each.
+        assert_eq!(member.try_fetch(500), []);
+        produce(&broker, &member, 6);
+        let (mut accepted, mut failures) = (0, 0);
+        while accepted < 35 || failures < limit {
+            let records = member.fetch(500);
+            if records.contains(&BAD) {
+                failures += 1;
+                assert!(failures < limit || records == [BAD], "the last of {limit} attempts has {records:?}");
+                member.acknowledge(&records, RELEASE).unwrap();
+            } else {
+                accepted += records.len();
+                member.acknowledge(&records, ACCEPT).unwrap();
+            }
+        }
+    }
 }

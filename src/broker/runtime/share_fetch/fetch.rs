@@ -100,7 +100,7 @@ impl ShareFetch<'_> {
             let found = share.find(request.max_records, max_bytes, !pass.has_records, config);
             let acquired = found.and_then(|(candidates, seen)| {
                 pass.watched.push((share, seen));
-                candidates.map(|candidates| share.acquire(&candidates, &request, config)).transpose()
+                candidates.map(|candidates| share.acquire(&candidates, &request, !pass.has_records, config)).transpose()
             });
             match acquired {
                 Ok(None) => {}
@@ -109,7 +109,11 @@ impl ShareFetch<'_> {
                     request.max_records -= delivered.records();
                     max_bytes = max_bytes.saturating_sub(delivered.bytes());
                     pass.has_records = true;
+                    let is_last = config.rules.ends_fetch(&delivered.acquired);
                     pass.outcomes.push((share.partition.key(), Ok(delivered)));
+                    if is_last {
+                        break;
+                    }
                 }
                 Err(error) => {
                     pass.watched.retain(|(watched, _)| !std::ptr::eq(*watched, &**share));

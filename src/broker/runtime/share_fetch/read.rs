@@ -14,7 +14,7 @@ use crate::runtime::waiters::FetchWaiter;
 use logbus_log::{AbortedTxn, FileSlice};
 use logbus_model::{ErrorCode, LeaderEpoch, Offset, TimestampMs};
 use logbus_state::partition::Isolation;
-use logbus_state::share_partition::{AcquireRequest, LogBatch, ShareError};
+use logbus_state::share_partition::{AcquireRequest, LogBatch, ShareError, SharePartition};
 use logbus_wire::batch::{BatchHeader, HEADER_LEN, LENGTH_OFFSET, LOG_OVERHEAD, MAGIC_OFFSET};
 use logbus_wire::messages::share_fetch::AcquiredRecords;
 
@@ -173,11 +173,12 @@ impl LiveSharePartition {
     }
 
     /// Acquires records among the candidates. The result is empty if another member was faster, or if they had only
-    /// batches that are not delivered.
+    /// batches that are not delivered. `is_first` means that the fetch has no records yet.
     pub(super) fn acquire(
         self: &Arc<Self>,
         candidates: &Candidates,
         request: &AcquireRequest,
+        is_first: bool,
         config: &DeliveryConfig,
     ) -> Result<Delivered, ShareError> {
         let (batches, ends) = scan(candidates).map_err(|error| {
@@ -191,7 +192,8 @@ impl LiveSharePartition {
         if !self.holds_lease(&mut inner) {
             return Ok(Delivered::default());
         }
-        let acquired = self.change(&mut inner, rules, |state| state.acquire(request, from, &batches, rules, now));
+        let acquire = if is_first { SharePartition::acquire } else { SharePartition::acquire_more };
+        let acquired = self.change(&mut inner, rules, |state| acquire(state, request, from, &batches, rules, now));
         let acquired = acquired.unwrap_or_default();
         let redelivered = acquired.iter().filter(|acquired| acquired.delivery_count > 1);
         inner.redelivered += redelivered.map(record_count).sum::<i64>().unsigned_abs();

@@ -39,6 +39,19 @@ pub struct LogBatch {
     pub is_deliverable: bool,
 }
 
+impl DeliveryRules {
+    /// Returns the number of failed deliveries from which a record is delivered apart from others.
+    fn throttled_from(&self) -> i16 {
+        (self.delivery_count_limit.saturating_add(1) / 2).max(1)
+    }
+
+    /// Returns whether these records have failed so often that their fetch must not acquire any others.
+    #[doc(hidden)]
+    pub fn ends_fetch(&self, acquired: &[AcquiredRecords]) -> bool {
+        acquired.iter().any(|records| records.delivery_count > self.throttled_from())
+    }
+}
+
 /// The records that one acquisition has selected so far.
 struct Selection<'a> {
     request: &'a AcquireRequest,
@@ -47,19 +60,25 @@ struct Selection<'a> {
     count: i64,
     /// The maximum for `count`, if the first record has failed often.
     throttle: Option<i64>,
+    /// Whether the fetch already has records of another partition.
+    follows_others: bool,
 }
 
-impl Selection<'_> {
+impl<'a> Selection<'a> {
+    const fn new(request: &'a AcquireRequest, rules: &'a DeliveryRules, follows_others: bool) -> Selection<'a> {
+        Selection { request, rules, acquired: Vec::new(), count: 0, throttle: None, follows_others }
+    }
+
     /// Returns how many more records with this history may be selected.
     ///
     /// A record that has used up half of its deliveries may be what crashes the consumers. It is delivered apart from
     /// other records, in a group that halves each time, and alone at the last attempt. Its neighbours then survive it.
     fn allowance(&mut self, delivery: &Delivery) -> i64 {
         let limit = self.rules.delivery_count_limit;
-        let throttled_from = (limit.saturating_add(1) / 2).max(2);
+        let throttled_from = self.rules.throttled_from();
         let is_throttled = delivery.count >= throttled_from;
         let is_last_attempt = is_throttled && delivery.count >= limit - 1;
-        if self.count == 0 && is_throttled {
+        if self.count == 0 && !self.follows_others && is_throttled {
             let halvings = (delivery.count - throttled_from + 1).min(62);
             self.throttle = Some(if is_last_attempt { 1 } else { (delivery.batch_len >> halvings).max(1) });
         } else if is_last_attempt || is_throttled != self.throttle.is_some() {
@@ -134,10 +153,34 @@ impl SharePartition {
         rules: &DeliveryRules,
         now: TimestampMs,
     ) -> Vec<AcquiredRecords> {
+        self.lock(Selection::new(request, rules, false), from, batches, now)
+    }
+
+    /// Like [`SharePartition::acquire`], for a fetch that already has records of another partition. Records that have
+    /// failed often are left for a fetch of their own.
+    #[doc(hidden)]
+    pub fn acquire_more(
+        &mut self,
+        request: &AcquireRequest,
+        from: i64,
+        batches: &[LogBatch],
+        rules: &DeliveryRules,
+        now: TimestampMs,
+    ) -> Vec<AcquiredRecords> {
+        self.lock(Selection::new(request, rules, true), from, batches, now)
+    }
+
+    fn lock(
+        &mut self,
+        mut selection: Selection<'_>,
+        from: i64,
+        batches: &[LogBatch],
+        now: TimestampMs,
+    ) -> Vec<AcquiredRecords> {
         if from > self.window.end() {
             return Vec::new();
         }
-        let mut selection = Selection { request, rules, acquired: Vec::new(), count: 0, throttle: None };
+        let Selection { request, rules, .. } = selection;
         for gap in self.select(&mut selection, from, batches) {
             self.window.update(gap, |delivery| {
                 if delivery.state == RecordState::Available {
