@@ -245,7 +245,7 @@ impl<'a> Member<'a> {
             match self.check(*key).and_then(|()| self.leader.get_or_create(self.broker, self.group, *key)) {
                 Ok(share) => {
                     if session.added.contains(key) {
-                        share.reload_if_idle();
+                        share.revalidate();
                     }
                     fetch.partitions.push(share);
                 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use logbus::model::TimestampMs;
+use logbus::model::{ErrorCode, TimestampMs};
 
 use super::group_types::tool;
 use crate::support::harness::Broker;
@@ -64,5 +64,37 @@ fn a_bad_record_does_not_use_up_the_attempts_of_records_in_any_partition() {
                 member.acknowledge(&records, ACCEPT).unwrap();
             }
         }
+    }
+}
+
+#[test]
+fn a_member_that_keeps_its_share_session_gets_the_records_after_a_reset() {
+    let (broker, mut member) = start(1);
+    produce(&broker, &member, 10);
+    let records = member.fetch(500);
+    member.acknowledge(&records, ACCEPT).unwrap();
+    member.leave();
+    let reset = "kafka-share-groups --reset-offsets --group g --topic t --to-earliest --execute --bootstrap-server";
+    assert!(
+        crate::support::harness::logbus(reset.split(' ')).arg(broker.bootstrap()).output().unwrap().status.success()
+    );
+    member.rejoin();
+    assert_eq!(member.fetch(500), records);
+}
+
+#[test]
+fn a_lock_from_a_deleted_group_does_not_hide_records_from_a_new_group_with_its_id() {
+    for acknowledges_late in [false, true] {
+        let (broker, mut old) = start(1);
+        produce(&broker, &old, 11);
+        let records = old.fetch(500);
+        old.acknowledge(&records[..10], ACCEPT).unwrap();
+        old.leave();
+        tool(&broker, "groups delete g --yes");
+        let mut new = ShareMember::join(&broker.bootstrap(), "b");
+        if acknowledges_late {
+            assert_eq!(old.acknowledge(&records[10..], ACCEPT), Err(ErrorCode::NotLeaderOrFollower));
+        }
+        assert_eq!(new.fetch(500), records);
     }
 }

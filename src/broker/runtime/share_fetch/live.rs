@@ -49,6 +49,8 @@ pub(super) struct Inner {
     pub(super) fetches: Vec<Arc<FetchWaiter>>,
     /// The lease without which no record is delivered.
     pub(super) lease: LeaderLease,
+    /// Whether the lease is to be renewed although no delivery waits for it.
+    pub(super) is_lease_stale: bool,
     /// The acknowledgements that the next write includes.
     pub(super) confirmations: Vec<Confirmation>,
     /// Whether the task that loads and writes the state is running.
@@ -72,6 +74,14 @@ impl Inner {
             self.wake_fetches();
         }
         self.lease = LeaderLease::confirmed_at(request_sent_at);
+        self.is_lease_stale = false;
+    }
+
+    /// Ends the lease. Only a fetch that is still waiting, or a later one, has it renewed.
+    pub(super) fn revoke_lease(&mut self) {
+        self.lease.revoke();
+        self.is_lease_stale = false;
+        self.wake_fetches();
     }
 
     pub(super) fn set_phase(&mut self, phase: Phase) {
@@ -169,14 +179,17 @@ impl LiveSharePartition {
         self.change(&mut self.inner.lock(), &rules, |state| state.release_member(member, &rules));
     }
 
-    /// Has the next fetch load the state again, if that loses nothing.
+    /// Has the next fetch load the state again if that loses nothing, or else compare it with the stored state.
     ///
     /// The leader is not notified when a group's offsets are reset or deleted, and may have nothing to write that the
-    /// coordinator could fence. Both need an empty group, so it is enough to call this when a member starts to fetch.
-    pub(crate) fn reload_if_idle(&self) {
+    /// coordinator could fence. Both need an empty group, so this is called when a member starts to fetch. A member that
+    /// has kept its session relies on the next renewal of the lease.
+    pub(crate) fn revalidate(&self) {
         let mut inner = self.inner.lock();
         if matches!(inner.phase, Phase::Loaded(_)) && inner.is_idle() {
             inner.set_phase(Phase::Unloaded);
+        } else {
+            inner.revoke_lease();
         }
     }
 

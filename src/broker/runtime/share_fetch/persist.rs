@@ -12,7 +12,7 @@ use crate::runtime::log_limit::limited;
 use crate::runtime::partition::run_blocking;
 use crate::runtime::share_state::persister;
 use logbus_model::{ErrorCode, Offset, TimestampMs};
-use logbus_state::share_partition::{LeaderLease, ShareError, SharePartition};
+use logbus_state::share_partition::{ShareError, SharePartition};
 use logbus_wire::messages::write_share_group_state::PartitionData;
 
 /// The pause after a failed load or write. The persister has already retried.
@@ -55,6 +55,14 @@ impl LiveSharePartition {
         is_held
     }
 
+    /// Starts to renew a lease that expired long ago, without waking the fetches unless the state turns out to be obsolete.
+    pub(super) fn renew_stale_lease(self: &Arc<Self>, inner: &mut Inner) {
+        if inner.lease.is_stale(TimestampMs::steady()) {
+            inner.is_lease_stale = true;
+            self.start_persisting(inner);
+        }
+    }
+
     async fn persist(self: Arc<Self>) {
         while let Some(broker) = self.broker.upgrade() {
             match self.next_job() {
@@ -76,7 +84,7 @@ impl LiveSharePartition {
                     Some(data) => Some(Job::Write(data, confirmations)),
                     None => {
                         confirm(confirmations, Ok(()));
-                        inner.lease.needs_renewal().then_some(Job::RenewLease)
+                        (inner.lease.needs_renewal() || inner.is_lease_stale).then_some(Job::RenewLease)
                     }
                 }
             }
@@ -110,17 +118,21 @@ impl LiveSharePartition {
         }
     }
 
-    /// Reads the state only because the coordinator rejects the read if it knows of a newer leader.
+    /// Reads the state, which fails if there is a newer leader, and shows whether the group was reset or deleted.
     async fn renew_lease(self: &Arc<Self>, broker: &Arc<Broker>) {
         let ((topic_id, partition), sent_at) = (self.partition.key(), TimestampMs::steady());
         match persister::read(broker, &self.group, topic_id, partition, self.leader_epoch).await.map_err(client_error) {
-            Ok(_) => self.inner.lock().renew_lease(sent_at),
+            Ok(stored) => {
+                let inner = &mut self.inner.lock();
+                if matches!(&inner.phase, Phase::Loaded(state) if state.is_superseded_by(&stored)) {
+                    inner.set_phase(Phase::Unloaded);
+                } else {
+                    inner.renew_lease(sent_at);
+                }
+            }
             Err(error) if error.code == ErrorCode::CoordinatorNotAvailable => {
                 tokio::time::sleep(BACKOFF).await;
-                // Only a fetch that is still waiting causes another attempt.
-                let inner = &mut self.inner.lock();
-                inner.lease = LeaderLease::default();
-                inner.wake_fetches();
+                self.inner.lock().revoke_lease();
             }
             Err(_) => self.inner.lock().set_phase(Phase::Unloaded),
         }

@@ -103,7 +103,11 @@ impl LiveSharePartition {
         let mut inner = self.inner.lock();
         let seen = Seen { wakeups: inner.wakeups, readable_end: None };
         let offsets = match &inner.phase {
-            Phase::Loaded(state) => state.next_fetch(max_records, &config.rules),
+            Phase::Loaded(state) => {
+                let offsets = state.next_fetch(max_records, &config.rules);
+                self.renew_stale_lease(&mut inner);
+                offsets
+            }
             Phase::Unloaded => {
                 inner.phase = Phase::Loading;
                 self.start_persisting(&mut inner);

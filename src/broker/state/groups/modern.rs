@@ -196,6 +196,7 @@ impl Shard {
     /// Removes a modern group, if there is one, and writes its tombstones.
     pub(super) fn remove_modern_group(&mut self, id: &str, now: Now) {
         self.with_any_modern_group(id, now, |group, cx| group.write_tombstones(cx));
+        self.remember_share_epoch(id);
         self.modern.remove(id);
     }
 

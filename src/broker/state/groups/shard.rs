@@ -12,6 +12,7 @@ use super::modern::{GroupType, ModernGroup, TopicHashes};
 use super::offsets::Offsets;
 use super::open_transactions::OpenTransactions;
 use super::record::{GroupMetadata, Record};
+use super::share::DeletedShareGroups;
 use super::timer::{Timer, Timers};
 use crate::coordinator::{Due, Journal, Machine, Millis, Now, Replies, Token, write_error};
 use logbus_model::{ErrorCode, ProducerId, TimestampMs};
@@ -27,6 +28,7 @@ pub struct Shard {
     pub(super) groups: HashMap<Arc<str>, Group>,
     /// The consumer, share and streams groups. No ID is in both maps.
     pub(super) modern: HashMap<Arc<str>, Box<dyn ModernGroup>>,
+    pub(super) deleted_share_groups: DeletedShareGroups,
     pub(super) journal: Journal<Shard>,
     pub(super) offsets: Offsets,
     pub(super) open_txns: OpenTransactions,
@@ -48,6 +50,7 @@ impl Machine for Shard {
             topic_hashes: TopicHashes::new(),
             groups: HashMap::new(),
             modern: HashMap::new(),
+            deleted_share_groups: DeletedShareGroups::new(),
             journal: Journal::default(),
             offsets: Offsets::default(),
             open_txns: OpenTransactions::default(),

@@ -5,6 +5,7 @@
 //! [`StateChange`], which the runtime carries out and reports to `Shard::finish_share_state_change`.
 
 mod assignor;
+mod deleted;
 mod group;
 mod heartbeat;
 mod offsets;
@@ -16,6 +17,7 @@ mod model;
 #[cfg(test)]
 mod tests;
 
+pub(super) use deleted::DeletedShareGroups;
 pub(super) use group::ShareGroup;
 pub use topics::{StateAction, StateChange, TopicChange};
 

@@ -9,6 +9,9 @@ use logbus_model::TimestampMs;
 /// Well below `broker.session.timeout.ms`, after which the controller replaces a leader that has stopped responding.
 const LEASE_MS: i64 = 1_000;
 
+/// How long a lease stays expired while members wait for records. Only a renewal reveals that the group was reset.
+const MAX_EXPIRED_MS: i64 = 4_000;
+
 /// A share partition leader's permission to deliver records. The default has expired.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LeaderLease {
@@ -26,6 +29,18 @@ impl LeaderLease {
     pub fn check(&mut self, now: TimestampMs) -> bool {
         self.needs_renewal = self.expires_at.is_none_or(|expires_at| now >= expires_at);
         !self.needs_renewal
+    }
+
+    /// Returns whether a fetch should have the lease renewed even if there is nothing to deliver.
+    #[doc(hidden)]
+    pub fn is_stale(&self, now: TimestampMs) -> bool {
+        self.expires_at.is_none_or(|expires_at| now >= expires_at + MAX_EXPIRED_MS)
+    }
+
+    /// Ends the lease, and any renewal that a delivery has requested.
+    #[doc(hidden)]
+    pub const fn revoke(&mut self) {
+        (self.expires_at, self.needs_renewal) = (None, false);
     }
 
     /// Returns whether a delivery is waiting for the lease. An idle share partition lets its lease expire.

@@ -68,6 +68,14 @@ impl SharePartition {
         Ok(SharePartition { window, state_epoch, stored_start, writing_start: None })
     }
 
+    /// Returns whether the group was reset or deleted since this state was loaded. No write may be in flight.
+    #[doc(hidden)]
+    pub fn is_superseded_by(&self, stored: &PartitionResult) -> bool {
+        // Kafka's group coordinator can repeat a state epoch. A write that failed may have advanced the start offset.
+        stored.state_epoch != self.state_epoch
+            || !(self.stored_start..=self.window.end()).contains(&stored.start_offset)
+    }
+
     /// Returns whether there are changes that no write has included yet.
     pub fn needs_write(&self) -> bool {
         self.window.start() > self.writing_start.unwrap_or(self.stored_start)

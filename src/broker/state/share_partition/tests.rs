@@ -226,6 +226,15 @@ fn loads_stored_state_and_delivers_the_offsets_between_its_batches() {
 }
 
 #[test]
+fn stored_state_that_no_own_write_explains_supersedes_the_loaded_one() {
+    let mut f = Fixture::loaded(10, &[]);
+    f.fetch("a", 10);
+    let is_superseded = [-1, 9, 10, 20, 21].map(|start| f.share.is_superseded_by(&stored(start, &[])));
+    assert_eq!(is_superseded, [true, true, false, false, true]);
+    assert!(f.share.is_superseded_by(&PartitionResult { state_epoch: 1, ..stored(10, &[]) }));
+}
+
+#[test]
 fn a_record_is_dead_lettered_between_two_writes() {
     let mut f = Fixture::loaded(0, &[(0, 0, 0, 4)]);
     f.rules.has_dead_letter_topic = true;

@@ -81,6 +81,7 @@ impl Shard {
         match (exists, value) {
             (false, None) => return Ok(true),
             (true, None) if kind == KeyKind::Epoch => {
+                self.remember_share_epoch(&id);
                 self.modern.remove(&*id);
                 return Ok(true);
             }

@@ -96,23 +96,23 @@ impl ShareGroup {
         cx.metadata_hash(self.subscriptions.keys().map(String::as_str))
     }
 
-    pub(super) fn bump_epoch(&mut self, member_id: &str, reason: &str, cx: &mut Context<'_>) {
+    pub(super) fn bump_epoch(&mut self, member_id: Option<&str>, reason: &str, cx: &mut Context<'_>) {
         self.epoch = self.epoch.saturating_add(1);
         self.metadata_hash = self.current_metadata_hash(cx);
         self.rebalances += 1;
         self.write_epoch(cx);
-        cx.log(self.epoch, Some(member_id), &format!("Bumped group epoch to {} (reason: {reason}).", self.epoch));
+        cx.log(self.epoch, member_id, &format!("Bumped group epoch to {} (reason: {reason}).", self.epoch));
+        if self.members.is_empty() {
+            (self.assignment_epoch, self.assigned_at) = (self.epoch, 0);
+            self.write_assignment_epoch(cx);
+        }
     }
 
     pub(super) fn remove_member(&mut self, id: &str, cx: &mut Context<'_>) {
         let Some(member) = self.members.remove(id) else { return };
         self.unsubscribe(&member.metadata.topics);
         records::delete_member(id, cx);
-        self.bump_epoch(id, "a member left", cx);
-        if self.members.is_empty() {
-            (self.assignment_epoch, self.assigned_at) = (self.epoch, 0);
-            self.write_assignment_epoch(cx);
-        }
+        self.bump_epoch(Some(id), "a member left", cx);
     }
 
     /// Returns whether a subscribed topic has an initialized partition that is in no member's target.

@@ -46,7 +46,7 @@ impl Shard {
         match self.with_modern_group(id, now, handle) {
             Some(result) => result,
             None if self.has_group(id) || request.member_epoch == LEAVE_EPOCH => Err(self.no_share_group(id)),
-            None if request.member_epoch == JOIN_EPOCH => self.create_modern_group(id, now, handle),
+            None if request.member_epoch == JOIN_EPOCH => self.create_share_group(id, now, handle),
             None => Err(GroupError::new(ErrorCode::GroupIdNotFound, format!("Share group {id} not found."))),
         }
     }
@@ -194,7 +194,7 @@ impl ShareGroup {
             None
         };
         if let Some(reason) = reason {
-            self.bump_epoch(member_id, reason, cx);
+            self.bump_epoch(Some(member_id), reason, cx);
         }
         self.topics.begin(StateAction::Initialize { state_epoch: self.epoch }, missing, cx)
     }

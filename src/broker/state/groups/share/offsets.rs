@@ -36,7 +36,12 @@ impl Shard {
         let topics: Vec<TopicChange> = start_offsets.into_iter().filter_map(existing).collect();
         let is_empty = topics.is_empty();
         let begin = |group: &mut ShareGroup, cx: &mut Context<'_>| {
-            group.begin_while_empty(StateAction::Initialize { state_epoch: group.epoch }, topics, cx)
+            group.check_idle(&topics, cx)?;
+            if !is_empty {
+                // The new state epoch fences the leaders that still have the old offsets (KIP-932).
+                group.bump_epoch(None, "its offsets are reset", cx);
+            }
+            Ok(group.topics.begin(StateAction::Initialize { state_epoch: group.epoch }, topics, cx))
         };
         if self.has_group(id) {
             return self.with_modern_group(id, now, begin).unwrap_or_else(|| Err(self.no_share_group(id)));
@@ -44,10 +49,7 @@ impl Shard {
         if is_empty {
             return Ok(None);
         }
-        self.create_modern_group(id, now, |group: &mut ShareGroup, cx| {
-            group.write_epoch(cx);
-            begin(group, cx)
-        })
+        self.create_share_group(id, now, begin)
     }
 
     /// Starts to delete the share state of some topics, or of all. Topics without state are left out of the change.
@@ -64,8 +66,9 @@ impl Shard {
             let selected = group.topics.ids().filter(|topic| only.is_none_or(|only| only.contains(topic)));
             let topics =
                 selected.filter_map(|topic| cx.image.topic_by_id(topic)).map(|topic| TopicChange::whole(topic));
-            let topics = topics.collect();
-            group.begin_while_empty(StateAction::Delete, topics, cx)
+            let topics: Vec<_> = topics.collect();
+            group.check_idle(&topics, cx)?;
+            Ok(group.topics.begin(StateAction::Delete, topics, cx))
         };
         self.with_modern_group(id, now, begin).unwrap_or_else(|| Err(self.no_share_group(id)))
     }
@@ -94,12 +97,8 @@ impl Shard {
 }
 
 impl ShareGroup {
-    fn begin_while_empty(
-        &mut self,
-        action: StateAction,
-        topics: Vec<TopicChange>,
-        cx: &mut Context<'_>,
-    ) -> Result<Option<StateChange>, GroupError> {
+    /// Checks that the group has no members, and no change in progress for these topics.
+    fn check_idle(&self, topics: &[TopicChange], cx: &Context<'_>) -> Result<(), GroupError> {
         if !self.members.is_empty() {
             return Err(ErrorCode::NonEmptyGroup.into());
         }
@@ -108,6 +107,6 @@ impl ShareGroup {
             let message = format!("Another change to the share state of topic {} is in progress.", busy.name);
             return Err(GroupError::new(ErrorCode::CoordinatorLoadInProgress, message));
         }
-        Ok(self.topics.begin(action, topics, cx))
+        Ok(())
     }
 }

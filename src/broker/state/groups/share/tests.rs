@@ -124,7 +124,24 @@ fn changes_offsets_only_of_an_empty_group_and_one_change_at_a_time() {
     assert_eq!(join(&mut shard, "a", 0).unwrap().1, None, "initialization waits for the deletion");
     assert_eq!(alter(&mut shard, 0), Err(ErrorCode::NonEmptyGroup));
     finish(&mut shard, repeated, ErrorCode::None);
-    assert!(beat(&mut shard, "a", 2, None, 0).unwrap().1.is_some());
+    assert!(beat(&mut shard, "a", 3, None, 0).unwrap().1.is_some());
+}
+
+#[test]
+fn a_state_epoch_is_not_repeated_after_a_reset_or_a_deletion() {
+    let reset = |shard: &mut Shard| {
+        let change = shard.alter_share_offsets("g", [(TOPIC, [(0, 5)].into())].into(), at(0)).unwrap();
+        finish(shard, change.clone(), ErrorCode::None);
+        change.unwrap().action
+    };
+    let mut shard = shard();
+    let (first, second) = (reset(&mut shard), reset(&mut shard));
+    shard.remove_group("g", at(0));
+    let third = reset(&mut shard);
+    shard.remove_group("g", at(0));
+    let mut successor = load(&shard.take_journal().records, image(&[("t", TOPIC, 2)]), 0);
+    let fourth = join(&mut successor, "a", 0).unwrap().1.unwrap().action;
+    assert_eq!([first, second, third, fourth], [2, 3, 4, 5].map(|state_epoch| StateAction::Initialize { state_epoch }));
 }
 
 fn assign_all(partitions: i32, previous: &[Vec<Partition>]) -> Vec<Vec<Partition>> {
