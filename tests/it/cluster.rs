@@ -5,6 +5,7 @@ mod cluster_commands;
 mod dynamic_quorum;
 mod failover;
 mod no_controller;
+mod share_state;
 mod sim;
 mod slow_disk;
 mod throttle;

@@ -5,8 +5,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use tokio::sync::OnceCell;
 
-/// Beyond this many busy connections, a request shares the one with the fewest requests.
-const MAX_CONNECTIONS: usize = 32;
+/// Beyond this many busy connections, a request shares the one with the fewest requests. It exceeds the default
+/// partition count of the internal topics, so that each of their partitions can have its own.
+const MAX_CONNECTIONS: usize = 64;
 
 /// Connections of type `C`, each with the subject of its current requests.
 #[derive(Debug)]
@@ -101,6 +102,13 @@ mod tests {
             assert_eq!(connection, 2, "an idle connection is reused");
             lease.release();
         }
+    }
+
+    #[test]
+    fn the_last_healthy_partition_of_an_internal_topic_gets_its_own_connection() {
+        let mut pool = Pool::default();
+        let _stuck: Vec<_> = (0..49).map(|partition| lease(&mut pool, partition)).collect();
+        assert_eq!(lease(&mut pool, 49).0, 49);
     }
 
     #[test]

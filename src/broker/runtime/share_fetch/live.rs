@@ -73,7 +73,7 @@ impl Inner {
         if self.lease.needs_renewal() {
             self.wake_fetches();
         }
-        self.lease = LeaderLease::confirmed_at(request_sent_at);
+        self.lease.renew(request_sent_at, TimestampMs::steady());
         self.is_lease_stale = false;
     }
 

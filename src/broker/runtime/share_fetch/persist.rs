@@ -11,7 +11,7 @@ use crate::runtime::broker::Broker;
 use crate::runtime::log_limit::limited;
 use crate::runtime::partition::run_blocking;
 use crate::runtime::share_state::persister;
-use logbus_model::{ErrorCode, Offset, TimestampMs};
+use logbus_model::{ErrorCode, Offset, SHARE_STATE_TOPIC, TimestampMs};
 use logbus_state::share_partition::{ShareError, SharePartition};
 use logbus_wire::messages::write_share_group_state::PartitionData;
 
@@ -131,6 +131,8 @@ impl LiveSharePartition {
                 }
             }
             Err(error) if error.code == ErrorCode::CoordinatorNotAvailable => {
+                limited!(warn, group = &*self.group, partition = %self.partition.name(),
+                    "delivery from a share partition waits for its coordinator; check the leaders and ISRs of {SHARE_STATE_TOPIC}");
                 tokio::time::sleep(BACKOFF).await;
                 self.inner.lock().revoke_lease();
             }

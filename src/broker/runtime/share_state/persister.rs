@@ -13,7 +13,6 @@ use crate::runtime::broker::Broker;
 use crate::runtime::internal_topics;
 use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, PartitionId, SHARE_STATE_TOPIC, Uuid};
 use logbus_state::share_state::SharePartitionKey;
-use logbus_wire::api::ApiKey;
 use logbus_wire::messages::read_share_group_state::{self, ReadShareGroupStateRequest};
 use logbus_wire::messages::write_share_group_state::{self, WriteShareGroupStateRequest};
 
@@ -95,11 +94,10 @@ async fn send<R: StateRequest>(
             coordinator.execute::<R>(shard, key, data).await.map_err(|error| error.code)
         }
         Some((leader, _)) => {
-            // Writes must not queue behind a shard that cannot commit. The rarer requests share one connection.
-            let subject = (R::KEY == ApiKey::WriteShareGroupState).then_some(shard);
+            // Even a read waits for its shard to commit, so requests for different shards must not share a connection.
             let request = R::for_partition(key, data.clone());
             // Boxed, so that local calls do not pay for the size of this future.
-            let response = Box::pin(timeout(REQUEST_TIMEOUT, broker.peers.send_keyed(leader, subject, &request))).await;
+            let response = Box::pin(timeout(REQUEST_TIMEOUT, broker.peers.send_keyed(leader, shard, &request))).await;
             R::only_result(response.ok().and_then(Result::ok).ok_or(ErrorCode::CoordinatorNotAvailable)?)
         }
     }
