@@ -37,9 +37,18 @@ COPY packaging/container/server.properties /opt/kafka/config/
 RUN useradd --uid 1000 --user-group --create-home --shell /bin/bash appuser \
     && install -d -o appuser -g root -m 0775 /var/lib/kafka /var/lib/kafka/data /tmp/kafka-logs \
         /tmp/kraft-combined-logs /etc/kafka/secrets /mnt/shared/config /opt/kafka/config /opt/kafka/bin \
+        /bitnami/kafka \
     && chown appuser /opt/kafka/config/server.properties \
     && logbus links install /opt/kafka/bin \
     && ln -s /usr/bin/env /__cacert_entrypoint.sh
+
+# Testcontainers edits and runs the scripts of Confluent's image, and writes zookeeper.properties to the working directory.
+COPY packaging/container/confluent /etc/confluent/docker
+RUN mv /etc/confluent/docker/zookeeper-server-start /usr/local/bin/ \
+    && chown -R appuser:root /etc/confluent/docker \
+    && chmod -R g+w /etc/confluent/docker \
+    && install -o appuser -g root -m 0660 /dev/null /etc/kafka/kafka.properties \
+    && install -o appuser -g root -m 0660 /dev/null /zookeeper.properties
 
 ENV PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/opt/kafka/bin
 USER 1000:1000

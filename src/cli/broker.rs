@@ -48,6 +48,9 @@ pub struct Broker {
     /// format new log directories; see docs/containers.md
     #[arg(long)]
     from_env: bool,
+    /// Write the configuration of --from-env, including passwords, to a file for kafka-storage.sh, and exit
+    #[arg(long, value_name = "FILE", requires = "from_env")]
+    write_config: Option<PathBuf>,
     /// Override a config from the file; may be repeated
     #[arg(long = "override", value_name = "KEY=VALUE")]
     overrides: Vec<String>,
@@ -94,6 +97,9 @@ impl Broker {
         }
         let variables = Variables::of_process();
         let config = settings::load(&self, &variables)?;
+        if self.write_config.is_some() {
+            return Ok(Exit::Done);
+        }
         if self.from_env {
             container::storage::format_if_new(&config, &variables)?;
         } else if self.config.is_none() {
@@ -103,11 +109,11 @@ impl Broker {
             .enable_all()
             .build()
             .map_err(|e| CliError::failed(format!("cannot start the runtime: {e}")))?;
-        runtime.block_on(serve(config, self.status_socket.as_deref()))
+        runtime.block_on(serve(config, self.status_socket.as_deref(), self.from_env))
     }
 }
 
-async fn serve(config: BrokerConfig, status_path: Option<&Path>) -> Result<Exit, CliError> {
+async fn serve(config: BrokerConfig, status_path: Option<&Path>, from_env: bool) -> Result<Exit, CliError> {
     let signal_error = |e: std::io::Error| CliError::failed(format!("cannot install signal handlers: {e}"));
     let mut terminate = signal(SignalKind::terminate()).map_err(signal_error)?;
     let mut interrupt = signal(SignalKind::interrupt()).map_err(signal_error)?;
@@ -151,6 +157,9 @@ async fn serve(config: BrokerConfig, status_path: Option<&Path>) -> Result<Exit,
     status.send_replace(Status::Ready);
     // Ignore write errors: the broker must keep running even if stdout is closed.
     let _ = writeln!(std::io::stdout(), "{ready}");
+    if from_env {
+        container::announce_ready(server.broker().id);
+    }
     notify_service_manager(&[NotifyState::Ready, NotifyState::Status(&ready)]);
     let failure = tokio::select! {
         _ = terminate.recv() => None,

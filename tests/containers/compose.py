@@ -7,18 +7,13 @@ which only parses the file.
 
 import argparse
 import json
-import os
 import shutil
 import signal
 import subprocess
-import sys
-import tempfile
 import time
 from pathlib import Path
 
-from sandbox import Container, Image, create_bridge, run
-
-IMAGE = "localhost/logbus-test"
+from sandbox import Container, enter_namespaces, mounted_image, run
 
 
 def wait_until_healthy(containers: list[Container]) -> None:
@@ -77,36 +72,22 @@ def main() -> None:
     parser.add_argument("--command-config", help="client properties for the first published port")
     parser.add_argument("--logs", action="store_true", help="print the containers' logs even if the check passes")
     args = parser.parse_args()
-    if "LOGBUS_SANDBOX" not in os.environ:
-        # The mounts, the network and all processes end with these namespaces.
-        with tempfile.TemporaryDirectory() as directory:
-            isolate = ["unshare", "--mount", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"]
-            environment = {**os.environ, "LOGBUS_SANDBOX": directory}
-            code = subprocess.run([*isolate, sys.executable, *sys.argv], env=environment, check=False).returncode
-        sys.exit(code)
-
-    work = Path(os.environ["LOGBUS_SANDBOX"])
+    work = enter_namespaces()
     compose = ["docker-compose"] if shutil.which("docker-compose") else ["docker", "compose"]
     services = json.loads(run(*compose, "--file", args.file, "config", "--format", "json"))["services"]
     ours = [name for name, s in services.items() if any(w in s.get("image", "") for w in ("logbus", "apache/kafka"))]
-    (work / "hosts").write_text("127.0.0.1 localhost\n")
-    create_bridge()
-    config = json.loads(run("buildah", "inspect", "--type", "image", IMAGE))["Docker"]["config"]
-    mounted = run("buildah", "from", "--pull-never", IMAGE)
-    containers: list[Container] = []
     shows_logs = True
-    try:
-        image = Image(Path(run("buildah", "mount", mounted)), config)
+    with mounted_image() as image:
         containers = [Container(name, services[name], n, image, work) for n, name in enumerate(ours, 1)]
-        check(containers, args.logbus, ["--command-config", args.command_config] if args.command_config else [])
-        shows_logs = args.logs
-        print(f"ok: {args.file} ({', '.join(ours)})")
-    finally:
-        for container in containers:
-            container.signal(signal.SIGKILL)
-            if shows_logs and container.log.exists():
-                print(f"--- {container.name}\n{container.log.read_text()}")
-        run("buildah", "rm", mounted)
+        try:
+            check(containers, args.logbus, ["--command-config", args.command_config] if args.command_config else [])
+            shows_logs = args.logs
+            print(f"ok: {args.file} ({', '.join(ours)})")
+        finally:
+            for container in containers:
+                container.signal(signal.SIGKILL)
+                if shows_logs and container.log.exists():
+                    print(f"--- {container.name}\n{container.log.read_text()}")
 
 
 if __name__ == "__main__":

@@ -1,18 +1,24 @@
 """Runs the services of a Compose file in Linux namespaces, in place of a container engine.
 
-The caller must be in mount and network namespaces of its own, which stand for the host.
+The caller starts with `enter_namespaces`, whose mount and network namespaces stand for the host.
 """
 
 import contextlib
+import json
 import os
 import select
 import signal
 import socket
 import subprocess
+import sys
+import tempfile
 import threading
+from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
+
+IMAGE = "localhost/logbus-test"
 
 
 def run(*words: object) -> str:
@@ -23,6 +29,32 @@ def run(*words: object) -> str:
 class Image:
     root: Path
     config: dict[str, Any]
+
+
+@contextlib.contextmanager
+def mounted_image() -> Iterator[Image]:
+    """Mounts the image that build-image built."""
+    config = json.loads(run("buildah", "inspect", "--type", "image", IMAGE))["Docker"]["config"]
+    mounted = run("buildah", "from", "--pull-never", IMAGE)
+    try:
+        yield Image(Path(run("buildah", "mount", mounted)), config)
+    finally:
+        run("buildah", "rm", mounted)
+
+
+def enter_namespaces() -> Path:
+    """Runs this program again in new namespaces, where this call returns a temporary directory."""
+    if "LOGBUS_SANDBOX" not in os.environ:
+        # The mounts, the network and all processes end with these namespaces.
+        with tempfile.TemporaryDirectory() as directory:
+            isolate = ["unshare", "--mount", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"]
+            environment = {**os.environ, "LOGBUS_SANDBOX": directory}
+            code = subprocess.run([*isolate, sys.executable, *sys.argv], env=environment, check=False).returncode
+        sys.exit(code)
+    work = Path(os.environ["LOGBUS_SANDBOX"])
+    (work / "hosts").write_text("127.0.0.1 localhost\n")
+    create_bridge()
+    return work
 
 
 def create_bridge() -> None:

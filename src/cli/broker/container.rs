@@ -1,21 +1,25 @@
 //! `--from-env`: the conventions of the `apache/kafka` image.
 //!
 //! The configuration has four layers, each of which overrides the one before: the image's `defaults`, a config file, the
-//! `variables` with the `secrets` that they name, and the command line. It is never written to disk, so the root file
-//! system can be read-only. `storage` formats the log directories on the first start.
+//! `variables` with the `secrets` that they name, and the command line. Only `--write-config` writes it to disk, so the
+//! root file system can be read-only. `volumes` finds existing data, and `storage` formats the log directories on the
+//! first start.
 
 pub(super) mod defaults;
 mod secrets;
 pub(super) mod storage;
 mod variables;
+mod volumes;
 
+use std::io::Write as _;
 use std::path::Path;
 
 use tracing::{info, warn};
 
 pub(super) use self::variables::Variables;
+pub(super) use self::volumes::Volumes;
 use crate::error::CliError;
-use logbus_model::Properties;
+use logbus_model::{BrokerId, Properties};
 
 /// The config file that users mount.
 const MOUNTED_FILE: &str = "/mnt/shared/config/server.properties";
@@ -45,6 +49,15 @@ pub(super) fn apply(variables: &Variables, properties: &mut Properties) -> Resul
         warn!("KAFKA_CLUSTER_ID has no effect, as in the apache/kafka image: the variable is named CLUSTER_ID");
     }
     Ok(())
+}
+
+/// Prints the phrases of Kafka's log that Testcontainers and scripts wait for. They go to stdout, so that the log level
+/// cannot hide them.
+pub(super) fn announce_ready(id: BrokerId) {
+    let phrases =
+        format!("Transitioning from RECOVERY to RUNNING; [KafkaServer id={id}] started; Kafka Server started");
+    // The broker must keep running even if stdout is closed.
+    let _ = writeln!(std::io::stdout(), "for tools that wait for Kafka's log: {phrases}");
 }
 
 /// Warns about variables that would configure the broker with `--from-env`.

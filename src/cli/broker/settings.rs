@@ -1,31 +1,33 @@
 //! Loads the broker's configuration from file, environment and flags, and formats new log directories.
 
 use std::fs;
+use std::io::Write as _;
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 
 use tracing::{info, warn};
 
 use super::Broker;
-use super::container::{self, Variables};
+use super::container::{self, Variables, Volumes};
 use crate::error::CliError;
 use logbus_broker::format;
 use logbus_client::text_file::not_text;
 use logbus_config::{BrokerConfig, ConfigError, ListenerError};
 use logbus_model::Properties;
 
-/// Reads the config file, applies the variables and the flags on top, and validates the result.
+/// Reads the config file, applies the variables and the flags on top, and validates the result. With `--write-config`,
+/// also writes the result.
 pub(super) fn load(args: &Broker, variables: &Variables) -> Result<BrokerConfig, CliError> {
     let mut properties;
-    if args.from_env {
+    let volumes = args.from_env.then(Volumes::find);
+    if let Some(volumes) = &volumes {
         let file = args.config.as_deref().or(container::config_file(variables));
         properties = read(file.inspect(|path| info!("reading {}", path.display())))?;
         container::apply(variables, &mut properties)?;
         apply_flags(args, &mut properties)?;
-        if let Some(dir) = container::defaults::apply(&mut properties)? {
-            warn!(
-                "log.dirs is not set: the data in {dir} is lost with the container, unless a volume is mounted there"
-            );
-        }
+        let has_roles = properties.contains("process.roles");
+        container::defaults::apply(&mut properties)?;
+        volumes.apply(&mut properties, has_roles)?;
     } else {
         container::warn_if_ignored(variables);
         properties = read(args.config.as_deref())?;
@@ -36,7 +38,22 @@ pub(super) fn load(args: &Broker, variables: &Variables) -> Result<BrokerConfig,
     for warning in warnings {
         warn!("{warning}");
     }
+    if let Some(volumes) = &volumes {
+        volumes.check(&config)?;
+        if let Some(warning) = container::defaults::replication_warning(&config) {
+            warn!("{warning}");
+        }
+    }
+    if let Some(path) = &args.write_config {
+        write(path, &properties).map_err(|e| CliError::file("write", path, &e))?;
+    }
     Ok(config)
+}
+
+/// Writes a config file. Only its owner can read a new one, because it may contain passwords.
+fn write(path: &Path, properties: &Properties) -> std::io::Result<()> {
+    let mut file = fs::File::options().write(true).create(true).truncate(true).mode(0o600).open(path)?;
+    file.write_all(properties.to_text().as_bytes())
 }
 
 fn read(file: Option<&Path>) -> Result<Properties, CliError> {

@@ -71,6 +71,7 @@ fn variables_override_the_file_and_their_secrets_are_not_logged() {
         assert!(result.out.contains("my-cluster"), "{result:?}");
     });
     assert!(output.starts_with("logbus ready: node 7,") && output.contains("ignoring KAFKA_HEAP_OPTS"), "{output}");
+    assert!(output.contains("[KafkaServer id=7] started"), "{output}");
     assert!(!output.contains("hunter2") && !output.contains("unknown setting"), "{output}");
 }
 

@@ -1,13 +1,13 @@
 //! The defaults of a node in a container.
 
+use super::variables::variable_name;
+use super::volumes;
 use crate::error::CliError;
+use crate::storage::format::names_other_controllers;
+use logbus_config::{BrokerConfig, Role};
 use logbus_model::Properties;
 
-/// Where Kafka stores data if `log.dirs` is not set. Existing Compose files mount their volumes there.
-const KAFKA_LOG_DIR: &str = "/tmp/kafka-logs";
-/// Where Kafka's image stores data if it has no configuration at all.
-const SINGLE_NODE_LOG_DIR: &str = "/tmp/kraft-combined-logs";
-const CONTROLLER_ADDRESS: &str = "localhost:9093";
+const CONTROLLER_PORT: u16 = 9093;
 
 /// The internal topics of a single node.
 const ONE_REPLICA: [&str; 5] = [
@@ -18,41 +18,54 @@ const ONE_REPLICA: [&str; 5] = [
     "share.coordinator.state.topic.min.isr",
 ];
 
-/// Fills in the settings that are missing. Returns the log directory if it is a default.
+/// Fills in the settings that are missing.
 ///
 /// A configuration without `process.roles` is completed to a single node. Kafka's image does that only for an empty
 /// configuration, and fails otherwise.
-pub(in crate::broker) fn apply(properties: &mut Properties) -> Result<Option<&'static str>, CliError> {
-    let is_single_node = !properties.contains("process.roles");
-    if is_single_node {
+pub(in crate::broker) fn apply(properties: &mut Properties) -> Result<(), CliError> {
+    if !properties.contains("process.roles") {
         refuse_cluster_member(properties)?;
         complete_single_node(properties);
     }
     // Kafka's image opens no such port, and containers on the host's network would compete for it.
     set_default(properties, "logbus.admin.listener", "");
-    if properties.contains("log.dirs") || properties.contains("log.dir") {
-        return Ok(None);
-    }
-    let log_dir = if is_single_node { SINGLE_NODE_LOG_DIR } else { KAFKA_LOG_DIR };
-    properties.set("log.dirs", log_dir);
-    Ok(Some(log_dir))
+    Ok(())
+}
+
+/// Returns a warning if the node may be the only broker, but its internal topics need Kafka's default of three.
+pub(in crate::broker) fn replication_warning(config: &BrokerConfig) -> Option<String> {
+    let may_be_alone = config.has_role(Role::Broker) && !names_other_controllers(config);
+    (may_be_alone && config.raw("offsets.topic.replication.factor").is_none()).then(|| {
+        format!(
+            "consumer groups do not work until three brokers run; on a single node, set {}",
+            one_replica_variables()
+        )
+    })
+}
+
+fn one_replica_variables() -> String {
+    ONE_REPLICA.map(|name| format!("{}=1", variable_name(name))).join(" ")
 }
 
 /// Fails if the configuration is meant for a cluster, whose nodes would each start a cluster of their own.
 fn refuse_cluster_member(properties: &Properties) -> Result<(), CliError> {
     let (problem, hint) = if properties.contains("zookeeper.connect") {
-        ("zookeeper.connect is set, but logbus supports only KRaft", logbus_config::ZOOKEEPER_ROUTES)
+        ("zookeeper.connect is set, but logbus supports only KRaft", logbus_config::ZOOKEEPER_ROUTES.to_owned())
     } else if properties.iter().any(|(name, _)| name.starts_with("cfg.")) {
         (
             "KAFKA_CFG_* variables belong to Bitnami's image, but logbus follows the apache/kafka image",
-            "remove CFG_ from their names, and see docs/containers.md",
+            format!(
+                "remove CFG_ from their names, and set that image's defaults: KAFKA_LOG_DIRS={} {}; see docs/containers.md",
+                volumes::BITNAMI,
+                one_replica_variables()
+            ),
         )
     } else if properties.contains("controller.quorum.voters")
         || properties.contains("controller.quorum.bootstrap.servers")
     {
         (
             "a controller quorum is configured, but process.roles is not set",
-            "set KAFKA_PROCESS_ROLES to broker, controller or broker,controller",
+            "set KAFKA_PROCESS_ROLES to broker, controller or broker,controller".to_owned(),
         )
     } else {
         return Ok(());
@@ -63,19 +76,27 @@ fn refuse_cluster_member(properties: &Properties) -> Result<(), CliError> {
 /// Configures a static quorum of one voter, like Kafka's image, so that either can start on the other's data.
 fn complete_single_node(properties: &mut Properties) {
     let id = properties.get("node.id").or(properties.get("broker.id")).unwrap_or("1").trim().to_owned();
+    let port = controller_port(properties.get("listeners").unwrap_or_default());
     properties.set("process.roles", "broker,controller");
-    properties.set("controller.quorum.voters", &format!("{id}@{CONTROLLER_ADDRESS}"));
+    properties.set("controller.quorum.voters", &format!("{id}@localhost:{port}"));
     set_default(properties, "node.id", &id);
     set_default(properties, "controller.listener.names", "CONTROLLER");
     if !properties.contains("listeners") {
         properties.set("listeners", "PLAINTEXT://:9092");
         set_default(properties, "advertised.listeners", "PLAINTEXT://localhost:9092");
     }
-    add_controller_entry(properties, "listeners", &format!("CONTROLLER://{CONTROLLER_ADDRESS}"));
+    add_controller_entry(properties, "listeners", &format!("CONTROLLER://localhost:{port}"));
     add_controller_entry(properties, "listener.security.protocol.map", "CONTROLLER:PLAINTEXT");
     for name in ONE_REPLICA {
         set_default(properties, name, "1");
     }
+}
+
+/// Returns the first port from 9093 that no broker listener has. Testcontainers gives 9093 to clients.
+fn controller_port(listeners: &str) -> u16 {
+    let others = listeners.split(',').map(str::trim).filter(|listener| !listener.starts_with("CONTROLLER:"));
+    let taken: Vec<u16> = others.filter_map(|listener| listener.rsplit_once(':')?.1.parse().ok()).collect();
+    (CONTROLLER_PORT..=u16::MAX).find(|port| !taken.contains(port)).unwrap_or(CONTROLLER_PORT)
 }
 
 /// Appends `entry` to a list that is set and lacks the controller listener.
@@ -94,7 +115,6 @@ fn set_default(properties: &mut Properties, name: &str, value: &str) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use logbus_config::BrokerConfig;
 
     fn completed(text: &str) -> Result<BrokerConfig, CliError> {
         let mut properties = Properties::parse_str(text);
@@ -107,7 +127,6 @@ mod tests {
         let config = completed("").unwrap();
         assert_eq!(config.raw("listeners"), Some("PLAINTEXT://:9092,CONTROLLER://localhost:9093"));
         assert_eq!(config.raw("advertised.listeners"), Some("PLAINTEXT://localhost:9092"));
-        assert_eq!(config.raw("log.dirs"), Some(SINGLE_NODE_LOG_DIR));
         assert_eq!(config.raw("offsets.topic.replication.factor"), Some("1"));
         assert_eq!(config.admin_listener(), None);
     }
@@ -126,9 +145,24 @@ mod tests {
     fn a_node_with_roles_gets_kafkas_defaults() {
         let text = "process.roles=broker\nnode.id=2\ncontroller.quorum.voters=1@c:9093\nlogbus.admin.listener=:8082";
         let config = completed(text).unwrap();
-        assert_eq!(config.raw("log.dirs"), Some(KAFKA_LOG_DIR));
         assert_eq!(config.raw("offsets.topic.replication.factor"), None);
         assert_eq!(config.admin_listener(), Some(("", 8082)));
+    }
+
+    #[test]
+    fn the_controller_of_a_single_node_avoids_the_ports_of_other_listeners() {
+        assert_eq!(controller_port("A://:9093, B://[::]:9094"), 9095);
+        assert_eq!(controller_port("A://:9092,CONTROLLER://:9093"), 9093);
+    }
+
+    #[test]
+    fn a_lone_node_whose_groups_need_three_brokers_is_warned() {
+        let node = "process.roles=broker,controller\nlisteners=PLAINTEXT://:9092,CONTROLLER://:9093\n\
+                    controller.quorum.voters=1@a:9093";
+        let warning = |more| replication_warning(&completed(&format!("{node}{more}")).unwrap());
+        assert!(warning("").unwrap().contains("KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR=1"));
+        assert_eq!(warning(",2@b:9093"), None);
+        assert_eq!(warning("\noffsets.topic.replication.factor=3"), None);
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::variables::{ADVERTISED_LISTENERS, Variables, setting_value};
+use super::variables::{ADVERTISED_LISTENERS, Variables, setting_value, variable_name};
 use crate::error::CliError;
 use logbus_client::text_file::{read_text, reason};
 use logbus_model::Properties;
@@ -34,7 +34,7 @@ pub(super) fn apply(
     let mut warnings = Vec::new();
     for (variable, setting) in REFERENCES {
         let Some(file) = variables.get(variable) else { continue };
-        let direct = format!("KAFKA_{}", setting.replace('.', "_").to_ascii_uppercase());
+        let direct = variable_name(setting);
         if let Some(condition) = unmet_condition(variables, setting) {
             if !properties.contains(setting) {
                 warnings.push(format!("{variable} has no effect unless {condition}: set {direct} instead"));

@@ -2,9 +2,9 @@
 
 use std::path::PathBuf;
 
-use tracing::info;
+use tracing::{info, warn};
 
-use super::Variables;
+use super::variables::{BITNAMI_CLUSTER_ID, Variables};
 use crate::error::CliError;
 use crate::storage::format::{controller_endpoints, names_other_controllers};
 use logbus_broker::format::bootstrap_values;
@@ -44,7 +44,12 @@ pub(in crate::broker) fn format_if_new(config: &BrokerConfig, variables: &Variab
         )
         .with_hint("set KAFKA_CONTROLLER_QUORUM_VOTERS, or run `kafka-storage.sh format` before the broker starts"));
     }
-    let cluster_id = variables.get("CLUSTER_ID").or(stored_id.as_deref()).unwrap_or(DEFAULT_CLUSTER_ID);
+    // The stored ID comes before Bitnami's variable, because earlier releases formatted without reading that.
+    let bitnami_id = variables.get(BITNAMI_CLUSTER_ID);
+    let cluster_id = variables.get("CLUSTER_ID").or(stored_id.as_deref()).or(bitnami_id).unwrap_or(DEFAULT_CLUSTER_ID);
+    if bitnami_id.is_some_and(|id| id != cluster_id) {
+        warn!("{BITNAMI_CLUSTER_ID} has no effect, because this node's cluster ID is {cluster_id}: set it to that ID");
+    }
     let endpoints = controller_endpoints(config);
     let request = FormatRequest {
         cluster_id,

@@ -9,9 +9,10 @@ use logbus_model::Properties;
 const PREFIX: &str = "KAFKA_";
 const LISTENERS: &str = "KAFKA_LISTENERS";
 pub(super) const ADVERTISED_LISTENERS: &str = "KAFKA_ADVERTISED_LISTENERS";
+pub(super) const BITNAMI_CLUSTER_ID: &str = "KAFKA_KRAFT_CLUSTER_ID";
 
 /// Variables that are not settings. `KAFKA_OPTS` is read where a JVM would use a system property, as for the JAAS file.
-const NOT_SETTINGS: &[&str] = &["KAFKA_OPTS", "KAFKA_VERSION", "KAFKA_HOME", "KAFKA_CLUSTER_ID"];
+const NOT_SETTINGS: &[&str] = &["KAFKA_OPTS", "KAFKA_VERSION", "KAFKA_HOME", "KAFKA_CLUSTER_ID", BITNAMI_CLUSTER_ID];
 
 /// The `KAFKA_*` variables and `CLUSTER_ID`. Has no `Debug`, because values may be secrets.
 pub(in crate::broker) struct Variables(BTreeMap<String, String>);
@@ -73,6 +74,11 @@ fn setting_name(variable: &str) -> Option<String> {
     }
     let name = variable.strip_prefix(PREFIX)?.to_ascii_lowercase();
     Some(name.replace('_', ".").replace("...", "-").replace("..", "_"))
+}
+
+/// Returns the variable for a setting whose name has no underscore or dash.
+pub(super) fn variable_name(setting: &str) -> String {
+    format!("{PREFIX}{}", setting.replace('.', "_").to_ascii_uppercase())
 }
 
 /// Decodes a value like one in a properties file, into which Kafka's image copies it.

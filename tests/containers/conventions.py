@@ -1,0 +1,178 @@
+#!/usr/bin/env python3
+"""Tests the image of build-image with the steps of Testcontainers, and with the volumes of other Kafka images.
+
+Takes the arguments of unittest. Needs root, buildah, iproute2 and the Python environment of `make setup`.
+"""
+
+import itertools
+import re
+import shutil
+import signal
+import time
+import unittest
+from collections.abc import Callable
+from contextlib import closing
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+from confluent_kafka import Consumer, Producer
+from modules import MODULES, RUN, Module, advertise, settings
+from sandbox import Container, Image, enter_namespaces, mounted_image, run
+
+FIXTURES = Path(__file__).resolve().parents[1] / "fixtures/tls"
+NUMBERS = itertools.count(1)
+# Replaced by the address at which the host reaches a container.
+PUBLISHED = "{client}"
+
+
+def published(container: Container) -> str:
+    return f"localhost:{container.service['ports'][0]['published']}"
+
+
+def connection(container: Container) -> dict[str, Any]:
+    return {
+        "bootstrap.servers": published(container),
+        "broker.address.family": "v4",
+        "ssl.ca.location": str(FIXTURES / "ca.pem"),
+    }
+
+
+class ImageTest(unittest.TestCase):
+    image: Image
+    work: Path
+
+    def start(self, environment: dict[str, str], port: int = 9092, **service: Any) -> Container:
+        number = next(NUMBERS)
+        service["ports"] = [{"published": 20000 + number, "target": port}]
+        container = Container(f"kafka{number}", service, number, self.image, self.work)
+        service["environment"] = {k: v.replace(PUBLISHED, published(container)) for k, v in environment.items()}
+        self.addCleanup(container.wait)
+        self.addCleanup(container.signal, signal.SIGKILL)
+        container.start()
+        return container
+
+    def wait_until(self, container: Container, condition: Callable[[], object]) -> None:
+        deadline = time.monotonic() + 120
+        while container.process and container.process.poll() is None and time.monotonic() < deadline:
+            if condition():
+                return
+            time.sleep(0.05)
+        self.fail(f"{container.name} did not start:\n{container.log.read_text()}")
+
+    def wait_for_log(self, container: Container, pattern: str = "logbus ready") -> None:
+        self.wait_until(container, lambda: re.search(pattern, container.log.read_text()))
+
+    def assert_fails(self, container: Container, text: str) -> None:
+        self.assertNotEqual(container.wait(), 0)
+        self.assertIn(text, container.log.read_text())
+
+    def produce(self, container: Container, config: dict[str, str]) -> None:
+        producer = Producer(connection(container) | config)
+        errors: list[object] = []
+        producer.produce("greetings", b"hello", on_delivery=lambda error, _: errors.append(error))
+        producer.flush(120)
+        self.assertEqual(errors, [None], container.log.read_text())
+
+    def assert_group_consumes(self, container: Container, config: dict[str, str]) -> None:
+        group = {"group.id": container.name, "auto.offset.reset": "earliest"}
+        with closing(Consumer(connection(container) | config | group)) as consumer:
+            consumer.subscribe(["greetings"])
+            values = [record.value() for record in consumer.consume(1, 120)]
+        self.assertEqual(values, [b"hello"], container.log.read_text())
+
+
+class Testcontainers(ImageTest):
+    def start_module(self, module: Module) -> Container:
+        command = f"echo waiting; until [ -f {module.script} ]; do sleep 0.1; done; {module.interpreter} {module.script}"
+        container = self.start(module.environment, module.port, command=["sh", "-c", command])
+        self.wait_for_log(container, "waiting")
+        self.assertFalse(container.is_healthy(), "the health check passes before the broker starts")
+        shutil.copyfile(FIXTURES / "broker.p12", container.inside("/etc/kafka/secrets/broker.p12"))
+        text = "\n".join(["#!/bin/bash", *module.steps]).format(client=published(container), host=container.hostname)
+        draft = container.inside(f"{module.script}.new")
+        draft.write_text(text)
+        draft.chmod(0o755)
+        draft.rename(container.inside(module.script))
+        return container
+
+    def test_every_module_gets_a_broker_that_serves_a_producer_and_a_group(self) -> None:
+        for name, module in MODULES.items():
+            with self.subTest(name):
+                container = self.start_module(module)
+                if module.waits_for:
+                    self.wait_for_log(container, module.waits_for)
+                else:
+                    self.wait_until(container, container.is_healthy)
+                self.produce(container, module.client_config)
+                self.assert_group_consumes(container, module.client_config)
+                self.assertNotRegex(container.log.read_text(), "Permission denied|not found|No such file|ERROR")
+                container.signal(signal.SIGKILL)
+
+    def test_an_external_zookeeper_is_rejected(self) -> None:
+        module = MODULES["java-deprecated-zookeeper"]
+        for address in ("zookeeper:2181", "localhost:2181"):
+            environment = module.environment | settings(zookeeper_connect=address)
+            container = self.start_module(replace(module, environment=environment, steps=[advertise(), RUN]))
+            self.assert_fails(container, "logbus supports only KRaft")
+
+
+class Volumes(ImageTest):
+    QUORUM = settings(
+        node_id=0,
+        process_roles="controller,broker",
+        controller_quorum_voters="0@localhost:9093",
+        controller_listener_names="CONTROLLER",
+        listeners="PLAINTEXT://:9092,CONTROLLER://:9093",
+        advertised_listeners=f"PLAINTEXT://{PUBLISHED}",
+        group_initial_rebalance_delay_ms=0,
+    )
+    NODE = QUORUM | settings(offsets_topic_replication_factor=1)
+
+    def volume_with_record(self, target: str, log_dir: str) -> dict[str, str]:
+        volume = {"type": "volume", "source": f"data{next(NUMBERS)}", "target": target}
+        container = self.start(self.NODE | settings(log_dirs=log_dir), volumes=[volume])
+        self.wait_for_log(container)
+        self.produce(container, {})
+        container.signal(signal.SIGTERM)
+        self.assertEqual(container.wait(), 0)
+        return volume
+
+    def test_data_of_confluents_or_apaches_image_is_served(self) -> None:
+        for path in ("/var/lib/kafka/data", "/tmp/kafka-logs", "/tmp/kraft-combined-logs"):
+            with self.subTest(path):
+                container = self.start(self.NODE, volumes=[self.volume_with_record(path, path)])
+                self.wait_for_log(container)
+                self.assert_group_consumes(container, {})
+
+    def test_data_that_is_not_served_is_named(self) -> None:
+        path = "/var/lib/kafka/data"
+        volumes = [self.volume_with_record(path, path)]
+        self.assert_fails(self.start({}, volumes=volumes), f"found Kafka data in {path}")
+        container = self.start(self.NODE | settings(log_dirs="/tmp/other"), volumes=volumes)
+        self.wait_for_log(container, f"not using the Kafka data in {path}")
+
+    def test_data_of_bitnamis_image_is_served_by_its_owner(self) -> None:
+        volume = self.volume_with_record("/bitnami/kafka", "/bitnami/kafka/data")
+        run("chown", "-R", "1001:0", self.work / "volumes" / volume["source"])
+        for environment in (self.NODE, self.NODE | settings(log_dirs="/bitnami/kafka/data")):
+            self.assert_fails(self.start(environment, volumes=[volume]), "run the container as user 1001:0")
+        container = self.start(self.NODE, volumes=[volume], user="1001:0")
+        self.wait_for_log(container)
+        self.assert_group_consumes(container, {})
+
+    def test_the_hint_for_bitnamis_variables_gives_a_working_node(self) -> None:
+        refused = self.start({name.replace("KAFKA_", "KAFKA_CFG_"): value for name, value in self.QUORUM.items()})
+        self.assert_fails(refused, "remove CFG_")
+        hinted = dict(re.findall(r"(KAFKA_\w+)=([\w/]+)", refused.log.read_text()))
+        container = self.start(self.QUORUM | hinted | settings(kraft_cluster_id="from-bitnami"))
+        self.wait_for_log(container)
+        self.produce(container, {})
+        self.assert_group_consumes(container, {})
+        self.assertIn("cluster.id=from-bitnami", container.inside("/bitnami/kafka/data/meta.properties").read_text())
+
+
+if __name__ == "__main__":
+    ImageTest.work = enter_namespaces()
+    with mounted_image() as ImageTest.image:
+        unittest.main(verbosity=2)
