@@ -9,7 +9,7 @@ NODE_TEST := node --test --test-reporter=spec --test-reporter-destination=stdout
 export LOGBUS_TEST_SKIP_LOG := $(abspath $(TARGET))/skipped-tests.txt
 
 .DEFAULT_GOAL := help
-.PHONY: help run release test test-suites lint-when-idle test-full test-release test-timing test-api test-build test-console test-schemas test-groups test-migration test-versions versions-smoke test-sql screenshots parity-stored lint check unit soak flights parity parity-record runbooks contract sim chaos nightly golden dist package package-test container-test deny setup bench bench-row bench-smoke bench-baseline
+.PHONY: help run release test test-suites lint-when-idle test-full test-release test-timing test-api test-build test-console test-schemas test-groups test-migration test-versions versions-smoke test-sql test-ktls screenshots parity-stored lint check unit soak flights parity parity-record runbooks contract sim chaos nightly golden dist package package-test container-test deny setup bench bench-row bench-smoke bench-baseline
 
 help: ## List the targets
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 23
@@ -39,7 +39,7 @@ lint-when-idle:
 	nice -n 19 $(MAKE) --no-print-directory test-api lint
 
 test-full: export LOGBUS_TEST_NO_SKIPS = 1
-test-full: test test-release test-timing test-schemas test-groups test-migration test-versions test-sql parity flights sim chaos contract package-test container-test ## Run both tiers, as root (about two hours)
+test-full: test test-release test-timing test-schemas test-groups test-migration test-versions test-sql test-ktls parity flights sim chaos contract package-test container-test ## Run both tiers, as root (about two hours)
 	PROPTEST_CASES=3000 cargo test --profile quick --lib cleaner::
 	EXHAUSTIVE=1 cargo test --profile quick --lib -- torn:: no_screen_panics
 	cargo test --profile quick --lib -- --ignored tasks_have_one_owner_in_many_histories
@@ -94,6 +94,9 @@ test-sql: setup release ## Compare SQL results with DuckDB's, kill continuous qu
 	.cache/venv/bin/python tests/sql/exactly_once.py --logbus $(RELEASE) --kafka
 	tests/sql/flink-setup
 	tests/sql/flink.py --logbus $(RELEASE)
+
+test-ktls: setup release ## Test kernel TLS on three Debian kernels under QEMU (KTLS=trixie for one)
+	tests/ktls/run $(RELEASE) $(KTLS)
 
 screenshots: setup release ## Update the screenshots in docs/images (17 minutes)
 	LOGBUS_BIN=$(RELEASE) node tests/console/screenshots.js
@@ -171,10 +174,11 @@ package: release ## Build the Debian packages in target/package
 package-test: package ## Test the packages on a fresh Debian system, as root (needs lintian and debootstrap)
 	scripts/test-package $(TARGET)/package
 
-container-test: release ## Build the image and run the Compose files, as root (needs buildah, debootstrap and Compose)
+container-test: setup release ## Test the image with Compose files and the steps of Testcontainers, as root (needs buildah, debootstrap and Compose)
 	tests/containers/build-image $(RELEASE)
 	tests/containers/compose.py --logbus $(RELEASE) packaging/compose/single-node.yaml
 	tests/containers/compose.py --logbus $(RELEASE) packaging/compose/three-nodes.yaml
+	.cache/venv/bin/python tests/containers/conventions.py
 
 deny: ## Check the licences, advisories and sources of dependencies (needs cargo-deny)
 	cargo deny check

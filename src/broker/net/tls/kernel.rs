@@ -222,6 +222,13 @@ impl KernelStream {
         }))
     }
 
+    /// Counts the current key as used up. Returns whether the kernel can replace it.
+    #[cfg(test)]
+    pub(super) const fn exhaust_key(&mut self) -> bool {
+        self.bytes_sent = MAX_BYTES_PER_KEY;
+        self.may_rekey
+    }
+
     /// Sends a control record.
     fn send_control(&self, (kind, message): (u8, &[u8])) -> io::Result<()> {
         // A `cmsghdr` with one byte: its length, SOL_TLS, TLS_SET_RECORD_TYPE, the type.

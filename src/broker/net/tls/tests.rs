@@ -89,6 +89,24 @@ fn pattern(len: usize) -> Vec<u8> {
     (0..len).map(|n| (n / 7) as u8 ^ n as u8).collect()
 }
 
+/// Writes a file, and returns a function from a position and a length to that range of it.
+fn file_ranges(content: &[u8]) -> impl Fn(usize, usize) -> Chunk + use<> {
+    let mut file = tempfile::tempfile().unwrap();
+    io::Write::write_all(&mut file, content).unwrap();
+    let file: Arc<File> = Arc::new(file);
+    move |position, len| {
+        Chunk::File(FileSlice {
+            file: Arc::clone(&file),
+            position: position as u64,
+            len,
+            segment_base: Offset(0),
+            hot: true,
+            upper_bound: Offset(1),
+            unchecked: None,
+        })
+    }
+}
+
 #[tokio::test]
 async fn buffers_excess_data_without_needing_a_socket_event() {
     check_waiting::<TlsStream>().await;
@@ -136,21 +154,8 @@ async fn sends_bytes_and_file_ranges_to_a_slow_client() {
 
 async fn check_ranges<T: TestTransport>() {
     let Some((mut server, mut client)) = pair::<T>().await else { return };
-    let mut file = tempfile::tempfile().unwrap();
     let content = pattern(9 << 20);
-    io::Write::write_all(&mut file, &content).unwrap();
-    let file: Arc<File> = Arc::new(file);
-    let range = |position: usize, len| {
-        Chunk::File(FileSlice {
-            file: Arc::clone(&file),
-            position: position as u64,
-            len,
-            segment_base: Offset(0),
-            hot: true,
-            upper_bound: Offset(1),
-            unchecked: None,
-        })
-    };
+    let range = file_ranges(&content);
     let bytes = |text: &'static [u8]| Chunk::Bytes(Bytes::from_static(text));
     let chunks = smallvec![bytes(b"head"), range(5, 8 << 20), bytes(b"between"), range(0, 30_000), bytes(b"end")];
     let expected = [b"head", &content[5..5 + (8 << 20)], b"between", &content[..30_000], b"end"].concat();
@@ -164,6 +169,38 @@ async fn check_ranges<T: TestTransport>() {
     let mut client = reader.await.unwrap();
     drop(server);
     assert_eq!(client.read(&mut [0; 10]).await.unwrap(), 0, "the stream ends with close_notify");
+}
+
+#[tokio::test]
+async fn an_exhausted_kernel_key_is_replaced_within_a_response_or_ends_the_connection() {
+    let Some((mut server, mut client)) = pair::<KernelStream>().await else { return };
+    let content = pattern(9 << 20);
+    let range = file_ranges(&content);
+    let chunks = content.chunks(100_001).enumerate().flat_map(|(n, part)| {
+        [Chunk::Bytes(Bytes::copy_from_slice(&part[..61])), range(n * 100_001 + 61, part.len() - 61)]
+    });
+    let mut outbox = Outbox::default();
+    outbox.push(Response { chunks: chunks.collect(), errors: None }).unwrap();
+    if !server.exhaust_key() {
+        assert!(server.send(&mut outbox).unwrap_err().to_string().contains("key usage limit"));
+        drop(server);
+        assert_eq!(client.read(&mut [0; 10]).await.unwrap(), 0);
+        return;
+    }
+    // The client reads only when the socket is full, so that key updates meet partly sent records.
+    let mut got = Vec::new();
+    while !outbox.is_empty() {
+        server.exhaust_key();
+        if matches!(server.send(&mut outbox).unwrap(), Progress::Blocked) {
+            tokio::select! {
+                biased;
+                ready = server.writable() => ready.unwrap(),
+                read = client.read_buf(&mut got) => assert!(read.unwrap() > 0),
+            }
+        }
+    }
+    client.take((content.len() - got.len()) as u64).read_to_end(&mut got).await.unwrap();
+    assert!(got == content);
 }
 
 #[tokio::test]
