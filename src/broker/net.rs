@@ -9,6 +9,7 @@ mod connection_slots;
 mod failure_log;
 mod frames;
 mod in_process;
+mod ip_limits;
 mod listener;
 mod outbox;
 mod stopwatch;

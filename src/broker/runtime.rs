@@ -7,6 +7,7 @@ pub mod authentication;
 pub mod broker;
 pub mod cleaner;
 pub mod config_rules;
+pub(crate) mod config_warnings;
 pub mod controller;
 pub mod controller_link;
 pub mod coordinator;

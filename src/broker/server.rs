@@ -317,6 +317,7 @@ impl Server {
             unless_failed(&*quorum, async { _ = leadership.wait_for(|now| now.leader.is_some()).await }).await?;
             None
         };
+        crate::runtime::config_warnings::start(&broker);
         let mut threads = vec![start_housekeeping(&broker)?];
         threads.push(start_cleaner(&broker)?);
         threads.extend(start_movers(&broker)?);

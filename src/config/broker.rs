@@ -5,9 +5,9 @@ use std::fmt;
 use std::sync::Arc;
 
 use self::placeholders::Layer;
-use self::problems::warning;
 pub use self::problems::{ConfigError, Warning};
 use super::constraints;
+use super::effect;
 use super::listener::{Listener, SecurityProtocol};
 use super::setting::Scope;
 use super::table;
@@ -99,8 +99,9 @@ impl BrokerConfig {
                 file.insert((*name).to_owned(), (*value).to_owned());
             }
         }
-        let warnings = properties.iter().filter_map(|(name, _)| warning(name)).collect();
         let file = Layer::from_file(file)?;
+        let warnings =
+            properties.iter().filter_map(|(name, _)| effect::in_file(name, file.values.get(name)?)).collect();
         let config = BrokerConfig::resolve(file.clone(), Layer::default(), Layer::default());
         Ok((config.map_err(|error| file.hide_value(error))?, warnings))
     }

@@ -80,13 +80,18 @@ fn check_replication(config: &BrokerConfig) -> Result<(), ConfigError> {
     )
 }
 
+/// Parses one `HOST:COUNT` of `max.connections.per.ip.overrides`. The brackets of an IPv6 address are optional.
+pub(super) fn connection_override(pair: &str) -> Option<(String, usize)> {
+    let (host, count) = pair.trim().rsplit_once(':').filter(|(host, _)| !host.contains(char::is_whitespace))?;
+    let host = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
+    Some((host.to_owned(), usize::try_from(count.trim().parse::<i32>().ok()?).unwrap_or(0)))
+}
+
 fn check_connections(config: &BrokerConfig) -> Result<(), ConfigError> {
     let overrides = config.raw("max.connections.per.ip.overrides").unwrap_or_default();
-    let is_count = |pair: &str| {
-        let parts = pair.rsplit_once(':');
-        parts.is_some_and(|(host, count)| !host.contains(char::is_whitespace) && count.trim().parse::<i32>().is_ok())
-    };
-    if let Some(pair) = overrides.split(',').map(str::trim).find(|pair| !pair.is_empty() && !is_count(pair)) {
+    if let Some(pair) =
+        overrides.split(',').map(str::trim).find(|pair| !pair.is_empty() && connection_override(pair).is_none())
+    {
         return Err(ConfigError::Conflict(format!(
             "invalid entry `{pair}` in max.connections.per.ip.overrides: use HOST:COUNT"
         )));

@@ -19,13 +19,13 @@ Without a config file, or with one that does not set `process.roles`, logbus run
 factor of 1 for internal topics.
 
 A description in **bold** marks a setting of high importance. *No effect* marks a setting that logbus accepts only so that
-existing Kafka configs work unchanged. If the config file contains one, the node logs a warning at startup.
+existing Kafka configs work unchanged. The node and the tools [warn about it](broker.md#configs-without-effect).
 
 | Update mode | How to change the setting |
 |---|---|
 | restart | Edit the config file and restart the node. |
 | restart (dynamic in Kafka) | Edit the config file and restart the node. logbus rejects a dynamic change of `listeners` or \
-`listener.security.protocol.map`. For the other settings, it stores the dynamic value but never applies it. |
+`listener.security.protocol.map`. For the other settings, it stores the dynamic value with a warning, but never applies it. |
 | per-listener | Set it at run time for one broker, with the prefix `listener.name.NAME.`. |
 | per-broker | Set it at run time for one broker. |
 | cluster-wide | Set it at run time for one broker, or as the default for all brokers. |
@@ -65,11 +65,9 @@ fn update_mode(scope: Scope, setting: &Setting) -> &'static str {
         return "dynamic";
     }
     let rejection = validate_broker_config(setting.name, setting.default.unwrap_or_default(), false).err();
-    let needs_restart =
-        rejection == Some(ConfigValidationError::Listeners) || table::STARTUP_ONLY.contains(&setting.name);
     match setting.update {
         Update::ReadOnly => "restart",
-        _ if needs_restart => "restart (dynamic in Kafka)",
+        _ if table::STARTUP_ONLY.contains(&setting.name) => "restart (dynamic in Kafka)",
         _ if matches!(rejection, Some(ConfigValidationError::NeedsListener(_))) => "per-listener",
         Update::PerBroker => "per-broker",
         Update::ClusterWide => "cluster-wide",
@@ -121,7 +119,7 @@ mod tests {
     #[test]
     fn update_mode_shows_what_logbus_applies_at_run_time() {
         let mode = |name: &str| update_mode(Scope::Broker, table::find(Scope::Broker, name).unwrap());
-        for name in table::STARTUP_ONLY.iter().copied().chain(["listeners", "listener.security.protocol.map"]) {
+        for name in table::STARTUP_ONLY.iter().copied() {
             assert_eq!(mode(name), "restart (dynamic in Kafka)", "{name}");
         }
         assert_eq!(mode("node.id"), "restart");

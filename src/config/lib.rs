@@ -12,6 +12,8 @@ mod compat;
 mod constraints;
 pub mod describe;
 mod docs;
+#[doc(hidden)]
+pub mod effect;
 mod group;
 mod listener;
 mod providers;

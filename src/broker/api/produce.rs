@@ -13,6 +13,7 @@ use crate::runtime::partition::{Appended, Appending, Partition, Produced};
 use crate::runtime::waiters::Settled;
 use logbus_model::acl::{Operation, ResourceType};
 use logbus_model::{ErrorCode, TimestampMs, Uuid};
+use logbus_state::metadata::ConfigResource;
 use logbus_state::partition::Acks;
 use logbus_state::produce::{ProduceRefusal, TransactionTerms};
 use logbus_wire::batch::Attributes;
@@ -221,11 +222,25 @@ fn append_all(
 
 /// Returns whether a request has transactional records (`RequestUtils.hasTransactionalRecords`).
 fn is_transactional(request: &ProduceView) -> bool {
-    let is_transactional_batch = |part: &PartitionView| match part.records.get(MAGIC_AT..=ATTRIBUTES_END) {
-        Some(&[2, .., high, low]) => Attributes(i16::from_be_bytes([high, low])).is_transactional(),
-        _ => false,
-    };
-    request.partitions.iter().any(is_transactional_batch)
+    request.partitions.iter().filter_map(attributes).any(Attributes::is_transactional)
+}
+
+/// Returns the attributes of a batch that has not been validated yet.
+fn attributes(part: &PartitionView) -> Option<Attributes> {
+    match part.records.get(MAGIC_AT..=ATTRIBUTES_END) {
+        Some(&[2, .., high, low]) => Some(Attributes(i16::from_be_bytes([high, low]))),
+        _ => None,
+    }
+}
+
+/// Returns the topic's `max.decompressed.message.bytes`. Only a compressed batch needs the lookup.
+fn max_record_bytes(broker: &Broker, partition: &Partition, data: &PartitionView) -> Option<usize> {
+    if attributes(data)?.codec_bits() == 0 {
+        return None;
+    }
+    let image = broker.metadata.peek();
+    let overrides = image.config(&ConfigResource::topic(partition.name().topic.as_str()));
+    broker.in_force.load().max_decompressed_message_bytes(overrides.map(Arc::as_ref))
 }
 
 /// Waits for one stage of an append, if it is pending.
@@ -352,7 +367,8 @@ fn append(
     if partition.name().topic.is_internal() && call.origin.client_id.as_deref() != Some(ADMIN_CLIENT_ID) {
         return Err(produce_error(ErrorCode::InvalidTopicException));
     }
-    match partition.produce_under(data.records, terms, acks, call.version, now) {
+    let limit = max_record_bytes(broker, &partition, &data);
+    match partition.produce_with_record_limit(data.records, terms, limit, acks, call.version, now) {
         Ok(produced) => Ok((partition, produced)),
         Err(refusal) => {
             record_failure(broker, &partition, &refusal);

@@ -4,7 +4,6 @@ use std::collections::HashMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
@@ -20,6 +19,7 @@ use super::connection::Connection;
 use super::connection_rate::ConnectionRateLimiter;
 use super::connection_slots::{ConnectionSlot, ConnectionSlots};
 use super::failure_log::FailureLogLimiter;
+use super::ip_limits::{IpLimits, LimitReached};
 use super::tls::{KernelStream, KernelTls, TlsConnection, TlsStream, describe_handshake_error, is_certificate_error};
 use super::transport::Transport;
 use crate::api::log_limit::limited;
@@ -82,10 +82,9 @@ pub struct NetContext {
     pub(super) metrics: Arc<Metrics>,
     /// Slots for the broker-wide `max.connections`.
     slots: ConnectionSlots,
-    max_per_ip: AtomicUsize,
+    pub(crate) per_ip: IpLimits,
     rate_limiter: Mutex<ConnectionRateLimiter>,
     listeners: HashMap<String, ListenerQuota>,
-    connections_per_ip: Mutex<HashMap<IpAddr, usize>>,
 }
 
 /// Quota state shared by the connections of one listener.
@@ -102,7 +101,7 @@ impl NetContext {
     pub fn set_connections(&self, limits: &ConnectionLimits) {
         self.rate_limiter.lock().set_rate(limits.max_creation_rate);
         self.slots.resize(limits.max_connections);
-        self.max_per_ip.store(limits.max_connections_per_ip, Ordering::Relaxed);
+        self.per_ip.set_default(limits.max_connections_per_ip);
         for per_listener in &limits.listeners {
             if let Some(bounds) = self.listeners.get(&*per_listener.name) {
                 bounds.rate_limiter.lock().set_rate(per_listener.max_creation_rate);
@@ -135,7 +134,7 @@ impl NetContext {
         };
         NetContext {
             slots: ConnectionSlots::new(limits.max_connections),
-            max_per_ip: AtomicUsize::new(limits.max_connections_per_ip),
+            per_ip: IpLimits::new(limits.max_connections_per_ip),
             rate_limiter: pace(limits.max_creation_rate),
             listeners: limits.listeners.iter().map(|entry| (entry.name.clone(), per_listener(entry))).collect(),
             limits,
@@ -144,7 +143,6 @@ impl NetContext {
             frame_memory_kib,
             cold_reads: ColdReads::new(page_cache),
             metrics,
-            connections_per_ip: Mutex::new(HashMap::new()),
         }
     }
 
@@ -183,15 +181,8 @@ impl NetContext {
         Some(HeldSlots { broker_slot: slot, listener_slot })
     }
 
-    fn admit(self: &Arc<Self>, ip: IpAddr, listener: &Arc<str>, slots: HeldSlots) -> Result<Admitted, &'static str> {
-        let max = self.max_per_ip.load(Ordering::Relaxed);
-        let mut open = self.connections_per_ip.lock();
-        let count = open.entry(ip).or_default();
-        if *count >= max {
-            return Err("max.connections.per.ip reached");
-        }
-        *count += 1;
-        drop(open);
+    fn admit(self: &Arc<Self>, ip: IpAddr, listener: &Arc<str>, slots: HeldSlots) -> Result<Admitted, LimitReached> {
+        self.per_ip.acquire(ip)?;
         self.metrics.connection_opened(listener);
         Ok(Admitted { context: Arc::clone(self), ip, listener: Arc::clone(listener), slots })
     }
@@ -224,13 +215,7 @@ impl Drop for Admitted {
         if let (Some(own), Some(entry)) = (own, self.context.listeners.get(&*self.listener)) {
             entry.slots.release(own);
         }
-        let mut open = self.context.connections_per_ip.lock();
-        if let Some(count) = open.get_mut(&self.ip) {
-            *count -= 1;
-            if *count == 0 {
-                open.remove(&self.ip);
-            }
-        }
+        self.context.per_ip.release(self.ip);
     }
 }
 
@@ -296,6 +281,8 @@ impl Listener {
             protocol_violations: Mutex::default(),
         });
         let (name, context) = (&acceptor.name, &acceptor.context);
+        // An allow list must be in place before the first connection.
+        context.per_ip.configure(&acceptor.broker.in_force).await;
         loop {
             let accepted = tokio::select! {
                 accepted = self.socket.accept() => accepted,
@@ -349,8 +336,8 @@ impl Acceptor {
     fn open(self: &Arc<Self>, stream: TcpStream, peer: SocketAddr, slots: HeldSlots) {
         let admitted = match self.context.admit(peer.ip(), &self.name, slots) {
             Ok(admitted) => admitted,
-            Err(reason) => {
-                limited!(info, %peer, listener = %self.name, reason, "rejected connection");
+            Err(LimitReached { reason, max }) => {
+                limited!(warn, %peer, listener = %self.name, reason, max, "rejected connection");
                 return;
             }
         };

@@ -51,7 +51,7 @@ pub struct Settings {
 }
 
 /// The only supported replica selector, which directs consumers to a replica in their rack.
-pub const RACK_AWARE_SELECTOR: &str = "org.apache.kafka.common.replica.RackAwareReplicaSelector";
+pub const RACK_AWARE_SELECTOR: &str = logbus_config::effect::RACK_AWARE_SELECTOR;
 
 /// The shared state of a broker.
 #[derive(Debug)]

@@ -90,9 +90,9 @@ fn split_valid(config: &BrokerConfig, settings: [Settings; 2]) -> ([Settings; 2]
     }
     let (mut kept, mut dropped) = (<[Settings; 2]>::default(), Vec::new());
     for (layer, settings) in settings.into_iter().enumerate() {
-        // Providers come before the values that use them.
+        // Providers come before the values that use them, and overrides before the limit of zero that needs them.
         let mut settings = Vec::from_iter(settings);
-        settings.sort_by_key(|(name, _)| !is_provider_setting(name));
+        settings.sort_by_key(|(name, _)| (!is_provider_setting(name), name == "max.connections.per.ip"));
         for (name, value) in settings {
             kept[layer].insert(name.clone(), value);
             if let Err(why) = overlay(config, &kept) {

@@ -89,9 +89,10 @@ pub fn run(broker: &Broker, runtime: &Handle) {
 
 /// Returns the number of cores, unless `num.recovery.threads.per.data.dir` is set.
 fn recovery_threads(broker: &Broker) -> usize {
-    let configured = broker.config.non_default_u32("num.recovery.threads.per.data.dir");
+    let configured = broker.in_force.load().non_default_u32("num.recovery.threads.per.data.dir");
     match configured {
-        Some(per_dir) => per_dir as usize * broker.replicas.dirs().iter().count(),
+        // A dynamic config must not be able to exhaust the threads of the process.
+        Some(per_dir) => per_dir.min(256) as usize * broker.replicas.dirs().iter().count(),
         None => std::thread::available_parallelism().map_or(1, usize::from),
     }
 }

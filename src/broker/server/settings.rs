@@ -147,17 +147,27 @@ pub(super) fn connection_limits(config: &BrokerConfig) -> ConnectionLimits {
     }
 }
 
-/// Applies dynamic changes to the connection limits.
+/// Interval between lookups of the host names in `max.connections.per.ip.overrides`.
+const HOST_REFRESH_INTERVAL: Duration = Duration::from_secs(30);
+
+/// Applies dynamic changes to the connection limits, and to the addresses of the hosts that they name.
 pub(super) async fn follow_connection_limits(broker: Arc<Broker>, context: Arc<NetContext>) {
     let (image, mut updates) = broker.metadata.subscribe();
     let mut offset = image.offset();
     drop(image);
+    let mut next_refresh = tokio::time::Instant::now() + HOST_REFRESH_INTERVAL;
     loop {
         broker.metadata.wait_served(offset).await;
         let limits = connection_limits(&broker.in_force.load());
+        context.per_ip.configure(&broker.in_force).await;
         context.set_connections(&limits);
         offset = loop {
-            let Some(update) = updates.recv().await else { return };
+            let Ok(update) = tokio::time::timeout_at(next_refresh, updates.recv()).await else {
+                context.per_ip.refresh().await;
+                next_refresh = tokio::time::Instant::now() + HOST_REFRESH_INTERVAL;
+                continue;
+            };
+            let Some(update) = update else { return };
             if update.changes.configs.iter().any(|resource| resource.kind == ConfigKind::Broker) {
                 break update.new.offset();
             }

@@ -1,7 +1,8 @@
 //! Validation of produced records before they are appended (`LogValidator`, `UnifiedLog.analyzeAndValidateRecords`).
 //!
 //! Normally only the header and the CRC are checked. Records are decoded only if the topic needs it: compacted topics
-//! reject records without a key, and `compression.type` may require another codec than the producer's.
+//! reject records without a key, and `compression.type` may require another codec than the producer's. With
+//! `max.decompressed.message.bytes`, compressed batches are decompressed to measure their records.
 
 use bytes::Bytes;
 
@@ -9,9 +10,9 @@ use crate::partition::VerificationGuard;
 use logbus_model::{ErrorCode, Offset, TimestampMs};
 use logbus_wire::batch::{
     Attributes, BatchBuilder, BatchError, BatchHeader, BuilderOptions, HEADER_LEN, LOG_OVERHEAD, RecordToWrite,
-    RecordsIter, TimestampType, compute_crc,
+    RecordsIter, TimestampType, compute_crc, read_varint,
 };
-use logbus_wire::compression::{self, Codec, Compression};
+use logbus_wire::compression::{self, Codec, Compression, CompressionError};
 
 pub use crate::compat::produce::*;
 
@@ -99,6 +100,21 @@ pub fn validate_record_set(
     api_version: i16,
     now: TimestampMs,
 ) -> Result<AcceptedBatch, ProduceRefusal> {
+    validate_with_record_limit(records, rules, None, api_version, now)
+}
+
+/// Like [`validate_record_set`], but also enforces `max.decompressed.message.bytes` on a compressed batch.
+///
+/// # Errors
+/// Returns the same error codes as Kafka.
+#[doc(hidden)]
+pub fn validate_with_record_limit(
+    records: Bytes,
+    rules: &ProduceRules,
+    max_record_bytes: Option<usize>,
+    api_version: i16,
+    now: TimestampMs,
+) -> Result<AcceptedBatch, ProduceRefusal> {
     let header = single_batch_header(&records)?;
     if header.size_in_bytes() > rules.max_message_bytes {
         return Err(too_large(header.size_in_bytes(), rules.max_message_bytes));
@@ -121,6 +137,9 @@ pub fn validate_record_set(
             ErrorCode::CorruptMessage,
             format!("Record is corrupt (stored crc = {}, computed crc = {crc})", header.crc),
         ));
+    }
+    if let Some(max) = max_record_bytes.filter(|_| codec != Codec::None) {
+        check_record_sizes(&header, &records, rules, max)?;
     }
     if rules.compacted {
         check_keys(&header, &records, rules)?;
@@ -241,6 +260,35 @@ fn decompress_body(header: &BatchHeader, records: &Bytes, rules: &ProduceRules) 
     compression::decompress(header.codec()?, &records[HEADER_LEN..], rules.decompressed_limit, &mut out)
         .map_err(|error| ProduceRefusal::new(ErrorCode::CorruptMessage, error.to_string()))?;
     Ok(out)
+}
+
+/// Checks the size of each record without its length prefix (`DefaultRecord.readFrom`).
+fn check_record_sizes(
+    header: &BatchHeader,
+    records: &Bytes,
+    rules: &ProduceRules,
+    max: usize,
+) -> Result<(), ProduceRefusal> {
+    let mut body = Vec::new();
+    match compression::decompress(header.codec()?, &records[HEADER_LEN..], rules.decompressed_limit, &mut body) {
+        // Producers would retry a batch that is reported as corrupt.
+        Err(error @ CompressionError::TooLarge { .. }) => {
+            return Err(invalid(format!("Cannot check max.decompressed.message.bytes: {error}")));
+        }
+        result => result.map_err(BatchError::from)?,
+    }
+    let mut position = 0;
+    for record in RecordsIter::new(header, &body) {
+        let end = position + record?.size_in_bytes;
+        let size = read_varint(&mut &body[position..end]).unwrap_or(0);
+        if usize::try_from(size).is_ok_and(|size| size > max) {
+            return Err(invalid(format!(
+                "A record has {size} bytes after decompression, which exceeds max.decompressed.message.bytes ({max})."
+            )));
+        }
+        position = end;
+    }
+    Ok(())
 }
 
 fn check_keys(header: &BatchHeader, records: &Bytes, rules: &ProduceRules) -> Result<(), ProduceRefusal> {

@@ -36,7 +36,11 @@ pub(super) fn load(args: &Broker, variables: &Variables) -> Result<BrokerConfig,
     let (config, warnings) = BrokerConfig::from_properties(&properties)
         .map_err(|e| CliError::failed(e.to_string()).with_hint(hint(&e, args.from_env)))?;
     for warning in warnings {
-        warn!("{warning}");
+        if warning.weakens_security() {
+            tracing::error!("{warning}");
+        } else {
+            warn!("{warning}");
+        }
     }
     if let Some(volumes) = &volumes {
         volumes.check(&config)?;

@@ -1,5 +1,6 @@
 //! Typed getters for the settings that the broker reads.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use super::super::value::Value;
@@ -363,6 +364,24 @@ impl BrokerConfig {
     /// Maximum number of audit log lines per minute for each event type.
     pub fn audit_lines_per_minute(&self) -> i32 {
         self.int("logbus.audit.lines.per.minute")
+    }
+
+    /// Addresses and host names with a connection limit of their own.
+    #[doc(hidden)]
+    pub fn max_connections_per_ip_overrides(&self) -> Vec<(String, usize)> {
+        let pairs = self.text("max.connections.per.ip.overrides").unwrap_or_default().split(',');
+        pairs.filter_map(crate::constraints::connection_override).collect()
+    }
+
+    /// Maximum decompressed size of a record in a topic with these overrides, or `None` if there is no limit.
+    #[doc(hidden)]
+    pub fn max_decompressed_message_bytes(&self, topic: Option<&BTreeMap<String, String>>) -> Option<usize> {
+        const NAME: &str = "max.decompressed.message.bytes";
+        /// The default, which is the size of Java's largest array.
+        const UNLIMITED: i32 = i32::MAX - 8;
+        let own = topic.and_then(|overrides| overrides.get(NAME)?.trim().parse::<i32>().ok());
+        let bytes = own.unwrap_or_else(|| self.int(NAME));
+        usize::try_from(bytes).ok().filter(|_| bytes < UNLIMITED)
     }
 
     /// Retention time in milliseconds; -1 means forever.

@@ -10,14 +10,16 @@ use super::super::providers::Providers;
 use super::super::value::ValueError;
 use super::{BrokerConfig, ConfigError};
 
-/// Dynamic settings that the controller and the throttles read directly from the metadata, where nothing is resolved.
-const LITERAL_WHEN_DYNAMIC: [&str; 6] = [
+/// Dynamic settings that cannot have placeholders. Most are read directly from the metadata, where nothing is resolved.
+const LITERAL_WHEN_DYNAMIC: [&str; 7] = [
     "min.insync.replicas",
     "unclean.leader.election.enable",
     "cordoned.log.dirs",
     "leader.replication.throttled.rate",
     "follower.replication.throttled.rate",
     "replica.alter.log.dirs.io.max.bytes.per.second",
+    // Its host names are sent to name servers, which would disclose a resolved secret.
+    "max.connections.per.ip.overrides",
 ];
 
 /// The settings of one source: the file, the cluster-wide defaults, or the dynamic config of one broker.

@@ -3,8 +3,6 @@
 use std::fmt;
 
 use super::super::listener::ListenerError;
-use super::super::setting::{Scope, Setting};
-use super::super::table;
 use super::super::value::ValueError;
 
 /// A config error that prevents the node from starting.
@@ -65,7 +63,7 @@ pub enum Warning {
     Ignored {
         /// The setting.
         name: String,
-        /// The setting's description.
+        /// The setting's description, or the reason that it has no effect.
         doc: &'static str,
     },
     /// The setting was removed in Kafka 4.
@@ -85,57 +83,5 @@ impl fmt::Display for Warning {
             Warning::Ignored { name, doc } => write!(f, "setting {name} has no effect in logbus: {doc}"),
             Warning::Removed(name) => write!(f, "setting {name} was removed in Kafka 4: it has no effect"),
         }
-    }
-}
-
-/// Authorizer settings, which Kafka does not list among the broker configs.
-const AUTHORIZER_SETTINGS: &[&str] = &["super.users", "allow.everyone.if.no.acl.found"];
-
-/// Settings from before Kafka 4 that many config files still contain.
-const REMOVED: &[&str] = &[
-    "zookeeper.",
-    "inter.broker.protocol.version",
-    "log.message.format.version",
-    "log.message.timestamp.difference.max.ms",
-    "log.message.downconversion.enable",
-    "control.plane.listener.name",
-    "controlled.shutdown.max.retries",
-    "controlled.shutdown.retry.backoff.ms",
-    "broker.id.generation.enable",
-    "reserved.broker.max.id",
-    "password.encoder.",
-    "auto.include.jmx.reporter",
-    "leader.imbalance.per.broker.percentage",
-    "delegation.token.master.key",
-    "offsets.commit.required.acks",
-    "group.coordinator.new.enable",
-];
-
-/// Strips the SASL mechanism from the settings that may be given for one mechanism.
-fn without_mechanism(name: &str) -> &str {
-    let Some((mechanism, setting)) = name.split_once('.') else { return name };
-    let is_per_mechanism = match mechanism {
-        "oauthbearer" if setting.starts_with("sasl.") || setting.starts_with("ssl.") => true,
-        "oauthbearer" | "plain" | "scram-sha-256" | "scram-sha-512" => setting == "connections.max.reauth.ms",
-        _ => false,
-    };
-    if is_per_mechanism { setting } else { name }
-}
-
-/// Returns the warning for a setting name, if any.
-pub(super) fn warning(name: &str) -> Option<Warning> {
-    let base = without_mechanism(table::listener_base_name(name).unwrap_or(name));
-    match table::find(Scope::Broker, base) {
-        Some(Setting { awaits: Some(what), .. }) => Some(Warning::Awaits { name: name.to_owned(), what }),
-        Some(setting) if setting.ignored => Some(Warning::Ignored { name: name.to_owned(), doc: setting.doc }),
-        Some(_) => None,
-        None if AUTHORIZER_SETTINGS.contains(&base) || crate::is_provider_setting(name) => None,
-        None if REMOVED
-            .iter()
-            .any(|removed| base == *removed || (removed.ends_with('.') && base.starts_with(removed))) =>
-        {
-            Some(Warning::Removed(name.to_owned()))
-        }
-        None => Some(Warning::Unknown { name: name.to_owned(), nearest: table::nearest(Scope::Broker, base) }),
     }
 }

@@ -16,10 +16,10 @@ pub(super) const ROWS: &[Setting] = &[
     string("logbus.schema.registry.listener").default("").doc("An additional address that serves only the Schema Registry API, as host:port. It uses the TLS and authentication settings of `logbus.admin.listener`."),
     list("logbus.metrics.exporters").default("").items(&["kafka_exporter", "kminion"]).doc("Exporters whose metric names /metrics also serves, so that existing dashboards work: `kafka_exporter`, `kminion`."),
     int("telemetry.max.bytes").default("1048576").at_least(1).low().awaits("client metrics").doc("Maximum size of a client metrics push after decompression, in bytes."),
-    int("metrics.num.samples").default("2").at_least(1).low().doc("Number of samples used to calculate rate metrics."),
-    long("metrics.sample.window.ms").default("30000").at_least(1).low().doc("Duration of one metrics sample, in milliseconds."),
+    int("metrics.num.samples").default("2").at_least(1).low().ignored().doc("Number of samples used to calculate rate metrics."),
+    long("metrics.sample.window.ms").default("30000").at_least(1).low().ignored().doc("Duration of one metrics sample, in milliseconds."),
     string("metrics.recording.level").default("INFO").low().ignored().doc("Detail level of Kafka's metrics."),
-    list("metric.reporters").default("org.apache.kafka.common.metrics.JmxReporter").low().cluster_wide().ignored().doc("Java classes that report metrics; logbus serves Prometheus text at /metrics."),
+    list("metric.reporters").default("org.apache.kafka.common.metrics.JmxReporter").low().cluster_wide().ignored().doc("Java classes that report metrics, such as the one that Cruise Control needs; logbus serves Prometheus text at /metrics."),
     list("kafka.metrics.reporters").default("").low().ignored().doc("Java classes that report Yammer metrics."),
     int("kafka.metrics.polling.interval.secs").default("10").at_least(1).low().ignored().doc("Polling interval of Yammer reporters, in seconds."),
 ];

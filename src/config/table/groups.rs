@@ -10,7 +10,7 @@ pub(super) const ROWS: &[Setting] = &[
     int("offsets.load.buffer.size").default("5242880").at_least(1).high().doc("Size of each read when a coordinator loads a __consumer_offsets partition, in bytes."),
     long("offsets.retention.check.interval.ms").default("600000").at_least(1).high().doc("Interval between checks for expired offsets, in milliseconds."),
     int("offsets.retention.minutes").default("10080").at_least(1).high().doc("How long the committed offsets of an empty group are kept, in minutes."),
-    int("offsets.topic.compression.codec").default("0").high().doc("Compression codec of __consumer_offsets, as its id in the record format; 0 means none."),
+    int("offsets.topic.compression.codec").default("0").high().ignored().doc("Compression codec of __consumer_offsets, as its id in the record format; logbus writes these records uncompressed."),
     int("offsets.topic.num.partitions").default("50").at_least(1).high().doc("Partition count of __consumer_offsets. Do not change it after the topic is created."),
     short("offsets.topic.replication.factor").default("3").at_least(1).high().doc("Replication factor of __consumer_offsets."),
     int("offsets.topic.segment.bytes").default("104857600").at_least(1).high().doc("Segment size of __consumer_offsets, in bytes. Smaller segments speed up compaction and loading."),

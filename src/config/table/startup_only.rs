@@ -1,9 +1,10 @@
 //! Settings that are dynamic in Kafka but not in logbus.
 
-/// Settings whose dynamic values AlterConfigs stores but the broker never applies: it reads them from its static config at
+/// Settings whose dynamic values the broker never applies: it reads them from its static config at
 /// startup. Their rows keep Kafka's update mode, which DescribeConfigs reports.
 pub(crate) const STARTUP_ONLY: &[&str] = &[
-    "num.recovery.threads.per.data.dir",
+    "listener.security.protocol.map",
+    "listeners",
     "sasl.login.refresh.buffer.seconds",
     "sasl.login.refresh.min.period.seconds",
     "sasl.login.refresh.window.factor",

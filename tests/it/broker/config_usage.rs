@@ -1,127 +1,157 @@
-//! Checks that every config is either read by the code or marked as having no effect.
+//! Ties each row of the config table to code that reads it, or to the warning that it has no effect.
+//!
+//! The check is textual. Comments, tests, lists of names, validation and getters that nothing calls do not count as reads.
 
-use std::collections::HashSet;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use logbus::config::{Scope, Setting, table};
+use logbus::config::{Scope, Setting, effect, table};
 
-/// Crates in which configs take effect. The tools only display them.
-const CRATES: [&str; 6] = ["config", "broker", "log", "client", "credentials", "admin/embedded"];
+/// The code of a node.
+const NODE: [&str; 3] = ["broker", "admin/embedded", "cli/broker.rs"];
+/// The code to which a node passes its `ssl.*` and `sasl.*` settings. Other client configs only share a name.
+const SECURITY: [&str; 2] = ["client/security", "credentials"];
+/// Files and directories that name configs without applying them.
+const EXCLUDED: [&str; 7] =
+    ["tests", "tests.rs", "testing.rs", "compat", "compat.rs", "runtime/config_rules.rs", "log_dirs/tiered.rs"];
+/// The files with getters.
+const GETTERS: [&str; 3] = ["config/broker/getters.rs", "config/broker/listeners.rs", "config/topic.rs"];
+
+/// Configs that take effect in a way that the search cannot follow, each with the file and the code that applies it.
+const INDIRECT: [(&str, &str, &str); 5] = [
+    ("broker.id", "config/broker.rs", "id(\"broker.id\")"),
+    ("config.providers", "config/providers.rs", "\"config.providers\""),
+    ("remote.storage.enable", "broker/runtime/config_rules.rs", "Err(ConfigValidationError::NoRemoteStorage)"),
+    ("sasl.oauthbearer.assertion.claim.aud", "client/security/oauth/grant.rs", "[\"aud\", \"iss\", \"sub\"]"),
+    ("sasl.oauthbearer.assertion.claim.sub", "client/security/oauth/grant.rs", "[\"aud\", \"iss\", \"sub\"]"),
+];
+/// A config that reaches an encoder which has only one level.
+const READ_WITHOUT_EFFECT: &str = "compression.lz4.level";
 
 #[test]
-fn every_config_is_read_or_marked_as_having_no_effect() {
-    let code = code(|_| true);
-    let getters = getters();
-    let quoted: HashSet<&str> = code.split('"').collect();
-    let called: HashSet<&str> = code.split('.').filter_map(|rest| Some(rest.split_once("()")?.0)).collect();
-    let is_read = |scope: Scope, name: &str| {
-        let getter = getters.iter().find(|(_, config_name)| scope == Scope::Broker && config_name == name);
-        quoted.contains(name) || getter.is_some_and(|(getter, _)| called.contains(getter.as_str()))
-    };
-    let has_effect = |setting: &&Setting| !setting.ignored && setting.awaits.is_none();
-    // A topic config falls back to its broker synonym if the topic does not override it.
-    let synonyms: Vec<&str> = [Scope::Topic, Scope::Group]
-        .into_iter()
-        .flat_map(|scope| table::all(scope).filter(has_effect).filter(move |setting| is_read(scope, setting.name)))
-        .filter_map(|setting| setting.synonym)
-        .collect();
-    // The limits of a group config are looked up by a name that is derived from its own.
-    let limits: Vec<String> = table::all(Scope::Group)
-        .filter(|setting| is_read(Scope::Group, setting.name))
-        .filter_map(|setting| setting.name.split_once('.'))
-        .flat_map(|(protocol, suffix)| ["min", "max"].map(|end| format!("group.{protocol}.{end}.{suffix}")))
-        .collect();
-    let mut unread = Vec::new();
+fn every_config_is_either_read_or_draws_a_warning() {
+    let readers = Readers::of(&source(&NODE));
+    let mut wrong = Vec::new();
     for scope in [Scope::Broker, Scope::Topic, Scope::Group, Scope::ClientMetrics] {
-        for setting in table::all(scope).filter(has_effect) {
-            if !is_read(scope, setting.name)
-                && !synonyms.contains(&setting.name)
-                && !limits.iter().any(|l| l == setting.name)
-            {
-                unread.push(setting.name);
+        for setting in table::all(scope) {
+            let (name, value) = (setting.name, setting.default.unwrap_or_default());
+            let warns = effect::when_dynamic(scope, name, value).is_some()
+                && (scope != Scope::Broker || effect::in_file(name, value).is_some());
+            match (readers.read(scope, name) && name != READ_WITHOUT_EFFECT, warns) {
+                (false, false) => wrong.push(format!("{scope:?} {name} is never read: apply it, or mark it `ignored`")),
+                (true, true) => wrong.push(format!("{scope:?} {name} is read, but marked `ignored` or `awaits`")),
+                _ => {}
             }
         }
     }
-    assert!(
-        unread.is_empty(),
-        "never read: implement these configs, or mark them `ignored` or `awaits`:\n{}",
-        unread.join("\n")
-    );
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
 #[test]
-fn configs_marked_as_having_no_effect_are_never_read() {
-    // These only list or validate names.
-    let lists = [
-        "client/known_configs.rs",
-        "client/guard/data_loss.rs",
-        "config/constraints.rs",
-        "config/validate.rs",
-        "broker/runtime/log_dirs/tiered.rs",
-    ];
-    let is_in = |path: &Path, places: &[&str]| places.iter().any(|place| path.starts_with(root().join(place)));
-    let everywhere = code(|path| !is_in(path, &lists));
-    // A broker passes its `ssl.*` and `sasl.*` settings to its own clients. Their other settings only share a name.
-    let in_broker = code(|path| !is_in(path, &lists) && !is_in(path, &["client", "credentials"]));
-    let getters = getters();
-    let is_read = |scope: Scope, name: &str| {
-        let code = if name.starts_with("ssl.") || name.starts_with("sasl.") { &everywhere } else { &in_broker };
-        let getter = getters.iter().find(|(_, config_name)| scope == Scope::Broker && config_name == name);
-        code.contains(&format!("\"{name}\""))
-            || getter.is_some_and(|(getter, _)| code.contains(&format!(".{getter}()")))
-    };
-    let has_effect = |setting: &Setting| !setting.ignored && setting.awaits.is_none();
-    let mut wrongly_marked = Vec::new();
-    for scope in [Scope::Broker, Scope::Topic, Scope::Group, Scope::ClientMetrics] {
-        for setting in table::all(scope).filter(|setting| is_read(scope, setting.name)) {
-            let fallback = setting.synonym.and_then(|name| table::find(Scope::Broker, name));
-            let marked = [Some(setting), fallback].into_iter().flatten().filter(|setting| !has_effect(setting));
-            wrongly_marked.extend(marked.map(|setting| setting.name));
+fn no_dynamic_config_is_read_only_from_the_file() {
+    let node = source(&NODE);
+    let lines: Vec<&str> = node.lines().filter(|line| !line.contains("broker.config.")).collect();
+    let readers = Readers::of(&lines.join("\n"));
+    let dynamic = table::all(Scope::Broker).filter(|row| effect::when_dynamic(Scope::Broker, row.name, "").is_none());
+    let wrong: Vec<&str> = dynamic.map(|row| row.name).filter(|name| !readers.read(Scope::Broker, name)).collect();
+    assert!(wrong.is_empty(), "read these from `broker.in_force`, or add them to STARTUP_ONLY: {wrong:?}");
+}
+
+#[test]
+fn a_getter_counts_only_if_it_is_called() {
+    for (scope, name, call) in [
+        (Scope::Broker, "broker.rack", "config.rack()"),
+        (Scope::Broker, "logbus.audit.file", "config.audit_file()"),
+        (Scope::Topic, "flush.messages", "topic.flush_messages;"),
+        (Scope::Broker, "log.flush.interval.messages", "topic.flush_messages;"),
+    ] {
+        assert_eq!(["", call].map(|code| Readers::of(code).read(scope, name)), [false, true], "{name}");
+    }
+}
+
+/// The code that reads configs.
+struct Readers {
+    /// The node's code, and the getters that it reaches.
+    node: String,
+    security: String,
+}
+
+impl Readers {
+    fn of(node: &str) -> Readers {
+        // Every `BrokerConfig` parses its listeners, and every `TopicConfig` inherits values.
+        let mut node = format!("{node}\n.read_listeners(\n.inherited(");
+        let (mut uncalled, mut searched) = (getters(), 0);
+        while searched < node.len() {
+            let called: String =
+                uncalled.extract_if(.., |(call, _)| node[searched..].contains(&**call)).map(|(_, body)| body).collect();
+            searched = node.len();
+            node.push_str(&called);
+        }
+        Readers { node, security: source(&SECURITY) }
+    }
+
+    fn read(&self, scope: Scope, name: &str) -> bool {
+        if let Some((_, file, code)) = INDIRECT.iter().find(|(indirect, ..)| *indirect == name) {
+            return source(&[file]).contains(code);
+        }
+        let quoted = format!("\"{name}\"");
+        // A name at the start of a tuple is a config that the node sets on an internal topic.
+        let is_written = |at: usize| scope == Scope::Topic && self.node[at + quoted.len()..].starts_with(',');
+        let is_security = name.starts_with("ssl.") || name.starts_with("sasl.");
+        self.node.match_indices(&quoted).any(|(at, _)| !is_written(at))
+            || (is_security && self.security.contains(&quoted))
+            || (scope == Scope::Broker && self.read_through_override(name))
+    }
+
+    /// Returns whether a broker config is the default or a bound of a topic or group config that is read.
+    fn read_through_override(&self, name: &str) -> bool {
+        let is_bounded = |row: &Setting| {
+            let (protocol, suffix) = row.name.split_once('.').unwrap_or_default();
+            let suffix = suffix.trim_start_matches("num.");
+            ["min", "max"].iter().any(|end| name == format!("group.{protocol}.{end}.{suffix}"))
+        };
+        [Scope::Topic, Scope::Group].into_iter().any(|scope| {
+            table::all(scope).any(|row| (row.synonym == Some(name) || is_bounded(row)) && self.read(scope, row.name))
+        })
+    }
+}
+
+/// Returns the text that calls each getter, and the getter's code.
+fn getters() -> Vec<(String, String)> {
+    let mut getters: Vec<(String, String)> = Vec::new();
+    for line in source(&GETTERS).lines() {
+        getters.extend(call_of(line).map(|call| (call, String::new())));
+        if let Some((_, body)) = getters.last_mut() {
+            body.extend([line, "\n"]);
         }
     }
-    assert!(wrongly_marked.is_empty(), "marked `ignored` or `awaits`, but read:\n{}", wrongly_marked.join("\n"));
+    getters
 }
 
-fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("src")
+/// Recognizes the first line of a function, a row of `getters!` or a field in `TopicConfig::new`.
+fn call_of(line: &str) -> Option<String> {
+    if let Some((_, signature)) = line.split_once("fn ") {
+        let name = signature.split(['(', '<']).next()?;
+        return Some(if name == "new" { "TopicConfig::new(".to_owned() } else { format!(".{name}(") });
+    }
+    let (name, rest) = line.trim_start().split_once(": ").filter(|(name, _)| !name.contains(' '))?;
+    Some(if rest.contains(" = ") { format!(".{name}(") } else { format!("topic.{name}") })
 }
 
-/// Returns the source of those crates, without the config table, its typed getters, deprecated items and unit tests.
-fn code(is_wanted: impl Fn(&Path) -> bool) -> String {
+/// Returns the code of files and directories under `src`, without comments and tests.
+fn source(places: &[&str]) -> String {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
+    let mut paths: Vec<_> = places.iter().map(|place| root.join(place)).collect();
     let mut all = String::new();
-    let mut folders: Vec<PathBuf> = CRATES.iter().map(|name| root().join(name)).collect();
-    folders.push(root().join("cli/broker"));
-    while let Some(folder) = folders.pop() {
-        for entry in fs::read_dir(folder).unwrap() {
-            let path = entry.unwrap().path();
-            if path.is_dir() && !path.ends_with("config/table") && !path.ends_with("tests") {
-                folders.push(path);
-            } else if path.extension().is_some_and(|ext| ext == "rs")
-                && !path.ends_with("tests.rs")
-                && !path.ends_with("compat.rs")
-                && !path.ends_with("config/table.rs")
-                && is_wanted(&path)
-            {
-                let text = fs::read_to_string(&path).unwrap();
-                let text = text.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
-                all.extend(text.lines().filter(|line| getter(line).is_none()).flat_map(|line| [line, "\n"]));
-            }
+    while let Some(path) = paths.pop() {
+        if path.is_dir() {
+            let children = fs::read_dir(path).unwrap().map(|entry| entry.unwrap().path());
+            paths.extend(children.filter(|child| !EXCLUDED.iter().any(|end| child.ends_with(end))));
+        } else if path.extension().is_some_and(|extension| extension == "rs") {
+            let text = fs::read_to_string(path).unwrap();
+            let lines = text.lines().take_while(|line| !line.ends_with("mod tests {"));
+            all.extend(lines.filter(|line| !line.trim_start().starts_with("//")).flat_map(|line| [line, "\n"]));
         }
     }
     all
-}
-
-/// Returns the method name and config name of each typed getter of the broker config.
-fn getters() -> Vec<(String, String)> {
-    let text = fs::read_to_string(root().join("config/broker/getters.rs")).unwrap();
-    text.lines().filter_map(getter).collect()
-}
-
-/// Parses a line of the form `    name: Type = kind("setting");`.
-fn getter(line: &str) -> Option<(String, String)> {
-    let (declared, read) = line.strip_prefix("    ")?.split_once(" = ")?;
-    let (name, _) = declared.split_once(": ")?;
-    let setting = read.strip_suffix("\");")?.split_once("(\"")?.1;
-    (!name.contains(' ')).then(|| (name.to_owned(), setting.to_owned()))
 }

@@ -5,8 +5,10 @@ use std::net::{Shutdown, TcpStream};
 use std::time::Duration;
 
 use logbus::model::{ErrorCode, TimestampMs};
+use logbus::wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite};
+use logbus::wire::compression::{Codec, Compression};
 
-use crate::support::harness::{Broker, TEST_TIMEOUT, wait_until};
+use crate::support::harness::{Broker, TEST_TIMEOUT, command_result, logbus, wait_until};
 use crate::support::test_client::{TestClient, batch_of, code};
 
 /// ApiVersions v0: length; API key 18, version 0; correlation id; no client id.
@@ -44,6 +46,65 @@ fn max_connections_per_ip_rejects_connections_until_one_closes() {
     assert!(is_served(&first) && is_served(&second), "existing connections stay open");
     drop(first);
     assert!(wait_until(|| is_served(&connect(&broker))), "a new connection is accepted");
+}
+
+fn set_config(broker: &Broker, args: &[&str]) {
+    let result = command_result(logbus(["configs", "set", "-b", &broker.bootstrap()]).args(args).output().unwrap());
+    assert_eq!((result.code, result.err.as_str()), (0, ""));
+}
+
+/// Opens 20 connections at once, and returns how many are served.
+fn served_of_20(broker: &Broker) -> usize {
+    let streams: Vec<TcpStream> = (0..20).map(|_| connect(broker)).collect();
+    streams.iter().filter(|stream| is_served(stream)).count()
+}
+
+#[test]
+fn per_ip_overrides_are_an_allow_list_from_the_first_connection() {
+    for (host, served) in [("127.0.0.1", 3), ("localhost", 3), ("[::ffff:127.0.0.1]", 3), ("127.0.0.2", 0)] {
+        let broker = Broker::with(&["max.connections.per.ip=0", &format!("max.connections.per.ip.overrides={host}:3")]);
+        assert_eq!(served_of_20(&broker), served, "{host}");
+        let log = broker.wait_for_log("rejected connection");
+        assert!(log.lines().any(|line| line.contains("WARN") && line.contains(&format!("max={served}"))), "{log}");
+    }
+}
+
+#[test]
+fn dynamic_per_ip_overrides_apply_at_once_and_after_a_restart() {
+    let mut broker = Broker::with(&["max.connections.per.ip=10"]);
+    set_config(&broker, &["--broker", "1", "max.connections.per.ip.overrides=localhost:15"]);
+    assert!(wait_until(|| served_of_20(&broker) == 15));
+    broker.terminate();
+    broker.restart();
+    assert_eq!(served_of_20(&broker), 15);
+    set_config(&broker, &["--broker", "1", "max.connections.per.ip.overrides=127.0.0.2:15"]);
+    assert!(wait_until(|| served_of_20(&broker) == 10));
+}
+
+#[test]
+fn max_decompressed_message_bytes_limits_each_compressed_record() {
+    let broker = Broker::with(&["max.decompressed.message.bytes=1000"]);
+    let client = TestClient::connect(&broker.bootstrap());
+    client.create("small", 1, &[]);
+    client.create("large", 1, &["max.decompressed.message.bytes=2000"]);
+    let produce = |topic, codec, sizes: &[usize]| {
+        let options = BuilderOptions { compression: Compression::of(codec), ..BuilderOptions::default() };
+        let (mut builder, timestamp) = (BatchBuilder::new(options), TimestampMs::now());
+        for size in sizes {
+            // The other fields of the record take seven bytes.
+            builder.append(&RecordToWrite { timestamp, value: Some(&vec![0; size - 7]), ..RecordToWrite::default() });
+        }
+        code(&client.produce(topic, 0, builder.build().unwrap()))
+    };
+    for codec in [Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd] {
+        assert_eq!(produce("small", codec, &[1000, 1000]), ErrorCode::None);
+        assert_eq!(produce("small", codec, &[1000, 1001]), ErrorCode::InvalidRecord);
+        assert_eq!(produce("large", codec, &[2000]), ErrorCode::None);
+    }
+    assert_eq!(produce("small", Codec::None, &[5000]), ErrorCode::None);
+    assert_eq!(produce("small", Codec::Zstd, &[49 << 20]), ErrorCode::InvalidRecord);
+    set_config(&broker, &["--broker", "1", "max.decompressed.message.bytes=500"]);
+    assert!(wait_until(|| produce("small", Codec::Lz4, &[501]) == ErrorCode::InvalidRecord));
 }
 
 #[test]

@@ -12,7 +12,7 @@ use logbus_log::producers::{AppendOrigin, ProducerRefusal};
 use logbus_model::{ErrorCode, LeaderEpoch, TimestampMs};
 use logbus_state::group_commit::Announcement;
 use logbus_state::partition::Acks;
-use logbus_state::produce::{AcceptedBatch, ProduceRefusal, TransactionTerms, validate_record_set};
+use logbus_state::produce::{AcceptedBatch, ProduceRefusal, TransactionTerms, validate_with_record_limit};
 use logbus_wire::batch::BatchHeader;
 use parking_lot::MutexGuard;
 
@@ -44,10 +44,23 @@ impl Partition {
         api_version: i16,
         now: TimestampMs,
     ) -> Result<Produced, ProduceRefusal> {
+        self.produce_with_record_limit(records, terms, None, acks, api_version, now)
+    }
+
+    /// Like [`Partition::produce_under`], with the topic's `max.decompressed.message.bytes`.
+    pub(crate) fn produce_with_record_limit(
+        self: &Arc<Self>,
+        records: Bytes,
+        terms: TransactionTerms,
+        max_record_bytes: Option<usize>,
+        acks: Acks,
+        api_version: i16,
+        now: TimestampMs,
+    ) -> Result<Produced, ProduceRefusal> {
         self.check_online().map_err(|code| ProduceRefusal::new(code, ""))?;
         let batch = {
             let config = self.config.load();
-            let mut batch = validate_record_set(records, &config.produce, api_version, now)?;
+            let mut batch = validate_with_record_limit(records, &config.produce, max_record_bytes, api_version, now)?;
             batch.terms = terms;
             self.timestamp_trust.correct(&mut batch, config.produce.decompressed_limit);
             batch

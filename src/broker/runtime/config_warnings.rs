@@ -1,0 +1,68 @@
+//! Logs the dynamic configs that have no effect.
+
+use std::collections::BTreeMap;
+
+use tracing::{error, warn};
+
+use super::broker::Broker;
+use super::config_rules::scope_of;
+use logbus_config::effect;
+use logbus_model::BrokerId;
+use logbus_state::metadata::{ConfigKind, ConfigResource, MetadataImage};
+
+/// Maximum number of resources that one line names.
+const MAX_NAMES: usize = 5;
+
+/// Logs the stored configs now, and later ones as they are set. Call it after the node has caught up with the metadata
+/// log, which also has the configs that were removed since.
+pub(crate) fn start(broker: &Broker) {
+    let (node, (image, mut updates)) = (broker.id, broker.metadata.subscribe());
+    log_new(node, &MetadataImage::default(), &image, image.configs().map(|(resource, _)| resource));
+    tokio::spawn(async move {
+        while let Some(update) = updates.recv().await {
+            log_new(node, &update.old, &update.new, update.changes.configs.iter());
+        }
+    });
+}
+
+/// Logs one line per config, because thousands of topics may have the same one.
+fn log_new<'a>(
+    node: BrokerId,
+    old: &MetadataImage,
+    new: &MetadataImage,
+    resources: impl Iterator<Item = &'a ConfigResource>,
+) {
+    let applies_here =
+        |r: &&ConfigResource| r.kind != ConfigKind::Broker || r.name.is_empty() || **r == ConfigResource::broker(node);
+    let mut found: BTreeMap<(String, bool), Vec<&ConfigResource>> = BTreeMap::new();
+    for resource in resources.filter(applies_here) {
+        for (name, value) in new.config(resource).into_iter().flat_map(|configs| configs.iter()) {
+            if old.config(resource).and_then(|configs| configs.get(name)) != Some(value)
+                && let Some(warning) = effect::when_dynamic(scope_of(resource.kind), name, value)
+            {
+                // Clients choose the names of unknown configs, which must not break the line.
+                let message = warning.to_string().replace(char::is_control, " ");
+                found.entry((message, warning.weakens_security())).or_default().push(resource);
+            }
+        }
+    }
+    for ((message, weakens_security), resources) in found {
+        let set_on = resources.iter().take(MAX_NAMES).map(|r| label(r)).collect::<Vec<_>>().join(", ");
+        let more = resources.len().checked_sub(MAX_NAMES).filter(|more| *more > 0);
+        if weakens_security {
+            error!(set_on, more, "{message}");
+        } else {
+            warn!(set_on, more, "{message}");
+        }
+    }
+}
+
+fn label(ConfigResource { kind, name }: &ConfigResource) -> String {
+    match kind {
+        ConfigKind::Broker if name.is_empty() => "all brokers".to_owned(),
+        ConfigKind::Broker => format!("broker {name}"),
+        ConfigKind::Topic => format!("topic {name}"),
+        ConfigKind::Group => format!("group {name}"),
+        ConfigKind::ClientMetrics => format!("client metrics {name}"),
+    }
+}
