@@ -2,6 +2,8 @@
 
 pub mod impact;
 mod layers;
+#[doc(hidden)]
+pub mod no_effect;
 mod retention;
 mod topic_values;
 
@@ -14,6 +16,7 @@ use crate::cluster::{Side, administrator};
 use crate::evidence::NO_ZOOKEEPER;
 use crate::{Refusal, Result};
 use logbus_client::{Capability, ClientError, Cluster, Target, Topics};
+use logbus_config::Scope;
 use logbus_model::ErrorCode;
 use logbus_wire::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
 use logbus_wire::messages::incremental_alter_configs::{
@@ -47,6 +50,17 @@ impl ResourceType {
             ResourceType::Group => Some(Capability::GroupConfigs),
             ResourceType::ClientMetrics => Some(Capability::ClientMetrics),
             ResourceType::Topic | ResourceType::Broker | ResourceType::BrokerLogger => None,
+        }
+    }
+
+    /// Returns the part of the config table that has the configs of this type.
+    pub(crate) const fn scope(self) -> Option<Scope> {
+        match self {
+            ResourceType::Topic => Some(Scope::Topic),
+            ResourceType::Broker => Some(Scope::Broker),
+            ResourceType::Group => Some(Scope::Group),
+            ResourceType::ClientMetrics => Some(Scope::ClientMetrics),
+            ResourceType::BrokerLogger => None,
         }
     }
 

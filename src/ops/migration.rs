@@ -1,6 +1,7 @@
 //! Migration of a running cluster between Apache Kafka and logbus, one node at a time. Nothing here changes a cluster.
 
 mod check;
+mod dynamic_configs;
 mod plan;
 mod status;
 mod topic_configs;
@@ -12,6 +13,7 @@ use serde::Serialize;
 
 pub use check::{Finding, NodeFile, check};
 pub use plan::{Plan, QuorumEffect, Step, plan};
+pub(crate) use status::broker_software;
 pub use status::{Node, Status, status};
 
 /// The software that a node runs.

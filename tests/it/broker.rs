@@ -5,6 +5,7 @@ mod bombs;
 mod clients;
 mod config;
 mod config_usage;
+mod config_warnings;
 mod connect;
 mod coordinator_load;
 mod dynamic_configs;

@@ -1,5 +1,7 @@
 //! Shows the effects of config changes, for `configs`, `topics`, `plan` and `apply`.
 
+use std::collections::BTreeSet;
+
 use crate::error::CliError;
 use crate::output::{Output, print_out};
 use crate::{confirm, display};
@@ -105,7 +107,15 @@ pub fn warn(impact: &Impact, output: &Output, is_preview: bool) -> Result<(), Cl
         note!("note: {text}");
     }
     warn_min_isr(&impact.min_isr);
+    warn_no_effect(&impact.no_effect);
     Ok(())
+}
+
+/// Warns about configs that logbus stores but does not apply.
+pub fn warn_no_effect(warnings: &BTreeSet<String>) {
+    for text in warnings {
+        note!("warning: {text}");
+    }
 }
 
 /// Warns about topics whose `min.insync.replicas` exceeds their replication factor.

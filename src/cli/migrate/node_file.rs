@@ -8,15 +8,13 @@ use logbus_broker::runtime::peers::security::PeerKind;
 use logbus_broker::server::preflight;
 use logbus_client::text_file::not_text;
 use logbus_client::{ClientConfig, Security};
-use logbus_config::{BrokerConfig, Role, Warning, ZOOKEEPER_ROUTES};
+use logbus_config::{BrokerConfig, Role, Warning, ZOOKEEPER_ROUTES, effect};
 use logbus_model::{Properties, TimestampMs};
 use logbus_ops::doctor::Health;
 use logbus_ops::migration::{Finding, NodeFile};
 
 /// A certificate that expires sooner than this draws a warning.
 const EXPIRY_WARNING_MS: i64 = 30 * 86_400_000;
-/// The endings of the configs that name a Java class which changes what clients may do.
-const PLUG_IN_CONFIGS: [&str; 3] = [".class", ".class.name", "security.providers"];
 const ZK_MIGRATION: &str = "zookeeper.metadata.migration.enable";
 
 /// A node's file.
@@ -87,10 +85,7 @@ impl NodeConfig {
     /// Returns the config that a warning is about, if it names a plug-in that is not one of Kafka's defaults.
     fn custom_plug_in<'a>(&self, warning: &'a Warning) -> Option<&'a str> {
         let Warning::Ignored { name, .. } = warning else { return None };
-        // Tiered storage is checked by topic.
-        let is_plug_in = PLUG_IN_CONFIGS.iter().any(|end| name.ends_with(end)) && !name.starts_with("remote.log.");
-        let class = self.properties.get(name)?.trim();
-        (is_plug_in && !class.is_empty() && !class.starts_with("org.apache.kafka.")).then_some(name)
+        effect::names_plug_in(name, self.config.raw(name)?).then_some(name)
     }
 
     fn check_plug_ins(&self, at_startup: Result<(), String>) -> Vec<Finding> {

@@ -6,6 +6,7 @@ use crate::output::{Output, print_out};
 use crate::table::Table;
 use logbus_model::{ErrorCode, plural};
 use logbus_ops::Outcome;
+use logbus_ops::configs::no_effect;
 use logbus_ops::topics::{self, CreatedTopic, NewTopic};
 
 /// Create topics
@@ -59,9 +60,12 @@ impl Args {
         let wanted: Vec<NewTopic> = self.names.iter().map(new).collect();
         let dry_run = self.dry_run;
         self.output.validate(&[(); 0], |_, _| table(&[]))?;
-        let (outcomes, min_isr) = self
-            .connect
-            .run(|cluster| async move { topics::create_checking_min_isr(&cluster, &wanted, dry_run).await })?;
+        let configs = &self.configs;
+        let ((outcomes, min_isr), warnings) = self.connect.run(|cluster| async move {
+            let created = topics::create_checking_min_isr(&cluster, &wanted, dry_run).await?;
+            Ok::<_, logbus_ops::OpsError>((created, no_effect::of_new_topics(&cluster, configs).await))
+        })?;
+        crate::configs::impact::warn_no_effect(&warnings);
         crate::configs::impact::warn_min_isr(&min_isr);
         let (existing, outcomes): (Vec<_>, Vec<_>) = outcomes.into_iter().partition(|outcome| {
             let exists = outcome.result.as_ref().is_err_and(|r| r.code == ErrorCode::TopicAlreadyExists);

@@ -9,7 +9,7 @@ use tokio::task::JoinSet;
 use super::layers::{Edits, Layers, MIN_ISR, RETENTION_KEYS, ReplicaConfigs, broker_value, source_of};
 pub use super::retention::Cause;
 use super::retention::{Retention, records_over_limit};
-use super::{Change, ConfigEntry, Resource, ResourceType, Source, describe};
+use super::{Change, ConfigEntry, Resource, ResourceType, Source, describe, no_effect};
 use crate::Result;
 use crate::topics::log_size::{self, PartitionLog};
 use logbus_client::{At, Cluster, Isolation, OffsetAt, Topic, Topics};
@@ -102,6 +102,9 @@ pub struct Impact {
     pub min_isr: Vec<MinIsrExcess>,
     /// Explanations of changes that remove no records, although their names suggest it.
     pub notes: Vec<String>,
+    /// Warnings about configs that logbus would store but not apply.
+    #[doc(hidden)]
+    pub no_effect: BTreeSet<String>,
 }
 
 impl Impact {
@@ -129,6 +132,7 @@ pub async fn preview(cluster: &Cluster, proposed: &[Proposal]) -> Result<Impact>
             impact.values.push(configs.value_change(resource, key, change, &edits));
         }
     }
+    impact.no_effect = no_effect::of_changes(cluster, proposed).await;
     let uncountable = impact.values.iter().filter_map(uncountable_removal);
     impact.uncounted = uncountable.collect();
     impact.notes = impact.values.iter().filter_map(|change| local_retention_note(change, &configs, &edits)).collect();

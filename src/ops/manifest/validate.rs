@@ -7,6 +7,7 @@ use super::diff::{Change, Step};
 use super::users;
 use crate::Result;
 use crate::configs::impact::{self, Impact, MinIsrExcess};
+use crate::configs::no_effect;
 use crate::topics::{self, NewTopic};
 use logbus_client::Cluster;
 use logbus_model::ScramMechanism;
@@ -67,7 +68,15 @@ pub async fn validate<'a>(cluster: &Cluster, changes: &'a [Change]) -> Result<Va
 /// [`crate::OpsError`] if the cluster is unreachable.
 pub async fn preview(cluster: &Cluster, changes: &[Change]) -> Result<Impact> {
     let possible: Vec<&Change> = changes.iter().filter(|change| change.impossible.is_none()).collect();
-    impact::preview(cluster, &config_proposals(&possible).1).await
+    let mut impact = impact::preview(cluster, &config_proposals(&possible).1).await?;
+    let mut of_new_topics = Vec::new();
+    for change in possible {
+        if let Step::CreateTopic { configs, .. } = &change.step {
+            of_new_topics.extend_from_slice(configs);
+        }
+    }
+    impact.no_effect.extend(no_effect::of_new_topics(cluster, &of_new_topics).await);
+    Ok(impact)
 }
 
 fn check_locally(cluster: &Cluster, change: &Change) -> Result<(), Failure> {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde::Serialize;
 
-use super::{Software, Status, topic_configs, versions};
+use super::{Software, Status, dynamic_configs, topic_configs, versions};
 use crate::Result;
 use crate::doctor::Health;
 use crate::restart::{self, Reason};
@@ -83,6 +83,7 @@ pub async fn check(
         findings.extend(versions::check_for_logbus(cluster, status, &described, max_level).await?);
         findings.push(check_tiered_storage(&described, unreadable));
         findings.extend(topic_configs::check(&described));
+        findings.extend(dynamic_configs::check(cluster, status).await);
         findings.extend(check_files(status, files));
     } else if status.stable {
         findings.push(versions::check_for_kafka(cluster).await?);

@@ -138,7 +138,7 @@ fn out_of_sync(metadata: &Metadata, id: i32) -> Option<String> {
     (count > 0).then(|| format!("{} out of sync", plural(count, "replica")))
 }
 
-async fn broker_software(cluster: &Cluster, id: i32) -> Result<Software, String> {
+pub(crate) async fn broker_software(cluster: &Cluster, id: i32) -> Result<Software, String> {
     let failed = |cause: &dyn std::fmt::Display| format!("cannot describe its configs: {cause}");
     let described = configs::describe(cluster, &[Resource::broker(Some(id))], false).await.map_err(|e| failed(&e))?;
     let described = described.into_iter().next().ok_or_else(|| failed(&"the response is empty"))?;

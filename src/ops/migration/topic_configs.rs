@@ -7,29 +7,32 @@ use super::check::names;
 use crate::configs::{ConfigEntry, Source};
 use crate::doctor::Health;
 use crate::topics::DescribedTopic;
-use logbus_config::{Scope, table};
+use logbus_config::{Scope, effect, table};
 use logbus_model::plural;
 
 const CHECK: &str = "topic configs";
 
 /// Warns about the overrides that logbus ignores, and about the defaults that it changes.
 pub(super) fn check(topics: &[DescribedTopic]) -> Vec<Finding> {
-    let mut removed: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    let mut ignored: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     let mut changed: BTreeMap<(&str, &str, &str), usize> = BTreeMap::new();
     for topic in topics {
         for config in &topic.configs {
-            if config.source == Source::Topic && table::find(Scope::Topic, &config.name).is_none() {
-                removed.entry(&config.name).or_default().push(&topic.name);
+            let value = config.value.as_deref().unwrap_or_default();
+            if config.source == Source::Topic && effect::when_dynamic(Scope::Topic, &config.name, value).is_some() {
+                ignored.entry(&config.name).or_default().push(&topic.name);
             } else if let Some((now, later)) = changed_default(config) {
                 *changed.entry((&config.name, now, later)).or_default() += 1;
             }
         }
     }
-    let removed = removed.into_iter().map(|(name, topics)| {
+    let ignored = ignored.into_iter().map(|(name, topics)| {
         let hint = match name {
             "message.timestamp.difference.max.ms" => {
                 "set message.timestamp.before.max.ms and message.timestamp.after.max.ms instead".to_owned()
             }
+            // Turning it off would delete the remote segments.
+            "remote.storage.enable" => "see the check of tiered storage".to_owned(),
             _ => format!("it stays stored; `logbus configs unset --topic TOPIC {name}` removes it"),
         };
         Finding::new(CHECK, Health::Warning, format!("{name} has no effect in logbus: {}", names(topics)))
@@ -40,7 +43,7 @@ pub(super) fn check(topics: &[DescribedTopic]) -> Vec<Finding> {
         let broker_name = table::find(Scope::Topic, name).and_then(|setting| setting.synonym).unwrap_or(name);
         Finding::new(CHECK, Health::Warning, detail).with_hint(format!("to keep it, set {broker_name}={now}"))
     });
-    removed.chain(changed).collect()
+    ignored.chain(changed).collect()
 }
 
 /// Returns the cluster's default and that of logbus, if the config has the default and the two differ.

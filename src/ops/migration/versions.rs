@@ -24,6 +24,8 @@ const KAFKA_4_4: i16 = 33;
 const OLDEST_METADATA_VERSION: i16 = 7;
 /// 3.6-IV1, the first `metadata.version` with metadata transactions (KIP-868).
 const METADATA_TRANSACTIONS: i16 = 13;
+/// 3.7-IV2, the first `metadata.version` that records the log directory of each replica (KIP-858).
+const DIRECTORY_ASSIGNMENTS: i16 = 17;
 
 /// The release that first supports each feature level.
 const INTRODUCED: [(&str, i16, i16); 6] = [
@@ -122,8 +124,14 @@ fn check_levels(features: &[Feature], max_level: fn(&str) -> i16) -> Vec<Finding
     let own = if level < OLDEST_METADATA_VERSION {
         let detail = format!("{METADATA_VERSION} is older than 3.3-IV3, which logbus needs");
         Some(Finding::new(CHECK, Health::Failed, detail).with_hint(upgrade))
-    } else if level < METADATA_TRANSACTIONS {
-        let risk = "Kafka cannot take over from a logbus controller that crashes during a change";
+    } else if level < DIRECTORY_ASSIGNMENTS {
+        let mut risk =
+            "before 3.7-IV2, the controller does not track log directories, so a broker that returns with an \
+                        empty disk can become leader and lose a partition's records"
+                .to_owned();
+        if level < METADATA_TRANSACTIONS {
+            risk.push_str("; Kafka cannot take over from a logbus controller that crashes during a change");
+        }
         Some(Finding::new(CHECK, Health::Warning, format!("{}: {risk}", describe(METADATA_VERSION))).with_hint(upgrade))
     } else {
         (level <= max_level(METADATA_VERSION)).then(|| Finding::new(CHECK, Health::Ok, describe(METADATA_VERSION)))
@@ -167,13 +175,13 @@ mod tests {
     }
 
     #[test]
-    fn rejects_metadata_versions_that_logbus_cannot_read() {
+    fn rejects_unreadable_metadata_versions_and_warns_below_3_7() {
         let health = |level| -> Vec<Health> {
             check_levels(&levels(&[(METADATA_VERSION, level)]), |_| 33).iter().map(|finding| finding.health).collect()
         };
         assert_eq!(
-            [0, 6, 7, 12, 13, 33, 34].map(health),
-            [[Failed], [Failed], [Warning], [Warning], [Ok], [Ok], [Failed]]
+            [0, 6, 7, 12, 16, 17, 33, 34].map(health),
+            [[Failed], [Failed], [Warning], [Warning], [Warning], [Ok], [Ok], [Failed]]
         );
     }
 

@@ -133,6 +133,7 @@ impl Alteration {
         let mut report = Report { table: Some(table), can_run: true, ..Report::new(self.summary("would change")) };
         let warnings = [removal_warning(impact), min_isr_warning(&impact.min_isr)];
         report.warnings.extend(warnings.iter().flatten().map(|warning| text::join_list(warning)));
+        report.warnings.extend(impact.no_effect.iter().cloned());
         if before.values().any(|old| *old == Override::Secret) {
             report.warnings.push("this change cannot be undone, because brokers do not return secrets".to_owned());
         }

@@ -11,6 +11,7 @@ use crate::topics::{create::summary, delete::not_found, topic_error};
 use logbus_admin::actions::{ActionContext, Preview, Scalar};
 use logbus_client::{ClientError, Cluster, Topic, Topics};
 use logbus_model::{ErrorCode, SuggestedCommand, Uuid, plural};
+use logbus_ops::configs::no_effect;
 use logbus_ops::topics::{self, NewPartitions, NewTopic};
 use logbus_wire::messages::delete_topics::DeleteTopicsRequest;
 
@@ -88,6 +89,7 @@ async fn create_topic(cluster: &Cluster, topic: &NewTopic, dry_run: bool) -> Res
         report.lines.push(summary(&topic.name, &created, dry_run));
     }
     report.warnings.extend(min_isr_warning(&min_isr).map(|warning| text::join_list(&warning)));
+    report.warnings.extend(no_effect::of_new_topics(cluster, &topic.configs).await);
     Ok(report)
 }
 

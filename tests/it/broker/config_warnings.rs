@@ -1,0 +1,77 @@
+//! Warnings about configs that have no effect: in the log, in the tools that set them, and in `migrate check`.
+
+use crate::support::harness::{Broker, CommandResult, command_result, logbus};
+
+/// A resource, a config without effect, and a value for it.
+const WITHOUT_EFFECT: [(&str, &str, &str); 6] = [
+    ("--broker 1", "num.io.threads", "9"),
+    ("--broker 1", "sasl.login.refresh.buffer.seconds", "9"),
+    ("--broker 1", "super.users", "User:a"),
+    ("--group g", "streams.num.warmup.replicas", "1"),
+    ("--client-metrics m", "interval.ms", "9000"),
+    ("--topic t", "compression.lz4.level", "3"),
+];
+
+fn run(broker: &Broker, command: &str) -> CommandResult {
+    command_result(logbus(command.split(' ')).args(["-b", &broker.bootstrap()]).output().unwrap())
+}
+
+/// Runs a command that must succeed, and returns its standard error.
+fn warnings_of(broker: &Broker, command: &str) -> String {
+    let result = run(broker, command);
+    assert_eq!(result.code, 0, "{command}: {result:?}");
+    result.err
+}
+
+fn line_with<'a>(text: &'a str, part: &str) -> &'a str {
+    text.lines().find(|line| line.contains(part)).unwrap_or_else(|| panic!("no `{part}` in:\n{text}"))
+}
+
+#[test]
+fn a_dynamic_config_without_effect_warns_when_set_at_startup_and_in_migrate_check() {
+    let mut broker = Broker::start();
+    warnings_of(&broker, "topics create t");
+    warnings_of(&broker, "configs set --broker 1 background.threads=9");
+    assert_eq!(warnings_of(&broker, "configs unset --broker 1 background.threads"), "");
+    assert_eq!(warnings_of(&broker, "configs set --broker 1 num.recovery.threads.per.data.dir=8 log.roll.ms=9000"), "");
+    for (resource, name, value) in WITHOUT_EFFECT {
+        let warning = format!("setting {name} has no effect");
+        let printed = warnings_of(&broker, &format!("configs set {resource} {name}={value}"));
+        assert!(line_with(&printed, &warning).starts_with("warning: "), "{printed}");
+        assert!(line_with(&broker.wait_for_log(&warning), &warning).contains(&resource[2..].replace('-', " ")));
+    }
+    broker.terminate();
+    broker.restart();
+    let report = run(&broker, "migrate check").out;
+    for (_, name, _) in WITHOUT_EFFECT {
+        let warning = format!("{name} has no effect");
+        assert!(line_with(&broker.wait_for_log(&warning), &warning).contains("WARN"));
+        assert!(line_with(&report, &warning).starts_with("WARN"), "{report}");
+    }
+    for text in [report, broker.log()] {
+        assert_eq!(text.matches("has no effect").count(), WITHOUT_EFFECT.len(), "{text}");
+    }
+}
+
+#[test]
+fn a_new_topic_warns_about_its_configs_without_effect() {
+    let (broker, directory) = (Broker::start(), tempfile::tempdir().unwrap());
+    let manifest = directory.path().join("cluster.yaml");
+    std::fs::write(&manifest, "topics:\n  b:\n    partitions: 1\n    configs: {compression.lz4.level: 3}\n").unwrap();
+    for command in ["topics create a --config compression.lz4.level=3", &format!("apply -f {}", manifest.display())] {
+        let printed = warnings_of(&broker, command);
+        assert!(printed.contains("warning: setting compression.lz4.level has no effect"), "{command}: {printed}");
+    }
+}
+
+#[test]
+fn a_custom_security_class_is_logged_as_an_error_and_blocks_a_migration() {
+    let broker = Broker::with(&["create.topic.policy.class.name=com.example.Policy"]);
+    let printed = warnings_of(&broker, "configs set --broker 1 principal.builder.class=com.example.Builder");
+    assert!(printed.contains("Review the ACLs"), "{printed}");
+    for consequence in ["topics are created without this policy", "Review the ACLs"] {
+        assert!(line_with(&broker.wait_for_log(consequence), consequence).contains("ERROR"));
+    }
+    let report = run(&broker, "migrate check").out;
+    assert!(line_with(&report, "principal.builder.class").starts_with("FAIL  plug-ins"), "{report}");
+}
