@@ -5,6 +5,8 @@ kind: Service
 metadata:
   name: logbus
 spec:
+  # Without a controller no pod is ready, but the brokers still serve their partitions.
+  publishNotReadyAddresses: true
   selector: {app.kubernetes.io/name: logbus}
   ports:
     - {name: kafka, port: 9092}
@@ -40,8 +42,6 @@ spec:
   # Every replica is a voter in KAFKA_CONTROLLER_QUORUM_VOTERS.
   replicas: 3
   podManagementPolicy: Parallel
-  # Gives a restarted broker time to rejoin the ISR before the next one stops.
-  minReadySeconds: 60
   selector:
     matchLabels: {app.kubernetes.io/name: logbus}
   template:
@@ -97,7 +97,13 @@ spec:
               value: "3"
             - name: KAFKA_MIN_INSYNC_REPLICAS
               value: "2"
-          # There is no liveness probe: restarting a node that waits for the other controllers would not help it.
+          # Passes while the node waits for the other controllers or for its replicas, because a restart would not help.
+          livenessProbe:
+            exec: {command: [/etc/kafka/docker/healthcheck, --live]}
+            periodSeconds: 10
+            timeoutSeconds: 5
+            failureThreshold: 6
+          # Passes once the replicas have rejoined the ISR, so updates and node drains wait for that.
           readinessProbe:
             exec: {command: [/etc/kafka/docker/healthcheck]}
             periodSeconds: 5

@@ -68,7 +68,7 @@ pub struct Broker {
     /// Node ID (`node.id`) [default: 1]
     #[arg(long, value_name = "ID")]
     node_id: Option<i32>,
-    /// Unix socket that reports `starting`, `ready` or `stopping` to health checks
+    /// Unix socket that reports `starting`, `ready`, `degraded`, `failed` or `stopping` to health checks
     #[arg(long, value_name = "PATH")]
     status_socket: Option<PathBuf>,
     /// Format of the log on stderr
@@ -109,7 +109,12 @@ impl Broker {
             .enable_all()
             .build()
             .map_err(|e| CliError::failed(format!("cannot start the runtime: {e}")))?;
-        runtime.block_on(serve(config, self.status_socket.as_deref(), self.from_env))
+        let outcome = runtime.block_on(serve(config, self.status_socket.as_deref(), self.from_env));
+        if outcome.is_err() {
+            // Dropping the runtime would wait for workers that a failed disk blocks.
+            runtime.shutdown_background();
+        }
+        outcome
     }
 }
 
@@ -154,34 +159,35 @@ async fn serve(config: BrokerConfig, status_path: Option<&Path>, from_env: bool)
     }
     let admin = admin.unwrap_or_else(|| "off".to_owned());
     let ready = format!("logbus ready: node {}, {endpoints}, admin {admin}, data {data}", server.broker().id);
-    status.send_replace(Status::Ready);
+    let health = server.health();
+    status.send_replace(Status::Running(Arc::clone(&health)));
     // Ignore write errors: the broker must keep running even if stdout is closed.
     let _ = writeln!(std::io::stdout(), "{ready}");
     if from_env {
         container::announce_ready(server.broker().id);
     }
     notify_service_manager(&[NotifyState::Ready, NotifyState::Status(&ready)]);
-    let failure = tokio::select! {
-        _ = terminate.recv() => None,
-        _ = interrupt.recv() => None,
-        reason = server.failed() => Some(reason),
-    };
-    match failure {
-        Some(reason) => Err(CliError::failed(format!("the broker stopped after a fatal error: {reason}"))),
-        None => {
-            status.send_replace(Status::Stopping);
-            notify_service_manager(&[NotifyState::Stopping]);
-            let saved = stop_admin.map(|AdminTask { stop, task }| {
-                drop(stop);
-                tokio::time::timeout(ADMIN_STOP_TIMEOUT, task)
-            });
-            server.stop().await;
-            if let Some(saved) = saved {
-                // Requests that are still open by then end with the process.
-                let _ = saved.await;
-            }
-            Ok(Exit::Done)
+    let run_until_signal = async {
+        tokio::select! {
+            _ = terminate.recv() => {}
+            _ = interrupt.recv() => {}
         }
+        status.send_replace(Status::Stopping);
+        notify_service_manager(&[NotifyState::Stopping]);
+        let saved = stop_admin.map(|AdminTask { stop, task }| {
+            drop(stop);
+            tokio::time::timeout(ADMIN_STOP_TIMEOUT, task)
+        });
+        server.stop().await;
+        if let Some(saved) = saved {
+            // Requests that are still open by then end with the process.
+            let _ = saved.await;
+        }
+    };
+    // A fatal error also ends a shutdown, which would otherwise wait for a hung disk.
+    tokio::select! {
+        () = run_until_signal => Ok(Exit::Done),
+        reason = health.failed() => Err(CliError::failed(format!("the broker stopped after a fatal error: {reason}"))),
     }
 }
 

@@ -3,8 +3,10 @@
 mod chaos;
 mod cluster_commands;
 mod dynamic_quorum;
+mod failed_disks;
 mod failover;
 mod no_controller;
+mod readiness;
 mod share_state;
 mod sim;
 mod slow_disk;

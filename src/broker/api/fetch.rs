@@ -75,7 +75,7 @@ pub fn serve(service: &mut Service, call: Call, input: Reader) -> Dispatched {
 }
 
 fn handle(broker: &Arc<Broker>, call: &Call, request: FetchRequest) -> Dispatched {
-    let follower = FetchingFollower::from_request(broker, call.version, &request);
+    let follower = FetchingFollower::from_request(call.version, &request);
     let quota_limit = if follower.is_none() { broker.quotas.fetch_at_most(&call.origin) } else { usize::MAX };
     let max_bytes =
         usize::try_from(request.max_bytes).unwrap_or(0).min(broker.settings.fetch_max_bytes).min(quota_limit);
@@ -252,6 +252,10 @@ impl Fetch {
             false => (left.min(usize::try_from(want.max_bytes).unwrap_or(0)), is_first),
             true => (0, false),
         };
+        let partition = match &target.partition {
+            Ok(partition) => partition,
+            Err(code) => return self.error_read(target, *code),
+        };
         let request = ReadRequest {
             offset: Offset(want.fetch_offset),
             max_bytes,
@@ -260,11 +264,10 @@ impl Fetch {
             current_epoch: LeaderEpoch(want.current_leader_epoch),
             last_fetched_epoch: LeaderEpoch(want.last_fetched_epoch),
             leader_only: self.leader_only,
-            follower: progress_of.map(|follower| follower.read(want.log_start_offset)),
+            follower: progress_of.map(|follower| follower.read(&self.broker, partition, want.log_start_offset)),
         };
         let index = target.key.partition;
-        let outcome = target.partition.as_ref().map_err(|code| *code).and_then(|p| p.read(&request));
-        match outcome {
+        match partition.read(&request) {
             Ok(response) => Self::from_log_read(index, response, target.preferred),
             Err(code) => self.error_read(target, code),
         }
@@ -329,11 +332,6 @@ impl Fetch {
             && let Some((leader, epoch)) = self.broker.leader_hint(&key.topic, key.topic_id, index)
         {
             data.current_leader = LeaderIdAndEpoch { leader_id: leader.get(), leader_epoch: epoch.get() };
-        }
-        if code == ErrorCode::KafkaStorageError
-            && let Ok(partition) = &target.partition
-        {
-            self.broker.replicas.partition_failed(partition);
         }
         PartitionRead { data, records: None, readable_end: Offset::NONE }
     }

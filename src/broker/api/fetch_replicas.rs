@@ -24,24 +24,18 @@ const FETCH_FROM_FOLLOWER_VERSION: i16 = 11;
 pub(super) struct FetchingFollower {
     id: BrokerId,
     broker_epoch: i64,
-    eligibility: ReplicaEligibility,
     now: TimestampMs,
 }
 
 impl FetchingFollower {
     /// Returns the follower that sent a request, or `None` for a consumer.
-    pub(super) fn from_request(broker: &Broker, version: i16, request: &FetchRequest) -> Option<FetchingFollower> {
+    pub(super) fn from_request(version: i16, request: &FetchRequest) -> Option<FetchingFollower> {
         let (id, broker_epoch) = match version {
             15.. => (request.replica_state.replica_id, request.replica_state.replica_epoch),
             _ => (request.replica_id, -1),
         };
         let id = BrokerId(id);
-        (id.get() >= 0).then(|| FetchingFollower {
-            id,
-            broker_epoch,
-            eligibility: broker.replica_eligibility(id),
-            now: TimestampMs::steady(),
-        })
+        (id.get() >= 0).then(|| FetchingFollower { id, broker_epoch, now: TimestampMs::steady() })
     }
 
     /// Returns the follower's broker id.
@@ -50,12 +44,12 @@ impl FetchingFollower {
     }
 
     /// Describes the follower's fetch of one partition.
-    pub(super) const fn read(&self, log_start: i64) -> FollowerRead {
+    pub(super) fn read(&self, broker: &Broker, partition: &Partition, log_start: i64) -> FollowerRead {
         FollowerRead {
             id: self.id,
             broker_epoch: self.broker_epoch,
             log_start: Offset(log_start),
-            standing: self.eligibility,
+            standing: ReplicaEligibility::of_replica(&broker.metadata.peek(), self.id, partition.key()),
             now: self.now,
         }
     }

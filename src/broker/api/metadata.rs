@@ -61,13 +61,7 @@ fn raw_ids(ids: impl IntoIterator<Item = BrokerId>) -> Vec<i32> {
 
 /// Returns the replicas whose broker is unavailable or whose log directory is offline.
 fn offline_replicas(image: &MetadataImage, partition: &PartitionImage, listener: &str) -> Vec<i32> {
-    let is_offline = |id: &BrokerId| {
-        let dir = partition.directory_of(*id);
-        let lost = image.broker(*id).is_some_and(|broker| {
-            dir.is_some_and(|dir| dir.0 >= 100 && !broker.log_dirs.is_empty() && !broker.log_dirs.contains(&dir))
-        });
-        lost || !is_alive(image, *id, listener)
-    };
+    let is_offline = |id: &BrokerId| !image.is_replica_online(partition, *id) || !is_alive(image, *id, listener);
     raw_ids(partition.replicas.iter().copied().filter(is_offline))
 }
 

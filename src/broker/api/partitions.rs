@@ -105,9 +105,7 @@ pub async fn list_offsets(broker: Arc<Broker>, call: Call, request: ListOffsetsR
             let found = match denied {
                 Some(code) => Err(code),
                 None if is_duplicate => Err(ErrorCode::InvalidRequest),
-                None => broker
-                    .partition(&topic.name, index)
-                    .and_then(|p| check_storage_error(&broker, &p, list_one(&p, requested, options))),
+                None => broker.partition(&topic.name, index).and_then(|p| list_one(&p, requested, options)),
             };
             partitions.push(match found {
                 Ok((offset, timestamp, epoch)) => ListOffsetsPartitionResponse {
@@ -127,18 +125,6 @@ pub async fn list_offsets(broker: Arc<Broker>, call: Call, request: ListOffsetsR
         topics.push(ListOffsetsTopicResponse { name: topic.name.clone(), partitions });
     }
     ListOffsetsResponse { topics, ..Default::default() }
-}
-
-/// Passes a partition's result through, and takes its whole log directory offline on a storage error.
-fn check_storage_error<T>(
-    broker: &Broker,
-    partition: &Partition,
-    result: Result<T, ErrorCode>,
-) -> Result<T, ErrorCode> {
-    if matches!(result, Err(ErrorCode::KafkaStorageError)) {
-        broker.replicas.partition_failed(partition);
-    }
-    result
 }
 
 type Listed = (Offset, TimestampMs, LeaderEpoch);
@@ -182,7 +168,7 @@ fn list_one(
     };
     // Release the lock, which an error needs in order to take the partition offline.
     drop(inner);
-    match found.map_err(|error| partition.on_storage_error(&error))? {
+    match found.map_err(|error| partition.on_lookup_error(&error))? {
         Some(found) if found.offset < end => {
             Ok((found.offset, found.timestamp, found.epoch.unwrap_or(LeaderEpoch::NONE)))
         }
@@ -207,9 +193,7 @@ pub async fn delete_records(broker: Arc<Broker>, call: Call, request: DeleteReco
             } else {
                 broker.partition(&topic.name, requested.partition_index)
             };
-            deleted.push(found.and_then(|p| {
-                check_storage_error(&broker, &p, p.delete_records(requested.offset)).map(|start| (p, start))
-            }));
+            deleted.push(found.and_then(|p| p.delete_records(requested.offset).map(|start| (p, start))));
         }
     }
     broker.replicas.note_log_starts(deleted.iter().flatten().map(|(partition, _)| &**partition));

@@ -299,7 +299,7 @@ impl Results {
                 PendingAcks::from_appended(appended)
             }
             Err(refusal) => {
-                record_failure(broker, handle, &refusal);
+                record_failure(broker, handle);
                 broker.metrics.produce_failed(refusal.code);
                 let refused = self.refused(broker, call, topic, index, refusal);
                 self.partitions[at] = PartitionResult::Refused(Box::new(refused));
@@ -371,18 +371,15 @@ fn append(
     match partition.produce_with_record_limit(data.records, terms, limit, acks, call.version, now) {
         Ok(produced) => Ok((partition, produced)),
         Err(refusal) => {
-            record_failure(broker, &partition, &refusal);
+            record_failure(broker, &partition);
             Err(refusal)
         }
     }
 }
 
-/// Counts a failed append, and takes the whole log directory offline on a storage error.
-fn record_failure(broker: &Broker, partition: &Partition, refusal: &ProduceRefusal) {
+/// Counts a failed append.
+fn record_failure(broker: &Broker, partition: &Partition) {
     broker.metrics.refused_of(&partition.name().topic, |refused| refused.produce += 1);
-    if refusal.code == ErrorCode::KafkaStorageError {
-        broker.replicas.partition_failed(partition);
-    }
 }
 
 fn produce_error(code: ErrorCode) -> ProduceRefusal {

@@ -147,7 +147,7 @@ impl Broker {
 
     /// Returns a broker's epoch and whether it is active, according to the current metadata.
     pub fn replica_eligibility(&self, id: BrokerId) -> ReplicaEligibility {
-        replica_eligibility(&self.metadata.peek(), id)
+        ReplicaEligibility::of_broker(&self.metadata.peek(), id)
     }
 
     /// Returns the host, port and rack of a broker for clients of `listener`.
@@ -327,7 +327,8 @@ impl Broker {
                     let directory = state.directory_of(self.id);
                     let is_given_up = is_leader_after_data_loss(&state, self.id);
                     let assignment = assignment(&state);
-                    let is_leader = state.leader == self.id;
+                    // Until this process has registered, a leadership is that of the previous one.
+                    let is_leader = state.leader == self.id && self.replicas.dirs().allows_writes();
                     let name = TopicPartition::new(topic.clone(), partition);
                     self.replicas.place(Placement { name, topic_id, assignment, directory, is_given_up, config });
                     self.report_directory(topic_id, partition, &state);
@@ -431,7 +432,7 @@ impl Broker {
         self.replicas.dirs().cordon(&cordoned);
     }
 
-    /// Notifies partition leaders of brokers that were fenced or unfenced.
+    /// Notifies partition leaders of brokers that were fenced or unfenced, or that lost a log directory.
     fn notify_broker_changes(&self, update: &MetadataUpdate) {
         let others: Vec<_> = update.changes.brokers.iter().filter(|id| **id != self.id).collect();
         if others.is_empty() {
@@ -440,17 +441,10 @@ impl Broker {
         let now = TimestampMs::steady();
         for partition in self.replicas.all() {
             for id in &others {
-                partition.broker_changed(**id, replica_eligibility(&update.new, **id), now);
+                partition.broker_changed(**id, ReplicaEligibility::of_replica(&update.new, **id, partition.key()), now);
             }
         }
     }
-}
-
-fn replica_eligibility(image: &MetadataImage, id: BrokerId) -> ReplicaEligibility {
-    image.broker(id).map_or_else(ReplicaEligibility::default, |registration| ReplicaEligibility {
-        epoch: Some(registration.epoch),
-        active: registration.is_active(),
-    })
 }
 
 /// Returns whether the broker is the only replica of a partition and was elected leader although its records are lost.

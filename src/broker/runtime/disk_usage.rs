@@ -49,8 +49,7 @@ fn delete_oldest_in(broker: &Broker, dir: &LogDir, used: i32, limit: i32) -> boo
         }
         Ok(None) => false,
         Err(error) => {
-            partition.on_storage_error(&error);
-            broker.replicas.partition_failed(partition);
+            broker.replicas.handle_log_error(partition, &error);
             false
         }
     }

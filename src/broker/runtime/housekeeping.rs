@@ -216,7 +216,7 @@ impl<'a> Housekeeper<'a> {
             let Ok(partition) = replicas.by_id(topic, index) else { continue };
             match partition.mark() {
                 Ok(_) => update_checkpoints(&self.broker.replicas, &partition),
-                Err(error) => handle_log_error(&self.broker.replicas, &partition, &error),
+                Err(error) => self.broker.replicas.handle_log_error(&partition, &error),
             }
         }
         write_checkpoints(&self.broker.replicas, CheckpointFile::Written);
@@ -300,7 +300,7 @@ impl<'a> Housekeeper<'a> {
                     end.is_some()
                 }
                 Err(error) => {
-                    handle_log_error(&broker.replicas, partition, &error);
+                    broker.replicas.handle_log_error(partition, &error);
                     false
                 }
             }
@@ -326,7 +326,7 @@ fn run_task(broker: &Broker, partition: &Arc<Partition>, task: &impl Fn(&Arc<Par
         && !partition.is_unopened()
         && let Err(error) = task(partition)
     {
-        handle_log_error(&broker.replicas, partition, &error);
+        broker.replicas.handle_log_error(partition, &error);
     }
 }
 
@@ -337,27 +337,6 @@ fn maintain_reserve(dir: &Path) {
         spend_reserve(dir);
     } else if let Err(failure) = keep_reserve(dir, space) {
         warn!(error = %failure, "cannot reserve disk space for the metadata log");
-    }
-}
-
-/// Handles an error from a maintenance task.
-pub(super) fn handle_log_error(replicas: &Replicas, partition: &Partition, failure: &LogError) {
-    if failure.is_full() {
-        // The task is retried when there is free space.
-        if let Some(dir) = replicas.dirs().at(&partition.log_dir()) {
-            dir.disk_space().mark_full(dir.path());
-        }
-        return;
-    }
-    if matches!(failure, LogError::Corrupt { .. }) {
-        // A corrupt log does not imply a failed disk. Reads of the corrupt range return an error.
-        error!(partition = %partition.name(), error = %failure, "the log is corrupt");
-        return;
-    }
-    // A partition that was deleted in the meantime may be missing its files. That is not a disk failure.
-    if !partition.is_offline() {
-        partition.on_storage_error(failure);
-        replicas.partition_failed(partition);
     }
 }
 
@@ -396,13 +375,8 @@ pub(super) fn update_checkpoints(replicas: &Replicas, partition: &Partition) {
 
 /// Writes one checkpoint file in every directory where its entries have changed.
 fn write_checkpoints(replicas: &Replicas, file: CheckpointFile) {
-    for dir in replicas.dirs().iter().filter(|dir| !dir.is_offline()) {
-        if let Err(failure) = file.write_unlocked(dir.checkpoints(), dir.path()) {
-            if !failure.is_full() {
-                error!(error = %failure, "cannot write a checkpoint file");
-            }
-            replicas.handle_dir_error(dir, &failure);
-        }
+    for dir in replicas.dirs().iter() {
+        replicas.write_checkpoint(dir, file);
     }
 }
 
@@ -432,7 +406,7 @@ pub(super) fn close_logs(mover: &Mover, epoch: i64) {
             && let Err(failure) = partition.close_clean(now)
         {
             unclean.insert(partition.log_dir());
-            handle_log_error(replicas, &partition, &failure);
+            replicas.handle_log_error(&partition, &failure);
         }
         update_checkpoints(replicas, &partition);
     }

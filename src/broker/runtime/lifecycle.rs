@@ -9,9 +9,11 @@ use tokio::task::JoinHandle;
 
 use super::controller_link::ControllerLink;
 use super::metadata::MetadataCache;
+use super::partition::run_blocking;
 use super::replicas::Replicas;
 use logbus_model::{BrokerId, ErrorCode, Offset};
 use logbus_state::controller::Refusal;
+use logbus_state::metadata::MetadataImage;
 use logbus_wire::messages::broker_heartbeat::BrokerHeartbeatRequest;
 use logbus_wire::messages::broker_registration::BrokerRegistrationRequest;
 
@@ -132,6 +134,12 @@ impl Lifecycle {
         }
     }
 
+    /// Returns whether `metadata.version` was upgraded to one with log directories after this broker registered.
+    fn must_register_directories(&self, image: &MetadataImage) -> bool {
+        image.features().assigns_directories()
+            && image.broker(self.id).is_some_and(|broker| broker.epoch == self.epoch() && broker.log_dirs.is_empty())
+    }
+
     /// Registers if necessary and sends one heartbeat. Returns `true` when controlled shutdown is complete.
     async fn send_heartbeat(
         &self,
@@ -139,7 +147,7 @@ impl Lifecycle {
         controller: &ControllerLink,
         metadata: &MetadataCache,
     ) -> Result<bool, Refusal> {
-        if self.epoch() < 0 {
+        if self.epoch() < 0 || self.must_register_directories(&metadata.peek()) {
             let epoch = controller.register_broker(settings.registration.clone()).await?;
             self.epoch.store(epoch, Ordering::Release);
             tracing::info!(broker = self.id.get(), epoch, "registered with the active controller");
@@ -148,6 +156,9 @@ impl Lifecycle {
         let starting = *self.state.borrow() == BrokerState::Starting;
         if starting {
             metadata.wait_served(Offset(self.epoch())).await;
+            if let Some(replicas) = self.replicas.as_ref().filter(|replicas| !replicas.dirs().allows_writes()) {
+                run_blocking(|| replicas.allow_writes());
+            }
         }
         // Below that level, the controller may be too old for a request that has them.
         let cordoning = self.replicas.as_ref().filter(|_| metadata.peek().features().cordons_directories());

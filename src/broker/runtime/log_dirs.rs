@@ -3,9 +3,10 @@
 mod tiered;
 
 use std::collections::{HashMap, HashSet};
+use std::fmt::Display;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
@@ -13,9 +14,12 @@ use tracing::{error, info, warn};
 
 pub(crate) use self::tiered::refuse_tiered_topics;
 use super::durations::Durations;
-use super::offset_checkpoints::OffsetCheckpoints;
+use super::offset_checkpoints::{CheckpointFile, OffsetCheckpoints};
 use super::pending_maintenance::PartitionKey;
-use logbus_log::files::{DirKind, DirLock, MetaProperties, free_space_for_startup, take_clean_shutdown};
+use logbus_log::files::{
+    DirKind, DirLock, MetaProperties, discard_unsynced_after_failure, free_space_for_startup, read_clean_shutdown,
+    record_disk_failure, take_clean_shutdown,
+};
 use logbus_log::{FoundLog, LogError, RecoverySpec, scan_log_dir};
 use logbus_model::{BrokerId, Offset, TopicPartition, Uuid};
 
@@ -107,7 +111,8 @@ pub struct LogDir {
     id: Uuid,
     /// The broker epoch from the clean shutdown marker. `None` after an unclean shutdown.
     clean_epoch: Option<i64>,
-    offline: AtomicBool,
+    /// The error that took the directory offline.
+    failure: OnceLock<String>,
     disk_space: Arc<DiskSpace>,
     syncs: Arc<Durations>,
     partitions: AtomicUsize,
@@ -125,7 +130,10 @@ pub struct LogDir {
 
 impl LogDir {
     fn open(path: &Path, meta: &MetaProperties, lock: DirLock) -> Result<LogDir, LogError> {
-        let clean_epoch = take_clean_shutdown(path)?;
+        if discard_unsynced_after_failure(path)? {
+            warn!(dir = %path.display(), "the log directory failed in the previous run; verifying all records that were not synced");
+        }
+        let clean_epoch = read_clean_shutdown(path)?;
         let (mut unclaimed, mut futures, mut leftovers) = (HashSet::new(), HashMap::new(), Vec::new());
         for FoundLog { partition, kind, path } in scan_log_dir(path)? {
             match kind {
@@ -140,7 +148,7 @@ impl LogDir {
             path: Arc::from(path),
             id: meta.directory_id.unwrap_or(Uuid::ZERO),
             clean_epoch,
-            offline: AtomicBool::new(false),
+            failure: OnceLock::new(),
             disk_space: Arc::default(),
             syncs: Arc::default(),
             partitions: AtomicUsize::new(0),
@@ -180,16 +188,36 @@ impl LogDir {
 
     /// Returns whether the directory has failed since the broker started.
     pub fn is_offline(&self) -> bool {
-        self.offline.load(Ordering::Acquire)
+        self.failure.get().is_some()
+    }
+
+    /// Returns the error that took the directory offline.
+    pub(crate) fn failure(&self) -> Option<&str> {
+        self.failure.get().map(String::as_str)
     }
 
     /// Takes the directory offline. Returns `true` if it was online.
     pub fn fail(&self) -> bool {
-        let first = !self.offline.swap(true, Ordering::AcqRel);
-        if first {
-            error!(dir = %self.path.display(), "log directory failed and is offline until the broker restarts");
+        self.fail_with(&"an I/O error")
+    }
+
+    pub(super) fn fail_with(&self, cause: &dyn Display) -> bool {
+        let is_first = self.failure.set(cause.to_string()).is_ok();
+        if is_first {
+            error!(dir = %self.path.display(), error = %cause, "log directory failed and is offline until the broker restarts");
         }
-        first
+        is_first
+    }
+
+    /// Makes the next start distrust everything that was not synced.
+    pub(super) fn record_failure(&self) {
+        record_disk_failure(&self.path);
+    }
+
+    /// Writes a checkpoint file if it has changed. Never write one under the lock of [`LogDir::checkpoints`]: threads
+    /// wait for that lock while they hold a partition's.
+    pub(super) fn write_checkpoint(&self, file: CheckpointFile) -> Result<(), LogError> {
+        file.write_unlocked(&self.checkpoints, &self.path)
     }
 
     /// Returns the free space status of its disk.
@@ -280,6 +308,8 @@ pub struct LogDirs {
     dirs: Vec<LogDir>,
     /// Configured directories that could not be opened.
     left_out: Vec<PathBuf>,
+    /// Whether the clean shutdown markers were removed.
+    allows_writes: AtomicBool,
 }
 
 impl LogDirs {
@@ -289,6 +319,18 @@ impl LogDirs {
     /// # Errors
     /// Fails if a directory belongs to another cluster or node, or if none is usable.
     pub fn open(
+        paths: &[PathBuf],
+        metadata_dir: &Path,
+        node: BrokerId,
+        cluster_id: &str,
+    ) -> Result<LogDirs, LogDirError> {
+        let dirs = LogDirs::open_keeping_markers(paths, metadata_dir, node, cluster_id)?;
+        dirs.allow_writes(|dir, error| _ = dir.fail_with(&error));
+        Ok(dirs)
+    }
+
+    /// Like [`LogDirs::open`], but keeps the clean shutdown markers until [`LogDirs::allow_writes`].
+    pub(crate) fn open_keeping_markers(
         paths: &[PathBuf],
         metadata_dir: &Path,
         node: BrokerId,
@@ -311,7 +353,26 @@ impl LogDirs {
                 }
             }
         }
-        if dirs.is_empty() { Err(LogDirError::NoneLeft) } else { Ok(LogDirs { dirs, left_out }) }
+        if dirs.is_empty() {
+            Err(LogDirError::NoneLeft)
+        } else {
+            Ok(LogDirs { dirs, left_out, allows_writes: AtomicBool::new(false) })
+        }
+    }
+
+    /// Removes the clean shutdown markers. `on_error` must take the directory offline.
+    pub(super) fn allow_writes(&self, on_error: impl Fn(&LogDir, LogError)) {
+        for dir in &self.dirs {
+            if let Err(error) = take_clean_shutdown(dir.path()) {
+                on_error(dir, error);
+            }
+        }
+        self.allows_writes.store(true, Ordering::Release);
+    }
+
+    /// Returns whether records may be appended to the logs.
+    pub(crate) fn allows_writes(&self) -> bool {
+        self.allows_writes.load(Ordering::Acquire)
     }
 
     fn open_one(path: &Path) -> Result<(LogDir, MetaProperties), LogDirError> {

@@ -205,14 +205,9 @@ impl OffsetCheckpoints {
         }
     }
 
-    /// Writes the files in which an entry was lowered or removed.
-    pub(crate) fn write_lowered(&mut self, dir: &Path) -> Result<(), LogError> {
-        for file in CheckpointFile::ALL {
-            if self.of(file).is_lowered() {
-                self.write(file, dir)?;
-            }
-        }
-        Ok(())
+    /// Returns the files in which an entry was lowered or removed since they were written.
+    pub(super) fn lowered(&mut self) -> Vec<CheckpointFile> {
+        CheckpointFile::ALL.into_iter().filter(|file| self.of(*file).is_lowered()).collect()
     }
 
     const fn of(&mut self, file: CheckpointFile) -> &mut CheckpointedOffsets {
@@ -304,7 +299,7 @@ mod tests {
             let mut checkpoints = checkpoints.lock();
             checkpoints.high_watermarks.set(&name(0), Offset(4));
             drop(busy_disk);
-            checkpoints.write_lowered(dir.path()).unwrap();
+            checkpoints.write_high_watermarks(dir.path()).unwrap();
         });
         assert_eq!(OffsetCheckpoints::open(dir.path()).high_watermarks.get(&name(0)), Offset(4));
         CheckpointFile::HighWatermarks

@@ -7,7 +7,6 @@ use std::sync::atomic::AtomicBool;
 use arc_swap::ArcSwap;
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use tokio::sync::oneshot;
-use tracing::error;
 
 use self::batched_append::QueuedBatch;
 use self::combine::Combiner;
@@ -39,6 +38,7 @@ mod batched_append;
 mod combine;
 mod condition;
 mod config;
+mod failure;
 pub mod flusher;
 mod following;
 mod inner;
@@ -157,8 +157,8 @@ pub struct Inner {
     commits: GroupCommit,
     waiters: Waiters,
     unopened: Option<Box<Unopened>>,
-    /// Whether the leader advanced the log start offset and it has not been checkpointed yet.
-    log_start_advanced: bool,
+    /// The log start offset before the leader advanced it, until the fetcher queues the checkpoint.
+    previous_log_start: Option<Offset>,
     is_active: bool,
     mark_requested: bool,
     clients: Option<Box<ClientState>>,
@@ -217,7 +217,7 @@ impl Partition {
             commits: GroupCommit::default(),
             waiters: Waiters::default(),
             unopened,
-            log_start_advanced: false,
+            previous_log_start: None,
             is_active: false,
             mark_requested: false,
             clients: None,
@@ -411,34 +411,6 @@ impl Partition {
             inner.maybe_advance_high_watermark(0, TimestampMs::steady());
             self.mark_active(&mut inner);
         }
-    }
-
-    /// Handles an I/O error: takes the partition offline until a restart and fails all its waiters.
-    pub fn on_storage_error(&self, error: &LogError) -> ErrorCode {
-        self.on_storage_error_locked(&mut self.inner.lock(), error)
-    }
-
-    fn on_storage_error_locked(&self, inner: &mut Inner, failure: &LogError) -> ErrorCode {
-        if self.is_gone() {
-            // The files were removed while they were still in use. That is not a disk failure.
-            return ErrorCode::UnknownTopicOrPartition;
-        }
-        error!(partition = %self.name, error = %failure, "storage error; taking the partition offline");
-        self.take_offline(inner)
-    }
-
-    /// Takes only this partition offline, until its log is reopened.
-    fn mark_broken(&self, inner: &mut Inner) {
-        self.condition.apply(Event::Corrupted);
-        self.take_offline(inner);
-        // Maintenance stops tracking offline partitions, so it must be notified again later.
-        (inner.is_active, inner.mark_requested) = (false, false);
-    }
-
-    fn take_offline(&self, inner: &mut Inner) -> ErrorCode {
-        self.condition.apply(Event::DiskFailed);
-        inner.waiters.fail(ErrorCode::KafkaStorageError);
-        ErrorCode::KafkaStorageError
     }
 
     /// Returns the leader and leader epoch from the latest assignment.

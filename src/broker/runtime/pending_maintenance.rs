@@ -3,12 +3,12 @@
 
 use std::fmt::Debug;
 use std::path::Path;
-use std::sync::Weak;
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
 
-use logbus_log::Log;
+use logbus_log::{Log, LogError};
 use logbus_model::{PartitionId, TopicPartition, Uuid};
 
 pub use crate::compat::runtime_pending_maintenance::*;
@@ -31,10 +31,16 @@ struct State {
     stopping: bool,
 }
 
-/// The owner of the log directories' checkpoint files.
-pub(super) trait CheckpointOwner: Debug + Send + Sync {
+/// The owner of the log directories, which handles the events that cannot wait in the queue.
+pub(super) trait LogDirOwner: Debug + Send + Sync {
     /// Lowers a partition's checkpoints in `dir` to match its log.
     fn log_opened(&self, dir: &Path, name: &TopicPartition, log: &mut Log);
+
+    /// Takes `dir` offline. The caller may hold a partition's lock.
+    fn disk_failed(&self, dir: &Path, cause: &LogError);
+
+    /// Schedules the repair of a corrupt log.
+    fn log_broken(&self, partition: PartitionKey);
 }
 
 /// The queue from partitions to the maintenance thread.
@@ -42,21 +48,18 @@ pub(super) trait CheckpointOwner: Debug + Send + Sync {
 pub struct PendingMaintenance {
     state: Mutex<State>,
     wake: Condvar,
-    owner: Option<Weak<dyn CheckpointOwner>>,
+    owner: Option<Weak<dyn LogDirOwner>>,
 }
 
 impl PendingMaintenance {
     /// Creates the queue for the partitions of `owner`.
-    pub(super) fn new(owner: Weak<impl CheckpointOwner + 'static>) -> PendingMaintenance {
+    pub(super) fn new(owner: Weak<impl LogDirOwner + 'static>) -> PendingMaintenance {
         PendingMaintenance { owner: Some(owner), ..PendingMaintenance::default() }
     }
 
-    /// Lowers a partition's checkpoints to match the log that was just opened. This cannot be queued, because it must
-    /// be on disk before the first append.
-    pub(super) fn opened(&self, dir: &Path, name: &TopicPartition, log: &mut Log) {
-        if let Some(owner) = self.owner.as_ref().and_then(Weak::upgrade) {
-            owner.log_opened(dir, name, log);
-        }
+    /// Returns the owner of the log directories, unless it was dropped.
+    pub(super) fn owner(&self) -> Option<Arc<dyn LogDirOwner>> {
+        self.owner.as_ref()?.upgrade()
     }
 
     /// Reports that an idle partition became active.

@@ -4,6 +4,7 @@
 //! partitions to the next.
 
 mod checkpoints;
+mod failure;
 mod moving;
 mod removal;
 
@@ -15,8 +16,8 @@ use std::thread::JoinHandle;
 
 use foldhash::fast::RandomState;
 use parking_lot::{Mutex, RwLock};
-use tokio::sync::Notify;
-use tracing::{error, warn};
+use tokio::sync::{Notify, watch};
+use tracing::warn;
 
 pub use self::moving::log_start_line;
 use super::isr_proposals::IsrProposals;
@@ -25,10 +26,10 @@ use super::moves::FutureReplicas;
 use super::page_cache::PageCacheBound;
 use super::partition::flusher::{Flusher, SYNCS_AT_ONCE};
 use super::partition::{Background, LogDirContext, LogPresence, Partition, PartitionConfig, Unopened};
-use super::pending_maintenance::PendingMaintenance;
+use super::pending_maintenance::{LogDirOwner, PartitionKey, PendingMaintenance};
 use super::writeback::Writeback;
-use logbus_log::LogError;
 use logbus_log::files::TopicIds;
+use logbus_log::{Log, LogError};
 use logbus_model::{BrokerId, ErrorCode, Offset, PartitionId, TimestampMs, TopicName, TopicPartition, Uuid};
 use logbus_state::metadata::DirectoryId;
 use logbus_state::partition::{Assignment, PartitionState};
@@ -57,6 +58,7 @@ pub struct Replicas {
     page_cache: Option<Arc<PageCacheBound>>,
     proposals: Arc<IsrProposals>,
     dir_failed: Notify,
+    dir_failures: watch::Sender<()>,
     /// Partitions whose logs exist on disk and have not been opened yet.
     unopened: Mutex<Vec<Arc<Partition>>>,
     has_unopened: AtomicBool,
@@ -91,19 +93,14 @@ impl Replicas {
             let maintenance = Arc::new(PendingMaintenance::new(Weak::clone(weak_self)));
             let proposals = Arc::new(IsrProposals::default());
             let home = |dir: &LogDir| {
-                let replicas = Weak::clone(weak_self);
-                let on_error = move |partition: &Partition| {
-                    if let Some(replicas) = replicas.upgrade() {
-                        replicas.partition_failed(partition);
-                    }
-                };
                 let (replicas, path) = (Weak::clone(weak_self), dir.shared_path());
                 let writeback = Writeback::new(move |failure| {
                     if let Some(replicas) = replicas.upgrade() {
-                        replicas.writeback_failed(&path, failure);
+                        // Unlike a rejected append, this loses data even if the cause is a full disk.
+                        replicas.fail_dir(&path, failure);
                     }
                 });
-                let flusher = Arc::new(Flusher::new(SYNCS_AT_ONCE, on_error).with_writeback(writeback));
+                let flusher = Arc::new(Flusher::new(SYNCS_AT_ONCE, |_| {}).with_writeback(writeback));
                 let (room, syncs) = (Arc::clone(dir.disk_space()), Arc::clone(dir.syncs()));
                 (
                     dir.path().to_owned(),
@@ -136,6 +133,7 @@ impl Replicas {
                 page_cache,
                 proposals,
                 dir_failed: Notify::new(),
+                dir_failures: watch::Sender::new(()),
                 unopened: Mutex::new(Vec::new()),
                 has_unopened: AtomicBool::new(false),
                 has_started: AtomicBool::new(false),
@@ -205,18 +203,16 @@ impl Replicas {
 
     /// Creates or updates a partition from its metadata.
     pub fn place(&self, placement: Placement) {
-        let name = placement.name.clone();
-        if let Err(failure) = self.try_place(placement) {
-            error!(partition = %name, error = %failure, "cannot open the log");
-        }
-    }
-
-    fn try_place(&self, placement: Placement) -> Result<(), LogError> {
         let Placement { name, topic_id, assignment, directory, is_given_up, config } = placement;
         let mut lost_end = Offset::ZERO;
         if let Ok(existing) = self.by_id(topic_id, name.partition) {
             if !is_given_up || !self.can_leave_failed_dir(&existing, directory) {
-                return existing.assign(assignment);
+                let becomes_leader = assignment.leader == self.broker_id && existing.leader().0 != self.broker_id;
+                if becomes_leader && !existing.is_unopened() && !existing.is_offline() {
+                    // Its fetcher may not have checkpointed a truncation yet.
+                    self.note_cut(&existing);
+                }
+                return existing.assign(assignment).unwrap_or_else(|error| self.handle_log_error(&existing, &error));
             }
             warn!(partition = %name, "recreating the replica with an empty log in another directory: its log directory failed and its \
                  records were declared lost");
@@ -226,7 +222,7 @@ impl Replicas {
         self.wait_for_removal(&name);
         let Some(dir) = self.dir_for(&name, topic_id, directory) else {
             warn!(partition = %name, "the replica is offline because its log directory is not available");
-            return Ok(());
+            return;
         };
         let (spec, high_watermark) = dir.checkpointed(&name);
         let is_on_disk = dir.claim(&name);
@@ -244,16 +240,21 @@ impl Replicas {
         let (home, background) = (Arc::clone(&self.dir_contexts[dir.path()]), Arc::clone(&self.background));
         let partition = Partition::new(name, topic_id, presence, state, config, home, background);
         let partition = Arc::new(partition);
-        if lost_end > Offset::ZERO {
-            partition.begin_behind(lost_end)?;
+        if lost_end > Offset::ZERO
+            && let Err(error) = partition.begin_behind(lost_end)
+        {
+            partition.on_storage_error(&error);
         }
         self.insert(Arc::clone(&partition));
+        if dir.is_offline() {
+            // The directory failed before the partition was in the index.
+            partition.go_offline();
+        }
         dir.count(1);
         if is_on_disk {
             self.open_later(Arc::clone(&partition));
         }
         self.resume_move(&partition, dir);
-        Ok(())
     }
 
     /// Returns whether the log is in a failed directory, and the controller has assigned an online one or left the
@@ -288,9 +289,7 @@ impl Replicas {
 
     /// Opens a partition's log now. A disk failure takes its directory offline.
     pub fn ensure_open(&self, partition: &Partition) {
-        if partition.check_online() == Err(ErrorCode::KafkaStorageError) {
-            self.partition_failed(partition);
-        }
+        let _ = partition.check_online();
     }
 
     /// Returns whether logs were queued for opening since the last call.
@@ -347,58 +346,30 @@ impl Replicas {
         }
     }
 
-    /// Returns the ids of the directories that have failed since startup. Heartbeats report them to the controller,
-    /// which then moves leadership to other replicas (KIP-858).
-    pub fn failed_dirs(&self) -> Vec<Uuid> {
-        self.dirs.iter().filter(|dir| dir.is_offline()).map(LogDir::id).collect()
-    }
-
     /// Returns the ids of the cordoned directories, which heartbeats also report (KIP-1066).
     pub fn cordoned_dirs(&self) -> Vec<Uuid> {
         self.dirs.iter().filter(|dir| dir.is_cordoned()).map(LogDir::id).collect()
     }
 
-    /// Resolves when a directory fails, or immediately if one has failed since the last call.
-    pub async fn wait_for_failed_dir(&self) {
-        self.dir_failed.notified().await;
+    /// Removes the clean shutdown markers, after which the logs may change. A node that stops earlier, for example
+    /// while it waits for a controller, still counts as cleanly shut down (KIP-966).
+    pub(crate) fn allow_writes(&self) {
+        self.dirs.allow_writes(|dir, error| self.fail_dir(dir.path(), &error));
+    }
+}
+
+impl LogDirOwner for Replicas {
+    fn log_opened(&self, dir: &Path, name: &TopicPartition, log: &mut Log) {
+        self.lower_checkpoints(dir, name, log);
     }
 
-    /// Handles an error in a log directory: marks its disk as full, or takes the directory offline after an I/O error.
-    pub fn handle_dir_error(&self, dir: &LogDir, error: &LogError) {
-        if error.is_full() {
-            return dir.disk_space().mark_full(dir.path());
-        }
-        if matches!(error, LogError::Io { .. } | LogError::Fenced { .. }) && dir.fail() {
-            self.fail_partitions_in(dir.path());
-        }
+    fn disk_failed(&self, dir: &Path, cause: &LogError) {
+        self.fail_dir(dir, cause);
     }
 
-    /// Takes a directory offline after its disk failed to write records that were already acknowledged. Unlike a
-    /// rejected append, this loses data even if the cause is a full disk.
-    fn writeback_failed(&self, log_dir: &Path, failure: &LogError) {
-        if self.dirs.at(log_dir).is_some_and(LogDir::fail) {
-            tracing::error!(error = %failure, "cannot write records to disk");
-            self.fail_partitions_in(log_dir);
-        }
-    }
-
-    /// Takes a partition's directory offline after the partition failed. Does nothing if the disk is only full, if the
-    /// partition was deleted while in use, or if its log is corrupt, because none of these is a disk failure.
-    pub fn partition_failed(&self, partition: &Partition) {
-        if partition.is_offline()
-            && !partition.is_gone()
-            && !partition.is_broken()
-            && let Some(dir) = self.dirs.at(&partition.log_dir())
-            && dir.fail()
-        {
-            self.fail_partitions_in(dir.path());
-        }
-    }
-
-    fn fail_partitions_in(&self, dir: &Path) {
-        self.dir_failed.notify_one();
-        for partition in self.all().into_iter().filter(|p| *p.log_dir() == *dir) {
-            partition.go_offline();
+    fn log_broken(&self, (topic, index): PartitionKey) {
+        if let Ok(partition) = self.by_id(topic, index) {
+            self.open_later(partition);
         }
     }
 }

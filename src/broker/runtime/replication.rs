@@ -18,6 +18,7 @@
 //! A waiting fetch is woken by new records, or 5 ms after a high watermark change that its follower has not seen. A
 //! fetcher that is given a new partition does not wait for its in-flight fetch.
 
+mod checkpoints;
 mod fetcher;
 pub mod isr;
 mod request;

@@ -12,6 +12,8 @@ pub mod group_commit;
 pub mod groups;
 pub mod metadata;
 pub mod moves;
+#[doc(hidden)]
+pub mod node_health;
 pub mod partition;
 pub mod produce;
 pub mod quotas;

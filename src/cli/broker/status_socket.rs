@@ -2,6 +2,7 @@
 
 use std::os::unix::fs::FileTypeExt as _;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::io::AsyncWriteExt as _;
@@ -9,23 +10,30 @@ use tokio::net::UnixListener;
 use tokio::sync::watch;
 
 use crate::error::CliError;
+use logbus_broker::server::{NodeHealth, NodeStatus};
 
 /// Delay after a failed accept, which is usually caused by the limit on open files.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
 /// The state of a node.
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug)]
 pub(super) enum Status {
     Starting,
-    Ready,
+    Running(Arc<NodeHealth>),
     Stopping,
 }
 
 impl Status {
-    const fn line(self) -> &'static [u8] {
+    fn line(&self) -> &'static [u8] {
         match self {
             Status::Starting => b"starting\n",
-            Status::Ready => b"ready\n",
+            Status::Running(health) => match health.status() {
+                Some(NodeStatus::Ready) => b"ready\n",
+                Some(NodeStatus::CatchingUp { .. }) => b"starting\n",
+                Some(NodeStatus::NoController | NodeStatus::Fenced) => b"degraded\n",
+                Some(NodeStatus::Unregistered) => b"failed\n",
+                None => b"stopping\n",
+            },
             Status::Stopping => b"stopping\n",
         }
     }
@@ -76,8 +84,8 @@ mod tests {
         let (status, receiver) = watch::channel(Status::Starting);
         serve(&path, receiver).unwrap();
         assert_eq!(read(&path).await, "starting\n");
-        status.send_replace(Status::Ready);
-        assert_eq!(read(&path).await, "ready\n");
+        status.send_replace(Status::Stopping);
+        assert_eq!(read(&path).await, "stopping\n");
 
         let file = directory.path().join("file");
         std::fs::write(&file, "data").unwrap();

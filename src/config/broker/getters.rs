@@ -131,6 +131,12 @@ getters! {
     log_cache_bytes: i64 = long("log.cache.bytes");
     /// Disk usage in percent above which the oldest segments are deleted; 100 disables this.
     log_retention_disk_usage_percent: i32 = int("log.retention.disk.usage.percent");
+    /// Time in which a failed log directory must be reported to the controller, in milliseconds.
+    #[doc(hidden)]
+    log_dir_failure_timeout_ms: i64 = long("log.dir.failure.timeout.ms");
+    /// Time after which a disk that does not respond counts as hung, in milliseconds.
+    #[doc(hidden)]
+    log_dir_hang_timeout_ms: i64 = long("logbus.log.dir.hang.timeout.ms");
     /// Delay before the log's background tasks first run, in milliseconds.
     log_initial_task_delay_ms: i64 = long("log.initial.task.delay.ms");
     /// Interval between recovery point checkpoints, in milliseconds.
@@ -257,6 +263,9 @@ getters! {
     metadata_max_retention_bytes: i64 = long("metadata.max.retention.bytes");
     /// Interval between broker heartbeats, in milliseconds.
     broker_heartbeat_interval_ms: i32 = int("broker.heartbeat.interval.ms");
+    /// Time in which a starting broker must register, in milliseconds.
+    #[doc(hidden)]
+    initial_broker_registration_timeout_ms: i32 = int("initial.broker.registration.timeout.ms");
     /// Time without a heartbeat after which a broker is fenced, in milliseconds.
     broker_session_timeout_ms: i32 = int("broker.session.timeout.ms");
     /// Whether controlled shutdown is enabled.

@@ -33,6 +33,6 @@ pub(super) const ROWS: &[Setting] = &[
     int("internal.metadata.max.batch.size.in.bytes").default("8388608").low().internal().ignored().doc("Maximum size of a batch in the metadata log, in bytes."),
     int("broker.heartbeat.interval.ms").default("2000").doc("How often a broker sends a heartbeat to the controller, in milliseconds."),
     int("broker.session.timeout.ms").default("9000").doc("Time without a heartbeat after which a broker is fenced, in milliseconds. A broker whose process has exited is fenced immediately."),
-    int("initial.broker.registration.timeout.ms").default("60000").ignored().doc("How long a starting broker tries to register before it gives up, in milliseconds."),
+    int("initial.broker.registration.timeout.ms").default("60000").doc("How long a starting broker tries to register before it exits, in milliseconds. With the default value, time without an active controller does not count, so nodes can start in any order."),
     boolean("controlled.shutdown.enable").default("true").doc("Moves partition leadership to other brokers before this broker shuts down."),
 ];

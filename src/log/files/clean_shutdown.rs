@@ -16,17 +16,28 @@ pub fn write_clean_shutdown(log_dir: &Path, broker_epoch: i64) -> Result<(), Log
     write_atomically(&log_dir.join(CLEAN_SHUTDOWN_FILE), content.as_bytes())
 }
 
-/// Removes the clean shutdown file and returns its broker epoch, or `None` if there was no file. The epoch is -1 if it
-/// cannot be read, because older brokers left the file empty. Call this before opening the first log.
+/// Removes the clean shutdown file and returns its broker epoch, or `None` if there was no file. Call this before the
+/// first change to a log.
 pub fn take_clean_shutdown(log_dir: &Path) -> Result<Option<i64>, LogError> {
+    let epoch = read_clean_shutdown(log_dir)?;
+    if epoch.is_some() {
+        let path = log_dir.join(CLEAN_SHUTDOWN_FILE);
+        fs::remove_file(&path).at("remove", &path)?;
+        sync_dir(log_dir)?;
+    }
+    Ok(epoch)
+}
+
+/// Returns the broker epoch in the clean shutdown file, or `None` if there is no file. The epoch is -1 if it cannot be
+/// parsed, because older brokers left the file empty.
+#[doc(hidden)]
+pub fn read_clean_shutdown(log_dir: &Path) -> Result<Option<i64>, LogError> {
     let path = log_dir.join(CLEAN_SHUTDOWN_FILE);
     let content = match fs::read(&path) {
         Ok(content) => content,
         Err(e) if e.kind() == std::io::ErrorKind::NotFound => return Ok(None),
         Err(e) => return Err(e).at("read", &path),
     };
-    fs::remove_file(&path).at("remove", &path)?;
-    sync_dir(log_dir)?;
     let value: serde_json::Value = serde_json::from_slice(&content).unwrap_or_default();
     Ok(Some(value.get("brokerEpoch").and_then(serde_json::Value::as_i64).unwrap_or(-1)))
 }

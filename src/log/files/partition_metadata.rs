@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 
 use parking_lot::Mutex;
 
-use super::{PARTITION_METADATA_FILE, write_atomically};
-use crate::error::LogError;
+use super::{FileKind, PARTITION_METADATA_FILE, parse_file_name, write_atomically};
+use crate::error::{IoContext as _, LogError};
 use logbus_model::Uuid;
 
 /// Number of topics whose file is cached. Few topics receive their first records at the same time.
@@ -30,6 +30,38 @@ pub fn read_partition_metadata(dir: &Path) -> Result<Option<Uuid>, LogError> {
         Some(("topic_id", id)) => id.trim().parse().map(Some).map_err(|e| corrupt(format!("topic_id: {e}"))),
         _ => Err(corrupt("the second line is not `topic_id: …`".to_owned())),
     }
+}
+
+/// The topic that a log belongs to, according to its files.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LogOwner {
+    /// The topic with this ID.
+    Topic(Uuid),
+    /// The log has no valid topic ID and never had a record, so any topic may use it.
+    Unused,
+    /// The log has no valid topic ID, and its records may be those of a deleted topic (KAFKA-16814).
+    Unknown,
+}
+
+/// Returns the topic that the log in `dir` belongs to.
+#[doc(hidden)]
+pub fn read_log_owner(dir: &Path) -> Result<LogOwner, LogError> {
+    match read_partition_metadata(dir) {
+        Ok(Some(id)) => return Ok(LogOwner::Topic(id)),
+        Ok(None) if !dir.exists() => return Ok(LogOwner::Unused),
+        Ok(None) | Err(LogError::Corrupt { .. }) => {}
+        Err(error) => return Err(error),
+    }
+    for entry in fs::read_dir(dir).at("list", dir)? {
+        let entry = entry.at("list", dir)?;
+        if let Some((base, FileKind::Log, _)) = entry.file_name().to_str().and_then(parse_file_name)
+            && (base.get() > 0 || entry.metadata().at("stat", &entry.path())?.len() > 0)
+        {
+            return Ok(LogOwner::Unknown);
+        }
+    }
+    Ok(LogOwner::Unused)
 }
 
 /// Writes the topic ID of the log in `dir`.

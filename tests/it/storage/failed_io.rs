@@ -1,52 +1,11 @@
 //! Transient I/O errors: a failed operation is never treated as successful, even if the disk works again afterwards.
 
-use std::io::{BufRead as _, BufReader};
-use std::path::Path;
-use std::process::{Child, Command, Stdio};
-
 use logbus::model::{ErrorCode, TimestampMs};
 use logbus::wire::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 
-use crate::support::harness::{Broker, signal_term, skip, skip_privileged, wait_until};
+use crate::support::harness::{Broker, wait_until};
+use crate::support::syscall_fault::InjectedFault;
 use crate::support::test_client::{TestClient, batch_of, code};
-
-/// Makes the next call of one system call on one file fail with EIO. Dropping it ends the injection.
-struct InjectedFault(Child);
-
-impl InjectedFault {
-    /// Prints a skip message and returns `None` if processes cannot be traced.
-    fn next(test: &str, pid: u32, call: &str, file: &Path) -> Option<InjectedFault> {
-        let mut strace = Command::new("strace");
-        strace.args(["-f", "-p", &pid.to_string(), "-e", &format!("trace={call}"), "-P"]).arg(file);
-        strace.args(["-e", &format!("inject={call}:error=EIO:when=1")]);
-        let child = strace.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn();
-        let Ok(mut child) = child else {
-            skip(test, "no strace");
-            return None;
-        };
-        let lines = BufReader::new(child.stderr.take().unwrap()).lines();
-        let (sender, receiver) = std::sync::mpsc::channel();
-        std::thread::spawn(move || lines.map_while(Result::ok).for_each(|line| drop(sender.send(line))));
-        // strace prints "attached" once it has stopped all existing threads.
-        match receiver.recv_timeout(crate::support::harness::TEST_TIMEOUT) {
-            Ok(line) if line.contains("attached") => Some(InjectedFault(child)),
-            other => {
-                let _ = child.kill();
-                let _ = child.wait();
-                skip_privileged(test, &format!("strace cannot trace a process: {other:?}"));
-                None
-            }
-        }
-    }
-}
-
-impl Drop for InjectedFault {
-    fn drop(&mut self) {
-        // On SIGTERM, strace detaches cleanly.
-        signal_term(self.0.id());
-        let _ = self.0.wait();
-    }
-}
 
 #[test]
 fn failed_write_or_sync_is_neither_retried_nor_acknowledged_later() {

@@ -42,17 +42,46 @@ impl Node {
         self.home.path().join("server.properties")
     }
 
-    /// Replaces the config for the next start.
+    /// Returns a path in the node's own directory. `data` is the default log directory.
+    pub fn path(&self, name: &str) -> PathBuf {
+        self.home.path().join(name)
+    }
+
+    /// Returns the process ID.
+    pub fn pid(&self) -> u32 {
+        self.child.as_ref().unwrap().id()
+    }
+
+    /// Returns what the status socket reports, or nothing if it is not open.
+    pub fn status(&self) -> String {
+        let line = std::os::unix::net::UnixStream::connect(self.path("status")).and_then(std::io::read_to_string);
+        line.unwrap_or_default().trim().to_owned()
+    }
+
+    /// Waits until the status socket reports `status`.
+    pub fn wait_for_status(&self, status: &str) {
+        assert!(wait_until(|| self.status() == status), "the status is `{}`, not `{status}`", self.status());
+    }
+
+    /// Waits until the node exits with 1 and logs `reason`.
+    pub fn wait_for_failure(&mut self, reason: &str) {
+        self.wait_for_log(reason);
+        assert_eq!(wait_for_exit(self.child.as_mut().unwrap()).and_then(|status| status.code()), Some(1));
+        self.child = None;
+    }
+
+    /// Replaces the config for the next start. `@HOME` stands for the node's own directory.
     pub fn set_config(&self, settings: &str) {
         let data = self.home.path().join("data");
         let text = format!("log.dirs={}\nlogbus.admin.listener=\n{settings}\n", data.display());
-        fs::write(self.config(), text).unwrap();
+        fs::write(self.config(), text.replace("@HOME", self.home.path().to_str().unwrap())).unwrap();
     }
 
     /// Starts the node after a stop, without waiting for it to become ready.
     pub fn restart(&mut self) {
         let mut command = logbus(["broker", "--config"]);
         command.arg(self.config()).env("LOGBUS_LOG", "info,openraft=error");
+        command.arg("--status-socket").arg(self.path("status"));
         let mut child = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
         self.log = collect(child.stderr.take().unwrap());
         self.child = Some(child);

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use super::super::offset_checkpoints::CheckpointFile;
 use super::super::partition::{Inner, Partition};
 use super::super::replicas::Replicas;
 use logbus_log::{Compactable, Compacted, Compaction, CompactionRules, KeyOffsets, Log, LogError, Rewritten};
@@ -89,10 +90,9 @@ impl Pass<'_> {
         if self.partition.is_offline() || !compaction.is_valid_for(&inner.log) {
             return Ok(());
         }
-        let mut checkpoints = dir.checkpoints().lock();
-        checkpoints.compacted.set(self.partition.name(), end);
+        dir.checkpoints().lock().compacted.set(self.partition.name(), end);
         drop(inner);
-        checkpoints.write_compacted(dir.path())
+        dir.write_checkpoint(CheckpointFile::Compacted)
     }
 }
 

@@ -7,7 +7,6 @@ use std::time::{Duration, Instant};
 use tracing::{error, info};
 
 use super::super::broker::Broker;
-use super::super::housekeeping::handle_log_error;
 use super::super::memory;
 use super::super::partition::Partition;
 use super::pass::Pass;
@@ -68,7 +67,7 @@ fn clean_next(broker: &Broker) -> bool {
                      repair it and restart the broker");
                 broker.cleaner.uncleanable.lock().insert(partition.name().clone(), partition.key());
             }
-            handle_log_error(&broker.replicas, &partition, &error);
+            broker.replicas.handle_log_error(&partition, &error);
             return back_off(broker);
         }
     }
@@ -90,7 +89,7 @@ fn grab_dirtiest(broker: &Broker, now: TimestampMs) -> Option<(Arc<Partition>, C
             return None;
         }
         let range = Pass { replicas: &broker.replicas, partition: &partition, rules: &rules, now }.range();
-        let what = range.map_err(|error| handle_log_error(&broker.replicas, &partition, &error)).ok()??;
+        let what = range.map_err(|error| broker.replicas.handle_log_error(&partition, &error)).ok()??;
         Some(Candidate { log: partition, range: what, rules })
     });
     let Candidate { log: of, range: what, rules } = dirtiest(candidates, now)?;

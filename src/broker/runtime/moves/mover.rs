@@ -74,7 +74,6 @@ impl Mover {
                 // If the source disk failed, keep the future log so that the move can resume after a restart
                 // (`ReplicaManager.handleLogDirFailure`).
                 if !partition.is_gone() {
-                    self.replicas.partition_failed(partition);
                     self.replicas.leave_copy(future);
                 }
                 StepOutcome::Finished

@@ -25,7 +25,9 @@ pub(super) enum Event {
     Opened,
     /// The log became unusable.
     Corrupted,
-    /// The disk failed.
+    /// An operation on the log failed.
+    LogFailed,
+    /// The log directory went offline.
     DiskFailed,
     /// The partition was deleted or reassigned.
     Removed,
@@ -35,13 +37,14 @@ impl Condition {
     const ALL: [Condition; 5] =
         [Condition::Online, Condition::Unopened, Condition::Broken, Condition::Failed, Condition::Gone];
 
-    /// Returns the condition after `event`. `Gone` is final, and a log that was opened before a disk failure does not
-    /// clear that failure. `Broken` takes precedence over a disk failure, because other replicas have the corrupt data.
+    /// Returns the condition after `event`. `Gone` is final, and only a removal follows `Failed`. A broken log rejects
+    /// writes with errors that are not disk failures.
     const fn after(self, event: Event) -> Condition {
         match (self, event) {
             (Condition::Gone, _) | (_, Event::Removed) => Condition::Gone,
-            (_, Event::Corrupted) | (Condition::Broken, Event::DiskFailed) => Condition::Broken,
-            (_, Event::DiskFailed) | (Condition::Failed, Event::Opened) => Condition::Failed,
+            (Condition::Failed, _) => Condition::Failed,
+            (_, Event::Corrupted) | (Condition::Broken, Event::LogFailed) => Condition::Broken,
+            (_, Event::LogFailed | Event::DiskFailed) => Condition::Failed,
             (_, Event::Opened) => Condition::Online,
         }
     }
@@ -88,13 +91,21 @@ mod tests {
     fn reopening_clears_broken_but_not_failed() {
         let current = AtomicCondition::new(Condition::Unopened);
         assert_eq!(current.apply(Event::Corrupted), Condition::Unopened);
-        current.apply(Event::DiskFailed);
+        current.apply(Event::LogFailed);
         assert_eq!(current.get(), Condition::Broken);
         current.apply(Event::Opened);
         assert_eq!(current.get(), Condition::Online);
         current.apply(Event::DiskFailed);
         current.apply(Event::Opened);
         assert_eq!(current.get(), Condition::Failed);
+    }
+
+    #[test]
+    fn a_corrupt_log_in_a_failed_directory_is_never_reopened() {
+        for events in [[Event::Corrupted, Event::DiskFailed], [Event::DiskFailed, Event::Corrupted]] {
+            let condition = events.into_iter().fold(Condition::Online, Condition::after);
+            assert_eq!(condition.after(Event::Opened), Condition::Failed);
+        }
     }
 
     #[test]

@@ -5,7 +5,7 @@ mod catch_up;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use tracing::{error, info, warn};
+use tracing::{info, warn};
 
 use super::{Inner, Partition, run_blocking};
 use crate::runtime::page_cache::REPORT_BYTES;
@@ -41,7 +41,7 @@ pub enum FollowerOutcome {
     Cut,
     /// The log is unchanged.
     Nothing,
-    /// The log or its disk failed, so the directory must go offline.
+    /// The disk failed, and the log directory is offline.
     Failed,
     /// The log is corrupt and could not be truncated. It must be reopened with [`Partition::reopen`].
     Broken,
@@ -239,8 +239,8 @@ impl Partition {
         }
         let start = response.log_start.min(inner.state.high_watermark());
         if start > inner.log.start_offset() {
+            inner.previous_log_start.get_or_insert(inner.log.start_offset());
             inner.log.delete_records(start)?;
-            inner.log_start_advanced = true;
             self.mark_active(inner);
         }
         Ok(())
@@ -344,13 +344,8 @@ impl Partition {
             return self.back_off_for_space(state, now, PAUSE_MS);
         }
         state.append_failed(AppendFailure::Storage, now, 0);
-        if !matches!(failure, LogError::Corrupt { .. }) {
-            self.on_storage_error_locked(inner, failure);
-            return FollowerOutcome::Failed;
-        }
-        error!(partition = %self.name(), error = %failure, "the log is corrupt; the partition is offline until the log is reopened and truncated at the corruption");
-        self.mark_broken(inner);
-        FollowerOutcome::Broken
+        self.on_storage_error_locked(inner, failure);
+        if self.is_broken() { FollowerOutcome::Broken } else { FollowerOutcome::Failed }
     }
 }
 

@@ -93,8 +93,9 @@ impl Partition {
     /// Returns the lowest log start offset of all live replicas, for DeleteRecords.
     ///
     /// # Errors
-    /// NOT_LEADER_OR_FOLLOWER.
+    /// NOT_LEADER_OR_FOLLOWER, or KAFKA_STORAGE_ERROR, after which the new log start offset may not be on disk.
     pub fn low_watermark(&self) -> Result<Offset, ErrorCode> {
+        self.check_online()?;
         let inner = self.lock();
         inner.state.check_leader(LeaderEpoch::NONE)?;
         Ok(inner.state.low_watermark(inner.log.start_offset()))

@@ -8,7 +8,7 @@ use tracing::{error, warn};
 
 use super::condition::Event;
 use super::{Inner, Partition, Unopened};
-use logbus_log::files::{read_partition_metadata, stray_dir_name};
+use logbus_log::files::{LogOwner, PARTITION_METADATA_FILE, read_log_owner, stray_dir_name};
 use logbus_log::{CatchUp, Log, LogConfig, LogError, RecoverySpec};
 use logbus_model::{ErrorCode, Offset, TimestampMs};
 use logbus_state::group_commit::GroupCommit;
@@ -30,8 +30,8 @@ impl Partition {
         };
         let now = TimestampMs::now();
         let mut opened = self.try_open(&path, config, &unopened, now);
-        if let Ok(log) = &mut opened {
-            self.background.maintenance.opened(&self.log_dir(), self.name(), log);
+        if let (Ok(log), Some(owner)) = (&mut opened, self.background.maintenance.owner()) {
+            owner.log_opened(&self.log_dir(), self.name(), log);
         }
         let inner = &mut *self.inner.lock();
         match opened {
@@ -43,8 +43,10 @@ impl Partition {
             Err(failure) => {
                 error!(partition = %self.name, error = %failure, "cannot open the log");
                 inner.log.install(Log::broken(&path, Arc::clone(&inner.config.log), &failure, now));
-                let is_corrupt = matches!(failure, LogError::Corrupt { .. });
-                self.condition.apply(if is_corrupt { Event::Corrupted } else { Event::DiskFailed });
+                match failure {
+                    LogError::Corrupt { .. } => drop(self.condition.apply(Event::Corrupted)),
+                    _ => self.fail_log_dir(&failure),
+                }
                 inner.waiters.fail(ErrorCode::KafkaStorageError);
             }
         }
@@ -129,6 +131,11 @@ impl Partition {
             }
             Err(failure) => {
                 error!(partition = %self.name, error = %failure, "cannot open the log");
+                if let (LogError::Io { .. }, Some(owner)) = (&failure, self.background.maintenance.owner())
+                    && !failure.is_full()
+                {
+                    owner.disk_failed(&self.log_dir(), &failure);
+                }
                 false
             }
         }
@@ -141,13 +148,18 @@ impl Partition {
         unopened: &Unopened,
         now: TimestampMs,
     ) -> Result<Log, LogError> {
-        let found = read_partition_metadata(path)?;
-        self.has_topic_id.store(found == Some(self.topic_id), Ordering::Release);
-        if found.is_some_and(|found| found != self.topic_id) {
-            // The directory belongs to an earlier topic with the same name. Keep its data as a stray log and never
-            // serve it.
+        let owner = read_log_owner(path)?;
+        self.has_topic_id.store(owner == LogOwner::Topic(self.topic_id), Ordering::Release);
+        let stray_log = match owner {
+            LogOwner::Topic(id) if id != self.topic_id => Some("a deleted topic with the same name"),
+            LogOwner::Topic(_) | LogOwner::Unused => None,
+            // An empty log in its place could become the leader, and the other replicas would truncate theirs.
+            LogOwner::Unknown if unopened.spec.only_torn => return Err(self.missing_topic_id(path)),
+            LogOwner::Unknown => Some("a log without a topic ID"),
+        };
+        if let Some(stray_log) = stray_log {
             let stray = self.log_dir().join(stray_dir_name(&self.name));
-            warn!(partition = %self.name, dir = %stray.display(), "renamed the directory of a deleted topic with the same name to a stray log");
+            warn!(partition = %self.name, dir = %stray.display(), "renamed the directory of {stray_log} to a stray log");
             std::fs::rename(path, &stray).map_err(|source| LogError::Io {
                 action: "rename",
                 path: path.to_owned(),
@@ -162,11 +174,21 @@ impl Partition {
         Ok(log)
     }
 
+    fn missing_topic_id(&self, dir: &Path) -> LogError {
+        let reason = format!(
+            "it is missing or has no topic ID, so the records may belong to a deleted topic. The replica is offline \
+             until another one can replace it. If the records are this topic's, write the lines `version: 0` and \
+             `topic_id: {}` to that file and restart the broker",
+            self.topic_id
+        );
+        LogError::Corrupt { path: dir.join(PARTITION_METADATA_FILE), reason }
+    }
+
     /// Writes `partition.metadata` before the first append. Empty partitions do not need it.
     pub(super) fn ensure_topic_id(&self, inner: &mut Inner) -> Result<(), LogError> {
         if !self.has_topic_id.load(Ordering::Acquire) {
             inner.log.ensure_dir()?;
-            if read_partition_metadata(inner.log.dir())?.is_none() {
+            if !matches!(read_log_owner(inner.log.dir())?, LogOwner::Topic(_)) {
                 self.home.load().topic_ids.assign(inner.log.dir(), self.topic_id)?;
             }
             self.has_topic_id.store(true, Ordering::Release);

@@ -317,9 +317,13 @@ impl Partition {
         let result = self.read(&request)?;
         let Some(slice) = result.records else { return Ok((Bytes::new(), offset)) };
         let mut copy = vec![0; slice.len];
-        slice.read_exact_at(&mut copy, 0).map_err(|e| {
-            error!(partition = %self.name, error = %e, "cannot read the log");
-            ErrorCode::KafkaStorageError
+        slice.read_exact_at(&mut copy, 0).map_err(|source| match source.kind() {
+            // Only a follower's log is truncated.
+            std::io::ErrorKind::UnexpectedEof => ErrorCode::NotLeaderOrFollower,
+            _ => {
+                let path = self.log_dir().join(self.name.to_string());
+                self.on_storage_error(&LogError::Io { action: "read the log in", path, source })
+            }
         })?;
         let next = batches(&copy).filter_map(Result::ok).last().map_or(offset, |(header, _)| header.next_offset());
         Ok((copy.into(), next))

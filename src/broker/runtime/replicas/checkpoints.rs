@@ -5,20 +5,12 @@
 
 use std::path::Path;
 
-use tracing::error;
-
 use super::{Replicas, log_start_line};
 use crate::runtime::log_dirs::LogDir;
-use crate::runtime::partition::Partition;
-use crate::runtime::pending_maintenance::CheckpointOwner;
-use logbus_log::{Log, LogError};
+use crate::runtime::offset_checkpoints::CheckpointFile;
+use crate::runtime::partition::{Partition, run_blocking};
+use logbus_log::Log;
 use logbus_model::{Offset, TopicPartition};
-
-impl CheckpointOwner for Replicas {
-    fn log_opened(&self, dir: &Path, name: &TopicPartition, log: &mut Log) {
-        self.lower_checkpoints(dir, name, log);
-    }
-}
 
 impl Replicas {
     /// Lowers the checkpoints of a partition whose log was truncated. Call it before anything is appended again.
@@ -48,8 +40,10 @@ impl Replicas {
 
     /// Writes the checkpoint files that have an entry that is too high.
     pub(crate) fn write_lowered(&self, dir: &LogDir) {
-        let written = dir.checkpoints().lock().write_lowered(dir.path());
-        self.check_written(dir, written);
+        let lowered = dir.checkpoints().lock().lowered();
+        for file in lowered {
+            self.write_checkpoint(dir, file);
+        }
     }
 
     /// Checkpoints log start offsets that were advanced into a segment, so that deleted records do not reappear after a
@@ -67,16 +61,15 @@ impl Replicas {
             }
         }
         for dir in changed.into_iter().filter_map(|id| self.dirs.by_id(id)) {
-            let written = dir.checkpoints().lock().write_log_starts(dir.path());
-            self.check_written(dir, written);
+            self.write_checkpoint(dir, CheckpointFile::LogStarts);
         }
     }
 
-    fn check_written(&self, dir: &LogDir, written: Result<(), LogError>) {
-        if let Err(failure) = written {
-            if !failure.is_full() {
-                error!(error = %failure, "cannot write a checkpoint file");
-            }
+    /// Writes a checkpoint file if it has changed, unless its directory is offline. An I/O error takes it offline.
+    pub(in crate::runtime) fn write_checkpoint(&self, dir: &LogDir, file: CheckpointFile) {
+        if !dir.is_offline()
+            && let Err(failure) = run_blocking(|| dir.write_checkpoint(file))
+        {
             self.handle_dir_error(dir, &failure);
         }
     }

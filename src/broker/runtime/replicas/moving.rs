@@ -8,6 +8,7 @@ use tracing::{error, info, warn};
 use super::Replicas;
 use crate::runtime::log_dirs::LogDir;
 use crate::runtime::moves::FutureReplica;
+use crate::runtime::offset_checkpoints::CheckpointFile;
 use crate::runtime::partition::Partition;
 use logbus_log::{Log, LogError, files};
 use logbus_model::{Offset, TopicPartition, Uuid};
@@ -127,13 +128,8 @@ impl Replicas {
     pub fn note_before_swap(&self, future: &FutureReplica, log: &Log, high_watermark: Offset) -> Result<(), LogError> {
         self.note_copy(future, log);
         let Some(dir) = self.dirs.at(future.log_dir()) else { return Ok(()) };
-        let mut checkpoints = dir.checkpoints().lock();
-        checkpoints.high_watermarks.set(future.partition().name(), high_watermark);
-        checkpoints.write_compacted(dir.path())?;
-        checkpoints.write_log_starts(dir.path())?;
-        checkpoints.write_recovery_points(dir.path())?;
-        checkpoints.write_written(dir.path())?;
-        checkpoints.write_high_watermarks(dir.path())
+        dir.checkpoints().lock().high_watermarks.set(future.partition().name(), high_watermark);
+        CheckpointFile::ALL.into_iter().try_for_each(|file| dir.write_checkpoint(file))
     }
 
     /// Completes a partition's move out of `from`, and schedules the old log for deletion.

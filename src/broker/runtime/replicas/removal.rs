@@ -9,7 +9,7 @@ use tracing::{error, info, warn};
 
 use super::Replicas;
 use crate::runtime::partition::Partition;
-use logbus_log::files;
+use logbus_log::{LogError, files};
 use logbus_model::{ErrorCode, PartitionId, TimestampMs, TopicPartition, Uuid};
 
 impl Replicas {
@@ -94,7 +94,12 @@ impl Replicas {
                 self.remove_later(removed, deleted_dir);
             }
             Err(e) if e.kind() == std::io::ErrorKind::NotFound => {}
-            Err(e) => error!(partition = %removed.name(), error = %e, "cannot schedule the log for deletion"),
+            Err(source) => {
+                error!(partition = %removed.name(), error = %source, "cannot schedule the log for deletion");
+                if let Some(dir) = path.parent().and_then(|dir| self.dirs.at(dir)) {
+                    self.handle_dir_error(dir, &LogError::Io { action: "rename", path: path.to_owned(), source });
+                }
+            }
         }
     }
 

@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep_until};
 use tracing::{debug, info, warn};
 
 use super::super::metadata::MetadataCache;
 use super::super::partition::{FollowerOutcome, LeaderResponse, Partition};
-
 use super::super::replicas::Replicas;
+use super::checkpoints::PendingCheckpoints;
 use super::{Replication, ReplicationSettings, Throttles, request};
 use logbus_client::{ClientConfig, ClientError, Connection, Security};
 use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset, TimestampMs, address};
@@ -33,6 +33,8 @@ const INITIAL_RECONNECT_BACKOFF_MS: i64 = 50;
 /// Interval for scanning all partitions, to pick up changes that the fetcher is not notified of, such as the log start
 /// offset.
 const FULL_SCAN_INTERVAL_MS: i64 = 1000;
+/// Maximum wait for records while a checkpoint is being written.
+const CHECKPOINT_POLL_MS: i32 = 10;
 /// Allowance for response bytes other than records: the headers of tens of thousands of partitions.
 const RESPONSE_OVERHEAD: usize = 16 << 20;
 /// The ListOffsets timestamp for the log end offset.
@@ -97,8 +99,8 @@ pub(super) struct Fetcher {
     may_interrupt: bool,
     /// The last partition that returned records. If the leader keeps no session, the next request starts after it.
     last_served: Option<ReplicaKey>,
-    /// Partitions whose log start offset advanced with the latest response.
-    log_start_advanced: Vec<Arc<Partition>>,
+    checkpoints: PendingCheckpoints,
+    dir_failures: watch::Receiver<()>,
 }
 
 impl Fetcher {
@@ -129,7 +131,8 @@ impl Fetcher {
             interrupted_at: Instant::now(),
             may_interrupt: true,
             last_served: None,
-            log_start_advanced: Vec::new(),
+            checkpoints: PendingCheckpoints::default(),
+            dir_failures: manager.replicas.dir_failures(),
         }
     }
 
@@ -173,6 +176,8 @@ impl Fetcher {
             let mut request = request::fetch(&session_fetch, epoch, &self.settings);
             if !self.may_interrupt {
                 request.max_wait_ms = 0;
+            } else if !self.checkpoints.is_empty() {
+                request.max_wait_ms = request.max_wait_ms.min(CHECKPOINT_POLL_MS);
             }
             let (mut deferred, mut interrupt_at) = (Vec::new(), None);
             let outcome = {
@@ -221,11 +226,7 @@ impl Fetcher {
                         self.partitions.insert(key, FetchedPartition { partition, state, in_sync: false });
                         self.changed.push(key);
                     }
-                    Err(ErrorCode::KafkaStorageError) => {
-                        self.replicas.partition_failed(&partition);
-                        self.leave(&key);
-                    }
-                    // The metadata has changed since this command, and another command will follow.
+                    // The partition is offline, or the metadata has changed and another command will follow.
                     Err(_) => drop(self.leave(&key)),
                 }
             }
@@ -247,7 +248,8 @@ impl Fetcher {
     async fn idle(&mut self, now: TimestampMs, throttled_ms: i64) -> bool {
         let paused = self.backoffs.first().map(|(until, _)| *until - now);
         let throttled = (throttled_ms > 0).then_some(throttled_ms.min(FULL_SCAN_INTERVAL_MS));
-        let wait = paused.into_iter().chain(throttled).min();
+        let writing = (!self.checkpoints.is_empty()).then_some(i64::from(CHECKPOINT_POLL_MS));
+        let wait = paused.into_iter().chain(throttled).chain(writing).min();
         let pause = wait.map(|ms| Duration::from_millis(u64::try_from(ms).unwrap_or(0).max(1)));
         tokio::select! {
             command = self.commands.recv() => match command {
@@ -266,6 +268,10 @@ impl Fetcher {
             self.backoffs.pop_first();
             self.changed.push(key);
         }
+        self.checkpoints.poll(&self.replicas, &mut self.changed);
+        if self.dir_failures.borrow_and_update().has_changed() {
+            self.last_full_scan = None;
+        }
         let is_due = |at: TimestampMs| now - at >= FULL_SCAN_INTERVAL_MS || now < at;
         let was_throttled = std::mem::replace(&mut self.was_throttled, is_throttled);
         if is_throttled || was_throttled || self.last_full_scan.is_none_or(is_due) {
@@ -279,6 +285,11 @@ impl Fetcher {
 
     fn update_partition(&mut self, key: ReplicaKey, now: TimestampMs, is_throttled: bool) {
         let Some(entry) = self.partitions.get(&key) else { return };
+        if entry.partition.is_offline() {
+            // Every request of a session counts as a fetch of all its partitions, including those that it does not name.
+            self.leave(&key);
+            return;
+        }
         let want = entry.state.wants(now);
         if let (None, Some(until)) = (want, entry.state.next_deadline()) {
             self.backoffs.insert((until, key));
@@ -290,8 +301,8 @@ impl Fetcher {
         }
         let is_paused = || is_throttled && !entry.in_sync && entry.partition.is_follower_throttled(self.settings.me);
         let want = match want {
-            Some(Want::Records(position)) if !is_paused() => {
-                Some(request::want(&position, entry.partition.log_start(), &self.settings))
+            Some(Want::Records(position)) if !is_paused() && !self.checkpoints.blocks_appends(&key) => {
+                Some(request::want(&position, self.checkpoints.durable_log_start(&entry.partition), &self.settings))
             }
             _ => None,
         };
@@ -404,11 +415,6 @@ impl Fetcher {
                 self.handle_partition_data((topic.topic_id, data.partition_index), data);
             }
         }
-        if !self.log_start_advanced.is_empty() {
-            // Checkpoint before the next request reports the new log start offsets to the leader.
-            let raised = std::mem::take(&mut self.log_start_advanced);
-            self.replicas.note_log_starts(raised.iter().map(|partition| &**partition));
-        }
         // This must follow the partitions, which need the session's record of what was requested.
         self.session.on_response(response.session_id);
     }
@@ -428,8 +434,8 @@ impl Fetcher {
         let outcome =
             entry.partition.apply_fetch_response(&mut entry.state, &sent, &response, now, self.settings.backoff_ms);
         if let FollowerOutcome::Appended(bytes) = outcome {
-            if entry.partition.take_raised_start() {
-                self.log_start_advanced.push(Arc::clone(&entry.partition));
+            if let Some(previous) = entry.partition.take_previous_log_start() {
+                self.checkpoints.trimmed(&entry.partition, previous);
             }
             entry.in_sync = entry.state.position().offset >= response.high_watermark;
             if bytes > 0 {
@@ -447,16 +453,8 @@ impl Fetcher {
         let Some(entry) = self.partitions.get(&key) else { return };
         match outcome {
             FollowerOutcome::Appended(_) | FollowerOutcome::Nothing => {}
-            FollowerOutcome::Cut => self.replicas.note_cut(&entry.partition),
-            FollowerOutcome::Failed => {
-                self.replicas.partition_failed(&entry.partition);
-                self.leave(&key);
-            }
-            FollowerOutcome::Broken => {
-                self.replicas.open_later(Arc::clone(&entry.partition));
-                self.leave(&key);
-            }
-            FollowerOutcome::Gone => drop(self.leave(&key)),
+            FollowerOutcome::Cut => self.checkpoints.truncated(&entry.partition),
+            FollowerOutcome::Failed | FollowerOutcome::Broken | FollowerOutcome::Gone => drop(self.leave(&key)),
         }
     }
 }

@@ -205,7 +205,7 @@ impl LiveSharePartition {
         };
         // Release the lock, which an error needs in order to take the partition offline.
         drop(inner);
-        let found = found.map_err(|error| self.partition.on_storage_error(&error))?;
+        let found = found.map_err(|error| self.partition.on_lookup_error(&error))?;
         Ok(found.map_or(latest, |found| found.offset.min(latest)))
     }
 }

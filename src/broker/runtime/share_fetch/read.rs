@@ -152,10 +152,6 @@ impl LiveSharePartition {
             ErrorCode::CorruptMessage if broker.handle_corrupt_replica(&self.partition) => {
                 ErrorCode::NotLeaderOrFollower
             }
-            ErrorCode::KafkaStorageError => {
-                broker.replicas.partition_failed(&self.partition);
-                code
-            }
             _ => code,
         }
         .into()

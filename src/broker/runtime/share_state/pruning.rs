@@ -67,11 +67,7 @@ fn prune(broker: &Broker, checkpoint: &Checkpoint) -> Result<(), ErrorCode> {
         return Err(ErrorCode::NotCoordinator);
     }
     let replica = broker.replicas.by_name(SHARE_STATE_TOPIC, checkpoint.partition)?;
-    let pruned = replica.delete_records(checkpoint.offset.get());
-    match pruned {
-        Ok(_) => broker.replicas.note_log_starts([&*replica]),
-        Err(ErrorCode::KafkaStorageError) => broker.replicas.partition_failed(&replica),
-        Err(_) => {}
-    }
-    pruned.map(drop)
+    replica.delete_records(checkpoint.offset.get())?;
+    broker.replicas.note_log_starts([&*replica]);
+    Ok(())
 }

@@ -108,7 +108,9 @@ fn validate_change(
         1 if members.len() == 1 && partition.recovery == RecoveryState::Recovering => RecoveryState::Recovering,
         _ => return Err(ErrorCode::InvalidRequest),
     };
-    if !members.iter().all(|(id, epoch)| is_eligible(image, *id, *epoch)) {
+    // A proposal can be older than the report of a failed directory, and Kafka's leaders do not check for one.
+    let has_log = |id: BrokerId| partition.isr.contains(&id) || image.is_replica_online(partition, id);
+    if !members.iter().all(|(id, epoch)| is_eligible(image, *id, *epoch) && has_log(*id)) {
         return Err(ErrorCode::IneligibleReplica);
     }
     let isr: Replicas = members.iter().map(|(id, _)| *id).collect();

@@ -2,7 +2,7 @@
 
 use super::broker_epoch::check_epoch;
 use super::decision::{Context, Decision, Refusal, offsets_taken};
-use super::directories::heartbeat_directories;
+use super::directories::{has_no_directory_left, heartbeat_directories};
 use super::handover::{Departure, elect_leaderless, handover};
 use super::sessions::BrokerSessions;
 use crate::metadata::{BrokerRegistration, DirectoryId, METADATA_VERSION_FEATURE, MetadataChanges, MetadataImage};
@@ -202,7 +202,8 @@ fn next_state(
         records.push(registration_change(broker, Some(true), false));
         (response.fenced, response.should_shut_down) = (true, stop);
     };
-    match (broker.fenced, request.want_fence, request.want_shut_down) {
+    let want_fence = request.want_fence || has_no_directory_left(broker, &request.offline_log_dirs);
+    match (broker.fenced, want_fence, request.want_shut_down) {
         (true, _, true) => response.should_shut_down = true,
         (true, false, false) if caught_up => {
             records.push(registration_change(broker, Some(false), false));

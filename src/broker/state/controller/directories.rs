@@ -89,7 +89,7 @@ pub(super) fn heartbeat_directories(
         ..BrokerRegistrationChangeRecord::default()
     };
     let failed: Vec<Uuid> = broker.log_dirs.iter().copied().filter(|dir| offline.contains(dir)).collect();
-    if features.assigns_directories() && !failed.is_empty() {
+    if features.assigns_directories() && !failed.is_empty() && !has_no_directory_left(broker, offline) {
         records = remove_failed_replicas(ctx, broker.id, &failed);
         let log_dirs = broker.log_dirs.iter().copied().filter(|dir| !failed.contains(dir)).collect();
         records.push(MetadataRecord::BrokerRegistrationChangeRecord(BrokerRegistrationChangeRecord {
@@ -111,6 +111,12 @@ pub(super) fn heartbeat_directories(
         }
     }
     records
+}
+
+/// Returns whether all of a broker's log directories have failed. No record can store that, because an empty list means
+/// "no change", so the broker is fenced instead.
+pub(super) fn has_no_directory_left(broker: &BrokerRegistration, offline: &[Uuid]) -> bool {
+    !broker.log_dirs.is_empty() && broker.log_dirs.iter().all(|dir| offline.contains(dir))
 }
 
 fn remove_failed_replicas(ctx: &Context<'_>, id: BrokerId, failed: &[Uuid]) -> Vec<MetadataRecord> {
@@ -297,6 +303,17 @@ mod tests {
             "the last ISR member is fenced, and the replica on broker 1 is lost"
         );
         assert_eq!(partition(&cluster, 0).leader, BrokerId(1));
+    }
+
+    #[test]
+    fn broker_without_an_online_directory_is_fenced_and_stays_fenced() {
+        let mut cluster = cluster();
+        heartbeat(&mut cluster, 1, vec![Uuid(801), SECOND], None);
+        assert!(cluster.image.broker(BrokerId(1)).unwrap().fenced);
+        assert_eq!(partition(&cluster, 0).isr.as_slice(), [BrokerId(2)]);
+        let before = cluster.image.clone();
+        heartbeat(&mut cluster, 1, vec![Uuid(801), SECOND], None);
+        assert_eq!(cluster.image, before, "a repeated report changes nothing");
     }
 
     /// Creates topic `single` with its only replica in broker 1's second directory, then restarts the broker with

@@ -8,17 +8,9 @@ use logbus_model::{BrokerId, PartitionId, Uuid};
 /// `IBP_3_6_IV0`, the first `metadata.version` that does not bump the leader epoch when the ISR shrinks.
 const NO_EPOCH_ON_SHRINK: i16 = 12;
 
-/// Returns whether a broker has a replica of the partition in an online log directory.
-pub(super) fn is_online(image: &MetadataImage, partition: &PartitionImage, id: BrokerId) -> bool {
-    match (image.broker(id), partition.directory_of(id)) {
-        (Some(broker), Some(directory)) => broker.has_online_dir(directory),
-        _ => false,
-    }
-}
-
 /// Returns whether a broker may lead a partition: it is active, and its replica's log directory is online.
 pub(super) fn is_acceptable_leader(image: &MetadataImage, partition: &PartitionImage, id: BrokerId) -> bool {
-    image.is_active(id) && is_online(image, partition, id)
+    image.is_active(id) && image.is_replica_online(partition, id)
 }
 
 /// Returns the `min.insync.replicas` of a topic, which may exceed its replication factor.

@@ -3,7 +3,7 @@
 use std::cell::LazyCell;
 
 use super::decision::Context;
-use super::edits::{TopicEdits, is_acceptable_leader, is_online};
+use super::edits::{TopicEdits, is_acceptable_leader};
 use super::elections::PartitionEdit;
 use crate::metadata::{ELR_FEATURE, PartitionImage};
 use logbus_model::BrokerId;
@@ -47,7 +47,8 @@ pub(super) fn handover(ctx: &Context<'_>, id: BrokerId, departure: Departure) ->
 /// Elects leaders for the leaderless partitions of broker `id` after it is unfenced.
 pub(super) fn elect_leaderless(ctx: &Context<'_>, id: BrokerId) -> Vec<MetadataRecord> {
     let acceptable = |partition: &PartitionImage, other: BrokerId| {
-        (other == id && is_online(ctx.image, partition, other)) || is_acceptable_leader(ctx.image, partition, other)
+        (other == id && ctx.image.is_replica_online(partition, other))
+            || is_acceptable_leader(ctx.image, partition, other)
     };
     let mut records = Vec::new();
     for (topic, partitions) in ctx.image.partitions_on(id) {

@@ -218,6 +218,12 @@ impl MetadataImage {
         self.broker(id).is_some_and(|broker| broker.is_active())
     }
 
+    /// Returns whether a broker has a replica of the partition in an online log directory.
+    #[doc(hidden)]
+    pub fn is_replica_online(&self, partition: &PartitionImage, id: BrokerId) -> bool {
+        self.broker(id).zip(partition.directory_of(id)).is_some_and(|(broker, dir)| broker.has_online_dir(dir))
+    }
+
     /// Returns the registered controllers, sorted by ID.
     pub fn controllers(&self) -> impl Iterator<Item = &RegisterControllerRecord> {
         self.controllers.values()

@@ -3,8 +3,8 @@
 
 use super::isr::{Altered, IsrProposal};
 use super::{Assignment, IsrRules};
-use crate::metadata::Replicas;
-use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset, TimestampMs};
+use crate::metadata::{MetadataImage, Replicas};
+use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset, PartitionId, TimestampMs, Uuid};
 
 /// End offsets of the leader's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,8 +20,26 @@ pub struct LogEnds {
 pub struct ReplicaEligibility {
     /// Broker epoch, if the broker is registered.
     pub epoch: Option<i64>,
-    /// Whether the broker is neither fenced nor shutting down.
+    /// Whether the broker is neither fenced nor shutting down, and the replica's log directory is online.
     pub active: bool,
+}
+
+impl ReplicaEligibility {
+    /// Returns the eligibility of a broker, whatever the state of its log directories.
+    #[doc(hidden)]
+    pub fn of_broker(image: &MetadataImage, id: BrokerId) -> ReplicaEligibility {
+        let broker = image.broker(id);
+        ReplicaEligibility { epoch: broker.map(|b| b.epoch), active: broker.is_some_and(|b| b.is_active()) }
+    }
+
+    /// Returns the eligibility of a broker's replica of one partition.
+    #[doc(hidden)]
+    pub fn of_replica(image: &MetadataImage, id: BrokerId, (topic, index): (Uuid, PartitionId)) -> ReplicaEligibility {
+        let broker = ReplicaEligibility::of_broker(image, id);
+        let partition = image.topic_by_id(topic).and_then(|topic| topic.partition(index));
+        let is_online = partition.is_some_and(|partition| image.is_replica_online(partition, id));
+        ReplicaEligibility { active: broker.active && is_online, ..broker }
+    }
 }
 
 /// A follower's fetch of one partition.

@@ -61,6 +61,26 @@ fn orders() -> Cluster {
 }
 
 #[test]
+fn neither_leader_nor_controller_admits_a_replica_in_an_offline_directory() {
+    use crate::metadata::DirectoryId;
+    use crate::partition::ReplicaEligibility;
+    for (directory, is_admitted) in
+        [(Uuid(999), false), (DirectoryId::LOST, false), (DirectoryId::UNASSIGNED, true), (Uuid(802), true)]
+    {
+        let mut cluster = orders();
+        change(&mut cluster, |record| {
+            record.isr = Some(vec![1, 3]);
+            record.directories = Some(vec![Uuid(801), directory, Uuid(803)]);
+        });
+        let key = (cluster.image.topic_id("orders").unwrap(), 0);
+        assert_eq!(ReplicaEligibility::of_replica(&cluster.image, BrokerId(2), key).active, is_admitted);
+        let request = isr_request(&cluster, 1, &[1, 3, 2]);
+        let expected = if is_admitted { ErrorCode::None } else { ErrorCode::IneligibleReplica };
+        assert_eq!(send(&mut cluster, &request).error_code, expected.code(), "{directory}");
+    }
+}
+
+#[test]
 fn isr_shrink_and_expand_keep_the_leader_epoch() {
     let mut cluster = orders();
     let before = cluster.image.partition("orders", 0).unwrap().clone();

@@ -1,0 +1,103 @@
+//! Creates the components of a [`Broker`] and connects them.
+
+use std::sync::Arc;
+
+use arc_swap::ArcSwap;
+use parking_lot::Mutex;
+
+use super::StartError;
+use super::metadata_plane::MetadataPlane;
+use super::settings::page_cache_bound;
+use crate::runtime::access::Access;
+use crate::runtime::audit::Audit;
+use crate::runtime::authentication::Authenticator;
+use crate::runtime::broker::{Broker, RACK_AWARE_SELECTOR, Settings};
+use crate::runtime::cleaner::Cleaner;
+use crate::runtime::coordinator::PartitionLog;
+use crate::runtime::directory_reports::DirectoryReports;
+use crate::runtime::groups::{CoordinatorSettings, GroupCoordinator};
+use crate::runtime::log_dirs::LogDirs;
+use crate::runtime::metrics::Metrics;
+use crate::runtime::moves::mover::Mover;
+use crate::runtime::peers::Peers;
+use crate::runtime::peers::security::Outbound;
+use crate::runtime::producer_ids::ProducerIdManager;
+use crate::runtime::quotas::Quotas;
+use crate::runtime::replicas::Replicas;
+use crate::runtime::replication::{Replication, ReplicationSettings};
+use crate::runtime::response_cache::ResponseCache;
+use crate::runtime::share_state::ShareCoordinator;
+use crate::runtime::transactions::{TransactionCoordinator, end_decided};
+use logbus_config::BrokerConfig;
+use logbus_model::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC, TimestampMs};
+use logbus_state::fetch_session::{FetchSessions, full_scan_interval_ms};
+
+/// Idle time after which a fetch session may be evicted for a new one (`FetchSession.scala`).
+const FETCH_SESSION_EVICTION_MS: i64 = 120_000;
+
+/// Returns a broker that hosts no partitions yet.
+pub(super) async fn assemble(
+    config: &Arc<BrokerConfig>,
+    dirs: LogDirs,
+    metadata_plane: &MetadataPlane,
+    to_brokers: Outbound,
+    audit: Arc<Audit>,
+) -> Result<Arc<Broker>, StartError> {
+    let MetadataPlane { metadata, controller, .. } = metadata_plane;
+    let replicas = Replicas::new(config.node_id(), dirs, page_cache_bound(config));
+    let replication = Replication::with_security(
+        ReplicationSettings::from_config(config),
+        to_brokers.security.clone(),
+        Arc::clone(&replicas),
+        Arc::clone(metadata),
+    );
+    let reports = Arc::<DirectoryReports>::default();
+    let mover = Mover {
+        me: config.node_id(),
+        replicas: Arc::clone(&replicas),
+        metadata: Arc::clone(metadata),
+        news: Arc::clone(&reports),
+    };
+    let offsets_log = PartitionLog::new(Arc::clone(&replicas), OFFSETS_TOPIC, config.offsets_load_buffer_size());
+    let groups = GroupCoordinator::new(Arc::new(offsets_log), CoordinatorSettings::from_config(config));
+    let transactions_log =
+        PartitionLog::new(Arc::clone(&replicas), TRANSACTIONS_TOPIC, config.transactions_load_buffer_size());
+    let transactions = TransactionCoordinator::new(Arc::new(transactions_log), config);
+    let slots = usize::try_from(config.max_fetch_sessions()).unwrap_or(1000);
+    let fetch_wait = i64::from(config.replica_fetch_wait_max_ms());
+    let full_scan_ms = full_scan_interval_ms(config.replica_lag_time_max_ms(), fetch_wait);
+    let broker = Arc::new(Broker {
+        id: config.node_id(),
+        cluster_id: metadata.cluster_id().to_owned(),
+        settings: Settings {
+            fetch_max_bytes: usize::try_from(config.fetch_max_bytes()).unwrap_or(0),
+            rack_aware: config.replica_selector_class() == Some(RACK_AWARE_SELECTOR),
+        },
+        replicas,
+        replication,
+        metadata: Arc::clone(metadata),
+        controller: controller.clone(),
+        directories: reports,
+        mover,
+        cleaner: Cleaner::default(),
+        groups,
+        transactions,
+        peers: Peers::with_security(config, to_brokers.security, Arc::clone(metadata)),
+        producer_ids: ProducerIdManager::new(config.node_id()),
+        fetch_sessions: Mutex::new(FetchSessions::new(slots, FETCH_SESSION_EVICTION_MS, full_scan_ms)),
+        access: Access::new(config, Arc::clone(&audit)),
+        audit,
+        quotas: Quotas::new(config),
+        logins: Authenticator::begin(config).await.map_err(StartError::Unsupported)?,
+        metrics: Arc::new(Metrics::default()),
+        response_cache: ResponseCache::default(),
+        started: TimestampMs::now(),
+        in_force: ArcSwap::from(Arc::clone(config)),
+        config: Arc::clone(config),
+    });
+    broker.configure_directories(&broker.metadata.peek());
+    ShareCoordinator::start(&broker);
+    let weak_broker = Arc::downgrade(&broker);
+    broker.transactions.engine().on_served(move |shard| drop(tokio::spawn(end_decided(weak_broker.clone(), shard))));
+    Ok(broker)
+}

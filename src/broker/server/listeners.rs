@@ -1,0 +1,64 @@
+//! Starts and stops the tasks that accept connections.
+
+use std::sync::Arc;
+
+use tokio::sync::watch;
+use tokio::task::JoinHandle;
+use tracing::info;
+
+use super::certificates::Certificates;
+use super::settings::{connection_limits, follow_connection_limits};
+use super::sockets::Bound;
+use crate::net::{KernelTls, Listener, NetContext};
+use crate::runtime::broker::Broker;
+use crate::runtime::config_rules::with_dynamic;
+use crate::runtime::peers::ListenersTls;
+
+/// The listeners of a node, and the limits and certificates that they share.
+pub(super) struct Listeners {
+    broker: Arc<Broker>,
+    context: Arc<NetContext>,
+    tls: ListenersTls,
+    kernel_tls: Option<KernelTls>,
+    stop: watch::Sender<bool>,
+    tasks: Vec<JoinHandle<()>>,
+}
+
+impl Listeners {
+    /// Starts to follow the dynamic connection limits and certificates.
+    pub(super) fn new(broker: &Arc<Broker>, mut certificates: Certificates) -> Listeners {
+        let config = &broker.config;
+        let page_cache = broker.replicas.page_cache().cloned();
+        let context = Arc::new(NetContext::new(connection_limits(config), Arc::clone(&broker.metrics), page_cache));
+        tokio::spawn(follow_connection_limits(Arc::clone(broker), Arc::clone(&context)));
+        // Apply dynamic TLS configs before the first connection, because they override the properties file.
+        certificates.reload_if_changed(&with_dynamic(config, &broker.metadata.peek(), broker.id), false);
+        broker.peers.set_listener_tls(certificates.all());
+        let tls = certificates.all();
+        tokio::spawn(certificates.watch(Arc::clone(broker)));
+        let kernel_tls = if config.ssl_ktls_enable() && !tls.is_empty() { KernelTls::probe() } else { None };
+        if kernel_tls.is_some() {
+            info!("using kernel TLS (kTLS) for outgoing TLS 1.3 data");
+        }
+        let stop = watch::Sender::new(false);
+        Listeners { broker: Arc::clone(broker), context, tls, kernel_tls, stop, tasks: Vec::new() }
+    }
+
+    /// Accepts connections on `sockets`, on the current runtime.
+    pub(super) fn serve(&mut self, sockets: Bound) {
+        for (name, socket) in sockets {
+            let tls = self.tls.iter().find(|(known, _)| *known == name).map(|(_, tls)| Arc::clone(tls));
+            let listener = Listener::new(name, socket).with_tls(tls).with_kernel_tls(self.kernel_tls);
+            let (broker, context) = (Arc::clone(&self.broker), Arc::clone(&self.context));
+            self.tasks.push(tokio::spawn(listener.run(broker, context, self.stop.subscribe())));
+        }
+    }
+
+    /// Closes the listeners and their connections.
+    pub(super) async fn stop(&mut self) {
+        self.stop.send_replace(true);
+        for task in self.tasks.drain(..) {
+            let _ = task.await;
+        }
+    }
+}

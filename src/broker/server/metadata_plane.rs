@@ -1,0 +1,98 @@
+//! Joins the metadata quorum, as a controller or as an observer.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::StartError;
+use super::settings::{controller_settings, own_vote, static_voter_entry};
+use super::sockets::Address;
+use crate::runtime::authentication::TokenSecret;
+use crate::runtime::config_rules::TableRules;
+use crate::runtime::controller::Controller;
+use crate::runtime::controller_link::ControllerLink;
+use crate::runtime::metadata::MetadataCache;
+use crate::runtime::peers::security::Outbound;
+use crate::runtime::quorum::{self, OnKafkaVoters, Quorum, QuorumSettings};
+use logbus_config::{BrokerConfig, Role};
+use logbus_model::address;
+use logbus_state::metadata::MetadataImage;
+use logbus_wire::records::metadata::RegisterControllerRecord;
+
+/// A node's replica of the metadata log, its image, and its channel to the active controller.
+pub(super) struct MetadataPlane {
+    pub(super) quorum: Arc<dyn Quorum>,
+    pub(super) metadata: Arc<MetadataCache>,
+    pub(super) controller: ControllerLink,
+    settings: QuorumSettings,
+    /// `None` without the controller role.
+    registration: Option<RegisterControllerRecord>,
+}
+
+/// Refuses to start a controller beside Apache Kafka's voters, unless the handover is enabled.
+pub(super) async fn refuse_kafka_voters(
+    config: &BrokerConfig,
+    settings: &QuorumSettings,
+    to_controllers: &Outbound,
+) -> Result<(), StartError> {
+    if !config.has_role(Role::Controller) || config.quorum_handover_enable() {
+        return Ok(());
+    }
+    let servers = config.controller_quorum_bootstrap_servers();
+    quorum::refuse_kafka_voters(settings, to_controllers, servers).await.map_err(StartError::Unsupported)
+}
+
+impl MetadataPlane {
+    /// Opens the metadata log and starts to replicate it. `bound` has the addresses of the controller listeners.
+    pub(super) async fn start(
+        config: &BrokerConfig,
+        settings: QuorumSettings,
+        to_controllers: &Outbound,
+        bound: &[Address],
+    ) -> Result<MetadataPlane, StartError> {
+        let metadata = MetadataCache::new(settings.cluster_id.clone(), MetadataImage::default());
+        let publisher = Arc::clone(&metadata);
+        let publish = move |update| publisher.publish(update);
+        let servers = config.controller_quorum_bootstrap_servers().to_vec();
+        let is_controller = config.has_role(Role::Controller);
+        let (quorum, image): (Arc<dyn Quorum>, _) = if is_controller {
+            let on_kafka_voters =
+                if config.quorum_handover_enable() { OnKafkaVoters::HandOver } else { OnKafkaVoters::Exit };
+            let (voter, image) =
+                quorum::start_controller_with(on_kafka_voters, &settings, to_controllers, servers, Arc::new(publish))
+                    .await?;
+            (voter, image)
+        } else {
+            let (observer, image) = quorum::start_observer(&settings, to_controllers, servers, publish)?;
+            (observer, image)
+        };
+        metadata.seed(image);
+
+        let start_controller = || {
+            let settings = controller_settings(config, &settings.cluster_id, config.metadata_log_dir(), bound);
+            let (registration, rules) = (settings.registration.clone(), TableRules::new(config.clone()));
+            let (controller, _) = Controller::start(settings, rules, Arc::clone(&quorum), Arc::clone(&metadata));
+            (controller.with_token_secret(TokenSecret::from_config(config)), registration)
+        };
+        let (local, registration) = is_controller.then(start_controller).unzip();
+        let timeout = Duration::from_millis(u64::try_from(config.broker_session_timeout_ms() / 2).unwrap_or(4500));
+        let controller = ControllerLink::open(local, Arc::clone(&quorum), to_controllers, config.node_id(), timeout);
+        tokio::spawn(controller.clone().monitor_outages());
+        Ok(MetadataPlane { quorum, metadata, controller, settings, registration })
+    }
+
+    /// Keeps a controller's registration and its entry in the voter set current.
+    pub(super) fn register_controller(&self, config: &BrokerConfig) {
+        let Some(own) = &self.registration else { return };
+        tokio::spawn(self.controller.clone().keep_vote(own_vote(config, &self.settings, own)));
+        if let Some(voter) = static_voter_entry(&self.settings) {
+            let cluster_id = self.settings.cluster_id.clone();
+            tokio::spawn(self.controller.clone().report_directory_id(voter, cluster_id, Arc::clone(&self.metadata)));
+        }
+        tokio::spawn(self.controller.clone().keep_registered(own.clone(), Arc::clone(&self.metadata)));
+    }
+
+    /// Returns the advertised `host:port` of each controller listener.
+    pub(super) fn advertised(&self) -> Vec<String> {
+        self.registration.iter().flat_map(|own| &own.end_points).map(|e| address(&e.host, e.port)).collect()
+    }
+}

@@ -1,0 +1,33 @@
+//! The first stages of a start: reads the node's identity and opens its log directories.
+
+use super::StartError;
+use super::settings::{file_limit, quorum_settings};
+use super::zookeeper::refuse_zookeeper_mode;
+use crate::runtime::log_dirs::{LogDirError, LogDirs, refuse_tiered_topics};
+use crate::runtime::quorum::QuorumSettings;
+use logbus_config::BrokerConfig;
+use logbus_log::files::{MetaProperties, discard_unsynced_after_failure, free_space_for_startup};
+use logbus_log::set_max_open_files;
+use logbus_model::Uuid;
+
+/// Returns the quorum settings with the IDs from `meta.properties`, and refuses directories that logbus cannot serve.
+/// Changes no file.
+pub(super) fn read_identity(config: &BrokerConfig) -> Result<QuorumSettings, StartError> {
+    refuse_zookeeper_mode(config).map_err(StartError::Unsupported)?;
+    let dir = config.metadata_log_dir();
+    let meta = MetaProperties::read(&dir).map_err(LogDirError::from)?.ok_or(StartError::NotFormatted(dir))?;
+    refuse_tiered_topics(config).map_err(StartError::Unsupported)?;
+    Ok(quorum_settings(config, &meta.cluster_id, meta.directory_id.unwrap_or(Uuid::ZERO)))
+}
+
+/// Locks and lists the log directories.
+pub(super) fn open(config: &BrokerConfig, cluster_id: &str) -> Result<LogDirs, LogDirError> {
+    // The other half is for connections.
+    set_max_open_files(file_limit() / 2);
+    let metadata_dir = config.metadata_log_dir();
+    let dirs = LogDirs::open_keeping_markers(&config.log_dirs(), &metadata_dir, config.node_id(), cluster_id)?;
+    // The metadata directory may be separate from the log directories.
+    free_space_for_startup(&metadata_dir);
+    discard_unsynced_after_failure(&metadata_dir)?;
+    Ok(dirs)
+}

@@ -1,0 +1,209 @@
+//! Watches a node's disks, quorum and registration, and stops the node when it cannot continue.
+//!
+//! It runs on the control plane and never waits for a disk or a partition's lock. It measures time in ticks, so a
+//! suspended process or virtual machine does not time out when it resumes.
+
+use std::io;
+use std::mem::discriminant;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::task::spawn_blocking;
+use tokio::time::{sleep, timeout};
+use tracing::{error, info, warn};
+
+use super::disk_probe::DiskProbe;
+use super::health::NodeHealth;
+use crate::runtime::broker::Broker;
+use crate::runtime::lifecycle::Lifecycle;
+use crate::runtime::log_dirs::LogDir;
+use logbus_log::files::record_disk_failure;
+use logbus_model::plural;
+use logbus_state::node_health::{DiskState, ExitReason, ExitRules, NodeDirectory, NodeStatus};
+
+const TICK: Duration = Duration::from_secs(1);
+/// How long a failed broker tries to move its leaderships. Without that, they move when it is fenced.
+const LEAVE_TIMEOUT: Duration = Duration::from_millis(200);
+const REGISTRATION_TIMEOUT: &str = "initial.broker.registration.timeout.ms";
+
+struct WatchedDirectory {
+    path: PathBuf,
+    probe: DiskProbe,
+    /// The error that it failed with, and the time since then.
+    failure: Option<(String, Duration)>,
+}
+
+pub(super) struct Supervisor {
+    broker: Arc<Broker>,
+    lifecycle: Option<Arc<Lifecycle>>,
+    health: Arc<NodeHealth>,
+    rules: ExitRules,
+    metadata_dir: PathBuf,
+    dirs: Vec<WatchedDirectory>,
+    registering_for: Duration,
+    logged_status: NodeStatus,
+}
+
+impl Supervisor {
+    /// Starts the task on the current runtime.
+    pub(super) fn start(
+        broker: &Arc<Broker>,
+        lifecycle: Option<Arc<Lifecycle>>,
+        health: &Arc<NodeHealth>,
+    ) -> io::Result<()> {
+        let metadata_dir = broker.config.metadata_log_dir();
+        let mut paths: Vec<PathBuf> = broker.replicas.dirs().iter().map(|dir| dir.path().to_owned()).collect();
+        if lifecycle.is_none() {
+            // A dedicated controller has no replicas in its log directories.
+            paths.clear();
+        }
+        if !paths.contains(&metadata_dir) {
+            paths.push(metadata_dir.clone());
+        }
+        let supervisor = Supervisor {
+            broker: Arc::clone(broker),
+            lifecycle,
+            health: Arc::clone(health),
+            rules: ExitRules {
+                report_timeout: millis(broker.config.log_dir_failure_timeout_ms()),
+                hang_timeout: Some(millis(broker.config.log_dir_hang_timeout_ms())).filter(|limit| !limit.is_zero()),
+            },
+            metadata_dir,
+            dirs: paths.into_iter().map(|path| WatchedDirectory::start(broker, path)).collect::<io::Result<_>>()?,
+            registering_for: Duration::ZERO,
+            logged_status: NodeStatus::Ready,
+        };
+        tokio::spawn(supervisor.run());
+        Ok(())
+    }
+
+    async fn run(mut self) {
+        let mut dir_failures = self.broker.replicas.dir_failures();
+        let mut quorum_failed = self.broker.controller.quorum().failed();
+        let (reason, suspect_dir) = loop {
+            let elapsed = tokio::select! {
+                () = sleep(TICK) => TICK,
+                _ = dir_failures.changed() => Duration::ZERO,
+                reason = &mut quorum_failed => {
+                    if self.health.is_stopping() {
+                        quorum_failed = Box::pin(std::future::pending());
+                        continue;
+                    }
+                    break (reason, Some(self.metadata_dir.clone()));
+                }
+            };
+            if let Some((reason, dir)) = self.check_disks(elapsed) {
+                break (reason, Some(dir));
+            }
+            if let Some(reason) = self.check_registration(elapsed) {
+                break (reason, None);
+            }
+            self.log_status();
+        };
+        let recorded = spawn_blocking(move || suspect_dir.as_deref().map(record_disk_failure));
+        let leave = async {
+            if let Some(lifecycle) = &self.lifecycle {
+                lifecycle.leave().await;
+            }
+        };
+        let hand_over = self.broker.controller.quorum().hand_over();
+        let _ = timeout(LEAVE_TIMEOUT, async { tokio::join!(recorded, hand_over, leave) }).await;
+        self.health.fail(reason);
+    }
+
+    /// Returns the fatal error and its directory, if there is one.
+    fn check_disks(&mut self, elapsed: Duration) -> Option<(String, PathBuf)> {
+        let describe = |dir: &mut WatchedDirectory| {
+            let log_dir = self.broker.replicas.dirs().at(&dir.path);
+            let state = dir.advance(elapsed, log_dir.and_then(LogDir::failure));
+            NodeDirectory { id: log_dir.map(LogDir::id), has_metadata_log: dir.path == self.metadata_dir, state }
+        };
+        let dirs: Vec<NodeDirectory> = self.dirs.iter_mut().map(describe).collect();
+        let (image, epoch) = (self.broker.metadata.image(), self.lifecycle.as_deref().map(Lifecycle::epoch));
+        let registration = image.broker(self.broker.id).filter(|broker| Some(broker.epoch) == epoch);
+        let (index, reason) = self.rules.check(&dirs, registration.map(Arc::as_ref))?;
+        Some((self.dirs[index].explain(reason), self.dirs[index].path.clone()))
+    }
+
+    /// Returns the fatal error of a broker that did not register in time.
+    fn check_registration(&mut self, elapsed: Duration) -> Option<String> {
+        self.lifecycle.as_ref().filter(|lifecycle| lifecycle.epoch() < 0)?;
+        let config = &self.broker.config;
+        let has_controller = self.broker.controller.leadership().borrow().working_leader(self.broker.id).is_some();
+        // Voters that exit while they wait for each other may never run at the same time.
+        if has_controller || config.non_default_u32(REGISTRATION_TIMEOUT).is_some() {
+            self.registering_for += elapsed;
+        }
+        let limit = config.initial_broker_registration_timeout_ms();
+        let advice = if has_controller {
+            "see the controller's responses in the log above"
+        } else {
+            "check that a majority of the controllers is running and reachable"
+        };
+        (self.registering_for >= millis(limit.into()))
+            .then(|| format!("the broker did not register within {limit} ms ({REGISTRATION_TIMEOUT}); {advice}"))
+    }
+
+    /// Logs why the node is not ready, when that changes.
+    fn log_status(&mut self) {
+        let Some(status) = self.health.status() else { return };
+        if discriminant(&std::mem::replace(&mut self.logged_status, status)) == discriminant(&status) {
+            return;
+        }
+        match status {
+            NodeStatus::Ready => info!("the node passes health checks"),
+            NodeStatus::CatchingUp { replicas } => {
+                info!("not ready: waiting for {} to rejoin the ISR", plural(replicas, "replica"));
+            }
+            NodeStatus::NoController => warn!("not ready: the metadata quorum has no reachable leader"),
+            NodeStatus::Fenced => warn!("not ready: waiting to be unfenced"),
+            NodeStatus::Unregistered => error!(
+                "this broker was unregistered, or another process uses its node.id; restart it to register again"
+            ),
+        }
+    }
+}
+
+impl WatchedDirectory {
+    fn start(broker: &Broker, path: PathBuf) -> io::Result<WatchedDirectory> {
+        let (replicas, log_dir) = (Arc::downgrade(&broker.replicas), path.clone());
+        let probe = DiskProbe::start(path.clone(), move |error| {
+            if let Some(replicas) = replicas.upgrade() {
+                replicas.fail_dir(&log_dir, error);
+            }
+        })?;
+        Ok(WatchedDirectory { path, probe, failure: None })
+    }
+
+    /// Advances the directory's clock. `error` is the one that took it offline, if any.
+    fn advance(&mut self, elapsed: Duration, error: Option<&str>) -> DiskState {
+        if let Some((_, since)) = &mut self.failure {
+            *since += elapsed;
+            return DiskState::Failed { since: *since };
+        }
+        let error = match (error, self.probe.advance(elapsed)) {
+            (None, Ok(blocked_for)) => return DiskState::Online { blocked_for },
+            (Some(error), _) => error.to_owned(),
+            (None, Err(error)) => error.to_string(),
+        };
+        self.failure = Some((error, Duration::ZERO));
+        DiskState::Failed { since: Duration::ZERO }
+    }
+
+    fn explain(&self, reason: ExitReason) -> String {
+        let what = match reason {
+            ExitReason::LastDirectory => "failed, and no other log directory is online",
+            ExitReason::MetadataDirectory => "failed, and it holds the metadata log",
+            ExitReason::Unreportable => "failed, and the controller tracks directories only from metadata.version 3.7",
+            ExitReason::Unreported => "failed, and no controller recorded that within log.dir.failure.timeout.ms",
+            ExitReason::Hung => "did not complete a write within logbus.log.dir.hang.timeout.ms",
+        };
+        let cause = self.failure.as_ref().map(|(error, _)| format!(" ({error})")).unwrap_or_default();
+        format!("directory {} {what}{cause}; repair or replace its disk, then start the node", self.path.display())
+    }
+}
+
+fn millis(ms: i64) -> Duration {
+    Duration::from_millis(u64::try_from(ms).unwrap_or(0))
+}

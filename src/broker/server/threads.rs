@@ -1,0 +1,62 @@
+//! The long-lived threads of a broker, for work that waits for the disk.
+
+use std::io;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use std::thread::{Builder, JoinHandle};
+
+use tokio::runtime::Handle;
+
+use super::health::NodeHealth;
+use crate::runtime::broker::Broker;
+use crate::runtime::{cleaner, housekeeping};
+use logbus_state::metadata::{MetadataChanges, MetadataImage, MetadataUpdate};
+
+/// Applies the initial image and then every metadata update.
+pub(super) fn follow_metadata(broker: &Arc<Broker>, health: &Arc<NodeHealth>) -> io::Result<()> {
+    let (image, mut updates) = broker.metadata.subscribe();
+    let (broker, runtime) = (Arc::clone(broker), Handle::current());
+    let follow = move || {
+        let _runtime = runtime.enter();
+        let apply = |update: &MetadataUpdate| {
+            broker.apply(update);
+            broker.metadata.served_up_to(update.new.offset());
+        };
+        let old = Arc::new(MetadataImage::default());
+        apply(&MetadataUpdate { changes: MetadataChanges::between(&old, &image), old, new: image });
+        while let Some(update) = updates.blocking_recv() {
+            apply(&update);
+        }
+    };
+    spawn_essential("metadata", health, follow).map(drop)
+}
+
+/// Starts retention and checkpoints, the cleaner, and moves between log directories.
+pub(super) fn start_maintenance(broker: &Arc<Broker>, health: &Arc<NodeHealth>) -> io::Result<Vec<JoinHandle<()>>> {
+    let (housekeeper, cleaned, runtime) = (Arc::clone(broker), Arc::clone(broker), Handle::current());
+    let mut threads = vec![
+        spawn_essential("housekeeping", health, move || housekeeping::run(&housekeeper, &runtime))?,
+        Builder::new().name("cleaner".to_owned()).spawn(move || cleaner::threads::run(&cleaned))?,
+    ];
+    if broker.replicas.dirs().iter().count() > 1 {
+        for _ in 0..broker.config.num_replica_alter_log_dirs_threads() {
+            let mover = broker.mover.clone();
+            threads.push(Builder::new().name("mover".to_owned()).spawn(move || mover.run())?);
+        }
+    }
+    Ok(threads)
+}
+
+/// Starts a thread whose panic stops the node, which would otherwise keep its leaderships without doing their work.
+fn spawn_essential(
+    name: &'static str,
+    health: &Arc<NodeHealth>,
+    work: impl FnOnce() + Send + 'static,
+) -> io::Result<JoinHandle<()>> {
+    let health = Arc::clone(health);
+    Builder::new().name(name.to_owned()).spawn(move || {
+        if catch_unwind(AssertUnwindSafe(work)).is_err() {
+            health.fail(format!("the {name} thread panicked; restart the broker and report the log above as a bug"));
+        }
+    })
+}

@@ -1,0 +1,55 @@
+//! Fails or delays system calls of a running broker, with strace.
+
+use std::io::{BufRead as _, BufReader};
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+
+use crate::support::harness::{signal_term, skip, skip_privileged};
+
+/// A fault in one system call on one file. Dropping it ends the injection.
+pub struct InjectedFault(Child);
+
+impl InjectedFault {
+    /// Makes the next call fail with EIO.
+    pub fn next(test: &str, pid: u32, call: &str, file: &Path) -> Option<InjectedFault> {
+        InjectedFault::inject(test, pid, call, file, "error=EIO:when=1")
+    }
+
+    /// Blocks every call for longer than any test runs.
+    pub fn hang(test: &str, pid: u32, call: &str, file: &Path) -> Option<InjectedFault> {
+        InjectedFault::inject(test, pid, call, file, "delay_enter=1000000000")
+    }
+
+    /// Skips the test and returns `None` if processes cannot be traced.
+    fn inject(test: &str, pid: u32, call: &str, file: &Path, effect: &str) -> Option<InjectedFault> {
+        let mut strace = Command::new("strace");
+        strace.args(["-f", "-p", &pid.to_string(), "-e", &format!("trace={call}"), "-P"]).arg(file);
+        strace.args(["-e", &format!("inject={call}:{effect}")]);
+        let child = strace.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn();
+        let Ok(mut child) = child else {
+            skip(test, "no strace");
+            return None;
+        };
+        let lines = BufReader::new(child.stderr.take().unwrap()).lines();
+        let (sender, receiver) = std::sync::mpsc::channel();
+        std::thread::spawn(move || lines.map_while(Result::ok).for_each(|line| drop(sender.send(line))));
+        // strace prints "attached" once it has stopped all existing threads.
+        match receiver.recv_timeout(crate::support::harness::TEST_TIMEOUT) {
+            Ok(line) if line.contains("attached") => Some(InjectedFault(child)),
+            other => {
+                let _ = child.kill();
+                let _ = child.wait();
+                skip_privileged(test, &format!("strace cannot trace a process: {other:?}"));
+                None
+            }
+        }
+    }
+}
+
+impl Drop for InjectedFault {
+    fn drop(&mut self) {
+        // On SIGTERM, strace detaches cleanly.
+        signal_term(self.0.id());
+        let _ = self.0.wait();
+    }
+}
