@@ -8,6 +8,7 @@ lock would have expired; librdkafka cannot renew. After each poll, a member comm
 
     delivered PARTITION OFFSET KEY DELIVERY_COUNT accept|release|reject|renew
     confirmed PARTITION        the broker has confirmed the acknowledgements since the last `polled`
+    unknown TEXT               the Java client got no response, so the acknowledgements may have taken effect
     polled                     the end of a commit
     error TEXT
 """
@@ -96,6 +97,10 @@ class ShareConsumers(Workload):
     def command(self, client: str) -> list[str]:
         program = programs.java("ShareWorker") if client == "java" else programs.python("rdkafka_share")
         return [*program, self.environment.bootstrap, self.group, self.group]
+
+    def summary(self) -> str:
+        unknown = sum(len(member.events("unknown")) for member in self.members)
+        return f"{super().summary()}, acknowledgements with an unknown outcome: {unknown}"
 
     def histories(self) -> dict[int, list[Delivery]]:
         """Returns the deliveries of each key."""

@@ -8,6 +8,7 @@ import org.apache.kafka.clients.consumer.AcknowledgeType;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.clients.consumer.KafkaShareConsumer;
 import org.apache.kafka.common.errors.TimeoutException;
+import org.apache.kafka.common.errors.UnknownServerException;
 import org.apache.kafka.common.serialization.StringDeserializer;
 
 /** The Java member of a share group. share_groups.py describes its arguments and events. */
@@ -102,14 +103,23 @@ public class ShareWorker {
         try {
             var results = consumer.commitSync(Duration.ofSeconds(10));
             results.forEach((partition, error) ->
-                    emit(error.map(e -> "error " + e.getClass().getSimpleName()).orElse("confirmed " + partition.partition())));
+                    emit(error.map(ShareWorker::failure).orElse("confirmed " + partition.partition())));
             return results.values().stream().allMatch(error -> error.isEmpty());
         } catch (TimeoutException e) {
-            emit("error TimeoutException");
+            emit(failure(e));
             return false;
         } finally {
             emit("polled");
         }
+    }
+
+    /**
+     * Returns the event for an acknowledgement that was not confirmed. The client itself reports UnknownServerException
+     * when the connection breaks (ShareConsumeRequestManager), so the broker may have applied the acknowledgement.
+     */
+    static String failure(Exception e) {
+        boolean isUnknown = e instanceof UnknownServerException || e instanceof TimeoutException;
+        return (isUnknown ? "unknown " : "error ") + e.getClass().getSimpleName();
     }
 
     static void emit(String event) {
