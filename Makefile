@@ -9,7 +9,7 @@ NODE_TEST := node --test --test-reporter=spec --test-reporter-destination=stdout
 export LOGBUS_TEST_SKIP_LOG := $(abspath $(TARGET))/skipped-tests.txt
 
 .DEFAULT_GOAL := help
-.PHONY: help run release test test-suites lint-when-idle test-full test-release test-timing test-api test-build test-console test-schemas test-groups test-migration test-versions versions-smoke test-sql test-ktls screenshots parity-stored lint check unit soak flights parity parity-record runbooks contract sim chaos nightly golden dist package package-test container-test deny setup bench bench-row bench-smoke bench-baseline
+.PHONY: help run release test test-suites lint-when-idle test-full test-release test-timing test-disk-failure test-api test-build test-console test-schemas test-groups test-migration test-versions versions-smoke test-sql test-ktls screenshots parity-stored lint check unit soak flights parity parity-record runbooks contract sim chaos nightly golden dist package package-test container-test deny setup bench bench-row bench-smoke bench-baseline
 
 help: ## List the targets
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 23
@@ -39,7 +39,7 @@ lint-when-idle:
 	nice -n 19 $(MAKE) --no-print-directory test-api lint
 
 test-full: export LOGBUS_TEST_NO_SKIPS = 1
-test-full: test test-release test-timing test-schemas test-groups test-migration test-versions test-sql test-ktls parity flights sim chaos contract package-test container-test ## Run both tiers, as root (about two hours)
+test-full: test test-release test-timing test-disk-failure test-schemas test-groups test-migration test-versions test-sql test-ktls parity flights sim chaos contract package-test container-test ## Run both tiers, as root (about two hours)
 	PROPTEST_CASES=3000 cargo test --profile quick --lib cleaner::
 	EXHAUSTIVE=1 cargo test --profile quick --lib -- torn:: no_screen_panics
 	cargo test --profile quick --lib -- --ignored tasks_have_one_owner_in_many_histories
@@ -52,6 +52,9 @@ test-release: setup release ## Run all integration tests, the slow ones included
 test-timing: release ## Assert failover times and throttle rates on the release binary; needs an idle machine
 	LOGBUS_BIN=$(RELEASE) LOGBUS_TEST_TIMING=1 cargo test --profile quick --test it -- \
 		--include-ignored --test-threads=1 cluster::failover:: cluster::throttle::
+
+test-disk-failure: setup release ## Fail disks under leaders and followers, as root; needs an idle machine (DISKS="--role leader" for less)
+	.cache/venv/bin/python tests/chaos/disk_failure.py --logbus $(RELEASE) $(DISKS)
 
 test-api: ## Compare the library's public API with that of the latest release
 	python3 -m unittest discover --quiet tests/api

@@ -1,16 +1,21 @@
 """What the cluster says of itself: leaders, replicas in sync, the active controller, and every record at the end."""
 
 import random
+import subprocess
+import time
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, IsolationLevel, KafkaError, KafkaException, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic, OffsetSpec
 
+import probe_requests
 from network import address
 from nodes import KAFKA
 from protocol import active_controller, fetch
+from red import Red
 from shell import wait_until
 
 ANSWER_SECONDS = 5
+TOOL_SECONDS = 60
 
 
 class Cluster:
@@ -20,6 +25,56 @@ class Cluster:
         self.replicas = min(3, len(nodes))
         self.bootstrap = ",".join(node.bootstrap for node in nodes)
         self.admin = AdminClient({"bootstrap.servers": self.bootstrap, "socket.timeout.ms": 5000, "log_level": 0})
+        # Short intervals, so that a measured pause is the cluster's and not the client's.
+        self.producer_config = {
+            "bootstrap.servers": self.bootstrap,
+            "enable.idempotence": True,
+            "acks": "all",
+            "retry.backoff.max.ms": 100,
+            "reconnect.backoff.max.ms": 500,
+            "topic.metadata.refresh.interval.ms": 250,
+            "metadata.max.age.ms": 60_000,
+            "log_level": 0,
+        }
+
+    def try_tool(self, *words):
+        command = [self.nodes[0].binary, *words, "--bootstrap-server", self.bootstrap]
+        return subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True)
+
+    def tool(self, *words):
+        """Runs a logbus command until it succeeds, because a controller election may be in progress."""
+        results = []
+
+        def succeeds():
+            results.append(self.try_tool(*words))
+            return results[-1].returncode == 0
+
+        if not wait_until(succeeds, TOOL_SECONDS, pause=1):
+            raise Red(f"`logbus {' '.join(words)}` fails: {results[-1].stderr.strip()}")
+
+    def change_metadata(self, topic):
+        """Makes every node append to its metadata log, with a config change that has no effect on the run."""
+        self.tool("kafka-configs", "--alter", "--topic", topic, "--add-config", f"delete.retention.ms={time.time_ns() // 10**6}")
+
+    def elect_preferred(self, replicas):
+        """Makes the first of each partition's replicas its leader."""
+
+        def is_elected():
+            self.try_tool("partitions", "elect", "--all")
+            views = [self.states(node) for node in self.nodes]
+            return all(key in view and view[key].leader == ids[0] for view in views for key, ids in replicas.items())
+
+        if not wait_until(is_elected, TOOL_SECONDS, pause=0.5):
+            raise Red(f"the preferred leaders are not elected: {replicas}")
+
+    def states(self, node=None):
+        """Returns the partitions of all topics according to this node, or to any node. Empty if none responds."""
+        for asked in [node] if node else random.sample(self.nodes, len(self.nodes)):
+            try:
+                return probe_requests.metadata(asked.id)
+            except OSError:
+                continue
+        return {}
 
     def create_topics(self, configs):
         """`configs` has settings of single topics."""
@@ -48,13 +103,20 @@ class Cluster:
         }
 
     def is_in_sync(self):
-        partitions = self.partitions()
-        return len(partitions) == sum(self.topics.values()) and all(
-            p.leader > 0 and len(p.isrs) == self.replicas for p in partitions.values()
-        )
+        return not self.out_of_sync()
 
     def out_of_sync(self):
-        return {f"{t}-{i}": (p.leader, p.isrs) for (t, i), p in self.partitions().items() if len(p.isrs) < self.replicas}
+        """Returns the partitions that lack a leader or a full ISR, internal ones included. It asks every node, because
+        one that was paused or cut off still reports the ISR from before."""
+        views = {node.id: self.states(node) for node in self.nodes}
+        keys = {(topic, index) for topic, count in self.topics.items() for index in range(count)}.union(*views.values())
+        found = {}
+        for number, view in views.items():
+            for key in keys:
+                state = view.get(key)
+                if state is None or state.leader < 0 or len(state.isr) < len(state.replicas):
+                    found[key] = state or f"unknown to node {number}"
+        return found
 
     def leader(self, dice):
         """A node that leads some partition."""

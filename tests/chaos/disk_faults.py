@@ -1,5 +1,6 @@
-"""Faults of disks: full, failed, slow, without power, empty and damaged."""
+"""Faults of disks: full, slow, without power, empty and damaged."""
 
+import itertools
 import os
 import signal
 
@@ -21,7 +22,7 @@ def _disk_trouble(run, node, seen):
 def full_disk(run):
     """A disk without a free byte, on which the node may have to start as well; it goes on by itself once there is room."""
     node = run.note_target(run.dice.choice(run.nodes))
-    disk = node.disks[run.dice.random() < 0.7]
+    disk = node.log_disks[-1 if run.dice.random() < 0.7 else 0]
     seen = node.log_size()
     hit = disk.fill() and _disk_trouble(run, node, seen)
     if run.dice.random() < 0.5:
@@ -31,22 +32,8 @@ def full_disk(run):
     return hit
 
 
-def failed_disk(run):
-    """A disk on which every operation fails; what had reached it is there again after a restart."""
-    node = run.note_target(run.dice.choice(run.nodes))
-    seen = node.log_size()
-    node.expected_up = False
-    node.disks[1].fail()
-    hit = _disk_trouble(run, node, seen)
-    node.stop()
-    run.brief.begin_anew(node)
-    node.disks[1].mount_again()
-    run.start(node)
-    return hit
-
-
 def slow_disk(run):
-    """Both disks of a node do 1 MB/s, the metadata log on one of them."""
+    """All disks of a node do 1 MB/s, the metadata log on one of them."""
     node = run.note_target(run.dice.choice(run.nodes))
     rate, size = 1_000_000, 500_000
     hit = all([disk.throttle(rate) for disk in node.disks])
@@ -73,7 +60,7 @@ def power_cut(run):
     node = run.note_target(run.dice.choice(run.nodes))
     hit = _cut_power(run, node)
     for disk in node.disks:
-        disk.mount_again()
+        disk.reboot()
     run.pause(0, min(20, run.seconds / 20))
     run.start(node)
     return hit
@@ -87,7 +74,7 @@ def power_cut_of_all(run):
     hit = all([_cut_power(run, node) for node in run.nodes])
     for node in run.nodes:
         for disk in node.disks:
-            disk.mount_again()
+            disk.reboot()
     # Clients have taken by now what the nodes had answered, and nobody has answered since.
     run.events.note("power_cut")
     run.may_lose = not run.given.synced
@@ -98,14 +85,38 @@ def power_cut_of_all(run):
 def wiped_node(run):
     """A node comes back with empty disks, and is filled by the others."""
     run.wait_until_in_sync()
-    node = run.note_target(run.dice.choice(run.nodes))
+    return _wipe(run, run.dice.choice(run.nodes), min(20, run.seconds / 20))
+
+
+def wiped_controller(run):
+    """The active controller returns with empty disks at once, while the others still know it as their leader."""
+    run.wait_until_in_sync()
+    node = run.cluster.controller()
+    if node is None:
+        return False
+    if node.has_dynamic_quorum:
+        # This delays the election until the node is back. In a static quorum, the empty node's vote would decide it.
+        for source, target in itertools.permutations([other.id for other in run.nodes if other is not node], 2):
+            run.network.cut(source, target)
+    return _wipe(run, node, 0)
+
+
+def _wipe(run, node, max_downtime):
+    run.note_target(node)
     hit = node.kill()
     run.brief.begin_anew(node)
     for disk in node.disks:
         disk.wipe()
     node.format(run.cluster_id)
-    run.pause(0, min(20, run.seconds / 20))
-    run.start(node)
+    run.pause(0, max_downtime)
+    node.start()
+    run.pause(1, 2)
+    run.network.heal()
+    run.wait_until_ready(node)
+    if node.has_dynamic_quorum:
+        # With its new directory ID, the node is only an observer.
+        run.cluster.tool("quorum", "remove", str(node.id), "--execute")
+        run.add_voter(node)
     run.wait_until_in_sync()
     return hit
 

@@ -2,10 +2,12 @@
 
 import fcntl
 import os
+import re
 import struct
+import subprocess
 import time
 
-from shell import run
+from shell import run, wait_until
 
 # Of the cgroups' first version, whose root has limits for everybody: writeback is done by threads of the kernel.
 THROTTLES = "/sys/fs/cgroup/blkio/blkio.throttle"
@@ -25,13 +27,22 @@ class Disk:
         self.image = image
         with open(image, "wb") as made:
             made.truncate(mib * MIB)
-        run(["mkfs.ext4", "-q", "-m", "0", "-N", "16384", image])
+        run(["mkfs.ext4", "-q", "-m", "0", "-N", "32768", image])
         os.makedirs(path)
         self.mount()
         os.rmdir(os.path.join(path, "lost+found"))
 
     def mount(self):
         run(["mount", "-o", "loop,commit=60", self.image, self.path])
+        self.has_failed = False
+
+    def close(self):
+        subprocess.run(["umount", "-l", self.path], capture_output=True)
+
+    def partitions(self):
+        """Returns the topic and index of each replica that has a directory on this disk."""
+        found = (re.fullmatch(r"(.+)-(\d+)", name) for name in sorted(os.listdir(os.path.join(self.path, "data"))))
+        return [(match[1], int(match[2])) for match in found if match and match[1] != "__cluster_metadata"]
 
     def fill(self):
         """Takes every byte that is free; a broker that notices may give back what it had kept for itself."""
@@ -68,6 +79,7 @@ class Disk:
 
     def fail(self):
         """Every operation on it fails from now on."""
+        self.has_failed = True
         handle = os.open(self.path, os.O_RDONLY)
         try:
             fcntl.ioctl(handle, SHUTDOWN, struct.pack("I", WITHOUT_LOG_FLUSH))
@@ -101,8 +113,10 @@ class Disk:
         self.mount()
         # What filled it once may be there again: that it was removed had not reached the image.
         self.relieve()
-        # A machine that lost its power comes back with another boot id, and one whose disk was taken away and attached
-        # again needs this by hand: marks speak of a page cache that is gone (docs/decisions/0004).
+
+    def reboot(self):
+        """Mounts the disk as after a power cut. A new boot ID would invalidate the written-offset checkpoint."""
+        self.mount_again()
         marks = os.path.join(self.path, "data", MARKS)
         if os.path.exists(marks):
             os.unlink(marks)
@@ -120,3 +134,26 @@ class Disk:
                 if os.path.getsize(path):
                     found.append(path)
         return found
+
+
+class DetachableDisk(Disk):
+    """A disk whose block device can fail. Its image is on another file system, which the test shuts down."""
+
+    def __init__(self, path, image, mib):
+        self.backing = Disk(f"{image}-backing", image, 2 * mib)
+        super().__init__(path, os.path.join(self.backing.path, "image"), mib)
+
+    def detach(self):
+        """Fails every request to the loop device. The page cache hides that until a writeback or a sync."""
+        self.backing.fail()
+
+    def mount(self):
+        if self.backing.has_failed:
+            # The kernel releases a loop device shortly after its last unmount.
+            wait_until(lambda: subprocess.run(["umount", self.backing.path], capture_output=True).returncode == 0, 10)
+            self.backing.mount()
+        super().mount()
+
+    def close(self):
+        super().close()
+        self.backing.close()

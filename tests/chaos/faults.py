@@ -5,7 +5,9 @@ fault asks of it. A round has every kind once, in an order of its own, and a run
 """
 
 from canary import CANARY_FAULTS
-from disk_faults import failed_disk, flipped_bit, full_disk, power_cut, power_cut_of_all, slow_disk, torn_tail, wiped_node
+from disk_faults import flipped_bit, full_disk, power_cut, power_cut_of_all, slow_disk, torn_tail, wiped_controller, wiped_node
+from failed_disks import failed_disk, failed_last_disk, failed_metadata_disk
+from internal_topics import below_min_isr
 from moves import moves
 from network_faults import cut_off, cut_one_way, lossy_link, slow_link
 from process_faults import (
@@ -34,6 +36,10 @@ KINDS = {
     "moves": moves,
     "full disk": full_disk,
     "failed disk": failed_disk,
+    "failed last disk": failed_last_disk,
+    "failed metadata disk": failed_metadata_disk,
+    "wiped controller": wiped_controller,
+    "below min ISR": below_min_isr,
 }
 
 # Not in every run: they take long, need more of the system, or take away what must be elsewhere.

@@ -8,11 +8,18 @@ from pathlib import Path
 
 sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "../groups"))
 import catalog
+import programs
+from members import Member
 from workload import Environment, Failure, broker_config
 
 BROKER_CONFIG = broker_config()
 BETWEEN_KILLS_SECONDS = (10, 30)
 RATE = 50
+
+
+def share_member(bootstrap: str, group: str, topics: list[str], home: str) -> Member:
+    """Starts a librdkafka member of a share group."""
+    return Member(group, [*programs.python("rdkafka_share"), bootstrap, group, ",".join(topics)], Path(home))
 
 
 class GroupLoad:

@@ -33,14 +33,16 @@ class Kafka:
     def __init__(self, node: Node, class_path: str) -> None:
         self.id = node.id
         home = os.path.join(node.home, "kafka")
-        copies = [os.path.join(home, os.path.basename(disk.path)) for disk in node.disks]
-        for disk, copy in zip(node.disks, copies, strict=True):
+        copies = {disk: os.path.join(home, os.path.basename(disk.path)) for disk in node.disks}
+        for disk, copy in copies.items():
             shutil.copytree(os.path.join(disk.path, "data"), copy)
         config = os.path.join(home, "server.properties")
         shutil.copy(node.config, config)
         with open(config, "a") as file:
             # Later lines win. A JVM that is starting needs longer timeouts than a short run uses.
-            file.write(f"log.dirs={','.join(copies)}\nbroker.session.timeout.ms=30000\nreplica.lag.time.max.ms=30000\n")
+            file.write(f"log.dirs={','.join(copies[disk] for disk in node.log_disks)}\n")
+            file.write(f"metadata.log.dir={copies[node.disks[0]]}\n")
+            file.write("broker.session.timeout.ms=30000\nreplica.lag.time.max.ms=30000\n")
             file.write("log.cleaner.dedupe.buffer.size=8388608\n")
         self.log_path = os.path.join(home, "kafka.log")
         java = ["java", "-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", class_path]
@@ -101,8 +103,9 @@ def compare(kafka: Cluster, records: Records, offsets: Offsets) -> list[str]:
 
     if not wait_until(has_offsets, 60, pause=1):
         problems.append("Apache Kafka does not return the same committed offsets")
-    if (version := kraft_version(kafka.nodes[0])) != "0":
-        problems.append(f"Apache Kafka reports kraft.version {version} for a static quorum")
+    expected = "1" if kafka.nodes[0].has_dynamic_quorum else "0"
+    if (version := kraft_version(kafka.nodes[0])) != expected:
+        problems.append(f"Apache Kafka reports kraft.version {version} instead of {expected}")
     return problems
 
 

@@ -2,8 +2,8 @@
 
 import json
 import os
-import subprocess
 
+from red import Red
 from shell import wait_until
 
 MOVED_SECONDS = 90
@@ -19,23 +19,23 @@ def moves(run):
     node = run.note_target(run.dice.choice(run.nodes))
     chosen = [key for key in sorted(run.cluster.partitions()) if run.dice.random() < 0.5]
     before = {key: run.cluster.partitions()[key].replicas for key in chosen}
-    _reassign(run, {key: [id for id in replicas if id != node.id] for key, replicas in before.items()}, wait=True)
+    reassign(run.cluster, {key: [id for id in replicas if id != node.id] for key, replicas in before.items()}, wait=True)
     run.brief.begin_anew(*run.nodes)
     hit = all(node.id not in run.cluster.partitions()[key].replicas for key in chosen)
     ids = [n.id for n in run.nodes]
-    _reassign(run, {key: run.dice.sample(ids, run.cluster.replicas) for key in chosen}, wait=run.dice.random() < 0.5)
+    reassign(run.cluster, {key: run.dice.sample(ids, run.cluster.replicas) for key in chosen}, wait=run.dice.random() < 0.5)
     run.brief.begin_anew(*run.nodes)
-    _logbus(run, "partitions", "elect", "--all")
+    run.cluster.try_tool("partitions", "elect", "--all")
     return hit and len(chosen) > 0
 
 
-def _reassign(run, replicas, wait):
+def reassign(cluster, replicas, wait):
     """Moves replicas."""
     plan = {
         "version": 1,
         "partitions": [{"topic": t, "partition": p, "replicas": ids} for (t, p), ids in replicas.items()],
     }
-    path = os.path.join(run.home, "moves.json")
+    path = os.path.join(cluster.nodes[0].home, "moves.json")
     with open(path, "w") as file:
         json.dump(plan, file)
     undo = f"{path}.undo"
@@ -45,7 +45,7 @@ def _reassign(run, replicas, wait):
     def is_decided():
         if os.path.exists(undo):
             os.unlink(undo)
-        done = _logbus(run, "partitions", "reassign", "apply", path, *how)
+        done = cluster.try_tool("partitions", "reassign", "apply", path, *how)
         said.append((done.returncode, done.stderr.strip()[-1000:]))
         return done.returncode != NOBODY_ANSWERS
 
@@ -53,9 +53,4 @@ def _reassign(run, replicas, wait):
     wait_until(is_decided, MOVED_SECONDS, pause=1)
     code, why = said[-1]
     if code != 0:
-        run.red(f"moves fail with exit code {code}: {why}")
-
-
-def _logbus(run, *words):
-    command = [run.given.logbus, *words, "--bootstrap-server", run.cluster.bootstrap]
-    return subprocess.run(command, capture_output=True, text=True)
+        raise Red(f"moves fail with exit code {code}: {why}")

@@ -13,10 +13,16 @@ from shell import run, wait_until
 KAFKA, CONTROLLER, ADMIN = 9092, 9093, 8082
 READY_SECONDS = 60
 STOP_SECONDS = 40
+# The disks of a node, and those of them that are in `log.dirs`. The first disk has the metadata log.
+LAYOUTS = {
+    "two-dirs": (("first", "second"), slice(0, 2)),
+    "separate-metadata": (("metadata", "logs"), slice(1, 2)),
+    "one-dir": (("only",), slice(0, 1)),
+}
 
 
 class Node:
-    def __init__(self, number, count, home, images, binary, settings, mib):
+    def __init__(self, number, count, home, images, binary, settings, mib, layout, disk_type=Disk):
         self.id = number
         self.home = home
         self.binary = binary
@@ -24,10 +30,12 @@ class Node:
         self.expected_up = False
         self.clock = None
         os.makedirs(home)
-        # The first one holds the metadata as well.
-        self.disks = [
-            Disk(os.path.join(home, name), os.path.join(images, f"{number}-{name}"), mib) for name in ("first", "second")
-        ]
+        self.layout = layout
+        names, for_logs = LAYOUTS[layout]
+        size = 2 * mib // len(names[for_logs])
+        self.disks = [disk_type(os.path.join(home, name), os.path.join(images, f"{number}-{name}"), size) for name in names]
+        self.log_disks = self.disks[for_logs]
+        self.has_dynamic_quorum = "controller.quorum.bootstrap.servers" in settings
         self.log_path = os.path.join(home, "broker.log")
         self.ready_path = os.path.join(home, "ready")
         self.config = os.path.join(home, "server.properties")
@@ -38,8 +46,10 @@ class Node:
             "node.id": number,
             "listeners": f"PLAINTEXT://{host}:{KAFKA},CONTROLLER://{host}:{CONTROLLER}",
             "controller.listener.names": "CONTROLLER",
-            "controller.quorum.voters": voters,
-            "log.dirs": ",".join(f"{disk.path}/data" for disk in self.disks),
+            **({} if self.has_dynamic_quorum else {"controller.quorum.voters": voters}),
+            "log.dirs": ",".join(f"{disk.path}/data" for disk in self.log_disks),
+            **({} if self.disks[0] in self.log_disks else {"metadata.log.dir": f"{self.disks[0].path}/data"}),
+            "min.insync.replicas": min(2, count),
             "logbus.admin.listener": "",
             "offsets.topic.replication.factor": min(3, count),
             "transaction.state.log.replication.factor": min(3, count),
@@ -53,6 +63,13 @@ class Node:
     @property
     def bootstrap(self):
         return f"{address(self.id)}:{KAFKA}"
+
+    def survives_without(self, disk):
+        """Returns whether the broker still has its metadata log and a log directory."""
+        return disk is not self.disks[0] and self.log_disks != [disk]
+
+    def format_as_first_voter(self, cluster_id):
+        run([self.binary, "kafka-storage", "format", "--standalone", "-t", cluster_id, "-c", self.config])
 
     def format(self, cluster_id):
         """Prepares directories; those that are formatted stay as they are."""

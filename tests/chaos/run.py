@@ -3,7 +3,8 @@
 
 Every acknowledged record must be there once and in order. The clients' histories are judged by the checker that the
 simulator uses (`logbus sim check`). The run is red as well when a client stands still for a minute after a fault has
-healed, a broker ends or panics without being asked to, a replica stays out of sync, or a kind of fault never hit.
+healed, a healthy partition is not served in time, an offline replica is in an ISR,
+a broker ends or panics without being asked to, a replica stays out of sync, or a kind of fault never hit.
 
 It takes root: nodes have network namespaces, small disks and a process namespace of their own, and all of that is gone
 when the program ends, however it ends. Exit code: 0 green, 1 red, 77 when it cannot run here.
@@ -12,6 +13,7 @@ when the program ends, however it ends. Exit code: 0 green, 1 red, 77 when it ca
 import argparse
 import os
 import random
+import shlex
 import shutil
 import signal
 import subprocess
@@ -19,6 +21,9 @@ import sys
 import tempfile
 import time
 from collections import Counter
+
+from nodes import CONTROLLER, LAYOUTS
+from red import Red
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 ROOT = os.path.dirname(os.path.dirname(HERE))
@@ -38,7 +43,7 @@ def isolate():
     if subprocess.run([*spaces, "true"], capture_output=True).returncode != 0:
         print("chaos: namespaces are not allowed here: run it as root", file=sys.stderr)
         sys.exit(CANNOT)
-    words = [sys.executable, os.path.abspath(__file__), *sys.argv[1:]]
+    words = [sys.executable, os.path.abspath(sys.argv[0]), *sys.argv[1:]]
     os.execvpe("unshare", [*spaces, *words], {**os.environ, INSIDE: "1"})
 
 
@@ -48,18 +53,22 @@ def options():
     parser.add_argument("--minutes", type=float, default=5, help="time for faults; one round of all kinds always ends")
     parser.add_argument("--logbus", default=os.path.join(ROOT, "target/quick/logbus"), help="the binary")
     parser.add_argument("--nodes", type=int, default=3)
+    parser.add_argument("--layout", nargs="+", choices=LAYOUTS, default=list(LAYOUTS), help="log directories of the nodes, in turn (default: one node of each)")
+    parser.add_argument("--dynamic-quorum", action="store_true", help="use a dynamic quorum (KIP-853) instead of a static one")
     parser.add_argument("--canary", action="store_true", help="the nodes run Apache Kafka, and one logbus broker joins them")
     parser.add_argument("--topics", type=int, default=6)
     parser.add_argument("--partitions", type=int, default=50, help="partitions of each topic")
     parser.add_argument("--rate", type=float, default=100, help="records a second of each of the four producers")
     parser.add_argument("--copies", type=float, default=None, help="records a second that are copied twice, exactly once each (default: as --rate)")
     parser.add_argument("--groups", default="consumer,share,streams", help="workloads of tests/groups/clients.py, or '' for none (default: %(default)s)")
-    parser.add_argument("--mib", type=int, default=None, help="size of each of a node's two disks (default: by the minutes)")
+    parser.add_argument("--mib", type=int, default=None, help="size of each of a node's two log disks; a single one is twice as large (default: by the minutes)")
     parser.add_argument("--only", action="append", help="one kind of fault; may be repeated (docs/chaos.md has all)")
     parser.add_argument("--synced", action="store_true", help="nothing is acknowledged before it is on disk")
     parser.add_argument("--without-java", action="store_true", help="load from librdkafka alone, no --groups, and no hand-back to Apache Kafka")
     parser.add_argument("--keep", metavar="DIR", help="leave logs and histories here; kept anyway when the run is red")
     given = parser.parse_args()
+    if given.canary and given.dynamic_quorum:
+        parser.error("--canary needs a static quorum")
     given.seed = int(time.time()) if given.seed is None else given.seed
     given.nodes += given.canary
     given.copies = given.rate if given.copies is None else given.copies
@@ -73,10 +82,6 @@ def options():
     return given
 
 
-class Red(Exception):
-    """What ends a run at once."""
-
-
 class Run:
     def __init__(self, given, home):
         # Imported late: the clients' library is not needed to say what is missing.
@@ -86,8 +91,9 @@ class Run:
         from canary import KafkaNode, configure_canary
         from cluster import Cluster
         from events import Recorder
-        from network import Network
+        from network import Network, address
         from nodes import Node
+        from progress import QUIET_PARTITIONS, QUIET_TOPIC, Probe
 
         self.given = given
         self.home = home
@@ -101,7 +107,8 @@ class Run:
         session = 9000 if given.minutes >= 5 else 3000
         # How long a record may be in memory alone, by the settings below. Their own are a minute, and half of one.
         self.unsynced_seconds = 60 if given.minutes >= 5 else 10
-        settings = {
+        controllers = ",".join(f"{address(n)}:{CONTROLLER}" for n in range(1, given.nodes + 1))
+        self.settings = settings = {
             "broker.session.timeout.ms": session,
             "broker.heartbeat.interval.ms": session // 6,
             "log.segment.bytes": 1 << 20,
@@ -111,7 +118,8 @@ class Run:
             "replica.lag.time.max.ms": 10000 if given.minutes >= 5 else 4000,
             "metadata.log.max.snapshot.interval.ms": 3000,
             **({"log.flush.interval.messages": 1} if given.synced else {}),
-            **(group_load.BROKER_CONFIG if given.groups else {}),
+            **({"controller.quorum.bootstrap.servers": controllers} if given.dynamic_quorum else {}),
+            **group_load.BROKER_CONFIG,
         }
         images = os.path.join(home, "images")
         os.makedirs(images)
@@ -119,7 +127,8 @@ class Run:
         self.network = Network(given.nodes)
         self.nodes = [
             (KafkaNode if given.canary and n < given.nodes else Node)(
-                n, given.nodes, os.path.join(home, f"node-{n}"), images, given.logbus, settings, given.mib
+                n, given.nodes, os.path.join(home, f"node-{n}"), images, given.logbus, settings, given.mib,
+                given.layout[(n - 1) % len(given.layout)],
             )
             for n in range(1, given.nodes + 1)
         ]
@@ -127,13 +136,15 @@ class Run:
             configure_canary(self.nodes)
         self.topics = {f"chaos-{t}": given.partitions for t in range(given.topics)}
         copied = dict.fromkeys(copies.TOPICS, copies.PARTITIONS) if given.copies else {}
-        self.cluster = Cluster(self.nodes, {**self.topics, **copied, brief.TOPIC: brief.PARTITIONS})
+        probed = {**self.topics, QUIET_TOPIC: QUIET_PARTITIONS}
+        self.cluster = Cluster(self.nodes, {**probed, **copied, brief.TOPIC: brief.PARTITIONS})
         self.clients = None
         self.copies = None
         self.groups = None
         self.brief = None
         # What clients cannot know and their histories must tell: power cuts.
         self.events = Recorder(os.path.join(home, "run.events"))
+        self.probe = Probe(self.cluster, probed, self.events)
         self.may_lose = False
         self.cluster_id = ""
 
@@ -155,9 +166,15 @@ class Run:
     def start(self, *nodes):
         for node in nodes:
             node.start()
+        self.wait_until_ready(*nodes)
+
+    def wait_until_ready(self, *nodes):
         for node in nodes:
             if not node.wait_until_ready():
                 raise Red(f"node {node.id} did not get ready\n{node.log_tail()}")
+
+    def add_voter(self, node):
+        self.cluster.tool("quorum", "add", "--config", node.config, "--execute")
 
     def wait_until_in_sync(self):
         from shell import wait_until
@@ -185,11 +202,16 @@ class Run:
         self.cluster_id = subprocess.run(
             [self.given.logbus, "storage", "random-uuid"], capture_output=True, text=True, check=True
         ).stdout.strip()
+        if self.given.dynamic_quorum:
+            self.nodes[0].format_as_first_voter(self.cluster_id)
         for node in self.nodes:
             node.format(self.cluster_id)
             if "clock jump" in (self.given.only or []):
                 node.clock = Clock(node.home)
         self.start(*self.nodes)
+        if self.given.dynamic_quorum:
+            for node in self.nodes[1:]:
+                self.add_voter(node)
         self.cluster.create_topics({brief.TOPIC: brief.CONFIG})
         self.wait_until_in_sync()
         self.brief = brief.Brief(self.cluster, self.events)
@@ -220,6 +242,7 @@ class Run:
     def wait_for_progress(self, after):
         from clients import stand_still
 
+        self.probe.check(f"after {after}")
         stuck = stand_still(lambda: {**self.clients.progress(), **(self.copies.progress() if self.copies else {}), **self.groups.progress()})
         if stuck:
             self.clients.ask_where()
@@ -318,6 +341,9 @@ class Run:
             print(f"| {kind} | {self.injected[kind]} | {self.hit[kind]} |")
             if not self.hit[kind] and not self.reds:
                 self.red(f"`{kind}` never hit")
+        if self.probe.checks:
+            seconds, when = max(self.probe.checks)
+            print(f"\nevery healthy partition was served in {len(self.probe.checks)} checks; the slowest took {seconds:.1f}s, {when}")
         if self.clients:
             outcomes = self.clients.totals("outcomes")
             print("\n| sends acknowledged | unknown | failed | records polled |\n|---:|---:|---:|---:|")
@@ -341,10 +367,12 @@ class Run:
             if node.runs():
                 node.kill()
             for disk in node.disks:
+                if disk.has_failed:
+                    disk.mount_again()
                 disk.throttle(0)
                 if self.reds:
                     shutil.copytree(disk.path, f"{disk.path}-kept", ignore_dangling_symlinks=True, dirs_exist_ok=True)
-                subprocess.run(["umount", "-l", disk.path], capture_output=True)
+                disk.close()
         subprocess.run(["umount", "-l", os.path.join(self.home, "images")], capture_output=True)
 
 
@@ -398,7 +426,8 @@ def main():
     for why in run.reds:
         print(f"\nRED: {why}")
     if run.reds:
-        print(f"\nchaos: red; the same faults again: make chaos SEED={given.seed} MINUTES={given.minutes:g}; logs in {home}")
+        again = ["tests/chaos/run.py", *sys.argv[1:], *([] if "--seed" in sys.argv else ["--seed", str(given.seed)])]
+        print(f"\nchaos: red; the same faults again: {shlex.join(again)}; logs in {home}")
         return 1
     if not given.keep:
         shutil.rmtree(home, ignore_errors=True)

@@ -7,7 +7,7 @@ from confluent_kafka import AcknowledgeType, KafkaException, ShareConsumer
 from member_io import emit, is_stopped
 
 
-def connect(bootstrap: str, group: str, topic: str) -> ShareConsumer:
+def connect(bootstrap: str, group: str, topics: str) -> ShareConsumer:
     consumer = ShareConsumer(
         {
             "bootstrap.servers": bootstrap,
@@ -18,7 +18,7 @@ def connect(bootstrap: str, group: str, topic: str) -> ShareConsumer:
             "topic.metadata.refresh.interval.ms": 5000,
         }
     )
-    consumer.subscribe([topic])
+    consumer.subscribe(topics.split(","))
     return consumer
 
 
@@ -51,8 +51,8 @@ def process(consumer: ShareConsumer) -> None:
         emit("polled")
 
 
-def main(bootstrap: str, group: str, topic: str) -> None:
-    with connect(bootstrap, group, topic) as consumer:
+def main(bootstrap: str, group: str, topics: str) -> None:
+    with connect(bootstrap, group, topics) as consumer:
         while not is_stopped():
             try:
                 process(consumer)
