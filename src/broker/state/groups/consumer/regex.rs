@@ -4,12 +4,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ::regex::bytes::{Regex, RegexBuilder};
+use ::regex::bytes::Regex;
 
 use super::super::modern::{Context, GroupError};
 use super::super::shard::Shard;
 use super::group::ConsumerGroup;
 use super::member::topic_names;
+use super::re2;
 use super::records::RESOLVED_REGEX;
 use crate::coordinator::Millis;
 use logbus_model::ErrorCode;
@@ -18,42 +19,15 @@ use logbus_wire::records::consumer_group::ConsumerGroupRegularExpressionValue;
 /// Minimum time between two resolutions that a metadata change triggers, as in Kafka.
 const MIN_REFRESH_INTERVAL_MS: Millis = 10_000;
 
-/// Limits the memory and time that one pattern can take.
-const MAX_COMPILED_BYTES: usize = 4 << 20;
-
 /// Returns whether a client may describe a topic.
 pub type TopicFilter = Box<dyn Fn(&str) -> bool + Send>;
 
 /// Compiles an RE2 pattern that must match a whole topic name.
 pub(super) fn compile(pattern: &str) -> Result<Regex, GroupError> {
-    let build = |pattern: &str| RegexBuilder::new(pattern).size_limit(MAX_COMPILED_BYTES).build();
-    let unquoted = unquote(pattern);
-    // The pattern is checked alone first, because the added parentheses could balance its own.
-    build(&unquoted).and_then(|_| build(&format!(r"\A(?:{unquoted})\z"))).map_err(|error| {
-        let text = error.to_string();
-        let cause = text.lines().last().unwrap_or_default().trim_start_matches("error: ").trim_end_matches('.');
+    re2::compile(pattern).map_err(|cause| {
         let message = format!("SubscribedTopicRegex `{pattern}` is not a valid regular expression: {cause}.");
         GroupError::new(ErrorCode::InvalidRegularExpression, message)
     })
-}
-
-/// Replaces RE2's `\Q…\E`, which the regex crate lacks, with escaped text.
-fn unquote(pattern: &str) -> String {
-    let (mut out, mut rest) = (String::new(), pattern);
-    while let Some((before, escaped)) = rest.split_once('\\') {
-        out.push_str(before);
-        if let Some(quoted) = escaped.strip_prefix('Q') {
-            let (literal, after) = quoted.split_once(r"\E").unwrap_or((quoted, ""));
-            out.push_str(&::regex::escape(literal));
-            rest = after;
-        } else {
-            let mut chars = escaped.chars();
-            out.push('\\');
-            out.extend(chars.next());
-            rest = chars.as_str();
-        }
-    }
-    out + rest
 }
 
 /// The regular expressions of a group.
@@ -183,30 +157,3 @@ impl Regexes {
 
 /// A pattern, and its topics if it compiles.
 type Resolution = (Arc<str>, Option<Arc<[Arc<str>]>>);
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_pattern_must_match_the_whole_name() {
-        for (pattern, topic, expected) in [
-            ("orders.*", "orders-eu", true),
-            ("orders", "orders-eu", false),
-            ("a|orders", "my-orders", false),
-            ("(^a.*)|(^b.*)", "b1", true),
-            (r"\Qa.b\E\d+", "a.b12", true),
-            (r"\Qa.b\E\d+", "axb12", false),
-            (r"a\\Q", r"a\Q", true),
-        ] {
-            assert_eq!(compile(pattern).unwrap().is_match(topic.as_bytes()), expected, "{pattern} on {topic}");
-        }
-    }
-
-    #[test]
-    fn rejects_what_re2_rejects() {
-        for pattern in ["[", "a)(b", "(?=a)b", r"(a)\1", "\\", "(((a{1000}){1000}){1000})"] {
-            assert_eq!(compile(pattern).unwrap_err().code, ErrorCode::InvalidRegularExpression, "{pattern}");
-        }
-    }
-}
