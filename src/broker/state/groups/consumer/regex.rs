@@ -13,10 +13,11 @@ use super::member::topic_names;
 use super::re2;
 use super::records::RESOLVED_REGEX;
 use crate::coordinator::Millis;
+use crate::metadata::MetadataImage;
 use logbus_model::ErrorCode;
 use logbus_wire::records::consumer_group::ConsumerGroupRegularExpressionValue;
 
-/// Minimum time between two resolutions that a metadata change triggers, as in Kafka.
+/// Minimum time between two resolutions that a change of the topics triggers, as in Kafka.
 const MIN_REFRESH_INTERVAL_MS: Millis = 10_000;
 
 /// Returns whether a client may describe a topic.
@@ -34,9 +35,34 @@ pub(super) fn compile(pattern: &str) -> Result<Regex, GroupError> {
 #[derive(Debug, Default)]
 pub(super) struct Regexes {
     patterns: BTreeMap<Arc<str>, Pattern>,
-    /// The time and metadata offset of the last resolution by this coordinator.
-    refreshed: Option<(Millis, i64)>,
+    /// The last resolution by this coordinator.
+    refreshed: Option<Refresh>,
     is_resolving: bool,
+}
+
+#[derive(Debug)]
+struct Refresh {
+    at: Millis,
+    topics_hash: u128,
+    /// The latest metadata offset at which the topics are known to be the same.
+    version: i64,
+}
+
+impl Refresh {
+    /// Returns whether a topic was created or deleted since. Other changes must not count: if members may describe
+    /// different topics, each resolution can cause a rebalance.
+    fn has_other_topics(&mut self, image: &MetadataImage) -> bool {
+        let version = image.offset().get();
+        if version != self.version && topics_hash(image) == self.topics_hash {
+            self.version = version;
+        }
+        version != self.version
+    }
+}
+
+/// Hashes the set of topics. Their IDs are random, so a sum is enough.
+fn topics_hash(image: &MetadataImage) -> u128 {
+    image.topics().fold(0, |sum, topic| sum.wrapping_add(topic.id.0))
 }
 
 #[derive(Debug, Default)]
@@ -101,17 +127,22 @@ impl Regexes {
         self.patterns.values().any(|pattern| pattern.topics.is_none())
     }
 
-    /// Starts a job that resolves all patterns, if one is new, the metadata changed, or the refresh interval has passed.
+    /// Starts a job that resolves all patterns, if one is new, the topics changed, or the refresh interval has passed.
     pub(super) fn refresh(&mut self, may_describe: TopicFilter, cx: &mut Context<'_>) {
         let (now, version) = (cx.now.monotonic, cx.image.offset().get());
         let interval_ms = Millis::try_from(cx.config.consumer.regex_refresh_interval_ms).unwrap_or(0);
-        let is_due = self.refreshed.is_none_or(|(at, resolved_version)| {
-            now >= at + if version == resolved_version { interval_ms } else { MIN_REFRESH_INTERVAL_MS }
-        });
-        if self.patterns.is_empty() || self.is_resolving || !(is_due || self.has_unresolved()) {
+        if self.patterns.is_empty() || self.is_resolving {
             return;
         }
-        (self.is_resolving, self.refreshed) = (true, Some((now, version)));
+        let is_due = self.refreshed.as_mut().is_none_or(|last| {
+            now >= last.at + interval_ms
+                || (now >= last.at + MIN_REFRESH_INTERVAL_MS && last.has_other_topics(cx.image))
+        });
+        if !is_due && !self.has_unresolved() {
+            return;
+        }
+        (self.is_resolving, self.refreshed) =
+            (true, Some(Refresh { at: now, topics_hash: topics_hash(cx.image), version }));
         let texts: Vec<Arc<str>> = self.patterns.keys().cloned().collect();
         let (group_id, image) = (Arc::clone(&cx.group_id), Arc::clone(cx.image));
         cx.journal.jobs.push(Box::new(move || {

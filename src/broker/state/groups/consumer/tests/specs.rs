@@ -183,6 +183,18 @@ fn a_pattern_matches_only_topics_that_the_client_may_describe() {
 }
 
 #[test]
+fn patterns_are_resolved_early_only_if_the_set_of_topics_has_changed() {
+    let mut group = Coordinator::new(&[("t", 1)]);
+    for (topics, resolutions) in [(&[("t", 1)][..], 1), (&[("t", 2)], 0), (&[("t", 2), ("u", 1)], 1)] {
+        group.set_topics(topics);
+        group.advance(10_000);
+        group.heartbeat(Request { subscribed_topic_regex: Some(".*".into()), ..joining("a") }).unwrap();
+        assert_eq!(group.jobs.len(), resolutions, "{topics:?}");
+        group.run_jobs();
+    }
+}
+
+#[test]
 fn assignments_wait_for_the_interval_and_large_ones_for_their_job() {
     let mut group = Coordinator::new(&[("t", 5_002)]);
     group.configure(|config| config.assignment_interval_ms = 1_000);
