@@ -14,6 +14,7 @@ mod member;
 mod reconcile;
 mod records;
 mod request;
+mod sizing;
 mod target;
 mod tasks;
 mod topology;

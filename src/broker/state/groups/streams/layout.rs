@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use super::super::modern::GroupError;
 use super::StatusCode;
+use super::sizing::Sizing;
 use super::topology::{Topology, inputs, internal_topics, invalid};
 use logbus_wire::messages::create_topics::{CreatableTopic, CreatableTopicConfig};
 use logbus_wire::messages::streams_group_heartbeat::Status;
@@ -40,6 +41,23 @@ pub(super) enum Layout {
 impl Layout {
     /// Configures a topology. `existing` returns the partition count of a topic that exists.
     pub(super) fn new(topology: &Topology, existing: impl Fn(&str) -> Option<i32>) -> Result<Layout, GroupError> {
+        let layout = Layout::sized(Sizing::Kafka, topology, &existing)?;
+        if !layout.is_mispartitioned() {
+            return Ok(layout);
+        }
+        let other = Layout::sized(Sizing::UpstreamFirst, topology, &existing)?;
+        Ok(if other.is_mispartitioned() { layout } else { other })
+    }
+
+    fn is_mispartitioned(&self) -> bool {
+        matches!(self, Layout::NotReady { status, .. } if status.status_code == StatusCode::IncorrectlyPartitionedTopics as i8)
+    }
+
+    fn sized(
+        sizing: Sizing,
+        topology: &Topology,
+        existing: &dyn Fn(&str) -> Option<i32>,
+    ) -> Result<Layout, GroupError> {
         let subs = topology.subtopologies();
         let sources = subs.iter().flat_map(|sub| &sub.source_topics).map(String::as_str);
         let missing: BTreeSet<&str> = sources.filter(|topic| existing(topic).is_none()).collect();
@@ -50,12 +68,15 @@ impl Layout {
         let mispartitioned = |detail| Ok(Layout::not_ready(StatusCode::IncorrectlyPartitionedTopics, detail));
 
         let fixed = fixed_counts(subs);
-        let mut wanted = repartition_counts(subs, fixed.clone(), &existing)?;
+        let ordered = sizing.order(subs);
+        // Kafka applies the fixed counts of the whole topology to each copartition group that has no source topic.
+        let imposed: BTreeSet<i32> = fixed.values().copied().filter(|_| sizing == Sizing::Kafka).collect();
+        let mut wanted = repartition_counts(sizing, &ordered, fixed.clone(), existing)?;
         let count = |wanted: &Counts<'_>, topic: &str| existing(topic).or_else(|| wanted.get(topic).copied());
-        for (sources, repartitions) in copartition_groups(subs)? {
+        for (sources, repartitions) in copartition_groups(&ordered)? {
             let [sources, repartitions]: [Counts<'_>; 2] = [sources, repartitions]
                 .map(|topics| topics.into_iter().filter_map(|topic| Some((topic, count(&wanted, topic)?))).collect());
-            match common_count(&sources, &repartitions, &fixed) {
+            match common_count(&sources, &repartitions, &fixed, &imposed) {
                 Ok(common) => {
                     let flexible = repartitions.into_keys().filter(|topic| !fixed.contains_key(topic));
                     wanted.extend(flexible.map(|topic| (topic, common)));
@@ -65,7 +86,7 @@ impl Layout {
         }
 
         let mut tasks = TaskRanges::new();
-        for sub in subs {
+        for sub in ordered {
             let count = inputs(sub).filter_map(|topic| count(&wanted, topic)).max().unwrap_or(0);
             wanted.extend(sub.state_changelog_topics.iter().map(|topic| (topic.name.as_str(), count)));
             let range = TaskRange { count, is_stateful: !sub.state_changelog_topics.is_empty() };
@@ -123,9 +144,11 @@ fn fixed_counts(subs: &[Subtopology]) -> Counts<'_> {
     topics.filter(|topic| topic.partitions != 0).map(|topic| (topic.name.as_str(), topic.partitions)).collect()
 }
 
-/// Adds the other repartition topics to `counts`. Each is as wide as the widest input of its writer.
+/// Adds the other repartition topics to `counts`. Each is as wide as the widest input of its writer that has a
+/// count when the writer is visited.
 fn repartition_counts<'a>(
-    subs: &'a [Subtopology],
+    sizing: Sizing,
+    subs: &[&'a Subtopology],
     mut counts: Counts<'a>,
     existing: impl Fn(&str) -> Option<i32>,
 ) -> Result<Counts<'a>, GroupError> {
@@ -133,8 +156,7 @@ fn repartition_counts<'a>(
         let repartitions = sub.repartition_source_topics.iter().filter_map(|t| counts.get(t.name.as_str()).copied());
         repartitions.chain(sub.source_topics.iter().filter_map(|topic| existing(topic))).max()
     };
-    // Streams numbers its subtopologies from upstream to downstream, so visit them in numeric order.
-    let position = |at: usize| (subs[at].subtopology_id.len(), at);
+    let visit = |at, after| (sizing.pass(subs, at, after), at);
     let mut readers: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
     let mut ready = BTreeSet::new();
     for (at, sub) in subs.iter().enumerate() {
@@ -142,16 +164,16 @@ fn repartition_counts<'a>(
             return Err(invalid(format!("No source topics found for subtopology {}", sub.subtopology_id)));
         }
         sub.repartition_source_topics.iter().for_each(|topic| readers.entry(&topic.name).or_default().push(at));
-        ready.extend(width(sub, &counts).map(|_| position(at)));
+        ready.extend(width(sub, &counts).map(|_| visit(at, (0, 0))));
     }
     let mut is_visited = vec![false; subs.len()];
-    while let Some((_, at)) = ready.pop_first() {
+    while let Some(current @ (_, at)) = ready.pop_first() {
         is_visited[at] = true;
-        let Some(width) = width(&subs[at], &counts) else { continue };
+        let Some(width) = width(subs[at], &counts) else { continue };
         for sink in &subs[at].repartition_sink_topics {
             counts.entry(sink).or_insert(width);
             let downstream = readers.remove(sink.as_str()).into_iter().flatten();
-            ready.extend(downstream.filter(|at| !is_visited[*at]).map(position));
+            ready.extend(downstream.filter(|at| !is_visited[*at]).map(|at| visit(at, current)));
         }
     }
     let is_unresolved = |topic: &str| !counts.contains_key(topic);
@@ -166,7 +188,7 @@ fn repartition_counts<'a>(
 }
 
 /// Returns the source topics and the repartition topics of each copartition group.
-fn copartition_groups(subs: &[Subtopology]) -> Result<Vec<(Vec<&str>, Vec<&str>)>, GroupError> {
+fn copartition_groups<'s>(subs: &[&'s Subtopology]) -> Result<Vec<(Vec<&'s str>, Vec<&'s str>)>, GroupError> {
     fn select<'a, T>(list: &'a [T], indexes: &[i16], name: fn(&T) -> &str) -> Option<Vec<&'a str>> {
         indexes.iter().map(|index| list.get(usize::try_from(*index).ok()?).map(name)).collect()
     }
@@ -184,7 +206,12 @@ fn copartition_groups(subs: &[Subtopology]) -> Result<Vec<(Vec<&str>, Vec<&str>)
 }
 
 /// Returns the partition count for the repartition topics of a copartition group, or the reason why there is none.
-fn common_count(sources: &Counts<'_>, repartitions: &Counts<'_>, fixed: &Counts<'_>) -> Result<i32, String> {
+fn common_count(
+    sources: &Counts<'_>,
+    repartitions: &Counts<'_>,
+    fixed: &Counts<'_>,
+    imposed: &BTreeSet<i32>,
+) -> Result<i32, String> {
     let differ = |topics: &Counts<'_>| {
         let listed: Vec<String> = topics.iter().map(|(topic, count)| format!("{topic}={count}")).collect();
         format!("Following topics do not have the same number of partitions: [{{{:.10000}}}]", listed.join(", "))
@@ -201,8 +228,9 @@ fn common_count(sources: &Counts<'_>, repartitions: &Counts<'_>, fixed: &Counts<
             ))
         });
     }
-    match pinned.next() {
-        Some((_, common)) if pinned.all(|(_, count)| count == common) => Ok(*common),
+    let mut required = pinned.map(|(_, count)| count).chain(imposed);
+    match required.next() {
+        Some(common) if required.all(|count| count == common) => Ok(*common),
         Some(_) => Err(differ(repartitions)),
         None => Ok(repartitions.values().copied().max().unwrap_or(0)),
     }

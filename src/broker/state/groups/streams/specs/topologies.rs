@@ -78,6 +78,42 @@ fn partition_counts_pass_through_subtopologies_in_any_order() {
     assert_eq!(configure(&[("a", 2), ("b", 6)], chain).1, "r1:6 r2:6");
 }
 
+/// Returns a topology that repartitions `wide` into `r1`, and merges that with `narrow` into `r2`.
+fn merge_after(unrelated: usize) -> Vec<Subtopology> {
+    let mut all = vec![subtopology("0", [&["wide"], &[], &["r1"], &[]])];
+    all.extend((1..=unrelated).map(|id| subtopology(&id.to_string(), [&["other"], &[], &[], &[]])));
+    all.push(subtopology(&(unrelated + 1).to_string(), [&["narrow"], &["r1"], &["r2"], &[]]));
+    all.push(subtopology(&(unrelated + 2).to_string(), [&[], &["r2"], &[], &[]]));
+    all
+}
+
+#[test]
+fn repartition_topics_get_the_partition_counts_that_kafka_computes() {
+    let topics = [("wide", 6), ("narrow", 2), ("other", 1), ("in1", 2), ("in2", 5)];
+    assert_eq!(configure(&topics, merge_after(0)).1, "r1:6 r2:6");
+    assert_eq!(configure(&topics, merge_after(10)).1, "r1:6 r2:2");
+    let two_passes = vec![
+        subtopology("0", [&[], &["r1"], &["r2"], &[]]),
+        subtopology("1", [&["wide"], &[], &["r1"], &[]]),
+        subtopology("2", [&["narrow"], &["r2"], &["r3"], &[]]),
+        subtopology("3", [&[], &["r3"], &[], &[]]),
+    ];
+    assert_eq!(configure(&topics, two_passes).1, "r1:6 r2:6 r3:2");
+    let mut fixed_elsewhere = copartitioned(&[], [0, 0]);
+    fixed_elsewhere.push(subtopology("3", [&[], &["r3"], &[], &[]]));
+    fixed_elsewhere[3].repartition_source_topics[0].partitions = 3;
+    assert_eq!(configure(&topics, fixed_elsewhere).1, "log:3 r1:3 r2:3 r3:3");
+}
+
+#[test]
+fn repartition_topics_that_kafka_or_an_earlier_release_created_are_accepted() {
+    let topics = |r2| [("wide", 6), ("narrow", 2), ("other", 1), ("r1", 6), ("r2", r2)];
+    for r2 in [2, 6] {
+        assert!(statuses(&Harness::new(&topics(r2)).send(join("a", "p", merge_after(10)))).is_empty());
+    }
+    assert!(configure(&topics(3), merge_after(10)).0.ends_with("expected 2, found 3"));
+}
+
 #[test]
 fn an_older_topology_is_stale_and_a_newer_one_is_rejected() {
     let mut harness = Harness::new(&word_count_topics(1));
