@@ -7,6 +7,7 @@ mod config;
 mod config_usage;
 mod config_warnings;
 mod connect;
+mod coordinator_limits;
 mod coordinator_load;
 mod dynamic_configs;
 mod error_codes;

@@ -21,6 +21,10 @@ pub use journal::{EncodedRecord, Job, JobResult, Journal};
 pub use outcome::{Outcome, Replies, Reply, Token, write_error};
 pub use timers::{Due, Lease, Millis, Now, Timers};
 
+/// The longest string that Kafka reads from a record, even where the encoding allows more. One longer string keeps it
+/// from loading the whole partition.
+pub(crate) const MAX_STORED_STRING_BYTES: usize = i16::MAX as usize;
+
 /// The [`Outcome`] type of state machine `M`.
 pub type OutcomeOf<M> = Outcome<<M as Machine>::Record, <M as Machine>::Answer>;
 

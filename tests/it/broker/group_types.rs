@@ -37,7 +37,7 @@ fn start() -> (Broker, TestClient) {
     (broker, client)
 }
 
-fn consumer_join() -> ConsumerGroupHeartbeatRequest {
+pub(super) fn consumer_join() -> ConsumerGroupHeartbeatRequest {
     ConsumerGroupHeartbeatRequest {
         group_id: "g".into(),
         member_id: "m".into(),

@@ -7,6 +7,7 @@ use super::command::{Commit, DeleteOffsets, Outcome};
 use super::group::{Group, GroupContext, GroupState};
 use super::open_transactions::OpenTransactions;
 use super::record::{CommittedOffset, Record};
+use crate::coordinator::MAX_STORED_STRING_BYTES;
 use logbus_model::{ErrorCode, LeaderEpoch, PartitionId, TimestampMs};
 
 /// All committed offsets of a shard.
@@ -162,7 +163,8 @@ pub(super) fn commit(group: &Arc<str>, commit: Commit, cx: &mut GroupContext<'_>
     for part in commit.offsets {
         // The limit is in UTF-16 units, as in Java. The byte length is never smaller, so check it first.
         let limit = cx.config.offset_metadata_max;
-        if part.metadata.len() > limit && part.metadata.encode_utf16().count() > limit {
+        let exceeds_limit = part.metadata.len() > limit && part.metadata.encode_utf16().count() > limit;
+        if exceeds_limit || part.metadata.len() > MAX_STORED_STRING_BYTES {
             codes.push(ErrorCode::OffsetMetadataTooLarge);
             continue;
         }

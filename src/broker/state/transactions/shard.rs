@@ -6,7 +6,9 @@ use std::sync::Arc;
 use super::command::{AddPartitions, Command, End, Init, Producer, TxnResponse, Verify};
 use super::config::TransactionConfig;
 use super::transaction::{EndVerdict, Status, Transaction};
-use crate::coordinator::{self, Machine, Millis, Now, OutcomeOf, Replies, Reply, Timers, Token};
+use crate::coordinator::{
+    self, MAX_STORED_STRING_BYTES, Machine, Millis, Now, OutcomeOf, Replies, Reply, Timers, Token,
+};
 use logbus_model::{ErrorCode, ProducerId};
 
 /// A `__transaction_state` record.
@@ -181,6 +183,9 @@ impl Shard {
 
     fn init(&mut self, init: Init, now: Now, out: &mut Outcome) -> TxnResponse {
         let Init { id, timeout_ms, expected, unused } = init;
+        if id.len() > MAX_STORED_STRING_BYTES {
+            return TxnResponse::Producer(Err(ErrorCode::InvalidRequest));
+        }
         if !(1..=self.config.max_timeout_ms).contains(&timeout_ms) {
             return TxnResponse::Producer(Err(ErrorCode::InvalidTransactionTimeout));
         }

@@ -11,7 +11,7 @@ use super::super::shard::Shard;
 use super::super::subscription::{self, CONSUMER};
 use super::group::ConsumerGroup;
 use super::member::{ClassicMetadata, Member, MemberState, Metadata, Step, by_topic, topic_names};
-use crate::coordinator::Now;
+use crate::coordinator::{MAX_STORED_STRING_BYTES, Now};
 use logbus_model::ErrorCode;
 
 impl Shard {
@@ -67,6 +67,10 @@ impl ConsumerGroup {
         let (config, instance_id) = (&cx.config.consumer, join.instance_id.as_deref());
         let is_new = join.member_id.is_empty();
         let id: Arc<str> = if is_new { join.fresh_id.as_str() } else { join.member_id.as_str() }.into();
+        // Unlike a classic group, a consumer group accepts a member ID that the client has chosen.
+        if id.len() > MAX_STORED_STRING_BYTES {
+            return Err(ErrorCode::InvalidRequest);
+        }
         let preferred = join.protocols.first().filter(|_| config.allows_upgrade || config.allows_downgrade);
         let preferred = preferred.ok_or(ErrorCode::InconsistentGroupProtocol)?.clone();
         self.check_capacity(&id, instance_id, config.max_size).map_err(|error| error.code)?;

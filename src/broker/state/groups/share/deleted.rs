@@ -10,6 +10,7 @@ use super::super::modern::{Context, GroupError};
 use super::super::shard::Shard;
 use super::group::ShareGroup;
 use crate::coordinator::Now;
+use logbus_model::ErrorCode;
 
 /// Only recent deletions matter, because a leader's locks expire.
 const MAX_DELETED_GROUPS: usize = 256;
@@ -33,6 +34,10 @@ impl Shard {
         now: Now,
         act: impl FnOnce(&mut ShareGroup, &mut Context<'_>) -> Result<T, GroupError>,
     ) -> Result<T, GroupError> {
+        // The commit creates a simple group, and Kafka cannot load the records of a share group after it.
+        if self.offsets.get(id).is_some_and(|offsets| offsets.has_pending_writes()) {
+            return Err(GroupError::new(ErrorCode::GroupIdNotFound, format!("Group {id} is not a share group.")));
+        }
         let deleted = self.deleted_share_groups.iter().find(|(deleted, _)| **deleted == *id);
         let last_epoch = deleted.map(|(_, epoch)| *epoch);
         self.create_modern_group(id, now, |group: &mut ShareGroup, cx| {

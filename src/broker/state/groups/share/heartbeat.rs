@@ -7,7 +7,7 @@ use super::super::shard::Shard;
 use super::group::{Member, MemberMetadata, ShareGroup, by_topic};
 use super::records;
 use super::topics::{StateAction, StateChange};
-use crate::coordinator::Now;
+use crate::coordinator::{MAX_STORED_STRING_BYTES, Now};
 use logbus_model::ErrorCode;
 use logbus_wire::messages::share_group_heartbeat::{
     Assignment, ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse, TopicPartitions,
@@ -67,6 +67,8 @@ fn validate(request: &ShareGroupHeartbeatRequest) -> Result<(), GroupError> {
         "MemberEpoch is invalid."
     } else if size > MAX_METADATA_BYTES {
         "SubscribedTopicNames and RackId can't be larger than 512 KiB."
+    } else if topics.iter().chain(&request.rack_id).any(|text| text.len() > MAX_STORED_STRING_BYTES) {
+        "A topic name or RackId can't be longer than 32767 bytes."
     } else {
         return Ok(());
     };

@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use super::assignor::{Partition, Pools, assign};
 use super::*;
-use crate::coordinator::{EncodedRecord, Machine, Millis};
-use crate::groups::{Environment, GroupConfig, GroupConfigs, Shard};
+use crate::coordinator::{EncodedRecord, Machine, Millis, Token};
+use crate::groups::harness::commit_request;
+use crate::groups::{Command, Commit, Environment, GroupConfig, GroupConfigs, Shard};
 use crate::metadata::MetadataImage;
 use crate::share_state::testing::{at, image, replay};
 use logbus_model::{ErrorCode, Uuid};
@@ -142,6 +143,14 @@ fn a_state_epoch_is_not_repeated_after_a_reset_or_a_deletion() {
     let mut successor = load(&shard.take_journal().records, image(&[("t", TOPIC, 2)]), 0);
     let fourth = join(&mut successor, "a", 0).unwrap().1.unwrap().action;
     assert_eq!([first, second, third, fourth], [2, 3, 4, 5].map(|state_epoch| StateAction::Initialize { state_epoch }));
+}
+
+#[test]
+fn an_id_with_an_offset_commit_in_flight_cannot_become_a_share_group() {
+    let mut shard = shard();
+    let commit = Commit { group: "g".into(), ..commit_request("", -1, "t", 0) };
+    assert_eq!(shard.handle(Token(0), Command::Commit(commit), at(0)).records.len(), 1);
+    assert_eq!(join(&mut shard, "a", 0), Err(ErrorCode::GroupIdNotFound));
 }
 
 fn assign_all(partitions: i32, previous: &[Vec<Partition>]) -> Vec<Vec<Partition>> {

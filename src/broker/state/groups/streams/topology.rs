@@ -37,6 +37,10 @@ impl Topology {
 
     /// Validates the topology of a joining member.
     pub(super) fn from_request(topology: wire::Topology) -> Result<Topology, GroupError> {
+        // Kafka cannot load a partition that has such a topology (`StreamsTopology`).
+        if topology.epoch < 0 {
+            return Err(invalid(format!("The topology epoch is {}, but must not be negative.", topology.epoch)));
+        }
         let subtopologies = topology.subtopologies.into_iter().map(stored_subtopology).collect();
         let record = StreamsGroupTopologyValue { epoch: topology.epoch, subtopologies };
         let mut encoded = Vec::new();

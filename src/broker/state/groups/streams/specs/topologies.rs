@@ -176,3 +176,11 @@ fn the_number_of_tasks_is_limited() {
     assert!(Layout::new(&topology, |_| Some(50_000)).is_ok());
     assert_eq!(Layout::new(&topology, |_| Some(50_001)).unwrap_err().code, ErrorCode::StreamsInvalidTopology);
 }
+
+#[test]
+fn a_negative_topology_epoch_is_not_stored() {
+    let mut harness = Harness::new(&word_count_topics(1));
+    let topology = Some(wire::Topology { epoch: -1, subtopologies: word_count() });
+    let (code, _) = error(&mut harness, Request { topology, ..join("a", "p", Vec::new()) });
+    assert_eq!((code, harness.shard.group_count()), (ErrorCode::StreamsInvalidTopology, 0));
+}
