@@ -82,7 +82,8 @@ fn check_size(request: &ConsumerGroupHeartbeatRequest, max_batch_bytes: usize) -
     let limit = max_batch_bytes / 2;
     if texts.map(|text| text.len() + 3).sum::<usize>() > limit {
         return Err(GroupError::invalid_request(format!(
-            "The subscription is larger than {limit} bytes, which is half of message.max.bytes. Subscribe with a pattern."
+            "The subscription is larger than {limit} bytes, which is half of max.message.bytes of __consumer_offsets. \
+             Subscribe with a pattern."
         )));
     }
     Ok(())

@@ -316,6 +316,7 @@ impl Broker {
             coordinator.on_metadata(update);
         }
         self.transactions.set_level(&self.in_force.load(), update.new.features().level(TRANSACTION_FEATURE));
+        super::coordinator::apply_size_limits(self, update);
         self.groups.on_metadata(&self.in_force.load(), update);
         // Apply configs before starting fetchers, so that replication throttles apply from the first fetch.
         let lower_min_isr = self.configure(update, has_new_defaults, &mut config_of);

@@ -17,7 +17,10 @@ mod memory;
 
 use bytes::Bytes;
 
+use super::broker::Broker;
+use logbus_model::{OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
 use logbus_state::coordinator::Machine;
+use logbus_state::metadata::MetadataUpdate;
 use logbus_wire::codec::DecodeError;
 
 pub use engine::{Engine, EngineSettings};
@@ -28,6 +31,19 @@ pub use partition_log::PartitionLog;
 
 #[cfg(test)]
 pub(crate) use memory::MemoryLog;
+
+/// Applies the `max.message.bytes` of each internal topic to its coordinator.
+pub(crate) fn apply_size_limits(broker: &Broker, update: &MetadataUpdate) {
+    if update.changes.is_empty() {
+        return;
+    }
+    let limit = |topic| broker.topic_config(&update.new, topic).max_message_bytes as usize;
+    broker.groups.engine().set_max_batch_bytes(limit(OFFSETS_TOPIC));
+    broker.transactions.engine().set_max_batch_bytes(limit(TRANSACTIONS_TOPIC));
+    if let Ok(coordinator) = broker.groups.share_coordinator() {
+        coordinator.set_max_batch_bytes(limit(SHARE_STATE_TOPIC));
+    }
+}
 
 /// A function like [`Persisted::encode`].
 pub(crate) type Encoder<M> = fn(&<M as Machine>::Record) -> (Bytes, Option<Bytes>);

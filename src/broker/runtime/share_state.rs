@@ -82,6 +82,15 @@ impl ShareCoordinator {
         }
     }
 
+    /// Applies the topic's `max.message.bytes`.
+    pub(crate) fn set_max_batch_bytes(&self, bytes: usize) {
+        self.engine.set_max_batch_bytes(bytes);
+        let mut config = ShareStateConfig::clone(&self.engine.config());
+        if std::mem::replace(&mut config.max_batch_bytes, bytes) != bytes {
+            self.engine.configure(config);
+        }
+    }
+
     /// Loads or unloads a partition of the topic. `leader_epoch` is set if this broker is its leader.
     pub(crate) fn on_leader_change(&self, partition: PartitionId, leader_epoch: Option<LeaderEpoch>) {
         match leader_epoch {

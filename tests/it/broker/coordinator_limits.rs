@@ -8,10 +8,12 @@ use logbus::wire::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
 use logbus::wire::messages::share_group_heartbeat::ShareGroupHeartbeatRequest;
+use logbus::wire::messages::streams_group_heartbeat::{StreamsGroupHeartbeatRequest, Subtopology, Topology};
+use logbus::wire::messages::sync_group::SyncGroupRequest;
 use logbus::wire::records::consumer_protocol::ConsumerProtocolSubscription;
 use logbus::wire::schema::Message;
 
-use super::group_types::consumer_join;
+use super::group_types::{consumer_join, tool};
 use crate::support::harness::{Broker, wait_until};
 use crate::support::test_client::TestClient;
 
@@ -93,4 +95,58 @@ fn a_string_that_kafka_could_not_load_is_not_stored() {
     let invalid = ErrorCode::InvalidRequest;
     assert_eq!(store(&"x".repeat(32_768)), [invalid, invalid, invalid, invalid, ErrorCode::OffsetMetadataTooLarge]);
     assert_eq!(store(&"x".repeat(32_767)), [ErrorCode::None; 5]);
+}
+
+fn streams_join(client: &TestClient, group: &str, process_id: &str, topics: usize) -> i16 {
+    let source_topics = (0..topics).map(|index| format!("topic-{index}")).collect();
+    let subtopologies = vec![Subtopology { subtopology_id: "0".into(), source_topics, ..Default::default() }];
+    let request = StreamsGroupHeartbeatRequest {
+        group_id: group.into(),
+        member_id: "m".into(),
+        rebalance_timeout_ms: 600_000,
+        topology: Some(Topology { epoch: 0, subtopologies }),
+        active_tasks: Some(Vec::new()),
+        standby_tasks: Some(Vec::new()),
+        warmup_tasks: Some(Vec::new()),
+        process_id: Some(process_id.into()),
+        ..Default::default()
+    };
+    client.send(&request).error_code
+}
+
+/// Forms a classic group of one static member, and returns the error code of its SyncGroup.
+fn classic_sync(client: &TestClient, group: &str, user_data_bytes: usize) -> i16 {
+    let joined = client
+        .send(&JoinGroupRequest { group_instance_id: Some("i".into()), ..classic_join(group, "", user_data_bytes) });
+    let request = SyncGroupRequest {
+        group_id: group.into(),
+        generation_id: joined.generation_id,
+        member_id: joined.member_id,
+        ..Default::default()
+    };
+    client.send_version(&request, 3).error_code
+}
+
+#[test]
+fn coordinators_apply_the_max_message_bytes_of_their_topics() {
+    let (broker, client) = start();
+    assert_eq!(client.send(&classic_join("g", "c", 1_100_000)).error_code, ErrorCode::UnknownServerError.code());
+    let large = "x".repeat(10_000);
+    for (limit, fits) in [(10_000, false), (11_000, true)] {
+        for topic in ["__transaction_state", "__consumer_offsets"] {
+            tool(&broker, &format!("configs set --topic {topic} max.message.bytes={limit} --yes"));
+        }
+        for (name, code, error) in [
+            ("consumer group", client.send(&classic_join("g", "c", 10_000)).error_code, ErrorCode::UnknownServerError),
+            ("classic group", classic_sync(&client, "classic", 10_000), ErrorCode::UnknownServerError),
+            ("share group", share_join(&client, "t", &large), ErrorCode::InvalidRequest),
+            ("streams member", streams_join(&client, "s1", &large, 1), ErrorCode::InvalidRequest),
+            ("topology", streams_join(&client, "s2", "p", 1_020), ErrorCode::InvalidRequest),
+            ("offset", commit(&client, &large), ErrorCode::InvalidCommitOffsetSize),
+            ("transaction", init_producer(&client, &large).error_code, ErrorCode::UnknownServerError),
+        ] {
+            assert_eq!(ErrorCode::from_code(code), if fits { ErrorCode::None } else { error }, "{name} at {limit}");
+        }
+    }
+    assert!(!broker.log().contains("reloading"));
 }

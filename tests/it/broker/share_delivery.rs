@@ -98,3 +98,15 @@ fn a_lock_from_a_deleted_group_does_not_hide_records_from_a_new_group_with_its_i
         assert_eq!(new.fetch(500), records);
     }
 }
+
+#[test]
+fn the_share_coordinator_applies_the_max_message_bytes_of_its_topic() {
+    let (broker, mut member) = start(1);
+    tool(&broker, "configs set --topic __share_group_state max.message.bytes=1000 --yes");
+    produce(&broker, &member, 120);
+    let records = member.fetch(500);
+    let scattered: Vec<_> = records.iter().copied().step_by(2).collect();
+    assert_eq!(member.acknowledge(&scattered, ACCEPT), Err(ErrorCode::UnknownServerError));
+    assert_eq!(member.fetch(500), records);
+    member.acknowledge(&records, ACCEPT).unwrap();
+}

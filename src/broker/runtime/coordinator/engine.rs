@@ -2,7 +2,7 @@
 //! and dropped when it loses leadership.
 
 use std::collections::HashMap;
-use std::sync::atomic::{AtomicI32, Ordering};
+use std::sync::atomic::{AtomicI32, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -38,6 +38,8 @@ struct Inner<M: Persisted> {
     partitions: AtomicI32,
     config: RwLock<Arc<M::Config>>,
     settings: EngineSettings,
+    /// The current value, which replaces the one in `settings`.
+    max_batch_bytes: AtomicUsize,
     input: RwLock<Option<Input<M>>>,
     on_loaded: OnceLock<LoadCallback<M>>,
 }
@@ -81,6 +83,7 @@ impl<M: Persisted> Engine<M> {
             partitions: AtomicI32::new(settings.partitions.max(1)),
             config: RwLock::new(Arc::new(config)),
             settings,
+            max_batch_bytes: AtomicUsize::new(settings.max_batch_bytes),
             input: RwLock::new(None),
             on_loaded: OnceLock::new(),
         }))
@@ -124,7 +127,14 @@ impl<M: Persisted> Engine<M> {
 
     /// Returns the maximum size of a batch.
     pub fn max_batch_bytes(&self) -> usize {
-        self.0.settings.max_batch_bytes
+        self.0.max_batch_bytes.load(Ordering::Acquire)
+    }
+
+    /// Applies the topic's `max.message.bytes`.
+    pub(crate) fn set_max_batch_bytes(&self, bytes: usize) {
+        if self.0.max_batch_bytes.swap(bytes, Ordering::AcqRel) != bytes {
+            self.live_shards().1.iter().for_each(|shard| shard.set_max_batch_bytes(bytes));
+        }
     }
 
     /// Returns the partition that a group id or transactional id maps to.
@@ -309,7 +319,9 @@ impl<M: Persisted> Inner<M> {
                 let engine = Arc::downgrade(&self);
                 let reload = Box::new(move || engine.upgrade().into_iter().for_each(|e| e.reload(partition, epoch)));
                 let log = Arc::clone(&self.log);
-                let shard = LiveShard::start(machine, partition, epoch, log, self.clock, self.settings, reload);
+                let settings =
+                    EngineSettings { max_batch_bytes: self.max_batch_bytes.load(Ordering::Acquire), ..self.settings };
+                let shard = LiveShard::start(machine, partition, epoch, log, self.clock, settings, reload);
                 if let Some(callback) = self.on_loaded.get() {
                     callback(Arc::clone(&shard));
                 }

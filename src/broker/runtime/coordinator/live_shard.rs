@@ -36,8 +36,6 @@ pub struct LiveShard<M: Persisted> {
     clock: Clock,
     /// Makes the engine replace this shard with one that is loaded from the log.
     reload: Box<dyn Fn() + Send + Sync>,
-    /// Maximum batch size in bytes.
-    max_batch: usize,
     /// How long requests wait for a batch that is not committed.
     write_timeout: Duration,
     state: Mutex<State<M>>,
@@ -53,6 +51,8 @@ struct State<M: Persisted> {
     machine: Option<M>,
     waiting: HashMap<Token, oneshot::Sender<M::Answer>>,
     queue: Vec<Write<M>>,
+    /// Maximum batch size in bytes.
+    max_batch: usize,
     journal: JournalProgress<M>,
     /// Total number of writes queued, apart from the journal's. The first `finished` of them are complete.
     queued: u64,
@@ -88,6 +88,7 @@ impl<M: Persisted> LiveShard<M> {
             machine: Some(machine),
             waiting: HashMap::new(),
             queue: Vec::new(),
+            max_batch: settings.max_batch_bytes,
             journal: JournalProgress::default(),
             queued: 0,
             writing: false,
@@ -99,7 +100,6 @@ impl<M: Persisted> LiveShard<M> {
             log,
             clock,
             reload,
-            max_batch: settings.max_batch_bytes,
             write_timeout: settings.write_timeout,
             state: Mutex::new(state),
             timer: Notify::new(),
@@ -225,6 +225,10 @@ impl<M: Persisted> LiveShard<M> {
         if let Some(machine) = &mut self.state.lock().machine {
             input(machine);
         }
+    }
+
+    pub(super) fn set_max_batch_bytes(&self, bytes: usize) {
+        self.state.lock().max_batch = bytes;
     }
 
     /// Stops the shard. Pending requests fail, so that clients find the new coordinator.

@@ -9,7 +9,7 @@ use super::{Encoder, Persisted};
 use logbus_model::{ErrorCode, LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
 use logbus_state::coordinator::{EncodedRecord, OutcomeOf, Replies};
 use logbus_state::produce::TransactionTerms;
-use logbus_wire::batch::{BatchBuilder, BuilderOptions, EndTxnMarker, RecordToWrite, end_txn_batch};
+use logbus_wire::batch::{BatchBuilder, BuilderOptions, EndTxnMarker, HEADER_LEN, RecordToWrite, end_txn_batch};
 
 /// The producer transaction that records are written in.
 #[derive(Clone, Copy, Debug)]
@@ -54,6 +54,8 @@ pub(super) struct Batch<M: Persisted> {
     pub(super) journal: Vec<JournalWrite>,
     /// Number of other writes that this batch completes.
     pub(super) write_count: u64,
+    /// The size of a record that exceeds the limit on its own. Such a batch has no bytes, and its write must fail.
+    pub(super) oversized: Option<usize>,
 }
 
 impl<M: Persisted> Batch<M> {
@@ -121,6 +123,20 @@ struct Packer<M: Persisted> {
 impl<M: Persisted> Packer<M> {
     fn outcome(&mut self, outcome: OutcomeOf<M>, transaction: Option<Transaction>) {
         let encoded: Vec<(Bytes, Option<Bytes>)> = outcome.records.iter().map(self.encode).collect();
+        // Tombstones are exempt, so that what was stored under a higher limit can still expire.
+        let mut sizes = encoded.iter().filter_map(|(k, v)| Some(HEADER_LEN + record_size_bound(k, Some(v.as_ref()?))));
+        if let oversized @ Some(_) = sizes.find(|size| *size > self.max) {
+            self.close();
+            let completion = Completion::Apply(outcome.records, outcome.replies, transaction);
+            self.batches.push(Batch {
+                bytes: Bytes::new(),
+                completion,
+                journal: Vec::new(),
+                write_count: 1,
+                oversized,
+            });
+            return;
+        }
         let size: usize = encoded.iter().map(|(k, v)| record_size_bound(k, v.as_ref())).sum();
         if self.size() + size > self.max || transaction.is_some() || self.transaction.is_some() {
             self.close();
@@ -158,6 +174,7 @@ impl<M: Persisted> Packer<M> {
             completion: Completion::End(transaction, marker, done),
             journal: Vec::new(),
             write_count: 1,
+            oversized: None,
         });
     }
 
@@ -200,6 +217,7 @@ impl<M: Persisted> Packer<M> {
             completion: Completion::Apply(records, replies, self.transaction),
             journal: mem::take(&mut self.journal),
             write_count: mem::take(&mut self.write_count),
+            oversized: None,
         });
     }
 }

@@ -6,7 +6,12 @@ use logbus_state::groups::{GroupConfigs, ProtocolConfigs};
 use logbus_state::metadata::{ConfigKind, MetadataImage};
 
 /// Returns the configs of all groups.
-pub(super) fn read(broker: &BrokerConfig, image: &MetadataImage) -> GroupConfigs {
+pub(super) fn read(broker: &BrokerConfig, image: &MetadataImage, max_batch_bytes: usize) -> GroupConfigs {
+    let protocols = |config: &EffectiveGroupConfig<'_>| ProtocolConfigs {
+        consumer: consumer(config, max_batch_bytes),
+        share: share(config),
+        streams: streams(config),
+    };
     let overridden = image.configs().filter(|(resource, _)| resource.kind == ConfigKind::Group).map(|(group, map)| {
         let overrides = map.iter().map(|(name, value)| (name.as_str(), value.as_str()));
         (group.name.clone(), protocols(&EffectiveGroupConfig::new(broker, overrides)))
@@ -14,11 +19,7 @@ pub(super) fn read(broker: &BrokerConfig, image: &MetadataImage) -> GroupConfigs
     GroupConfigs { defaults: protocols(&EffectiveGroupConfig::new(broker, [])), overridden: overridden.collect() }
 }
 
-fn protocols(config: &EffectiveGroupConfig<'_>) -> ProtocolConfigs {
-    ProtocolConfigs { consumer: consumer(config), share: share(config), streams: streams(config) }
-}
-
-fn consumer(config: &EffectiveGroupConfig<'_>) -> ConsumerGroupConfig {
+fn consumer(config: &EffectiveGroupConfig<'_>, max_batch_bytes: usize) -> ConsumerGroupConfig {
     let size = |name| usize::try_from(config.int(name)).unwrap_or(0);
     let policy = config.text("group.consumer.migration.policy").unwrap_or_default().to_ascii_lowercase();
     let mut consumer = ConsumerGroupConfig::default();
@@ -31,7 +32,7 @@ fn consumer(config: &EffectiveGroupConfig<'_>) -> ConsumerGroupConfig {
     consumer.regex_refresh_interval_ms = config.int("group.consumer.regex.refresh.interval.ms");
     consumer.allows_upgrade = matches!(&*policy, "upgrade" | "bidirectional");
     consumer.allows_downgrade = matches!(&*policy, "downgrade" | "bidirectional");
-    consumer.max_batch_bytes = size("message.max.bytes");
+    consumer.max_batch_bytes = max_batch_bytes;
     consumer
 }
 

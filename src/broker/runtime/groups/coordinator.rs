@@ -142,8 +142,12 @@ impl GroupCoordinator {
         }
         let mut changed = update.changes.configs.iter();
         let has_changed = changed.any(|resource| matches!(resource.kind, ConfigKind::Group | ConfigKind::Broker));
-        let current = self.configs.load_full().filter(|_| !has_changed);
-        let configs = current.unwrap_or_else(|| Arc::new(configs::read(config, &update.new)));
+        let max_batch_bytes = self.engine.max_batch_bytes();
+        let current = self
+            .configs
+            .load_full()
+            .filter(|old| !has_changed && old.defaults.consumer.max_batch_bytes == max_batch_bytes);
+        let configs = current.unwrap_or_else(|| Arc::new(configs::read(config, &update.new, max_batch_bytes)));
         self.configs.store(Some(Arc::clone(&configs)));
         let environment = Environment { image: Arc::clone(&update.new), configs };
         self.engine.set_input(move |shard| shard.set_environment(environment.clone()));

@@ -371,3 +371,23 @@ async fn an_unknown_record_type_is_skipped_but_an_undecodable_record_fails_the_l
         assert_eq!(coordinator.engine().shard_at(0).is_ok(), expected.is_ok());
     }
 }
+
+#[tokio::test]
+async fn a_record_larger_than_a_batch_fails_only_its_own_request() {
+    let log = MemoryLog::new();
+    let coordinator = start_coordinator(&log, CoordinatorSettings { max_batch_bytes: 1_000, ..settings() }).await;
+    let mut large = commit("g", "large", 1);
+    large.offsets.push(PartitionCommit {
+        partition: 1,
+        metadata: "x".repeat(1_000).into(),
+        ..large.offsets[0].clone()
+    });
+    let (before, large, after) = tokio::join!(
+        coordinator.commit(commit("g", "before", 1)),
+        coordinator.commit(large),
+        coordinator.commit(commit("g", "after", 1))
+    );
+    assert_eq!([before, after], [[ErrorCode::None]; 2]);
+    assert_eq!(large, [ErrorCode::InvalidCommitOffsetSize; 2]);
+    assert_eq!(committed(&start_coordinator(&log, settings()).await, "g", "large").await, None);
+}

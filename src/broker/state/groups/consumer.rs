@@ -48,7 +48,7 @@ pub struct ConsumerGroupConfig {
     pub allows_upgrade: bool,
     /// Whether it allows the reverse.
     pub allows_downgrade: bool,
-    /// `message.max.bytes`. A conversion must fit into one batch.
+    /// `max.message.bytes` of `__consumer_offsets`. It limits a conversion, and the records of all types of group.
     pub max_batch_bytes: usize,
 }
 

@@ -11,7 +11,7 @@ use super::partition::{Partition, SNAPSHOT, UNSET, UPDATE};
 use crate::coordinator::{EncodedRecord, Journal, Machine, Millis, Now, Outcome, OutcomeOf, Replies, Reply, Token};
 use crate::groups::GroupError;
 use crate::metadata::MetadataImage;
-use logbus_model::ErrorCode;
+use logbus_model::{ErrorCode, SHARE_STATE_TOPIC};
 use logbus_wire::codec::{DecodeError, Reader};
 use logbus_wire::messages::{
     delete_share_group_state as delete, initialize_share_group_state as initialize, read_share_group_state as read,
@@ -22,6 +22,10 @@ use logbus_wire::schema::Message;
 
 /// Keeps a snapshot within the default `max.message.bytes`. A share partition has at most 10,000 records in flight.
 pub(super) const MAX_STATE_BATCHES: usize = 40_000;
+/// The encoded size of a state batch.
+const STATE_BATCH_BYTES: usize = 20;
+/// An upper bound for a record batch with one snapshot, apart from the group ID and the state batches.
+const SNAPSHOT_OVERHEAD_BYTES: usize = 192;
 
 /// Config of the share coordinator.
 #[derive(Clone, Debug)]
@@ -29,11 +33,14 @@ pub(super) const MAX_STATE_BATCHES: usize = 40_000;
 pub struct ShareStateConfig {
     /// `share.coordinator.snapshot.update.records.per.snapshot`.
     pub updates_per_snapshot: u32,
+    /// The topic's `max.message.bytes`.
+    #[doc(hidden)]
+    pub max_batch_bytes: usize,
 }
 
 impl Default for ShareStateConfig {
     fn default() -> ShareStateConfig {
-        ShareStateConfig { updates_per_snapshot: 500 }
+        ShareStateConfig { updates_per_snapshot: 500, max_batch_bytes: 1_048_588 }
     }
 }
 
@@ -66,6 +73,7 @@ impl Shard {
     ) -> Result<initialize::PartitionResult, GroupError> {
         check_not_negative("state epoch", request.state_epoch)?;
         check_topic(&self.image, key)?;
+        check_snapshot_size(key, 0, self.config.max_batch_bytes)?;
         let previous = self.partitions.get(key).map(|partition| &partition.state);
         if previous.is_some_and(|state| state.state_epoch > request.state_epoch) {
             return Err(ErrorCode::FencedStateEpoch.into());
@@ -131,7 +139,7 @@ impl Shard {
         now: Now,
     ) -> Result<write::PartitionResult, GroupError> {
         check_not_negative("state epoch", request.state_epoch)?;
-        let max_updates = self.config.updates_per_snapshot;
+        let (max_updates, max_bytes) = (self.config.updates_per_snapshot, self.config.max_batch_bytes);
         let partition = self.partition_for_leader(key, request.leader_epoch, "Write")?;
         if partition.state.state_epoch > request.state_epoch {
             return Err(ErrorCode::FencedStateEpoch.into());
@@ -146,9 +154,7 @@ impl Shard {
         let stored = &partition.state.state_batches;
         let kept = stored.len() - stored.partition_point(|batch| batch.last_offset < update.start_offset);
         // A new batch can split a stored one in two.
-        if kept + 2 * update.state_batches.len() > MAX_STATE_BATCHES {
-            return Err(GroupError::invalid_request("The share partition has too many state batches."));
-        }
+        check_snapshot_size(key, kept + 2 * update.state_batches.len(), max_bytes)?;
         let record = partition.write(key, &update, max_updates, now.wall);
         self.append(record);
         Ok(write::PartitionResult { partition: key.partition, ..Default::default() })
@@ -229,6 +235,18 @@ impl Shard {
         self.journal.records.push(record);
         self.record_count += 1;
     }
+}
+
+/// Checks that a snapshot with this many state batches could be written.
+fn check_snapshot_size(key: &SharePartitionKey, batches: usize, max_bytes: usize) -> Result<(), GroupError> {
+    if batches > MAX_STATE_BATCHES {
+        return Err(GroupError::invalid_request("The share partition has too many state batches."));
+    }
+    if SNAPSHOT_OVERHEAD_BYTES + key.group.len() + batches * STATE_BATCH_BYTES > max_bytes {
+        let message = format!("The state exceeds max.message.bytes of {SHARE_STATE_TOPIC} ({max_bytes}).");
+        return Err(GroupError::new(ErrorCode::MessageTooLarge, message));
+    }
+    Ok(())
 }
 
 fn check_not_negative(name: &str, value: i32) -> Result<(), GroupError> {

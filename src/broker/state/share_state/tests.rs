@@ -23,7 +23,7 @@ fn key(partition: i32) -> SharePartitionKey {
 }
 
 fn load(log: &[EncodedRecord]) -> Shard {
-    let mut shard: Shard = replay(ShareStateConfig { updates_per_snapshot: 3 }, log);
+    let mut shard: Shard = replay(ShareStateConfig { updates_per_snapshot: 3, ..ShareStateConfig::default() }, log);
     shard.set_image(image(&[("t", TOPIC, 3)]));
     shard
 }

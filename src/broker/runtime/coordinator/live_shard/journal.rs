@@ -75,7 +75,7 @@ impl<M: Persisted> LiveShard<M> {
         let Some(machine) = &mut state.machine else { return false };
         machine.log_events();
         let mut journal = machine.take_journal();
-        for records in journal.take_batches(self.max_batch) {
+        for records in journal.take_batches(state.max_batch) {
             state.journal.queued += 1;
             let number = state.journal.queued;
             self.enqueue(state, Write::Journal(JournalWrite { number, records }));

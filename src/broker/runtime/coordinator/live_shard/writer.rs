@@ -11,6 +11,7 @@ use std::time::Duration;
 use super::super::Persisted;
 use super::super::pack::{Batch, Completion, JournalWrite, Transaction, Write, pack};
 use super::LiveShard;
+use crate::runtime::log_limit::limited;
 use logbus_model::ErrorCode;
 use logbus_state::coordinator::Replies;
 
@@ -25,17 +26,21 @@ impl<M: Persisted> LiveShard<M> {
     pub(super) async fn write(self: Arc<Self>) {
         let mut is_retry = false;
         loop {
-            let (writes, encode) = {
+            let (writes, encode, max_batch) = {
                 let mut state = self.state.lock();
                 let Some(encode) = state.machine.as_ref().map(M::encoder).filter(|_| !state.queue.is_empty()) else {
                     state.writing = false;
                     return;
                 };
-                (mem::take(&mut state.queue), encode)
+                (mem::take(&mut state.queue), encode, state.max_batch)
             };
-            let mut batches = VecDeque::from(pack::<M>(writes, encode, self.max_batch, self.clock.now().wall));
+            let mut batches = VecDeque::from(pack::<M>(writes, encode, max_batch, self.clock.now().wall));
             let (mut failed, mut unwritten) = (None, Vec::new());
             while let Some(mut batch) = batches.pop_front() {
+                if let Some(bytes) = batch.oversized {
+                    self.reject(batch, bytes, max_batch);
+                    continue;
+                }
                 let result = match failed {
                     None => self.append(&mut batch, &mut batches).await,
                     // Later writes may depend on the one that failed, so they fail too.
@@ -62,6 +67,20 @@ impl<M: Persisted> LiveShard<M> {
         }
     }
 
+    /// Fails a write with a record that fits into no batch. The writes of other clients are not affected.
+    fn reject(self: &Arc<Self>, batch: Batch<M>, bytes: usize, max_bytes: usize) {
+        limited!(
+            warn,
+            topic = M::TOPIC,
+            partition = self.partition,
+            bytes,
+            max_bytes,
+            "coordinator rejected a record that is too large; raise the topic's max.message.bytes to store it"
+        );
+        self.finish(batch.completion, Err(ErrorCode::MessageTooLarge));
+        self.finished.send_modify(|done| *done += batch.write_count);
+    }
+
     /// Retries journal writes that are not in the log. If they can never be written, the state is reloaded without them.
     async fn journal_failed(self: &Arc<Self>, unwritten: Vec<JournalWrite>, error: ErrorCode) {
         self.fail_held(error);
@@ -69,7 +88,7 @@ impl<M: Persisted> LiveShard<M> {
             tracing::error!(
                 topic = M::TOPIC,
                 partition = self.partition,
-                "reloading the coordinator's state, because a record is larger than the topic's max.message.bytes"
+                "reloading the coordinator's state, because a record is larger than the topic's segment.bytes"
             );
             self.stop();
             (self.reload)();

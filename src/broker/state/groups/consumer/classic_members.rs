@@ -11,7 +11,8 @@ use super::super::shard::Shard;
 use super::super::subscription::{self, CONSUMER};
 use super::group::ConsumerGroup;
 use super::member::{ClassicMetadata, Member, MemberState, Metadata, Step, by_topic, topic_names};
-use crate::coordinator::{MAX_STORED_STRING_BYTES, Now};
+use super::records;
+use crate::coordinator::{MAX_STORED_STRING_BYTES, Now, write_error};
 use logbus_model::ErrorCode;
 
 impl Shard {
@@ -81,14 +82,8 @@ impl ConsumerGroup {
             None if is_new && join.requires_known_member_id => {
                 return Ok(JoinResult::error(ErrorCode::MemberIdRequired, id));
             }
-            None => {}
             Some(_) if !is_new => drop(self.identify(&id, instance_id).map_err(|error| error.code)?),
-            Some(instance_id) => {
-                if let Some(old_id) = self.static_members.get(instance_id).cloned() {
-                    self.replace_static(&old_id, &id, cx);
-                    self.departed = Some(old_id);
-                }
-            }
+            _ => {}
         }
         let reported = subscription::owned_partitions(&subscription, cx.image).collect();
         let old = self.members.get(&id).map(|member| &member.metadata);
@@ -103,6 +98,15 @@ impl ConsumerGroup {
             assignor: None,
             classic: Some(ClassicMetadata { session_timeout_ms: join.session_timeout_ms, protocols: join.protocols }),
         };
+        if let Err(error) = cx.check_size(&id, &records::encode_metadata(&metadata)) {
+            // A JoinGroup response has no error message.
+            cx.log(self.epoch, Some(&id), &format!("Member {id} cannot join. {}", error.message.unwrap_or_default()));
+            return Err(write_error(ErrorCode::MessageTooLarge));
+        }
+        if let Some(old_id) = instance_id.filter(|_| is_new).and_then(|id| self.static_members.get(id)).cloned() {
+            self.replace_static(&old_id, &id, cx);
+            self.departed = Some(old_id);
+        }
         let is_resubscribed = self.set_metadata(&id, metadata, cx);
         self.check_topics(cx);
         self.update_target(cx);

@@ -7,6 +7,7 @@ use super::super::shard::Shard;
 use super::ConsumerGroupConfig;
 use super::group::ConsumerGroup;
 use super::member::{CurrentAssignment, Member, MemberState, Metadata, Owned, Partitions, by_topic, topic_names};
+use super::records;
 use super::regex::{self, TopicFilter};
 use crate::coordinator::Now;
 use logbus_model::ErrorCode;
@@ -105,21 +106,28 @@ impl ConsumerGroup {
         let reported: Option<Partitions> = request.topic_partitions.as_ref().map(|topics| {
             topics.iter().flat_map(|topic| topic.partitions.iter().map(|index| (topic.topic_id, *index))).collect()
         });
-        let id = match request.member_epoch {
+        let (id, replaced) = match request.member_epoch {
             LEAVE_EPOCH | STATIC_LEAVE_EPOCH => return self.leave(request, cx),
-            JOIN_EPOCH => self.admit(&request, cx)?,
+            JOIN_EPOCH => (request.member_id.as_str().into(), self.admit(&request, cx)?),
             epoch => {
                 let id = self.identify(&request.member_id, request.instance_id.as_deref())?;
                 self.check_epoch(&id, epoch, reported.as_ref())?;
-                id
+                (id, None)
             }
         };
         // A client sends all fields after an error or a timeout, when it may have missed an assignment.
         let is_full_request = request.rebalance_timeout_ms != -1
             && (request.subscribed_topic_names.is_some() || request.subscribed_topic_regex.is_some())
             && reported.is_some();
-        let old = self.members.get(&id).map(|member| member.metadata.clone()).unwrap_or_default();
-        let is_resubscribed = self.set_metadata(&id, updated(old, &mut request, &client), cx);
+        let old = self.members.get(replaced.as_ref().unwrap_or(&id)).map(|member| &member.metadata);
+        let metadata = updated(old.cloned().unwrap_or_default(), &mut request, &client);
+        if replaced.is_some() || old != Some(&metadata) {
+            cx.check_size(&id, &records::encode_metadata(&metadata))?;
+        }
+        if let Some(old_id) = replaced {
+            self.replace_static(&old_id, &id, cx);
+        }
+        let is_resubscribed = self.set_metadata(&id, metadata, cx);
         self.regexes.refresh(client.may_describe, cx);
         self.check_topics(cx);
         self.update_target(cx);
@@ -145,16 +153,16 @@ impl ConsumerGroup {
         })
     }
 
-    /// Checks that a member may join. A static member takes the place of its predecessor.
-    fn admit(&mut self, request: &Request, cx: &mut Context<'_>) -> Result<Arc<str>, GroupError> {
-        let (id, instance_id) = (Arc::from(request.member_id.as_str()), request.instance_id.as_deref());
-        self.check_capacity(&id, instance_id, cx.config.consumer.max_size)?;
+    /// Checks that a member may join. Returns the ID of the static member whose place it takes.
+    fn admit(&self, request: &Request, cx: &Context<'_>) -> Result<Option<Arc<str>>, GroupError> {
+        let (id, instance_id) = (request.member_id.as_str(), request.instance_id.as_deref());
+        self.check_capacity(id, instance_id, cx.config.consumer.max_size)?;
         let Some(old_id) = instance_id.and_then(|instance_id| self.static_members.get(instance_id)).cloned() else {
-            return Ok(id);
+            return Ok(None);
         };
         let is_released = |member: &Member| member.is_classic() || member.current.epoch == STATIC_LEAVE_EPOCH;
         // The same member ID is a member that was fenced, or that did not get the response to its join.
-        if old_id != id && !self.members.get(&old_id).is_some_and(|old| is_released(old)) {
+        if *old_id != *id && !self.members.get(&old_id).is_some_and(|old| is_released(old)) {
             let message = format!(
                 "Static member {id} with instance id {} cannot join the group because the instance id is owned by \
                  {old_id} member.",
@@ -162,8 +170,7 @@ impl ConsumerGroup {
             );
             return Err(GroupError::new(ErrorCode::UnreleasedInstanceId, message));
         }
-        self.replace_static(&old_id, &id, cx);
-        Ok(id)
+        Ok(Some(old_id))
     }
 
     /// Accepts the member's epoch, or its previous one if the member only missed the last response.

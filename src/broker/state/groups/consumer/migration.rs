@@ -19,10 +19,9 @@ use super::member::{
 };
 use super::records;
 use super::target::TargetEpoch;
-use crate::coordinator::{EncodedRecord, Lease, Now};
+use crate::coordinator::{Lease, Now};
 use crate::metadata::MetadataImage;
 use logbus_model::ErrorCode;
-use logbus_wire::batch::HEADER_LEN;
 use logbus_wire::messages::consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
 
 const MALFORMED: &str = "the embedded consumer protocol is malformed";
@@ -36,8 +35,8 @@ impl Shard {
         let cx = &mut self.context(Arc::clone(&id), now);
         let converted = ConsumerGroup::from_classic(&classic, cx)
             .and_then(|group| {
-                let too_large = "its records exceed message.max.bytes";
-                if fit_in_batch(&cx.journal.records[start..], cx) { Ok(group) } else { Err(too_large) }
+                let too_large = "its records exceed max.message.bytes of __consumer_offsets";
+                if cx.fit_in_batch(&cx.journal.records[start..]) { Ok(group) } else { Err(too_large) }
             })
             .map_err(|cause| {
                 let message = format!("Cannot upgrade classic group {id} to consumer group because {cause}.");
@@ -85,10 +84,6 @@ impl Shard {
         }
         groups.insert(Arc::clone(&classic.id), classic);
     }
-}
-
-fn fit_in_batch(records: &[EncodedRecord], cx: &Context<'_>) -> bool {
-    HEADER_LEN + records.iter().map(EncodedRecord::size_bound).sum::<usize>() <= cx.config.consumer.max_batch_bytes
 }
 
 impl ConsumerGroup {
@@ -174,11 +169,11 @@ impl ConsumerGroup {
         self.write_tombstones(cx);
         cx.journal.records.push(classic_group_record(&classic.id, Some(&stored)));
         let conversion = cx.journal.records.split_off(start);
-        if !fit_in_batch(&conversion, cx) {
+        if !cx.fit_in_batch(&conversion) {
             cx.log(
                 self.epoch,
                 None,
-                "Cannot downgrade the consumer group, because its records exceed message.max.bytes.",
+                "Cannot downgrade the consumer group, because its records exceed max.message.bytes.",
             );
             return None;
         }

@@ -45,9 +45,13 @@ pub(super) fn write_member(id: &str, member: &Member, cx: &mut Context<'_>) {
 }
 
 pub(super) fn write_metadata(id: &str, metadata: &Metadata, cx: &mut Context<'_>) {
+    cx.write_member(MEMBER_METADATA, id, &encode_metadata(metadata));
+}
+
+pub(super) fn encode_metadata(metadata: &Metadata) -> ConsumerGroupMemberMetadataValue {
     let text = |text: &Option<Arc<str>>| text.as_deref().map(str::to_owned);
     let protocol = |p: &Protocol| ClassicProtocol { name: p.name.to_string(), metadata: p.metadata.clone() };
-    let value = ConsumerGroupMemberMetadataValue {
+    ConsumerGroupMemberMetadataValue {
         instance_id: text(&metadata.instance_id),
         rack_id: text(&metadata.rack),
         client_id: metadata.client_id.to_string(),
@@ -60,8 +64,7 @@ pub(super) fn write_metadata(id: &str, metadata: &Metadata, cx: &mut Context<'_>
             session_timeout_ms: classic.session_timeout_ms,
             supported_protocols: classic.protocols.iter().map(protocol).collect(),
         }),
-    };
-    cx.write_member(MEMBER_METADATA, id, &value);
+    }
 }
 
 pub(super) fn write_target(id: &str, target: &Partitions, cx: &mut Context<'_>) {

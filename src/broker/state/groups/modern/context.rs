@@ -7,10 +7,11 @@ use super::super::environment::ProtocolConfigs;
 use super::super::events::{self, GroupEvent};
 use super::super::shard::Shard;
 use super::super::timer::{Timer, Timers};
-use super::GroupTimer;
+use super::{GroupError, GroupTimer};
 use crate::coordinator::{Due, EncodedRecord, Journal, Lease, Millis, Now};
 use crate::metadata::{MetadataImage, TopicImage};
-use logbus_model::Uuid;
+use logbus_model::{OFFSETS_TOPIC, Uuid};
+use logbus_wire::batch::HEADER_LEN;
 use logbus_wire::records::consumer_group::{GroupKey, MemberKey};
 use logbus_wire::schema::Message;
 
@@ -48,6 +49,23 @@ impl Context<'_> {
     /// Writes the tombstone of a record that [`Context::write_member`] wrote.
     pub(in crate::groups) fn delete_member(&mut self, key_type: i16, member_id: &str) {
         self.journal.records.push(EncodedRecord::tombstone(key_type, &self.member_key(member_id)));
+    }
+
+    /// Returns whether the records fit into one batch.
+    pub(in crate::groups) fn fit_in_batch(&self, records: &[EncodedRecord]) -> bool {
+        HEADER_LEN + records.iter().map(EncodedRecord::size_bound).sum::<usize>()
+            <= self.config.consumer.max_batch_bytes
+    }
+
+    /// Checks that a record with data from a member can be stored. The journal is never rolled back, so this must come
+    /// before the request's first change.
+    pub(in crate::groups) fn check_size(&self, member_id: &str, value: &impl Message) -> Result<(), GroupError> {
+        if self.fit_in_batch(&[EncodedRecord::new(0, &self.member_key(member_id), value)]) {
+            return Ok(());
+        }
+        let limit = self.config.consumer.max_batch_bytes;
+        let message = format!("The member's metadata exceeds max.message.bytes of {OFFSETS_TOPIC} ({limit}).");
+        Err(GroupError::invalid_request(message))
     }
 
     fn group_key(&self) -> GroupKey {

@@ -98,8 +98,12 @@ impl ShareGroup {
         cx: &mut Context<'_>,
     ) -> HeartbeatResult {
         let id = request.member_id.as_str();
+        let changed = self.changed_metadata(request, client_id, client_host);
+        if let Some(metadata) = &changed {
+            cx.check_size(id, &records::encode_metadata(metadata))?;
+        }
         self.admit(id, request.member_epoch, cx)?;
-        let has_resubscribed = self.update_metadata(request, client_id, client_host, cx);
+        let has_resubscribed = changed.is_some_and(|metadata| self.set_metadata(id, metadata, cx));
         let change = self.refresh(id, has_resubscribed, cx);
         self.update_target(cx);
 
@@ -145,35 +149,39 @@ impl ShareGroup {
         Ok(())
     }
 
-    /// Stores what a member reports. Returns whether its subscription has changed.
-    fn update_metadata(
-        &mut self,
+    /// Returns a member's metadata if the request changes it.
+    fn changed_metadata(
+        &self,
         request: &ShareGroupHeartbeatRequest,
         client_id: &str,
         client_host: &str,
-        cx: &mut Context<'_>,
-    ) -> bool {
-        let Some(member) = self.members.get_mut(request.member_id.as_str()) else { return false };
-        let old = &member.metadata;
+    ) -> Option<MemberMetadata> {
+        let none = MemberMetadata::default();
+        let old = self.members.get(request.member_id.as_str()).map_or(&none, |member| &member.metadata);
         let topics = request.subscribed_topic_names.clone().map(records::sorted).filter(|new| *new != old.topics);
         let rack_id = request.rack_id.as_ref().or(old.rack_id.as_ref());
         if topics.is_none()
             && (rack_id, client_id, client_host) == (old.rack_id.as_ref(), &old.client_id, &old.client_host)
         {
-            return false;
+            return None;
         }
-        let metadata = MemberMetadata {
+        Some(MemberMetadata {
             rack_id: rack_id.cloned(),
             client_id: client_id.to_owned(),
             client_host: client_host.to_owned(),
-            topics: topics.as_ref().unwrap_or(&old.topics).clone(),
-        };
-        records::write_metadata(&request.member_id, &metadata, cx);
+            topics: topics.unwrap_or_else(|| old.topics.clone()),
+        })
+    }
+
+    /// Stores what a member reports. Returns whether its subscription has changed.
+    fn set_metadata(&mut self, id: &str, metadata: MemberMetadata, cx: &mut Context<'_>) -> bool {
+        let Some(member) = self.members.get_mut(id) else { return false };
+        records::write_metadata(id, &metadata, cx);
+        let topics = metadata.topics.clone();
         let old = mem::replace(&mut member.metadata, metadata);
-        let Some(topics) = topics else { return false };
         self.subscribe(&topics);
         self.unsubscribe(&old.topics);
-        true
+        topics != old.topics
     }
 
     /// Bumps the group epoch if the input of the assignor has changed, and starts to initialize new share partitions.

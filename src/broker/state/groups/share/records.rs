@@ -24,9 +24,12 @@ pub(super) const STATE_PARTITIONS: i16 = 15;
 const STABLE: i8 = 0;
 
 pub(super) fn write_metadata(id: &str, metadata: &MemberMetadata, cx: &mut Context<'_>) {
+    cx.write_member(MEMBER_METADATA, id, &encode_metadata(metadata));
+}
+
+pub(super) fn encode_metadata(metadata: &MemberMetadata) -> ShareGroupMemberMetadataValue {
     let MemberMetadata { rack_id, client_id, client_host, topics } = metadata.clone();
-    let value = ShareGroupMemberMetadataValue { rack_id, client_id, client_host, subscribed_topic_names: topics };
-    cx.write_member(MEMBER_METADATA, id, &value);
+    ShareGroupMemberMetadataValue { rack_id, client_id, client_host, subscribed_topic_names: topics }
 }
 
 pub(super) fn write_target(id: &str, target: &[Partition], cx: &mut Context<'_>) {

@@ -66,6 +66,7 @@ impl StreamsGroup {
             self.find_member(&request)?.current.validate_epoch(request.member_epoch, request.owned.as_ref())?;
             None
         };
+        self.check_size(&request, replaced.as_ref(), cx)?;
         self.configure(&request, cx)?;
         self.validate_owned_tasks(&request)?;
 
@@ -164,6 +165,16 @@ impl StreamsGroup {
             }
             _ => Ok(replaced),
         }
+    }
+
+    /// Checks that what the request adds to the group can be stored.
+    fn check_size(&self, request: &Heartbeat, replaced: Option<&Arc<str>>, cx: &Context<'_>) -> Result<(), GroupError> {
+        if let (None, Some(topology)) = (&self.topology, &request.topology) {
+            cx.check_size("", topology.record())?;
+        }
+        let old = self.members.get(replaced.unwrap_or(&request.member_id)).map(|member| &member.metadata);
+        let new = request.updated(old.unwrap_or(&Default::default()));
+        if replaced.is_none() && old == Some(&new) { Ok(()) } else { cx.check_size(&request.member_id, &new) }
     }
 
     /// Brings the layout of the topology up to date with the metadata image.

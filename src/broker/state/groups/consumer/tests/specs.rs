@@ -3,7 +3,7 @@
 use super::super::member::{Partitions, by_topic};
 use super::harness::{Coordinator, T, assigned, classic_join, of_t, request};
 use crate::groups::harness::{GROUP, commit_request, sync_request};
-use crate::groups::{Command, Commit, GroupResponse, Heartbeat, Leave, Leaving, Sync, subscription};
+use crate::groups::{Command, Commit, GroupResponse, Heartbeat, Join, Leave, Leaving, Sync, subscription};
 use logbus_model::ErrorCode;
 use logbus_wire::messages::consumer_group_heartbeat::ConsumerGroupHeartbeatRequest as Request;
 
@@ -286,4 +286,19 @@ fn a_rejected_upgrade_changes_nothing() {
         assert_ne!(group.error(joining("new")), ErrorCode::None);
         assert_eq!((group.batches.len(), group.classic_beat(&old, 1)), (0, GroupResponse::Heartbeat(ErrorCode::None)));
     }
+}
+
+#[test]
+fn a_member_that_is_too_large_to_store_does_not_replace_its_static_predecessor() {
+    let mut group = Coordinator::new(&[("t", 4)]);
+    group.configure(|config| config.max_batch_bytes = 1_000);
+    let (instance_id, large) = (Some("i".to_owned()), "x".repeat(1_000));
+    let of_instance = |id, epoch| Request { instance_id: instance_id.clone(), ..request(id, epoch, &of_t([])) };
+    group.heartbeat(of_instance("a", 0)).unwrap();
+    group.heartbeat(of_instance("a", -2)).unwrap();
+    let before = (group.log.len(), group.describe());
+    assert_eq!(group.error(Request { rack_id: Some(large.clone()), ..of_instance("b", 0) }), ErrorCode::InvalidRequest);
+    let join = Join { instance_id, client_id: large, ..classic_join("c", "", &of_t([])) };
+    let GroupResponse::Join(joined) = group.call(Command::Join(join)) else { panic!() };
+    assert_eq!((joined.error, (group.log.len(), group.describe())), (ErrorCode::UnknownServerError, before));
 }
