@@ -3,15 +3,20 @@
 use std::collections::BTreeSet;
 
 use logbus::model::{ErrorCode, TimestampMs};
+use logbus::wire::batch::{BatchBuilder, BatchHeader, BuilderOptions, RecordToWrite};
 
 use super::group_types::tool;
-use crate::support::harness::Broker;
+use crate::support::harness::{Broker, wait_until};
 use crate::support::share_member::{ACCEPT, RELEASE, ShareMember};
 use crate::support::test_client::{TestClient, batch_of};
 
 /// Starts a broker with an empty topic `t`, and a member that reads it from the start.
 fn start(partitions: i32) -> (Broker, ShareMember) {
-    let broker = Broker::with(&["offsets.topic.num.partitions=1", "share.coordinator.state.topic.num.partitions=1"]);
+    let broker = Broker::with(&[
+        "offsets.topic.num.partitions=1",
+        "share.coordinator.state.topic.num.partitions=1",
+        "log.cleaner.backoff.ms=50",
+    ]);
     TestClient::connect(&broker.bootstrap()).create("t", partitions, &[]);
     tool(&broker, "configs set --group g share.auto.offset.reset=earliest");
     let member = ShareMember::join(&broker.bootstrap(), "a");
@@ -109,4 +114,61 @@ fn the_share_coordinator_applies_the_max_message_bytes_of_its_topic() {
     assert_eq!(member.acknowledge(&scattered, ACCEPT), Err(ErrorCode::UnknownServerError));
     assert_eq!(member.fetch(500), records);
     member.acknowledge(&records, ACCEPT).unwrap();
+}
+
+/// Appends one batch of records, each a key and a value, to partition 0.
+fn produce_batch(client: &TestClient, timestamp: TimestampMs, records: &[(Option<&str>, &str)]) {
+    let mut batch = BatchBuilder::new(BuilderOptions::default());
+    for (key, value) in records {
+        batch.append(&RecordToWrite {
+            timestamp,
+            key: key.map(str::as_bytes),
+            value: Some(value.as_bytes()),
+            headers: &[],
+        });
+    }
+    assert_eq!(client.produce("t", 0, batch.build().unwrap()).error_code, 0);
+}
+
+/// Gives the group the dead-letter topic `dlq.g`, and two attempts for each record.
+fn enable_dead_letters(broker: &Broker, cleanup_policy: &str) -> TestClient {
+    let client = TestClient::connect(&broker.bootstrap());
+    client.create(
+        "dlq.g",
+        1,
+        &["errors.deadletterqueue.group.enable=true", &format!("cleanup.policy={cleanup_policy}")],
+    );
+    let configs = "errors.deadletterqueue.topic.name=dlq.g errors.deadletterqueue.copy.record.enable=true";
+    tool(broker, &format!("configs set --group g share.delivery.count.limit=2 {configs}"));
+    client
+}
+
+fn release_until_archived(member: &mut ShareMember, offsets: usize) {
+    let mut deliveries = 0;
+    while deliveries < 2 * offsets {
+        let records = member.fetch(500);
+        member.acknowledge(&records, RELEASE).unwrap();
+        deliveries += records.len();
+    }
+}
+
+#[test]
+fn a_compacted_dead_letter_topic_gets_records_without_a_key() {
+    let (broker, mut member) = start(1);
+    let client = enable_dead_letters(&broker, "compact");
+    produce_batch(&client, TimestampMs::now(), &[(Some("a"), "0"), (None, "1"), (Some("b"), "2")]);
+    release_until_archived(&mut member, 3);
+    assert_eq!(client.read("dlq.g", 0, 3), [b"0", b"1", b"2"]);
+}
+
+#[test]
+fn offsets_that_compaction_removed_get_no_dead_letters() {
+    let (broker, mut member) = start(1);
+    let client = enable_dead_letters(&broker, "delete");
+    tool(&broker, "configs set --topic t cleanup.policy=compact segment.ms=60000 --yes");
+    produce_batch(&client, TimestampMs::now() + -600_000, &[(Some("a"), "0"), (Some("b"), "1"), (Some("b"), "2")]);
+    produce_batch(&client, TimestampMs::now(), &[(Some("c"), "3")]);
+    assert!(wait_until(|| BatchHeader::parse(&client.fetch("t", 0, 0).records.unwrap()).unwrap().record_count == 2));
+    release_until_archived(&mut member, 4);
+    assert_eq!(client.read("dlq.g", 0, 3), [b"0", b"2", b"3"]);
 }

@@ -1,6 +1,6 @@
 //! The task that writes a share partition's rejected and undeliverable records to the dead-letter topic (KIP-1191).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -18,7 +18,7 @@ use logbus_log::FileSlice;
 use logbus_model::{BrokerId, ErrorCode, PartitionId, Principal, TimestampMs, Uuid};
 use logbus_state::metadata::ConfigResource;
 use logbus_state::partition::{Acks, Isolation};
-use logbus_state::share_partition::{DeadLetterConfig, DeadLetters};
+use logbus_state::share_partition::{DeadLetterCause, DeadLetterConfig, DeadLetters};
 use logbus_wire::api::ApiKey;
 use logbus_wire::batch::{BatchBuilder, BatchHeader, BuilderOptions, HEADER_LEN, RecordToWrite, RecordsIter};
 use logbus_wire::messages::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
@@ -50,6 +50,7 @@ struct Target {
     partition: PartitionId,
     leader: BrokerId,
     max_batch_bytes: usize,
+    is_compacted: bool,
 }
 
 /// The keys and values of one batch of the source partition, by offset.
@@ -65,6 +66,8 @@ struct Writer<'a> {
     share: &'a LiveSharePartition,
     config: &'a DeadLetterConfig,
     written: u64,
+    /// The offsets that turned out to have no record.
+    gaps: BTreeSet<i64>,
 }
 
 impl LiveSharePartition {
@@ -77,7 +80,7 @@ impl LiveSharePartition {
             let config = self.config();
             // The topic may have been removed from the group's config since the records were rejected.
             if let Some(config) = &config.dead_letter {
-                let mut writer = Writer { broker: &broker, share: &self, config, written: 0 };
+                let mut writer = Writer { broker: &broker, share: &self, config, written: 0, gaps: BTreeSet::new() };
                 let result = writer.write(&letters).await;
                 let counters = &broker.groups.share_leader().counters;
                 counters.dead_lettered.fetch_add(writer.written, Ordering::Relaxed);
@@ -89,7 +92,8 @@ impl LiveSharePartition {
                         continue;
                     }
                     Err(Failure::Retriable(reason) | Failure::Permanent(reason)) => {
-                        let offsets = || letters.iter().flat_map(|letters| letters.offsets.clone());
+                        let all = letters.iter().flat_map(|letters| letters.offsets.clone());
+                        let offsets = || all.clone().filter(|offset| !writer.gaps.contains(offset));
                         let failed = offsets().count() as u64 - writer.written;
                         counters.dead_letters_failed.fetch_add(failed, Ordering::Relaxed);
                         limited!(error, group = &*self.group, partition = %self.partition.name(), records = failed,
@@ -138,20 +142,33 @@ impl LiveSharePartition {
 
 impl Writer<'_> {
     async fn write(&mut self, letters: &[DeadLetters]) -> Result<(), Failure> {
-        let max_bytes = self.with_retries(None).await?;
+        let Target { max_batch_bytes: max_bytes, is_compacted, .. } = self.with_retries(None).await?;
+        let is_source_compacted = self.share.partition.config().produce.compacted;
         let (group, source) = (&*self.share.group, self.share.partition.name());
         let (mut batch, mut originals) = (BatchBuilder::new(BuilderOptions::default()), Originals::default());
         for letters in letters {
+            // Locks cover whole ranges of offsets. A consumer whose locks expire has not reported the gaps in them.
+            let may_have_gaps = is_source_compacted && letters.cause == DeadLetterCause::DeliveryCountExceeded;
             for offset in letters.offsets.clone() {
-                if self.config.copies_records && offset >= originals.end {
+                if (self.config.copies_records || may_have_gaps) && offset >= originals.end {
                     originals = run_blocking(|| self.share.read_originals(offset))?;
+                }
+                if may_have_gaps && offset < originals.end && !originals.records.contains_key(&offset) {
+                    self.gaps.insert(offset);
+                    continue;
                 }
                 let headers = letters.headers(group, source, offset);
                 let headers = headers.each_ref().map(|(name, value)| (name.as_bytes(), Some(value.as_bytes())));
-                let bare = RecordToWrite { timestamp: TimestampMs::now(), key: None, value: None, headers: &headers };
-                let copy = originals.records.get(&offset);
-                let copy =
-                    copy.map(|(key, value)| RecordToWrite { key: key.as_deref(), value: value.as_deref(), ..bare });
+                // A compacted topic rejects a whole batch for one record without a key, and removes one without a value.
+                let own_key = is_compacted.then(|| format!("{group}:{source}:{offset}"));
+                let (key, value) = (own_key.as_deref().map(str::as_bytes), is_compacted.then_some(&b""[..]));
+                let bare = RecordToWrite { timestamp: TimestampMs::now(), key, value, headers: &headers };
+                let copy = originals.records.get(&offset).filter(|_| self.config.copies_records);
+                let copy = copy.map(|(key, value)| RecordToWrite {
+                    key: key.as_deref().or(bare.key),
+                    value: value.as_deref(),
+                    ..bare
+                });
                 let copy = copy.filter(|copy| HEADER_LEN + BatchBuilder::record_size_bound(copy) <= max_bytes);
                 if self.config.copies_records && copy.is_none() {
                     limited!(warn, group, partition = %source, offset,
@@ -165,7 +182,7 @@ impl Writer<'_> {
                 batch.append(&record);
             }
         }
-        self.flush(batch).await
+        if batch.is_empty() { Ok(()) } else { self.flush(batch).await }
     }
 
     async fn flush(&mut self, batch: BatchBuilder) -> Result<(), Failure> {
@@ -176,8 +193,8 @@ impl Writer<'_> {
         Ok(())
     }
 
-    /// Finds or creates the topic, writes the batch if there is one, and returns the topic's maximum batch size.
-    async fn with_retries(&self, batch: Option<Bytes>) -> Result<usize, Failure> {
+    /// Finds or creates the topic, and writes the batch if there is one.
+    async fn with_retries(&self, batch: Option<Bytes>) -> Result<Target, Failure> {
         let mut backoffs = BACKOFFS_MS.into_iter();
         loop {
             let attempt = async {
@@ -185,7 +202,7 @@ impl Writer<'_> {
                 if let Some(batch) = &batch {
                     self.produce(&target, batch.clone()).await?;
                 }
-                Ok(target.max_batch_bytes)
+                Ok(target)
             };
             match (attempt.await, backoffs.next()) {
                 (Err(Failure::Retriable(_)), Some(ms)) => tokio::time::sleep(Duration::from_millis(ms)).await,
@@ -210,8 +227,15 @@ impl Writer<'_> {
         let count = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX).max(1);
         let partition = self.share.partition.name().partition % count;
         let leader = topic.partition(partition).map(|state| state.leader).filter(|leader| *leader != BrokerId::NONE);
-        let max_batch_bytes = self.broker.topic_config(&image, name).max_message_bytes as usize;
-        Ok(Target { topic_id, partition, leader: leader.ok_or(ErrorCode::LeaderNotAvailable)?, max_batch_bytes })
+        let config = self.broker.topic_config(&image, name);
+        let (max_batch_bytes, is_compacted) = (config.max_message_bytes as usize, config.cleanup_policy.compact);
+        Ok(Target {
+            topic_id,
+            partition,
+            leader: leader.ok_or(ErrorCode::LeaderNotAvailable)?,
+            max_batch_bytes,
+            is_compacted,
+        })
     }
 
     async fn create_topic(&self) -> Result<(), Failure> {
