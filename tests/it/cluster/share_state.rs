@@ -27,6 +27,10 @@ fn a_state_partition_that_cannot_commit_does_not_stop_delivery_for_the_others() 
     healthy.partitions.truncate(1);
 
     cluster.run_ok("pause 3");
+    // The first load writes a start offset that cannot be committed. The reads of the other loads then wait for it.
+    let others = stuck.partitions.split_off(1);
+    assert_eq!(stuck.try_fetch(1), []);
+    stuck.partitions.extend(others);
     let (producer, partition) = (TestClient::connect(leader), healthy.partitions[0]);
     for offset in 0..5 {
         // Let the lease expire, so that the delivery needs a read.

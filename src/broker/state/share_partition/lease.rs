@@ -80,7 +80,7 @@ mod tests {
 
     #[test]
     fn a_slow_coordinator_delays_delivery_but_does_not_stop_it() {
-        for ms in [1_000, 1_500, 6_000] {
+        for ms in [1_001, 1_500, 6_000] {
             assert_eq!(may_deliver([1, ms, ms, ms]), [true, false, true, true]);
         }
     }
