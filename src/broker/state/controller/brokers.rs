@@ -50,7 +50,7 @@ pub fn register_broker(
     let id = BrokerId(request.broker_id);
     let existing = ctx.image.broker(id);
     let same_incarnation = existing.is_some_and(|broker| broker.incarnation == request.incarnation_id);
-    // After a controlled shutdown, a broker may register again before its old session expires.
+    // A broker that stopped during its controlled shutdown may register again before its old session expires.
     let was_shutting_down = existing.is_some_and(|broker| broker.in_controlled_shutdown);
     if existing.is_some() && !same_incarnation && !was_shutting_down && sessions.is_live(id, now) {
         let text = "Another broker is registered with that broker id.";
@@ -226,7 +226,12 @@ fn next_state(
         }
         (false, false, false) => {}
     }
-    sessions.touch(id, response.fenced, metadata_offset, now);
+    if response.should_shut_down {
+        // The next incarnation may register at once.
+        sessions.remove(id);
+    } else {
+        sessions.touch(id, response.fenced, metadata_offset, now);
+    }
     Ok(Decision { records, answer: response })
 }
 
@@ -439,6 +444,16 @@ mod tests {
         );
         heartbeat(&mut cluster, 2, false, 4).unwrap();
         assert!(heartbeat(&mut cluster, 1, true, 5).unwrap().should_shut_down);
+    }
+
+    #[test]
+    fn broker_that_leads_nothing_registers_at_once_after_a_controlled_shutdown() {
+        let mut cluster = Cluster::with_brokers(1);
+        // The first incarnation stops while it is unfenced, and the second while it is still fenced.
+        for incarnation in [555, 556] {
+            assert!(heartbeat(&mut cluster, 1, true, 1).unwrap().should_shut_down);
+            assert!(register(&mut cluster, &registration(1, incarnation), 2).is_ok());
+        }
     }
 
     #[test]
