@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::decision::{Context, Decision, MAX_RECORDS, Refusal};
-use super::placement::{Placer, UsableBroker};
+use super::placement::{Placer, UsableBroker, topic_seeds};
 use crate::metadata::{DirectoryId, MetadataImage, PartitionImage, Replicas};
 use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, PartitionId, Uuid};
 use logbus_wire::messages::create_partitions::{
@@ -116,7 +116,9 @@ pub fn create_partitions(
     for (name, _) in occurrences.iter().filter(|(_, occurrences)| **occurrences > 1) {
         result(name, Some(Refusal::new(ErrorCode::InvalidRequest, "Duplicate topic name.")));
     }
-    for topic in request.topics.iter().filter(|topic| occurrences[topic.name.as_str()] == 1) {
+    for (topic, seed) in
+        request.topics.iter().filter(|topic| occurrences[topic.name.as_str()] == 1).zip(topic_seeds(seed))
+    {
         match add_partitions(ctx, topic, seed) {
             Ok(mut new) => {
                 records.append(&mut new);

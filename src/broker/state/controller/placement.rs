@@ -38,6 +38,13 @@ impl Rng {
     }
 }
 
+/// Returns a seed for each topic of a request. With the same seed, all topics would start on the same broker.
+pub(super) fn topic_seeds(seed: u64) -> impl Iterator<Item = u64> {
+    // Knuth's MMIX generator, whose sequence is unrelated to the one that a placer derives from its seed.
+    let next = |seed: &u64| Some(seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407));
+    std::iter::successors(Some(seed), next)
+}
+
 /// Round-robin list of brokers. Each round starts one position later.
 #[derive(Clone, Debug, Default)]
 struct BrokerList {
@@ -73,7 +80,7 @@ struct Rack {
     fenced: BrokerList,
 }
 
-/// Places the partitions of one request.
+/// Places the partitions of one topic.
 #[derive(Clone, Debug)]
 pub struct Placer {
     rng: Rng,

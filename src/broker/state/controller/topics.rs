@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::configs::{ConfigEdit, ConfigOp, resource_records};
 use super::decision::{Context, Decision, MAX_RECORDS, Refusal};
 use super::partitions::{active_replicas, new_partition, placer, validate_manual_assignment};
+use super::placement::topic_seeds;
 use crate::metadata::{ConfigResource, MetadataImage, Replicas};
 use logbus_model::{BrokerId, ErrorCode, TopicName, Uuid};
 use logbus_wire::messages::create_topics::{
@@ -73,7 +74,8 @@ pub fn create_topics(
     let mut records = Vec::new();
     let mut results = Vec::new();
     let mut taken = find_collisions(ctx.image, request);
-    for topic in request.topics.iter().filter(|t| !duplicates.contains(t.name.as_str())) {
+    for (topic, seed) in request.topics.iter().filter(|t| !duplicates.contains(t.name.as_str())).zip(topic_seeds(seed))
+    {
         let id = new_id();
         match create_topic(ctx, topic, id, seed, &mut taken) {
             Ok((mut new, result)) => {

@@ -1,5 +1,7 @@
 use super::*;
+use crate::controller::partitions::create_partitions;
 use crate::controller::testing::*;
+use logbus_wire::messages::create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic};
 use logbus_wire::messages::create_topics::{CreatableReplicaAssignment, CreatableTopicConfig};
 use logbus_wire::messages::delete_topics::DeleteTopicState;
 
@@ -190,4 +192,21 @@ fn topics_are_deleted_by_name_or_id_and_never_by_both() {
     assert_eq!(code(None, Uuid(424_242)), Some(100));
     cluster.apply(&decision.records);
     assert_eq!(cluster.image.topic_count(), 1);
+}
+
+#[test]
+fn the_topics_and_added_partitions_of_one_request_spread_over_the_brokers() {
+    let mut cluster = Cluster::with_brokers(3);
+    let names = || (0..300).map(|n| format!("t{n}"));
+    create(&mut cluster, names().map(|name| topic(&name, 1, 1)).collect());
+    let topics = names().map(|name| CreatePartitionsTopic { name, count: 2, assignments: None }).collect();
+    let request = CreatePartitionsRequest { topics, ..CreatePartitionsRequest::default() };
+    let decision = create_partitions(&cluster.ctx(), &request, 7);
+    cluster.apply(&decision.records);
+    for index in 0..2 {
+        let led_by =
+            |id| names().filter(|name| cluster.image.partition(name, index).unwrap().leader == BrokerId(id)).count();
+        let counts = [1, 2, 3].map(led_by);
+        assert!(counts.iter().all(|count| (75..=125).contains(count)), "partition {index}: {counts:?}");
+    }
 }
