@@ -11,6 +11,7 @@ mod facts;
 mod lags;
 mod partial_view;
 mod tombstones;
+mod unclean;
 
 use std::time::Duration;
 
@@ -144,6 +145,7 @@ pub async fn check(cluster: &Cluster, sampling: Sampling, limits: &Limits) -> Re
     if let Some(lag) = checks.iter_mut().find(|check| check.check == consumers::LAG_CHECK) {
         consumers::qualify_lag(lag, &gaps);
     }
+    unclean::advise(cluster, &facts, &mut checks).await;
     if !sampling.sample.is_zero() {
         checks.extend(consumers::rebalancing(cluster, facts.lags.as_deref().unwrap_or_default(), &gaps, limits).await);
     }

@@ -11,11 +11,11 @@ use logbus_model::plural;
 use logbus_model::{SortRows as _, SuggestedCommand};
 
 /// Maximum number of items to name in a detail. The rest are counted.
-const MAX_NAMED: usize = 5;
+pub(super) const MAX_NAMED: usize = 5;
 /// A voter that has not fetched for this many milliseconds is not following the leader.
 const MAX_VOTER_FETCH_AGE_MS: i64 = 10_000;
 
-const OFFLINE: &str = "offline partitions";
+pub(super) const OFFLINE: &str = "offline partitions";
 const UNDER_REPLICATED: &str = "under-replicated partitions";
 const UNDER_MIN_ISR: &str = "partitions under min ISR";
 const IMBALANCE: &str = "leader imbalance";
