@@ -131,6 +131,17 @@ impl Log {
         Ok(deletable)
     }
 
+    /// Closes the active segment if it has records, so that it can be deleted.
+    ///
+    /// # Errors
+    /// [`LogError`]. The log is then fenced, unless the disk is full.
+    #[doc(hidden)]
+    pub fn roll_active(&mut self, now: TimestampMs) -> Result<(), LogError> {
+        self.check_fence()?;
+        let result = self.roll(self.end, now);
+        self.fence_unless_disk_full(result)
+    }
+
     /// Returns the oldest closed segment if it is entirely below the high watermark. Disk usage retention may delete it
     /// next.
     ///

@@ -113,7 +113,13 @@ fn format_time(ms: i64) -> String {
 }
 
 fn last_fetch_ms(quorum: &Quorum, broker: i32) -> Option<i64> {
-    quorum.voters.iter().chain(&quorum.observers).find(|replica| replica.id == broker)?.last_fetch
+    quorum
+        .voters
+        .iter()
+        .chain(&quorum.observers)
+        .filter(|replica| replica.id == broker)
+        .filter_map(|replica| replica.last_fetch)
+        .max()
 }
 
 #[cfg(test)]

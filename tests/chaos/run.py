@@ -117,6 +117,7 @@ class Run:
             "log.initial.task.delay.ms": 500 * self.unsynced_seconds,
             "replica.lag.time.max.ms": 10000 if given.minutes >= 5 else 4000,
             "metadata.log.max.snapshot.interval.ms": 3000,
+            "metadata.max.retention.bytes": 1048576,
             **({"log.flush.interval.messages": 1} if given.synced else {}),
             **({"controller.quorum.bootstrap.servers": controllers} if given.dynamic_quorum else {}),
             **group_load.BROKER_CONFIG,

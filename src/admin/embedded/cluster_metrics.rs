@@ -45,7 +45,9 @@ fn quorum(broker: &Broker, page: &mut Page) {
     page.add(&metrics::QUORUM_LEADER, &[], f64::from(leader.get()));
     page.add(&metrics::QUORUM_EPOCH, &[], f64::from(leadership.epoch.get()));
     page.add(&metrics::QUORUM_HIGH_WATERMARK, &[], status.high_watermark.get() as f64);
-    let replicas = || status.voters.iter().chain(&status.observers);
+    // A voter's node with a new directory is also an observer, but a label must be unique.
+    let observers = || status.observers.iter().filter(|node| status.voters.iter().all(|voter| voter.id != node.id));
+    let replicas = || status.voters.iter().chain(observers());
     let Some(local) = replicas().find(|replica| replica.id == broker.id) else { return };
     page.add(&metrics::QUORUM_LOG_END, &[], local.log_end.get() as f64);
     // Only the leader knows the log end offsets of the other replicas.

@@ -6,6 +6,7 @@
 //! is a KRaftVoters record. The vote is stored in `quorum-state`, and snapshots in `<offset>-<epoch>.checkpoint`.
 
 mod adaptive;
+mod disk;
 mod entries;
 #[cfg(test)]
 mod flipped_bits;
@@ -16,6 +17,7 @@ mod network;
 mod observer;
 mod peers;
 mod raft;
+mod retention;
 mod rpc;
 mod segments;
 mod snapshot_check;
@@ -38,7 +40,9 @@ use tokio::sync::watch;
 pub use crate::compat::outbound::{observe, start, take_part};
 pub(crate) use adaptive::start_controller_with;
 pub use adaptive::{AdaptiveQuorum, start_controller};
+pub(crate) use disk::MetadataDisk;
 pub(crate) use kafka_voters::{OnKafkaVoters, refuse_kafka_voters};
+pub(crate) use observer::start_observer_with;
 pub use observer::{ObserverQuorum, start_observer};
 pub use raft::{RaftQuorum, start_voter};
 pub use rpc::PEER_API_KEY;
@@ -235,7 +239,7 @@ pub trait Quorum: Send + Sync + 'static {
     /// Resolves with the reason when the quorum has failed permanently. The broker must then stop.
     fn failed(&self) -> Pin<Box<dyn Future<Output = String> + Send>>;
 
-    /// Writes a snapshot now, and deletes the data that it supersedes.
+    /// Writes a snapshot now, and applies the retention limits.
     fn snapshot(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>>;
 
     /// Transfers leadership to another voter if this node is the leader, and waits until that voter is elected. The

@@ -53,16 +53,23 @@ impl MetadataPlane {
         let publisher = Arc::clone(&metadata);
         let publish = move |update| publisher.publish(update);
         let servers = config.controller_quorum_bootstrap_servers().to_vec();
+        let disk = quorum::MetadataDisk::from_config(config);
         let is_controller = config.has_role(Role::Controller);
         let (quorum, image): (Arc<dyn Quorum>, _) = if is_controller {
             let on_kafka_voters =
                 if config.quorum_handover_enable() { OnKafkaVoters::HandOver } else { OnKafkaVoters::Exit };
-            let (voter, image) =
-                quorum::start_controller_with(on_kafka_voters, &settings, to_controllers, servers, Arc::new(publish))
-                    .await?;
+            let (voter, image) = quorum::start_controller_with(
+                on_kafka_voters,
+                &settings,
+                disk,
+                to_controllers,
+                servers,
+                Arc::new(publish),
+            )
+            .await?;
             (voter, image)
         } else {
-            let (observer, image) = quorum::start_observer(&settings, to_controllers, servers, publish)?;
+            let (observer, image) = quorum::start_observer_with(&settings, &disk, to_controllers, servers, publish)?;
             (observer, image)
         };
         metadata.seed(image);

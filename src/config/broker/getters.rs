@@ -261,6 +261,9 @@ getters! {
     metadata_log_max_snapshot_interval_ms: i64 = long("metadata.log.max.snapshot.interval.ms");
     /// Retention size of the metadata log and its snapshots.
     metadata_max_retention_bytes: i64 = long("metadata.max.retention.bytes");
+    /// Retention time of the metadata log and its snapshots, in milliseconds.
+    #[doc(hidden)]
+    metadata_max_retention_ms: i64 = long("metadata.max.retention.ms");
     /// Interval between broker heartbeats, in milliseconds.
     broker_heartbeat_interval_ms: i32 = int("broker.heartbeat.interval.ms");
     /// Time in which a starting broker must register, in milliseconds.

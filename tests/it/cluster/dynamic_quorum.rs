@@ -272,3 +272,32 @@ fn a_voter_update_at_the_first_start_logs_no_warning() {
     done(broker, "topics create t");
     assert!(!node.log().contains("committed at a lower offset than expected"), "{}", node.log());
 }
+
+#[test]
+#[ignore = "slow: make test-full"]
+fn a_leader_that_returns_at_once_with_an_empty_disk_becomes_a_listed_observer() {
+    let (broker, ports) = (free_port(), [free_port(), free_port(), free_port()]);
+    let mut one = Node::format(1, Roles::Both { broker, controller: ports[0] }, ports[0]);
+    let mut others =
+        [1, 2].map(|n| Node::format(n as i32 + 1, Roles::Controller { port: ports[n], joins: true }, ports[0]));
+    one.start();
+    for node in &mut others {
+        // They must still name node 1 as their leader when it returns.
+        let config = fs::read_to_string(node.config()).unwrap() + "controller.quorum.election.timeout.ms=3000\n";
+        fs::write(node.config(), config).unwrap();
+        node.start();
+    }
+    assert!(wait_until(|| voters(broker).matches("CONTROLLER://").count() == 3), "{}", voters(broker));
+    done(broker, "topics create before");
+    assert!(wait_until(|| others.iter().all(|node| node.snapshot().is_some() && node.log().contains("votes=true"))));
+
+    let mut empty = Node::format(1, Roles::Both { broker, controller: ports[0] }, ports[1]);
+    fs::remove_dir_all(empty.data()).unwrap();
+    empty.format_data("-N");
+    drop(one);
+    empty.start();
+    assert!(wait_until(|| tool(broker, "topics list").out.contains("before")));
+    let directory_id = logbus::log::files::MetaProperties::read(&empty.data()).unwrap().unwrap().directory_id.unwrap();
+    let quorum: serde_json::Value = serde_json::from_str(&done(broker, "quorum describe -o json")).unwrap();
+    assert_eq!(quorum["data"]["observers"][0]["directory_id"], directory_id.to_string(), "{quorum}");
+}

@@ -15,12 +15,12 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use super::kafka_voters::{OnKafkaVoters, OtherVoters, VoterPoll};
-use super::observer::start_observer_as;
+use super::observer::{ObserverKind, start_observer_as};
 use super::raft::{StartMode, start_in_mode};
 use super::types::is_in_voter_set;
 use super::{
-    Committed, FollowerFetch, Leadership, MetadataFetchResult, ProposeError, Quorum, QuorumError, QuorumSettings,
-    QuorumStatus, Voter, VoterChange, VoterRefusal,
+    Committed, FollowerFetch, Leadership, MetadataDisk, MetadataFetchResult, ProposeError, Quorum, QuorumError,
+    QuorumSettings, QuorumStatus, Voter, VoterChange, VoterRefusal,
 };
 use crate::runtime::peers::security::Outbound;
 use logbus_log::LogError;
@@ -51,6 +51,7 @@ impl std::fmt::Debug for AdaptiveQuorum {
 /// The inputs needed to start either role.
 struct RoleFactory {
     settings: QuorumSettings,
+    disk: MetadataDisk,
     outbound: Outbound,
     bootstrap: Vec<String>,
     publish: Publisher,
@@ -69,14 +70,15 @@ impl RoleFactory {
     async fn start(&self, role: &Role) -> Result<(QuorumRole, MetadataImage), QuorumError> {
         let mode = match role {
             Role::ByVoterSet(mode) => *mode,
-            // Without its node id, so that the leader does not count records that are not synced as replicated.
-            Role::FollowingKafka(voters) => return self.start_observer(BrokerId::NONE, voters.addresses().collect()),
+            Role::FollowingKafka(voters) => {
+                return self.start_observer(ObserverKind::WaitingVoter, voters.addresses().collect());
+            }
         };
         let publish = Arc::clone(&self.publish);
-        match start_in_mode(&self.settings, &self.outbound, move |update| publish(update), mode).await {
+        match start_in_mode(&self.settings, &self.disk, &self.outbound, move |update| publish(update), mode).await {
             Ok((raft, image)) => Ok((raft, image)),
             Err(QuorumError::NotAVoter { .. } | QuorumError::NoVoters(_)) => {
-                let observer = self.start_observer(self.settings.node_id, self.bootstrap.clone())?;
+                let observer = self.start_observer(ObserverKind::Controller, self.bootstrap.clone())?;
                 tracing::info!("this controller is not a voter; following the metadata log as an observer");
                 Ok(observer)
             }
@@ -86,12 +88,13 @@ impl RoleFactory {
 
     fn start_observer(
         &self,
-        replica_id: BrokerId,
+        kind: ObserverKind,
         bootstrap: Vec<String>,
     ) -> Result<(QuorumRole, MetadataImage), QuorumError> {
         let publish = Arc::clone(&self.publish);
         let publish = Box::new(move |update| publish(update));
-        let (observer, image) = start_observer_as(replica_id, &self.settings, &self.outbound, bootstrap, publish)?;
+        let (observer, image) =
+            start_observer_as(kind, &self.settings, &self.disk, &self.outbound, bootstrap, publish)?;
         Ok((observer, image))
     }
 }
@@ -107,18 +110,27 @@ pub async fn start_controller(
     bootstrap: Vec<String>,
     publish: impl Fn(MetadataUpdate) + Send + Sync + 'static,
 ) -> Result<(Arc<AdaptiveQuorum>, MetadataImage), QuorumError> {
-    start_controller_with(OnKafkaVoters::Exit, settings, outbound, bootstrap, Arc::new(publish)).await
+    start_controller_with(
+        OnKafkaVoters::Exit,
+        settings,
+        MetadataDisk::default(),
+        outbound,
+        bootstrap,
+        Arc::new(publish),
+    )
+    .await
 }
 
-/// Like [`start_controller`], with a policy for voters that run Apache Kafka.
+/// Like [`start_controller`], with a policy for voters that run Apache Kafka, and the limits of the disk.
 pub(crate) async fn start_controller_with(
     on_kafka_voters: OnKafkaVoters,
     settings: &QuorumSettings,
+    disk: MetadataDisk,
     outbound: &Outbound,
     bootstrap: Vec<String>,
     publish: Publisher,
 ) -> Result<(Arc<AdaptiveQuorum>, MetadataImage), QuorumError> {
-    let factory = RoleFactory { settings: settings.clone(), outbound: outbound.clone(), bootstrap, publish };
+    let factory = RoleFactory { settings: settings.clone(), disk, outbound: outbound.clone(), bootstrap, publish };
     let (first, image) = factory.start(&Role::ByVoterSet(StartMode::ListedInLog)).await?;
     let role = Arc::new(ArcSwap::from_pointee(first));
     let (leadership_tx, leadership) = watch::channel(Leadership::default());

@@ -11,6 +11,7 @@ use openraft::storage::{IOFlushed, RaftLogReader as _, RaftLogStorage as _};
 use super::store::LogStore;
 use super::types::{Entry, Value, Vote, log_id, membership_of};
 use super::{QuorumSettings, Voter};
+use crate::runtime::quorum::MetadataDisk;
 use logbus_log::storage::METADATA_DIR;
 use logbus_model::{BrokerId, LeaderEpoch, Offset, Uuid};
 
@@ -34,8 +35,8 @@ fn settings(dir: &Path) -> QuorumSettings {
 /// Opens the log and returns the voter's entries and vote.
 async fn open_and_read(dir: &Path) -> Result<(Vec<Entry>, Option<Vote>), String> {
     let voter = Voter { id: BrokerId(1), directory_id: Uuid(1_000), endpoints: Vec::new() };
-    let (mut store, closer) =
-        LogStore::open(&settings(dir), membership_of(&[voter])).map_err(|error| error.to_string())?;
+    let (mut store, closer) = LogStore::open(&settings(dir), &MetadataDisk::default(), membership_of(&[voter]))
+        .map_err(|error| error.to_string())?;
     let mut reader = store.get_log_reader().await;
     let entries = reader.try_get_log_entries(..).await.map_err(|error| error.to_string())?;
     let vote = reader.read_vote().await.unwrap();
@@ -49,7 +50,8 @@ async fn a_flipped_bit_loses_no_entries_before_the_last_batch() {
     let home = tempfile::tempdir().unwrap();
     let dir = home.path().join(METADATA_DIR);
     let voter = Voter { id: BrokerId(1), directory_id: Uuid(1_000), endpoints: Vec::new() };
-    let (mut store, closer) = LogStore::open(&settings(home.path()), membership_of(&[voter])).unwrap();
+    let (mut store, closer) =
+        LogStore::open(&settings(home.path()), &MetadataDisk::default(), membership_of(&[voter])).unwrap();
     let mut written = Vec::new();
     for command in 0..60 {
         let epoch = LeaderEpoch(1 + command / 20);

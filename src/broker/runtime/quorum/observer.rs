@@ -22,8 +22,8 @@ use super::machine::Publish;
 use super::rpc::{NOT_A_VOTER, PeerRequest, PeerResponse};
 use super::types::directory_id_matches;
 use super::{
-    Committed, FollowerFetch, Leadership, MetadataFetchResult, ProposeError, Quorum, QuorumError, QuorumSettings,
-    QuorumStatus, Voter, VoterChange, VoterRefusal,
+    Committed, FollowerFetch, Leadership, MetadataDisk, MetadataFetchResult, ProposeError, Quorum, QuorumError,
+    QuorumSettings, QuorumStatus, Voter, VoterChange, VoterRefusal,
 };
 use crate::runtime::peers::security::Outbound;
 use logbus_log::LogError;
@@ -35,7 +35,7 @@ use logbus_state::metadata::{MetadataImage, MetadataUpdate};
 pub struct ObserverQuorum {
     controllers: watch::Receiver<KnownControllers>,
     leadership: watch::Receiver<Leadership>,
-    failure: watch::Receiver<Option<String>>,
+    disk: MetadataDisk,
     high_watermark: watch::Receiver<Offset>,
     voters: watch::Receiver<Option<Vec<Voter>>>,
     local_log: Arc<Mutex<LocalLog>>,
@@ -58,26 +58,48 @@ pub fn start_observer(
     bootstrap: Vec<String>,
     publish: impl Fn(MetadataUpdate) + Send + Sync + 'static,
 ) -> Result<(Arc<ObserverQuorum>, MetadataImage), QuorumError> {
-    start_observer_as(settings.node_id, settings, outbound, bootstrap, Box::new(publish))
+    start_observer_with(settings, &MetadataDisk::default(), outbound, bootstrap, publish)
 }
 
-/// Starts an observer whose fetches have `replica_id`.
-pub(super) fn start_observer_as(
-    replica_id: BrokerId,
+/// Like [`start_observer`], with the limits of the disk.
+pub(crate) fn start_observer_with(
     settings: &QuorumSettings,
+    disk: &MetadataDisk,
+    outbound: &Outbound,
+    bootstrap: Vec<String>,
+    publish: impl Fn(MetadataUpdate) + Send + Sync + 'static,
+) -> Result<(Arc<ObserverQuorum>, MetadataImage), QuorumError> {
+    start_observer_as(ObserverKind::Broker, settings, disk, outbound, bootstrap, Box::new(publish))
+}
+
+/// The kind of node that observes. No leader may count a record towards a commit before that node has synced it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum ObserverKind {
+    /// A broker, which never counts.
+    Broker,
+    /// A controller that is not a voter. It syncs before each fetch, because the leader may add it at any time.
+    Controller,
+    /// A voter that follows Apache Kafka. It fetches without its node id.
+    WaitingVoter,
+}
+
+pub(super) fn start_observer_as(
+    kind: ObserverKind,
+    settings: &QuorumSettings,
+    disk: &MetadataDisk,
     outbound: &Outbound,
     bootstrap: Vec<String>,
     publish: Publish,
 ) -> Result<(Arc<ObserverQuorum>, MetadataImage), QuorumError> {
-    let (local_log, image) = LocalLog::open(settings, publish)?;
+    let (local_log, image) = LocalLog::open(settings, disk.retention, publish)?;
     let voters = local_log.voters();
     let local_log = Arc::new(Mutex::new(local_log));
-    let (follower, channels) = Follower::new(replica_id, settings, outbound, bootstrap, Arc::clone(&local_log))?;
+    let (follower, channels) = Follower::new(kind, settings, disk, outbound, bootstrap, Arc::clone(&local_log))?;
     let task = tokio::spawn(follower.run());
     let quorum = ObserverQuorum {
         controllers: channels.controllers,
         leadership: channels.leadership,
-        failure: channels.failure,
+        disk: disk.clone(),
         high_watermark: channels.high_watermark,
         voters,
         local_log,
@@ -155,13 +177,11 @@ impl Quorum for ObserverQuorum {
     }
 
     fn failed(&self) -> Pin<Box<dyn Future<Output = String> + Send>> {
-        let mut failure = self.failure.clone();
-        Box::pin(async move {
-            match failure.wait_for(Option::is_some).await {
-                Ok(reason) => reason.clone().unwrap_or_default(),
-                Err(_) => "the task that fetches the metadata log has stopped".to_owned(),
-            }
-        })
+        let mut leadership = self.leadership.clone();
+        Box::pin(self.disk.clone().failed_or(async move {
+            while leadership.changed().await.is_ok() {}
+            "the task that fetches the metadata log has stopped".to_owned()
+        }))
     }
 
     fn snapshot(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
@@ -169,7 +189,7 @@ impl Quorum for ObserverQuorum {
             let local_log = Arc::clone(&self.local_log);
             let written = tokio::task::spawn_blocking(move || local_log.lock().write_snapshot()).await;
             if let Ok(Err(error)) = written {
-                tracing::warn!("failed to write a metadata snapshot: {error}");
+                self.disk.fail(&error);
             }
         })
     }

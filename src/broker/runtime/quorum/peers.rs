@@ -21,6 +21,8 @@ use super::types::{
     LogId, Membership, SnapshotMeta, StoredMembership, Types, Vote, directory_id_matches, effective_voters, epoch_of,
     offset_of,
 };
+use super::{MetadataDisk, QuorumError};
+use logbus_log::LogError;
 use logbus_log::storage::CheckpointName;
 use logbus_model::Uuid;
 
@@ -38,10 +40,11 @@ pub(super) struct PeerHandler {
     pub(super) static_voters: Membership,
     /// The directory that snapshots are written to.
     pub(super) dir: PathBuf,
+    pub(super) disk: MetadataDisk,
     /// The time of the last contact with the leader.
     pub(super) leader_contact: Arc<LeaderContact>,
     /// The snapshot that is being received, if any.
-    pub(super) incoming: Mutex<Option<IncomingSnapshot>>,
+    pub(super) incoming: Arc<Mutex<Option<IncomingSnapshot>>>,
 }
 
 /// A snapshot that is being received into its own `.part` file.
@@ -132,33 +135,33 @@ impl PeerHandler {
         PeerResponse::Append(AppendEntriesResponse::Success)
     }
 
-    async fn receive_chunk(&self, chunk: SnapshotChunk) -> io::Result<PeerResponse> {
-        let mut incoming = self.incoming.lock().await;
-        if chunk.position == 0 {
-            if let Some(interrupted) = incoming.take() {
-                std::fs::remove_file(&interrupted.path)?;
-            }
-            *incoming = Some(IncomingSnapshot::begin(&self.dir, &chunk)?);
+    /// Runs disk I/O on a blocking thread. The leader would send its snapshot to a broken disk for ever, so that fails
+    /// the quorum.
+    async fn on_disk<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> Result<T, QuorumError> + Send + 'static,
+    ) -> io::Result<T> {
+        let result = tokio::task::spawn_blocking(work).await.map_err(io::Error::other)?;
+        if let Err(QuorumError::Log(error)) = &result {
+            self.disk.fail_if_broken(error);
         }
-        let Some(current) = incoming.as_mut().filter(|current| current.continues_with(&chunk)) else {
+        result.map_err(io::Error::other)
+    }
+
+    async fn receive_chunk(&self, chunk: SnapshotChunk) -> io::Result<PeerResponse> {
+        // The blocking thread holds the lock, because it continues if the request is cancelled.
+        let mut incoming = Arc::clone(&self.incoming).lock_owned().await;
+        if chunk.position > 0 && !incoming.as_ref().is_some_and(|current| current.continues_with(&chunk)) {
             return Err(io::Error::other(format!(
                 "the snapshot chunk at position {} does not continue the data received so far",
                 chunk.position
             )));
-        };
-        current.file.write_all_at(&chunk.bytes, chunk.position)?;
-        current.received += chunk.bytes.len() as u64;
-        if current.received < chunk.size {
-            return Ok(PeerResponse::Snapshot(chunk.vote));
         }
-        let Some(complete) = incoming.take() else { return Err(io::Error::other("no snapshot is being received")) };
-        let (vote, last, path) = (complete.vote, complete.last, complete.path.clone());
-        let members = tokio::task::spawn_blocking(move || {
-            complete.file.sync_all()?;
-            read_checkpoint_voters(&complete.path).map_err(io::Error::other)
-        })
-        .await
-        .map_err(io::Error::other)??;
+        let (vote, last, dir) = (chunk.vote, chunk.last, self.dir.clone());
+        let write = move || Ok((IncomingSnapshot::write(&mut incoming, &dir, &chunk)?, incoming));
+        let (complete, _until_installed) = self.on_disk(write).await?;
+        let Some(path) = complete else { return Ok(PeerResponse::Snapshot(vote)) };
+        let (members, path) = self.on_disk(move || Ok((read_checkpoint_voters(&path)?, path))).await?;
         let last_membership = StoredMembership::new(Some(last), effective_voters(members, &self.static_voters));
         let meta = SnapshotMeta { last_log_id: Some(last), last_membership };
         let snapshot = Snapshot { meta, snapshot: CheckpointFile { path } };
@@ -168,10 +171,30 @@ impl PeerHandler {
 }
 
 impl IncomingSnapshot {
-    fn begin(dir: &Path, chunk: &SnapshotChunk) -> io::Result<IncomingSnapshot> {
+    /// Writes a chunk. After the last one, syncs the file and returns its path.
+    fn write(incoming: &mut Option<Self>, dir: &Path, chunk: &SnapshotChunk) -> Result<Option<PathBuf>, LogError> {
+        if let Some(IncomingSnapshot { path, .. }) = incoming.take_if(|_| chunk.position == 0) {
+            std::fs::remove_file(&path).map_err(|source| LogError::Io { action: "delete", path, source })?;
+        }
+        let current = match incoming {
+            Some(current) => current,
+            None => incoming.insert(IncomingSnapshot::begin(dir, chunk)?),
+        };
+        let failed = |action, source| LogError::Io { action, path: current.path.clone(), source };
+        current.file.write_all_at(&chunk.bytes, chunk.position).map_err(|e| failed("write to", e))?;
+        current.received += chunk.bytes.len() as u64;
+        if current.received < chunk.size {
+            return Ok(None);
+        }
+        current.file.sync_all().map_err(|e| failed("sync", e))?;
+        Ok(incoming.take().map(|complete| complete.path))
+    }
+
+    fn begin(dir: &Path, chunk: &SnapshotChunk) -> Result<IncomingSnapshot, LogError> {
         let name = CheckpointName { end: offset_of(&chunk.last).next(), epoch: epoch_of(&chunk.last) };
         let path = dir.join(format!("{}.incoming.part", name.file_name()));
-        let file = File::options().read(true).write(true).create(true).truncate(true).open(&path)?;
+        let file =
+            File::create(&path).map_err(|source| LogError::Io { action: "create", path: path.clone(), source })?;
         Ok(IncomingSnapshot { vote: chunk.vote, last: chunk.last, file, path, received: 0 })
     }
 

@@ -21,16 +21,19 @@ use super::machine::{ApplyProgress, Publish, StateMachine};
 use super::network::{Addresses, Peers};
 use super::peers::PeerHandler;
 use super::store::{Closer, LogStore};
-use super::types::{Types, Value, Voter, is_in_voter_set, kraft_version_of, membership_of, offset_of, voters_of};
+use super::types::{
+    Membership, Types, Value, Voter, directory_id_matches, is_in_voter_set, kraft_version_of, membership_of, offset_of,
+    voters_of,
+};
 use super::{
-    Committed, FollowerFetch, Leadership, MetadataFetchResult, ProposeError, Quorum, QuorumError, QuorumSettings,
-    QuorumStatus, ReplicaProgress, VoterChange, VoterRefusal, voters,
+    Committed, FollowerFetch, Leadership, MetadataDisk, MetadataFetchResult, ProposeError, Quorum, QuorumError,
+    QuorumSettings, QuorumStatus, ReplicaProgress, VoterChange, VoterRefusal, voters,
 };
 use crate::runtime::peers::security::Outbound;
 use logbus_client::ClientConfig;
 use logbus_log::LogError;
 use logbus_log::storage::METADATA_DIR;
-use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset, TimestampMs};
+use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset, TimestampMs, Uuid};
 use logbus_state::metadata::{MetadataImage, MetadataUpdate};
 use logbus_state::voters::ReplicaKey;
 
@@ -42,6 +45,7 @@ pub struct RaftQuorum {
     raft: Raft<Types, StateMachine>,
     peer_handler: PeerHandler,
     log: Arc<super::store::Shared>,
+    disk: MetadataDisk,
     observers: Mutex<Observers>,
     /// The directory ids and endpoints that static voters have reported.
     reported_voters: Mutex<BTreeMap<BrokerId, Voter>>,
@@ -72,7 +76,7 @@ pub async fn start_voter(
     outbound: &Outbound,
     publish: impl Fn(MetadataUpdate) + Send + Sync + 'static,
 ) -> Result<(Arc<RaftQuorum>, MetadataImage), QuorumError> {
-    start_in_mode(settings, outbound, publish, StartMode::ListedInLog).await
+    start_in_mode(settings, &MetadataDisk::default(), outbound, publish, StartMode::ListedInLog).await
 }
 
 /// The reason that a node starts as a voter.
@@ -86,13 +90,14 @@ pub(super) enum StartMode {
 
 pub(super) async fn start_in_mode(
     settings: &QuorumSettings,
+    disk: &MetadataDisk,
     outbound: &Outbound,
     publish: impl Fn(MetadataUpdate) + Send + Sync + 'static,
     mode: StartMode,
 ) -> Result<(Arc<RaftQuorum>, MetadataImage), QuorumError> {
     let publish: Publish = Box::new(publish);
     let mut machine = StateMachine::open(settings, publish)?;
-    let (store, closer) = LogStore::open(settings, machine.membership().clone())?;
+    let (store, closer) = LogStore::open(settings, disk, machine.membership().clone())?;
     if store.snapshot_splits_batch()? {
         machine.snapshot_check.on_split_batch();
     }
@@ -171,12 +176,14 @@ pub(super) async fn start_in_mode(
         static_voters: membership_of(&settings.static_voters),
         dir: settings.metadata_dir.join(METADATA_DIR),
         leader_contact,
-        incoming: tokio::sync::Mutex::default(),
+        disk: disk.clone(),
+        incoming: Arc::default(),
     };
     let quorum = RaftQuorum {
         raft,
         peer_handler,
         log,
+        disk: disk.clone(),
         observers: Mutex::default(),
         reported_voters: Mutex::default(),
         leadership,
@@ -189,6 +196,12 @@ pub(super) async fn start_in_mode(
         progress: apply_progress,
     };
     Ok((Arc::new(quorum), image))
+}
+
+/// Returns whether a replica is a voter. With another directory, a voter's node is an observer (KIP-853).
+fn is_voter(membership: &Membership, id: BrokerId, directory_id: Uuid) -> bool {
+    let member = membership.get_node(&id.get());
+    member.is_some_and(|member| directory_id_matches(member.voter(id.get()).directory_id, directory_id))
 }
 
 /// The observers that have fetched from this leader.
@@ -396,8 +409,8 @@ impl Quorum for RaftQuorum {
             voters: membership.voter_ids().map(progress).collect(),
             // Leave out observers that have just become voters.
             observers: {
-                let votes = |id: BrokerId| membership.voter_ids().any(|voter| voter == id.get());
-                self.observers.lock().current(now).into_iter().filter(|o| !votes(o.id)).collect()
+                let observers = self.observers.lock().current(now);
+                observers.into_iter().filter(|o| !is_voter(membership, o.id, o.directory_id)).collect()
             },
             endpoints: membership.nodes().map(|(id, member)| (BrokerId(*id), member.voter(*id).endpoints)).collect(),
         }
@@ -405,7 +418,7 @@ impl Quorum for RaftQuorum {
 
     fn failed(&self) -> Pin<Box<dyn Future<Output = String> + Send>> {
         let mut metrics = self.raft.metrics();
-        Box::pin(async move {
+        Box::pin(self.disk.clone().failed_or(async move {
             loop {
                 if let Err(fatal) = &metrics.borrow_and_update().running_state {
                     return fatal.to_string();
@@ -414,7 +427,7 @@ impl Quorum for RaftQuorum {
                     return "the Raft engine has stopped".to_owned();
                 }
             }
-        })
+        }))
     }
 
     fn snapshot(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
@@ -442,9 +455,9 @@ impl Quorum for RaftQuorum {
         }
         let metrics = self.raft.metrics();
         let applied = metrics.borrow_watched().last_applied.as_ref().map_or(Offset::ZERO, |id| offset_of(id).next());
-        let result = self.log.read_committed(fetch, applied)?;
-        let is_voter = metrics.borrow_watched().membership_config.membership().get_node(&fetch.id.get()).is_some();
-        if fetch.id != BrokerId::NONE && !is_voter && matches!(result, MetadataFetchResult::Batches { .. }) {
+        let result = self.log.read_committed(fetch, applied).inspect_err(|error| self.disk.fail_if_broken(error))?;
+        let votes = is_voter(metrics.borrow_watched().membership_config.membership(), fetch.id, fetch.directory_id);
+        if fetch.id != BrokerId::NONE && !votes && matches!(result, MetadataFetchResult::Batches { .. }) {
             self.observers.lock().record_fetch(fetch, applied, TimestampMs::now());
         }
         Ok(result)

@@ -24,8 +24,8 @@ use self::writer::{Job, Writer};
 use super::entries::{from_batch, starting_at, to_batches};
 use super::types::{Entry, LogId, Membership, epoch_of, log_id, offset_of};
 use super::vote_file::VoteFile;
-use super::{FollowerFetch, MetadataFetchResult, QuorumError, QuorumSettings, segments, truncation};
-use logbus_log::files::{FileKind, Space, segment_file_name, sync_dir};
+use super::{FollowerFetch, MetadataDisk, MetadataFetchResult, QuorumError, QuorumSettings, segments, truncation};
+use logbus_log::files::{FileKind, Space, segment_file_name};
 use logbus_log::storage::{METADATA_DIR, checkpoints_in};
 use logbus_log::{Log, LogError, ReadError};
 use logbus_model::{LeaderEpoch, Offset, TimestampMs};
@@ -61,6 +61,7 @@ pub(super) struct Shared {
     tail: Mutex<Tail>,
     /// Ends the writer thread's wait for free space.
     closing: AtomicBool,
+    disk: MetadataDisk,
     dir: PathBuf,
     node_id: i32,
 }
@@ -87,16 +88,16 @@ pub(super) struct Reader {
 }
 
 impl LogStore {
-    pub(super) fn open(settings: &QuorumSettings, mut members: Membership) -> Result<(LogStore, Closer), QuorumError> {
+    pub(super) fn open(
+        settings: &QuorumSettings,
+        disk: &MetadataDisk,
+        mut members: Membership,
+    ) -> Result<(LogStore, Closer), QuorumError> {
         let dir = settings.metadata_dir.join(METADATA_DIR);
         let node_id = settings.node_id.get();
         let snapshot = checkpoints_in(&dir)?.last().map(|(name, _)| *name).filter(|name| name.end > Offset::ZERO);
         let start = snapshot.map_or(Offset::ZERO, |name| name.end);
-        let mut log = segments::open(settings, &dir, start)?;
-        // Writes of a killed process may be only in the page cache, and the Raft engine assumes that everything it
-        // finds is durable.
-        log.flush(log.end_offset(), TimestampMs::now())?;
-        sync_dir(&dir)?;
+        let log = segments::open(settings, &dir, snapshot)?;
         let purged = snapshot.map(|name| log_id(name.epoch, name.end + -1));
         let vote = VoteFile::open(&dir, node_id, settings.directory_id)?;
         let reserved_bytes = Space::of(&dir)?.reserve / 4;
@@ -106,7 +107,8 @@ impl LogStore {
         let loaded = inner.load(start, &mut tail, &mut members);
         loaded.map_err(|e| QuorumError::Record { path: dir.clone(), reason: e.to_string() })?;
         let (inner, tail) = (Mutex::new(inner), Mutex::new(tail));
-        let shared = Arc::new(Shared { inner, tail, closing: AtomicBool::new(false), dir, node_id });
+        let shared =
+            Arc::new(Shared { inner, tail, closing: AtomicBool::new(false), disk: disk.clone(), dir, node_id });
         let (jobs, queue) = channel();
         let writer = Writer::new(Arc::clone(&shared), vote);
         let thread = std::thread::Builder::new()
@@ -202,7 +204,9 @@ impl Shared {
             return self.read_committed_from_tail(fetch, high_watermark);
         };
         let log_start = inner.log_start();
-        if from < log_start {
+        // A fetcher whose last epoch is older than the snapshot's has diverged before the snapshot's end.
+        let is_stale = last_epoch != LeaderEpoch::NONE && inner.purged.is_some_and(|id| last_epoch < epoch_of(&id));
+        if from < log_start || is_stale {
             let newest = checkpoints_in(&self.dir)?.pop().map(|(name, _)| name);
             return newest.map(MetadataFetchResult::Snapshot).ok_or_else(|| LogError::Corrupt {
                 path: self.dir.clone(),

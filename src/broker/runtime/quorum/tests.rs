@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use openraft::raft::{AppendEntriesRequest, VoteRequest};
 
-use super::rpc::{PeerRequest, PeerResponse};
-use super::types::Vote;
+use super::raft::{StartMode, start_in_mode};
+use super::rpc::{PeerRequest, PeerResponse, SnapshotChunk};
+use super::types::{Vote, log_id};
 use super::*;
 use crate::runtime::metadata::MetadataCache;
 use crate::runtime::peers::security::Outbound;
@@ -60,11 +61,15 @@ struct Node {
 }
 
 impl Node {
+    /// Starts a voter that keeps no history before its latest snapshot.
     async fn start(settings: &QuorumSettings) -> Node {
         let cache = MetadataCache::new("MkU3OEVBNTcwNTJENDM2Qg", MetadataImage::default());
         let publish = Arc::clone(&cache);
+        let mut disk = MetadataDisk::default();
+        disk.retention.max_bytes = Some(0);
+        let publish = move |update| publish.publish(update);
         let (quorum, _) =
-            start_voter(settings, &Outbound::default(), move |update| publish.publish(update)).await.unwrap();
+            start_in_mode(settings, &disk, &Outbound::default(), publish, StartMode::ListedInLog).await.unwrap();
         let epoch = quorum.leadership().wait_for(|now| now.active).await.unwrap().epoch;
         Node { quorum, cache, epoch }
     }
@@ -352,4 +357,35 @@ async fn every_proposal_starts_a_batch_even_within_one_millisecond() {
     node.quorum.shutdown().await;
     let segment = std::fs::read(dir.path().join(METADATA_DIR).join("00000000000000000000.log")).unwrap();
     assert_eq!(logbus_wire::batch::batches(&segment).count(), 101, "the leader change and one for each proposal");
+}
+
+#[tokio::test]
+async fn a_failed_write_of_any_file_fails_the_quorum_without_further_traffic() {
+    let snapshot = |end| CheckpointName { end: Offset(end), epoch: LeaderEpoch(1) }.file_name();
+    let (vote, last) = (Vote::new_committed(9, 2), log_id(LeaderEpoch(1), Offset(98)));
+    let append = AppendEntriesRequest { vote, prev_log_id: None, entries: Vec::new(), leader_commit: None };
+    let chunk = SnapshotChunk { vote, last, size: 9, position: 0, bytes: Bytes::from_static(b"x") };
+    for (file, request) in [
+        ("quorum-state.tmp".to_owned(), Some(PeerRequest::Append(append))),
+        (snapshot(99) + ".incoming.part", Some(PeerRequest::Snapshot(chunk))),
+        (snapshot(2) + ".part", None),
+        (snapshot(1), None),
+        ("leader-epoch-checkpoint.tmp".to_owned(), None),
+        ("00000000000000000002.log".to_owned(), None),
+    ] {
+        let dir = tempfile::tempdir().unwrap();
+        let node = Node::start(&formatted(dir.path())).await;
+        node.write(&[topic(1)]).await;
+        // A directory can be neither written nor deleted as a file.
+        std::fs::create_dir(dir.path().join(METADATA_DIR).join(&file)).unwrap();
+        if let Some(request) = request {
+            let response = node.quorum.answer_peer(request.write("cluster", 1, DIRECTORY).unwrap().into()).await;
+            assert!(matches!(PeerResponse::read(response).unwrap(), PeerResponse::Rejected(_)), "{file}");
+        } else {
+            node.quorum.snapshot().await;
+        }
+        let reason = tokio::time::timeout(std::time::Duration::from_mins(1), node.quorum.failed()).await.expect(&file);
+        assert!(reason.contains(&file), "{file}: {reason}");
+        node.quorum.shutdown().await;
+    }
 }

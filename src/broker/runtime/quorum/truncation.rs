@@ -55,10 +55,14 @@ pub(super) fn prepare(log: &Log, from: Offset) -> Result<Offset, LogError> {
 
 /// Truncates at the boundary that [`prepare`] returned, and appends the saved records again.
 pub(super) fn complete(log: &mut Log, boundary: Offset) -> Result<(), LogError> {
-    let (start, now) = (log.start_offset(), TimestampMs::now());
+    let now = TimestampMs::now();
     if boundary < log.end_offset() {
-        // Newest segment first, so that a crash leaves no gap in the log.
-        let later: Vec<Offset> = log.segments().map(|(base, _)| base).filter(|base| *base > boundary).collect();
+        // Newest segment first, so that a crash leaves no gap in the log. An empty one may have no file to sync.
+        let later: Vec<Offset> = log
+            .segments()
+            .map(|(base, _)| base)
+            .filter(|base| (boundary.next()..log.end_offset()).contains(base))
+            .collect();
         for offset in later.into_iter().rev().chain([boundary]) {
             log.truncate_to(offset, now)?;
             let path = log.dir().join(segment_file_name(log.active_base_offset(), FileKind::Log));
@@ -67,9 +71,7 @@ pub(super) fn complete(log: &mut Log, boundary: Offset) -> Result<(), LogError> 
             sync_dir(log.dir())?;
         }
     }
-    redo(log)?;
-    // The split batch may begin before the log start offset, which the truncation then lowered.
-    log.delete_records(start).map(drop)
+    redo(log)
 }
 
 /// Appends the records of the redo file that the log lacks, and deletes the file.

@@ -4,12 +4,13 @@
 use std::collections::BTreeMap;
 use std::os::unix::fs::FileExt as _;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use super::super::{Leadership, QuorumError, QuorumSettings};
+use super::super::{Leadership, MetadataDisk, QuorumError, QuorumSettings};
+use super::ObserverKind;
 use super::local_log::LocalLog;
 use crate::runtime::peers::security::Outbound;
 use logbus_client::{ClientConfig, ClientError, Connection};
@@ -61,12 +62,13 @@ impl KnownControllers {
 pub(super) struct Channels {
     pub(super) controllers: watch::Receiver<KnownControllers>,
     pub(super) leadership: watch::Receiver<Leadership>,
-    pub(super) failure: watch::Receiver<Option<String>>,
     pub(super) high_watermark: watch::Receiver<Offset>,
 }
 
 /// The task that fetches the metadata log.
 pub(super) struct Follower {
+    kind: ObserverKind,
+    node_id: BrokerId,
     replica_id: BrokerId,
     directory_id: Uuid,
     cluster_id: String,
@@ -75,9 +77,11 @@ pub(super) struct Follower {
     local_log: Arc<Mutex<LocalLog>>,
     client: ClientConfig,
     connection: Option<Connection>,
+    /// The time of the first rejection since a leader became known or last served a fetch.
+    rejected_since: Option<Instant>,
     controllers: watch::Sender<KnownControllers>,
     leadership: watch::Sender<Leadership>,
-    failure: watch::Sender<Option<String>>,
+    disk: MetadataDisk,
     high_watermark: watch::Sender<Offset>,
 }
 
@@ -103,8 +107,9 @@ impl From<ClientError> for FollowError {
 
 impl Follower {
     pub(super) fn new(
-        replica_id: BrokerId,
+        kind: ObserverKind,
         settings: &QuorumSettings,
+        disk: &MetadataDisk,
         outbound: &Outbound,
         bootstrap: Vec<String>,
         local_log: Arc<Mutex<LocalLog>>,
@@ -128,10 +133,11 @@ impl Follower {
         let (known, known_seen) =
             watch::channel(KnownControllers { epoch: LeaderEpoch::NONE, addresses, ..KnownControllers::default() });
         let (leadership, leadership_seen) = watch::channel(Leadership::default());
-        let (failure, failure_seen) = watch::channel(None);
         let (high_watermark, high_watermark_seen) = watch::channel(local_log.lock().high_watermark());
         let follower = Follower {
-            replica_id,
+            kind,
+            node_id: settings.node_id,
+            replica_id: if kind == ObserverKind::WaitingVoter { BrokerId::NONE } else { settings.node_id },
             directory_id: settings.directory_id,
             cluster_id: settings.cluster_id.clone(),
             bootstrap,
@@ -139,17 +145,14 @@ impl Follower {
             local_log,
             client,
             connection: None,
+            rejected_since: None,
             controllers: known,
             leadership,
-            failure,
+            disk: disk.clone(),
             high_watermark,
         };
-        let channels = Channels {
-            controllers: known_seen,
-            leadership: leadership_seen,
-            failure: failure_seen,
-            high_watermark: high_watermark_seen,
-        };
+        let channels =
+            Channels { controllers: known_seen, leadership: leadership_seen, high_watermark: high_watermark_seen };
         Ok((follower, channels))
     }
 
@@ -165,14 +168,11 @@ impl Follower {
                         tracing::warn!("failed to fetch the metadata log: {why}");
                         logged_errors.push(why);
                     }
-                    self.connection = None;
+                    (self.connection, self.rejected_since) = (None, None);
                     self.forget_leader();
                     tokio::time::sleep(RETRY_BACKOFF).await;
                 }
-                Err(FollowError::Local(error)) => {
-                    self.failure.send_replace(Some(format!("the local metadata log failed: {error}")));
-                    return;
-                }
+                Err(FollowError::Local(error)) => return self.disk.fail(&error),
             }
         }
     }
@@ -211,7 +211,8 @@ impl Follower {
             if epoch < known.epoch || current_leader.leader_epoch < 0 {
                 return false;
             }
-            let leader = (current_leader.leader_id >= 0).then_some(BrokerId(current_leader.leader_id));
+            // The voters may still name this node, if it was their leader before it lost its disk.
+            let leader = Some(BrokerId(current_leader.leader_id)).filter(|id| id.get() >= 0 && *id != self.node_id);
             let changed = epoch > known.epoch || known.leader != leader;
             (known.epoch, known.leader) = (epoch, leader);
             changed
@@ -264,13 +265,17 @@ impl Follower {
         };
         self.update_leader(&response, data);
         match ErrorCode::from_code(data.error_code) {
-            ErrorCode::None => {}
+            ErrorCode::None => self.rejected_since = None,
             // The response named the current leader, if there is one.
             ErrorCode::NotLeaderOrFollower | ErrorCode::FencedLeaderEpoch => {
+                // A leader that is named but never serves is forgotten, as after Kafka's fetch timeout.
+                if self.rejected_since.get_or_insert_with(Instant::now).elapsed() >= self.client.request_timeout {
+                    return Err(refused("Fetch of the metadata log", data.error_code));
+                }
                 let leader = self.controllers.borrow().leader_endpoint();
                 match leader {
                     None => {
-                        self.connection = None;
+                        (self.connection, self.rejected_since) = (None, None);
                         tokio::time::sleep(RETRY_BACKOFF).await;
                     }
                     // It names itself if it has resigned, or is not active yet.
@@ -300,11 +305,13 @@ impl Follower {
             return self.with_local_log(move |local_log| local_log.truncate(epoch, end)).await;
         }
         let (records, high_watermark) = (data.records.clone(), Offset(data.high_watermark));
+        let must_sync = self.kind == ObserverKind::Controller;
         self.with_local_log(move |local_log| {
             if let Some(records) = &records {
                 local_log.append(records)?;
             }
-            local_log.commit(high_watermark)
+            local_log.commit(high_watermark)?;
+            if must_sync { local_log.sync() } else { Ok(()) }
         })
         .await
     }

@@ -4,6 +4,7 @@ use std::fmt::Display;
 use std::fs::File;
 use std::os::unix::fs::FileExt as _;
 use std::path::PathBuf;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use openraft::EntryPayload;
@@ -11,6 +12,7 @@ use tokio::sync::watch;
 
 use super::super::entries::{from_batch, starting_at};
 use super::super::machine::{Publish, load, write};
+use super::super::retention::{self, Retention};
 use super::super::snapshot_check::SnapshotCheck;
 use super::super::types::{
     Membership, effective_voters, epoch_of, kraft_version_of, membership_of, offset_of, voters_of,
@@ -44,11 +46,15 @@ pub(super) struct LocalLog {
     /// The first offset that is not applied to the image.
     applied: Offset,
     high_watermark: Offset,
-    /// The latest snapshot. The log starts at its end offset.
+    /// The latest snapshot.
     snapshot: Option<CheckpointName>,
     snapshot_check: SnapshotCheck,
     bytes_since_snapshot: u64,
     snapshot_after_bytes: u64,
+    snapshot_interval: Duration,
+    last_snapshot: Instant,
+    retention: Retention,
+    last_maintenance: Instant,
     is_closed: bool,
 }
 
@@ -64,7 +70,11 @@ fn corrupt(dir: &std::path::Path, reason: impl std::fmt::Display) -> LogError {
 
 impl LocalLog {
     /// Opens the log on disk. Only the snapshot is known to be committed until the leader reports its high watermark.
-    pub(super) fn open(settings: &QuorumSettings, publish: Publish) -> Result<(LocalLog, MetadataImage), QuorumError> {
+    pub(super) fn open(
+        settings: &QuorumSettings,
+        retention: Retention,
+        publish: Publish,
+    ) -> Result<(LocalLog, MetadataImage), QuorumError> {
         let dir = settings.metadata_dir.join(METADATA_DIR);
         let newest = checkpoints_in(&dir)?.pop().filter(|(name, _)| name.end > Offset::ZERO);
         let mut loader = MetadataLoader::default();
@@ -78,8 +88,9 @@ impl LocalLog {
             snapshot_check = loaded.check;
             publish(loader.replace(loaded.image));
         }
-        let start = newest.as_ref().map_or(Offset::ZERO, |(name, _)| name.end);
-        let log = segments::open(settings, &dir, start)?;
+        let snapshot = newest.map(|(name, _)| name);
+        let start = snapshot.map_or(Offset::ZERO, |name| name.end);
+        let log = segments::open(settings, &dir, snapshot)?;
         if truncation::batch_across(&log, start)?.is_some() {
             snapshot_check.on_split_batch();
         }
@@ -97,11 +108,15 @@ impl LocalLog {
             last_timestamp,
             applied: start,
             high_watermark: start,
-            snapshot: newest.map(|(name, _)| name),
+            snapshot,
             snapshot_check,
             is_closed: false,
             bytes_since_snapshot: 0,
             snapshot_after_bytes: settings.snapshot_after_bytes,
+            snapshot_interval: Duration::from_millis(settings.snapshot_after_ms),
+            last_snapshot: Instant::now(),
+            retention,
+            last_maintenance: Instant::now(),
         };
         Ok((local_log, image))
     }
@@ -116,11 +131,15 @@ impl LocalLog {
         self.publish_voters.send_if_modified(|before| before.replace(voters.clone()).as_ref() != Some(&voters));
     }
 
+    fn snapshot_end(&self) -> Offset {
+        self.snapshot.map_or(Offset::ZERO, |name| name.end)
+    }
+
     /// Returns the log end offset and the epoch of the last record.
     pub(super) fn end(&self) -> (Offset, LeaderEpoch) {
         let end = self.log.end_offset();
         let of_snapshot = self.snapshot.filter(|name| name.end == end).map(|name| name.epoch);
-        let last = self.log.latest_epoch().filter(|_| end > self.log.start_offset());
+        let last = self.log.latest_epoch().filter(|_| end > self.snapshot_end());
         (end, last.or(of_snapshot).unwrap_or(LeaderEpoch::NONE))
     }
 
@@ -163,7 +182,7 @@ impl LocalLog {
     /// Truncates the records that the leader does not have, from `end` on. Never truncates committed records.
     pub(super) fn truncate(&mut self, epoch: LeaderEpoch, end: Offset) -> Result<(), LogError> {
         let (own_epoch, own_end) = self.log.end_offset_for_epoch(epoch);
-        let to = if own_epoch == epoch { own_end.min(end) } else { own_end.max(self.log.start_offset()) };
+        let to = if own_epoch == epoch { own_end.min(end) } else { own_end.max(self.snapshot_end()) };
         if to < self.applied {
             let applied = self.applied;
             return Err(corrupt(
@@ -196,11 +215,29 @@ impl LocalLog {
             }
         }
         self.publish_voters();
-        let is_due = self.bytes_since_snapshot >= self.snapshot_after_bytes;
+        self.maintain()
+    }
+
+    /// Writes a snapshot and enforces the retention limits, when they are due.
+    fn maintain(&mut self) -> Result<(), LogError> {
+        let is_old = !self.snapshot_interval.is_zero() && self.last_snapshot.elapsed() >= self.snapshot_interval;
+        let is_due = self.bytes_since_snapshot >= if is_old { 1 } else { self.snapshot_after_bytes };
         if (is_due || self.snapshot_check.needs_replacing(self.loader.stable())) && !self.loader.in_transaction() {
             self.write_snapshot()?;
         }
+        if self.last_maintenance.elapsed() >= retention::CHECK_INTERVAL {
+            self.last_maintenance = Instant::now();
+            // Only a sync reveals that the kernel failed to write earlier appends.
+            self.sync()?;
+            let snapshot_end = self.snapshot_end();
+            segments::maintain(&mut self.log, snapshot_end, self.retention)?;
+        }
         Ok(())
+    }
+
+    /// Makes all records durable.
+    pub(super) fn sync(&mut self) -> Result<(), LogError> {
+        self.log.flush(self.log.end_offset(), TimestampMs::now())
     }
 
     fn read(&mut self) -> Result<Vec<u8>, LogError> {
@@ -253,36 +290,32 @@ impl LocalLog {
         Ok(())
     }
 
-    /// Writes a snapshot of the image, and deletes the data that it supersedes.
+    /// Writes a snapshot of the image, unless the disk is full.
     pub(super) fn write_snapshot(&mut self) -> Result<(), LogError> {
         let image = self.loader.stable().clone();
         if image.offset() < Offset::ZERO || self.snapshot.is_some_and(|name| image.offset().next() <= name.end) {
             return Ok(());
         }
-        let path = write(&image, &self.dir, self.last_timestamp, &self.members)?;
+        // Recovery does not verify the records before a snapshot.
+        self.sync()?;
+        (self.bytes_since_snapshot, self.last_snapshot) = (0, Instant::now());
+        let path = match write(&image, &self.dir, self.last_timestamp, &self.members) {
+            Err(error) if error.is_full() => {
+                tracing::warn!("skipped a metadata snapshot: {error}");
+                return segments::remove_partial_snapshots(&self.dir);
+            }
+            written => written?,
+        };
         self.snapshot_check = SnapshotCheck::written(image.offset().next(), &self.members);
         tracing::info!(offset = image.offset().get(), "wrote metadata snapshot {}", path.display());
         let position = image.position();
-        self.advance_log_start(CheckpointName { end: position.offset.next(), epoch: position.epoch })
+        self.on_snapshot(CheckpointName { end: position.offset.next(), epoch: position.epoch })
     }
 
-    fn advance_log_start(&mut self, name: CheckpointName) -> Result<(), LogError> {
-        let now = TimestampMs::now();
-        if self.log.end_offset() < name.end {
-            self.log.truncate_fully_and_start_at(name.end, now)?;
-        } else {
-            self.log.delete_records(name.end)?;
-            self.log.delete_old_segments(name.end, now)?;
-            self.log.purge_retired(now)?;
-        }
+    fn on_snapshot(&mut self, name: CheckpointName) -> Result<(), LogError> {
         self.snapshot = Some(name);
         self.bytes_since_snapshot = 0;
-        for (older, path) in checkpoints_in(&self.dir)? {
-            if older.end < name.end {
-                std::fs::remove_file(&path).map_err(|source| LogError::Io { action: "delete", path, source })?;
-            }
-        }
-        Ok(())
+        segments::on_snapshot(&mut self.log, name, self.retention)
     }
 
     /// Creates the temporary file for a snapshot that is being fetched.
@@ -314,7 +347,7 @@ impl LocalLog {
         self.log.truncate_fully_and_start_at(name.end, TimestampMs::now())?;
         self.applied = name.end;
         self.high_watermark = self.high_watermark.max(name.end);
-        self.advance_log_start(name)?;
+        self.on_snapshot(name)?;
         (self.publish)(update);
         Ok(())
     }
@@ -332,128 +365,4 @@ impl LocalLog {
 }
 
 #[cfg(test)]
-mod tests {
-    use openraft::storage::{IOFlushed, RaftLogStorage as _};
-
-    use super::super::super::entries::to_batches;
-    use super::super::super::store::LogStore;
-    use super::super::super::types::{Entry, Value, Vote, log_id};
-    use super::super::super::{FollowerFetch, MetadataFetchResult};
-    use super::*;
-    use logbus_model::Uuid;
-    use logbus_wire::records::metadata::TopicRecord;
-
-    fn settings(dir: &std::path::Path) -> QuorumSettings {
-        QuorumSettings {
-            cluster_id: "cluster".to_owned(),
-            node_id: BrokerId(4),
-            directory_id: Uuid(4_000),
-            metadata_dir: dir.to_owned(),
-            static_voters: Vec::new(),
-            segment_bytes: 1 << 20,
-            snapshot_after_bytes: 1 << 20,
-            snapshot_after_ms: 0,
-            election_timeout_ms: 1_000,
-            fetch_timeout_ms: 2_000,
-        }
-    }
-
-    fn open(dir: &std::path::Path) -> LocalLog {
-        LocalLog::open(&settings(dir), Box::new(|_| {})).unwrap().0
-    }
-
-    /// Returns entries that each create a topic.
-    fn topics(epoch: i32, offsets: std::ops::Range<i64>) -> Vec<Entry> {
-        let topic = |offset: i64| {
-            let topic_id = Uuid(1_000 + offset as u128);
-            let record = MetadataRecord::TopicRecord(TopicRecord { name: format!("t{offset}"), topic_id });
-            let value = Value { timestamp: 77, bytes: record.to_value(0).to_vec(), is_kraft_version: false };
-            Entry { log_id: log_id(LeaderEpoch(epoch), Offset(offset)), payload: EntryPayload::Normal(value) }
-        };
-        offsets.map(topic).collect()
-    }
-
-    /// Returns the same entries as one batch, as a leader sends them.
-    fn batch(epoch: i32, offsets: std::ops::Range<i64>) -> Bytes {
-        let batches = to_batches(&topics(epoch, offsets), 1, &Membership::default(), TimestampMs::NONE).unwrap();
-        assert_eq!(batches.len(), 1);
-        batches.concat().into()
-    }
-
-    #[tokio::test]
-    async fn no_record_is_skipped_when_a_new_leader_batches_differently() {
-        let (home, own) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-        let (mut leader, closer) = LogStore::open(&settings(home.path()), Membership::default()).unwrap();
-        leader.append(topics(1, 0..10), IOFlushed::noop()).await.unwrap();
-        // Saving a vote waits for the preceding appends.
-        leader.save_vote(&Vote::new(1, 4)).await.unwrap();
-        let mut local_log = open(own.path());
-        local_log.append(&batch(1, 0..6)).unwrap();
-
-        let (from, last_epoch) = local_log.end();
-        let fetch = FollowerFetch { id: BrokerId(4), directory_id: Uuid(4_000), from, last_epoch, most: 1 << 20 };
-        let stretch = leader.shared().read_committed(&fetch, Offset(10)).unwrap();
-        let MetadataFetchResult::Batches { bytes, high_watermark, .. } = stretch else { panic!("{stretch:?}") };
-        assert_eq!(
-            BatchHeader::parse(&bytes).unwrap().base_offset,
-            Offset(6),
-            "Kafka's followers require the batch to start at the fetch offset"
-        );
-        local_log.append(&bytes).unwrap();
-        local_log.commit(high_watermark).unwrap();
-        assert_eq!((local_log.end().0, local_log.loader.stable().topic_count()), (Offset(10), 10));
-        closer.close().await;
-    }
-
-    #[test]
-    fn appends_only_the_new_part_of_an_overlapping_batch() {
-        let dir = tempfile::tempdir().unwrap();
-        let mut local_log = open(dir.path());
-        local_log.append(&batch(1, 0..6)).unwrap();
-        local_log.append(&batch(1, 2..10)).unwrap();
-        local_log.append(&batch(1, 2..10)).unwrap();
-        local_log.commit(Offset(10)).unwrap();
-        assert_eq!((local_log.end().0, local_log.loader.stable().topic_count()), (Offset(10), 10));
-    }
-
-    #[test]
-    fn rejects_a_batch_after_a_gap() {
-        let dir = tempfile::tempdir().unwrap();
-        let mut local_log = open(dir.path());
-        local_log.append(&batch(1, 0..3)).unwrap();
-        let refused = local_log.append(&batch(1, 5..8)).unwrap_err().to_string();
-        assert!(refused.contains("expected offset 3, got 5"), "{refused}");
-        assert_eq!(local_log.end().0, Offset(3));
-    }
-
-    #[test]
-    fn former_voter_can_reopen_the_log_it_wrote_as_an_observer() {
-        let dir = tempfile::tempdir().unwrap();
-        let quorum_dir = dir.path().join(METADATA_DIR);
-        std::fs::create_dir_all(&quorum_dir).unwrap();
-        VoteFile::open(&quorum_dir, 4, Uuid(4_000)).unwrap().save(&Vote::new(1, 4)).unwrap();
-        let mut local_log = open(dir.path());
-        local_log.record_leader(Some(BrokerId(1)), LeaderEpoch(2)).unwrap();
-        local_log.append(&batch(2, 0..3)).unwrap();
-        local_log.close().unwrap();
-        drop(local_log);
-        LogStore::open(&settings(dir.path()), Membership::default()).map(drop).unwrap();
-    }
-
-    #[test]
-    fn interrupted_snapshots_do_not_pile_up() {
-        let dir = tempfile::tempdir().unwrap();
-        let local_log = open(dir.path());
-        let parts = || {
-            let entries = std::fs::read_dir(dir.path().join(METADATA_DIR)).unwrap();
-            entries.filter(|entry| entry.as_ref().unwrap().path().extension().is_some_and(|e| e == "part")).count()
-        };
-        for end in [10, 20] {
-            local_log.create_incoming_snapshot(CheckpointName { end: Offset(end), epoch: LeaderEpoch(1) }).unwrap();
-            assert_eq!(parts(), 1, "only the snapshot being fetched remains");
-        }
-        drop(local_log);
-        open(dir.path());
-        assert_eq!(parts(), 0);
-    }
-}
+mod tests;

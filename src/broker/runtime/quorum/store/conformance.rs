@@ -20,6 +20,7 @@ use tempfile::TempDir;
 
 use super::tests::{append_synced, settings};
 use super::{LogStore, Reader};
+use crate::runtime::quorum::MetadataDisk;
 use crate::runtime::quorum::machine::{CheckpointFile, SnapshotBuilder, StateMachine};
 use crate::runtime::quorum::types::{
     Entry, LogId, Membership, SnapshotMeta, StoredMembership, Types, Value, Vote, Voter, log_id, membership_of,
@@ -207,7 +208,8 @@ impl StoreBuilder<Wide, Widened<LogStore>, Widened<StateMachine>, TempDir> for I
     async fn build(&self) -> Result<(TempDir, Widened<LogStore>, Widened<StateMachine>), StorageError<Wide>> {
         let dir = tempfile::tempdir().unwrap();
         let machine = StateMachine::open(&settings(dir.path()), Box::new(|_| {})).unwrap();
-        let (store, _) = LogStore::open(&settings(dir.path()), Membership::default()).unwrap();
+        let (store, _) =
+            LogStore::open(&settings(dir.path()), &MetadataDisk::default(), Membership::default()).unwrap();
         Ok((dir, Widened(store), Widened(machine)))
     }
 }

@@ -23,7 +23,7 @@ pub(super) fn settings(dir: &std::path::Path) -> QuorumSettings {
 
 fn open(dir: &std::path::Path) -> (LogStore, Closer) {
     let voter = Voter { id: BrokerId(1), directory_id: Uuid(1_000), endpoints: Vec::new() };
-    LogStore::open(&settings(dir), membership_of(&[voter])).unwrap()
+    LogStore::open(&settings(dir), &MetadataDisk::default(), membership_of(&[voter])).unwrap()
 }
 
 fn entries(epoch: i32, offsets: std::ops::Range<i64>) -> Vec<Entry> {
@@ -214,4 +214,15 @@ fn appends_reads_and_observer_fetches_do_not_wait_for_a_blocked_disk() {
     assert_eq!(fetch(0), (Vec::new(), Offset::ZERO), "a follower that may have diverged gets nothing");
     drop(blocked);
     runtime.block_on(closer.close());
+}
+
+#[tokio::test]
+async fn a_purge_keeps_the_epochs_of_all_records_in_the_segments() {
+    let dir = tempfile::tempdir().unwrap();
+    let (mut store, closer) = open(dir.path());
+    append_synced(&mut store, [entries(1, 0..3), entries(2, 3..9)].concat()).await.unwrap();
+    store.purge(log_id(LeaderEpoch(2), Offset(5))).await.unwrap();
+    closer.close().await;
+    let stored = std::fs::read_to_string(store.shared.dir.join("leader-epoch-checkpoint")).unwrap();
+    assert_eq!(stored, "0\n2\n1 0\n2 3\n");
 }

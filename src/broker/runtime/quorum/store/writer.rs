@@ -4,18 +4,18 @@
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::mpsc::Receiver;
-use std::time::Duration;
+use std::sync::mpsc::{Receiver, RecvTimeoutError};
+use std::time::{Duration, Instant};
 
 use openraft::storage::IOFlushed;
 use tokio::sync::oneshot;
 
 use super::{Shared, io_error};
-use crate::runtime::quorum::truncation;
-use crate::runtime::quorum::types::{LogId, Types, Vote, offset_of};
+use crate::runtime::quorum::types::{LogId, Types, Vote, epoch_of, offset_of};
 use crate::runtime::quorum::vote_file::VoteFile;
+use crate::runtime::quorum::{retention, segments, truncation};
 use logbus_log::files::spend_reserve;
-use logbus_log::storage::checkpoints_in;
+use logbus_log::storage::CheckpointName;
 use logbus_log::{AppendError, BatchToAppend, LogError};
 use logbus_model::{Offset, TimestampMs};
 use logbus_wire::batch::BatchHeader;
@@ -39,18 +39,26 @@ pub(super) struct Writer {
     vote: VoteFile,
     /// Appends that wait for the next sync.
     unsynced: Vec<IOFlushed<Types>>,
-    /// The first error. Every later job fails with it, because the files no longer match the tail.
-    failure: Option<String>,
 }
 
 impl Writer {
     pub(super) fn new(shared: Arc<Shared>, vote: VoteFile) -> Writer {
-        Writer { shared, vote, unsynced: Vec::new(), failure: None }
+        Writer { shared, vote, unsynced: Vec::new() }
     }
 
     /// Runs until the log is closed. Appends that are queued together share one sync.
     pub(super) fn run(mut self, queue: &Receiver<Job>) {
-        while let Ok(first) = queue.recv() {
+        let mut last_maintenance = Instant::now();
+        loop {
+            if last_maintenance.elapsed() >= retention::CHECK_INTERVAL {
+                drop(self.attempt(|writer| writer.maintain()));
+                last_maintenance = Instant::now();
+            }
+            let first = match queue.recv_timeout(retention::CHECK_INTERVAL) {
+                Ok(job) => job,
+                Err(RecvTimeoutError::Timeout) => continue,
+                Err(RecvTimeoutError::Disconnected) => return,
+            };
             let jobs: Vec<Job> = std::iter::once(first).chain(queue.try_iter()).collect();
             for job in jobs {
                 if !matches!(job, Job::Append(..)) {
@@ -63,13 +71,11 @@ impl Writer {
                     },
                     Job::Truncate(from, done) => drop(done.send(self.attempt(|writer| writer.truncate(from)))),
                     Job::Vote(vote, done) => drop(done.send(self.attempt(|writer| writer.save_vote(&vote)))),
-                    Job::Purge(id) => {
-                        if let Err(error) = self.attempt(|writer| writer.purge(id)) {
-                            tracing::error!("cannot delete the metadata log before the latest snapshot: {error}");
-                        }
-                    }
+                    Job::Purge(id) => drop(self.attempt(|writer| writer.purge(id))),
                     Job::Close(done) => {
-                        let _ = self.shared.inner.lock().log.checkpoint(TimestampMs::now());
+                        if let Err(error) = self.shared.inner.lock().log.checkpoint(TimestampMs::now()) {
+                            tracing::warn!("failed to close the metadata log cleanly: {error}");
+                        }
                         let _ = done.send(());
                         return;
                     }
@@ -79,11 +85,14 @@ impl Writer {
         }
     }
 
+    /// Runs a job. An error fails the quorum and every later job, because the files no longer match the tail.
     fn attempt(&mut self, job: impl FnOnce(&mut Writer) -> Result<(), LogError>) -> io::Result<()> {
-        if self.failure.is_none() {
-            self.failure = job(self).err().map(|error| error.to_string());
+        if self.shared.disk.failure().is_none()
+            && let Err(error) = job(self)
+        {
+            self.shared.disk.fail(&error);
         }
-        self.failure.as_ref().map_or(Ok(()), |failure| Err(io_error(failure)))
+        self.shared.disk.failure().map_or(Ok(()), |failure| Err(io_error(failure)))
     }
 
     /// Retries a write while the disk is full. The reserve file is released first.
@@ -176,24 +185,20 @@ impl Writer {
         Ok(())
     }
 
-    /// Deletes the segments and snapshots that the snapshot ending with `id` replaces.
+    /// Makes the log continue the snapshot that ends with `id`.
     fn purge(&mut self, id: LogId) -> Result<(), LogError> {
-        let (start, now) = (offset_of(&id).next(), TimestampMs::now());
+        let snapshot = CheckpointName { end: offset_of(&id).next(), epoch: epoch_of(&id) };
+        self.retry_while_disk_full(u32::MAX, |writer| {
+            let mut inner = writer.shared.inner.lock();
+            segments::on_snapshot(&mut inner.log, snapshot, writer.shared.disk.retention)?;
+            inner.purged = Some(id);
+            Ok(())
+        })
+    }
+
+    fn maintain(&self) -> Result<(), LogError> {
         let mut inner = self.shared.inner.lock();
-        if start > inner.end() {
-            inner.log.truncate_fully_and_start_at(start, now)?;
-        } else {
-            inner.log.delete_records(start)?;
-            inner.log.delete_old_segments(start, now)?;
-            inner.log.purge_retired(now)?;
-        }
-        inner.purged = Some(id);
-        drop(inner);
-        for (name, path) in checkpoints_in(&self.shared.dir)? {
-            if name.end < start {
-                std::fs::remove_file(&path).map_err(|source| LogError::Io { action: "delete", path, source })?;
-            }
-        }
-        Ok(())
+        let snapshot_end = inner.log_start();
+        segments::maintain(&mut inner.log, snapshot_end, self.shared.disk.retention)
     }
 }
