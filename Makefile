@@ -81,6 +81,7 @@ test-migration: setup release ## Migrate clusters from Apache Kafka and back, un
 	.cache/venv/bin/python tests/migration/round_trip.py --logbus $(RELEASE)
 	.cache/venv/bin/python tests/migration/older_release.py --logbus $(RELEASE) $(MIGRATION)
 	.cache/venv/bin/python tests/migration/from_zookeeper.py --logbus $(RELEASE)
+	.cache/venv/bin/python tests/migration/failed_voter.py --logbus $(RELEASE)
 
 test-versions: setup release ## Run every command on Kafka 2.8 to 4.4 (VERSIONS="--release 3.6.2 --rows lag" for less)
 	.cache/venv/bin/python tests/versions/run.py --logbus $(RELEASE) $(VERSIONS)

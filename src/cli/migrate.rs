@@ -15,8 +15,10 @@ use super::error::{CliError, Exit};
 use super::output::Output;
 use logbus_broker::server::preflight::max_feature_level;
 use logbus_client::{ClientConfig, Cluster};
-use logbus_ops::OpsError;
+use logbus_model::ErrorCode;
+use logbus_ops::cluster::Side;
 use logbus_ops::migration::{self, Finding, Software, Status};
+use logbus_ops::{OpsError, quorum};
 
 /// Subcommands of `logbus migrate`.
 #[derive(Debug, Subcommand)]
@@ -83,12 +85,28 @@ impl Nodes {
     }
 }
 
-async fn describe(cluster: &Cluster, files: &[NodeConfig]) -> Result<Status, CliError> {
+/// Describes the nodes. Without an active controller, it also returns the error with which the command must end.
+async fn describe(cluster: &Cluster, files: &[NodeConfig]) -> Result<(Status, Option<CliError>), CliError> {
     let controllers: Option<(String, ClientConfig)> = files.iter().find_map(|file| file.controllers(cluster.config()));
-    migration::status(cluster, controllers.as_ref()).await.map_err(|error| match error {
-        OpsError::Blocked { .. } => CliError::from(error).with_exit(Exit::ConditionFails),
-        other => other.into(),
-    })
+    let exit = match migration::status(cluster, controllers.as_ref()).await {
+        Ok(status) => return Ok((status, None)),
+        Err(OpsError::Client(error)) if error.code() == Some(ErrorCode::NotController) => CliError::from(error).exit(),
+        Err(error @ OpsError::Blocked { .. }) => return Err(CliError::from(error).with_exit(Exit::ConditionFails)),
+        Err(other) => return Err(other.into()),
+    };
+    let mut quorum = quorum::describe_soon(cluster, Side::Brokers).await?;
+    if quorum.is_led() {
+        return Ok((migration::status(cluster, controllers.as_ref()).await?, None));
+    }
+    if quorum.voters.is_empty() {
+        quorum.nodes = files.iter().flat_map(NodeConfig::voters).collect();
+    }
+    let status = migration::leaderless_status(cluster, Side::Brokers, &quorum, controllers.as_ref()).await?;
+    let hint = status.election_hint().unwrap_or_else(|| {
+        "a majority of the voters must run the same software; pass their server.properties to check them".to_owned()
+    });
+    let error = CliError::failed(format!("cluster {} has no active controller", quorum.cluster_id));
+    Ok((status, Some(error.with_code(ErrorCode::NotController).with_exit(exit).with_hint(hint))))
 }
 
 impl Args {
@@ -102,7 +120,10 @@ impl Args {
     fn check(&self) -> Result<(Status, Vec<Finding>), CliError> {
         let files = self.nodes.read_files()?;
         self.nodes.connect.run_with_spinner::<_, CliError, _>("checking the cluster", |cluster| async move {
-            let status = describe(&cluster, &files).await?;
+            let (status, no_controller) = describe(&cluster, &files).await?;
+            if let Some(error) = no_controller {
+                return Err(error);
+            }
             let mut checked = Vec::new();
             for file in files.iter().filter(|_| self.to() == Software::Logbus) {
                 checked.push(file.check(status.voters().count()).await);

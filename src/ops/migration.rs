@@ -2,6 +2,7 @@
 
 mod check;
 mod dynamic_configs;
+mod leaderless;
 mod plan;
 mod status;
 mod topic_configs;
@@ -12,6 +13,8 @@ use std::fmt;
 use serde::Serialize;
 
 pub use check::{Finding, NodeFile, check};
+#[doc(hidden)]
+pub use leaderless::leaderless_status;
 pub use plan::{Plan, QuorumEffect, Step, plan};
 pub(crate) use status::broker_software;
 pub use status::{Node, Status, status};

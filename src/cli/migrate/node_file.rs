@@ -12,6 +12,7 @@ use logbus_config::{BrokerConfig, Role, Warning, ZOOKEEPER_ROUTES, effect};
 use logbus_model::{Properties, TimestampMs};
 use logbus_ops::doctor::Health;
 use logbus_ops::migration::{Finding, NodeFile};
+use logbus_ops::quorum::QuorumNode;
 
 /// A certificate that expires sooner than this draws a warning.
 const EXPIRY_WARNING_MS: i64 = 30 * 86_400_000;
@@ -49,6 +50,19 @@ impl NodeConfig {
     pub(super) fn controllers(&self, client: &ClientConfig) -> Option<(String, ClientConfig)> {
         let security = Security::from_properties(&PeerKind::Controllers.properties(&self.config)).ok()?;
         Some((PeerKind::Controllers.listener(&self.config), ClientConfig { security, ..client.clone() }))
+    }
+
+    /// Returns the static voters, or else this node if it is a controller.
+    pub(super) fn voters(&self) -> Vec<QuorumNode> {
+        let (config, listener) = (&self.config, PeerKind::Controllers.listener(&self.config));
+        let node = |id, address: &str| QuorumNode { id, endpoints: vec![format!("{listener}://{address}")] };
+        if config.controller_quorum_voters().is_empty() {
+            let own = config.advertised_listeners().iter().chain(config.listeners()).find(|at| at.name == listener);
+            let own = own.map(|at| node(config.node_id().get(), &logbus_model::address(&at.host, at.port)));
+            return own.into_iter().collect();
+        }
+        let voters = config.controller_quorum_voters().iter().filter_map(|voter| voter.split_once('@'));
+        voters.filter_map(|(id, address)| Some(node(id.trim().parse().ok()?, address))).collect()
     }
 
     pub(super) async fn check(&self, voter_count: usize) -> NodeFile {
@@ -123,6 +137,20 @@ mod tests {
         );
         let file = block_on(NodeConfig::parse(Properties::parse_str(&text)).unwrap().check(3)).unwrap();
         file.findings.iter().filter(|f| f.health != Health::Ok).map(|f| (f.check, f.health)).collect()
+    }
+
+    #[test]
+    fn finds_the_voters_of_static_and_dynamic_quorums() {
+        let voters = |quorum: &str| {
+            let text = format!(
+                "process.roles=controller\nnode.id=1\ncontroller.listener.names=CONTROLLER\n\
+                 listeners=CONTROLLER://k1:9093\ncontroller.quorum.{quorum}"
+            );
+            NodeConfig::parse(Properties::parse_str(&text)).unwrap().voters()
+        };
+        let node = |id| QuorumNode { id, endpoints: vec![format!("CONTROLLER://k{id}:9093")] };
+        assert_eq!(voters("voters=1@k1:9093,2@k2:9093"), [node(1), node(2)]);
+        assert_eq!(voters("bootstrap.servers=k2:9093"), [node(1)]);
     }
 
     #[test]

@@ -8,9 +8,12 @@ use logbus_ops::migration::{Node, Status};
 
 pub(super) fn run(args: &Nodes) -> Result<Exit, CliError> {
     let files = args.read_files()?;
-    let status = args.connect.run(|cluster| async move { describe(&cluster, &files).await })?;
+    let (status, no_controller) = args.connect.run(|cluster| async move { describe(&cluster, &files).await })?;
     let names = || status.nodes.iter().map(|node| node.id.to_string()).collect();
     args.output.show("migration-status", &status, names, |_, _| table(&status))?;
+    if let Some(error) = no_controller {
+        return Err(error);
+    }
     let Some(node) = status.nodes.iter().find(|node| !node.problems.is_empty()) else { return Ok(Exit::Done) };
     Err(CliError::failed(format!("node {} is not ready: {}", node.id, node.problems.join(", ")))
         .with_exit(Exit::ConditionFails)

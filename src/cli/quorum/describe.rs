@@ -7,6 +7,7 @@ use crate::output::{Listing, print_out};
 use crate::style::Style;
 use crate::table::Table;
 use logbus_model::plural;
+use logbus_ops::migration::{self, Status};
 use logbus_ops::quorum::{self, Quorum, Replica};
 
 /// Show the metadata quorum's leader, voters, observers and lag
@@ -27,9 +28,15 @@ impl Args {
 
     fn report(self) -> Result<Exit, CliError> {
         let (cluster, side) = self.connect.cluster_or_controllers(&self.controllers)?;
-        let quorum = block_on(quorum::describe_soon(&cluster, side))??;
-        if !quorum.is_led() {
-            return self.leaderless(&quorum);
+        let (quorum, nodes) = block_on(async {
+            let quorum = quorum::describe_soon(&cluster, side).await?;
+            if quorum.is_led() {
+                return Ok((quorum, None));
+            }
+            migration::leaderless_status(&cluster, side, &quorum, None).await.map(|nodes| (quorum, Some(nodes)))
+        })??;
+        if let Some(nodes) = nodes {
+            return self.leaderless(&quorum, &nodes);
         }
         if self.output.is_table() {
             print_out(&format!(
@@ -51,22 +58,14 @@ impl Args {
     }
 
     /// Prints what is known about a quorum without a leader, then fails.
-    fn leaderless(&self, quorum: &Quorum) -> Result<Exit, CliError> {
+    fn leaderless(&self, quorum: &Quorum, nodes: &Status) -> Result<Exit, CliError> {
         if !self.output.is_table() || !quorum.voters.is_empty() {
             self.print(quorum)?;
         }
-        let voters: Vec<i32> = quorum.voters.iter().map(|voter| voter.id).collect();
-        let hint = if voters.is_empty() {
+        let hint = nodes.election_hint().unwrap_or_else(|| {
             "start the controllers; `logbus quorum describe --bootstrap-controller HOST:PORT` queries one directly"
                 .to_owned()
-        } else {
-            format!(
-                "at least {} of controllers {} must be running and able to reach each other; they then elect a \
-                 leader within seconds",
-                quorum.majority(),
-                display::ids(&voters)
-            )
-        };
+        });
         Err(CliError::failed(format!("cluster {} has no active controller", quorum.cluster_id))
             .with_exit(Exit::Unreachable)
             .with_hint(hint))

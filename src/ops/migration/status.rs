@@ -147,7 +147,7 @@ pub(crate) async fn broker_software(cluster: &Cluster, id: i32) -> Result<Softwa
     Ok(if is_logbus { Software::Logbus } else { Software::Kafka })
 }
 
-async fn controller_software(
+pub(super) async fn controller_software(
     quorum: &Quorum,
     id: i32,
     controllers: Option<&(String, ClientConfig)>,
@@ -157,6 +157,11 @@ async fn controller_software(
     let mut endpoints = endpoints.filter_map(|endpoint| endpoint.split_once("://"));
     let found = endpoints.find(|(name, _)| name.eq_ignore_ascii_case(listener));
     let (_, address) = found.ok_or_else(|| format!("the quorum has no {listener} endpoint for it"))?;
+    software_at(address, config).await
+}
+
+/// Returns the software behind a controller listener.
+pub(super) async fn software_at(address: &str, config: &ClientConfig) -> Result<Software, String> {
     let connection = Connection::open(address, config).await.map_err(|e| format!("unreachable: {}", e.reason()))?;
     // The voters of logbus announce their leader with an API of their own.
     let is_kafka = connection.versions().ranges.contains_key(&ApiKey::BeginQuorumEpoch.code());

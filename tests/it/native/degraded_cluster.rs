@@ -28,8 +28,14 @@ fn a_leaderless_quorum_is_reported_quickly_with_the_known_voters() {
     assert_eq!(described.code, 3, "{}{}", described.out, described.err);
     assert!(described.err.starts_with("error: cluster "), "{}", described.err);
     assert!(described.err.contains(" has no active controller\n"), "{}", described.err);
-    assert!(described.err.contains("\nhint: at least 2 of controllers 1,2,3 must be running "), "{}", described.err);
+    assert!(described.err.contains("\nhint: at least 2 of 3 voters must run the same software "), "{}", described.err);
+    assert!(described.err.contains(&format!("node {left} runs logbus")), "{}", described.err);
     assert_eq!(described.out.lines().count(), 4, "{}", described.out);
+
+    let status = cluster.try_tool("migrate status");
+    assert_ne!(status.code, 0);
+    assert_eq!((status.out.matches("logbus").count(), status.out.matches("unknown").count()), (1, 2), "{status:?}");
+    assert!(status.err.contains("Start the voters that are down"), "{status:?}");
 }
 
 #[test]
