@@ -2,10 +2,11 @@
 //! broker's runtime drives them.
 //!
 //! `lifecycle` communicates with the controller, `serve` handles requests from clients and followers, and `follow`
-//! fetches from leaders.
+//! fetches from leaders. `log_dirs` assigns replicas to directories and handles their failure.
 
 mod follow;
 mod lifecycle;
+mod log_dirs;
 mod replica;
 mod serve;
 
@@ -35,6 +36,8 @@ pub struct BrokerDisk {
     loader: MetadataLoader,
     /// The broker epoch recorded by a clean shutdown.
     clean_epoch: Option<i64>,
+    /// The partitions whose directory had failed when the broker stopped.
+    offline: Vec<PartIndex>,
 }
 
 impl BrokerDisk {
@@ -45,12 +48,18 @@ impl BrokerDisk {
             high_watermarks: vec![Offset::ZERO; partitions],
             loader: MetadataLoader::default(),
             clean_epoch: None,
+            offline: Vec::new(),
         }
     }
 
     /// Drops some of the unsynced batches and returns how many were lost.
     pub fn lose_power(&mut self, rng: &mut Rng) -> usize {
         self.logs.iter_mut().map(|log| log.lose_power(rng)).sum()
+    }
+
+    /// Drops some of the unsynced batches in a failed directory, and returns how many were lost.
+    pub fn lose_failed_writes(&mut self, rng: &mut Rng) -> usize {
+        self.offline.drain(..).map(|part| self.logs[part].lose_power(rng)).sum()
     }
 
     /// Returns the number of batches in all logs.
@@ -79,6 +88,8 @@ impl BrokerDisk {
 struct InFlight {
     id: u64,
     deadline: Micros,
+    /// The controller that was assumed to be active when the request was sent.
+    controller: usize,
 }
 
 /// A follower's fetch that is waiting for new data.
@@ -114,6 +125,8 @@ pub struct Broker {
     fetching: Vec<Option<InFlight>>,
     alter: AlterQueue,
     alter_request: Option<InFlight>,
+    assign_request: Option<InFlight>,
+    failed_dir: Option<log_dirs::FailedDir>,
     /// Index of the controller that is assumed to be active.
     controller: usize,
     registration_request: Option<InFlight>,
@@ -150,6 +163,8 @@ impl Broker {
             fetching: vec![None; topology.brokers],
             alter: AlterQueue::default(),
             alter_request: None,
+            assign_request: None,
+            failed_dir: None,
             controller: index % topology.controllers,
             registration_request: None,
             heartbeat_request: None,
@@ -171,10 +186,12 @@ impl Broker {
             self.write_checkpoint();
         }
         BrokerDisk {
+            offline: self.replicas.iter().filter(|replica| replica.is_offline()).map(|replica| replica.part).collect(),
             logs: self.replicas.into_iter().map(Replica::into_log).collect(),
             high_watermarks: self.checkpoint,
             loader: self.loader,
-            clean_epoch: clean.then_some(self.epoch),
+            // A shutdown is clean only if every directory records it.
+            clean_epoch: (clean && self.failed_dir.is_none()).then_some(self.epoch),
         }
     }
 
@@ -231,11 +248,16 @@ impl Broker {
     /// Allocates a request id with a deadline.
     const fn start_request(&mut self, until: Micros) -> InFlight {
         self.requests += 1;
-        InFlight { id: self.requests, deadline: until }
+        InFlight { id: self.requests, deadline: until, controller: self.controller }
     }
 
-    fn eligibility(&self, id: BrokerId) -> ReplicaEligibility {
-        ReplicaEligibility { epoch: self.image.broker(id).map(|broker| broker.epoch), active: self.image.is_active(id) }
+    /// Every second broker ignores log directories here, as Kafka's leaders do, which tests the controller's own check.
+    fn eligibility(&self, id: BrokerId, part: PartIndex) -> ReplicaEligibility {
+        if self.index.is_multiple_of(2) {
+            ReplicaEligibility::of_broker(&self.image, id)
+        } else {
+            ReplicaEligibility::of_replica(&self.image, id, Broker::key(part))
+        }
     }
 
     /// Handles a message.
@@ -247,6 +269,7 @@ impl Broker {
                 self.handle_metadata_response(id, from, entries, leader, ctx)
             }
             Message::Altered { id, result } => self.handle_alter_response(from, id, result, ctx),
+            Message::DirsAssigned { id, error } => self.handle_assign_response(from, id, error),
             Message::Produce { id, part, batch } => self.produce(from, id, part, batch, ctx),
             Message::Fetch { id, part, offset, epoch, max } => {
                 let result = self.consumer_fetch(part, offset, epoch, max);
@@ -279,6 +302,7 @@ impl Broker {
     /// Runs periodic work. Call it every [`super::time::BROKER_TICK`].
     pub fn tick(&mut self, ctx: &mut Ctx<'_>) {
         self.poll_controller(ctx);
+        self.assign_dirs(ctx);
         self.expire_delayed_fetches(ctx);
         self.shrink_isrs(ctx);
         self.propose(ctx);
@@ -294,7 +318,10 @@ impl Broker {
     /// Returns whether every partition that this broker leads is fully in sync, and all its other replicas are
     /// following.
     pub fn is_settled(&self) -> bool {
-        self.opened && self.alter_request.is_none() && self.replicas.iter().all(Replica::is_settled)
+        self.opened
+            && self.failed_dir.is_none()
+            && self.alter_request.is_none()
+            && self.replicas.iter().all(Replica::is_settled)
     }
 
     fn key(part: PartIndex) -> logbus_state::replication::ReplicaKey {

@@ -31,9 +31,29 @@ pub enum Bug {
     /// A new leader reports an end offset to consumers before it knows the high watermark (before KIP-207).
     #[cfg(test)]
     EndNotKnown,
+    /// The controller adds a replica to the ISR although its log directory is offline.
+    #[cfg(test)]
+    NoDirectoryCheck,
+    /// A broker neither reports a failed log directory nor exits.
+    #[cfg(test)]
+    SilentDiskFailure,
 }
 
 impl Bug {
+    pub(super) const fn admits_offline_replicas(self) -> bool {
+        #[cfg(test)]
+        return matches!(self, Bug::NoDirectoryCheck);
+        #[cfg(not(test))]
+        false
+    }
+
+    pub(super) const fn hides_disk_failures(self) -> bool {
+        #[cfg(test)]
+        return matches!(self, Bug::SilentDiskFailure);
+        #[cfg(not(test))]
+        false
+    }
+
     pub(super) const fn truncates_to_high_watermark(self) -> bool {
         #[cfg(test)]
         return matches!(self, Bug::TruncateToHighWatermark);

@@ -51,7 +51,9 @@ impl LeaderCache {
 
     /// Sends a Metadata request to a random broker when one is due.
     pub fn tick(&mut self, ctx: &mut Ctx<'_>) {
-        self.in_flight.take_if(|(_, until)| *until <= ctx.now);
+        if self.in_flight.take_if(|(_, until)| *until <= ctx.now).is_some() {
+            self.refresh(ctx.now);
+        }
         if self.in_flight.is_none() && ctx.now >= self.refresh_at {
             let id = self.next_request_id();
             self.in_flight = Some((id, ctx.now + 500 * MS));

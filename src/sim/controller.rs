@@ -11,14 +11,14 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use super::context::Ctx;
-use super::message::{Addr, Message, Topology};
+use super::message::{Addr, Message, Topology, directory_id};
 use super::raft::Raft;
 use super::rng::Rng;
 use super::time::{BROKER_SESSION_MS, FETCH_WAIT, Micros};
 use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset, TimestampMs, Uuid};
 use logbus_state::controller::{
-    BrokerSessions, Context, Decision, Defaults, Refusal, alter_partition, broker_heartbeat, create_topics,
-    elect_unclean_leaders, fence_broker, offsets_taken, register_broker,
+    BrokerSessions, Context, Decision, Defaults, Refusal, alter_partition, assign_replicas_to_dirs, broker_heartbeat,
+    create_topics, elect_unclean_leaders, fence_broker, offsets_taken, register_broker,
 };
 use logbus_state::metadata::{
     ConfigKind, LogPosition, MetadataChanges, MetadataImage, MetadataLoader, SUPPORTED_FEATURES, bootstrap_records,
@@ -127,7 +127,7 @@ impl Controller {
             }
             Message::MetadataFetch { id, from: at } => self.handle_metadata_fetch(from, id, at, ctx),
             Message::Register { id, broker, incarnation, previous_epoch } => {
-                let request = registration(broker, incarnation, previous_epoch);
+                let request = registration(broker, incarnation, previous_epoch, self.topology.log_dirs);
                 let respond = |result| Message::Registered { id, result };
                 self.decide(from, respond, ctx, |active, rules, now| {
                     let next = active.tip.offset().next();
@@ -138,12 +138,13 @@ impl Controller {
                     Ok(decision)
                 });
             }
-            Message::Heartbeat { id, broker, epoch, offset, want_shut_down } => {
+            Message::Heartbeat { id, broker, epoch, offset, want_shut_down, offline_dir } => {
                 let request = BrokerHeartbeatRequest {
                     broker_id: broker.get(),
                     broker_epoch: epoch,
                     current_metadata_offset: offset.get(),
                     want_shut_down,
+                    offline_log_dirs: offline_dir.into_iter().collect(),
                     ..BrokerHeartbeatRequest::default()
                 };
                 let respond = |result| Message::HeartbeatResponse { id, result };
@@ -158,9 +159,17 @@ impl Controller {
                 if let (true, Some(active)) = (ctx.bug.accepts_stale_isr_changes(), &self.active) {
                     injected::refresh_epochs(&active.tip, &mut request);
                 }
+                let (bug, log_dirs) = (ctx.bug, self.topology.log_dirs);
                 self.decide(from, respond, ctx, |active, rules, _| {
-                    let context = Context { image: &active.tip, rules, defaults: DEFAULTS };
+                    let wrong = bug.admits_offline_replicas().then(|| injected::all_online(&active.tip, log_dirs));
+                    let context = Context { image: wrong.as_ref().unwrap_or(&active.tip), rules, defaults: DEFAULTS };
                     alter_partition(&context, &request)
+                });
+            }
+            Message::AssignDirs { id, request } => {
+                let respond = |result: Result<_, ErrorCode>| Message::DirsAssigned { id, error: result.err() };
+                self.decide(from, respond, ctx, |active, rules, _| {
+                    assign_replicas_to_dirs(&Context { image: &active.tip, rules, defaults: DEFAULTS }, &request)
                 });
             }
             _ => {}
@@ -311,6 +320,7 @@ impl Controller {
             }
         }
         ctx.oracle.elections.decided(&active.tip, &next);
+        ctx.oracle.check_directories(&next);
         let offset = active.tip.offset() + offsets_taken(records.len());
         active.tip = next.at(LogPosition { offset, epoch: LeaderEpoch(active.term as i32) });
         let proposed = self.raft.propose(wrapped(records).map(Arc::new), ctx.now);
@@ -422,7 +432,12 @@ fn wrapped(records: Vec<MetadataRecord>) -> impl Iterator<Item = MetadataRecord>
     begin.into_iter().chain(records).chain(end)
 }
 
-fn registration(broker: BrokerId, incarnation: u64, previous_broker_epoch: i64) -> BrokerRegistrationRequest {
+fn registration(
+    broker: BrokerId,
+    incarnation: u64,
+    previous_broker_epoch: i64,
+    log_dirs: usize,
+) -> BrokerRegistrationRequest {
     let features = SUPPORTED_FEATURES.iter().map(|range| Feature {
         name: range.name.to_owned(),
         min_supported_version: range.min,
@@ -440,7 +455,7 @@ fn registration(broker: BrokerId, incarnation: u64, previous_broker_epoch: i64) 
         }],
         features: features.collect(),
         rack: None,
-        log_dirs: vec![Uuid(800 + broker.get() as u128)],
+        log_dirs: (0..log_dirs).map(|dir| directory_id(broker, dir)).collect(),
         previous_broker_epoch,
         ..BrokerRegistrationRequest::default()
     }

@@ -6,17 +6,19 @@
 mod agreement;
 mod convergence;
 mod dense;
+mod directories;
 mod durability;
 mod electable;
 mod elections;
 mod leaders;
 mod metadata;
 mod order;
+mod progress;
 mod restarts;
 mod watermark;
 
 pub use agreement::Agreement;
-pub(super) use convergence::{converges, recovers, unhealthy_reason};
+pub(super) use convergence::{converges, heal_all_but_disks, recovers, unhealthy_reason};
 pub use dense::check_log;
 pub use durability::Durability;
 pub use electable::Electable;
@@ -24,6 +26,7 @@ pub use elections::Elections;
 pub use leaders::Leaders;
 pub use metadata::Metadata;
 pub use order::Order;
+pub(super) use progress::serves_healthy_partitions;
 pub use restarts::Restarts;
 pub use watermark::Watermarks;
 

@@ -1,9 +1,10 @@
 //! Addresses and messages of the simulated processes. A response repeats the id of its request.
 
-use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset};
+use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset, Uuid};
 use logbus_state::controller::HeartbeatReply;
 use logbus_state::replication::Position;
 use logbus_wire::messages::alter_partition::{AlterPartitionRequest, AlterPartitionResponse};
+use logbus_wire::messages::assign_replicas_to_dirs::AssignReplicasToDirsRequest;
 
 use super::log::Batch;
 use super::network::{Delivery, Machine};
@@ -25,6 +26,8 @@ pub enum Addr {
 pub struct Topology {
     /// Number of brokers.
     pub brokers: usize,
+    /// Number of log directories of each broker.
+    pub log_dirs: usize,
     /// Number of controllers.
     pub controllers: usize,
     /// Whether the first brokers' machines run the controllers too (`process.roles=broker,controller`).
@@ -79,6 +82,11 @@ pub const fn broker_id(at: usize) -> BrokerId {
 /// Returns the index of a broker, if the id is valid.
 pub fn broker_index(id: BrokerId) -> Option<usize> {
     usize::try_from(id.get() - 1).ok()
+}
+
+/// Returns the ID of a broker's log directory.
+pub const fn directory_id(broker: BrokerId, dir: usize) -> Uuid {
+    Uuid(800 + 100 * dir as u128 + broker.get() as u128)
 }
 
 /// The index of a partition of the simulated topic.
@@ -147,6 +155,8 @@ pub enum Message {
         offset: Offset,
         /// Whether the broker requests a controlled shutdown.
         want_shut_down: bool,
+        /// The log directory that has failed.
+        offline_dir: Option<Uuid>,
     },
     /// Response to `Heartbeat`.
     HeartbeatResponse {
@@ -168,6 +178,20 @@ pub enum Message {
         id: u64,
         /// The response or an error.
         result: Result<Box<AlterPartitionResponse>, ErrorCode>,
+    },
+    /// A broker reports the log directories of its replicas (AssignReplicasToDirs).
+    AssignDirs {
+        /// Request id.
+        id: u64,
+        /// The request.
+        request: Box<AssignReplicasToDirsRequest>,
+    },
+    /// Response to `AssignDirs`.
+    DirsAssigned {
+        /// Request id.
+        id: u64,
+        /// The error of the whole request.
+        error: Option<ErrorCode>,
     },
     /// An observer fetches metadata records (Fetch of `__cluster_metadata`).
     MetadataFetch {
@@ -316,6 +340,8 @@ impl Message {
             Message::Produced { .. } => 20,
             Message::Fetch { .. } => 21,
             Message::Fetched { .. } => 22,
+            Message::AssignDirs { .. } => 23,
+            Message::DirsAssigned { .. } => 24,
         }
     }
 }

@@ -1,11 +1,14 @@
 //! Injects faults, within what the cluster guarantees to survive: fewer than `min.insync.replicas` replicas of a
 //! partition are lost at a time, so every acknowledged record keeps a safe copy.
 //!
-//! A replica counts as lost from the power cut that takes its records until it is back in sync. KIP-966 does not elect
+//! A replica counts as lost from the fault that takes its records until it is back in sync. KIP-966 does not elect
 //! a replica that shut down uncleanly while it was out of sync, so a broker that is killed during that time also counts
 //! as lost. While one broker is lost, the others are therefore not killed, but they can be partitioned, paused, slowed
 //! down or stopped cleanly.
 
+mod disks;
+
+pub(super) use self::disks::{DiskFault, DiskFaults};
 use super::message::{Addr, broker_id, broker_index};
 use super::network::Machine;
 use super::operator::Operator;
@@ -121,13 +124,12 @@ pub(super) struct Nemesis {
     lost: Option<usize>,
     pub operator: Operator,
     pub counts: FaultCounts,
-    /// Number of batches lost to power cuts and wipes.
-    pub batches_lost: u64,
+    pub disks: DiskFaults,
 }
 
 impl Nemesis {
     /// Chooses a random weight for each kind of fault.
-    pub(super) fn draw(world: &mut World, operator: Operator) -> Nemesis {
+    pub(super) fn draw(world: &mut World, operator: Operator, disks: DiskFaults) -> Nemesis {
         let mut weights = Fault::ALL.map(|_| *world.rng.pick(&[0, 1, 3, 10]).unwrap_or(&1));
         weights[Fault::KillAll as usize] = weights[Fault::KillAll as usize].min(1);
         // Every run needs some disruptive faults to be useful.
@@ -141,7 +143,7 @@ impl Nemesis {
             lost: None,
             operator,
             counts: [0; Fault::ALL.len()],
-            batches_lost: 0,
+            disks,
         }
     }
 
@@ -149,13 +151,14 @@ impl Nemesis {
     pub(super) fn step(&mut self, world: &mut World) {
         self.end_expired_faults(world);
         self.expire(world);
-        self.lost = self.lost.filter(|index| !is_in_sync(world, *index));
+        self.forget_recovered_broker(world);
         if world.rng.chance(15) {
             let index = world.rng.index(world.brokers.len());
             if let Some(broker) = world.brokers[index].broker_mut() {
                 broker.sync();
             }
         }
+        self.step_disks(world);
         self.operator.step(world, self.lost);
         let total = self.weights.iter().sum();
         // If a fault is not allowed right now, draw another.
@@ -174,6 +177,10 @@ impl Nemesis {
                 return;
             }
         }
+    }
+
+    fn forget_recovered_broker(&mut self, world: &World) {
+        self.lost = self.lost.filter(|index| !is_in_sync(world, *index));
     }
 
     fn end_expired_faults(&mut self, world: &mut World) {
@@ -345,20 +352,22 @@ impl Nemesis {
             }
             return how == StopKind::PowerCut;
         };
-        let all_registered = (0..world.brokers.len()).all(|index| is_registered(world, index));
-        if self.lost.is_some()
-            || !all_registered
-            || !has_safe_copies(world, index)
-            || !self.operator.tolerates_loss(world)
-        {
+        if !self.may_lose_data(index, world) {
             return false;
         }
         let restart_at = world.now + world.rng.between(50 * MS, 5 * SECOND);
-        let lost = world.stop_machine(node, how, restart_at);
-        self.batches_lost += lost as u64;
+        world.stop_machine(node, how, restart_at);
         // Votes must survive a wiped broker, so a combined node's controller keeps its own disk.
         self.lost = Some(index);
         true
+    }
+
+    /// Returns whether the cluster guarantees to survive the loss of a broker's records now.
+    fn may_lose_data(&self, index: usize, world: &World) -> bool {
+        self.lost.is_none()
+            && (0..world.brokers.len()).all(|index| is_registered(world, index))
+            && has_safe_copies(world, index)
+            && self.operator.tolerates_loss(world)
     }
 }
 
@@ -428,5 +437,6 @@ fn is_in_sync(world: &World, index: usize) -> bool {
     let id = broker_id(index);
     let topic = world.newest_image().topic(super::controller::TOPIC);
     let mut partitions = topic.into_iter().flat_map(|topic| topic.partitions.iter());
-    is_registered(world, index) && partitions.all(|p| !p.has_replica(id) || p.isr.contains(&id))
+    let has_all_dirs = world.brokers[index].broker().is_some_and(|broker| broker.offline_dir().is_none());
+    has_all_dirs && is_registered(world, index) && partitions.all(|p| !p.has_replica(id) || p.isr.contains(&id))
 }

@@ -9,7 +9,7 @@ use super::bug::Bug;
 use super::check::{Finding, check};
 use super::history::History;
 use super::invariants::{Violation, check_log, converges, recovers, unhealthy_reason};
-use super::nemesis::{Fault, Nemesis};
+use super::nemesis::{DiskFault, DiskFaults, Fault, Nemesis};
 use super::operator::{Operation, Operator};
 use super::rng::Rng;
 use super::time::{MS, Micros, SECOND};
@@ -60,7 +60,7 @@ pub struct SeedReport {
     pub messages_copied: u64,
     /// Messages held back or slowed down.
     pub messages_delayed: u64,
-    /// Batches lost to power cuts and wipes.
+    /// Batches lost to power cuts, failed disks and wipes.
     pub batches_lost: u64,
     /// Number of partition leader epochs.
     pub leader_epochs: usize,
@@ -98,9 +98,10 @@ pub fn run_seed(options: Options) -> (SeedReport, History) {
 /// Runs a seed, and returns the number of steps and the final state.
 pub(super) fn simulate(options: Options) -> (u64, World, Nemesis) {
     let mut rng = Rng::new(options.seed);
-    let plan = Plan::draw(&mut rng, options.bug, options.trace);
+    let mut plan = Plan::draw(&mut rng, options.bug, options.trace);
+    let disks = DiskFaults::draw(options.seed, &mut plan, &mut rng);
     let mut world = World::new(plan, rng);
-    let mut nemesis = Nemesis::draw(&mut world, Operator::draw(options.seed));
+    let mut nemesis = Nemesis::draw(&mut world, Operator::draw(options.seed), disks);
     let mut steps = 0;
     let ran = start(&mut world) && {
         let mut holds = true;
@@ -177,9 +178,10 @@ fn report(seed: u64, steps: u64, mut world: World, nemesis: &Nemesis) -> (SeedRe
         broken.what = format!("at {:.3} s: {}", world.now as f64 / SECOND as f64, broken.what);
     }
     let faults = Fault::ALL.into_iter().map(|fault| (fault.name(), nemesis.counts[fault as usize]));
-    // A count of zero would be reported as a fault that never hit, but many seeds have no operations by design.
+    // A count of zero would be reported as a fault that never hit, but many seeds have none of these by design.
     let operations = Operation::ALL.map(Operation::name).into_iter().zip(nemesis.operator.counts);
-    let faults = faults.chain(operations.filter(|(_, count)| *count > 0));
+    let disks = DiskFault::ALL.map(DiskFault::name).into_iter().zip(nemesis.disks.counts);
+    let faults = faults.chain(operations.chain(disks).filter(|(_, count)| *count > 0));
     let network = world.network.counts;
     let report = SeedReport {
         seed,
@@ -193,7 +195,7 @@ fn report(seed: u64, steps: u64, mut world: World, nemesis: &Nemesis) -> (SeedRe
         messages_lost: network.cut + network.lost,
         messages_copied: network.copied,
         messages_delayed: network.held + network.slowed,
-        batches_lost: nemesis.batches_lost,
+        batches_lost: world.batches_lost,
         leader_epochs: world.oracle.leaders.terms(),
         controller_epochs: world.oracle.controllers.terms(),
         sends,

@@ -4,6 +4,7 @@ use super::bug::Bug;
 use super::controller::TOPIC;
 use super::invariants::converges;
 use super::message::broker_index;
+use super::nemesis::DiskFault;
 use super::operator::Operation;
 use super::rng::Rng;
 use super::run::simulate;
@@ -27,8 +28,8 @@ fn seed_replays_exactly_and_seeds_differ() {
 fn seeds_pass_and_inject_every_kind_of_fault() {
     let mut total = std::collections::BTreeMap::new();
     let (mut lost, mut copied, mut delayed, mut batches) = (0, 0, 0, 0);
-    for seed in 0..20 {
-        let report = run(seed, 60, Bug::None);
+    for seed in 0..16 {
+        let report = run(seed, 100, Bug::None);
         assert!(report.holds(), "seed {seed}: {:#?} {:#?}", report.broken, report.findings);
         assert!(report.acked > 0 && report.consumed >= report.committed as u64, "seed {seed}: {report:?}");
         for (kind, count) in &report.faults {
@@ -38,6 +39,9 @@ fn seeds_pass_and_inject_every_kind_of_fault() {
         copied += report.messages_copied;
         delayed += report.messages_delayed;
         batches += report.batches_lost;
+    }
+    for kind in DiskFault::ALL.map(DiskFault::name) {
+        assert!(total.contains_key(kind), "no seed injected {kind}");
     }
     for (kind, count) in total {
         assert!(count > 0, "no seed injected {kind}");
@@ -121,6 +125,18 @@ fn a_leader_that_appends_duplicates_is_caught() {
 #[test]
 fn controller_response_before_commit_is_caught() {
     caught(Bug::ControllerAnswersEarly, 0..120, 150);
+}
+
+#[test]
+fn controller_that_admits_a_replica_on_a_failed_disk_is_caught() {
+    let report = caught(Bug::NoDirectoryCheck, 0..120, 100);
+    assert_eq!(report.broken[0].rule, "no offline replica is in an ISR");
+}
+
+#[test]
+fn broker_that_hides_a_failed_disk_is_caught() {
+    let report = caught(Bug::SilentDiskFailure, 0..120, 100);
+    assert_eq!(report.broken[0].rule, "every healthy partition is served");
 }
 
 #[test]

@@ -37,5 +37,10 @@ pub const CONTROLLER_TICK: Micros = 50 * MS;
 pub const CLIENT_TICK: Micros = 25 * MS;
 /// Interval between high watermark checkpoints.
 pub const CHECKPOINT: Micros = 2 * SECOND;
+/// `log.dir.failure.timeout.ms`.
+pub const LOG_DIR_FAILURE_TIMEOUT: Micros = 4 * SECOND;
+/// Time in which a healthy partition must be served while a disk is offline. It includes the pauses, restarts and
+/// clock skew that earlier faults have left.
+pub const PROGRESS_TIMEOUT: Micros = 30 * SECOND;
 /// Time that the cluster has to recover after all faults have ended.
 pub const RECOVERY_TIMEOUT: Micros = 60 * SECOND;

@@ -90,8 +90,13 @@ impl Plan {
         let brokers = *rng.pick(&[3, 3, 3, 4, 5]).unwrap_or(&3);
         let producers = rng.between(1, 4) as usize;
         let consumers = 2;
-        let topology =
-            Topology { brokers, controllers: 3, combined: rng.chance(70), clients: producers + consumers + 1 };
+        let topology = Topology {
+            brokers,
+            log_dirs: 1,
+            controllers: 3,
+            combined: rng.chance(70),
+            clients: producers + consumers + 1,
+        };
         let topic = TopicPlan { partitions: rng.between(1, 4) as usize, replication: 3, min_insync: 2 };
         let slowest = *rng.pick(&[1, 3, 10, 30]).unwrap_or(&3) * MS;
         let (busy, disk) = (rng.between(15, 60) as u32, rng.between(300, 5000));
@@ -115,6 +120,10 @@ pub(super) struct World {
     pub oracle: Oracle,
     pub history: History,
     pub events: u64,
+    /// The broker with a failed disk. It cannot start until the disk is repaired.
+    pub failed_disk: Option<usize>,
+    /// Number of batches lost to power cuts, failed disks and wipes.
+    pub batches_lost: u64,
     fingerprint: u64,
     /// The metadata offset and number of committed records at the last [`World::check_electable_replicas`].
     last_checked: (Offset, usize),
@@ -176,6 +185,8 @@ impl World {
             oracle: Oracle::default(),
             history,
             events: 0,
+            failed_disk: None,
+            batches_lost: 0,
             fingerprint: 0xcbf2_9ce4_8422_2325,
             last_checked: (Offset::NONE, 0),
             incarnations: topology.brokers as u64,
@@ -223,7 +234,7 @@ impl World {
             Event::Wrote(place, _) => Addr::Controller(*place),
             Event::Start(machine, life) => {
                 let (machine, life) = (*machine, *life);
-                if self.machines[machine].generation == life {
+                if self.machines[machine].generation == life && self.failed_disk != Some(machine) {
                     self.start(machine);
                 }
                 return;
@@ -330,14 +341,18 @@ impl World {
                 CONTROLLER_TICK
             }
             Addr::Broker(place) => {
-                let mut may_stop = false;
+                let mut stop = None;
                 if let Some(broker) = self.brokers[place].broker_mut() {
                     broker.tick(&mut ctx!(self, addr));
-                    may_stop = broker.may_stop();
+                    if broker.must_exit(self.now) && !self.plan.bug.hides_disk_failures() {
+                        stop = Some(StopKind::Killed);
+                    } else if broker.may_stop() {
+                        stop = Some(StopKind::Clean);
+                    }
                 }
-                if may_stop {
+                if let Some(how) = stop {
                     let restart_at = self.now + self.rng.between(200 * MS, 3000 * MS);
-                    self.stop_machine(place, StopKind::Clean, restart_at);
+                    self.stop_machine(place, how, restart_at);
                     return;
                 }
                 BROKER_TICK
@@ -402,7 +417,7 @@ impl World {
             let epoch = broker.epoch();
             let mut disk = broker.stopped(how == StopKind::Clean);
             match how {
-                StopKind::Clean | StopKind::Killed => {}
+                StopKind::Clean | StopKind::Killed => lost = disk.lose_failed_writes(&mut self.rng),
                 StopKind::PowerCut => lost = disk.lose_power(&mut self.rng),
                 StopKind::Wiped => {
                     lost = disk.batches();
@@ -425,7 +440,25 @@ impl World {
             self.controllers[place] = old.restarted(power_lost, now, &mut self.rng);
         }
         self.queue.push(restart_at, Event::Start(machine, life));
+        self.batches_lost += lost as u64;
         lost
+    }
+
+    /// Fails a log directory of a running broker. See [`Broker::fail_dir`].
+    pub(super) fn fail_disk(&mut self, place: usize, dir: usize, keeps_fetching: bool) {
+        let Some(broker) = self.brokers[place].broker_mut() else { return };
+        broker.fail_dir(dir, keeps_fetching, &mut ctx!(self, Addr::Broker(place)));
+        self.failed_disk = Some(place);
+        self.send_all();
+    }
+
+    /// Brings the failed disk back without its unsynced data, and restarts its broker.
+    pub(super) fn repair_disk(&mut self) {
+        let Some(place) = self.failed_disk.take() else { return };
+        match self.brokers[place].broker_mut() {
+            Some(broker) => broker.stop(),
+            None => self.start(place),
+        }
     }
 
     /// Starts the processes of a machine.

@@ -91,6 +91,12 @@ impl super::Replica {
 
     /// Applies a leader's fetch response.
     fn apply_fetch_response(&mut self, got: &FetchedPartition, index: usize, ctx: &mut Ctx<'_>) {
+        if self.is_offline() {
+            if got.error != ErrorCode::None || got.diverging.is_some() || !got.batches.is_empty() {
+                self.close();
+            }
+            return;
+        }
         let (Some(follower), Some(state)) = (&mut self.follower, &mut self.state) else { return };
         let response = FetchOutcome { error: got.error, diverging: got.diverging };
         match follower.on_response(&got.position, &response, &self.log, ctx.wall, FETCH_BACKOFF_MS) {
@@ -117,6 +123,9 @@ impl super::Replica {
 
     /// Truncates the log as the state machine requests.
     fn apply_truncation(&mut self, action: Action) {
+        if self.is_offline() {
+            return self.close();
+        }
         let (Some(follower), Some(state)) = (&mut self.follower, &mut self.state) else { return };
         match action {
             Action::Truncate(to) => self.log.truncate(to),

@@ -20,16 +20,13 @@ use logbus_wire::messages::alter_partition::{
 impl Broker {
     /// Registers, sends heartbeats and fetches the metadata log.
     pub(super) fn poll_controller(&mut self, ctx: &mut Ctx<'_>) {
-        let late = |request: &Option<super::InFlight>| request.is_some_and(|request| request.deadline <= ctx.now);
-        if late(&self.registration_request)
-            || late(&self.heartbeat_request)
-            || late(&self.metadata_request)
-            || late(&self.alter_request)
+        // A timeout of an earlier controller must not make the broker leave the one that it has found since.
+        let requests = [self.registration_request, self.heartbeat_request, self.metadata_request, self.alter_request];
+        if requests.iter().flatten().any(|request| request.deadline <= ctx.now && request.controller == self.controller)
         {
             self.controller = (self.controller + 1) % self.topology.controllers;
         }
-        if late(&self.alter_request) {
-            self.alter_request = None;
+        if self.alter_request.take_if(|request| request.deadline <= ctx.now).is_some() {
             self.alter.failed(ctx.wall);
         }
         for request in [&mut self.registration_request, &mut self.heartbeat_request, &mut self.metadata_request] {
@@ -54,16 +51,18 @@ impl Broker {
             self.heartbeat_at = ctx.now + BROKER_HEARTBEAT;
             let (broker, epoch, want_shut_down) = (self.id, self.epoch, self.stopping);
             let offset = self.image.offset();
-            self.send_to_controller(Message::Heartbeat { id: request.id, broker, epoch, offset, want_shut_down }, ctx);
+            let offline_dir = self.offline_dir().filter(|_| !ctx.bug.hides_disk_failures());
+            let heartbeat = Message::Heartbeat { id: request.id, broker, epoch, offset, want_shut_down, offline_dir };
+            self.send_to_controller(heartbeat, ctx);
         }
     }
 
-    fn send_to_controller(&self, message: Message, ctx: &mut Ctx<'_>) {
+    pub(super) fn send_to_controller(&self, message: Message, ctx: &mut Ctx<'_>) {
         ctx.send(self.me, Addr::Controller(self.controller), message);
     }
 
     /// Switches to the next controller after a NOT_CONTROLLER error.
-    fn handle_controller_error(&mut self, from: Addr, code: ErrorCode) {
+    pub(super) fn handle_controller_error(&mut self, from: Addr, code: ErrorCode) {
         if code == ErrorCode::NotController && from == Addr::Controller(self.controller) {
             self.controller = (self.controller + 1) % self.topology.controllers;
         }
@@ -202,8 +201,9 @@ impl Broker {
             }
         }
         for id in &changes.brokers {
-            let eligibility = self.eligibility(*id);
-            for replica in &mut self.replicas {
+            for part in 0..self.replicas.len() {
+                let eligibility = self.eligibility(*id, part);
+                let replica = &mut self.replicas[part];
                 if replica.state.as_mut().is_some_and(|state| state.broker_changed(*id, eligibility)) {
                     replica.advance(self.index, self.rules, ctx);
                 }

@@ -36,6 +36,8 @@ pub struct Replica {
     /// The high watermark last sent to each follower in this leader epoch, by follower index.
     sent_high_watermarks: Vec<Offset>,
     pending: Vec<PendingProduce>,
+    /// Whether its log directory has failed.
+    offline: bool,
 }
 
 impl Replica {
@@ -48,6 +50,7 @@ impl Replica {
             locating: None,
             sent_high_watermarks: Vec::new(),
             pending: Vec::new(),
+            offline: false,
         }
     }
 
@@ -56,7 +59,29 @@ impl Replica {
     }
 
     pub(super) fn sync(&mut self) {
-        self.log.sync();
+        if !self.offline {
+            self.log.sync();
+        }
+    }
+
+    /// Returns whether its log directory has failed.
+    pub const fn is_offline(&self) -> bool {
+        self.offline
+    }
+
+    /// Stops serving the partition, because its log directory has failed.
+    pub(super) fn go_offline(&mut self, me: BrokerId, keeps_fetching: bool, ctx: &mut Ctx<'_>) {
+        self.offline = true;
+        self.locating = None;
+        self.fail_pending(me, ctx);
+        if !keeps_fetching || self.follower.is_none() {
+            self.close();
+        }
+    }
+
+    /// Stops leading or following.
+    pub(super) fn close(&mut self) {
+        (self.state, self.follower, self.locating) = (None, None, None);
     }
 
     pub const fn log(&self) -> &SimLog {
@@ -65,7 +90,7 @@ impl Replica {
 
     /// Deletes all committed records, as retention would.
     pub(super) fn expire(&mut self) {
-        if let Some(high_watermark) = self.high_watermark() {
+        if let Some(high_watermark) = self.high_watermark().filter(|_| !self.offline) {
             self.log.delete_below(high_watermark);
         }
     }
@@ -107,6 +132,9 @@ impl Replica {
         rules: IsrRules,
         ctx: &mut Ctx<'_>,
     ) {
+        if self.offline {
+            return;
+        }
         let assignment = Assignment {
             leader: image.leader,
             leader_epoch: image.leader_epoch,
@@ -155,7 +183,7 @@ impl Replica {
     /// Deletes the replica and its log after the partition was reassigned to other brokers.
     pub(super) fn leave(&mut self, me: BrokerId, ctx: &mut Ctx<'_>) {
         self.fail_pending(me, ctx);
-        *self = Replica::new(self.part, SimLog::default());
+        *self = Replica { offline: self.offline, ..Replica::new(self.part, SimLog::default()) };
     }
 
     fn fail_pending(&mut self, me: BrokerId, ctx: &mut Ctx<'_>) {

@@ -69,10 +69,10 @@ impl Broker {
         wants: Vec<FetchPartition>,
         ctx: &mut Ctx<'_>,
     ) {
-        let eligibility = self.eligibility(follower);
         let mut moved = Vec::new();
         let mut rejected = Vec::new();
         for want in &wants {
+            let eligibility = self.eligibility(follower, want.part);
             let replica = &mut self.replicas[want.part];
             if replica.check_position(want, ctx.bug.truncates_to_high_watermark()) != PositionCheck::Matches {
                 continue;

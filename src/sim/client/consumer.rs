@@ -43,6 +43,11 @@ impl Consumer {
         }
     }
 
+    /// Returns the next offset that the consumer reads in a partition.
+    pub fn position(&self, part: PartIndex) -> i64 {
+        self.positions[part].get()
+    }
+
     /// Returns whether the consumer has reached these end offsets.
     pub fn has_read(&self, end: impl Fn(PartIndex) -> usize) -> bool {
         self.positions.iter().enumerate().all(|(part, position)| position.get() >= end(part) as i64)

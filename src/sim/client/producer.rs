@@ -60,6 +60,8 @@ pub struct Producer {
     partitions: Vec<PartitionQueue>,
     /// For each partition, the time until which no batches are created.
     paused_until: Vec<Micros>,
+    /// A partition for which no batches are created.
+    quiet: Option<PartIndex>,
     next_seq: u64,
     /// The next record's value. Values are unique across producers.
     next_value: u64,
@@ -85,6 +87,7 @@ impl Producer {
             paused_until: vec![0; parts.len()],
             parts,
             leaders: LeaderCache::new(Addr::Client(n), brokers),
+            quiet: None,
             next_seq: 0,
             next_value: (n as u64 + 1) << 32,
             busy,
@@ -95,6 +98,11 @@ impl Producer {
     /// Stops creating batches for a partition until the given time.
     pub fn pause(&mut self, part: PartIndex, until: Micros) {
         self.paused_until[part] = until;
+    }
+
+    /// Sets the partition that gets no writes until the next call.
+    pub const fn set_quiet(&mut self, part: Option<PartIndex>) {
+        self.quiet = part;
     }
 
     /// Returns whether a partition has no queued or in-flight batches.
@@ -114,7 +122,12 @@ impl Producer {
 
     /// Returns whether every partition has acknowledged a batch created at or after `since`.
     pub fn made_progress_since(&self, since: Micros) -> bool {
-        self.partitions.iter().all(|partition| partition.last_acked_created_at.is_some_and(|born| born >= since))
+        (0..self.partitions.len()).all(|part| self.has_written_since(part, since))
+    }
+
+    /// Returns whether a partition has acknowledged a batch created at or after `since`.
+    pub fn has_written_since(&self, part: PartIndex, since: Micros) -> bool {
+        self.partitions[part].last_acked_created_at.is_some_and(|born| born >= since)
     }
 
     /// Runs periodic work.
@@ -123,7 +136,7 @@ impl Producer {
         if self.producing && ctx.rng.chance(self.busy) {
             let part = ctx.rng.index(self.partitions.len());
             let count = 1 + ctx.rng.below(3) as i32;
-            if self.paused_until[part] <= ctx.now {
+            if self.paused_until[part] <= ctx.now && self.quiet != Some(part) {
                 self.create_batch(part, count, ctx);
             }
         }

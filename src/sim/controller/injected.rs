@@ -1,8 +1,26 @@
-//! Changes that an injected bug makes to a request before the controller validates it.
+//! Changes that an injected bug makes to the inputs of a controller's decision.
 
+use super::super::message::directory_id;
 use logbus_model::BrokerId;
-use logbus_state::metadata::MetadataImage;
+use logbus_state::metadata::{MetadataChanges, MetadataImage};
 use logbus_wire::messages::alter_partition::AlterPartitionRequest;
+use logbus_wire::records::metadata::{BrokerRegistrationChangeRecord, MetadataRecord};
+
+/// Returns an image in which no log directory has failed.
+pub(super) fn all_online(image: &MetadataImage, log_dirs: usize) -> MetadataImage {
+    let mut changed = image.clone();
+    for broker in image.brokers() {
+        let record = MetadataRecord::BrokerRegistrationChangeRecord(BrokerRegistrationChangeRecord {
+            broker_id: broker.id.get(),
+            broker_epoch: broker.epoch,
+            log_dirs: (0..log_dirs).map(|dir| directory_id(broker.id, dir)).collect(),
+            ..BrokerRegistrationChangeRecord::default()
+        });
+        // The ID and the epoch come from the image, so the record applies.
+        let _ = changed.apply(&record, &mut MetadataChanges::default());
+    }
+    changed
+}
 
 /// Replaces the epochs in an AlterPartition request with the current ones, so that a stale request passes validation.
 pub(super) fn refresh_epochs(image: &MetadataImage, request: &mut AlterPartitionRequest) {

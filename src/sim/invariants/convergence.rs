@@ -50,6 +50,13 @@ pub(in super::super) fn converges(world: &mut World) -> bool {
 }
 
 fn heal(world: &mut World) {
+    heal_all_but_disks(world);
+    world.repair_disk();
+}
+
+/// Ends every fault except a disk failure, and resumes the writes to the quiet partition.
+pub(in super::super) fn heal_all_but_disks(world: &mut World) {
+    world.producers.iter_mut().for_each(|producer| producer.set_quiet(None));
     world.network.heal();
     for machine in &mut world.machines {
         machine.slow_disk_until = 0;

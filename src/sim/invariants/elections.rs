@@ -1,6 +1,7 @@
 //! An unclean leader election needs `unclean.leader.election.enable`, and is the last resort even then.
 
 use super::super::controller::{TOPIC, topic_config};
+use super::directories::is_offline;
 use super::{Violation, Violations};
 use logbus_model::BrokerId;
 use logbus_state::metadata::{MetadataImage, RecoveryState};
@@ -30,7 +31,8 @@ impl Elections {
             if old.isr.is_empty() && old.elr().iter().all(leaves_elr) && old.last_known_elr() == [leader] {
                 continue;
             }
-            let objection = match eligible.find(|id| after.is_active(**id) && new.has_replica(**id)) {
+            let can_lead = |id| after.is_active(id) && new.has_replica(id) && !is_offline(after, new, id);
+            let objection = match eligible.find(|id| can_lead(**id)) {
                 Some(id) => format!("broker {id} is eligible"),
                 None if topic_config(before, "unclean.leader.election.enable") != Some(true) => "it is disabled".into(),
                 None => {
