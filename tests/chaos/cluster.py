@@ -193,6 +193,7 @@ class Cluster:
             "auto.offset.reset": "error",
             "enable.auto.commit": False,
             "enable.partition.eof": True,
+            "log_level": 0,
         })
         consumer.assign([TopicPartition(t, i, OFFSET_BEGINNING) for t, i in open_ends])
 

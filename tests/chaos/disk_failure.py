@@ -12,6 +12,7 @@ import contextlib
 import itertools
 import os
 import shutil
+import signal
 import sys
 import tempfile
 import threading
@@ -22,7 +23,7 @@ import shell
 from cluster import Cluster
 from confluent_kafka import KafkaError, Message, Producer
 from confluent_kafka.admin import NewTopic
-from disks import DetachableDisk
+from disks import DetachableDisk, Disk
 from failed_disks import expect_exit
 from moves import reassign
 from network import Network
@@ -34,7 +35,7 @@ from run import isolate
 
 # A `controller` is a leader whose node is also the active controller.
 ROLES = ("leader", "follower", "controller")
-ERRORS = ("file-system", "device")
+ERRORS = ("file-system", "device", "read")
 PARTITIONS = 4
 DISK_MIB = 512
 TIMEOUT_SECONDS = 90
@@ -134,6 +135,16 @@ def running_cluster(logbus: str, home: str, layout: str) -> Iterator[Cluster]:
         shell.run(["umount", "-l", images])
 
 
+def fail_before_replication(disk: Disk, followers: list[Node]) -> None:
+    """Fails a leader's disk while the producer waits for the followers, so that only their fetches get the error."""
+    for follower in followers:
+        follower.signal(signal.SIGSTOP)
+    time.sleep(10 * SEND_INTERVAL_SECONDS)
+    disk.fail()
+    for follower in followers:
+        follower.signal(signal.SIGCONT)
+
+
 def run_case(cluster: Cluster, role: str, error: str) -> tuple[float, int]:
     """Returns the longest pause and the number of acknowledged records."""
     if (controller := cluster.controller()) is None:
@@ -160,6 +171,8 @@ def run_case(cluster: Cluster, role: str, error: str) -> tuple[float, int]:
         time.sleep(1)
         if error == "device":
             disk.detach()
+        elif error == "read":
+            fail_before_replication(disk, [other for other in cluster.nodes if other is not node])
         else:
             disk.fail()
         # Writes to a failed device succeed until the next writeback or sync.
@@ -194,15 +207,18 @@ def main() -> int:
     parser.add_argument("--logbus", required=True, help="the binary")
     parser.add_argument("--layout", nargs="+", choices=LAYOUTS, default=LAYOUTS, help="the nodes' log directories")
     parser.add_argument("--role", nargs="+", choices=ROLES, default=ROLES, help="the node whose disk fails")
-    parser.add_argument("--error", nargs="+", choices=ERRORS, default=ERRORS, help="the layer that fails")
+    parser.add_argument("--error", nargs="+", choices=ERRORS, default=ERRORS, help="how the disk fails")
     parser.add_argument("--max-pause", type=float, default=2, metavar="SECONDS", help="default: %(default)s")
     options = parser.parse_args()
+    cases = itertools.product(options.layout, options.role, options.error)
+    if not (selected := [(layout, role, error) for layout, role, error in cases if error != "read" or role == "leader"]):
+        parser.error("--error read needs --role leader")
     isolate()
     Network(3)
     home = tempfile.mkdtemp(prefix="logbus-disk-failure-")
     problems, pauses = [], []
     print("| layout | role | error | acknowledged and read | longest pause |\n|---|---|---|---:|---:|", flush=True)
-    for layout, role, error in itertools.product(options.layout, options.role, options.error):
+    for layout, role, error in selected:
         case = f"{layout}.{role}.{error}"
         try:
             with running_cluster(options.logbus, os.path.join(home, case), layout) as cluster:

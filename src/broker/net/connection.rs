@@ -53,6 +53,11 @@ pub(super) enum CloseReason {
 }
 
 impl CloseReason {
+    /// Returns whether the records of a response could not be read from their file.
+    pub(super) fn is_disk_error(&self) -> bool {
+        matches!(self, CloseReason::Io(error) if rustix::io::Errno::from_io_error(error) == Some(rustix::io::Errno::IO))
+    }
+
     /// Returns whether to log a warning, because the peer violated the protocol.
     pub(super) fn is_notable(&self) -> bool {
         match self {

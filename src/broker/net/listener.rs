@@ -377,6 +377,10 @@ impl Acceptor {
         let ended = connection.serve(self.stop.clone()).await;
         let client_id = connection.client_id();
         drop(connection);
+        if ended.is_disk_error() {
+            // No append may follow to find the failure, because producers wait for the followers that cannot fetch.
+            self.broker.replicas.report_read_error();
+        }
         let cause = || (peer.ip(), &client_id, ended.to_string());
         let line = if ended.is_notable() {
             self.protocol_violations.lock().record_once(cause(), Instant::now())

@@ -58,6 +58,7 @@ pub struct Replicas {
     page_cache: Option<Arc<PageCacheBound>>,
     proposals: Arc<IsrProposals>,
     dir_failed: Notify,
+    read_failed: Notify,
     dir_failures: watch::Sender<()>,
     /// Partitions whose logs exist on disk and have not been opened yet.
     unopened: Mutex<Vec<Arc<Partition>>>,
@@ -133,6 +134,7 @@ impl Replicas {
                 page_cache,
                 proposals,
                 dir_failed: Notify::new(),
+                read_failed: Notify::new(),
                 dir_failures: watch::Sender::new(()),
                 unopened: Mutex::new(Vec::new()),
                 has_unopened: AtomicBool::new(false),

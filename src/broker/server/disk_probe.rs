@@ -16,6 +16,7 @@ pub(super) struct DiskProbe {
     requests: Sender<()>,
     results: Receiver<Result<(), LogError>>,
     is_writing: bool,
+    is_urgent: bool,
     /// Time since the last write started.
     elapsed: Duration,
 }
@@ -26,7 +27,12 @@ impl DiskProbe {
         let ((requests, requested), (finished, results)) = (mpsc::channel(), mpsc::channel());
         let run = move || requested.iter().try_for_each(|()| finished.send(probe_disk(&dir).inspect_err(&on_error)));
         std::thread::Builder::new().name("disk-probe".to_owned()).spawn(run)?;
-        Ok(DiskProbe { requests, results, is_writing: false, elapsed: Duration::ZERO })
+        Ok(DiskProbe { requests, results, is_writing: false, is_urgent: false, elapsed: Duration::ZERO })
+    }
+
+    /// Makes the next write due now.
+    pub(super) const fn expedite(&mut self) {
+        self.is_urgent = true;
     }
 
     /// Advances the probe's clock, and returns how long the current write has taken.
@@ -36,7 +42,7 @@ impl DiskProbe {
             self.is_writing = false;
             result?;
         }
-        if !self.is_writing && self.elapsed >= INTERVAL {
+        if !self.is_writing && (std::mem::take(&mut self.is_urgent) || self.elapsed >= INTERVAL) {
             (self.is_writing, self.elapsed) = (self.requests.send(()).is_ok(), Duration::ZERO);
         }
         Ok(if self.is_writing { self.elapsed } else { Duration::ZERO })

@@ -81,10 +81,16 @@ impl Supervisor {
     async fn run(mut self) {
         let mut dir_failures = self.broker.replicas.dir_failures();
         let mut quorum_failed = self.broker.controller.quorum().failed();
+        // Read errors count once per tick, so that a client's retries cannot stop the clock.
+        let mut has_ticked = true;
         let (reason, suspect_dir) = loop {
             let elapsed = tokio::select! {
                 () = sleep(TICK) => TICK,
                 _ = dir_failures.changed() => Duration::ZERO,
+                () = self.broker.replicas.wait_for_read_error(), if has_ticked => {
+                    self.dirs.iter_mut().for_each(|dir| dir.probe.expedite());
+                    Duration::ZERO
+                }
                 reason = &mut quorum_failed => {
                     if self.health.is_stopping() {
                         quorum_failed = Box::pin(std::future::pending());
@@ -93,6 +99,7 @@ impl Supervisor {
                     break (reason, Some(self.metadata_dir.clone()));
                 }
             };
+            has_ticked = !elapsed.is_zero();
             if let Some((reason, dir)) = self.check_disks(elapsed) {
                 break (reason, Some(dir));
             }

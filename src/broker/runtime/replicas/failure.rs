@@ -29,6 +29,16 @@ impl Replicas {
         self.dir_failures.subscribe()
     }
 
+    /// Requests a test write in every directory, after an I/O error on a file whose directory is unknown.
+    pub(crate) fn report_read_error(&self) {
+        self.read_failed.notify_one();
+    }
+
+    /// Resolves after [`Replicas::report_read_error`].
+    pub(crate) async fn wait_for_read_error(&self) {
+        self.read_failed.notified().await;
+    }
+
     /// Handles an error in a log directory: marks its disk as full, or takes the directory offline after an I/O error.
     pub fn handle_dir_error(&self, dir: &LogDir, error: &LogError) {
         if error.is_full() {
