@@ -226,6 +226,7 @@ mod tests {
                 ("broker", "logbus.audit.events"),
                 ("broker", "logbus.audit.file"),
                 ("broker", "logbus.audit.lines.per.minute"),
+                ("broker", "logbus.log.dir.hang.timeout.ms"),
                 ("broker", "logbus.metrics.exporters"),
                 ("broker", "logbus.quorum.handover.enable"),
                 ("broker", "logbus.schema.registry.enable"),
