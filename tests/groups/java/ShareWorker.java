@@ -17,7 +17,7 @@ public class ShareWorker {
     final KafkaShareConsumer<String, String> consumer;
     /** Whether a record's lock is being renewed, and until when. */
     boolean isHolding;
-    long holdUntil;
+    Long holdUntil;
     String heldKey;
     boolean hasOutlivedLock;
 
@@ -73,7 +73,7 @@ public class ShareWorker {
         if (!isHolding && !hasOutlivedLock) {
             isHolding = true;
             heldKey = record.key();
-            holdUntil = System.nanoTime() + consumer.acquisitionLockTimeoutMs().orElseThrow() * 1_250_000L;
+            holdUntil = null;
         }
         return isHolding && record.key().equals(heldKey);
     }
@@ -83,8 +83,10 @@ public class ShareWorker {
      * went to several brokers, the 4.4 client may never return the renewed record, or any other.
      */
     void renew(ConsumerRecord<String, String> record) throws InterruptedException {
-        boolean isDue = System.nanoTime() >= holdUntil;
+        boolean isDue = holdUntil != null && System.nanoTime() >= holdUntil;
         acknowledge(record, isDue ? AcknowledgeType.ACCEPT : AcknowledgeType.RENEW);
+        // The test measures from the first renewal, which a slow commit can delay.
+        if (holdUntil == null) holdUntil = System.nanoTime() + consumer.acquisitionLockTimeoutMs().orElseThrow() * 1_250_000L;
         boolean isConfirmed = commit();
         isHolding = isConfirmed && !isDue;
         hasOutlivedLock = isConfirmed && isDue;
