@@ -105,7 +105,7 @@ mod tests {
             let directory =
                 |(id, state): (Option<Uuid>, _)| NodeDirectory { id, has_metadata_log: id.is_none(), state };
             let dirs: Vec<_> = [None, Some(first), Some(second)].into_iter().zip(states).map(directory).collect();
-            assert_eq!(rules.check(&dirs, image.broker(BrokerId(1))), expected, "{states:?}");
+            assert_eq!(rules.check(&dirs, image.broker(BrokerId(1)).map(AsRef::as_ref)), expected, "{states:?}");
         }
     }
 }
