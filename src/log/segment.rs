@@ -155,9 +155,13 @@ impl Segment {
     /// Creates the files of a segment before its first write.
     pub(crate) fn create(&mut self, preallocate: Option<u64>) -> Result<(), LogError> {
         let file = self.open_with(OpenOptions::new().create(true).truncate(false).read(true).write(true))?;
-        if let Some(bytes) = preallocate {
-            let path = self.path(FileKind::Log);
-            rustix::fs::fallocate(&*file, rustix::fs::FallocateFlags::KEEP_SIZE, 0, bytes).at("preallocate", &path)?;
+        // Preallocation must neither fill the disk nor fail the directory of a file system that lacks it.
+        let free = || rustix::fs::fstatvfs(&*file).map_or(0, |disk| disk.f_bavail.saturating_mul(disk.f_frsize));
+        if let Some(bytes) = preallocate.filter(|bytes| *bytes <= free() / 2)
+            && rustix::fs::fallocate(&*file, rustix::fs::FallocateFlags::KEEP_SIZE, 0, bytes).is_err()
+        {
+            // A failed call keeps the blocks that it got.
+            file.set_len(self.size).at("truncate", &self.path(FileKind::Log))?;
         }
         // Index entries stay in memory until a checkpoint, but operators and Kafka's tools expect the files to exist.
         for kind in [FileKind::OffsetIndex, FileKind::TimeIndex] {

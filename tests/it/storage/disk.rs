@@ -23,6 +23,15 @@ fn fill(client: &TestClient, topic: &str, partition: i32) -> (usize, PartitionPr
 }
 
 #[test]
+fn a_segment_that_is_too_large_to_preallocate_still_accepts_records() {
+    let Some(disk) = TinyDisk::mount("preallocation on a small disk", 64) else { return };
+    let broker = Broker::with(&[&format!("log.dirs={}", disk.path().display())]);
+    let client = TestClient::connect(&broker.bootstrap());
+    client.create("t", 1, &["preallocate=true"]);
+    assert_eq!(code(&client.produce("t", 0, batch_of(b"x", TimestampMs::now()))), ErrorCode::None);
+}
+
+#[test]
 fn full_disk_rejects_appends_serves_reads_and_does_not_affect_other_disks() {
     let Some(disk) = TinyDisk::mount("a full disk", 4) else { return };
     let healthy = tempfile::tempdir().unwrap();
