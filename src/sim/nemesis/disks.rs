@@ -14,17 +14,17 @@ pub(crate) enum DiskFault {
     /// The directory with the metadata log fails, which may be the only one. The broker exits.
     FailedMetadataDir,
     /// A machine is back with empty directories before any other has noticed that it stopped.
-    InstantWipe,
+    QuickWipe,
 }
 
 impl DiskFault {
-    pub(crate) const ALL: [DiskFault; 3] = [DiskFault::FailedDir, DiskFault::FailedMetadataDir, DiskFault::InstantWipe];
+    pub(crate) const ALL: [DiskFault; 3] = [DiskFault::FailedDir, DiskFault::FailedMetadataDir, DiskFault::QuickWipe];
 
     pub(crate) const fn name(self) -> &'static str {
         match self {
             DiskFault::FailedDir => "failed_dir",
             DiskFault::FailedMetadataDir => "failed_metadata_dir",
-            DiskFault::InstantWipe => "instant_wipe",
+            DiskFault::QuickWipe => "quick_wipe",
         }
     }
 }
@@ -111,7 +111,7 @@ impl Nemesis {
         self.lost = Some(index);
         if world.rng.chance(20) {
             world.stop_machine(node, StopKind::Wiped, world.now + MS);
-            return Some(DiskFault::InstantWipe);
+            return Some(DiskFault::QuickWipe);
         }
         let quiet_dir = world.brokers[index].broker()?.dir_of(world.plan.topic.partitions - 1);
         let dir = if world.rng.chance(50) { quiet_dir } else { world.rng.index(world.plan.topology.log_dirs) };
