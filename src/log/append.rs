@@ -5,12 +5,11 @@ use std::io::IoSlice;
 use smallvec::SmallVec;
 
 use super::error::{AppendError, LogError, ignore_disk_full};
-use super::files::FileKind;
 use super::handle::Log;
 use super::producers::{AppendDecision, AppendOrigin, BatchMeta, ProducerRules, validate_first_sequence};
 use super::scan::LogEntry;
 use super::segment::Segment;
-use super::txn_index::{AbortedTxn, append_txn};
+use super::txn_index::AbortedTxn;
 use logbus_model::{LeaderEpoch, Offset, TimestampMs};
 use logbus_wire::batch::{BatchHeader, EndTxnMarker, HEADER_LEN, RecordsIter, TimestampType};
 
@@ -339,21 +338,22 @@ impl Log {
     /// Applies a batch in the active segment to the producer state and, if it aborts a transaction, to the transaction
     /// index.
     fn update_producer_state(&mut self, header: &BatchHeader, marker: Option<EndTxnMarker>) -> Result<(), LogError> {
-        self.replay(self.segments.len() - 1, header, marker, true)
+        self.replay(self.segments.len() - 1, header, marker, true);
+        if marker.is_some() { self.active_mut().write_pending_aborted() } else { Ok(()) }
     }
 
     /// Like [`Log::update_producer_state`], for a batch in any segment. Set `index_abort` if the transaction index does
-    /// not have the entry yet.
+    /// not have the entry yet. It is then left pending.
     pub(super) fn replay(
         &mut self,
         segment: usize,
         header: &BatchHeader,
         marker: Option<EndTxnMarker>,
         index_abort: bool,
-    ) -> Result<(), LogError> {
+    ) {
         let Some(marker) = marker else {
             self.producers.apply(header);
-            return Ok(());
+            return;
         };
         if let Some(txn) = self.producers.apply_marker(header, marker) {
             if txn.aborted && index_abort {
@@ -363,13 +363,10 @@ impl Log {
                     last_offset: txn.last_offset,
                     last_stable_offset: self.producers.stable_offset_after(&txn),
                 };
-                let segment = &mut self.segments[segment];
-                append_txn(&segment.path(FileKind::TxnIndex), &aborted)?;
-                segment.has_aborted = true;
+                self.segments[segment].pending_aborted.push(aborted);
             }
             self.producers.complete(&txn);
         }
-        Ok(())
     }
 
     /// Rolls a new segment at `base`, which is at or after the log end offset.

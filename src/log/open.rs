@@ -154,6 +154,9 @@ impl Log {
             return Ok((log, report));
         }
         log.written_offset = if spec.clean_shutdown { log.end } else { spec.trusted().min(log.end) };
+        if log.has_pending_indexes {
+            log.written_offset = log.recovery_point;
+        }
         // Until the next checkpoint, another recovery would scan the same bytes again.
         log.uncheckpointed = report.scanned_bytes;
         Ok((log, report))

@@ -100,10 +100,9 @@ impl Log {
     pub fn aborted_transactions(&self, from: Offset, to: Offset) -> Result<Vec<AbortedTxn>, LogError> {
         let mut found = Vec::new();
         for segment in &self.segments[self.segment_index(from)..] {
-            if !segment.has_aborted {
-                continue;
-            }
-            for txn in read_txn_index(&segment.path(FileKind::TxnIndex))? {
+            let indexed =
+                if segment.has_aborted { read_txn_index(&segment.path(FileKind::TxnIndex))? } else { Vec::new() };
+            for txn in indexed.into_iter().chain(segment.pending_aborted.iter().copied()) {
                 if txn.overlaps(from, to) {
                     found.push(txn);
                 }

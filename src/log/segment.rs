@@ -19,7 +19,7 @@ use super::index::{Entry as _, IndexWindow, MemoryIndex, OffsetEntry, TimeEntry}
 use super::open_files::{FileSlot, OPEN_FILES};
 use super::scan::{LazyPath, LogEntry, SCAN_CHUNK, Scanner, Step};
 use super::source::Source;
-use super::txn_index::truncate_txn_index;
+use super::txn_index::{AbortedTxn, append_txn, truncate_txn_index};
 use logbus_model::{Offset, TimestampMs};
 
 /// The largest timestamp of a segment, and the last offset of the batch that has it.
@@ -66,6 +66,8 @@ pub(crate) struct Segment {
     /// The time of creation or opening. Used for time-based rolling if batches have no timestamps.
     pub(crate) created: TimestampMs,
     pub(crate) has_aborted: bool,
+    /// The entries that follow those in the transaction index. They stay here if recovery finds the disk full.
+    pub(crate) pending_aborted: Vec<AbortedTxn>,
     /// Whether the file's directory entry is not durable yet.
     pub(crate) is_new: bool,
     /// The position up to which this process has requested preallocation.
@@ -92,6 +94,7 @@ impl Segment {
             dirty_from: size,
             created,
             has_aborted: false,
+            pending_aborted: Vec::new(),
             is_new: false,
             preallocated_until: 0,
             first_timestamp: OnceLock::new(),
@@ -190,6 +193,16 @@ impl Segment {
         self.active =
             Some(Box::new(ActiveState { offsets, times, bytes_since_entry: 0, max, recent: VecDeque::new() }));
         Ok(())
+    }
+
+    /// Moves the pending entries to the transaction index, as far as they fit.
+    pub(crate) fn write_pending_aborted(&mut self) -> Result<(), LogError> {
+        let mut written = 0;
+        let write = |txn| append_txn(&self.path(FileKind::TxnIndex), txn).map(|()| written += 1);
+        let result = self.pending_aborted.iter().try_for_each(write);
+        self.has_aborted |= written > 0;
+        self.pending_aborted = self.pending_aborted[written..].to_vec();
+        result
     }
 
     /// Preallocates `bytes` more for the file, so that other writers cannot use up the space. This is best effort.
@@ -354,6 +367,7 @@ impl Segment {
         }
         // The index may not cover the last remaining batches.
         self.raise_max_from_tail()?;
+        self.pending_aborted.retain(|txn| txn.last_offset < offset);
         self.has_aborted = truncate_txn_index(&self.path(FileKind::TxnIndex), offset)?;
         if position == 0 {
             self.first_timestamp = OnceLock::new();

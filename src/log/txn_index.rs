@@ -77,7 +77,12 @@ pub fn read_txn_index(path: &Path) -> Result<Vec<AbortedTxn>, LogError> {
 pub(crate) fn append_txn(path: &Path, txn: &AbortedTxn) -> Result<(), LogError> {
     let open = || OpenOptions::new().create(true).append(true).open(path);
     let mut file = OPEN_FILES.open_with_retry(open).at("open", path)?;
-    file.write_all(&txn.encode()).at("write to", path)
+    let written = file.write_all(&txn.encode()).at("write to", path);
+    if written.as_ref().is_err_and(LogError::is_full) {
+        // A part of the entry may have fit.
+        truncate_txn_index(path, txn.last_offset)?;
+    }
+    written
 }
 
 /// Removes the entries whose marker is at or after `end`. Returns whether any entry remains.

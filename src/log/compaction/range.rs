@@ -92,6 +92,11 @@ impl Log {
     /// Starts a compaction of the range returned by [`Log::compactable`].
     pub fn compaction(&self, range: &Compactable) -> Result<Compaction, LogError> {
         self.check_fence()?;
+        if self.has_pending_indexes {
+            // With incomplete transaction indexes, aborted records would count as committed.
+            let (path, source) = (self.dir.to_path_buf(), std::io::ErrorKind::StorageFull.into());
+            return Err(LogError::Io { action: "write the indexes of", path, source });
+        }
         let closed = &self.segments[..self.segments.len() - 1];
         let sources = closed.iter().enumerate().take_while(|(_, segment)| segment.base < range.end);
         let producers = self.producers.iter().map(|(id, entry)| {

@@ -8,7 +8,7 @@ use super::RecoveryReport;
 use super::listing::remove_all;
 use super::segments::Recovered;
 use crate::append::read_marker;
-use crate::error::{IoContext, LogError};
+use crate::error::{IoContext, LogError, ignore_disk_full};
 use crate::files::{FileKind, segment_file_name};
 use crate::handle::Log;
 use crate::open_files::OPEN_FILES;
@@ -124,9 +124,16 @@ impl Log {
                 } else {
                     None
                 };
-                self.replay(i, &header, marker, header.base_offset >= rebuild_txns_from)?;
+                self.replay(i, &header, marker, header.base_offset >= rebuild_txns_from);
             }
-            self.segments[i].release();
+            let segment = &mut self.segments[i];
+            ignore_disk_full(segment.write_pending_aborted())?;
+            if !segment.pending_aborted.is_empty() {
+                // The next recovery must rebuild these entries too.
+                self.recovery_point = self.recovery_point.min(segment.base);
+                self.has_pending_indexes = true;
+            }
+            segment.release();
         }
         Ok(())
     }

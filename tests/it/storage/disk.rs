@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 use std::process::Command;
 
 use logbus::log::files::RESERVE_FILE;
-use logbus::model::{ErrorCode, TimestampMs};
+use logbus::log::{BatchToAppend, Log, RecoverySpec};
+use logbus::model::{ErrorCode, LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
+use logbus::wire::batch::{BatchBuilder, BatchHeader, BuilderOptions, EndTxnMarker, RecordToWrite, end_txn_batch};
 use logbus::wire::messages::produce::PartitionProduceResponse;
 
 use crate::support::harness::{Broker, TinyDisk, command_result, logbus, wait_until};
@@ -140,6 +142,44 @@ fn disk_filled_by_other_files_is_served_after_a_kill() {
     let deleted =
         command_result(logbus(["topics", "delete", "kept", "--yes", "-b", &broker.bootstrap()]).output().unwrap());
     assert_eq!(deleted.code, 0, "{deleted:?}; log:\n{}", broker.log());
+}
+
+#[test]
+fn recovery_on_a_full_disk_keeps_aborted_transactions_until_their_index_fits() {
+    let Some(disk) = TinyDisk::mount("recovery with no free space", 1) else { return };
+    let (dir, now) = (disk.path().join("t-0"), TimestampMs::now());
+    let open = |clean_shutdown| {
+        Log::open(&dir, Default::default(), RecoverySpec { clean_shutdown, ..Default::default() }, now).unwrap().0
+    };
+    let (producer_id, producer_epoch) = (ProducerId(1), ProducerEpoch(0));
+    let options = BuilderOptions {
+        producer_id,
+        producer_epoch,
+        base_sequence: Sequence(0),
+        transactional: true,
+        ..Default::default()
+    };
+    let mut batch = BatchBuilder::new(options);
+    batch.append(&RecordToWrite { timestamp: now, value: Some(b"v"), ..Default::default() });
+    let abort = EndTxnMarker { committed: false, coordinator_epoch: 0 };
+    let abort = end_txn_batch(producer_id, producer_epoch, abort, now, Offset(0), LeaderEpoch(0));
+    let mut log = open(false);
+    for bytes in &[batch.build().unwrap(), abort] {
+        let batch = BatchToAppend { header: BatchHeader::parse(bytes).unwrap(), bytes };
+        log.append(&[batch], LeaderEpoch(0), now, &Default::default()).unwrap();
+    }
+    drop(log);
+    std::fs::remove_file(dir.join("00000000000000000000.txnindex")).unwrap();
+    let filler = disk.path().join("filler");
+    assert!(std::fs::write(&filler, vec![0; 2 << 20]).is_err());
+
+    let aborted = |log: &Log| log.aborted_transactions(Offset(0), Offset(2)).unwrap().len();
+    let mut log = open(false);
+    assert_eq!(aborted(&log), 1);
+    assert!(log.close_clean(now).unwrap_err().is_full());
+    std::fs::remove_file(filler).unwrap();
+    log.close_clean(now).unwrap();
+    assert_eq!((aborted(&log), aborted(&open(true))), (1, 1));
 }
 
 #[test]
