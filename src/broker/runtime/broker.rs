@@ -331,6 +331,9 @@ impl Broker {
                     // Until this process has registered, a leadership is that of the previous one.
                     let is_leader = state.leader == self.id && self.replicas.dirs().allows_writes();
                     let name = TopicPartition::new(topic.clone(), partition);
+                    if is_leader && state.recovery == RecoveryState::Recovering && state.replicas.len() > 1 {
+                        tracing::warn!(partition = %name, leader_epoch = %state.leader_epoch, "became leader through an unclean election; other replicas will discard records that this one lacks");
+                    }
                     self.replicas.place(Placement { name, topic_id, assignment, directory, is_given_up, config });
                     self.report_directory(topic_id, partition, &state);
                     self.update_fetcher(topic_id, partition, &state);

@@ -15,6 +15,7 @@ pub(super) enum Cause {
     ControlledShutdown(i32),
     Unregistered(i32),
     Registered(i32),
+    DirectoryFailed(i32),
 }
 
 impl Cause {
@@ -29,6 +30,9 @@ impl Cause {
             }
             MetadataRecord::BrokerRegistrationChangeRecord(r) if r.fenced > 0 => Some(Cause::Fenced(r.broker_id)),
             MetadataRecord::BrokerRegistrationChangeRecord(r) if r.fenced < 0 => Some(Cause::Unfenced(r.broker_id)),
+            MetadataRecord::BrokerRegistrationChangeRecord(r) if !r.log_dirs.is_empty() => {
+                Some(Cause::DirectoryFailed(r.broker_id))
+            }
             _ => None,
         }
     }
@@ -39,7 +43,8 @@ impl Cause {
             | Cause::Unfenced(id)
             | Cause::ControlledShutdown(id)
             | Cause::Unregistered(id)
-            | Cause::Registered(id) => id,
+            | Cause::Registered(id)
+            | Cause::DirectoryFailed(id) => id,
         }
     }
 
@@ -50,6 +55,7 @@ impl Cause {
             Cause::ControlledShutdown(id) => format!("broker {id} is in controlled shutdown"),
             Cause::Unregistered(id) => format!("broker {id} was unregistered"),
             Cause::Registered(id) => format!("broker {id} was restarted"),
+            Cause::DirectoryFailed(id) => format!("a log directory of broker {id} failed"),
         }
     }
 }

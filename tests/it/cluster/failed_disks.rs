@@ -7,7 +7,7 @@ use std::time::Duration;
 use logbus::model::{ErrorCode, TimestampMs};
 use logbus::wire::messages::delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
 
-use crate::support::harness::wait_until;
+use crate::support::harness::{command_result, logbus, wait_until};
 use crate::support::node::Node;
 use crate::support::node_cluster::NodeCluster;
 use crate::support::syscall_fault::InjectedFault;
@@ -46,6 +46,11 @@ fn a_quiet_replica_on_a_failed_disk_stays_out_of_the_isr() {
         std::thread::sleep(Duration::from_millis(100));
     }
     cluster.produce(0, "quiet", b"second");
+    let history = logbus(["cluster", "history", "--topic", "quiet", "--metadata-dir"])
+        .arg(cluster.nodes[0].path("metadata"))
+        .output();
+    let history = command_result(history.unwrap());
+    assert!(history.out.contains("a log directory of broker 1 failed"), "{history:?}");
 
     cluster.nodes[1].stop();
     repair_dir(&cluster.nodes[1], dir);
