@@ -157,8 +157,8 @@ pub struct Inner {
     commits: GroupCommit,
     waiters: Waiters,
     unopened: Option<Box<Unopened>>,
-    /// The log start offset before the leader advanced it, until the fetcher queues the checkpoint.
-    previous_log_start: Option<Offset>,
+    /// Whether the leader advanced the log start offset and it has not been checkpointed yet.
+    log_start_advanced: bool,
     is_active: bool,
     mark_requested: bool,
     clients: Option<Box<ClientState>>,
@@ -217,7 +217,7 @@ impl Partition {
             commits: GroupCommit::default(),
             waiters: Waiters::default(),
             unopened,
-            previous_log_start: None,
+            log_start_advanced: false,
             is_active: false,
             mark_requested: false,
             clients: None,

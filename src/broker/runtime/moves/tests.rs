@@ -301,7 +301,8 @@ fn failed_source_keeps_the_future_log() {
     append(&partition, 0..100);
     assert_eq!(fixture.request_move(SECOND), ErrorCode::None);
     fixture.step(1);
-    partition.go_offline();
+    let source = std::io::Error::other("a failed disk");
+    partition.on_storage_error(&logbus_log::LogError::Io { action: "read", path: "segment".into(), source });
     fixture.step(3);
     assert!(fixture.mover.replicas.futures().all().is_empty());
     assert_eq!(fixture.mover.replicas.failed_dirs(), [FIRST]);

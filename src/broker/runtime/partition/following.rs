@@ -239,8 +239,8 @@ impl Partition {
         }
         let start = response.log_start.min(inner.state.high_watermark());
         if start > inner.log.start_offset() {
-            inner.previous_log_start.get_or_insert(inner.log.start_offset());
             inner.log.delete_records(start)?;
+            inner.log_start_advanced = true;
             self.mark_active(inner);
         }
         Ok(())

@@ -186,12 +186,7 @@ impl Partition {
 
     /// Returns whether the leader has advanced the log start offset since the last call.
     pub fn take_raised_start(&self) -> bool {
-        self.take_previous_log_start().is_some()
-    }
-
-    /// Returns the earlier log start offset, if the leader has advanced it since the last call.
-    pub(crate) fn take_previous_log_start(&self) -> Option<Offset> {
-        self.inner.lock().previous_log_start.take()
+        std::mem::take(&mut self.inner.lock().log_start_advanced)
     }
 
     /// Applies retention and returns the deleted segments, for logging.

@@ -275,6 +275,7 @@ fn broken_log_does_not_take_its_directory_offline() {
     let root = tempfile::tempdir().unwrap();
     std::fs::create_dir(root.path().join("t-0")).unwrap();
     std::fs::write(root.path().join("t-0/partition.metadata"), "nonsense").unwrap();
+    std::fs::write(root.path().join("t-0/00000000000000000000.log"), batch(10)).unwrap();
     let replicas = open(root.path());
     let partition = place(&replicas, 1, 0);
     assert_eq!(read(&partition, 0), Err(ErrorCode::NotLeaderOrFollower));

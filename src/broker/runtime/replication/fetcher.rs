@@ -434,8 +434,8 @@ impl Fetcher {
         let outcome =
             entry.partition.apply_fetch_response(&mut entry.state, &sent, &response, now, self.settings.backoff_ms);
         if let FollowerOutcome::Appended(bytes) = outcome {
-            if let Some(previous) = entry.partition.take_previous_log_start() {
-                self.checkpoints.trimmed(&entry.partition, previous);
+            if entry.partition.take_raised_start() {
+                self.checkpoints.trimmed(&entry.partition, Offset(want.log_start_offset));
             }
             entry.in_sync = entry.state.position().offset >= response.high_watermark;
             if bytes > 0 {

@@ -89,8 +89,16 @@ mod tests {
         let records: [MetadataRecord; 3] = [
             RegisterBrokerRecord { broker_id: 1, broker_epoch: 7, fenced, ..Default::default() }.into(),
             TopicRecord { name: "t".into(), topic_id }.into(),
-            PartitionRecord { topic_id, replicas: vec![1, 2], leader, isr, adding_replicas, ..Default::default() }
-                .into(),
+            PartitionRecord {
+                topic_id,
+                partition_id: 0,
+                replicas: vec![1, 2],
+                leader,
+                isr,
+                adding_replicas,
+                ..Default::default()
+            }
+            .into(),
         ];
         let mut image = MetadataImage::default();
         for record in &records {
