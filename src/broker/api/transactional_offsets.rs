@@ -9,6 +9,7 @@ use crate::runtime::coordinator::Transaction;
 use crate::runtime::transactions::{TransactionalProducer, verify_transaction};
 use logbus_model::acl::{Operation, ResourceType};
 use logbus_model::{ErrorCode, LeaderEpoch, OFFSETS_TOPIC, Offset, ProducerEpoch, ProducerId};
+use logbus_state::coordinator::write_error;
 use logbus_state::groups::{Commit, PartitionCommit};
 use logbus_state::produce::TransactionTerms;
 use logbus_state::transactions::Producer;
@@ -90,7 +91,8 @@ pub async fn commit(broker: Arc<Broker>, call: Call, request: TxnOffsetCommitReq
     };
     let codes = match verify_offsets_partition(&broker, call.version, caller, &commit.group).await {
         Ok(transaction) => broker.groups.commit_in(transaction, commit).await,
-        Err(code) => vec![code; slots.len()],
+        // Clients look for a new coordinator only after a coordinator error, not after one of its partition.
+        Err(code) => vec![write_error(code); slots.len()],
     };
     for ((topic, partition), code) in slots.into_iter().zip(codes) {
         let code = match code {

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use logbus::model::{ErrorCode, TimestampMs};
 use logbus::wire::messages::delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
+use logbus::wire::messages::txn_offset_commit::{TxnOffsetCommitRequest, TxnOffsetCommitRequestTopic};
 
 use crate::support::harness::{command_result, logbus, wait_until};
 use crate::support::node::Node;
@@ -85,6 +86,28 @@ fn a_broker_exits_if_no_controller_records_its_failed_directory() {
     cluster.nodes[1].kill();
     break_dir(&cluster.nodes[0], "b");
     cluster.nodes[0].wait_for_failure("within log.dir.failure.timeout.ms");
+}
+
+#[test]
+fn a_coordinator_on_a_failed_disk_redirects_transactional_offset_commits() {
+    let offsets_topic = "offsets.topic.num.partitions=1\noffsets.topic.replication.factor=1";
+    let cluster = NodeCluster::start(1, &format!("{TWO_DISKS}\n{offsets_topic}"));
+    cluster.tool("topics create t --assignment 0");
+    cluster.tool("groups reset-offsets g --topic t --to-earliest --execute");
+    let node = &cluster.nodes[0];
+    break_dir(node, ["a", "b"].into_iter().find(|dir| node.path(dir).join("__consumer_offsets-0").exists()).unwrap());
+    cluster.wait_for_isr("__consumer_offsets", &[]);
+
+    let topic =
+        TxnOffsetCommitRequestTopic { name: "t".into(), partitions: vec![Default::default()], ..Default::default() };
+    let request = TxnOffsetCommitRequest {
+        transactional_id: "txn".into(),
+        group_id: "g".into(),
+        topics: vec![topic],
+        ..Default::default()
+    };
+    let response = cluster.client(0).send_version(&request, 5);
+    assert_eq!(ErrorCode::from_code(response.topics[0].partitions[0].error_code), ErrorCode::NotCoordinator);
 }
 
 #[test]
