@@ -7,6 +7,7 @@ mod drain;
 mod leaders;
 mod list;
 pub mod log_dirs;
+mod restart;
 pub(super) mod throttle;
 mod viewed;
 
@@ -27,6 +28,11 @@ pub enum Verb {
     LogDirs(log_dirs::Args),
     /// Check whether a broker can be restarted safely (exit code 5 if not)
     CanRestart(can_restart::Args),
+    /// Restart brokers safely, one at a time
+    ///
+    /// For each broker, waits until a restart is safe, runs your command, waits for a new process and for its replicas
+    /// to be in sync, and restores its leaders. The active controller goes last. The first failure stops the run.
+    Restart(restart::Args),
     /// Move all replicas off a broker
     Drain(drain::DrainArgs),
     /// Balance replicas and disk usage across brokers
@@ -44,6 +50,7 @@ impl Verb {
             Verb::Describe(args) => args.run(),
             Verb::LogDirs(args) => args.run(),
             Verb::CanRestart(args) => args.run(),
+            Verb::Restart(args) => args.run(),
             Verb::Drain(args) => args.run(),
             Verb::Rebalance(args) => args.run(),
             Verb::Throttle(args) => args.run(),

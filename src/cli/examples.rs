@@ -179,6 +179,10 @@ pub const EXAMPLES: &[(&str, &str)] = &[
     ("brokers log-dirs", "logbus brokers log-dirs\nlogbus brokers log-dirs 1 -o json"),
     ("brokers can-restart", "logbus brokers can-restart 2                     exit code 5 and the reasons if unsafe"),
     (
+        "brokers restart",
+        "logbus brokers restart --all --with 'ssh $HOST sudo systemctl restart kafka'\nlogbus brokers restart 2 3 --with 'kubectl delete pod kafka-$ID'",
+    ),
+    (
         "brokers drain",
         "logbus brokers drain 3                           show the reassignment plan\nlogbus brokers drain 3 --execute --throttle 20MB",
     ),

@@ -12,6 +12,7 @@ use logbus_cli_common::terminal::{line_for_err, supports_progress_bar};
 use logbus_client::Cluster;
 use logbus_ops::OpsError;
 use logbus_ops::wait::{self, Condition};
+use logbus_runbooks::restart::{Failure, Status, Witness};
 
 /// Wait for a condition; exit code 5 on timeout
 #[derive(Debug, clap::Args)]
@@ -27,7 +28,9 @@ Conditions:
   brokers=N              at least N brokers are available
   no-moves               no reassignment is in progress
   can-restart=ID         broker ID can be restarted safely
-  recovered=ID           broker ID is available and all its replicas are in sync
+  recovered=ID           broker ID is available and in sync, restarted or not
+  restarted=ID           broker ID has a new process since the wait began, and
+                         has recovered; start this wait before the restart
 
 Examples:
   logbus wait --until brokers=1 --timeout 30s          also waits for a broker that is starting
@@ -86,10 +89,10 @@ fn parse(until: &str, names: &[String]) -> Result<Condition, CliError> {
         "brokers" => Condition::Brokers(usize::try_from(n()?).unwrap_or(usize::MAX)),
         "no-moves" => Condition::NoMoves,
         "can-restart" => Condition::CanRestart(small()?),
-        "recovered" => Condition::Recovered(small()?),
+        "recovered" | "restarted" => Condition::Recovered(small()?),
         _ => return Err(CliError::usage(format!("unknown condition `{until}`"))),
     };
-    let takes_number = matches!(word, "lag-below" | "brokers" | "can-restart" | "recovered");
+    let takes_number = matches!(word, "lag-below" | "brokers" | "can-restart" | "recovered" | "restarted");
     let takes_names = matches!(
         condition,
         Condition::TopicReady(_)
@@ -163,6 +166,9 @@ impl Args {
             Ok(()) => {
                 if !self.quiet {
                     print_out(&format!("{} after {waited}\n", self.until))?;
+                    if let (Condition::Recovered(id), false) = (&condition, self.needs_new_process()) {
+                        note!("note: this does not prove a restart; --until restarted={id} does");
+                    }
                 }
                 Ok(Exit::Done)
             }
@@ -174,6 +180,39 @@ impl Args {
         }
     }
 
+    fn needs_new_process(&self) -> bool {
+        self.until.starts_with("restarted=")
+    }
+
+    /// Checks the condition once. For `restarted`, the first check records the broker's process in `witness`.
+    async fn check(
+        &self,
+        cluster: &Cluster,
+        condition: &Condition,
+        witness: &mut Option<Witness>,
+    ) -> Result<Result<(), String>, OpsError> {
+        if let (Condition::Recovered(id), true) = (condition, self.needs_new_process()) {
+            let witness = match witness {
+                Some(witness) => witness,
+                None => {
+                    let started = Witness::start(cluster, *id).await.map_err(ops_error)?;
+                    if !self.quiet {
+                        note!("waiting for a new process of broker {id}");
+                    }
+                    witness.insert(started)
+                }
+            };
+            match witness.poll().await {
+                Status::New(_) => {}
+                Status::Down => return Ok(Err(format!("broker {id} does not respond"))),
+                Status::Same | Status::Unproven => {
+                    return Ok(Err(format!("broker {id} shows no new process since the wait began")));
+                }
+            }
+        }
+        wait::holds(cluster, condition).await
+    }
+
     /// Polls until the condition is met or the timeout expires. An unreachable cluster may still be starting, so that
     /// is an error only at the deadline.
     async fn wait(&self, cluster: &Cluster, condition: &Condition, started: Instant) -> Result<(), WaitError> {
@@ -181,10 +220,11 @@ impl Args {
         let line = StatusLine(bar);
         let deadline = started + self.connect.timeout();
         let mut last: Option<WaitError> = None;
+        let mut witness = None;
         loop {
             // Give the last poll, at the deadline, some time to complete.
             let left = deadline.saturating_duration_since(Instant::now()).max(LAST_POLL_TIMEOUT);
-            let polled = tokio::time::timeout(left, wait::holds(cluster, condition)).await;
+            let polled = tokio::time::timeout(left, self.check(cluster, condition, &mut witness)).await;
             match polled {
                 Ok(Ok(Ok(()))) => return Ok(()),
                 Ok(Ok(Err(reason))) => {
@@ -202,7 +242,11 @@ impl Args {
             if left.is_zero() {
                 return Err(last.unwrap_or_else(|| WaitError::Error(self.timeout_error(cluster))));
             }
-            tokio::time::sleep(self.interval.max(Duration::from_millis(50)).min(left)).await;
+            let pause = self.interval.max(Duration::from_millis(50)).min(left);
+            match &witness {
+                Some(witness) => witness.pause(pause).await,
+                None => tokio::time::sleep(pause).await,
+            }
         }
     }
 
@@ -210,6 +254,11 @@ impl Args {
         let broker = cluster.config().bootstrap.join(",");
         logbus_client::ClientError::TimedOut { what: "the status check", broker, after: self.connect.timeout() }.into()
     }
+}
+
+fn ops_error(failure: Failure) -> OpsError {
+    let Failure { message, details, hint, error, .. } = failure;
+    error.map_or_else(|| OpsError::Blocked { message, details, hint: hint.unwrap_or_default() }, |error| *error)
 }
 
 enum WaitError {

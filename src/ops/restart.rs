@@ -1,5 +1,7 @@
 //! Checks whether a broker can be restarted safely, for rolling restarts.
 
+mod blockers;
+
 use std::collections::BTreeMap;
 
 use serde::Serialize;
@@ -15,11 +17,15 @@ use logbus_client::{ClientError, Cluster, ErrorKind, Target, Topics};
 use logbus_model::ErrorCode;
 use logbus_model::plural;
 
+#[doc(hidden)]
+pub use blockers::Blocker;
+
 /// Maximum number of partitions per request.
 const PARTITIONS_PER_REQUEST: i32 = 2_000;
 /// A voter counts as alive if it fetched within this many milliseconds of the leader's latest timestamp. The default
 /// `controller.quorum.fetch.timeout.ms` is 2 s, after which a voter starts an election.
-const MAX_VOTER_FETCH_AGE_MS: i64 = 5_000;
+#[doc(hidden)]
+pub const MAX_VOTER_FETCH_AGE_MS: i64 = 5_000;
 
 /// The result of a restart check.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -99,6 +105,29 @@ pub enum Reason {
 /// # Errors
 /// [`crate::OpsError`] if the cluster is unreachable or the broker does not exist.
 pub async fn can_restart(cluster: &Cluster, id: i32) -> Result<Verdict> {
+    Ok(check(cluster, id).await?.0)
+}
+
+/// Returns what blocks a restart of broker `id`. Fails if ACLs hide the result, because waiting does not change them.
+#[doc(hidden)]
+pub async fn blockers(cluster: &Cluster, id: i32) -> Result<Vec<Blocker>> {
+    let (verdict, blockers) = check(cluster, id).await?;
+    if let Some(hidden) = verdict.untold.into_iter().next().filter(|_| !verdict.can_restart) {
+        let subject = format!("cannot tell whether broker {id} can be restarted");
+        return Err(ClientError::refused(subject, ErrorCode::ClusterAuthorizationFailed, Some(hidden)).into());
+    }
+    Ok(blockers)
+}
+
+/// Returns the blocker if the quorum would lose its majority without node `id`.
+#[doc(hidden)]
+pub fn quorum_blocker(quorum: &Quorum, id: i32) -> Option<Blocker> {
+    blockers::group(&[check_majority(quorum, id)?], &[], quorum.voters.len()).pop()
+}
+
+/// Like [`can_restart`], and also returns the reasons grouped by cause.
+#[doc(hidden)]
+pub async fn check(cluster: &Cluster, id: i32) -> Result<(Verdict, Vec<Blocker>)> {
     let mut evidence = Evidence::gather(cluster).await?;
     let metadata = cluster.metadata(Topics::All).await?;
     evidence.check_zookeeper(cluster).await;
@@ -106,7 +135,9 @@ pub async fn can_restart(cluster: &Cluster, id: i32) -> Result<Verdict> {
         evidence.missing.iter().filter(|who| !matches!(who, Missing::Broker { id: silent, .. } if *silent == id));
     let mut reasons: Vec<Reason> = others.map(|who| Reason::Unanswered { who: who.to_string() }).collect();
     if !evidence.has_controller() {
-        return Ok(Verdict { broker: id, can_restart: false, reasons, replicas: 0, leads: 0, untold: Vec::new() });
+        let blockers = blockers::group(&reasons, &[], 0);
+        let verdict = Verdict { broker: id, can_restart: false, reasons, replicas: 0, leads: 0, untold: Vec::new() };
+        return Ok((verdict, blockers));
     }
     let visibility = cluster.visibility().await?.ignoring_groups();
     let mut unchecked: Vec<String> = visibility.gap().into_iter().collect();
@@ -137,24 +168,27 @@ pub async fn can_restart(cluster: &Cluster, id: i32) -> Result<Verdict> {
     reasons.extend(described.iter().flat_map(|topic| at_risk(topic, id)));
     let involved = moves.into_iter().filter(|(_, moving)| moving.replicas.contains(&id) || moving.adding.contains(&id));
     reasons.extend(involved.map(|((topic, partition), _)| Reason::Reassignment { topic, partition }));
-    reasons.extend(quorum.and_then(|quorum| check_majority(&quorum, id)));
+    reasons.extend(quorum.as_ref().and_then(|quorum| check_majority(quorum, id)));
+    let blockers = blockers::group(&reasons, &described, quorum.map_or(0, |quorum| quorum.voters.len()));
     let partitions = || described.iter().flat_map(|topic| &topic.partitions);
     let can_restart = reasons.is_empty() && unchecked.is_empty();
     if can_restart && !has_quorum {
         unchecked.push("the metadata quorum was not checked: the cluster has none, or does not describe it".to_owned());
     }
-    Ok(Verdict {
+    let verdict = Verdict {
         broker: id,
         can_restart,
         reasons,
         replicas: partitions().filter(|p| p.replicas.contains(&id)).count(),
         leads: partitions().filter(|p| p.leader == Some(id)).count(),
         untold: unchecked,
-    })
+    };
+    Ok((verdict, blockers))
 }
 
 /// Describes the metadata quorum, or returns `None` for a cluster with ZooKeeper.
-async fn quorum_if_any(cluster: &Cluster) -> Result<Option<Quorum>> {
+#[doc(hidden)]
+pub async fn quorum_if_any(cluster: &Cluster) -> Result<Option<Quorum>> {
     match quorum::describe(cluster, Side::Brokers).await {
         Err(error) if error.kind() == ErrorKind::Unsupported => Ok(None),
         quorum => quorum.map(Some),

@@ -11,7 +11,8 @@ use logbus_model::TimestampMs;
 const DIR_ENV: &str = "LOGBUS_UNDO_DIR";
 
 /// Returns the undo directory. Without a home directory, it is the working directory.
-fn dir() -> PathBuf {
+#[doc(hidden)]
+pub fn dir() -> PathBuf {
     let set = |name| var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
     let state = || Some(set("XDG_STATE_HOME")?.join("logbus/undo"));
     set(DIR_ENV).or_else(state).or_else(|| set("HOME").map(dir_in_home)).unwrap_or_default()

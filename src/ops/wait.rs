@@ -37,7 +37,7 @@ pub enum Condition {
     NoMoves,
     /// The broker can be restarted safely.
     CanRestart(i32),
-    /// The broker has recovered from a restart.
+    /// The broker is live and in sync. This also holds before a restart.
     Recovered(i32),
 }
 
@@ -75,16 +75,11 @@ async fn evaluate(cluster: &Cluster, condition: &Condition) -> Result<Result<(),
             Ok(if moving == 0 { Ok(()) } else { Err(format!("{} being reassigned", plural(moving, "partition"))) })
         }
         Condition::CanRestart(id) => {
-            let verdict = restart::can_restart(cluster, *id).await?;
-            let reasons = verdict.reasons.len();
-            // Waiting does not change the ACLs.
-            if let Some(hidden) = verdict.untold.first().filter(|_| !verdict.can_restart) {
-                return Err(denied(format!("cannot tell whether broker {id} can be restarted"), hidden));
-            }
-            Ok(if verdict.can_restart {
+            let blockers: Vec<String> = restart::blockers(cluster, *id).await?.into_iter().map(|b| b.text).collect();
+            Ok(if blockers.is_empty() {
                 Ok(())
             } else {
-                Err(format!("broker {id} cannot be restarted safely ({})", plural(reasons, "reason")))
+                Err(format!("broker {id} cannot be restarted safely: {}", blockers.join("; ")))
             })
         }
         Condition::Recovered(id) => Ok(summarize(restart::not_recovered(cluster, *id).await?)),

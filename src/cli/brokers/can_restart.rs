@@ -7,7 +7,7 @@ use crate::output::Listing;
 use crate::partial_result;
 use crate::table::Table;
 use logbus_model::{SuggestedCommand, plural};
-use logbus_ops::restart::{self, Reason, Verdict};
+use logbus_ops::restart::{self, Blocker, Reason, Verdict};
 
 /// Check whether a broker can be restarted safely (exit code 5 if not)
 #[derive(Debug, clap::Args)]
@@ -27,9 +27,16 @@ impl Args {
     }
 
     fn report(self) -> Result<Exit, CliError> {
-        let verdict = self.connect.run(|cluster| async move { restart::can_restart(&cluster, self.broker).await })?;
+        let (verdict, blockers) =
+            self.connect.run(|cluster| async move { restart::check(&cluster, self.broker).await })?;
         let names = || vec![yes_or_no(&verdict).to_owned()];
-        self.output.show_pages("can-restart", &verdict, names, |_| text(&verdict), |_, _| table(&verdict))?;
+        self.output.show_pages(
+            "can-restart",
+            &verdict,
+            names,
+            |wide| text(&verdict, &blockers, wide),
+            |_, _| table(&verdict),
+        )?;
         if verdict.can_restart {
             return Ok(Exit::Done);
         }
@@ -82,7 +89,8 @@ fn table(verdict: &Verdict) -> Table {
     table
 }
 
-fn text(verdict: &Verdict) -> String {
+/// Prints a line for each cause, or with `wide` for each partition.
+fn text(verdict: &Verdict, blockers: &[Blocker], wide: bool) -> String {
     let Verdict { broker, replicas, leads, reasons, untold: unreported, .. } = verdict;
     let (replicas, leads) = (plural(*replicas, "replica"), plural(*leads, "leader"));
     let head = if verdict.can_restart {
@@ -92,7 +100,12 @@ fn text(verdict: &Verdict) -> String {
     } else {
         format!("no: broker {broker} cannot be restarted safely\n")
     };
-    let lines = reasons.iter().map(describe_reason).chain(unreported.iter().cloned());
+    let causes: Vec<String> = if wide {
+        reasons.iter().map(describe_reason).collect()
+    } else {
+        blockers.iter().map(|blocker| blocker.text.clone()).collect()
+    };
+    let lines = causes.iter().chain(unreported);
     head + &lines.map(|line| format!("  {line}\n")).collect::<String>()
 }
 

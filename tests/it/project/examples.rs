@@ -36,6 +36,7 @@ const HANDLING: &[(&str, Handling)] = &[
     ("logbus brokers can-restart", Handling::ExitCodes(&[0, 5])),
     ("logbus brokers drain", Handling::ExitCodes(&[0, 5])),
     ("logbus brokers rebalance", Handling::ExitCodes(&[0, 5])),
+    ("logbus brokers restart", Handling::ExitCodes(&[0, 5])),
     ("logbus cluster kill 2", Handling::Cleanup("logbus cluster start 2")),
     ("logbus cluster start", Handling::Skip("this test starts a cluster itself")),
     ("logbus cluster stop 3", Handling::Cleanup("logbus cluster start")),

@@ -328,6 +328,7 @@ pub(crate) const TABLE: &[Row] = &[
     row("brokers describe", "1", true, &[("9", "broker 9 is not registered (registered brokers: 1")]),
     row("brokers log-dirs", "", true, &[("9", "broker 9 is fenced or not registered")]),
     row("brokers can-restart", "1", true, &[("9", "cannot check broker 9: broker 9 is not registered")]),
+    row("brokers restart", "1 --with true --allow-downtime", true, &[("9 --with true", "broker 9 is not registered")]),
     row("migrate check", "--to kafka", true, &[("/nowhere/k1.properties", "cannot read /nowhere/k1.properties: ")]),
     row("migrate plan", "--to kafka", true, &[("/nowhere/k1.properties", "cannot read /nowhere/k1.properties: ")]),
     row("migrate status", "", true, &[("/nowhere/k1.properties", "cannot read /nowhere/k1.properties: ")]),
