@@ -61,6 +61,15 @@ impl LogError {
         matches!(self, LogError::Io { source, .. } if matches!(source.kind(), StorageFull | QuotaExceeded))
     }
 
+    /// Returns the operating system's error, for a caller that names the file itself.
+    #[doc(hidden)]
+    pub fn into_io(self) -> io::Error {
+        match self {
+            LogError::Io { source, .. } => source,
+            other => io::Error::other(other),
+        }
+    }
+
     /// Returns whether the file does not exist.
     pub fn is_not_found(&self) -> bool {
         matches!(self, LogError::Io { source, .. } if source.kind() == io::ErrorKind::NotFound)

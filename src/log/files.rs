@@ -12,6 +12,8 @@ mod reserve;
 mod written;
 
 use atomic::write_over_unsynced;
+#[doc(hidden)]
+pub use atomic::{FileClass, replace_file};
 pub use atomic::{replace_unsynced, sync_dir, write_atomically, write_over};
 pub(crate) use checkpoint::read as read_text;
 pub use checkpoint::{

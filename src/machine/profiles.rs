@@ -5,11 +5,11 @@
 //! ([`logbus_client::Guard`]).
 
 use std::fs;
-use std::io::{self, Write as _};
-use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
+use std::io;
 use std::path::{Path, PathBuf};
 
 use logbus_client::{Guard, Properties};
+use logbus_log::files::{FileClass, replace_file};
 use logbus_model::SortRows as _;
 
 /// An error from a profile operation.
@@ -179,13 +179,7 @@ fn write(path: &Path, text: &str) -> Result<()> {
     if let Some(folder) = path.parent() {
         fs::create_dir_all(folder).map_err(failed)?;
     }
-    let next = path.with_extension("next");
-    let opened = fs::OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&next);
-    let mut file = opened.map_err(failed)?;
-    // The mode above only applies to a new file.
-    file.set_permissions(fs::Permissions::from_mode(0o600)).map_err(failed)?;
-    file.write_all(text.as_bytes()).and_then(|()| file.sync_all()).map_err(failed)?;
-    fs::rename(&next, path).map_err(failed)
+    replace_file(path, text.as_bytes(), FileClass::Private).map_err(failed)
 }
 
 /// Returns whether a config's value is a secret that must not be displayed.
@@ -197,6 +191,8 @@ pub fn is_secret(key: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::os::unix::fs::PermissionsExt as _;
+
     use super::*;
 
     #[test]

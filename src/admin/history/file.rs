@@ -5,15 +5,15 @@
 //! 32-bit floats.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::fs::{self, File, OpenOptions};
+use std::fs::File;
 use std::io::{self, BufRead as _, BufReader, Read, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
 use super::series::{Series, Track};
 use super::{History, MAX_SERIES, Measure, Subject};
+use logbus_log::files::{FileClass, replace_file};
 use logbus_watch::events::Incident;
 
 const MAGIC: &str = "logbus-admin-history ";
@@ -132,15 +132,7 @@ pub(super) fn read(path: &Path) -> io::Result<Saved> {
 
 /// Replaces a history file atomically. Only its owner may read it, because it names every topic and group.
 pub(super) fn write(path: &Path, content: &[u8]) -> io::Result<()> {
-    let temporary = path.with_added_extension("tmp");
-    let mut options = OpenOptions::new();
-    let written = options.write(true).create(true).truncate(true).mode(0o600).open(&temporary).and_then(|mut file| {
-        file.write_all(content)?;
-        file.sync_data()?;
-        fs::rename(&temporary, path)
-    });
-    // A partial file would take space on a disk that is probably full.
-    written.inspect_err(|_| drop(fs::remove_file(&temporary)))
+    replace_file(path, content, FileClass::Private)
 }
 
 #[cfg(test)]

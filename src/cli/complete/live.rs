@@ -10,6 +10,7 @@ use super::Candidate;
 use super::line::{CompletionContext, NameKind};
 use crate::connect::{Connect, block_on};
 use logbus_client::{Cluster, Topics};
+use logbus_log::files::{FileClass, replace_file};
 use logbus_machine::profiles::Profiles;
 use logbus_model::SortRows as _;
 use logbus_ops::configs::{self, Resource};
@@ -156,9 +157,6 @@ fn read_cache(path: &std::path::Path) -> Option<Vec<Candidate>> {
 /// Writes the cache file, ignoring errors.
 fn write_cache(path: &std::path::Path, found: &[Candidate]) {
     let text: String = found.iter().map(|c| format!("{}\t{}\n", c.value, c.description)).collect();
-    let temp = path.with_extension(std::process::id().to_string());
-    let written = path.parent().map_or(Ok(()), fs::create_dir_all).and_then(|()| fs::write(&temp, text));
-    if written.and_then(|()| fs::rename(&temp, path)).is_err() {
-        let _ = fs::remove_file(&temp);
-    }
+    let created = path.parent().map_or(Ok(()), fs::create_dir_all);
+    let _ = created.and_then(|()| replace_file(path, text.as_bytes(), FileClass::Cache));
 }

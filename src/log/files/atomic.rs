@@ -1,27 +1,60 @@
 //! Atomic file replacement: after a crash, a file has either its old or its new content.
 
 use std::fs::{self, File, OpenOptions};
-use std::io::Write;
-use std::os::unix::fs::FileExt;
+use std::io::{self, Write};
+use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::Path;
 
 use crate::error::{IoContext, LogError};
 use crate::open_files::OPEN_FILES;
 
-/// Writes `content` to `<path>.tmp`, syncs it, renames it to `path` and syncs the directory.
+/// The requirements of a file that [`replace_file`] writes.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FileClass {
+    /// Survives a system crash.
+    Durable,
+    /// Survives a system crash, and only its owner may read it.
+    Private,
+    /// Can be rebuilt, so it is not synced.
+    Cache,
+}
+
+/// Replaces a file in a directory that other programs also use. The temporary file has a unique name, so it never
+/// overwrites another file, and concurrent writers do not mix their content.
+///
+/// # Errors
+/// The operating system's error. The old content is kept unless syncing the directory failed.
+#[doc(hidden)]
+pub fn replace_file(path: &Path, content: &[u8], class: FileClass) -> io::Result<()> {
+    let tmp = path.with_file_name(format!(".logbus-{}.tmp", uuid::Uuid::new_v4().simple()));
+    write_and_rename(&tmp, path, content, class).map_err(|error| {
+        // No later write reuses this name. The first error is the one to report.
+        let _ = fs::remove_file(&tmp);
+error.into_io()
+    })
+}
+
+fn write_and_rename(tmp: &Path, path: &Path, content: &[u8], class: FileClass) -> Result<(), LogError> {
+    let is_synced = class != FileClass::Cache;
+    let mut options = OpenOptions::new();
+    options.write(true).create(true).truncate(true).mode(if class == FileClass::Private { 0o600 } else { 0o666 });
+    let mut file = OPEN_FILES.open_with_retry(|| options.open(tmp)).at("create", tmp)?;
+    let written = file.write_all(content).at("write to", tmp);
+    let written = written.and_then(|()| if is_synced { file.sync_all().at("sync", tmp) } else { Ok(()) });
+    drop(file);
+    remove_on_error(tmp, written)?;
+    fs::rename(tmp, path).at("rename to", path)?;
+    path.parent().filter(|_| is_synced).map_or(Ok(()), sync_dir)
+}
+
+/// Writes `content` to `<path>.tmp`, syncs it, renames it to `path` and syncs the directory. The temporary name is
+/// Kafka's, and is safe only in a directory that this process has locked.
 ///
 /// # Errors
 /// [`LogError::Io`]. The old content is kept unless the last step failed.
 pub fn write_atomically(path: &Path, content: &[u8]) -> Result<(), LogError> {
-    let mut tmp = path.as_os_str().to_owned();
-    tmp.push(".tmp");
-    let tmp = Path::new(&tmp);
-    let mut file = OPEN_FILES.open_with_retry(|| File::create(tmp)).at("create", tmp)?;
-    let written = file.write_all(content).at("write to", tmp).and_then(|()| file.sync_all().at("sync", tmp));
-    drop(file);
-    remove_on_error(tmp, written)?;
-    fs::rename(tmp, path).at("rename to", path)?;
-    path.parent().map_or(Ok(()), sync_dir)
+    write_and_rename(&path.with_added_extension("tmp"), path, content, FileClass::Durable)
 }
 
 /// Overwrites an existing file in place, for use when the disk is too full for a temporary file.
@@ -46,11 +79,7 @@ pub fn write_over(path: &Path, content: &[u8]) -> Result<(), LogError> {
 /// # Errors
 /// [`LogError::Io`]. The old content is kept.
 pub fn replace_unsynced(path: &Path, content: &[u8]) -> Result<(), LogError> {
-    let mut tmp = path.as_os_str().to_owned();
-    tmp.push(".tmp");
-    let tmp = Path::new(&tmp);
-    remove_on_error(tmp, OPEN_FILES.open_with_retry(|| fs::write(tmp, content)).at("write to", tmp))?;
-    fs::rename(tmp, path).at("rename to", path)
+    write_and_rename(&path.with_added_extension("tmp"), path, content, FileClass::Cache)
 }
 
 /// Overwrites a file in place without syncing, for use when the disk is full. A crash may leave mixed content, so use
@@ -78,4 +107,45 @@ pub fn sync_dir(dir: &Path) -> Result<(), LogError> {
     // A bare file name has the empty path as its parent.
     let dir = if dir.as_os_str().is_empty() { Path::new(".") } else { dir };
     OPEN_FILES.open_with_retry(|| File::open(dir)).and_then(|d| d.sync_all()).at("sync", dir)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::PermissionsExt as _;
+
+    use super::*;
+
+    #[test]
+    fn concurrent_replacements_touch_no_other_file() {
+        let dir = tempfile::tempdir().unwrap();
+        let (path, others) = (&dir.path().join("job.a"), ["job.tmp", "job.a.tmp"].map(|name| dir.path().join(name)));
+        others.iter().for_each(|other| fs::write(other, "unrelated").unwrap());
+        std::thread::scope(|scope| {
+            for byte in 0..4 {
+                scope.spawn(move || (0..50).for_each(|_| replace_file(path, &[byte; 999], FileClass::Cache).unwrap()));
+            }
+        });
+        let content = fs::read(path).unwrap();
+        assert_eq!(content, [content[0]; 999]);
+        assert_eq!(others.map(|other| fs::read_to_string(other).unwrap()), ["unrelated"; 2]);
+        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 3);
+    }
+
+    #[test]
+    fn a_failed_replacement_leaves_no_temporary_file() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::create_dir(dir.path().join("taken")).unwrap();
+        let error = replace_file(&dir.path().join("taken"), b"new", FileClass::Durable).unwrap_err();
+        assert_eq!(error.kind(), io::ErrorKind::IsADirectory);
+        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1);
+    }
+
+    #[test]
+    fn a_private_file_does_not_inherit_the_old_permissions() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("secret");
+        fs::write(&path, "old").unwrap();
+        replace_file(&path, b"new", FileClass::Private).unwrap();
+        assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
+    }
 }

@@ -4,15 +4,18 @@
 //! describes an intact backup, and the next run discards whatever was written after it.
 
 use std::fs::{self, DirBuilder, File, TryLockError};
-use std::io::{self, Write as _};
+use std::io;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
 use super::manifest::{DataFile, Manifest};
 use super::{damaged, io_error};
 use crate::{OpsError, Result};
+use logbus_log::LogError;
+use logbus_log::files::write_atomically;
 
 const MANIFEST: &str = "manifest.json";
+/// The temporary file of [`write_atomically`].
 const NEW_MANIFEST: &str = "manifest.json.tmp";
 const LOCK: &str = "lock";
 
@@ -88,12 +91,7 @@ impl Directory {
 
     /// Replaces the manifest atomically and durably.
     pub(super) fn save_manifest(&self, json: &str) -> io::Result<()> {
-        let new = self.path.join(NEW_MANIFEST);
-        let mut file = File::create(&new)?;
-        file.write_all(json.as_bytes())?;
-        file.sync_all()?;
-        fs::rename(&new, self.path.join(MANIFEST))?;
-        File::open(&self.path)?.sync_all()
+write_atomically(&self.path.join(MANIFEST), json.as_bytes()).map_err(LogError::into_io)
     }
 }
 

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::progress::CompletedOffsets;
 use crate::{OpsError, Result};
 use logbus_client::{At, Cluster, CommittedOffset};
+use logbus_log::files::{FileClass, replace_file};
 use logbus_model::{ErrorCode, Uuid};
 
 /// Value of the `kind` field that identifies a state file.
@@ -247,10 +248,7 @@ pub(super) async fn save(resume: &Resume, cluster: &Cluster, from: &str, state: 
                 ends: state.grouped_ends(),
             };
             let text = serde_json::to_string(&file).unwrap_or_default();
-            // Write to a temporary file and rename it, so that a kill never leaves a partial file.
-            let temp_path = path.with_extension("tmp");
-            let written = std::fs::write(&temp_path, text).and_then(|()| std::fs::rename(&temp_path, path));
-            written.map_err(|e| OpsError::Invalid(format!("cannot write {}: {e}", path.display())))
+replace_file(path, text.as_bytes(), FileClass::Durable).map_err(|e| OpsError::Invalid(format!("cannot write {}: {e}", path.display())))
         }
         Resume::Group(group) => {
             let offset = |(partition, metadata): (i32, String)| {
