@@ -147,14 +147,14 @@ fn check_segment(
         aborted.extend(apply_batch(&file, &path, &entry, producers)?);
         expected = entry.last_offset.next();
     }
-    let (made_offsets, made_times) = segment.scanned_indexes();
+    let (rebuilt_offsets, rebuilt_times) = segment.scanned_indexes();
     Ok(SegmentIndexes {
         base,
         bytes,
         torn,
         indexes: [
-            offsets.report(FileKind::OffsetIndex, made_offsets),
-            times.report(FileKind::TimeIndex, made_times),
+            offsets.report(FileKind::OffsetIndex, rebuilt_offsets),
+            times.report(FileKind::TimeIndex, rebuilt_times),
             check_txn_index(segment.path(FileKind::TxnIndex), &aborted)?,
         ],
     })

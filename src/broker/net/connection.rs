@@ -259,9 +259,9 @@ impl<T: Transport> Connection<T> {
             {
                 self.queue_response(response, timing)?;
             }
-            let answered = self.stopwatch.start_send();
+            let send_started = self.stopwatch.start_send();
             self.write().await?;
-            if let Some(since) = answered {
+            if let Some(since) = send_started {
                 let took = self.stopwatch.finish_send(since, &self.context.metrics);
                 self.session.count(took);
             }

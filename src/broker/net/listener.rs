@@ -389,7 +389,7 @@ impl Acceptor {
         };
         match line {
             Some(0) => warn!(%peer, client_id, reason = %ended, "connection closed"),
-            Some(unreported) => warn!(%peer, client_id, reason = %ended, untold = unreported, "connection closed"),
+            Some(unreported) => warn!(%peer, client_id, reason = %ended, left_out = unreported, "connection closed"),
             None => debug!(%peer, client_id, reason = %ended, "connection closed"),
         }
     }
@@ -438,7 +438,7 @@ impl Acceptor {
         };
         if let Some(unreported) = self.handshake_failures.lock().record(Instant::now()) {
             let unreported = Some(unreported).filter(|count| *count > 0);
-            warn!(%peer, listener = %self.name, reason, untold = unreported, "TLS handshake failed");
+            warn!(%peer, listener = %self.name, reason, left_out = unreported, "TLS handshake failed");
         }
         None
     }

@@ -66,8 +66,8 @@ pub(super) fn print(
             failed.is_none()
         },
     );
-    if let Some(trouble) = failed {
-        return Err(trouble);
+    if let Some(error) = failed {
+        return Err(error);
     }
     let several = partitions.len() > 1;
     let text = match summary {

@@ -96,17 +96,17 @@ struct ReportState {
 }
 
 thread_local! {
-    static TOLD: RefCell<ReportState> = RefCell::default();
+    static REPORT_STATE: RefCell<ReportState> = RefCell::default();
 }
 
 /// Calls `with` on the state of the running tool. Does nothing unless JSON or strict mode is on.
 fn with_state<T: Default>(with: impl FnOnce(&mut ReportState) -> T) -> T {
-    TOLD.with_borrow_mut(|state| if state.mode.is_extended() { with(state) } else { T::default() })
+    REPORT_STATE.with_borrow_mut(|state| if state.mode.is_extended() { with(state) } else { T::default() })
 }
 
 /// Starts recording the results of `tool`.
 pub(super) fn begin(tool: &'static Tool, mode: Mode) {
-    TOLD.set(ReportState { mode, tool: Some(tool), ..ReportState::default() });
+    REPORT_STATE.set(ReportState { mode, tool: Some(tool), ..ReportState::default() });
 }
 
 /// Returns whether the output format is JSON.
@@ -328,7 +328,7 @@ pub(super) fn started() {
 
 /// Returns Kafka's exit code, or the native exit code in strict mode.
 pub(super) fn exit_code(code: u8, stop: Option<&Stop>) -> u8 {
-    TOLD.with_borrow(|state| if state.mode.strict { state.strict_exit(code, stop) as u8 } else { code })
+    REPORT_STATE.with_borrow(|state| if state.mode.strict { state.strict_exit(code, stop) as u8 } else { code })
 }
 
 /// Returns whether the tool streams one document per line.
@@ -352,7 +352,7 @@ pub(super) struct JsonOutput {
 
 /// Builds the JSON output of a tool that exited with `code` after printing `out` and `err`.
 pub(super) fn json_output(code: u8, stop: Option<&Stop>, out: &str, err: &str) -> JsonOutput {
-    TOLD.with_borrow_mut(|state| {
+    REPORT_STATE.with_borrow_mut(|state| {
         let exit = state.strict_exit(code, stop);
         let document = if state.tool.is_some_and(|tool| tool.lines) {
             None

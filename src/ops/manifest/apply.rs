@@ -94,8 +94,8 @@ pub async fn apply<'a>(cluster: &Cluster, changes: &'a [Change]) -> Result<Vec<C
 
 /// Returns the changes that are missing from the responses. They cannot be assumed to have succeeded.
 fn without_result<'a>(changes: &'a [Change], done: &[ChangeResult<'a>]) -> Vec<&'a Change> {
-    let answered: BTreeSet<*const Change> = done.iter().map(|(change, _)| std::ptr::from_ref(*change)).collect();
-    changes.iter().filter(|change| !answered.contains(&std::ptr::from_ref(*change))).collect()
+    let attempted: BTreeSet<*const Change> = done.iter().map(|(change, _)| std::ptr::from_ref(*change)).collect();
+    changes.iter().filter(|change| !attempted.contains(&std::ptr::from_ref(*change))).collect()
 }
 
 /// Turns a rejection into the failure of one change. An unreachable cluster aborts the whole run.

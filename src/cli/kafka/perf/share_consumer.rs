@@ -185,7 +185,7 @@ impl Plan {
         let mut failed = None;
         while done.len() < self.threads {
             tokio::select! {
-                Some(said) = output_rx.recv() => said.write(streams)?,
+                Some(output) = output_rx.recv() => output.write(streams)?,
                 Some(ended) = readers.join_next() => {
                     let (reader, read) = ended.map_err(to_stop)?;
                     failed = failed.or(read.err());
