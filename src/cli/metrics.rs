@@ -74,7 +74,9 @@ impl From<MetricsError> for CliError {
         let message = error.to_string();
         let hint = "set --admin to the admin daemon's URL, which a logbus broker prints at startup";
         match error {
-            MetricsError::Address(_) => CliError::usage(message).with_hint("use http://HOST:PORT or https://HOST:PORT"),
+            MetricsError::Address(_) => {
+                CliError::usage(message).with_hint("use http://HOST[:PORT][/PATH], or the same with https")
+            }
             MetricsError::Security { .. } => CliError::failed(message).with_hint(
                 "use --command-config with a file that sets ssl.truststore.location, sasl.mechanism and \
                  sasl.jaas.config",

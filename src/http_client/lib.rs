@@ -14,7 +14,7 @@ use reqwest::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE};
 use tokio::time::Instant;
 
 pub use reqwest::header::HeaderValue;
-pub use reqwest::{Method, Url};
+pub use reqwest::{Method, StatusCode, Url};
 pub use server::{Server, authorization, basic_authorization, parse_url};
 
 /// Maximum size of a response body.
@@ -80,9 +80,15 @@ pub enum Failure {
 }
 
 /// The reason why one server gave no response.
-enum Attempt {
+#[derive(Debug)]
+pub enum ServerError {
+    /// The connection failed.
     NotSent(String),
+    /// The TLS handshake failed, so the request was not sent.
+    Handshake(String),
+    /// The request may have arrived.
     NoResponse(String),
+    /// The response exceeds the size limit.
     TooLarge,
 }
 
@@ -114,7 +120,7 @@ impl Servers {
             let shares = if request.is_repeatable { count - tried.len() } else { 1 };
             let timeout = deadline.saturating_duration_since(Instant::now()) / u32::try_from(shares).unwrap_or(1);
             let result = tokio::time::timeout(timeout, exchange(server, request)).await.unwrap_or_else(|_| {
-                Err(Attempt::NoResponse(format!("no response within {}", format::duration(rounded(timeout)))))
+                Err(ServerError::NoResponse(format!("no response within {}", format::duration(rounded(timeout)))))
             });
             let url = server.url.clone();
             match result {
@@ -122,11 +128,13 @@ impl Servers {
                     self.preferred.store(index, Ordering::Relaxed);
                     return Ok(response);
                 }
-                Err(Attempt::TooLarge) => return Err(Failure::TooLarge(url)),
-                Err(Attempt::NoResponse(why)) if !request.is_repeatable => {
+                Err(ServerError::TooLarge) => return Err(Failure::TooLarge(url)),
+                Err(ServerError::NoResponse(why)) if !request.is_repeatable => {
                     return Err(Failure::OutcomeUnknown { url, why });
                 }
-                Err(Attempt::NotSent(why) | Attempt::NoResponse(why)) => tried.push((url, why)),
+                Err(ServerError::NotSent(why) | ServerError::Handshake(why) | ServerError::NoResponse(why)) => {
+                    tried.push((url, why))
+                }
             }
         }
         Err(Failure::Unreachable(tried))
@@ -138,39 +146,55 @@ fn rounded(time: Duration) -> Duration {
     Duration::from_secs_f64((time.as_secs_f64() * 10.0).round() / 10.0)
 }
 
-async fn exchange(server: &Server, request: &Request) -> Result<Response, Attempt> {
-    let url = format!("{}{}", server.url, request.path);
-    let mut builder = server.http.request(request.method.clone(), url).header(ACCEPT, "application/json");
-    if let Some(authorization) = &server.authorization {
-        builder = builder.header(AUTHORIZATION, authorization);
-    }
+async fn exchange(server: &Server, request: &Request) -> Result<Response, ServerError> {
+    let mut builder = server.request(request.method.clone(), &request.path).header(ACCEPT, "application/json");
     if request.method != Method::GET {
         builder = builder.header(CONTENT_TYPE, "application/json").body(request.body.clone().unwrap_or_default());
     }
-    let mut response = builder.send().await.map_err(|error| classify(&error))?;
+    let response = builder.send().await.map_err(|error| classify(&error))?;
     let status = response.status().as_u16();
     // These come from a proxy whose server is down, or from a server that is starting.
     if matches!(status, 502..=504) {
-        return Err(Attempt::NoResponse(format!("HTTP {status}")));
+        return Err(ServerError::NoResponse(format!("HTTP {status}")));
     }
-    let mut body = Vec::new();
+    read(server, response, MAX_RESPONSE_BYTES).await
+}
+
+async fn read(server: &Server, mut response: reqwest::Response, max_bytes: usize) -> Result<Response, ServerError> {
+    let (status, mut body) = (response.status().as_u16(), Vec::new());
     while let Some(chunk) = response.chunk().await.map_err(|error| classify(&error))? {
-        if body.len() + chunk.len() > MAX_RESPONSE_BYTES {
-            return Err(Attempt::TooLarge);
+        if body.len() + chunk.len() > max_bytes {
+            return Err(ServerError::TooLarge);
         }
         body.extend_from_slice(&chunk);
     }
     Ok(Response { url: server.url.clone(), status, body, credentials_withheld: server.credentials_withheld })
 }
 
+impl Server {
+    /// Fetches a document of any type from this server alone. The caller sets the timeout.
+    pub async fn get(&self, path: &str, max_bytes: usize) -> Result<Response, ServerError> {
+        let response = self.request(Method::GET, path).send().await.map_err(|error| classify(&error))?;
+        read(self, response, max_bytes).await
+    }
+
+    fn request(&self, method: Method, path: &str) -> reqwest::RequestBuilder {
+        let builder = self.http.request(method, format!("{}{path}", self.url));
+        match &self.authorization {
+            Some(authorization) => builder.header(AUTHORIZATION, authorization),
+            None => builder,
+        }
+    }
+}
+
 /// Reports the innermost cause. The outer ones say only that a request failed.
-fn classify(error: &reqwest::Error) -> Attempt {
+fn classify(error: &reqwest::Error) -> ServerError {
     let mut cause: &(dyn Error + 'static) = error;
     while let Some(inner) = inner_error(cause) {
         cause = inner;
     }
     let tls = cause.downcast_ref::<rustls::Error>().map(|tls| TlsFailure::of(&std::io::Error::other(tls.clone())));
-    let why = match tls {
+    let why = match &tls {
         Some(TlsFailure::Refused(alert)) => format!("TLS handshake failed: the server sent the alert \"{alert}\""),
         Some(failure) => format!("TLS handshake failed: {failure}"),
         None if error.is_timeout() => "connection timed out".to_owned(),
@@ -179,7 +203,11 @@ fn classify(error: &reqwest::Error) -> Attempt {
             text.split(" (os error").next().unwrap_or(&text).to_lowercase()
         }
     };
-    if error.is_connect() { Attempt::NotSent(why) } else { Attempt::NoResponse(why) }
+    match (error.is_connect(), tls) {
+        (true, Some(_)) => ServerError::Handshake(why),
+        (true, None) => ServerError::NotSent(why),
+        (false, _) => ServerError::NoResponse(why),
+    }
 }
 
 /// Like `source`, but does not skip the error that an I/O error wraps.

@@ -5,14 +5,13 @@ use std::fmt;
 use std::time::Duration;
 
 use serde::Serialize;
-use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
-use tokio::net::TcpStream;
 
 use logbus_client::Properties;
-use logbus_client::security::{Sasl, Tls};
+use logbus_client::security::Sasl;
+use logbus_http_client::{Response, Server, ServerError, StatusCode, Url, authorization, parse_url};
 
 /// Maximum response size, so that a wrong address cannot exhaust memory.
-const MAX_RESPONSE_BYTES: u64 = 256 << 20;
+const MAX_RESPONSE_BYTES: usize = 256 << 20;
 
 /// A metric family.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
@@ -52,7 +51,7 @@ impl fmt::Display for Sample {
 /// An error from fetching metrics.
 #[derive(Debug, thiserror::Error)]
 pub enum MetricsError {
-    /// The address is not `http://HOST:PORT` or `https://HOST:PORT`.
+    /// The address is not `HOST:PORT` or an HTTP or HTTPS URL.
     #[error("`{0}` is not a valid admin daemon address")]
     Address(String),
     /// The connection failed.
@@ -97,62 +96,53 @@ pub enum MetricsError {
 /// Fetches the metrics of an admin daemon such as `http://127.0.0.1:8082`. `settings` holds a client's TLS and SASL
 /// config.
 pub async fn get(admin: &str, settings: &Properties, timeout: Duration) -> Result<Vec<Family>, MetricsError> {
-    let (authority, is_secure) = match admin.strip_prefix("https://") {
-        Some(authority) => (authority, true),
-        None => (admin.strip_prefix("http://").unwrap_or(admin), false),
-    };
-    let authority = authority.trim_end_matches('/');
-    let has_port =
-        authority.rsplit_once(':').is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok());
-    if !has_port || authority.contains('/') {
-        return Err(MetricsError::Address(admin.to_owned()));
-    }
-    let address = authority.to_owned();
-    let response = match tokio::time::timeout(timeout, fetch(authority, is_secure, settings)).await {
+    let url = parse_address(admin).ok_or_else(|| MetricsError::Address(admin.to_owned()))?;
+    let address = admin.split_once("://").map_or(admin, |(_, rest)| rest).trim_end_matches('/').to_owned();
+    let response = match tokio::time::timeout(timeout, fetch(&url, &address, settings)).await {
         Err(_) => return Err(MetricsError::Late(address)),
         Ok(response) => response?,
     };
-    let text = String::from_utf8_lossy(&response);
-    let status = text.lines().next().unwrap_or_default().to_owned();
-    let Some((_, body)) = text.split_once("\r\n\r\n").filter(|_| status.split(' ').nth(1) == Some("200")) else {
-        return Err(MetricsError::Refused { address, status: status.chars().take(80).collect() });
-    };
-    parse(body).map_err(|(line, text)| MetricsError::Strange { address, line, text })
-}
-
-async fn fetch(authority: &str, is_secure: bool, settings: &Properties) -> Result<Vec<u8>, MetricsError> {
-    let refused = |why: String| MetricsError::Security { address: authority.to_owned(), why };
-    let unreachable = |source| MetricsError::Unreachable { address: authority.to_owned(), source };
-    let authorization = match settings.get("sasl.mechanism") {
-        None => None,
-        Some(_) => {
-            let sasl = Sasl::from_properties(settings).map_err(|e| refused(e.to_string()))?;
-            Some(sasl.authorization().await.map_err(|e| refused(e.to_string()))?)
-        }
-    };
-    let tls = if is_secure { Some(Tls::from_properties(settings).map_err(|e| refused(e.to_string()))?) } else { None };
-    let socket = TcpStream::connect(authority).await.map_err(unreachable)?;
-    match tls {
-        None => exchange(socket, authority, authorization).await.map_err(unreachable),
-        Some(tls) => {
-            let stream = tls.connect(authority, socket).await.map_err(|e| refused(e.to_string()))?;
-            exchange(stream, authority, authorization).await.map_err(unreachable)
-        }
+    if response.status != 200 {
+        let status = StatusCode::from_u16(response.status).map_or(response.status.to_string(), |code| code.to_string());
+        return Err(MetricsError::Refused { address, status: format!("HTTP {status}") });
     }
+    parse(&String::from_utf8_lossy(&response.body)).map_err(|(line, text)| MetricsError::Strange {
+        address,
+        line,
+        text,
+    })
 }
 
-/// Sends one HTTP/1.0 request, so that the response ends when the connection closes.
-async fn exchange(
-    mut stream: impl AsyncRead + AsyncWrite + Unpin,
-    authority: &str,
-    authorization: Option<String>,
-) -> std::io::Result<Vec<u8>> {
-    let login = authorization.map_or_else(String::new, |login| format!("Authorization: {login}\r\n"));
-    stream.write_all(format!("GET /metrics HTTP/1.0\r\nHost: {authority}\r\n{login}\r\n").as_bytes()).await?;
-    stream.flush().await?;
-    let mut response = Vec::new();
-    stream.take(MAX_RESPONSE_BYTES).read_to_end(&mut response).await?;
-    Ok(response)
+/// Parses a URL without credentials. The scheme is optional if there is a port.
+fn parse_address(admin: &str) -> Option<Url> {
+    let url = if admin.contains("://") {
+        parse_url(admin)
+    } else {
+        admin.split('/').next()?.rsplit_once(':')?.1.parse::<u16>().ok()?;
+        parse_url(&format!("http://{admin}"))
+    };
+    url.ok().filter(|url| url.username().is_empty() && url.password().is_none())
+}
+
+async fn fetch(url: &Url, address: &str, settings: &Properties) -> Result<Response, MetricsError> {
+    let insecure = |why: String| MetricsError::Security { address: address.to_owned(), why };
+    let mut server = Server::new(url, settings).map_err(|e| insecure(e.to_string()))?;
+    if settings.get("sasl.mechanism").is_some() {
+        let sasl = Sasl::from_properties(settings).map_err(|e| insecure(e.to_string()))?;
+        let header = sasl.authorization().await.map_err(|e| insecure(e.to_string()))?;
+        let (scheme, credentials) = header.split_once(' ').unwrap_or((&header, ""));
+        server.authorization = Some(authorization(scheme, credentials).map_err(|e| insecure(e.to_string()))?);
+    }
+    server.get("/metrics", MAX_RESPONSE_BYTES).await.map_err(|error| match error {
+        ServerError::Handshake(why) => insecure(why),
+        ServerError::NotSent(why) | ServerError::NoResponse(why) => {
+            MetricsError::Unreachable { address: address.to_owned(), source: std::io::Error::other(why) }
+        }
+        ServerError::TooLarge => MetricsError::Refused {
+            address: address.to_owned(),
+            status: format!("more than {} MiB", MAX_RESPONSE_BYTES >> 20),
+        },
+    })
 }
 
 /// Parses the Prometheus text format. An error holds the line number and the line.
@@ -222,6 +212,14 @@ fn parse_sample(line: &str) -> Option<Sample> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_address_needs_a_scheme_or_a_port() {
+        let parsed = |text| parse_address(text).map(String::from);
+        assert_eq!(parsed("https://example.org").unwrap(), "https://example.org/");
+        assert_eq!(parsed("[::1]:8082/kafka").unwrap(), "http://[::1]:8082/kafka");
+        assert_eq!(["host", "ftp://host:21", "http://ann:secret@host"].map(parsed), [None, None, None]);
+    }
 
     #[test]
     fn parses_prometheus_text() {
