@@ -40,6 +40,8 @@ pub use configs::{AlterConfigs, ConfigEdit, ConfigOp, alter_configs};
 pub use decision::{ConfigRules, Context, Decision, Defaults, Refusal, offsets_taken};
 pub use directories::assign_replicas_to_dirs;
 pub use elections::{Acceptable, Election, PartitionEdit, Target};
+#[doc(hidden)]
+pub use features::changes_metadata_format;
 pub use features::{QuorumFacts, update_features};
 pub use leaders::{ElectionScan, balance_leaders, elect_leaders, elect_unclean_leaders, no_elections};
 pub use partitions::create_partitions;

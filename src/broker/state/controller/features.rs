@@ -169,8 +169,14 @@ fn validate_update(
     }
 }
 
+/// Returns whether raising `metadata.version` adds records or fields, so that it cannot be lowered again.
+#[doc(hidden)]
+pub fn changes_metadata_format(from: i16, to: i16) -> bool {
+    METADATA_CHANGING_VERSIONS.iter().any(|changed| from < *changed && *changed <= to)
+}
+
 fn check_metadata_version(current: i16, level: i16, upgrade_type: UpgradeType) -> Result<(), Refusal> {
-    if level >= current || !METADATA_CHANGING_VERSIONS.iter().any(|changed| level < *changed && *changed <= current) {
+    if !changes_metadata_format(level, current) {
         return Ok(());
     }
     let reason = if upgrade_type == UpgradeType::UnsafeDowngrade {
