@@ -17,6 +17,7 @@ mod network;
 mod observer;
 mod peers;
 mod raft;
+mod removal;
 mod retention;
 mod rpc;
 mod segments;

@@ -17,6 +17,7 @@ use tokio::time::Instant;
 use super::kafka_voters::{OnKafkaVoters, OtherVoters, VoterPoll};
 use super::observer::{ObserverKind, start_observer_as};
 use super::raft::{StartMode, start_in_mode};
+use super::removal::{wait_for_removal, wait_for_unconfirmed_removal};
 use super::types::is_in_voter_set;
 use super::{
     Committed, FollowerFetch, Leadership, MetadataDisk, MetadataFetchResult, ProposeError, Quorum, QuorumError,
@@ -64,6 +65,8 @@ enum Role {
     ByVoterSet(StartMode),
     /// A voter that follows a leader which runs Apache Kafka, as an observer.
     FollowingKafka(OtherVoters),
+    /// An observer that the leader does not list as a voter, although its own log or config did.
+    Removed(OtherVoters),
 }
 
 impl RoleFactory {
@@ -72,6 +75,10 @@ impl RoleFactory {
             Role::ByVoterSet(mode) => *mode,
             Role::FollowingKafka(voters) => {
                 return self.start_observer(ObserverKind::WaitingVoter, voters.addresses().collect());
+            }
+            Role::Removed(voters) => {
+                let bootstrap = voters.addresses().chain(self.bootstrap.iter().cloned()).collect();
+                return self.start_observer(ObserverKind::Controller, bootstrap);
             }
         };
         let publish = Arc::clone(&self.publish);
@@ -163,6 +170,7 @@ impl Supervisor {
                 reason = current.failed() => return Err(reason),
                 next = self.follow_voter_set(&*current, &role) => next?,
                 next = self.follow_kafka_voters(&*current, &role) => next?,
+                next = self.follow_removal(&*current, &role) => next,
             };
             self.on_kafka_voters = OnKafkaVoters::HandOver;
             if let Role::ByVoterSet(_) = role {
@@ -198,7 +206,27 @@ impl Supervisor {
                 );
                 Ok(Role::FollowingKafka(others))
             }
-            Role::ByVoterSet(_) => std::future::pending().await,
+            Role::ByVoterSet(_) | Role::Removed(_) => std::future::pending().await,
+        }
+    }
+
+    /// Resolves with the next role when the leader's voter set turns out to lack this node, or that becomes uncertain.
+    async fn follow_removal(&self, current: &dyn Quorum, role: &Role) -> Role {
+        let RoleFactory { settings, outbound, .. } = &self.factory;
+        match role {
+            Role::ByVoterSet(_) if current.votes() => {
+                let others = wait_for_removal(current, settings, outbound).await;
+                tracing::warn!(
+                    "the active controller does not list this node's directory as a voter; following the metadata log \
+                     as an observer until `logbus quorum add` adds it"
+                );
+                Role::Removed(others)
+            }
+            Role::Removed(_) => {
+                wait_for_unconfirmed_removal(current, settings).await;
+                Role::ByVoterSet(StartMode::ListedInLog)
+            }
+            Role::ByVoterSet(_) | Role::FollowingKafka(_) => std::future::pending().await,
         }
     }
 
@@ -210,6 +238,8 @@ impl Supervisor {
         let deadline = Instant::now() + PROMOTION_TIMEOUT;
         // A voter started at the leader's request counts as listed until the timeout.
         let mut was_listed = false;
+        // The log of a removed voter lists it until it has caught up.
+        let mut is_outdated = matches!(role, Role::Removed(_));
         let mode = loop {
             let now = *leadership.borrow_and_update();
             self.leadership_tx.send_if_modified(|before| std::mem::replace(before, now) != now);
@@ -219,7 +249,8 @@ impl Supervisor {
             if known.is_some() {
                 self.voters_tx.send_if_modified(|before| std::mem::replace(before, known.clone()) != known);
             }
-            was_listed |= is_listed == Some(true);
+            is_outdated &= is_listed != Some(false);
+            was_listed |= is_listed == Some(true) && !is_outdated;
             let must_switch = if votes {
                 is_listed == Some(false) && (was_listed || Instant::now() >= deadline)
             } else {

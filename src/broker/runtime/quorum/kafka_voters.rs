@@ -67,7 +67,7 @@ pub(super) struct VoterPoll {
     node_id: BrokerId,
     cluster_id: String,
     listener: String,
-    client: ClientConfig,
+    pub(super) client: ClientConfig,
     connections: BTreeMap<String, Connection>,
 }
 
@@ -91,7 +91,7 @@ impl VoterPoll {
     }
 
     /// Returns the addresses of the voters other than this node.
-    fn targets<'a>(&self, voters: impl Iterator<Item = (BrokerId, &'a [VoterEndpoint])>) -> Vec<Target> {
+    pub(super) fn targets<'a>(&self, voters: impl Iterator<Item = (BrokerId, &'a [VoterEndpoint])>) -> Vec<Target> {
         let target = |(id, endpoints): (BrokerId, &[VoterEndpoint])| {
             let at = endpoints.iter().find(|at| at.listener == self.listener).or(endpoints.first())?;
             Some((Some(id), address(&at.host, at.port)))
@@ -185,7 +185,7 @@ impl VoterPoll {
 
 /// The voters other than this node.
 #[derive(Clone, Debug)]
-pub(super) struct OtherVoters(Vec<Target>);
+pub(super) struct OtherVoters(pub(super) Vec<Target>);
 
 impl OtherVoters {
     pub(super) fn addresses(&self) -> impl Iterator<Item = String> {
