@@ -106,28 +106,30 @@ pub(crate) async fn guard(State(daemon): State<Daemon>, request: Request, next: 
     // The registry takes lookups and compatibility checks as POST requests.
     let is_change =
         !parts.method.is_safe() && registry_access != Some(Access::Read) && !is_query_request(&parts.extensions);
+    let route = parts.extensions.get::<MatchedPath>().map(MatchedPath::as_str);
+    let permission = registry_access.map_or_else(|| permissions::required(&parts.method, route), Permission::from);
+    let is_audited = is_change || permission == Permission::ReadRecords;
     let Identified { identity, has_session } = match identify(&daemon, &parts).await {
         Ok(identified) => identified,
         Err(problem) => {
-            if is_change {
+            if is_audited {
                 Audit::of_request(&daemon, &parts, None).deny(&problem);
             }
             return reject(&daemon, &parts.headers, problem);
         }
     };
-    let route = parts.extensions.get::<MatchedPath>().map(MatchedPath::as_str);
     let csrf = if has_session && !parts.method.is_safe() { check_requested_with(&parts.headers) } else { Ok(()) };
-    let permission = registry_access.map_or_else(|| permissions::required(&parts.method, route), Permission::from);
     if let Err(problem) = csrf.and_then(|()| permission.check(&identity)) {
         Audit::of_request(&daemon, &parts, Some(&identity)).deny(&problem);
         return problem.into_response();
     }
-    let audit = is_change.then(|| Audit::of_request(&daemon, &parts, Some(&identity)));
+    let audit = is_audited.then(|| Audit::of_request(&daemon, &parts, Some(&identity)));
     let is_anonymous = identity.user.as_deref() == Some(ANONYMOUS) && !daemon.requires_credentials();
     parts.extensions.insert(Arc::new(identity));
     let request = Request::from_parts(parts, body);
     let mut response = match audit {
-        Some(audit) => audit.run(request, next).await,
+        Some(audit) if is_change => audit.run(request, next).await,
+        Some(audit) => audit.read(request, next).await,
         None => next.run(request).await,
     };
     if is_anonymous {

@@ -24,7 +24,9 @@ use crate::metrics::probe::Probe;
 use crate::{ApiResult, Daemon, Problem};
 use logbus_client::{Cluster, Guard, Properties};
 use logbus_connect::{ConnectClient, ConnectError};
-use logbus_registry::RegistryClient;
+use logbus_http_client::parse_url;
+use logbus_model::shell_word;
+use logbus_registry::{RegistryClient, check_may_delete};
 use logbus_registry_server::Registry;
 
 /// Timeout of a request to another Schema Registry.
@@ -41,6 +43,9 @@ pub struct ClusterConfig {
     pub properties: Properties,
     /// Options that select this cluster in a suggested command, such as ` -C prod`.
     pub command_options: String,
+    /// Further options for a suggested command that encodes or decodes records, such as ` --schema-registry URL`. Empty
+    /// if `command_options` already select the registry.
+    pub registry_options: String,
     /// When the cluster is polled.
     pub polling: Polling,
     /// The file that keeps the history across restarts.
@@ -59,10 +64,23 @@ impl ClusterConfig {
             client,
             properties: Properties::default(),
             command_options: String::new(),
+            registry_options: String::new(),
             polling: Polling::OnDemand,
             history_file: None,
             probe: None,
             serves_registry: false,
+        }
+    }
+
+    /// Names a registry in suggested commands. Every viewer sees those, so credentials are removed from the URLs.
+    pub fn suggest_registry(&mut self, urls: &str) {
+        let public = |text: &str| {
+            let url = parse_url(text.trim()).ok()?;
+            Some(url.origin().ascii_serialization() + url.path().trim_end_matches('/'))
+        };
+        let urls: Vec<String> = urls.split(',').filter_map(public).collect();
+        if !urls.is_empty() {
+            self.registry_options = format!(" --schema-registry {}", shell_word(&urls.join(",")));
         }
     }
 
@@ -113,7 +131,7 @@ impl ManagedCluster {
         let own = Arc::new(CachedData::new(config.client.clone(), connect));
         let recorder = Recorder::new(Arc::clone(&own.monitor), config.history_file.clone());
         Arc::new(ManagedCluster {
-            registry: config.serves_registry.then(|| Registry::new(config.client.clone())),
+            registry: config.serves_registry.then(|| Registry::new(config.client.clone(), check_may_delete)),
             external_registry: RegistryClient::from_properties(None, &config.properties)
                 .map(|client| client.map(|client| client.with_timeout(REGISTRY_TIMEOUT)))
                 .map_err(Problem::from),
@@ -154,6 +172,15 @@ impl ManagedCluster {
 #[derive(Clone)]
 struct Selected(ApiResult<Arc<ManagedCluster>>);
 
+/// The configured entry that a request is for. Several entries can reach one cluster with different restrictions, so the
+/// cluster ID does not identify it.
+#[derive(Clone)]
+pub(crate) struct SelectedEntry {
+    pub(crate) name: String,
+    /// Whether links must use the name, because the ID may lead to an earlier entry.
+    pub(crate) is_linked_by_name: bool,
+}
+
 /// Attaches the cluster that the path names, by its name or its ID. The REST API's handlers know only IDs, so a name
 /// in their paths is replaced. An error is reported only after authentication.
 pub(crate) async fn select(State(daemon): State<Daemon>, mut request: Request, next: Next) -> Response {
@@ -164,6 +191,13 @@ pub(crate) async fn select(State(daemon): State<Daemon>, mut request: Request, n
         return next.run(request).await;
     };
     let mut selected = find(daemon.clusters(), segment, rest.is_some());
+    let entry = selected.as_ref().ok().map(|cluster| {
+        let (name, id) = (cluster.config.name.clone(), cluster.id());
+        let mut earlier =
+            daemon.clusters().iter().take_while(|other| other.config.name != name).map(|other| other.id());
+        let is_linked_by_name = name == segment && earlier.any(|other| other.is_none() || other == id);
+        SelectedEntry { name, is_linked_by_name }
+    });
     if let (Some(rest), Ok(cluster)) = (rest, &selected)
         && cluster.config.name == segment
     {
@@ -171,6 +205,9 @@ pub(crate) async fn select(State(daemon): State<Daemon>, mut request: Request, n
             Some(uri) => *request.uri_mut() = uri,
             None => selected = Err(not_reached(segment)),
         }
+    }
+    if let Some(entry) = entry {
+        request.extensions_mut().insert(entry);
     }
     request.extensions_mut().insert(Selected(selected));
     next.run(request).await

@@ -9,7 +9,7 @@ use axum::Router;
 use rustix::process::{Resource, getrlimit};
 use tokio::net::TcpListener;
 
-use crate::access::audit::DenialLimiter;
+use crate::access::audit::{DenialLimiter, RecentReads};
 use crate::access::{AuditSink, Authenticator, Sessions};
 use crate::actions::ActionRunner;
 use crate::clusters::ManagedCluster;
@@ -43,6 +43,18 @@ pub struct DaemonConfig {
     pub actions: Option<Arc<dyn ActionRunner>>,
 }
 
+impl DaemonConfig {
+    /// Names the built-in registry in suggested commands, once the listener's URL is known.
+    pub fn suggest_own_registry(&mut self, listener_url: &str) {
+        let url = format!("{}{}", self.public_url.origin().unwrap_or(listener_url), self.public_url.prefix());
+        for cluster in &mut self.clusters {
+            if cluster.serves_registry && cluster.registry_options.is_empty() {
+                cluster.suggest_registry(&url);
+            }
+        }
+    }
+}
+
 /// An admin daemon. Cheap to clone.
 #[derive(Clone)]
 pub struct Daemon(Arc<Shared>);
@@ -52,6 +64,7 @@ struct Shared {
     clusters: Vec<Arc<ManagedCluster>>,
     sessions: Sessions,
     denial_limiter: DenialLimiter,
+    recent_reads: RecentReads,
     queries: QueryRunner,
 }
 
@@ -61,7 +74,14 @@ impl Daemon {
         let clusters = config.clusters.iter().cloned().map(ManagedCluster::new).collect();
         let sessions = Sessions::new(config.session_lifetime);
         let (denial_limiter, queries) = (DenialLimiter::default(), QueryRunner::new());
-        Daemon(Arc::new(Shared { config, clusters, sessions, denial_limiter, queries }))
+        Daemon(Arc::new(Shared {
+            config,
+            clusters,
+            sessions,
+            denial_limiter,
+            recent_reads: RecentReads::default(),
+            queries,
+        }))
     }
 
     pub(crate) fn config(&self) -> &DaemonConfig {
@@ -78,6 +98,10 @@ impl Daemon {
 
     pub(crate) fn denial_limiter(&self) -> &DenialLimiter {
         &self.0.denial_limiter
+    }
+
+    pub(crate) fn recent_reads(&self) -> &RecentReads {
+        &self.0.recent_reads
     }
 
     pub(crate) fn queries(&self) -> &QueryRunner {

@@ -188,7 +188,7 @@ fn audit_file(path: PathBuf) -> Result<Arc<dyn AuditSink>, CliError> {
     Ok(Arc::new(AuditFile::open(&path).map_err(|e| CliError::file("write to", &path, &e))?))
 }
 
-async fn serve(listen: &Listen, registry: Option<Listen>, config: DaemonConfig) -> Result<Exit, CliError> {
+async fn serve(listen: &Listen, registry: Option<Listen>, mut config: DaemonConfig) -> Result<Exit, CliError> {
     let signal_error = |e: std::io::Error| CliError::failed(format!("cannot install signal handlers: {e}"));
     let mut terminate = signal(SignalKind::terminate()).map_err(signal_error)?;
     let mut interrupt = signal(SignalKind::interrupt()).map_err(signal_error)?;
@@ -202,6 +202,7 @@ async fn serve(listen: &Listen, registry: Option<Listen>, config: DaemonConfig) 
         None => None,
     };
     let url = admin_url(listener.local_addr().map_err(bind_error)?, config.tls.is_some());
+    config.suggest_own_registry(&url);
     let ready = format!("logbus admin ready: {url}{}", config.public_url.prefix());
     // Ignore write errors: the daemon must keep running even if stdout is closed.
     let _ = writeln!(std::io::stdout(), "{ready}");

@@ -241,6 +241,7 @@ async fn start_admin(server: &Server, address: &str, names: AllowedHosts) -> Res
     let state = AdminState::for_broker(Arc::clone(server.broker())).with_allowed_hosts(names);
     let state = state.with_actions(Arc::new(ConsoleActions::default()));
     let url = admin_url(bound, state.is_secured());
+    let state = state.with_url(&url);
     let (stop, stopped) = oneshot::channel::<()>();
     let task = tokio::spawn(async move {
         let stopped = async move {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
-use logbus_client::{BoxFuture, Guard, Properties};
+use logbus_client::{BoxFuture, ClientError, Guard, Properties};
 use logbus_http_client::{Failure, Method, Request, Response, Servers, path_segment, percent_encoded};
 use logbus_schema::{Dependency, Schema};
 use serde::Deserialize;
@@ -75,6 +75,19 @@ fn setting_path(setting: Setting, subject: Option<&str>) -> Result<String> {
 /// Turns "not found" into `None`.
 fn optional<T>(result: Result<T>) -> Result<Option<T>> {
     result.map(Some).or_else(|error| if error.is_not_found() { Ok(None) } else { Err(error) })
+}
+
+/// Returns an error if a profile forbids deleting from a subject. Protecting a topic also protects the schemas that its
+/// records need, in every context.
+pub fn check_may_delete(guard: &Guard, subject: &str) -> std::result::Result<(), ClientError> {
+    guard.check_change("deleting a schema")?;
+    let unqualified = subject.strip_prefix(":.").and_then(|rest| rest.split_once(':')).map(|(_, name)| name);
+    for name in unqualified.into_iter().chain([subject]) {
+        let topic = name.strip_suffix("-value").or(name.strip_suffix("-key"));
+        topic.map_or(Ok(()), |topic| guard.check_protected("topic", topic))?;
+        guard.check_protected("subject", name)?;
+    }
+    Ok(())
 }
 
 impl RegistryClient {
@@ -206,11 +219,7 @@ impl RegistryClient {
 
     /// Returns an error if the profile forbids deleting from a subject.
     pub fn check_may_delete(&self, subject: &str) -> Result<()> {
-        self.guard.check_change("deleting a schema")?;
-        // Protecting a topic also protects the schemas that its records need.
-        let topic = subject.strip_suffix("-value").or(subject.strip_suffix("-key"));
-        topic.map_or(Ok(()), |topic| self.guard.check_protected("topic", topic))?;
-        Ok(self.guard.check_protected("subject", subject)?)
+        Ok(check_may_delete(&self.guard, subject)?)
     }
 
     /// Deletes one version, or the whole subject. Only what is soft-deleted can be deleted permanently.

@@ -11,7 +11,7 @@ pub mod manifest;
 mod pretty;
 mod types;
 
-pub use client::{Exchange, RegisterOptions, RegistryClient};
+pub use client::{Exchange, RegisterOptions, RegistryClient, check_may_delete};
 pub use config::{URL_CONFIG, URL_VARIABLE, is_credential};
 pub use error::{RegistryError, Result};
 pub use file::SchemaFile;

@@ -1,15 +1,15 @@
-//! The audit log: one event for every change, denied request and sign-in.
+//! The audit log: one event for every change, record read, query and sign-in.
 
 mod details;
 mod event;
 mod file;
+mod reads;
 
 use std::time::{Duration, Instant};
 
 use axum::RequestExt as _;
 use axum::body::HttpBody as _;
 use axum::extract::{ConnectInfo, MatchedPath, RawPathParams, Request};
-use axum::http::StatusCode;
 use axum::http::request::Parts;
 use axum::middleware::Next;
 use axum::response::{IntoResponse as _, Response};
@@ -17,12 +17,16 @@ use parking_lot::Mutex;
 
 pub use event::{AuditEvent, ClientChange, EventKind, Outcome};
 pub use file::AuditFile;
+pub(crate) use reads::RecentReads;
 
 use self::details::Details;
 use super::{Identity, permissions};
+use crate::clusters::SelectedEntry;
 use crate::http::REPLAYED;
 use crate::http::middleware::REQUEST_ID;
+use crate::schemas::routes as registry;
 use crate::{ConnectionInfo, Daemon, Problem};
+use logbus_registry_server::changed_subject;
 
 /// Maximum number of denials per minute for callers who did not authenticate. Anyone could fill the disk with them.
 const MAX_ANONYMOUS_DENIALS: u32 = 600;
@@ -77,19 +81,29 @@ pub(super) struct Audit {
     event: AuditEvent,
     details: Details,
     is_preview: bool,
+    /// Whether the event is left out if it repeats a recent one and is not a denial.
+    is_deduplicated: bool,
 }
 
 impl Audit {
-    /// Starts the event of a change, or of a read that is denied.
+    /// Starts the event of a change or a read.
     pub(super) fn of_request(daemon: &Daemon, request: &Parts, identity: Option<&Identity>) -> Audit {
         let is_read = request.method.is_safe() || permissions::is_query_request(&request.extensions);
         let kind = if is_read { EventKind::Read } else { EventKind::Change };
-        let target = request.uri.path_and_query().map_or("", |target| target.as_str());
+        // The query string of a read can have a search text, which is record content.
+        let target =
+            request.uri.path_and_query().map_or("", |target| if is_read { target.path() } else { target.as_str() });
         // Show a custom action as clients write it.
         let line = format!("{} {}", request.method, target.replace("/~", ":"));
         let mut audit =
             Audit::of_session(daemon, request, kind, &line, identity.and_then(|caller| caller.user.clone()));
-        audit.event.cluster = cluster_name(daemon, request.uri.path());
+        audit.event.cluster = request.extensions.get::<SelectedEntry>().map(|entry| entry.name.clone());
+        if registry::access(daemon, &request.method, request.uri.path()).is_some() {
+            audit.event.cluster = registry::serving_cluster(daemon).map(|cluster| cluster.config.name.clone());
+            // A broker has no rate limit for changes, so callers who failed to authenticate must not cause any.
+            let subject = identity.and_then(|_| changed_subject(request.method.as_str(), request.uri.path()));
+            audit.event.client_change = subject.map(|subject| ClientChange::Subject(truncated(&subject)));
+        }
         audit.event.request = Some(truncated(&line));
         audit
     }
@@ -109,7 +123,7 @@ impl Audit {
             request_id: header(request, REQUEST_ID.as_str()),
             ..AuditEvent::new(kind, truncated(method))
         };
-        Audit { daemon: daemon.clone(), event, details: Details::default(), is_preview: false }
+        Audit { daemon: daemon.clone(), event, details: Details::default(), is_preview: false, is_deduplicated: false }
     }
 
     pub(super) fn succeed(mut self) {
@@ -122,13 +136,21 @@ impl Audit {
         self.event.reason = Some(truncated(&problem.clone().into_message()));
     }
 
+    /// Runs a record read or a query, and records its outcome. Unlike a change, it ends if the client disconnects.
+    pub(super) async fn read(mut self, request: Request, next: Next) -> Response {
+        self.is_deduplicated = request.method().is_safe();
+        let response = next.run(request).await;
+        self.finish(&response);
+        response
+    }
+
     /// Runs a change and records its outcome.
     pub(super) async fn run(mut self, mut request: Request, next: Next) -> Response {
         if request.extensions().get::<MatchedPath>().is_some_and(|route| !permissions::carries_records(route.as_str()))
         {
             request = request.map(|body| self.details.watch(body));
         }
-        self.event.client_change = client_change(&mut request).await;
+        self.event.client_change = client_change(&mut request).await.or(self.event.client_change.take());
         // In a task of its own, the change runs to its end even if the client disconnects.
         let task = tokio::spawn(async move {
             let response = next.run(request).await;
@@ -148,20 +170,21 @@ impl Audit {
             self.event.client_change = Some(change.clone());
         }
         self.event.status = Some(response.status().as_u16());
-        self.event.outcome = match response.status() {
+        let reported = response.extensions().get::<Outcome>().copied();
+        self.event.outcome = match reported.unwrap_or_else(|| Outcome::of_status(response.status())) {
             _ if response.headers().contains_key(REPLAYED) => Outcome::Replayed,
-            StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => Outcome::Denied,
-            StatusCode::GATEWAY_TIMEOUT => Outcome::Unknown,
-            status if !status.is_success() => Outcome::Failed,
-            _ if response.body().size_hint().exact().is_none() => Outcome::Started,
-            _ => Outcome::Done,
+            Outcome::Done if response.body().size_hint().exact().is_none() => Outcome::Started,
+            outcome => outcome,
         };
     }
 }
 
 impl Drop for Audit {
     fn drop(&mut self) {
-        if self.is_preview {
+        let is_repeat = self.is_deduplicated
+            && self.event.outcome != Outcome::Denied
+            && !self.daemon.recent_reads().is_new(&self.event, Instant::now());
+        if self.is_preview || is_repeat {
             return;
         }
         if self.event.user.is_none() && self.event.reason.is_some() {
@@ -184,15 +207,6 @@ async fn client_change(request: &mut Request) -> Option<ClientChange> {
         "records" | "records:batch" => Some(ClientChange::Records(name)),
         _ => None,
     }
-}
-
-/// Returns the name of the cluster that a path refers to.
-fn cluster_name(daemon: &Daemon, path: &str) -> Option<String> {
-    let rest = path.strip_prefix("/v3/clusters/").or_else(|| path.strip_prefix("/api/clusters/"))?;
-    let (segment, all) = (rest.split('/').next()?, daemon.clusters());
-    let by_name = all.iter().find(|cluster| cluster.config.name == segment);
-    let by_id = || all.iter().find(|cluster| all.len() == 1 || cluster.id().as_deref() == Some(segment));
-    by_name.or_else(by_id).map(|cluster| cluster.config.name.clone())
 }
 
 fn header(request: &Parts, name: &str) -> Option<String> {

@@ -50,6 +50,7 @@ pub(crate) fn router() -> Router<Daemon> {
         .route("/clusters/{name}/transactions", get(operations::list_transactions))
         .route("/clusters/{name}/connectors", get(connectors::list_connectors))
         .route("/clusters/{name}/subjects", get(schemas::list_subjects))
+        .route("/clusters/{name}/subject-names", get(schemas::list_subject_names))
         .route("/clusters/{name}/subject", get(schemas::get_subject))
         .route("/clusters/{name}/history", get(history::get_history))
         .route("/clusters/{name}/events", get(history::list_events))

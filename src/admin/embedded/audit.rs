@@ -1,5 +1,5 @@
 //! Adds the daemon's changes to the broker's audit log. The broker records most of them when it handles the daemon's
-//! Kafka requests, but an offset reset looks like any consumer's commit.
+//! Kafka requests, but an offset reset looks like any consumer's commit, and a change to a schema like any record.
 
 use std::sync::Arc;
 
@@ -19,7 +19,11 @@ impl AuditSink for BrokerAudit {
     fn record(&self, event: &AuditEvent) {
         // The authenticator has logged a failed sign-in, and a REST producer would fill the log.
         let is_failed_sign_in = event.kind == EventKind::SignIn && event.outcome != Outcome::Done;
-        if !is_failed_sign_in && !matches!(event.client_change, Some(ClientChange::Records(_))) {
+        // The broker audits the fetches of a read itself, as `logbus.audit.events` specifies.
+        if !is_failed_sign_in
+            && event.kind != EventKind::Read
+            && !matches!(event.client_change, Some(ClientChange::Records(_)))
+        {
             event.log();
         }
         if let Some(change) = event.client_change.as_ref().filter(|_| self.0.audit.wants(Kind::Changes)) {
@@ -31,11 +35,26 @@ impl AuditSink for BrokerAudit {
 impl BrokerAudit {
     fn record_change(&self, event: &AuditEvent, change: &ClientChange) {
         let (api, operation, kind, name, denied) = match change {
-            ClientChange::Offsets(group) => {
-                (ApiKey::OffsetCommit, Operation::Read, ResourceType::Group, group, ErrorCode::GroupAuthorizationFailed)
+            ClientChange::Offsets(group) => (
+                ApiKey::OffsetCommit,
+                Operation::Read,
+                ResourceType::Group.name(),
+                group,
+                ErrorCode::GroupAuthorizationFailed,
+            ),
+            ClientChange::Records(topic) => (
+                ApiKey::Produce,
+                Operation::Write,
+                ResourceType::Topic.name(),
+                topic,
+                ErrorCode::TopicAuthorizationFailed,
+            ),
+            ClientChange::Subject(subject) => {
+                (ApiKey::Produce, Operation::Write, "SUBJECT", subject, ErrorCode::TopicAuthorizationFailed)
             }
-            ClientChange::Records(topic) => {
-                (ApiKey::Produce, Operation::Write, ResourceType::Topic, topic, ErrorCode::TopicAuthorizationFailed)
+            // The line of a connector omits the API.
+            ClientChange::Connector(name) => {
+                (ApiKey::AlterConfigs, Operation::Alter, Change::CONNECTOR, name, ErrorCode::ClusterAuthorizationFailed)
             }
         };
         let error = match event.outcome {
@@ -63,7 +82,7 @@ impl BrokerAudit {
             .into_iter()
             .map(|field| (field.to_owned(), line[field].clone()))
             .collect();
-        let change = Change { operation, kind: kind.name(), name: Some(name.clone()), error, changes };
+        let change = Change { operation, kind, name: Some(name.clone()), error, changes };
         self.0.audit.changes(&Arc::new(origin), api, vec![change]);
     }
 }

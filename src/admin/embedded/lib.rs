@@ -60,11 +60,10 @@ impl AdminState {
         let mut cluster = ClusterConfig::new(CLUSTER_NAME, callers::own_client(&broker));
         cluster.command_options = format!(" -b {}", shell_word(&callers::advertised_address(&broker)));
         broker.config.admin_connect_url().iter().for_each(|url| cluster.properties.set(URL_CONFIG, url));
-        broker
-            .config
-            .admin_schema_registry_url()
-            .iter()
-            .for_each(|url| cluster.properties.set(logbus_registry::URL_CONFIG, url));
+        if let Some(url) = broker.config.admin_schema_registry_url() {
+            cluster.properties.set(logbus_registry::URL_CONFIG, url);
+            cluster.suggest_registry(url);
+        }
         cluster.properties.set(logbus_records::MASK_CONFIG, broker.config.admin_mask_fields().join(","));
         cluster.serves_registry = broker.config.schema_registry_enable();
         if let Ok(ms @ 1..) = u64::try_from(broker.config.admin_history_interval_ms()) {
@@ -85,6 +84,14 @@ impl AdminState {
     #[must_use]
     pub fn with_allowed_hosts(self, names: AllowedHosts) -> AdminState {
         AdminState(DaemonConfig { allowed_hosts: names, ..self.0 })
+    }
+
+    /// Sets the URL of the daemon's listener, which suggested commands use for the built-in registry.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_url(mut self, url: &str) -> AdminState {
+        self.0.suggest_own_registry(url);
+        self
     }
 
     /// Enables the console's actions.

@@ -17,6 +17,7 @@ use parking_lot::Mutex;
 use super::REPLAYED;
 use super::server::BodyStatus;
 use crate::access::{ANONYMOUS, Identity, is_query_request};
+use crate::clusters::SelectedEntry;
 use crate::{ConnectionInfo, Problem};
 
 pub(crate) const KEY: HeaderName = HeaderName::from_static("idempotency-key");
@@ -98,8 +99,9 @@ pub(crate) async fn deduplicate(State(cache): State<Arc<IdempotencyCache>>, requ
     // Anonymous callers differ only by their address, and ACLs may depend on it.
     let connection = request.extensions().get::<ConnectInfo<ConnectionInfo>>().filter(|_| user == Some(ANONYMOUS));
     let host = connection.map(|connection| connection.peer_addr.ip().to_canonical());
+    let cluster = request.extensions().get::<SelectedEntry>().map(|entry| &entry.name);
     // Quote the user, so that no name can make its keys collide with another caller's.
-    let scope = format!("{user:?} {host:?}");
+    let scope = format!("{user:?} {host:?} {cluster:?}");
     let place = cache.entry(&format!("{scope} {} {} {key}", request.method(), request.uri()), Instant::now());
     let mut cached = place.lock_owned().await;
     if let Some(before) = cached.clone() {

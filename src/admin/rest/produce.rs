@@ -10,6 +10,7 @@ mod stream;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
+use axum::Extension;
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, Request};
 use axum::http::StatusCode;
@@ -24,6 +25,7 @@ use self::request::{DecodedRecord, EncodedPayload, PayloadType};
 use super::audit::Audit;
 use super::resource::Base;
 use super::topics::{TopicPath, fetch_topic};
+use crate::access::Outcome;
 use crate::clusters::{Caller, ClusterContext};
 #[cfg(test)]
 use crate::error::ErrorBody;
@@ -119,6 +121,15 @@ fn describe_change(path: &TopicPath, outcomes: &[ApiResult<Receipt>]) -> String 
     format!("produce {} to topic {} ({acknowledged} acknowledged)", plural(outcomes.len(), "record"), path.topic_name)
 }
 
+/// Returns the outcome for the audit log. The status of a response with several results does not show it.
+fn audit_outcome(outcomes: &[ApiResult<Receipt>]) -> Extension<Outcome> {
+    let of_record = |result: &ApiResult<Receipt>| {
+        result.as_ref().map_or_else(|problem| Outcome::of_status(problem.status()), |_| Outcome::Done)
+    };
+    let occurs = |outcome: &Outcome| outcomes.iter().any(|result| of_record(result) == *outcome);
+    Extension([Outcome::Done, Outcome::Unknown, Outcome::Denied].into_iter().find(occurs).unwrap_or(Outcome::Failed))
+}
+
 /// Produces the valid records, and returns the receipt or the error of each record.
 async fn send(
     state: &ClusterContext,
@@ -212,5 +223,6 @@ pub(crate) async fn produce(
     if let [Err(problem)] = &outcomes[..] {
         return Err(problem.clone());
     }
-    Ok((json, outcomes.into_iter().map(receipt_line).collect::<Vec<_>>().concat()).into_response())
+    let outcome = audit_outcome(&outcomes);
+    Ok((json, outcome, outcomes.into_iter().map(receipt_line).collect::<Vec<_>>().concat()).into_response())
 }

@@ -13,6 +13,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::Problem;
+use crate::clusters::SelectedEntry;
 use crate::http::public_url::Site;
 
 /// A resource: its kind and metadata, followed by its own fields.
@@ -111,18 +112,17 @@ pub(crate) struct ResourcePath {
 impl ResourcePath {
     /// Returns the path of a cluster.
     pub(crate) fn cluster(base: &Base, id: &str) -> ResourcePath {
-        let root = ResourcePath { base: base.0.clone(), path: "/v3".to_owned(), name: "crn:///".to_owned() };
-        root.child("clusters", "kafka", id)
+        let path = format!("/v3/clusters/{}", percent_encode(base.cluster_name.as_deref().unwrap_or(id)));
+        ResourcePath { base: base.url.clone(), path, name: format!("crn:///kafka={id}") }
     }
 
     /// Returns the path of an item in a child collection. `segment` names the collection in URLs, and `noun` in
     /// resource names.
     pub(crate) fn child(&self, segment: &str, noun: &str, id: &str) -> ResourcePath {
-        let slash = if self.name.ends_with('/') { "" } else { "/" };
         ResourcePath {
             base: self.base.clone(),
             path: format!("{}/{segment}/{}", self.path, percent_encode(id)),
-            name: format!("{}{slash}{noun}={id}", self.name),
+            name: format!("{}/{noun}={id}", self.name),
         }
     }
 
@@ -162,13 +162,17 @@ impl ResourcePath {
 }
 
 /// The daemon's URL as the caller sees it, which prefixes all links. Without a valid `Host` header, links are only paths.
-#[derive(Clone, Debug)]
-pub(crate) struct Base(String);
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Base {
+    url: String,
+    /// The name that replaces the cluster ID in links.
+    cluster_name: Option<String>,
+}
 
 impl Base {
     /// Returns the path of the cluster list.
     pub(crate) fn clusters(&self) -> ResourcePath {
-        ResourcePath { base: self.0.clone(), path: "/v3/clusters".to_owned(), name: String::new() }
+        ResourcePath { base: self.url.clone(), path: "/v3/clusters".to_owned(), name: String::new() }
     }
 }
 
@@ -176,7 +180,8 @@ impl<S: Sync> FromRequestParts<S> for Base {
     type Rejection = Infallible;
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Base, Infallible> {
-        Ok(Base(Site::of(parts).url))
+        let entry = parts.extensions.get::<SelectedEntry>().filter(|entry| entry.is_linked_by_name);
+        Ok(Base { url: Site::of(parts).url, cluster_name: entry.map(|entry| entry.name.clone()) })
     }
 }
 
@@ -232,7 +237,7 @@ mod tests {
 
     #[test]
     fn builds_urls_and_resource_names() {
-        let cluster = ResourcePath::cluster(&Base("http://h:8082".into()), "c1");
+        let cluster = ResourcePath::cluster(&Base { url: "http://h:8082".into(), cluster_name: None }, "c1");
         let partition = cluster.child("topics", "topic", "t").child("partitions", "partition", "0");
         assert_eq!(partition.url(), "http://h:8082/v3/clusters/c1/topics/t/partitions/0");
         assert_eq!(partition.name(), "crn:///kafka=c1/topic=t/partition=0");
@@ -241,11 +246,10 @@ mod tests {
 
     #[test]
     fn ids_are_escaped_in_urls() {
-        let group =
-            ResourcePath::cluster(&Base(String::new()), "c").child("consumer-groups", "consumer-group", "a/b ü");
+        let group = ResourcePath::cluster(&Base::default(), "c").child("consumer-groups", "consumer-group", "a/b ü");
         assert_eq!(group.url(), "/v3/clusters/c/consumer-groups/a%2Fb%20%C3%BC");
         assert_eq!(["..", ".", "...", "a.b"].map(percent_encode), ["%2E%2E", "%2E", "...", "a.b"]);
-        let search = ResourcePath::cluster(&Base(String::new()), "c")
+        let search = ResourcePath::cluster(&Base::default(), "c")
             .join("acls")
             .url_with_query(&[("principal", "User:a&b"), ("host", "*")]);
         assert_eq!(search, "/v3/clusters/c/acls?principal=User%3Aa%26b&host=%2A");

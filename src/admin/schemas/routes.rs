@@ -18,7 +18,8 @@ use logbus_registry_server::{self as server, Access, TOPIC};
 /// Maximum size of a request body. JSON escapes make it larger than the schema in it.
 pub(crate) const BODY_LIMIT: usize = 8 << 20;
 
-fn serving_cluster(daemon: &Daemon) -> Option<&Arc<ManagedCluster>> {
+/// Returns the cluster that stores the built-in registry.
+pub(crate) fn serving_cluster(daemon: &Daemon) -> Option<&Arc<ManagedCluster>> {
     daemon.clusters().iter().find(|cluster| cluster.registry.is_some())
 }
 

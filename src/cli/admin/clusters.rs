@@ -95,11 +95,8 @@ impl ClusterArgs {
         let from_env = std::env::var(registry::URL_VARIABLE)
             .ok()
             .filter(|_| self.profile.len() <= 1 && properties.get(registry::URL_CONFIG).is_none());
-        set_registry_url(
-            &mut properties,
-            self.schema_registry.clone().or(from_env).as_deref(),
-            self.serve_schema_registry,
-        )?;
+        let registry_url = self.schema_registry.clone().or(from_env);
+        set_registry_url(&mut properties, registry_url.as_deref(), self.serve_schema_registry)?;
         let profile = connect.effective_profile()?;
         let default_name = || url_safe(profile.as_ref().or(client.bootstrap.first()).map_or("", String::as_str));
         let name = self.name.clone().unwrap_or_else(default_name);
@@ -108,7 +105,7 @@ impl ClusterArgs {
         let options = Connect::new(bootstrap, profile, self.command_config.clone());
         Ok(ClusterConfig {
             serves_registry: self.serve_schema_registry,
-            ..cluster_config(name, client, properties, &options)
+            ..cluster_config(name, client, properties, &options, registry_url.is_some())
         })
     }
 }
@@ -123,6 +120,7 @@ fn from_section(section: ClusterSection) -> Result<ClusterConfig, CliError> {
             let text = if is_secret(&key) { value.read(&key)? } else { value.read_any(&key)? };
             properties.set(key, text);
         }
+        let names_registry = section.schema_registry.is_some() || properties.get(registry::URL_CONFIG).is_some();
         note::warn_about_properties(&subject, &properties);
         if let Some(path) = &section.command_config {
             properties = properties.over(&load_properties(path)?);
@@ -145,7 +143,7 @@ fn from_section(section: ClusterSection) -> Result<ClusterConfig, CliError> {
         Ok(ClusterConfig {
             probe,
             serves_registry: section.serve_schema_registry,
-            ..cluster_config(section.name, client, properties, &options)
+            ..cluster_config(section.name, client, properties, &options, names_registry)
         })
     };
     build().map_err(|error: CliError| error.about(&subject))
@@ -185,13 +183,25 @@ fn set_registry_url(properties: &mut Properties, url: Option<&str>, is_served: b
     RegistryClient::from_properties(None, properties).map(drop).map_err(|error| CliError::usage(error.to_string()))
 }
 
-fn cluster_config(name: String, client: ClientConfig, properties: Properties, options: &Connect) -> ClusterConfig {
-    ClusterConfig {
+/// `names_registry` is true if the registry's URL does not come from the profile or the file in `options`.
+fn cluster_config(
+    name: String,
+    client: ClientConfig,
+    properties: Properties,
+    options: &Connect,
+    names_registry: bool,
+) -> ClusterConfig {
+    let registry_url = properties.get(registry::URL_CONFIG).filter(|_| names_registry).map(str::to_owned);
+    let mut config = ClusterConfig {
         properties,
         command_options: options.typed_options(),
         polling: Polling::Continuous,
         ..ClusterConfig::new(name, Cluster::new(client.impatient()))
+    };
+    if let Some(url) = registry_url {
+        config.suggest_registry(&url);
     }
+    config
 }
 
 fn is_name_char(c: char) -> bool {

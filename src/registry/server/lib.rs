@@ -20,8 +20,8 @@ mod tests;
 mod topic;
 mod write;
 
-pub use registry::Registry;
-pub use route::{Access, access};
+pub use registry::{DeletionCheck, Registry};
+pub use route::{Access, access, changed_subject};
 
 /// The topic that stores the schemas.
 pub const TOPIC: &str = "_schemas";

@@ -15,12 +15,13 @@ use tokio::time::{sleep, timeout};
 use crate::api::{Api, Decision};
 use crate::error::{Code, Error, Result};
 use crate::parser::Parser;
+use crate::record::Key;
 use crate::replica::{Progress, Replica};
 use crate::route::{Access, Call, Route};
 use crate::topic::{self, Location, is_transient};
 use crate::write::{Attempts, Step};
 use crate::{Request, Response, TOPIC};
-use logbus_client::{Cluster, OffsetAt};
+use logbus_client::{ClientError, Cluster, Guard, OffsetAt};
 use logbus_model::TimestampMs;
 
 /// The time that catching up waits for a new leader.
@@ -34,12 +35,16 @@ const MAX_RETRY_DELAY: Duration = Duration::from_millis(200);
 /// Maximum number of requests that parse a submitted schema at the same time.
 const MAX_CONCURRENT_CHECKS: usize = 4;
 
+/// Returns an error if a profile forbids deleting from a subject.
+pub type DeletionCheck = fn(&Guard, &str) -> std::result::Result<(), ClientError>;
+
 /// A Schema Registry on a cluster's `_schemas` topic. Any number of nodes can run one. Clones share their state.
 #[derive(Clone)]
 pub struct Registry(Arc<Shared>);
 
 struct Shared {
     cluster: Cluster,
+    check_deletion: DeletionCheck,
     parser: Parser,
     snapshot: RwLock<Snapshot>,
     /// The start time and the result of the last catch-up. The lock is held while one runs.
@@ -65,9 +70,10 @@ impl std::fmt::Debug for Registry {
 
 impl Registry {
     /// Creates a registry that reads and creates the topic through `cluster`. It does nothing until the first request.
-    pub fn new(cluster: Cluster) -> Registry {
+    pub fn new(cluster: Cluster, check_deletion: DeletionCheck) -> Registry {
         Registry(Arc::new(Shared {
             cluster,
+            check_deletion,
             parser: Parser::default(),
             snapshot: RwLock::new(Snapshot { cluster_id: String::new(), location: None, replica: Replica::new(0) }),
             last_catch_up: Mutex::default(),
@@ -317,7 +323,22 @@ impl Registry {
 
 impl Shared {
     fn decide(&self, snapshot: &Snapshot, call: &Call) -> Decision {
-        Api { state: &snapshot.replica.state, parser: &self.parser, call, cluster_id: &snapshot.cluster_id }.decide()
+        let api = Api { state: &snapshot.replica.state, parser: &self.parser, call, cluster_id: &snapshot.cluster_id };
+        let decision = api.decide();
+        if call.route.access() != Access::Administer {
+            return decision;
+        }
+        // The path does not show what is deleted: it may name an alias, and the mode IMPORT purges versions.
+        let allowed = decision.changes.iter().try_for_each(|change| match &change.key {
+            Key::Schema { subject, .. } | Key::DeleteSubject(subject) | Key::ClearSubject(subject) => {
+                (self.check_deletion)(&self.cluster.config().guard, subject)
+            }
+            Key::Config(_) | Key::Mode(_) | Key::Context(_) => Ok(()),
+        });
+        match allowed {
+            Ok(()) => decision,
+            Err(error) => Response::from(Code::Forbidden.error(error.to_string())).into(),
+        }
     }
 }
 

@@ -32,6 +32,22 @@ pub fn access(method: &str, path: &str) -> Option<Access> {
     })
 }
 
+/// Returns the subject that a request changes. A context is `:.NAME:`, and the default context is empty.
+pub fn changed_subject(method: &str, path: &str) -> Option<String> {
+    let (route, context) = Route::parse(method, path).ok()?;
+    match route {
+        Route::Register(subject)
+        | Route::DeleteSubject(subject)
+        | Route::DeleteVersion(subject, _)
+        | Route::SetConfig(subject)
+        | Route::DeleteConfig(subject)
+        | Route::SetMode(subject)
+        | Route::DeleteMode(subject) => Some(subject),
+        Route::DeleteContext => Some(qualify(&context?, "")),
+        _ => None,
+    }
+}
+
 /// The name of a schema in a path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SchemaName {

@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 
+use axum::http::StatusCode;
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -14,7 +15,7 @@ use logbus_ops::times::rfc3339;
 pub enum EventKind {
     /// A request that changes something.
     Change,
-    /// A request that only reads. It is recorded if the caller's role does not allow it.
+    /// A request that reads records or runs a query.
     Read,
     /// A new session, or credentials that were not accepted.
     SignIn,
@@ -40,7 +41,18 @@ pub enum Outcome {
     Unknown,
 }
 
-/// The object of a change that a broker cannot distinguish from the normal traffic of clients, and so does not audit itself.
+impl Outcome {
+    pub(crate) fn of_status(status: StatusCode) -> Outcome {
+        match status {
+            StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => Outcome::Denied,
+            StatusCode::GATEWAY_TIMEOUT => Outcome::Unknown,
+            status if status.is_success() => Outcome::Done,
+            _ => Outcome::Failed,
+        }
+    }
+}
+
+/// The object of a change that a broker does not audit itself, because it sees only normal client traffic, or nothing.
 /// The route determines it, unless the handler attaches one to the response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ClientChange {
@@ -48,6 +60,10 @@ pub enum ClientChange {
     Offsets(String),
     /// The records of this topic.
     Records(String),
+    /// The schemas or settings of this subject or context in the built-in registry.
+    Subject(String),
+    /// This connector.
+    Connector(String),
 }
 
 /// One line of the audit log.

@@ -187,6 +187,7 @@ fn client_change(action: &Action) -> Option<ClientChange> {
         Action::ResetOffsets { group, .. } | Action::RestoreOffsets { group, .. } => {
             Some(ClientChange::Offsets(group.clone()))
         }
+        Action::Connector { name, .. } => Some(ClientChange::Connector(name.clone())),
         Action::Produce(record) => Some(ClientChange::Records(record.topic.clone())),
         _ => None,
     }

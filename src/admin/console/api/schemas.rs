@@ -26,6 +26,11 @@ pub(super) async fn list_subjects(Caller(state): Caller) -> ApiResult<Json<Value
     Ok(Json(json!({"rows": latest.iter().map(row).collect::<Vec<_>>(), "compatibility": compatibility})))
 }
 
+/// Lists only the names, which takes one request to the registry instead of one for each subject.
+pub(super) async fn list_subject_names(Caller(state): Caller) -> ApiResult<Json<Vec<String>>> {
+    Ok(Json(registry(&state).await?.subjects(false).await?))
+}
+
 #[derive(Deserialize)]
 pub(super) struct SubjectQuery {
     name: String,

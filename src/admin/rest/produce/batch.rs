@@ -2,17 +2,18 @@
 
 use std::collections::HashSet;
 
-use axum::Json;
 use axum::extract::Path;
 use axum::extract::rejection::{JsonRejection, PathRejection};
 use axum::http::StatusCode;
+use axum::{Extension, Json};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
 #[cfg(test)]
 use super::request::ProduceRequest;
 use super::request::parse_record;
-use super::{MAX_RECORDS, Receipt, describe_change, send, too_many_records};
+use super::{MAX_RECORDS, Receipt, audit_outcome, describe_change, send, too_many_records};
+use crate::access::Outcome;
 use crate::clusters::Caller;
 use crate::error::{ApiResult, ErrorBody, Problem};
 use crate::rest::audit::Audit;
@@ -96,13 +97,14 @@ pub(crate) async fn produce_batch(
     audit: Audit,
     path: Result<Path<TopicPath>, PathRejection>,
     body: Result<Json<ProduceBatchRequest>, JsonRejection>,
-) -> ApiResult<(StatusCode, Json<ProduceBatchData>)> {
+) -> ApiResult<(StatusCode, Extension<Outcome>, Json<ProduceBatchData>)> {
     let (Path(path), Json(body)) = (path?, body?);
     let ids = entry_ids(&body.entries)?;
     let records: Vec<_> = body.entries.iter().map(|entry| parse_record(entry.get().as_bytes())).collect();
     fetch_topic(&state, &base, &path.cluster_id, &path.topic_name).await?;
     let outcomes = send(&state, &path, records).await;
     audit.change(describe_change(&path, &outcomes));
+    let audited = audit_outcome(&outcomes);
     let mut data = ProduceBatchData::default();
     for (id, outcome) in ids.into_iter().zip(outcomes) {
         match outcome {
@@ -110,5 +112,5 @@ pub(crate) async fn produce_batch(
             Err(problem) => data.failures.push(ProduceBatchFailure { id, error: problem.into_body() }),
         }
     }
-    Ok((StatusCode::MULTI_STATUS, Json(data)))
+    Ok((StatusCode::MULTI_STATUS, audited, Json(data)))
 }

@@ -2,11 +2,14 @@
 
 use std::collections::HashMap;
 
+use axum::http::StatusCode;
+
 use super::request::{DecodedRecord, EncodedPayload, PayloadType};
 use crate::clusters::ClusterContext;
 use crate::error::{ApiResult, Problem};
 use logbus_records::{Encoder, Part};
 use logbus_registry::{Definition, RegisterOptions, RegistryClient, SchemaId};
+use logbus_registry_server::TOPIC;
 use logbus_schema::{JsonStyle, SchemaType};
 
 /// The fields of a payload that select its schema.
@@ -83,7 +86,7 @@ async fn resolve(state: &ClusterContext, topic: &str, part: Part, choice: &Schem
         None => registry.version(&subject, choice.version).await?,
         Some(definition) => {
             if choice.text.is_some() {
-                registry.register(&subject, definition, RegisterOptions::default()).await?;
+                register(state, &registry, topic, &subject, definition).await?;
             }
             let found = registry.lookup(&subject, definition, false).await?;
             found.ok_or_else(|| Problem::bad_request(format!("subject {subject} does not have this schema")))?
@@ -92,6 +95,34 @@ async fn resolve(state: &ClusterContext, topic: &str, part: Part, choice: &Schem
     let encoder = Encoder::registered(&registry, &found.definition, Some(found.id), None).await?;
     let used = UsedSchema { subject, id: found.id, version: found.version };
     Ok((encoder.with_style(JsonStyle::Standard), found.definition.schema_type.into(), used))
+}
+
+/// Registers a record's schema, if the caller may produce the record and change the subject.
+async fn register(
+    state: &ClusterContext,
+    registry: &RegistryClient,
+    topic: &str,
+    subject: &str,
+    definition: &Definition,
+) -> ApiResult<()> {
+    state.authorize_write(topic).await?;
+    // An external registry sees only the daemon's credentials, so it cannot keep a caller out of other topics' subjects.
+    let is_own_subject = [Part::Key, Part::Value].iter().any(|part| part.subject(topic) == subject);
+    if !is_own_subject && state.identity.kafka_user.is_some() {
+        match state.authorize_write(TOPIC).await {
+            Err(problem) if problem.status() == StatusCode::FORBIDDEN => {
+                let message = format!(
+                    "subject {subject} does not belong to topic {topic}, so registering a schema in it needs an ACL \
+                     that allows Write on the topic {TOPIC}"
+                );
+                let known = registry.lookup(subject, definition, false).await?;
+                return known.map(drop).ok_or_else(|| problem.with_message(message));
+            }
+            checked => checked?,
+        }
+    }
+    registry.register(subject, definition, RegisterOptions::default()).await?;
+    Ok(())
 }
 
 async fn subject(

@@ -101,6 +101,12 @@ pub struct Change {
     pub changes: Map<String, Value>,
 }
 
+impl Change {
+    /// The resource type of a connector, which the admin daemon changes without a Kafka request.
+    #[doc(hidden)]
+    pub const CONNECTOR: &'static str = "CONNECTOR";
+}
+
 /// An authentication attempt.
 #[derive(Clone, Debug)]
 pub struct Login {
@@ -190,7 +196,7 @@ impl Event {
                         out,
                         &Line {
                             outcome: outcome_of(change.error),
-                            api: Some(api.name()),
+                            api: (change.kind != Change::CONNECTOR).then(|| api.name()),
                             operation: Some(change.operation.name()),
                             resource_type: Some(change.kind),
                             resource_name: change.name,

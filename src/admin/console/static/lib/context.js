@@ -111,7 +111,8 @@ export class Context {
    * @param {string} command
    */
   command(command) {
-    const [options, end] = [this.cluster.command_options ?? "", command.indexOf(" -- ")];
+    const registry = /^logbus (sql|consume|produce)\b/.test(command) ? this.cluster.registry_options : "";
+    const [options, end] = [(this.cluster.command_options ?? "") + (registry ?? ""), command.indexOf(" -- ")];
     const hasNames = end >= 0 && !command.slice(0, end).includes("'");
     return hasNames ? command.slice(0, end) + options + command.slice(end) : command + options;
   }

@@ -64,6 +64,7 @@ export interface Cluster {
   name: string;
   error?: string;
   command_options?: string;
+  registry_options?: string;
   is_read_only?: boolean;
   has_connect?: boolean;
   has_registry?: boolean;

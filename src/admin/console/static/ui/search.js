@@ -1,4 +1,4 @@
-// The search dialog, which jumps to a topic, group, broker or connector.
+// The search dialog, which jumps to a topic, group, broker, subject or connector.
 
 import { request } from "../lib/api.js";
 import { h, onValue, patch } from "../lib/dom.js";
@@ -55,7 +55,7 @@ export function openSearch(context) {
     };
     const input = h("input", {
       role: "combobox",
-      placeholder: "Find a topic, group, broker or connector",
+      placeholder: "Find a topic, group, broker, subject or connector",
       "aria-label": "Search",
       "aria-controls": "hits",
       "aria-expanded": String(hits.length > 0),
@@ -77,8 +77,9 @@ export function openSearch(context) {
   /**
    * @param {Hit["section"]} section
    * @param {(data: any) => (string | number)[]} names
+   * @param {string} path
    */
-  const load = async (section, names) => {
+  const load = async (section, names, path = section) => {
     pending++;
     try {
       const hit = (/** @type {string | number} */ id) => ({
@@ -86,10 +87,12 @@ export function openSearch(context) {
         name: section === "brokers" ? `broker ${id}` : String(id),
         href: context.link(section, id),
       });
-      const found = names(await request(context.url(section))).map(hit);
+      const found = names(await request(context.url(path))).map(hit);
       all = all.concat(found);
     } catch (failure) {
-      error = `Cannot search ${section}: ${/** @type {Error} */ (failure).message}`;
+      const { status, message } = /** @type {import("../lib/api.js").ApiError} */ (failure);
+      // Like the lists, the search leaves out what the user may not see.
+      if (status !== 403) error = `Cannot search ${section}: ${message}`;
     }
     pending--;
     draw();
@@ -97,6 +100,7 @@ export function openSearch(context) {
   load("topics", (/** @type {Topic[]} */ topics) => topics.map((topic) => topic.name));
   load("groups", (/** @type {Group[]} */ groups) => groups.map((group) => group.id));
   load("brokers", (/** @type {Broker[]} */ brokers) => brokers.map((broker) => broker.broker_id));
+  if (context.cluster.has_registry) load("schemas", (/** @type {string[]} */ subjects) => subjects, "subject-names");
   if (context.cluster.has_connect)
     load("connectors", (/** @type {Polled<Connector>} */ { rows }) => rows.map((row) => row.connector.name));
 
