@@ -120,7 +120,7 @@ enum Command {
     /// Inspect transactions, find hanging ones and abort them
     #[command(subcommand)]
     Transactions(transactions::Verb),
-    /// Explain a stuck last stable offset or a throttled client
+    /// Explain a stalled group, an open transaction or throttling
     #[command(subcommand)]
     Explain(explain::Verb),
     /// Show the active producers of partitions

@@ -130,6 +130,11 @@ impl Connect {
         Ok(!is_named && self.effective_profile()?.is_none())
     }
 
+    /// Returns `--timeout`, if it was given.
+    pub(crate) const fn explicit_timeout(&self) -> Option<Duration> {
+        self.timeout
+    }
+
     /// Returns the timeout for the whole operation.
     pub fn timeout(&self) -> Duration {
         self.timeout.unwrap_or(DEFAULT_TIMEOUT)

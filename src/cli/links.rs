@@ -63,6 +63,10 @@ fn inspect(folder: &Path, program: &Path) -> Result<Vec<Link>, CliError> {
     if let Err(error) = fs::read_dir(folder) {
         return Err(CliError::file("read", folder, &error));
     }
+    link_states(folder, program)
+}
+
+fn link_states(folder: &Path, program: &Path) -> Result<Vec<Link>, CliError> {
     let names: Vec<String> = kafka::programs().flat_map(|name| [name.to_owned(), format!("{name}.sh")]).collect();
     links::inspect(folder, &names, program).map_err(|error| CliError::file("read", folder, &error))
 }
@@ -71,7 +75,10 @@ impl ChangeArgs {
     fn install(self) -> Result<Exit, CliError> {
         let program = program()?;
         let (mut created, mut existing, mut foreign) = (0, 0, 0);
-        for link in inspect(&self.folder, &program)? {
+        if !self.dry_run {
+            fs::create_dir_all(&self.folder).map_err(|error| CliError::file("create", &self.folder, &error))?;
+        }
+        for link in link_states(&self.folder, &program)? {
             match link.state {
                 LinkState::Missing => {
                     if !self.dry_run {

@@ -95,6 +95,10 @@ impl Args {
         if properties.get("batch.size").is_none() {
             properties.set("batch.size", "262144");
         }
+        // The input may never end, so the timeout applies to each batch, from the time that it is complete.
+        if let Some(timeout) = self.connect.explicit_timeout() {
+            properties.set("delivery.timeout.ms", timeout.as_millis().to_string());
+        }
         let given = [
             ("compression.type", self.compression.clone()),
             ("linger.ms", self.linger.map(|t| t.as_millis().to_string())),

@@ -6,6 +6,7 @@
 //! connection settings.
 
 mod advertised;
+mod controller_listener;
 mod membership;
 pub mod node;
 mod permissions;
@@ -17,6 +18,7 @@ use serde::Serialize;
 
 use super::OpsError;
 use logbus_client::{ClientConfig, ClientError, Cluster, Topics};
+use logbus_wire::api::ApiKey;
 
 /// The result of a step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -103,16 +105,24 @@ pub async fn check(config: &ClientConfig, checkup: &Checkup, on_step: &mut (dyn 
         on_step(&step);
         report.steps.push(step);
     };
+    let mut has_broker = false;
     for address in &config.bootstrap {
         let mut steps = Vec::new();
         let connected = reach::reach(address, config, &mut steps).await;
         steps.into_iter().for_each(|step| record(&mut report, step));
         report.reached |= connected.is_ok();
+        has_broker |= connected.is_ok_and(|open| open.versions().ranges.contains_key(&ApiKey::Metadata.code()));
     }
     if !report.reached {
         return report;
     }
     let cluster = Cluster::new(config.clone());
+    if !has_broker {
+        for step in controller_listener::check(&cluster, checkup).await {
+            record(&mut report, step);
+        }
+        return report;
+    }
     let metadata = match cluster.metadata(Topics::All).await {
         Ok(metadata) => metadata,
         Err(error) => {

@@ -110,6 +110,10 @@ impl Args {
         if self.output.is_table() {
             let option = self.home.dir_flag();
             note!("\nexport LOGBUS_BOOTSTRAP_SERVER={}", servers.join(","));
+            let registries: Vec<String> = all.iter().filter_map(Node::schema_registry_url).collect();
+            if !registries.is_empty() {
+                note!("export {}={}", logbus_registry::URL_VARIABLE, registries.join(","));
+            }
             note!(
                 "stop the cluster with `logbus cluster stop{option}`; `logbus cluster kill 2{option}` simulates a \
                  crash of node 2"

@@ -31,7 +31,7 @@ pub fn replace_file(path: &Path, content: &[u8], class: FileClass) -> io::Result
     write_and_rename(&tmp, path, content, class).map_err(|error| {
         // No later write reuses this name. The first error is the one to report.
         let _ = fs::remove_file(&tmp);
-error.into_io()
+        error.into_io()
     })
 }
 

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 
 use super::error::{IoContext as _, LocalError};
-use logbus_config::{BrokerConfig, Role};
+use logbus_config::{BrokerConfig, Role, SecurityProtocol};
 use logbus_log::files::MetaProperties;
 use logbus_log::storage::{FormatRequest, format_storage};
 use logbus_model::{BrokerId, Properties, SortRows as _, TimestampMs, Uuid};
@@ -63,6 +63,17 @@ impl Node {
             admin: config.admin_listener().map(|(host, port)| logbus_model::address(host, port)),
             config,
         })
+    }
+
+    /// Returns the URL of its built-in Schema Registry, if it serves one.
+    #[doc(hidden)]
+    pub fn schema_registry_url(&self) -> Option<String> {
+        let listener =
+            self.config.admin_security_listener().filter(|_| self.is_broker && self.config.schema_registry_enable())?;
+        let is_tls = matches!(listener.protocol, SecurityProtocol::Ssl | SecurityProtocol::SaslSsl);
+        let scheme = if is_tls { "https" } else { "http" };
+        let host = if listener.host.is_empty() || listener.is_wildcard() { "127.0.0.1" } else { &listener.host };
+        Some(format!("{scheme}://{}", logbus_model::address(host, listener.port)))
     }
 
     /// Returns the path of its config file.

@@ -91,7 +91,7 @@ impl Directory {
 
     /// Replaces the manifest atomically and durably.
     pub(super) fn save_manifest(&self, json: &str) -> io::Result<()> {
-write_atomically(&self.path.join(MANIFEST), json.as_bytes()).map_err(LogError::into_io)
+        write_atomically(&self.path.join(MANIFEST), json.as_bytes()).map_err(LogError::into_io)
     }
 }
 

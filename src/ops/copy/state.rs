@@ -248,7 +248,8 @@ pub(super) async fn save(resume: &Resume, cluster: &Cluster, from: &str, state: 
                 ends: state.grouped_ends(),
             };
             let text = serde_json::to_string(&file).unwrap_or_default();
-replace_file(path, text.as_bytes(), FileClass::Durable).map_err(|e| OpsError::Invalid(format!("cannot write {}: {e}", path.display())))
+            replace_file(path, text.as_bytes(), FileClass::Durable)
+                .map_err(|e| OpsError::Invalid(format!("cannot write {}: {e}", path.display())))
         }
         Resume::Group(group) => {
             let offset = |(partition, metadata): (i32, String)| {

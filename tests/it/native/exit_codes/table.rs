@@ -413,7 +413,7 @@ pub(crate) const TABLE: &[Row] = &[
         false,
         &[("/nowhere/x.properties", "cannot read /nowhere/x.properties: ")],
     ),
-    row("links install", "/nowhere", false, &[("/nowhere", "cannot read /nowhere: ")]),
+    row("links install", "/dev/null/bin", false, &[("/dev/null/bin", "cannot create /dev/null/bin: ")]),
     row("links list", "/nowhere", false, &[("/nowhere", "cannot read /nowhere: ")]),
     row("links remove", "/nowhere", false, &[("/nowhere", "cannot read /nowhere: ")]),
 ];
