@@ -1,6 +1,7 @@
 //! The clusters that the daemon manages, and the selection of one for a request.
 
 mod caller;
+mod connectors;
 mod evidence;
 pub(crate) mod health;
 pub(crate) mod monitor;

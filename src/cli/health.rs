@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use serde::Serialize;
+
 use super::connect::Connect;
 use super::connectors::ConnectUrl;
 use super::display;
@@ -10,10 +12,13 @@ use super::output::Listing;
 use super::partial_result;
 use super::table::Table;
 use crate::style::Style;
-use logbus_connect::{ConnectClient, ConnectError};
-use logbus_model::SortRows as _;
-use logbus_ops::OpsError;
+use logbus_cli_common::terminal::cell;
+use logbus_findings::{Finding, Options};
+use logbus_model::plural;
 use logbus_ops::health::{self, Check, Level, Limits, Sampling, Unit};
+
+/// Maximum number of findings below the table.
+const MAX_FINDINGS: usize = 10;
 
 /// Check cluster health; exit code 5 if a check fails
 #[derive(Debug, clap::Args)]
@@ -109,26 +114,27 @@ impl Args {
         // Connect gets the same share of the timeout as a slow broker.
         let client =
             self.connect_url.client(&self.connect)?.map(|client| client.with_timeout(self.connect.timeout() / 4));
-        let (checks, connect_error) = self.connect.run_with_spinner(&activity, |cluster| async move {
-            let mut checks = health::check(&cluster, sampling, &limits).await?;
-            let Some(client) = client else { return Ok::<_, OpsError>((checks, None)) };
-            let connect_error = check_connectors(&client, &mut checks).await;
-            Ok((checks, connect_error))
+        let options = Options { sampling, limits, groups: true };
+        let report = self.connect.run_with_spinner(&activity, |cluster| async move {
+            logbus_findings::inspect(&cluster, client.as_ref(), &options).await
         })?;
+        let checks = &report.checks;
+        let rows: Vec<Row<'_>> =
+            checks.iter().map(|check| Row { check, findings: report.of_check(check).collect() }).collect();
         let is_failure = |check: &&Check| check.level == Level::Fail || self.strict && check.level == Level::Warn;
         let names = || checks.iter().filter(is_failure).map(|check| check.check.to_owned()).collect();
         self.output.show_pages(
             "health",
-            &checks,
+            &rows,
             names,
-            |_| table(&checks, Style::Human).render_with(false),
-            |_, style| table(&checks, style),
+            |_| table(checks, Style::Human).render_with(false) + &causes(&report.findings),
+            |_, style| table(checks, style),
         )?;
         let failed: Vec<&Check> = checks.iter().filter(is_failure).collect();
-        let connect_error = connect_error.map(CliError::from);
+        let connect_error = report.connect_error.map(CliError::from);
         connect_error.iter().for_each(CliError::print);
         if failed.is_empty() {
-            if let Some(gap) = health::hidden(&checks) {
+            if let Some(gap) = health::hidden(checks) {
                 return Err(partial_result::hidden(gap, "check your own topics with `logbus isr` and `logbus lag`"));
             }
             return Ok(if connect_error.is_some() { Exit::Partly } else { Exit::Done });
@@ -143,15 +149,27 @@ impl Args {
     }
 }
 
-/// Adds the check for failed connectors. Returns the error if Connect does not return them.
-async fn check_connectors(client: &ConnectClient, checks: &mut Vec<Check>) -> Option<ConnectError> {
-    let result = client.connectors().await;
-    checks.push(match &result {
-        Ok(connectors) => logbus_connect::health::check(Ok(connectors)),
-        Err(error) => logbus_connect::health::check(Err(&error.to_string())),
-    });
-    checks.sort_rows_by_key(|check| check.level);
-    result.err()
+/// A row of the JSON output.
+#[derive(Serialize)]
+struct Row<'a> {
+    #[serde(flatten)]
+    check: &'a Check,
+    findings: Vec<&'a Finding>,
+}
+
+/// Lists the causes below the checks, where one of them may fail several rows.
+fn causes(findings: &[Finding]) -> String {
+    if findings.is_empty() {
+        return String::new();
+    }
+    let mut text = format!("\n{}:\n", plural(findings.len(), "finding"));
+    for finding in findings.iter().take(MAX_FINDINGS) {
+        text.push_str(&format!("  {}\n    next: {}\n", cell(&finding.to_string()), cell(&finding.next)));
+    }
+    if findings.len() > MAX_FINDINGS {
+        text.push_str(&format!("  and {} more, which -o json lists\n", findings.len() - MAX_FINDINGS));
+    }
+    text
 }
 
 fn table(checks: &[Check], style: Style) -> Table {

@@ -1,5 +1,7 @@
 //! `logbus isr`.
 
+use std::collections::BTreeSet;
+
 use super::connect::Connect;
 use super::display;
 use super::error::{CliError, Exit};
@@ -7,10 +9,16 @@ use super::output::Listing;
 use super::partial_result::PartialResult;
 use super::table::Table;
 use crate::style::Style;
+use logbus_cli_common::terminal::cell;
 use logbus_client::Cluster;
-use logbus_model::TimestampMs;
+use logbus_model::{SortRows as _, TimestampMs, plural};
 use logbus_ops::OpsError;
 use logbus_ops::isr::{self, OutOfSync, OutOfSyncReason};
+
+/// With more replicas than this, the output is grouped by cause.
+const MAX_ROWS: usize = 10;
+/// Maximum number of topics to name for one cause.
+const MAX_TOPICS: usize = 5;
 
 /// Show out-of-sync replicas, their lag and the cause
 #[derive(Debug, clap::Args)]
@@ -47,9 +55,11 @@ impl Args {
             return Ok(missing.finish(false));
         }
         let names = || found.iter().map(|f| format!("{}:{}", f.topic, f.partition)).collect();
-        self.output.show("isr", &found, names, |_, style| table(&found, style))?;
+        let is_grouped = !self.output.is_wide() && found.len() > MAX_ROWS;
+        let page = |_| if is_grouped { by_cause(&found) } else { table(&found, Style::Human).render_with(true) };
+        self.output.show_pages("isr", &found, names, page, |_, style| table(&found, style))?;
         if self.output.is_table() {
-            let out: std::collections::BTreeSet<i32> = found.iter().map(|f| f.replica).collect();
+            let out: BTreeSet<i32> = found.iter().map(|f| f.replica).collect();
             let next: Vec<String> = out.iter().map(|id| format!("logbus brokers describe {id}")).collect();
             if found.iter().any(|f| f.since_ms.is_none()) {
                 note!(
@@ -57,10 +67,43 @@ impl Args {
                      controller listener; `logbus cluster history` reads it from the log files"
                 );
             }
+            if is_grouped && !self.output.is_arranged() {
+                note!("hint: -o wide lists every replica");
+            }
             note!("next: {}", next.join("   "));
         }
         Ok(missing.finish(true))
     }
+}
+
+/// Describes the replicas in one paragraph for each broker and reason.
+fn by_cause(found: &[OutOfSync]) -> String {
+    let cause = |f: &OutOfSync| (f.replica, f.why as u8, f.full_disk);
+    let mut sorted: Vec<&OutOfSync> = found.iter().collect();
+    // The user's topics come before the internal ones.
+    sorted.sort_rows_by_key(|f| (cause(f), f.topic.starts_with("__"), f.topic.clone()));
+    sorted.chunk_by(|a, b| cause(a) == cause(b)).map(paragraph).collect::<Vec<_>>().join("\n")
+}
+
+fn paragraph(replicas: &[&OutOfSync]) -> String {
+    let (style, now) = (Style::Human, TimestampMs::now().0);
+    let since = replicas.iter().filter_map(|f| f.since_ms).min();
+    let time = since.map_or_else(String::new, |since| format!(" for {}", style.millis((now - since).max(0))));
+    let mut effects = vec![format!("{} out of sync{time}", plural(replicas.len(), "replica"))];
+    let bytes: Option<i64> = replicas.iter().map(|f| f.behind_bytes).sum();
+    effects.extend(bytes.map(|bytes| format!("{} behind", style.size(bytes))));
+    let offline = replicas.iter().filter(|f| f.leader.is_none()).count();
+    let too_few = replicas.iter().filter(|f| f.leader.is_some() && f.isr.len() < f.min_isr).count();
+    for (count, state) in [(offline, "offline"), (too_few, "under min ISR")] {
+        effects.extend((count > 0).then(|| format!("{} {state}", plural(count, "partition"))));
+    }
+    let mut topics = replicas.chunk_by(|a, b| a.topic == b.topic);
+    let mut names: Vec<String> =
+        topics.by_ref().take(MAX_TOPICS).map(|of| format!("{} ({})", cell(&of[0].topic), of.len())).collect();
+    if let more @ 1.. = topics.count() {
+        names.push(format!("and {more} more"));
+    }
+    format!("{}\n  {}\n  topics: {}\n", reason(replicas[0], style), effects.join(", "), names.join(", "))
 }
 
 fn table(found: &[OutOfSync], style: Style) -> Table {

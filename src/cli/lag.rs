@@ -13,6 +13,7 @@ use super::table::Table;
 use crate::style::Style;
 use logbus_cli_common::terminal::cell;
 use logbus_client::{Cluster, ErrorKind, Visibility};
+use logbus_findings::{Finding, GROUP_SAMPLE, GroupVerdict};
 use logbus_model::{SortRows as _, SuggestedCommand, plural};
 use logbus_ops::OpsError;
 use logbus_ops::groups::Deliveries;
@@ -28,7 +29,7 @@ pub struct Args {
     #[arg(long, conflicts_with = "groups")]
     all: bool,
     /// How long to measure consumption; 0 omits OUT/S and the estimates based on it [default: 6s for named groups, 1s
-    /// for all groups]
+    /// for all groups, and then 6s for those with a backlog]
     #[arg(long, value_name = "TIME", value_parser = display::parse_duration)]
     sample: Option<Duration>,
     /// Exit with code 5 if a lag is above this many records
@@ -43,8 +44,6 @@ pub struct Args {
     output: Listing,
 }
 
-/// Slightly longer than the default auto-commit interval of 5 s, so that every active consumer commits once.
-const NAMED_SAMPLE: Duration = Duration::from_secs(6);
 const ALL_SAMPLE: Duration = Duration::from_secs(1);
 
 /// A row of the JSON output.
@@ -57,12 +56,15 @@ struct LagRow<'a> {
     unknown_partitions: usize,
     /// Set for a share group whose brokers report it.
     deliveries: Option<Deliveries>,
+    /// The group's problem on this topic.
+    finding: Option<Finding>,
 }
 
 impl<'a> LagRow<'a> {
     fn new(row: &'a TopicLag, deliveries: &TopicDeliveries) -> LagRow<'a> {
         let deliveries = deliveries.get(&(row.group.clone(), row.topic.clone())).copied().flatten();
-        LagRow { row, min_unread: row.min_unread(), unknown_partitions: row.unknown_partitions(), deliveries }
+        let finding = GroupVerdict::of_rows(&row.group, std::slice::from_ref(row)).finding();
+        LagRow { row, min_unread: row.min_unread(), unknown_partitions: row.unknown_partitions(), deliveries, finding }
     }
 }
 
@@ -75,11 +77,15 @@ impl Args {
     fn report(self) -> Result<Exit, CliError> {
         let groups = (!self.groups.is_empty()).then(|| self.groups.clone());
         // A user who names a group wants its consumption rate. A user who lists all groups wants a quick overview.
-        let sample = self.sample.unwrap_or(if groups.is_some() { NAMED_SAMPLE } else { ALL_SAMPLE });
+        let sample = self.sample.unwrap_or(if groups.is_some() { GROUP_SAMPLE } else { ALL_SAMPLE });
         let activity = format!("measuring consumption for {}", display::duration(sample));
         let has_limit = self.max.is_some() || self.max_time.is_some();
+        let is_overview = self.sample.is_none() && groups.is_none();
         let operation = |cluster: Cluster| async move {
-            let (lags, deliveries) = lag::lag_with_deliveries(&cluster, groups.as_deref(), sample).await?;
+            let (mut lags, deliveries) = lag::lag_with_deliveries(&cluster, groups.as_deref(), sample).await?;
+            if is_overview {
+                logbus_findings::confirm_lags(&cluster, &mut lags, GROUP_SAMPLE).await?;
+            }
             let has_denied = lags.untold.iter().any(|(_, error)| error.kind() == ErrorKind::Denied);
             // "Within the limit" and "no group has offsets" are statements about all groups.
             let is_verdict = groups.is_none() && (has_limit || lags.rows.is_empty() || has_denied);

@@ -108,13 +108,19 @@ impl ConnectClient {
     /// Returns all connectors, sorted by name.
     pub async fn connectors(&self) -> Result<Vec<Connector>> {
         #[derive(Deserialize)]
-        struct Expanded {
+        struct WithInfo {
             info: Info,
+        }
+        #[derive(Deserialize)]
+        struct WithStatus {
             status: Option<Status>,
         }
-        let all: BTreeMap<String, Expanded> = self.get("/connectors?expand=status&expand=info".into()).await?.json()?;
+        // A response with statuses omits the connectors that have none, such as one that hangs in `start()`.
+        let all: BTreeMap<String, WithInfo> = self.get("/connectors?expand=info".into()).await?.json()?;
+        let mut statuses: BTreeMap<String, WithStatus> = self.get("/connectors?expand=status".into()).await?.json()?;
         let mut connectors = Vec::new();
-        for (name, Expanded { info, status }) in all {
+        for (name, WithInfo { info }) in all {
+            let status = statuses.remove(&name).and_then(|entry| entry.status);
             let secrets = Secrets::new(&[&info.config], self.password_keys(info.class()).await?);
             connectors.push(Connector::new(name, &info, status.unwrap_or_default(), &secrets));
         }

@@ -78,7 +78,7 @@ impl ConnectError {
 
     /// Returns whether a worker accepted the connection, but the TLS handshake failed.
     pub fn is_tls_failure(&self) -> bool {
-        matches!(self, ConnectError::Unreachable { tried } if tried.iter().any(|(_, why)| why.starts_with("TLS")))
+        matches!(self, ConnectError::Unreachable { tried } if logbus_http_client::has_tls_failure(tried))
     }
 
     /// Returns a hint on what the operator can do.

@@ -1,13 +1,13 @@
 //! Describes failed connectors and tasks. `health`, `top`, `connect` and the admin daemon all use these sentences.
 
 use logbus_model::{SortRows as _, SuggestedCommand};
-use logbus_ops::health::{Check, Level, Unit};
+use logbus_ops::health::{Check, CheckId, Level, Unit};
 use serde::Serialize;
 
 use crate::connector::{Connector, State};
 
 /// The name of the health check.
-pub const CHECK: &str = "failed connectors";
+pub const CHECK: &str = CheckId::Connectors.title();
 /// The command that shows the state of all connectors.
 pub const LIST_COMMAND: &str = "logbus connect list";
 /// Maximum number of connectors or tasks to name. The rest are counted.
@@ -18,7 +18,7 @@ const MAX_NAMED: usize = 3;
 pub struct Problem {
     /// The connector.
     pub connector: String,
-    /// `Fail` if the connector or a task has failed, and `Warn` if one has no worker.
+    /// `Fail` if the connector or a task has failed, and `Warn` if one has no worker or status, or there are no tasks.
     pub level: Level,
     /// The description, such as `task 0 of connector orders failed: NoSuchFileException: /data/out`.
     pub text: String,
@@ -33,6 +33,9 @@ pub fn problem(connector: &Connector) -> Option<Problem> {
         (Level::Fail, format!("{subject} failed: {cause}"))
     } else if let Some((subject, verb)) = subject(connector, State::Unassigned) {
         (Level::Warn, format!("{subject} {verb} not assigned to a worker"))
+    } else if connector.state == State::Running && connector.tasks.is_empty() {
+        // Connect reports no failure if `taskConfigs()` throws.
+        (Level::Warn, format!("connector {} is running but has no tasks", connector.name))
     } else {
         let (subject, verb) = subject(connector, State::Unknown)?;
         (Level::Warn, format!("{subject} {verb} in an unknown state"))

@@ -187,6 +187,14 @@ impl Server {
     }
 }
 
+const TLS_FAILURE: &str = "TLS handshake failed";
+
+/// Returns whether one of the servers in [`Failure::Unreachable`] failed in the TLS handshake. Released error types
+/// hold the causes as strings, so only this module writes and reads the prefix.
+pub fn has_tls_failure(tried: &[(String, String)]) -> bool {
+    tried.iter().any(|(_, why)| why.starts_with(TLS_FAILURE))
+}
+
 /// Reports the innermost cause. The outer ones say only that a request failed.
 fn classify(error: &reqwest::Error) -> ServerError {
     let mut cause: &(dyn Error + 'static) = error;
@@ -195,8 +203,8 @@ fn classify(error: &reqwest::Error) -> ServerError {
     }
     let tls = cause.downcast_ref::<rustls::Error>().map(|tls| TlsFailure::of(&std::io::Error::other(tls.clone())));
     let why = match &tls {
-        Some(TlsFailure::Refused(alert)) => format!("TLS handshake failed: the server sent the alert \"{alert}\""),
-        Some(failure) => format!("TLS handshake failed: {failure}"),
+        Some(TlsFailure::Refused(alert)) => format!("{TLS_FAILURE}: the server sent the alert \"{alert}\""),
+        Some(failure) => format!("{TLS_FAILURE}: {failure}"),
         None if error.is_timeout() => "connection timed out".to_owned(),
         None => {
             let text = cause.to_string();

@@ -39,6 +39,12 @@ pub struct Placed<'a> {
 }
 
 impl Cause {
+    /// Returns a phrase with the start of the outage, if that is known.
+    #[doc(hidden)]
+    pub fn since(&self) -> Option<String> {
+        self.since_ms.map(|ms| format!("since {}", format_time(ms)))
+    }
+
     /// Returns the command that shows more detail.
     pub fn next(&self) -> String {
         format!("logbus brokers describe {}", self.broker)
@@ -48,8 +54,8 @@ impl Cause {
 impl fmt::Display for Cause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "broker {} {}", self.broker, self.what)?;
-        if let Some(since) = self.since_ms {
-            write!(f, " since {}", format_time(since))?;
+        if let Some(since) = self.since() {
+            write!(f, " {since}")?;
         }
         let mut effects = vec![format!("{} unavailable", plural(self.replicas, "replica"))];
         if self.offline > 0 {

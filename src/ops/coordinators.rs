@@ -7,7 +7,7 @@ use std::fmt;
 
 use tokio::task::JoinSet;
 
-use crate::health::{Check, Level, Unit};
+use crate::health::{Check, CheckId, Level, Unit};
 use logbus_client::{Capability, ClientError, Cluster, Target};
 use logbus_model::{ErrorCode, SortRows as _};
 use logbus_wire::messages::list_groups::ListGroupsRequest;
@@ -69,7 +69,7 @@ pub(crate) async fn health_check(cluster: &Cluster, brokers: impl Iterator<Item 
     let (broker, first) = failed.first()?;
     let more = if failed.len() > 1 { format!(", and {} more", failed.len() - 1) } else { String::new() };
     Some(Check {
-        check: "unavailable coordinators",
+        check: CheckId::Coordinators.title(),
         level: Level::Fail,
         value: Some(failed.len() as f64),
         limit: 0.0,

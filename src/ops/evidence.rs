@@ -70,7 +70,9 @@ pub enum Missing {
 impl fmt::Display for Missing {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Missing::Controller { why } => write!(f, "{why}: the brokers' partition metadata may be stale"),
+            Missing::Controller { why } => {
+                write!(f, "{}: the brokers' partition metadata may be stale", why.trim_end_matches('.'))
+            }
             Missing::Broker { id, address, why } => write!(f, "broker {id} is unreachable ({address}: {why})"),
         }
     }

@@ -15,6 +15,7 @@ pub mod share;
 pub mod streams;
 pub mod streams_reset;
 pub mod translated;
+mod unavailable;
 pub mod undo_file;
 
 pub use change::{delete, delete_offsets, may_delete, may_delete_offsets};
@@ -24,5 +25,7 @@ pub use evict::{evict, execute_evicting};
 pub use list::{ListedGroup, list, list_unsorted};
 pub use offset_rows::OffsetRows;
 pub use offsets::{PartitionLag, all_partition_offsets, offsets, offsets_of};
+#[doc(hidden)]
+pub use unavailable::Unavailable;
 
 pub use crate::compat::groups::*;

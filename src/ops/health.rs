@@ -8,6 +8,7 @@ pub mod certificates;
 mod checks;
 mod consumers;
 mod facts;
+mod id;
 mod lags;
 mod partial_view;
 mod tombstones;
@@ -20,7 +21,7 @@ use serde::Serialize;
 pub use checks::evaluate;
 pub use facts::{Facts, GroupLag, gather};
 #[doc(hidden)]
-pub use partial_view::hidden;
+pub use {checks::voters_not_following, id::CheckId, partial_view::hidden};
 
 use crate::Result;
 use logbus_client::{Capability, Cluster};
@@ -139,7 +140,27 @@ pub struct Check {
 /// # Errors
 /// [`crate::OpsError`] if the cluster is unreachable. A value that it does not report gives a check of level unknown.
 pub async fn check(cluster: &Cluster, sampling: Sampling, limits: &Limits) -> Result<Vec<Check>> {
-    let (facts, gaps) = facts::gather_with_gaps(cluster, sampling).await?;
+    Ok(inspect(cluster, sampling, limits).await?.checks)
+}
+
+/// The checks with the measurements behind them, from which `logbus-findings` derives its findings.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct Inspection {
+    pub checks: Vec<Check>,
+    pub facts: Facts,
+    /// The brokers that only replica lists name.
+    pub unregistered: Vec<i32>,
+    /// The groups that have not committed any offset.
+    pub uncommitted_groups: Vec<String>,
+    /// Whether the lag of every group is known.
+    pub covers_all_groups: bool,
+}
+
+/// Like [`check`], and also returns the measurements.
+#[doc(hidden)]
+pub async fn inspect(cluster: &Cluster, sampling: Sampling, limits: &Limits) -> Result<Inspection> {
+    let (facts, gaps, unregistered) = facts::gather_with_gaps(cluster, sampling).await?;
     let visibility = cluster.visibility().await?;
     let mut checks = evaluate(&facts, limits);
     if let Some(lag) = checks.iter_mut().find(|check| check.check == consumers::LAG_CHECK) {
@@ -156,7 +177,9 @@ pub async fn check(cluster: &Cluster, sampling: Sampling, limits: &Limits) -> Re
     }
     partial_view::qualify(&mut checks, &facts, visibility, cluster.supports(Capability::FencedBrokers).await?);
     checks.sort_rows_by_key(|check| check.level);
-    Ok(checks)
+    let is_measured = facts.lags.is_some() && !gaps.has_unlisted && gaps.incomplete.is_empty();
+    let covers_all_groups = is_measured && visibility.all_groups && visibility.all_topics;
+    Ok(Inspection { checks, facts, unregistered, uncommitted_groups: gaps.uncommitted, covers_all_groups })
 }
 
 /// Returns the worst level, ignoring unknown ones.

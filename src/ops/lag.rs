@@ -38,7 +38,7 @@ pub use waiting::{Next, Unread, first_unread, since as waiting_since};
 
 /// A timestamp further ahead than this is not clock skew, and says nothing about how long its record has waited.
 const MAX_CLOCK_SKEW_MS: i64 = 10_000;
-/// Window over which the arrival rate is measured.
+/// Window over which the arrival rate is estimated if there is no sample.
 const ARRIVAL_WINDOW: Duration = Duration::from_secs(60);
 
 /// A group's lag on one topic.
@@ -59,7 +59,8 @@ pub struct TopicLag {
     pub lag_ms: Option<i64>,
     /// Number of records that were deleted before the group read them.
     pub deleted_unread: i64,
-    /// Records produced per second, over the last minute.
+    /// Records produced per second, from the growth of the log end offsets during the sample. Without a sample, it is
+    /// an estimate from record timestamps, which no verdict uses.
     pub in_rate: Option<f64>,
     /// Records consumed per second, over the sample, or over the latest commits if the sample is too short.
     pub out_rate: Option<f64>,
@@ -143,6 +144,14 @@ pub struct PartitionVerdict {
     pub deleted_unread: i64,
     /// The verdict.
     pub verdict: Verdict,
+}
+
+impl PartitionVerdict {
+    /// Returns whether the first unread record is older than a consumer with default configs leaves it uncommitted.
+    #[doc(hidden)]
+    pub fn has_old_records(&self) -> bool {
+        self.lag_ms.is_none_or(|ms| ms >= verdict::TWO_COMMITS_MS)
+    }
 }
 
 impl Deref for PartitionVerdict {
@@ -278,7 +287,7 @@ async fn measure(
     let all: Vec<&PartitionLag> = lags_by_group.iter().flatten().collect();
     let (waiting, arrival, held) = tokio::join!(
         first_unread(cluster, &lags_by_group),
-        arrival_rates(cluster, &all),
+        async { if sample.is_zero() { estimate_arrival_rates(cluster, &all).await } else { BTreeMap::new() } },
         held_back(cluster, all.iter().copied())
     );
     let time_ms = TimestampMs::now().0;
@@ -302,7 +311,7 @@ struct Snapshot<'a> {
     waiting: &'a BTreeMap<At, Unread>,
     /// The evidence for each of the group's partitions, in their order.
     activities: &'a [Activity],
-    /// Records produced per second, by partition.
+    /// The estimate of records produced per second, by partition. Empty if there is a sample.
     arrival: &'a BTreeMap<At, f64>,
     /// Partitions with an open transaction.
     held: &'a BTreeMap<At, HeldBack>,
@@ -329,7 +338,8 @@ fn by_topic(
             counted: if next == Some(Next::Nothing) { Some(0) } else { p.lag },
             is_read: !group.members.is_empty() && (!is_settled || owned.contains(&at)),
             waits_ms: next.and_then(Next::written).filter(is_plausible).map(|since| lag_ms(since, now.time_ms)),
-            in_rate: now.arrival.get(&at).copied(),
+            in_rate: old
+                .and_then(|(before, seconds)| Some((p.end? - find_partition(before, p)?.end?).max(0) as f64 / seconds)),
             watched: old.and_then(|(before, seconds)| {
                 let before = find_partition(before, p)?;
                 Some(Watched { seconds, moved: p.committed? - before.committed?, lag_before: before.lag? })
@@ -378,7 +388,9 @@ fn row(
     let is_complete = partitions.iter().all(|(p, ..)| !p.is_unknown());
     let out_rates = partitions.iter().filter_map(|(_, facts, activity)| verdict::out_rate(facts, activity));
     let out_rate = out_rates.fold(0.0, |a, b| a + b);
-    let in_rate = partitions.iter().filter_map(|(_, facts, _)| facts.in_rate).reduce(|a, b| a + b);
+    let estimate = |p: &PartitionLag| now.arrival.get(&(p.topic.clone(), p.partition)).copied();
+    let in_rate =
+        partitions.iter().filter_map(|(p, facts, _)| facts.in_rate.or_else(|| estimate(p))).reduce(|a, b| a + b);
     let (partitions, drains): (Vec<PartitionVerdict>, Vec<Option<f64>>) = partitions.iter().map(evaluated).unzip();
     let (verdict, worst) = worst_verdict(&partitions);
     TopicLag {
@@ -418,8 +430,8 @@ fn worst_verdict(partitions: &[PartitionVerdict]) -> (Verdict, Vec<i32>) {
     (verdict, alike.iter().map(|p| p.partition).collect())
 }
 
-/// Returns each partition's arrival rate over the last minute. It comes from record timestamps, so it needs no sample.
-async fn arrival_rates(cluster: &Cluster, rows: &[&PartitionLag]) -> BTreeMap<At, f64> {
+/// Estimates each partition's arrival rate over the last minute from record timestamps. It misses backfilled records.
+async fn estimate_arrival_rates(cluster: &Cluster, rows: &[&PartitionLag]) -> BTreeMap<At, f64> {
     let since = TimestampMs::now() + -(ARRIVAL_WINDOW.as_millis() as i64);
     let wanted = rows.iter().map(|row| ((row.topic.clone(), row.partition), OffsetAt::Time(since)));
     let Ok(found) = cluster.list_offsets(wanted.collect::<Vec<_>>(), Isolation::ReadUncommitted).await else {

@@ -89,7 +89,7 @@ impl RegistryError {
         let hint = match self {
             RegistryError::Client(ClientError::Security(_)) => "check the schema.registry.ssl.* configs",
             RegistryError::Client(error) => return error.hint(),
-            RegistryError::Unreachable(tried) if tried.iter().any(|(_, why)| why.starts_with("TLS")) => {
+            RegistryError::Unreachable(tried) if logbus_http_client::has_tls_failure(tried) => {
                 "check the URL's scheme and schema.registry.ssl.truststore.location"
             }
             RegistryError::Unreachable(_) => {

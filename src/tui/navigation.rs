@@ -6,6 +6,7 @@ use super::text::split_by_width;
 use super::update::{Effect, move_cursor};
 use super::{replay, rows};
 use logbus_model::visible_line;
+use logbus_ops::health::Level;
 use logbus_watch::details::{DetailsRequest, DetailsResponse, MAX_VALUE_BYTES, ReadRecord, Reading};
 use logbus_watch::format;
 
@@ -34,7 +35,19 @@ pub(super) fn enter(model: &mut Model) {
     };
     if let Some((screen, open)) = next {
         navigate(model, screen, open);
+        if let Some(key) = problem_partition(model) {
+            model.ui.cursor[screen.index()].key = Some(key);
+            move_cursor(model, |index, _| index);
+        }
     }
+}
+
+/// Returns the key of the partition that causes the open group's problem.
+fn problem_partition(model: &Model) -> Option<String> {
+    let id = model.ui.group()?;
+    let verdict = model.picture.group_verdict(model.picture.snapshot.groups.iter().find(|group| group.id == id)?);
+    let (topic, partition) = verdict.worst.filter(|_| verdict.condition.level() <= Level::Warn)?;
+    Some(format!("{topic}-{partition}"))
 }
 
 /// Opens the records of the topic or partition under the cursor: the last ones, or for a group that lags, those from
@@ -219,6 +232,22 @@ mod tests {
             Model::default(),
             Event::Looked(Box::new(PollResult { part: Part::Partitions, begun: 1, at: 1, answer: response })),
         )
+    }
+
+    #[test]
+    fn a_group_with_a_problem_opens_on_the_partition_that_has_it() {
+        let offset = |partition, committed| GroupOffset {
+            topic: "orders".into(),
+            partition,
+            committed: Some(committed),
+            start: Some(0),
+            end: Some(9),
+            ..Default::default()
+        };
+        let mut model = cluster();
+        let offsets = vec![offset(0, 9), offset(1, 50)];
+        model.picture.snapshot.groups = vec![GroupSample { id: "g".into(), offsets, ..Default::default() }];
+        assert_eq!(selected_key(&mut press(model, "4\n")).unwrap(), "orders-1");
     }
 
     fn reading(partition: Option<i32>, from: Option<i64>) -> Reading {

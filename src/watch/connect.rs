@@ -5,15 +5,15 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::events::Incident;
-use super::findings::{Finding, MissingData};
+use super::findings::MissingData;
 use super::format;
 use super::poller::now_ms;
-use super::rows::Health;
 use super::samples::Since;
 use super::snapshot::ClusterSnapshot;
 use logbus_connect::health::{self, LIST_COMMAND};
 use logbus_connect::{ConnectClient, Connector, State};
-use logbus_ops::health::{Check, Level};
+use logbus_findings::Finding;
+use logbus_ops::health::Check;
 
 /// Minimum time between polls, because each response has every connector's config.
 const MIN_INTERVAL: Duration = Duration::from_secs(2);
@@ -70,6 +70,12 @@ impl ClusterSnapshot {
         for (bad, text) in self.history.connect.get_or_insert_default().take(result, at) {
             self.note(Incident { at, text, bad });
         }
+    }
+
+    /// Replaces the state of Connect with one that was polled for another snapshot.
+    #[doc(hidden)]
+    pub fn set_connectors(&mut self, state: Option<ConnectState>) {
+        self.history.connect = state;
     }
 
     /// Returns the last known state of Connect, or `None` if the cluster is not configured with one.
@@ -181,18 +187,12 @@ fn has_new_failure(before: &Connector, now: &Connector) -> bool {
         || now.tasks_in(State::Failed).any(|task| before.tasks_in(State::Failed).all(|old| old.id != task.id))
 }
 
-/// Returns a finding for each connector with a problem, the most severe first.
+/// Returns a finding for each connector with a problem.
 pub(super) fn findings(snapshot: &ClusterSnapshot) -> Vec<Finding> {
     let connectors = snapshot.connectors().map_or(&[][..], |state| &state.connectors);
     let stale = snapshot.connectors_missing().map(|_| "last known state".to_owned());
-    let finding = |problem: health::Problem| Finding {
-        health: if problem.level == Level::Fail { Health::Broken } else { Health::AtRisk },
-        cause: problem.text,
-        effects: stale.iter().cloned().collect(),
-        next: problem.next,
-        hides: false,
-    };
-    health::problems(connectors).into_iter().map(finding).collect()
+    let found = connectors.iter().filter_map(logbus_findings::connectors::finding);
+    found.map(|finding| Finding { effects: stale.iter().cloned().collect(), ..finding }).collect()
 }
 
 pub(super) fn missing_data(snapshot: &ClusterSnapshot) -> Option<MissingData> {
@@ -206,6 +206,7 @@ mod tests {
     use super::*;
     use crate::document::Level as DocumentLevel;
     use crate::findings;
+    use logbus_ops::health::Level;
 
     fn sink(task: State) -> ConnectorsResult {
         let cause = (task == State::Failed).then(|| "Boom".to_owned());

@@ -6,10 +6,11 @@ use utoipa::ToSchema;
 
 use super::ClusterSnapshot;
 use super::events::Incident;
-use super::findings::{findings, missing_data};
+use super::findings::{self, missing_data};
 use super::partition::State;
 use super::rows::{self, BrokerRow, GroupRow, Health, PartitionRow, Row as _, TopicRow};
 use super::samples::BrokerStatus;
+use logbus_findings::Evidence;
 use logbus_model::SortRows as _;
 use logbus_ops::times::rfc3339;
 
@@ -72,12 +73,34 @@ pub struct Document {
 #[derive(Clone, Debug, Serialize, ToSchema)]
 #[schema(as = PictureFinding)]
 pub struct Finding {
+    /// The stable ID, such as `broker-down:3`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    id: Option<String>,
     level: Level,
     /// The cause, and when it began.
     cause: String,
     effects: Vec<String>,
     /// A command that shows more detail.
     next: String,
+    /// The measurements. Their fields depend on the kind of finding.
+    #[schema(value_type = Option<Object>)]
+    evidence: Evidence,
+}
+
+impl Finding {
+    /// Converts a finding to its JSON form.
+    #[doc(hidden)]
+    pub fn of(found: logbus_findings::Finding) -> Finding {
+        let logbus_findings::Finding { id, severity, cause, effects, next, evidence } = found;
+        Finding {
+            id: Some(id.to_string()),
+            level: findings::health_of(severity).into(),
+            cause,
+            effects,
+            next,
+            evidence,
+        }
+    }
 }
 
 /// Cluster totals. Unknown values are null.
@@ -193,9 +216,9 @@ impl ClusterSnapshot {
     /// Converts the cluster state to a document.
     pub fn document(&self) -> Document {
         let missing: Vec<String> = missing_data(self).into_iter().map(|lack| lack.text).collect();
-        let findings: Vec<Finding> = findings(self).into_iter().map(Finding::from).collect();
         let brokers: Vec<Broker> = rows::brokers(self).into_iter().map(Broker::from).collect();
         let (topics, groups) = (rows::topics(self), rows::groups(self));
+        let findings: Vec<Finding> = findings::all(self, &groups).into_iter().map(Finding::of).collect();
         let totals = rows::totals(self, &topics, &groups).into();
         let topics: Vec<Topic> = topics.into_iter().map(Topic::from).collect();
         let groups: Vec<Group> = groups.into_iter().map(Group::from).collect();
@@ -224,9 +247,10 @@ impl ClusterSnapshot {
     }
 }
 
-impl From<super::findings::Finding> for Finding {
-    fn from(found: super::findings::Finding) -> Finding {
-        Finding { level: found.health.into(), cause: found.cause, effects: found.effects, next: found.next }
+impl From<findings::Finding> for Finding {
+    fn from(found: findings::Finding) -> Finding {
+        let findings::Finding { health, cause, effects, next, .. } = found;
+        Finding { id: None, level: health.into(), cause, effects, next, evidence: Evidence::None }
     }
 }
 

@@ -1,19 +1,21 @@
-//! Problems, grouped by cause: one unavailable broker explains thousands of unhealthy partitions. The Partitions tab
-//! lists them individually.
+//! Feeds a snapshot to the rules of [`logbus_findings`], and describes the data that it lacks.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use super::connect;
 use super::format;
-use super::merge::NOT_LISTED;
-use super::partition::Trust;
+use super::merge::{NOT_LISTED, find_group};
+use super::partition::{State, Trust};
 use super::parts::Part;
-use super::rows::Health;
+use super::rows::{GroupRow, Health};
 use super::samples::{BrokerSample, BrokerStatus, Since};
 use super::snapshot::ClusterSnapshot;
-use logbus_model::{OFFSETS_TOPIC, SortRows as _, SuggestedCommand};
+use logbus_findings::cluster::{DownBroker, Storage, UnhealthyPartition};
+use logbus_findings::{self as rules, Outage, Severity};
+use logbus_model::{OFFSETS_TOPIC, SortRows as _};
 use logbus_ops::causes::{self, Cause, Placed};
 use logbus_ops::evidence::{Evidence, Missing};
+use logbus_ops::health::Limits;
 
 pub use crate::compat::findings::*;
 
@@ -43,10 +45,8 @@ pub struct MissingData {
 
 /// Returns every reason why the data is incomplete.
 pub fn missing_data(snapshot: &ClusterSnapshot) -> Vec<MissingData> {
-    let causes = findings(snapshot).into_iter().filter(|f| f.hides).map(|f| {
-        let colon = if f.effects.is_empty() { "" } else { ": " };
-        MissingData { text: format!("{}{colon}{}", f.cause, f.effects.join(", ")), next: f.next }
-    });
+    let causes = of_cluster(snapshot).into_iter().filter(rules::Finding::hides_data);
+    let causes = causes.map(|finding| MissingData { text: finding.to_string(), next: finding.next });
     let polls =
         broker_poll_warnings(snapshot).into_iter().map(|text| MissingData { text, next: "logbus doctor".to_owned() });
     causes.chain(polls).chain(connect::missing_data(snapshot)).collect()
@@ -92,74 +92,84 @@ pub fn unavailable_offsets_partitions(snapshot: &ClusterSnapshot) -> usize {
     kept.filter(|p| p.leader.is_none_or(|id| away.contains(&id))).count()
 }
 
-/// Returns the problems, the most severe first.
+/// Returns the problems other than those of groups, the most severe first.
 pub fn findings(cluster: &ClusterSnapshot) -> Vec<Finding> {
+    let convert = |found: rules::Finding| {
+        let (health, hides) = (health_of(found.severity), found.hides_data());
+        Finding { health, cause: found.cause, effects: found.effects, next: found.next, hides }
+    };
+    of_cluster(cluster).into_iter().map(convert).collect()
+}
+
+/// Converts the severity of a finding to that of a row.
+#[doc(hidden)]
+pub const fn health_of(severity: Severity) -> Health {
+    match severity {
+        Severity::Fail => Health::Broken,
+        Severity::Warn => Health::AtRisk,
+    }
+}
+
+/// Returns all findings, the most severe first. With the rows, only the groups that have a problem are evaluated again.
+#[doc(hidden)]
+pub fn all(cluster: &ClusterSnapshot, groups: &[GroupRow]) -> Vec<rules::Finding> {
+    let (mut found, trust) = (of_cluster(cluster), Trust::of(cluster));
+    let problems = groups.iter().filter(|row| row.verdict.is_problem());
+    let problems = problems.filter_map(|row| find_group(&cluster.snapshot.groups, &row.id));
+    found.extend(problems.filter_map(|group| cluster.verdict_with(group, &trust).finding()));
+    found.sort_rows_by_key(|finding| finding.severity);
+    found
+}
+
+/// Returns the findings other than the verdicts on groups, the most severe first.
+#[doc(hidden)]
+pub fn of_cluster(cluster: &ClusterSnapshot) -> Vec<rules::Finding> {
     let (snapshot, trust) = (&cluster.snapshot, Trust::of(cluster));
     let mut found = Vec::new();
-    let mut add = |health, hides, cause: String, effects: Vec<String>, next: &str| {
-        found.push(Finding { health, cause, effects, next: next.to_owned(), hides });
-    };
-    if let Some(since) = cluster.seen.unreachable_since() {
-        let cause = format!("cluster unreachable {}", format::since(since));
-        add(Health::Broken, true, cause, vec!["showing the last known state".to_owned()], "logbus doctor");
-    }
-    if let Some(since) = &snapshot.leaderless {
-        let effect = "the brokers' partition metadata may be stale".to_owned();
-        let missing = Missing::Controller { why: since.why.clone() };
-        let effects = missing.is_zookeeper().then(|| since.why.clone()).into_iter().chain([effect]).collect();
-        add(Health::Broken, true, no_controller(since), effects, &missing.next());
-    }
-    for cause in broker_causes(cluster) {
-        let broker = snapshot.brokers.iter().find(|b| b.id == cause.broker);
-        let is_silent = broker.is_some_and(|b| b.standing == BrokerStatus::Silent);
-        let what = match broker.and_then(|b| b.out.as_ref()) {
-            _ if is_silent => "is unreachable",
-            Some(since) if since.why == NOT_LISTED => "is down",
-            _ => "is fenced",
-        };
-        let since = broker.and_then(|b| b.out.as_ref()).map(|since| format!(" {}", format::since(since)));
-        let text = format!("broker {} {what}{}", cause.broker, since.unwrap_or_default());
-        add(Health::Broken, is_silent || cause.offline > 0, text, effects(&cause), &cause.next());
-    }
-    for broker in snapshot.brokers.iter().filter(|b| b.failed_dirs > 0) {
-        let dirs = format::plural(broker.failed_dirs, "log directory", "log directories");
-        let next = SuggestedCommand::new("brokers log-dirs").arg(broker.id).to_string();
-        add(Health::Broken, false, format!("broker {} has {dirs} offline", broker.id), Vec::new(), &next);
-    }
-    let partitions = || snapshot.topics.iter().flat_map(|t| &t.partitions);
-    let is_away = |id: &i32| trust.away.contains(id);
-    let orphans = partitions().filter(|p| p.leader.is_none() && !p.replicas.iter().any(is_away)).count();
-    if orphans > 0 {
-        let cause =
-            format!("{} offline although the brokers are up", format::plural(orphans, "partition", "partitions"));
-        add(Health::Broken, true, cause, Vec::new(), "logbus topics describe --unavailable");
-    }
-    let mut behind: BTreeMap<i32, usize> = BTreeMap::new();
-    for p in partitions().filter(|p| p.leader.is_some()) {
-        trust.out(p).into_iter().filter(|id| !is_away(id)).for_each(|id| *behind.entry(id).or_default() += 1);
-    }
-    for broker in snapshot.brokers.iter().filter(|b| b.standing == BrokerStatus::Serves) {
-        let Some(percent) = broker.full_disk else { continue };
-        let out =
-            behind.remove(&broker.id).map(|out| format::plural(out, "replica out of sync", "replicas out of sync"));
-        let cause = format!("the disk of broker {} is {percent}% full", broker.id);
-        let next = SuggestedCommand::new("brokers log-dirs").arg(broker.id).to_string();
-        add(Health::AtRisk, false, cause, out.into_iter().collect(), &next);
-    }
-    if !behind.is_empty() {
-        let (ids, out): (BTreeSet<i32>, usize) = (behind.keys().copied().collect(), behind.values().sum());
-        let is = if ids.len() == 1 { "is reachable but lagging" } else { "are reachable but lagging" };
-        let out = format::plural(out, "replica out of sync", "replicas out of sync");
-        add(Health::AtRisk, false, format!("{} {is}", named(&ids)), vec![out], "logbus isr");
-    }
+    found.extend(cluster.seen.unreachable_since().map(|since| rules::cluster::unreachable(&format::since(since))));
+    found.extend(snapshot.leaderless.as_ref().map(controller_finding));
+    let down: Vec<_> = broker_causes(cluster).into_iter().map(|cause| down_broker(&snapshot.brokers, cause)).collect();
+    let storage: Vec<_> = snapshot.brokers.iter().filter(|b| b.standing == BrokerStatus::Serves).map(storage).collect();
+    let partitions = snapshot.topics.iter().flat_map(|topic| topic.partitions.iter().map(move |p| (topic, p)));
+    let unhealthy = partitions.filter_map(|(topic, p)| {
+        let state = trust.state_needing(p, cluster.needed_in_sync(topic, p));
+        (state >= State::UnderReplicated).then(|| UnhealthyPartition {
+            out: trust.out(p),
+            is_offline: state >= State::Unanswered,
+            is_under_min_isr: state == State::UnderMinIsr,
+        })
+    });
+    found.extend(rules::cluster::evaluate(&down, &storage, unhealthy, Limits::default().disk_percent));
     found.extend(connect::findings(cluster));
-    found.sort_rows_by_key(|finding| finding.health != Health::Broken);
+    found.sort_rows_by_key(|finding| finding.severity);
     found
+}
+
+fn down_broker(brokers: &[BrokerSample], cause: Cause) -> DownBroker {
+    let broker = brokers.iter().find(|b| b.id == cause.broker);
+    let out = broker.and_then(|b| b.out.as_ref());
+    let state = match out {
+        _ if broker.is_some_and(|b| b.standing == BrokerStatus::Silent) => Outage::Unreachable,
+        Some(since) if since.why == NOT_LISTED => Outage::NotRegistered,
+        _ => Outage::Fenced,
+    };
+    DownBroker { cause, state, since: out.map(format::since) }
+}
+
+/// A sample has the usage of a single disk only once that is nearly full. Until then, the total has to do.
+fn storage(broker: &BrokerSample) -> Storage {
+    let percent = |(total, free): (u64, u64)| total.saturating_sub(free) as f64 * 100.0 / total.max(1) as f64;
+    let used_percent = broker.full_disk.map(f64::from).or_else(|| broker.disk_total.zip(broker.disk_free).map(percent));
+    Storage { broker: broker.id, offline_dirs: broker.failed_dirs, used_percent }
+}
+
+fn controller_finding(since: &Since) -> rules::Finding {
+    rules::cluster::no_controller(&since.why, Some(&format::since(since)))
 }
 
 /// Formats the message for a missing controller.
 pub fn no_controller(since: &Since) -> String {
-    format!("no active controller {}", format::since(since))
+    controller_finding(since).cause
 }
 
 /// Formats a set of brokers: `broker 3`, `brokers 1, 2` or `7 brokers`.
@@ -190,15 +200,6 @@ fn broker_causes(cluster: &ClusterSnapshot) -> Vec<Cause> {
     let readers = snapshot.groups.iter().flat_map(|g| g.offsets.iter().map(|o| (g.id.as_str(), o.topic.as_str())));
     let readers: BTreeSet<(&str, &str)> = readers.collect();
     causes::find(&evidence, &fenced, None, placed, &readers.into_iter().collect::<Vec<_>>())
-}
-
-fn effects(cause: &Cause) -> Vec<String> {
-    let counts = [
-        (cause.replicas, "replica unavailable", "replicas unavailable"),
-        (cause.offline, "partition offline", "partitions offline"),
-        (cause.groups, "group stalled", "groups stalled"),
-    ];
-    counts.iter().filter(|(n, ..)| *n > 0).map(|(n, one, many)| format::plural(*n, one, many)).collect()
 }
 
 #[cfg(test)]

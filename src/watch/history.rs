@@ -117,11 +117,13 @@ struct PartitionHistory {
     stalled_since: OffsetSample,
     older: OffsetSample,
     newer: OffsetSample,
+    /// The time of a poll at which none of the unread records existed yet.
+    arrived_after: Option<i64>,
 }
 
 impl PartitionHistory {
     const fn new(now: OffsetSample) -> PartitionHistory {
-        PartitionHistory { now, stalled_since: now, older: now, newer: now }
+        PartitionHistory { now, stalled_since: now, older: now, newer: now, arrived_after: None }
     }
 
     fn moved_to(self, now: OffsetSample) -> PartitionHistory {
@@ -129,7 +131,10 @@ impl PartitionHistory {
         let still = if is_still { self.stalled_since } else { now };
         let turns = now.at - self.newer.at >= PROGRESS_WINDOW_MS;
         let (older, newer) = if turns { (self.newer, now) } else { (self.older, self.newer) };
-        PartitionHistory { now, stalled_since: still, older, newer }
+        let consumed = [self.now, self.newer, self.older].into_iter().find(|poll| poll.end <= now.committed);
+        let known = self.arrived_after.filter(|_| now.committed >= self.now.committed);
+        let arrived_after = known.max(consumed.map(|poll| poll.at));
+        PartitionHistory { now, stalled_since: still, older, newer, arrived_after }
     }
 }
 
@@ -316,6 +321,11 @@ fn push(
 }
 
 impl GroupSeries {
+    /// Returns a time after which all unread records of a partition arrived, according to its end offsets.
+    pub(super) fn unread_arrived_after(&self, topic: &str, partition: i32) -> Option<i64> {
+        self.partitions.get(topic, partition)?.arrived_after
+    }
+
     /// Returns the group's progress in a partition over at most the last 30 seconds, or since its committed offset
     /// stopped moving. Needs two polls.
     pub(super) fn progress(&self, topic: &str, partition: i32) -> Option<ObservedProgress> {

@@ -391,7 +391,6 @@ fn group_row(snapshot: &ClusterSnapshot, group: &GroupSample, trust: &Trust) -> 
     let commit_rate = snapshot.history.group_out(&group.id).filter(|_| group.untold.is_none());
     let rate_out = if_fresh(snapshot, Part::Groups, commit_rate);
     let rates = rate_in.zip(rate_out);
-    let is_trusted = trust.is_vouched && snapshot.is_fresh(Part::Groups);
     GroupRow {
         id: group.id.clone(),
         state: group.state.clone(),
@@ -404,7 +403,7 @@ fn group_row(snapshot: &ClusterSnapshot, group: &GroupSample, trust: &Trust) -> 
         rate_out,
         drains_in_ms: rates.and_then(|(arrives, consumed)| drains_in_ms(lag?, arrives, consumed)),
         lags: snapshot.history.group_lags(&group.id),
-        verdict: Verdict::evaluate(group, &snapshot.history, snapshot.now, is_trusted),
+        verdict: Verdict::of(snapshot.verdict_with(group, trust)),
     }
 }
 

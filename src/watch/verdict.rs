@@ -1,11 +1,15 @@
-//! The status of a group: the verdict of [`logbus_ops::lag`] for its worst partition, or since when it has been
-//! unknown.
+//! Feeds the polls of a group to the rules of [`logbus_ops::lag`] and [`logbus_findings::group`].
 
 use std::collections::BTreeMap;
 
 use super::format;
 use super::history::{GroupSeries, History};
+use super::partition::Trust;
+use super::parts::Part;
 use super::samples::{GroupOffset, GroupSample, Waiting};
+use super::snapshot::ClusterSnapshot;
+use logbus_findings::group::{Condition, GroupVerdict, PartitionState};
+use logbus_ops::health::Level;
 use logbus_ops::lag::{self, Activity, Facts, GroupPosition, Reader, Watched};
 
 pub use crate::compat::verdict::*;
@@ -41,76 +45,15 @@ pub struct Verdict {
 }
 
 impl Verdict {
-    fn new(doing: GroupStatus, text: impl Into<String>) -> Verdict {
-        let text = text.into();
-        // The reason follows a colon and a space. Clock times contain colons too.
-        let short = text.split(": ").next().unwrap_or_default().replace("falling behind", "behind");
-        Verdict { doing, text, short }
-    }
-
-    /// Evaluates a group from its history up to `now`. `is_trusted` is whether the cluster's metadata is fresh.
-    pub(super) fn evaluate(group: &GroupSample, history: &History, now: i64, is_trusted: bool) -> Verdict {
-        if let Some(since) = &group.untold {
-            let text = format!("unknown {}: {}", format::since(since), since.why);
-            return Verdict::new(GroupStatus::NotKnown, text).with_short("unknown".to_owned());
-        }
-        let count = |reason: &str| group.offsets.iter().filter(|o| o.untold.as_deref() == Some(reason)).count();
-        for (reason, what) in [("no leader", "offline"), ("leader does not answer", "unreachable")] {
-            let n = count(reason);
-            if n > 0 {
-                return Verdict::new(
-                    GroupStatus::Broken,
-                    format!("stalled: {} {what}", format::plural(n, "partition", "partitions")),
-                )
-                .with_short(format!("{n} {what}"));
-            }
-        }
-        let watched = history.group(&group.id);
-        let rhythm = history.commit_rhythms().get(&group.id);
-        let activity = |o| rhythm.map_or_else(|| logged_activity(o), |rhythm| rhythm.complete(logged_activity(o), now));
-        let known: Vec<(&GroupOffset, Facts)> =
-            group.offsets.iter().map(|o| (o, facts(group, o, watched, now))).collect();
-        let mut readers: BTreeMap<Option<usize>, Reader> = BTreeMap::new();
-        known.iter().for_each(|(o, facts)| readers.entry(o.member).or_default().add_with(facts, &activity(o)));
-        // There may be tens of thousands of partitions, so format only one: the one with the most lag among those with
-        // the worst status.
-        let mut at_worst: Option<(GroupStatus, PartitionVerdict<'_>, &GroupOffset)> = None;
-        let mut worst_count = 0;
-        for (o, facts) in &known {
-            let (doing, partition_verdict) = evaluate_partition(o, facts, &readers[&o.member], &activity(o));
-            match &at_worst {
-                Some((worst, ..)) if *worst > doing => continue,
-                Some((worst, _, at)) if *worst == doing => {
-                    worst_count += 1;
-                    if at.lag > o.lag {
-                        continue;
-                    }
-                }
-                _ => worst_count = 1,
-            }
-            at_worst = Some((doing, partition_verdict, o));
-        }
-        let Some((worst, partition_verdict, at)) = at_worst else {
-            return Verdict::new(GroupStatus::NotKnown, "no commits");
+    pub(super) fn of(verdict: GroupVerdict) -> Verdict {
+        let doing = match verdict.condition.level() {
+            Level::Ok if verdict.condition == Condition::CatchingUp => GroupStatus::CatchingUp,
+            Level::Ok => GroupStatus::Ok,
+            Level::Unknown => GroupStatus::NotKnown,
+            Level::Warn => GroupStatus::Stopped,
+            Level::Fail => GroupStatus::Broken,
         };
-        if worst == GroupStatus::Ok {
-            return match (is_trusted, known.iter().all(|(o, facts)| is_recent(facts) || activity(o).keeps_up(facts))) {
-                (false, _) => Verdict::new(GroupStatus::NotKnown, "unknown"),
-                (_, false) => Verdict::new(GroupStatus::CatchingUp, "catching up"),
-                _ => Verdict::new(GroupStatus::Ok, "ok"),
-            };
-        }
-        let verdict = Verdict::new(worst, partition_verdict.text());
-        if worst_count == known.len() {
-            return verdict;
-        }
-        let places = if worst_count > 1 { format!(" and {} more", worst_count - 1) } else { String::new() };
-        let text = format!("{} ({}-{}{places})", verdict.text, at.topic, at.partition);
-        Verdict { text, ..verdict }
-    }
-
-    fn with_short(self, short: String) -> Verdict {
-        Verdict { short, ..self }
+        Verdict { doing, short: verdict.short(), text: verdict.text }
     }
 
     /// Describes a group in a sentence, such as `group billing is stalled: has members but no commits`.
@@ -126,57 +69,53 @@ impl Verdict {
     }
 }
 
-/// The verdict for a partition, before it is formatted.
-enum PartitionVerdict<'a> {
-    Unavailable(&'a str),
-    NotKnownYet,
-    HeldBack(&'a str),
-    Verdict(lag::Verdict),
-}
+impl ClusterSnapshot {
+    /// Evaluates a group of this snapshot.
+    #[doc(hidden)]
+    pub fn group_verdict(&self, group: &GroupSample) -> GroupVerdict {
+        self.verdict_with(group, &Trust::of(self))
+    }
 
-impl PartitionVerdict<'_> {
-    fn text(self) -> String {
-        match self {
-            PartitionVerdict::Unavailable(reason) => format!("unknown: {reason}"),
-            PartitionVerdict::NotKnownYet => "not known yet".to_owned(),
-            PartitionVerdict::HeldBack(whose) => lag::Verdict::HeldBack { whose: whose.to_owned() }.to_string(),
-            PartitionVerdict::Verdict(verdict) => verdict.to_string(),
-        }
+    /// Evaluates all groups, sorted by ID.
+    #[doc(hidden)]
+    pub fn group_verdicts(&self) -> impl Iterator<Item = GroupVerdict> {
+        let trust = Trust::of(self);
+        self.snapshot.groups.iter().map(move |group| self.verdict_with(group, &trust))
+    }
+
+    pub(super) fn verdict_with(&self, group: &GroupSample, trust: &Trust) -> GroupVerdict {
+        evaluate(group, &self.history, self.now, trust.is_vouched && self.is_fresh(Part::Groups))
     }
 }
 
-/// Evaluates a group in one partition.
-fn evaluate_partition<'a>(
-    o: &'a GroupOffset,
-    facts: &Facts,
-    reader: &Reader,
-    activity: &Activity,
-) -> (GroupStatus, PartitionVerdict<'a>) {
-    if let Some(reason) = &o.untold {
-        return (GroupStatus::NotKnown, PartitionVerdict::Unavailable(reason));
+/// Evaluates a group from its history up to `now`. `is_trusted` is whether the cluster's metadata is fresh.
+fn evaluate(group: &GroupSample, history: &History, now: i64, is_trusted: bool) -> GroupVerdict {
+    if let Some(since) = &group.untold {
+        return GroupVerdict::unknown(&group.id, format!("unknown {}: {}", format::since(since), since.why));
     }
+    let (watched, rhythm) = (history.group(&group.id), history.commit_rhythms().get(&group.id));
+    let activity = |o| rhythm.map_or_else(|| logged_activity(o), |rhythm| rhythm.complete(logged_activity(o), now));
+    let known: Vec<(&GroupOffset, Facts)> = group.offsets.iter().map(|o| (o, facts(group, o, watched, now))).collect();
+    let mut readers: BTreeMap<Option<usize>, Reader> = BTreeMap::new();
+    known.iter().for_each(|(o, facts)| readers.entry(o.member).or_default().add_with(facts, &activity(o)));
+    let states = known.iter().map(|(o, facts)| partition_state(o, facts, &readers[&o.member], &activity(o)));
+    let verdict = GroupVerdict::of(&group.id, states);
+    if verdict.condition.level() == Level::Ok && !is_trusted {
+        return GroupVerdict::unknown(&group.id, "unknown".to_owned());
+    }
+    verdict
+}
+
+fn partition_state<'a>(o: &'a GroupOffset, facts: &Facts, reader: &Reader, activity: &Activity) -> PartitionState<'a> {
+    let current = o.waiting.as_ref().filter(|waiting| o.committed == Some(waiting.committed));
     let verdict = lag::evaluate_with(facts, reader, activity).0;
-    let held_by = o.waiting.as_ref().filter(|waiting| o.committed == Some(waiting.committed));
-    if let Some(whose) =
-        held_by.and_then(|waiting| waiting.held_by.as_deref()).filter(|_| verdict.may_be_held_back(activity))
-    {
-        return (GroupStatus::Broken, PartitionVerdict::HeldBack(whose));
-    }
-    let doing = match verdict {
-        // A single poll proves health only if the unconsumed records are recent.
-        lag::Verdict::Ok if facts.watched.is_some() || activity.commits.is_some() || is_recent(facts) => {
-            GroupStatus::Ok
-        }
-        // A later poll will decide.
-        lag::Verdict::Ok
-        | lag::Verdict::NotKnownYet
-        | lag::Verdict::OthersFirst { .. }
-        | lag::Verdict::NoCommitSeen { .. } => return (GroupStatus::NotKnown, PartitionVerdict::NotKnownYet),
-        lag::Verdict::Untold { .. } | lag::Verdict::NoCommits => GroupStatus::NotKnown,
-        lag::Verdict::Stopped => GroupStatus::Stopped,
-        _ => GroupStatus::Broken,
+    let verdict = match (&o.untold, current.and_then(|waiting| waiting.held_by.as_ref())) {
+        (Some(reason), _) => lag::Verdict::Untold { reason: reason.clone() },
+        (_, Some(whose)) if verdict.may_be_held_back(activity) => lag::Verdict::HeldBack { whose: whose.clone() },
+        _ => verdict,
     };
-    (doing, PartitionVerdict::Verdict(verdict))
+    let (lag, has_backlog) = (o.lag.unwrap_or(0), facts.has_backlog(activity));
+    PartitionState { topic: &o.topic, partition: o.partition, lag, verdict, has_backlog }
 }
 
 /// Returns the evidence from the offsets topic.
@@ -186,16 +125,14 @@ fn logged_activity(o: &GroupOffset) -> Activity {
     if o.committed.unwrap_or(-1) == waiting.committed { activity } else { activity.after_commit() }
 }
 
-/// Returns whether all unconsumed records, if any, are too recent to have been committed.
-fn is_recent(facts: &Facts) -> bool {
-    facts.lag().is_none_or(|lag| lag == 0) || facts.waits_ms.is_some_and(|ms| ms < MIN_WINDOW_SECS as i64 * 1000)
-}
-
 fn facts(group: &GroupSample, o: &GroupOffset, watched: Option<&GroupSeries>, now: i64) -> Facts {
     let watch = watched
         .and_then(|series| series.progress(&o.topic, o.partition))
         .filter(|watch| watch.seconds >= MIN_WINDOW_SECS);
     let signed = |n: u64| i64::try_from(n).unwrap_or(i64::MAX);
+    // A backfilled record is older than its arrival.
+    let arrived_after = watched.and_then(|series| series.unread_arrived_after(&o.topic, o.partition));
+    let max_wait_ms = arrived_after.map_or(i64::MAX, |at| now - at);
     let reads_nothing = |waiting: &Waiting| waiting.written.is_none() && o.committed == Some(waiting.committed);
     Facts {
         standing: o.start.zip(o.end).map(|(start, end)| GroupPosition { committed: o.committed, start, end }),
@@ -208,7 +145,7 @@ fn facts(group: &GroupSample, o: &GroupOffset, watched: Option<&GroupSeries>, no
         },
         // During a rebalance, any member may get any partition.
         is_read: group.members > 0 && (group.state != "Stable" || o.member.is_some()),
-        waits_ms: o.waiting.as_ref().map(|waiting| signed(waiting.ms(o.committed, now))),
+        waits_ms: o.waiting.as_ref().map(|waiting| signed(waiting.ms(o.committed, now)).min(max_wait_ms)),
         in_rate: watch.map(|watch| watch.in_rate),
         watched: watch.map(|w| Watched { seconds: w.seconds, moved: w.moved, lag_before: signed(w.lag_before) }),
     }
@@ -225,6 +162,10 @@ pub(super) fn drains_in_ms(lag: u64, arrives: f64, consumed: f64) -> Option<u64>
 mod tests {
     use super::super::samples::Since;
     use super::*;
+
+    fn verdict(group: &GroupSample, history: &History, now: i64, is_trusted: bool) -> Verdict {
+        Verdict::of(evaluate(group, history, now, is_trusted))
+    }
 
     /// Evaluates a one-member group polled every second. Each function returns (committed, end) for one partition.
     fn evaluate_group(seconds: i64, places: &[fn(i64) -> (i64, i64)]) -> Verdict {
@@ -250,7 +191,7 @@ mod tests {
         for t in 100..=100 + seconds {
             history.push_groups(&[at(t)], t * 1000);
         }
-        Verdict::evaluate(&at(100 + seconds), &history, (100 + seconds) * 1000, true)
+        verdict(&at(100 + seconds), &history, (100 + seconds) * 1000, true)
     }
 
     #[test]
@@ -275,6 +216,11 @@ mod tests {
     }
 
     #[test]
+    fn old_records_that_have_just_arrived_are_no_backlog() {
+        assert_eq!(evaluate_group(60, &[|t| (9, if t < 158 { 9 } else { 5_000 })]).text, "ok");
+    }
+
+    #[test]
     fn names_a_stalled_partition_while_others_progress() {
         let v = evaluate_group(60, &[|t| (900 * t, 900 * t), |_| (5, 45)]);
         assert!(v.is_problem() && v.text.contains("t-1") && v.text.starts_with("stalled"), "{v:?}");
@@ -286,7 +232,7 @@ mod tests {
         let (committed, start, end, lag) = (Some(5), Some(0), Some(9), Some(4));
         let offset = GroupOffset { committed, start, end, lag, waiting: Some(waiting), ..Default::default() };
         let group = GroupSample { state: "Empty".into(), offsets: vec![offset], ..Default::default() };
-        assert_eq!(Verdict::evaluate(&group, &History::default(), 20_000, true).doing, GroupStatus::NotKnown);
+        assert_eq!(verdict(&group, &History::default(), 20_000, true).doing, GroupStatus::NotKnown);
     }
 
     #[test]
@@ -300,7 +246,7 @@ mod tests {
             ..Default::default()
         };
         let group = |why| GroupSample { members: 1, offsets: vec![offset(None), offset(why)], ..Default::default() };
-        let of = |group: &GroupSample, vouched| Verdict::evaluate(group, &History::default(), 0, vouched);
+        let of = |group: &GroupSample, vouched| verdict(group, &History::default(), 0, vouched);
         assert_eq!(of(&group(None), true).text, "ok");
         assert_eq!(of(&group(None), false).text, "unknown");
         let offline = of(&group(Some("no leader")), true);

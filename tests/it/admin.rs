@@ -5,6 +5,7 @@ mod actions;
 mod clusters;
 mod connect;
 mod console;
+mod findings;
 mod metrics;
 mod records;
 mod rest;

@@ -9,11 +9,15 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 use logbus_client::Cluster;
-use logbus_ops::health::{self, Check, Level, Limits, Sampling, Unit};
+use logbus_findings::{Finding, FindingId, Kind, group, sampled};
+use logbus_model::SortRows as _;
+use logbus_ops::health::{self, Check, Inspection, Limits, Sampling};
+use logbus_ops::transactions::HeldBack;
 use logbus_watch::ClusterSnapshot;
-use logbus_watch::findings::findings;
+use logbus_watch::findings as polled;
 use logbus_watch::parts::Part;
 use logbus_watch::poller::now_ms;
+use logbus_watch::rows::GroupRow;
 
 /// The sampling of `logbus health` without options.
 const SAMPLING: Sampling = Sampling { sample: Duration::from_secs(1), network: None };
@@ -40,20 +44,40 @@ pub(crate) struct HealthReport {
     pub(crate) checks: Result<Vec<Check>, String>,
     /// When the next result is overdue.
     expires: Instant,
-    /// The checks that failed or warned in the run before.
-    failed_before: Vec<&'static str>,
+    /// The hanging transactions, of any age.
+    pub(crate) hanging: Vec<HeldBack>,
+    /// The findings that polls cannot measure.
+    sampled: Vec<Finding>,
+    /// The kinds of those findings in this run, including the ones that the next run has to confirm.
+    seen: Vec<Kind>,
 }
 
 impl HealthReport {
-    /// Returns whether a result is more than noise. One slow request fails a short sample, so those checks count only
-    /// if they fail twice in a row.
-    pub(crate) fn is_confirmed(&self, check: &Check) -> bool {
-        !matches!(check.unit, Unit::Ms | Unit::PerMinute) || self.failed_before.contains(&check.check)
+    fn new(result: Result<Inspection, String>, before: Option<&HealthReport>, expires: Instant) -> HealthReport {
+        let (mut sampled, mut hanging) = (Vec::new(), Vec::new());
+        let checks = result.map(|Inspection { checks, facts, .. }| {
+            sampled = sampled::evaluate(&facts, &checks, &Limits::default());
+            hanging.extend(facts.held_back.unwrap_or_default().held_back.into_iter().filter(HeldBack::is_hanging));
+            checks
+        });
+        let seen = sampled.iter().map(|finding| finding.id.kind).collect();
+        sampled.retain(|f| !sampled::is_noisy(f.id.kind) || before.is_some_and(|run| run.seen.contains(&f.id.kind)));
+        HealthReport { at: now_ms(), checks, expires, hanging, sampled, seen }
     }
+}
 
-    fn failed(&self) -> Vec<&'static str> {
-        self.checks.iter().flatten().filter(|check| check.level <= Level::Warn).map(|check| check.check).collect()
-    }
+/// Returns the daemon's findings, worst first: those of its polls, and those of its last health checks.
+pub(crate) fn findings(snapshot: &ClusterSnapshot, groups: &[GroupRow], report: Option<&HealthReport>) -> Vec<Finding> {
+    sampled::merge(polled::all(snapshot, groups), report.map_or(&[], |report| &report.sampled))
+}
+
+/// Adds the check of the groups from the polls, which have observed them for longer than a sample would.
+fn with_groups(mut inspection: Inspection, snapshot: &ClusterSnapshot) -> Inspection {
+    let is_complete = inspection.covers_all_groups && snapshot.is_fresh(Part::Groups);
+    let groups: Vec<_> = snapshot.group_verdicts().collect();
+    inspection.checks.push(group::check(&groups, is_complete && inspection.facts.evidence.is_complete()));
+    inspection.checks.sort_rows_by_key(|check| check.level);
+    inspection
 }
 
 /// The health checks of one cluster.
@@ -130,16 +154,18 @@ impl Shared {
         while self.is_wanted() {
             let turn = timeout(TURN_TIMEOUT, self.turn.lock()).await;
             let before = problems(&snapshots.borrow());
-            let checks = match timeout(CHECK_TIMEOUT, health::check(&self.client, SAMPLING, &Limits::default())).await {
-                Ok(checks) => checks.map_err(|error| error.to_string()),
+            let result = match timeout(CHECK_TIMEOUT, health::inspect(&self.client, SAMPLING, &Limits::default())).await
+            {
+                Ok(result) => result.map_err(|error| error.to_string()),
                 Err(_) => Err(format!("the checks did not finish within {} s", CHECK_TIMEOUT.as_secs())),
             };
             drop(turn);
             let partitions: usize = snapshots.borrow().snapshot.topics.iter().map(|t| t.partitions.len()).sum();
             let pause = MIN_PAUSE.max(Duration::from_secs((partitions / PARTITIONS_PER_SECOND) as u64));
             let expires = Instant::now() + pause + CHECK_TIMEOUT;
-            let failed_before = self.report.lock().as_deref().map(HealthReport::failed).unwrap_or_default();
-            *self.report.lock() = Some(Arc::new(HealthReport { at: now_ms(), checks, expires, failed_before }));
+            let result = result.map(|inspection| with_groups(inspection, &snapshots.borrow()));
+            let report = HealthReport::new(result, self.report.lock().as_deref(), expires);
+            *self.report.lock() = Some(Arc::new(report));
             for _ in 0..HURRY {
                 sleep(pause / HURRY).await;
                 if problems(&snapshots.borrow()) != before {
@@ -150,7 +176,7 @@ impl Shared {
     }
 }
 
-/// Returns the causes of the cluster's problems. When they change, the last result is out of date.
-fn problems(snapshot: &ClusterSnapshot) -> Vec<String> {
-    findings(snapshot).into_iter().map(|finding| finding.cause).collect()
+/// Returns the IDs of the cluster's problems. When they change, the last result is out of date.
+fn problems(snapshot: &ClusterSnapshot) -> Vec<FindingId> {
+    polled::of_cluster(snapshot).into_iter().map(|finding| finding.id).collect()
 }

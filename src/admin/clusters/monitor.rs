@@ -49,7 +49,7 @@ fn poll_interval(polling: Polling, is_watched: bool, size: usize) -> Option<Dura
 pub(crate) struct Monitor {
     client: Cluster,
     /// The client for Kafka Connect, or the reason why its config is invalid.
-    connect: Option<Result<ConnectClient, String>>,
+    pub(super) connect: Option<Result<ConnectClient, String>>,
     snapshot: watch::Sender<ClusterSnapshot>,
     pub(crate) health: HealthChecks,
     state: Mutex<PollState>,
@@ -141,6 +141,10 @@ impl Monitor {
     /// Restores what an earlier run learned about how long groups take to commit.
     pub(crate) fn restore_commit_rhythms(&self, waits_ms: BTreeMap<String, Vec<i64>>) {
         self.snapshot.send_modify(|snapshot| snapshot.history.commit_rhythms_mut().import(waits_ms, now_ms()));
+    }
+
+    pub(super) fn set_connectors(&self, state: Option<connect::ConnectState>) {
+        self.snapshot.send_modify(|snapshot| snapshot.set_connectors(state));
     }
 
     /// Returns a receiver of snapshots, without making polls more frequent.

@@ -16,14 +16,17 @@ use crate::clusters::Caller;
 use crate::error::ErrorBody;
 use crate::error::{ApiResult, Problem};
 use logbus_client::Topics;
+use logbus_findings::{CheckId, Options};
 use logbus_ops::evidence::Evidence;
-use logbus_ops::health::{self as checks, Check, Level, Limits, Sampling};
+use logbus_ops::health::{Check, Level, Limits, Sampling};
+use logbus_watch::document::Finding;
 
 /// Timeout of the readiness check. Orchestrators probe every few seconds and time out after one to five.
 const READY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How long request latency and ISRs are sampled for a health check.
 const SAMPLE_DURATION: Duration = Duration::from_millis(500);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The response to a successful probe.
 #[derive(Debug, Serialize)]
@@ -71,6 +74,8 @@ pub(crate) struct ClusterHealth {
     level: &'static str,
     /// The checks, worst first.
     checks: Vec<HealthCheck>,
+    /// The problems, grouped by cause, worst first.
+    findings: Vec<Finding>,
 }
 
 /// The result of one health check.
@@ -157,14 +162,18 @@ pub(crate) async fn check_health(
     let (Path(path), Query(limits)) = (path?, limits?);
     let limits = limits.limits()?;
     let (cluster, _) = resolve_cluster(&state, &base, cluster_id_of(&path), Topics::None).await?;
-    let look = Sampling { sample: SAMPLE_DURATION, network: None };
-    let found = checks::check(&state.cluster.for_polling(), look, &limits).await?;
-    let judged = |check: &&Check| check.level != Level::Unknown;
-    let level = found.iter().filter(judged).map(|check| check.level).min().unwrap_or(Level::Unknown);
-    // ACLs hide problems with resources that the caller cannot describe, so finding none proves nothing.
-    let is_partial_view = checks::hidden(&found).is_some();
-    let level = if level == Level::Ok && is_partial_view { Level::Unknown } else { level };
-    let checks = found.into_iter().map(HealthCheck::from).collect();
-    let data = ClusterHealth { cluster_id: cluster_id_of(&path).to_owned(), level: level_name(level), checks };
+    let options = Options { sampling: Sampling { sample: SAMPLE_DURATION, network: None }, limits, groups: true };
+    let connect = state.connect_client().await;
+    let client = connect.clone().unwrap_or_default().map(|client| client.with_timeout(CONNECT_TIMEOUT));
+    let mut report = logbus_findings::inspect(&state.cluster.for_polling(), client.as_ref(), &options).await?;
+    if let Err(reason) = connect {
+        report.add_unknown(CheckId::Connectors, reason);
+    }
+    let data = ClusterHealth {
+        cluster_id: cluster_id_of(&path).to_owned(),
+        level: level_name(report.level()),
+        checks: report.checks.into_iter().map(HealthCheck::from).collect(),
+        findings: report.findings.into_iter().map(Finding::of).collect(),
+    };
     Ok(Json(Resource::new("KafkaClusterHealth", &cluster.join("health"), data)))
 }

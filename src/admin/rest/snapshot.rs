@@ -36,7 +36,7 @@ pub(crate) async fn get_picture(
 ) -> ApiResult<Json<Resource<Document>>> {
     let Path(path) = path?;
     let (cluster, _) = resolve_cluster(&state, &base, cluster_id_of(&path), Topics::None).await?;
-    state.data.monitor.watch().await;
+    state.watch().await;
     let document = state.data.monitor.read(ClusterSnapshot::document);
     Ok(Json(Resource::new("KafkaClusterPicture", &cluster.join("picture"), document)))
 }

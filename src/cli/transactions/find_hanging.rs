@@ -9,7 +9,7 @@ use crate::output::{Listing, print_out};
 use crate::style::Style;
 use crate::table::Table;
 use logbus_model::{SuggestedCommand, TimestampMs, plural};
-use logbus_ops::transactions::{self, Hanging, Search};
+use logbus_ops::transactions::{self, Hanging, HeldBack, HeldBackReport, Search};
 
 /// Find hanging transactions, which no coordinator will complete
 #[derive(Debug, clap::Args)]
@@ -38,10 +38,13 @@ impl Args {
         let (topics, broker) = (self.topics, self.broker);
         let max_age_ms = i64::try_from(self.older_than.as_millis()).unwrap_or(i64::MAX);
         let now = TimestampMs::now().0;
-        let (searched, found) = self.connect.run(|cluster| async move {
+        let lists_younger = self.output.is_table() && max_age_ms > 0;
+        let (searched, found, held) = self.connect.run(|cluster| async move {
             let partitions = transactions::partitions_to_search(&cluster, &topics, broker).await?;
             let found = transactions::find_hanging(&cluster, &partitions, broker, max_age_ms, now).await?;
-            Ok::<_, logbus_ops::OpsError>((partitions.len(), found))
+            let needs_younger = lists_younger && found.untold.is_empty();
+            let held = if needs_younger { Some(transactions::held_back(&cluster, &partitions).await) } else { None };
+            Ok::<_, logbus_ops::OpsError>((partitions.len(), found, held))
         })?;
         let Search { found, untold: unreported } = found;
         let failed = unreported.first().map(|((topic, partition), refusal)| {
@@ -49,11 +52,20 @@ impl Args {
             let context = format!("searched {searched}, but could not search {failed}, including {topic}-{partition}");
             CliError::from(refusal.clone().about(context)).with_exit(Exit::Partly)
         });
+        let younger = held.map_or_else(String::new, |held| describe_younger(held, &found, now));
         if self.output.is_table() && found.is_empty() {
             if let Some(failed) = failed {
                 return Err(failed);
             }
-            print_out(&format!("No hanging transactions found in {}.\n", plural(searched, "partition")))?;
+            let limit = if max_age_ms > 0 {
+                format!(" older than {}", display::duration(self.older_than))
+            } else {
+                String::new()
+            };
+            print_out(&format!(
+                "No hanging transactions{limit} found in {}.\n{younger}",
+                plural(searched, "partition")
+            ))?;
             return Ok(Exit::Done);
         }
         let names = || found.iter().map(|h| format!("{}:{}", h.topic, h.partition)).collect();
@@ -61,10 +73,29 @@ impl Args {
         if let Some(h) = found.first().filter(|_| self.output.is_table()) {
             let start = h.producer.transaction_start.unwrap_or_default();
             let abort = SuggestedCommand::new("transactions abort").arg(format!("{}:{}", h.topic, h.partition));
-            print_out(&format!("next: {}\n", abort.option("--start-offset", start)))?;
+            print_out(&format!("next: {}\n{younger}", abort.option("--start-offset", start)))?;
         }
         failed.map_or(Ok(Exit::Done), Err)
     }
+}
+
+/// Describes the hanging transactions that the age limit left out, which `lag` and `explain lso` already report.
+fn describe_younger(report: logbus_ops::Result<HeldBackReport>, found: &[Hanging], now: i64) -> String {
+    let report = match report {
+        Ok(report) => report,
+        Err(error) => return format!("Younger transactions could not be checked: {error}\n"),
+    };
+    let is_listed = |held: &HeldBack| found.iter().any(|h| h.topic == held.topic && h.partition == held.partition);
+    let line = |held: &HeldBack| {
+        let (producer, age) =
+            (held.producer.as_ref()?.producer_id, Style::Human.millis((now - held.began_ms()?).max(0)));
+        Some(format!("  {}-{}: producer {producer}, last record {age} ago\n", held.topic, held.partition))
+    };
+    let lines: String = report.held_back.iter().filter(|h| h.is_hanging() && !is_listed(h)).filter_map(line).collect();
+    if lines.is_empty() {
+        return lines;
+    }
+    format!("Hanging, but younger than --older-than:\n{lines}next: logbus explain lso\n")
 }
 
 fn table(found: &[Hanging], now: i64, style: Style) -> Table {

@@ -57,13 +57,9 @@ impl PartitionLag {
 
     /// Returns a short description of why a value is missing.
     pub fn reason(&self) -> Option<String> {
-        Some(match self.error? {
-            ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId => "deleted".to_owned(),
-            ErrorCode::LeaderNotAvailable => "no leader".to_owned(),
-            ErrorCode::BrokerNotAvailable => "leader does not answer".to_owned(),
-            ErrorCode::TopicAuthorizationFailed => "not allowed".to_owned(),
-            other => other.name().to_lowercase().replace('_', " "),
-        })
+        let code = self.error?;
+        let known = super::Unavailable::of(code).map(|reason| reason.name().to_owned());
+        Some(known.unwrap_or_else(|| code.name().to_lowercase().replace('_', " ")))
     }
 }
 

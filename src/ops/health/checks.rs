@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use super::{Check, Facts, GroupLag, Level, Limits, Unit, certificates};
+use super::{Check, CheckId, Facts, GroupLag, Level, Limits, Unit, certificates};
 use crate::causes::Cause;
 use crate::evidence::Missing;
+use crate::quorum::Quorum;
 use crate::transactions::HeldBack;
 use logbus_client::At;
 use logbus_model::plural;
@@ -15,13 +16,13 @@ pub(super) const MAX_NAMED: usize = 5;
 /// A voter that has not fetched for this many milliseconds is not following the leader.
 const MAX_VOTER_FETCH_AGE_MS: i64 = 10_000;
 
-pub(super) const OFFLINE: &str = "offline partitions";
-const UNDER_REPLICATED: &str = "under-replicated partitions";
-const UNDER_MIN_ISR: &str = "partitions under min ISR";
-const IMBALANCE: &str = "leader imbalance";
-const HELD_BACK: &str = "partitions held back";
-const ISR_CHANGES: &str = "ISR changes";
-pub(super) const FENCED: &str = "fenced brokers";
+pub(super) const OFFLINE: &str = CheckId::Offline.title();
+const UNDER_REPLICATED: &str = CheckId::UnderReplicated.title();
+const UNDER_MIN_ISR: &str = CheckId::UnderMinIsr.title();
+const IMBALANCE: &str = CheckId::LeaderImbalance.title();
+const HELD_BACK: &str = CheckId::HeldBack.title();
+const ISR_CHANGES: &str = CheckId::IsrChanges.title();
+pub(super) const FENCED: &str = CheckId::FencedBrokers.title();
 /// The checks that pass only if no topic is hidden.
 pub(super) const PARTITION_CHECKS: [&str; 6] =
     [OFFLINE, UNDER_REPLICATED, UNDER_MIN_ISR, IMBALANCE, HELD_BACK, ISR_CHANGES];
@@ -70,7 +71,7 @@ fn controller(facts: &Facts) -> Check {
     let why = facts.evidence.missing.iter().filter(|missing| matches!(missing, Missing::Controller { .. }));
     let next = why.clone().next().map(Missing::next).unwrap_or_default();
     let why: Vec<String> = why.map(ToString::to_string).collect();
-    count("missing active controller", why.len(), 0, why.join("; ")).with_next(next)
+    count(CheckId::Controller.title(), why.len(), 0, why.join("; ")).with_next(next)
 }
 
 /// Checks for live brokers that are unreachable, and describes the impact of each.
@@ -78,7 +79,7 @@ fn unreachable_brokers(facts: &Facts) -> Check {
     let silent: BTreeSet<i32> = facts.evidence.silent().collect();
     let detail = impacts(facts.causes.iter().filter(|cause| silent.contains(&cause.broker)));
     let next = silent.first().map_or_else(String::new, |id| SuggestedCommand::new("brokers describe").arg(id).into());
-    count("brokers that do not answer", silent.len(), 0, detail).with_next(next)
+    count(CheckId::UnreachableBrokers.title(), silent.len(), 0, detail).with_next(next)
 }
 
 /// Describes the first few causes, and counts the rest.
@@ -146,7 +147,7 @@ const fn warn_only(mut check: Check) -> Check {
 }
 
 fn reassignments(facts: &Facts) -> Check {
-    const NAME: &str = "partitions being moved";
+    const NAME: &str = CheckId::Reassignments.title();
     match &facts.moving {
         Some(moving) => warn_only(count(NAME, moving.len(), 0, partition_list(moving)))
             .with_next("logbus partitions reassign status"),
@@ -182,13 +183,17 @@ fn brokers(facts: &Facts) -> Check {
     warn_only(count(NAME, fenced.len(), 0, detail)).with_next("logbus brokers list")
 }
 
+/// Returns the voters that have not fetched from the leader recently.
+pub fn voters_not_following(quorum: &Quorum) -> Vec<i32> {
+    quorum.voters.iter().filter(|v| !quorum.is_current(v, MAX_VOTER_FETCH_AGE_MS)).map(|v| v.id).collect()
+}
+
 fn quorum(facts: &Facts) -> Check {
-    const NAME: &str = "quorum voters not following";
+    const NAME: &str = CheckId::Quorum.title();
     let Some(quorum) = &facts.quorum else {
         return unknown(NAME, 0.0, Unit::Count, "the cluster does not describe its quorum");
     };
-    let silent: Vec<i32> =
-        quorum.voters.iter().filter(|v| !quorum.is_current(v, MAX_VOTER_FETCH_AGE_MS)).map(|v| v.id).collect();
+    let silent = voters_not_following(quorum);
     let detail = if silent.is_empty() { String::new() } else { format!("node {}", id_list(&silent)) };
     let mut check = count(NAME, silent.len(), 0, detail);
     // Fail only if losing one more voter would lose the majority.
@@ -200,7 +205,7 @@ fn quorum(facts: &Facts) -> Check {
 }
 
 fn offline_dirs(facts: &Facts) -> Check {
-    const NAME: &str = "offline log directories";
+    const NAME: &str = CheckId::OfflineDirs.title();
     let dirs = facts.log_dirs.iter().flat_map(|(id, dirs)| dirs.iter().map(move |dir| (id, dir)));
     let offline: Vec<String> =
         dirs.filter(|(_, dir)| !dir.error.is_ok()).map(|(id, dir)| format!("broker {id}, {}", dir.path)).collect();
@@ -219,11 +224,11 @@ fn uncleanable(facts: &Facts) -> Option<Check> {
     let (_, dir, first) = found.first()?;
     let next = SuggestedCommand::new("dump-log").arg(format!("{}/{}-{}", dir.path, first.topic, first.partition));
     let names = found.iter().map(|(id, _, replica)| format!("{}-{} on broker {id}", replica.topic, replica.partition));
-    Some(warn_only(count("replicas not compacted", found.len(), 0, abbreviated_list(names))).with_next(next))
+    Some(warn_only(count(CheckId::Uncleanable.title(), found.len(), 0, abbreviated_list(names))).with_next(next))
 }
 
 fn disk(facts: &Facts, limits: &Limits) -> Check {
-    const NAME: &str = "disk";
+    const NAME: &str = CheckId::Disk.title();
     let dirs = facts.log_dirs.iter().flat_map(|(id, dirs)| dirs.iter().map(move |dir| (*id, dir)));
     let used = dirs.filter_map(|(id, dir)| Some((dir.used_percent()?, id, &dir.path)));
     match used.max_by(|a, b| a.0.total_cmp(&b.0)) {
@@ -291,7 +296,7 @@ fn transactions(facts: &Facts, limits: &Limits) -> Check {
 }
 
 fn request_latency(facts: &Facts, limits: &Limits) -> Check {
-    const NAME: &str = "request p99";
+    const NAME: &str = CheckId::Latency.title();
     let p99 = |times: &[f64]| {
         let index = (times.len() * 99).div_ceil(100).checked_sub(1)?;
         times.get(index).copied()
@@ -339,7 +344,7 @@ fn isr_changes(facts: &Facts, limits: &Limits) -> Check {
 }
 
 fn network(facts: &Facts, limits: &Limits) -> Check {
-    const NAME: &str = "network";
+    const NAME: &str = CheckId::Network.title();
     let limit = limits.network_percent;
     let Some(capacity) = facts.network.filter(|capacity| *capacity > 0) else {
         return unknown(NAME, limit, Unit::Percent, "specify the brokers' network capacity with --network");
@@ -355,7 +360,7 @@ fn network(facts: &Facts, limits: &Limits) -> Check {
 
 /// Checks for certificates that are invalid or expire soon. The check appears only with TLS.
 fn expiring_certificates(facts: &Facts, limits: &Limits) -> Option<Check> {
-    const NAME: &str = "certificates to replace";
+    const NAME: &str = CheckId::Certificates.title();
     let seen = facts.certificates.as_ref()?;
     let now = facts.now_ms.div_euclid(1000);
     let mut ending = Vec::new();

@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Check, GroupLag, Level, Limits, Unit};
+use super::{Check, CheckId, GroupLag, Level, Limits, Unit};
 use crate::lag::{self, RebalanceLoop};
 use logbus_client::Cluster;
 use logbus_model::SuggestedCommand;
 
-pub(super) const LAG_CHECK: &str = "consumer lag";
+pub(super) const LAG_CHECK: &str = CheckId::Lag.title();
 
 /// The groups that the measured lags do not fully cover.
 #[derive(Debug, Default)]
@@ -51,7 +51,7 @@ fn loop_check(loops: &BTreeMap<String, RebalanceLoop>) -> Option<Check> {
     let (group, worst) = loops.iter().max_by_key(|(_, found)| found.rejoins)?;
     let more = if loops.len() > 1 { format!(", and {} more", loops.len() - 1) } else { String::new() };
     Some(Check {
-        check: "groups in a rebalance loop",
+        check: CheckId::RebalanceLoops.title(),
         level: Level::Warn,
         value: Some(loops.len() as f64),
         limit: 0.0,

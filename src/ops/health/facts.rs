@@ -99,7 +99,8 @@ pub async fn gather(cluster: &Cluster, sampling: Sampling) -> Result<Facts> {
     Ok(gather_with_gaps(cluster, sampling).await?.0)
 }
 
-pub(super) async fn gather_with_gaps(cluster: &Cluster, sampling: Sampling) -> Result<(Facts, LagGaps)> {
+/// Also returns the gaps in the lags, and the brokers that are not registered.
+pub(super) async fn gather_with_gaps(cluster: &Cluster, sampling: Sampling) -> Result<(Facts, LagGaps, Vec<i32>)> {
     let started = Instant::now();
     let mut evidence = Evidence::gather(cluster).await?;
     let first = cluster.metadata(Topics::All).await?;
@@ -178,12 +179,11 @@ pub(super) async fn gather_with_gaps(cluster: &Cluster, sampling: Sampling) -> R
     classify_partitions(&last, min_isr.as_ref(), rule, moving.as_ref().unwrap_or(&BTreeMap::new()), &mut facts);
     facts.moving = moving.map(|moving| moving.into_keys().collect());
     facts.causes = causes(&facts, &last);
-    for cause in &mut facts.causes {
-        if nodes.iter().flatten().any(|node| node.id == cause.broker && node.host.is_empty()) {
-            "is down".clone_into(&mut cause.what);
-        }
+    let unregistered: Vec<i32> = nodes.iter().flatten().filter(|node| node.host.is_empty()).map(|n| n.id).collect();
+    for cause in facts.causes.iter_mut().filter(|cause| unregistered.contains(&cause.broker)) {
+        "is down".clone_into(&mut cause.what);
     }
-    Ok((facts, gaps.unwrap_or_default()))
+    Ok((facts, gaps.unwrap_or_default(), unregistered))
 }
 
 /// Polls all ISRs for the duration of the sample, because an ISR that shrinks and expands again looks unchanged at the

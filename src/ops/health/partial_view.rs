@@ -3,11 +3,11 @@
 
 use super::checks::{FENCED, PARTITION_CHECKS, unknown};
 use super::consumers::LAG_CHECK;
-use super::{Check, Facts, Level, Unit};
+use super::{Check, CheckId, Facts, Level, Unit};
 use logbus_client::Visibility;
 
 /// The name of the check that says what is hidden. It appears only if something is.
-const CHECK: &str = "hidden by ACLs";
+const CHECK: &str = CheckId::Hidden.title();
 
 /// Marks the passing checks that depend on hidden resources as unknown, and adds a check that says why.
 pub(super) fn qualify(checks: &mut Vec<Check>, facts: &Facts, visibility: Visibility, lists_fenced_brokers: bool) {

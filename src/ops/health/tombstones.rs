@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use super::{Check, Facts, Level, Limits, Unit};
+use super::{Check, CheckId, Facts, Level, Limits, Unit};
 use crate::configs;
 use logbus_client::{At, Cluster};
 
-const CHECK: &str = "compacted partitions missing a replica";
+const CHECK: &str = CheckId::Tombstones.title();
 const POLICY: &str = "cleanup.policy";
 const MAX_NAMED: usize = 5;
 

@@ -32,7 +32,7 @@ const MIN_QUIET_MS: i64 = 30_000;
 pub struct Activity {
     /// Whether the group has no protocol type. Its consumers use `assign()`, so they never appear as members.
     pub is_standalone: bool,
-    /// Whether the last member has left and nothing was committed afterwards.
+    /// Whether the last member has left and no consumer has committed since. An offset reset does not count.
     pub members_left: bool,
     /// Whether the group is rebalancing right now.
     pub is_rebalancing: bool,
@@ -60,7 +60,8 @@ impl Activity {
     #[must_use]
     pub fn after_commit(self) -> Activity {
         let commits = self.commits.map(|commits| Commits { unchanged_ms: 0, silent_ms: 0, ..commits });
-        Activity { members_left: false, commits, ..self }
+        // One commit may be an offset reset, so it does not show that a consumer is back.
+        Activity { commits, ..self }
     }
 }
 
@@ -123,8 +124,8 @@ pub(super) struct GroupHistory {
     topics: Vec<String>,
     /// Whether a member has left since the last join.
     awaits_rejoin: bool,
-    /// Whether a member has left since the last commit.
-    left_after_commit: bool,
+    /// When a member last left.
+    left_ms: Option<i64>,
     rejoins_ms: Vec<i64>,
     membership_changed_ms: i64,
 }
@@ -139,7 +140,6 @@ impl GroupHistory {
     }
 
     pub(super) fn commit(&mut self, at: At, time_ms: i64, offset: i64) {
-        self.left_after_commit = false;
         self.commits.entry(at).or_default().push(Commit { time_ms, offset });
     }
 
@@ -158,14 +158,14 @@ impl GroupHistory {
 
     pub(super) fn leave(&mut self, time_ms: i64, member: &str) {
         self.members.remove(member);
-        (self.awaits_rejoin, self.left_after_commit, self.membership_changed_ms) = (true, true, time_ms);
+        (self.awaits_rejoin, self.left_ms, self.membership_changed_ms) = (true, Some(time_ms), time_ms);
     }
 
     /// Records the members of a new generation. An empty generation means that the last member has left.
     pub(super) fn set_members(&mut self, time_ms: i64, members: BTreeSet<String>) {
         if members.is_empty() || !self.members.is_subset(&members) {
             self.members.retain(|member| members.contains(member));
-            (self.awaits_rejoin, self.left_after_commit, self.membership_changed_ms) = (true, true, time_ms);
+            (self.awaits_rejoin, self.left_ms, self.membership_changed_ms) = (true, Some(time_ms), time_ms);
         }
         members.into_iter().for_each(|member| self.join(time_ms, member));
     }
@@ -202,10 +202,24 @@ impl GroupHistory {
         })
     }
 
+    /// Returns whether a group that is empty now has had only offset resets since its members left. A reset commits a
+    /// partition once, or moves it back. A consumer that uses `assign()` keeps committing.
+    fn has_no_consumer(&self, now_ms: i64) -> bool {
+        let Some(covered_from_ms) = self.covered_from_ms else { return false };
+        // The members may have left before the history begins.
+        let is_long = now_ms - covered_from_ms >= MAX_INTERVAL_MS && !self.commits.is_empty();
+        let Some(left_ms) = self.left_ms.or(is_long.then_some(covered_from_ms)) else { return false };
+        let keeps_committing = |commits: &Vec<Commit>| {
+            let latest = &commits[commits.len().saturating_sub(3)..];
+            matches!(latest, [.., previous, _] if previous.time_ms > left_ms) && latest.is_sorted_by_key(|c| c.offset)
+        };
+        !self.commits.values().any(keeps_committing)
+    }
+
     /// Returns the evidence for each of `rows`, in their order.
     pub(super) fn activities(&self, group: &DescribedGroup, rows: &[PartitionLag], now_ms: i64) -> Vec<Activity> {
         let of_group = Activity {
-            members_left: self.covered_from_ms.is_some() && self.left_after_commit,
+            members_left: self.has_no_consumer(now_ms),
             rebalance_loop: self.rebalance_loop(now_ms),
             ..Activity::default()
         };

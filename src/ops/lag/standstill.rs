@@ -30,6 +30,9 @@ impl Activity {
         let (Some(schedule_ms), Some(interval_ms)) = (commits.schedule_ms(), commits.usual_interval_ms) else {
             return false;
         };
+        // Backfilled records are old when they arrive, so the time to consume the lag counts too.
+        let consume_ms = facts.lag().zip(commits.rate()).map(|(lag, rate)| (lag as f64 * 1000.0 / rate) as i64);
+        let waits_ms = consume_ms.map_or(waits_ms, |ms| ms.min(waits_ms));
         commits.silent_ms.max(observed_ms(facts)) <= schedule_ms
             && waits_ms <= commits.silent_ms + interval_ms.max(TWO_COMMITS_MS)
     }

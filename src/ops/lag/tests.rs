@@ -145,3 +145,11 @@ fn a_sum_that_lacks_a_partition_is_not_reported_as_the_lag() {
     assert_eq!((row.min_unread(), row.unknown_partitions()), (18, 1));
     assert!(row.reason().ends_with("; lag unknown in 1 of 2 partitions"), "{}", row.reason());
 }
+
+#[test]
+fn the_arrival_rate_comes_from_offsets_however_old_the_records_are() {
+    let after = PartitionLag { end: Some(1_600), lag: Some(1_100), ..partition_lag(0, 500) };
+    let row = evaluate(&[partition_lag(0, 100)], &[after]);
+    assert_eq!((row.in_rate, row.out_rate, row.drains_in_s), (Some(60.0), Some(40.0), None));
+    assert_eq!(row.verdict, Verdict::FallingBehind { percent: 66 });
+}

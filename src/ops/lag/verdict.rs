@@ -52,18 +52,25 @@ impl Facts {
         sample.map_or(0.0, |(watched, lag)| (lag - watched.lag_before + watched.moved) as f64 / watched.seconds)
     }
 
-    /// Returns the records that arrive per second. The average understates traffic that has only just started, so a
-    /// higher rate counts if both the sample and the age of the lag show it.
+    /// Returns the records that arrive per second. A caller's average understates traffic that has only just started.
     fn arrival_rate(&self) -> f64 {
-        let backlog = self.lag().zip(self.waits_ms).filter(|(_, ms)| *ms >= TWO_COMMITS_MS);
-        let accumulated = backlog.map_or(0.0, |(lag, ms)| lag as f64 * 1000.0 / ms as f64);
-        accumulated.min(self.sampled_arrival_rate()).max(self.in_rate.unwrap_or(0.0))
+        self.sampled_arrival_rate().max(self.in_rate.unwrap_or(0.0))
     }
 
     /// Returns whether the unread records arrived since the last commits. A group that keeps up looks like this between
     /// commits.
-    fn is_recent(&self, lag: i64) -> bool {
-        self.waits_ms.is_some_and(|ms| ms < TWO_COMMITS_MS) || lag as f64 <= arriving_in_two_commits(self.in_rate)
+    fn is_recent(&self, lag: i64, activity: &Activity) -> bool {
+        // One burst during the sample must not excuse an offset that has not moved for a long time.
+        let is_overdue = standstill::observed_ms(self) > 0
+            && activity.commits.is_some_and(|commits| commits.unchanged_ms >= TWO_COMMITS_MS);
+        self.waits_ms.is_some_and(|ms| ms < TWO_COMMITS_MS)
+            || !is_overdue && lag as f64 <= arriving_in_two_commits(self.in_rate)
+    }
+
+    /// Returns whether more records are unread than arrive between the group's commits.
+    #[doc(hidden)]
+    pub fn has_backlog(&self, activity: &Activity) -> bool {
+        self.lag().is_some_and(|lag| lag > 0 && !self.is_recent(lag, activity) && !activity.keeps_up(self))
     }
 }
 
@@ -294,16 +301,19 @@ fn evaluate_progress(facts: &Facts, reader: &Reader, activity: &Activity) -> (Ve
     if moved < 0 {
         return verdict(Verdict::Rewound { records: -moved });
     }
-    if activity.members_left && moved == 0 {
+    if activity.members_left {
         return verdict(Verdict::Stopped);
     }
     let out = out_rate(facts, activity).unwrap_or(0.0);
     let arriving = facts.arrival_rate();
     let drains = (out > arriving).then(|| lag as f64 / (out - arriving));
-    let has_caught_up = facts.watched.is_some_and(|watched| moved >= watched.lag_before);
+    // In a long sample, even a consumer that falls behind gets through the backlog that it started with.
+    let has_caught_up = facts.watched.is_some_and(|Watched { lag_before, .. }| {
+        moved >= lag_before && (lag <= lag_before || lag_before as f64 <= arriving_in_two_commits(Some(arriving)))
+    });
     // Without a member or a commit, a record that has just arrived does not show that anything reads it.
     let has_consumer = facts.is_read || out > 0.0;
-    if has_consumer && (has_caught_up || facts.is_recent(lag)) || activity.keeps_up(facts) {
+    if has_consumer && (has_caught_up || facts.is_recent(lag, activity)) || activity.keeps_up(facts) {
         // At equal rates the lag only rises and falls with the commits, so a time to drain would be noise.
         return (Verdict::Ok, drains.filter(|_| out > arriving * 1.05));
     }
@@ -324,7 +334,7 @@ fn evaluate_progress(facts: &Facts, reader: &Reader, activity: &Activity) -> (Ve
     if reader.has_backlog && !is_behind(reader.out_rate, reader.in_rate) {
         return verdict(Verdict::Ok);
     }
-    // The arrival rate is an average over a minute and may come from a burst that is over, so the sample must confirm it.
+    // A caller's arrival rate may be an average that includes an earlier burst, so the sample must confirm it.
     if facts.sampled_arrival_rate() > out {
         return verdict(Verdict::FallingBehind { percent: (out / arriving * 100.0).floor() as u32 });
     }

@@ -29,6 +29,12 @@ pub struct HeldBack {
 }
 
 impl HeldBack {
+    /// Returns whether the transaction is still open, and no coordinator tracks it.
+    #[doc(hidden)]
+    pub const fn is_hanging(&self) -> bool {
+        self.producer.is_some() && self.transaction.is_none()
+    }
+
     /// Describes the transaction, or returns `None` if it has ended.
     pub fn whose(&self) -> Option<String> {
         let producer = self.producer.as_ref()?.producer_id;

@@ -7,7 +7,8 @@ use ratatui::style::Style;
 use super::super::text::wrap;
 use super::header::section;
 use super::theme::Theme;
-use logbus_watch::findings::Finding;
+use logbus_findings::Finding;
+use logbus_watch::findings::health_of;
 
 /// Returns the lines of all findings.
 pub(super) fn lines(findings: &[Finding], theme: &Theme, max_width: usize) -> Vec<(String, Style)> {
@@ -19,7 +20,7 @@ pub(super) fn lines(findings: &[Finding], theme: &Theme, max_width: usize) -> Ve
         pieces
             .extend(finding.effects.iter().enumerate().map(|(i, e)| format!("{e}{}", if i < last { "," } else { "" })));
         pieces.push(format!("  next: {}", finding.next));
-        let style = theme.health(finding.health);
+        let style = theme.health(health_of(finding.severity));
         lines.extend(wrap(&pieces, max_width).into_iter().map(|line| (line, style)));
     }
     lines

@@ -9,9 +9,10 @@ use super::super::text::shorten;
 use super::header::{controls, section};
 use super::theme::Theme;
 use super::{findings as causes, groups, topics};
+use logbus_findings::Subject;
 use logbus_model::SortRows as _;
 use logbus_watch::events::Incident;
-use logbus_watch::findings::findings;
+use logbus_watch::findings::of_cluster;
 use logbus_watch::format;
 use logbus_watch::rows::{Health, TopicRow};
 
@@ -22,14 +23,14 @@ pub(super) fn draw(model: &Model, shown: FrameRows, theme: &Theme, area: Rect, b
     let FrameRows { topics, groups } = shown;
     let topics = FrameRows { topics, groups: Vec::new() }.topics(model);
     let group_rows = FrameRows { topics: Vec::new(), groups }.groups(model);
-    let found = findings(&model.picture);
+    let found = of_cluster(&model.picture);
     let lines = causes::lines(&found, theme, usize::from(area.width).saturating_sub(1));
     // Problems come first and may take up to half of the screen.
     let wanted = if lines.is_empty() { 0 } else { (lines.len() as u16).saturating_add(1).min(area.height / 2) };
     let [problems_area, area] = Layout::vertical([Constraint::Length(wanted), Constraint::Fill(1)]).areas(area);
     if wanted > 0 {
-        let is_only_connect = found.iter().all(|finding| finding.next.starts_with("logbus connect "));
-        let hint = if is_only_connect { "" } else { "press 3 then ! for the partitions" };
+        let affects_partitions = found.iter().any(|f| matches!(f.id.subject, Subject::Cluster | Subject::Broker(_)));
+        let hint = if affects_partitions { "press 3 then ! for the partitions" } else { "" };
         causes::draw(&lines, found.len(), hint, theme, problems_area, buf);
     }
     // A rule, a header and the rows, limited to just under half of the screen.

@@ -159,7 +159,7 @@ fn transactions_are_listed_described_and_aborted() {
     assert_eq!(producers[0]["transaction_start"], Value::Null);
     assert!(
         run_ok(&kafka, "transactions find-hanging --topic clicks")
-            .starts_with("No hanging transactions found in 1 partition")
+            .starts_with("No hanging transactions older than 15m")
     );
 
     let epoch = |v: &Value| v[0]["producer_epoch"].as_i64().unwrap();

@@ -33,6 +33,8 @@ pub struct MockState {
     pub rebalances: usize,
     /// Whether to close connections without a response.
     pub is_down: bool,
+    /// Whether no connector has a status yet.
+    pub omits_statuses: bool,
     is_stopped: bool,
 }
 
@@ -171,6 +173,7 @@ impl MockState {
         let (method, target) = line.split_once(" /").unwrap();
         let path: Vec<String> = target.split('?').next().unwrap().split('/').map(percent_decoded).collect();
         match (method, &path.iter().map(String::as_str).collect::<Vec<_>>()[..]) {
+            ("GET", ["connectors"]) if self.omits_statuses && target.contains("expand=status") => (200, json!({})),
             ("GET", ["connectors"]) => {
                 let expanded = |c: &MockConnector| json!({"info": c.info(), "status": c.status()});
                 (200, self.connectors.iter().map(|(name, c)| (name.clone(), expanded(c))).collect())
@@ -210,7 +213,7 @@ impl MockConnector {
     fn status(&self) -> Value {
         let state = if self.trace.is_some() { "FAILED" } else { self.state };
         let task = json!({"id": 0, "state": state, "worker_id": "worker-1:8083", "trace": self.trace});
-        let tasks = Vec::from_iter((self.state != "STOPPED").then_some(task));
+        let tasks = Vec::from_iter((self.state != "STOPPED" && self.config["tasks.max"] != "0").then_some(task));
         json!({"connector": {"state": self.state, "worker_id": "worker-1:8083"}, "tasks": tasks, "type": "sink"})
     }
 

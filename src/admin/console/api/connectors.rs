@@ -6,11 +6,9 @@ use serde_json::{Value, json};
 use crate::clusters::Caller;
 use crate::{ApiResult, Problem};
 use logbus_connect::{Connector, health};
-use logbus_model::acl::Operation;
 
 pub(super) async fn list_connectors(Caller(state): Caller) -> ApiResult<Json<Value>> {
-    // Kafka's ACLs do not cover Connect, so require the permission that covers the configs of brokers.
-    state.authorize_cluster(Operation::DescribeConfigs).await?;
+    state.authorize_connectors().await?;
     let monitor = &state.managed.own.monitor;
     monitor.keep_watching();
     let describe = |connector: &Connector| {

@@ -52,6 +52,24 @@ pub(super) async fn list_transactions(Caller(state): Caller) -> Json<Value> {
             "left_ms": row.left_ms,
         })
     };
-    let rows = |snapshot: &ClusterSnapshot| on_demand::transactions(snapshot).into_iter().map(describe).collect();
+    // No coordinator lists a hanging transaction. The health checks find those in the partitions.
+    let monitor = &state.data.monitor;
+    monitor.health.run_on_demand(monitor.subscribe());
+    let report = monitor.health.latest();
+    let rows = |snapshot: &ClusterSnapshot| {
+        let hanging = report.iter().flat_map(|report| &report.hanging).map(|held| {
+            json!({
+                "level": Level::Warn,
+                "id": null,
+                "state": "Hanging",
+                "coordinator": null,
+                "producer_id": held.producer.as_ref().map(|producer| producer.producer_id),
+                "partitions": [[held.topic, held.partition]],
+                "open_ms": held.began_ms().map(|began| (snapshot.now - began).max(0)),
+                "left_ms": null,
+            })
+        });
+        hanging.chain(on_demand::transactions(snapshot).into_iter().map(describe)).collect()
+    };
     list(&state, Part::Transactions, rows).await
 }

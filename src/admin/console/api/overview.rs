@@ -20,6 +20,7 @@ const ROWS: usize = 6;
 /// Returns the brokers, the groups and topics that matter most, the latest events and the health checks.
 pub(super) async fn get_overview(Caller(state): Caller) -> Json<Value> {
     let events = recent_events(&state, ROWS).await;
+    state.share_connectors().await;
     let report = state.data.monitor.health.latest();
     let overview = view(&state, |snapshot| {
         let health = report.map(|report| {

@@ -1,42 +1,35 @@
 //! The verdict on a cluster, which every view shows first.
 
+use std::collections::BTreeSet;
+
 use axum::Json;
 use axum::extract::{RawQuery, State};
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::access::Identity;
-use crate::clusters::health::HealthReport;
+use crate::clusters::health::{HealthReport, findings};
 use crate::clusters::monitor::ESSENTIAL_PARTS;
 use crate::clusters::{Caller, ClusterContext};
 use crate::history::Subject;
 use crate::{Daemon, Polling};
-use logbus_model::{SortRows as _, SuggestedCommand, plural};
-use logbus_ops::health::{self, Check, Unit};
+use logbus_findings::{Finding, FindingId};
+use logbus_model::{SortRows as _, plural};
 use logbus_watch::ClusterSnapshot;
 use logbus_watch::document::{Level, Totals};
-use logbus_watch::findings::{findings, poll_warnings};
-use logbus_watch::format;
+use logbus_watch::findings::{health_of, poll_warnings};
 use logbus_watch::parts::Part;
 use logbus_watch::poller::now_ms;
-use logbus_watch::rows::{self, GroupRow, Row as _};
+use logbus_watch::rows::{self, Row as _};
 
 /// Maximum number of groups that are listed as problems one by one.
 const MAX_GROUP_PROBLEMS: usize = 3;
-/// The health checks whose problems the snapshot also reports, sooner and grouped by cause.
-const CHECKS_IN_SNAPSHOT: [&str; 7] = [
-    "missing active controller",
-    "brokers that do not answer",
-    "fenced brokers",
-    "offline partitions",
-    "under-replicated partitions",
-    "partitions under min ISR",
-    "offline log directories",
-];
 
 /// A problem: its cause, its effects and the command that shows more.
 #[derive(Debug, Serialize)]
 struct ClusterProblem {
+    /// The ID of the finding, unless this line sums up several.
+    id: Option<FindingId>,
     level: Level,
     cause: String,
     effects: Vec<String>,
@@ -73,27 +66,12 @@ impl Status {
     fn evaluate(snapshot: &ClusterSnapshot, report: Option<&HealthReport>) -> Status {
         let (topics, groups) = (rows::topics(snapshot), rows::groups(snapshot));
         let totals = rows::totals(snapshot, &topics, &groups);
-        let problem = |level, cause, effects, next| ClusterProblem { level, cause, effects, next, group: None };
-        let found = findings(snapshot).into_iter();
-        let mut problems: Vec<_> = found.map(|f| problem(f.health.into(), f.cause, f.effects, f.next)).collect();
-        if totals.tally.under_min_isr > 0 {
-            let cause = format!("{} under min ISR", plural(totals.tally.under_min_isr, "partition"));
-            let effects = vec!["producers with acks=all fail".to_owned()];
-            problems.push(problem(Level::Fail, cause, effects, "logbus topics describe --under-min-isr".to_owned()));
-        }
-        problems.extend(group_problems(&groups));
-        let checks = report.and_then(|report| report.checks.as_deref().ok()).unwrap_or_default();
-        let is_confirmed = |check: &&Check| report.is_some_and(|report| report.is_confirmed(check));
-        let more: Vec<_> =
-            checks.iter().filter(is_confirmed).filter_map(|check| check_problem(check, &problems)).collect();
-        problems.extend(more);
-        problems.sort_rows_by_key(|problem| std::cmp::Reverse(problem.level));
+        let problems = problems(findings(snapshot, &groups, report));
 
         let mut missing = poll_warnings(snapshot);
         let is_reachable = snapshot.seen.unreachable_since().is_none();
         let is_late = |part: &Part| is_reachable && !snapshot.is_fresh(*part) && snapshot.seen.failing(*part).is_none();
         missing.extend(ESSENTIAL_PARTS.into_iter().filter(is_late).map(|part| format!("waiting for {}", part.name())));
-        missing.extend(snapshot.connectors_missing());
         let base = if missing.is_empty() { Level::Ok } else { Level::NotKnown };
         let levels = problems.iter().map(|problem| problem.level).chain(topics.iter().map(|t| t.health().into()));
         let connectors = snapshot.connectors().map_or(&[][..], |connect| &connect.connectors);
@@ -117,60 +95,37 @@ impl Status {
 
     fn of(state: &ClusterContext) -> Status {
         let report = state.data.monitor.health.latest();
-        state.data.monitor.read(|snapshot| Status::evaluate(snapshot, report.as_deref()))
+        let status = state.data.monitor.read(|snapshot| Status::evaluate(snapshot, report.as_deref()));
+        Status { is_partial: status.is_partial || state.hides_connectors(), ..status }
     }
 }
 
-fn group_problems(groups: &[GroupRow]) -> Vec<ClusterProblem> {
-    let behind: Vec<&GroupRow> = groups.iter().filter(|group| group.verdict.is_problem()).collect();
-    if behind.len() > MAX_GROUP_PROBLEMS {
-        let level = behind.iter().map(|group| group.health().into()).fold(Level::Warn, Level::max);
-        let cause = format!("{} need attention", plural(behind.len(), "group"));
-        return vec![ClusterProblem { level, cause, effects: Vec::new(), next: "logbus lag".to_owned(), group: None }];
+/// Converts findings for display, and folds those about groups into one line if there are many.
+fn problems(found: Vec<Finding>) -> Vec<ClusterProblem> {
+    let convert = |Finding { id, severity, cause, effects, next, .. }| {
+        let group = if let logbus_findings::Subject::Group(group) = &id.subject { Some(group.clone()) } else { None };
+        ClusterProblem { id: Some(id), level: health_of(severity).into(), cause, effects, next, group }
+    };
+    let mut problems: Vec<ClusterProblem> = found.into_iter().map(convert).collect();
+    let groups = problems.iter().filter_map(|problem| problem.group.as_ref()).collect::<BTreeSet<_>>().len();
+    if groups > MAX_GROUP_PROBLEMS {
+        let level = problems.extract_if(.., |p| p.group.is_some()).map(|p| p.level).fold(Level::Warn, Level::max);
+        let (cause, next) = (format!("{} need attention", plural(groups, "group")), "logbus lag".to_owned());
+        problems.push(ClusterProblem { id: None, level, cause, effects: Vec::new(), next, group: None });
+        problems.sort_rows_by_key(|problem| std::cmp::Reverse(problem.level));
     }
-    let problem = |group: &GroupRow| ClusterProblem {
-        level: group.health().into(),
-        cause: group.verdict.sentence(&group.id),
-        effects: Vec::new(),
-        next: SuggestedCommand::new("lag").arg(&group.id).to_string(),
-        group: Some(group.id.clone()),
-    };
-    behind.into_iter().map(problem).collect()
-}
-
-/// Converts a check that fails or warns to a problem, unless it repeats a known one.
-fn check_problem(check: &Check, known: &[ClusterProblem]) -> Option<ClusterProblem> {
-    let level = match check.level {
-        health::Level::Fail => Level::Fail,
-        // During an incident, most warnings are its effects. The overview still lists them with the checks.
-        health::Level::Warn if known.is_empty() => Level::Warn,
-        health::Level::Warn | health::Level::Ok | health::Level::Unknown => return None,
-    };
-    let next = check.next.clone().unwrap_or_else(|| "logbus health".to_owned());
-    if CHECKS_IN_SNAPSHOT.contains(&check.check) || known.iter().any(|known| known.next == next && known.level >= level)
-    {
-        return None;
-    }
-    let effects = Some(check.detail.clone()).filter(|detail| !detail.is_empty()).into_iter().collect();
-    let cause = match (check.value, check.unit) {
-        (Some(value), Unit::Ms) => format!("{} is {value:.0} ms", check.check),
-        (Some(value), Unit::Percent) => format!("{} is at {value:.0}%", check.check),
-        (Some(value), Unit::PerMinute) => format!("{value:.0} {} per minute", check.check),
-        (Some(value), Unit::Count) => format!("{} ({})", check.check, format::count(value as u64)),
-        (None, _) => check.check.to_owned(),
-    };
-    Some(ClusterProblem { level, cause, effects, next, group: None })
+    problems
 }
 
 /// Returns the verdict on a cluster.
 pub(super) async fn get_status(Caller(state): Caller) -> Json<Status> {
     let monitor = &state.data.monitor;
-    monitor.watch().await;
+    state.watch().await;
     monitor.health.run_on_demand(monitor.subscribe());
     Json(Status::of(&state))
 }
 
-/// Lists the clusters with their verdicts. It never waits for one.
+/// Lists the clusters with their verdicts. It never waits for a poll.
 ///
 /// Every view needs this list first. `?brief` omits the verdicts, which take a while on a large cluster.
 pub(super) async fn list_clusters(
@@ -179,6 +134,12 @@ pub(super) async fn list_clusters(
     RawQuery(query): RawQuery,
 ) -> Json<Value> {
     let is_brief = query.as_deref() == Some("brief");
+    if !is_brief {
+        let callers =
+            daemon.clusters().iter().filter_map(|managed| ClusterContext::new(managed, identity.clone()).ok());
+        let callers: Vec<ClusterContext> = callers.collect();
+        futures_util::future::join_all(callers.iter().map(ClusterContext::share_connectors)).await;
+    }
     let describe = |managed| {
         let state = match ClusterContext::new(managed, identity.clone()) {
             Ok(state) => state,
@@ -224,13 +185,5 @@ mod tests {
         assert_eq!(level(&snapshot), Level::Ok);
         snapshot.now = 60_000;
         assert_eq!(level(&snapshot), Level::NotKnown, "while polls hang");
-    }
-
-    #[test]
-    fn the_checks_that_the_snapshot_covers_exist() {
-        let checks = health::evaluate(&health::Facts::default(), &health::Limits::default());
-        for name in CHECKS_IN_SNAPSHOT {
-            assert!(checks.iter().any(|check| check.check == name), "{name}");
-        }
     }
 }

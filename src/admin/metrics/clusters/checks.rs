@@ -1,10 +1,14 @@
-//! The checks of `logbus health` as metrics.
+//! The checks of `logbus health` and the findings as metrics.
 
 use super::Source::{Cluster, Total};
 use super::view::View;
 use super::{Family, gauge};
+use crate::clusters::health;
 use crate::metrics::prometheus::{Samples, flag};
+use logbus_findings::{CheckId, Finding, Kind, Subject};
 use logbus_ops::health::{Check, Level, Unit};
+use logbus_watch::parts::Part;
+use logbus_watch::rows;
 
 pub(super) const FAMILIES: &[Family] = &[
     gauge(
@@ -37,13 +41,35 @@ pub(super) const FAMILIES: &[Family] = &[
         "Always 1, for each health check that fails or warns, with its detail and the next command as labels.",
         Cluster(details),
     ),
+    gauge(
+        "logbus_finding",
+        "Always 1, for each finding, with its ID, kind, subject and level as labels.",
+        Cluster(findings),
+    ),
 ];
+
+fn findings(view: &View<'_>, out: &mut Samples<'_>) {
+    let groups = if view.is_current(Part::Groups) { rows::groups(view.cluster) } else { Vec::new() };
+    for Finding { id, severity, .. } in health::findings(view.cluster, &groups, view.health.as_deref()) {
+        // The last known state is not a measurement.
+        let is_current = match id.subject {
+            Subject::Connector(_) => view.cluster.connectors_missing().is_none(),
+            _ => view.is_up || id.kind == Kind::ClusterUnreachable,
+        };
+        if is_current {
+            let (subject, level) = (id.subject.to_string(), name(severity.level()));
+            out.add(&[("id", &id.to_string()), ("kind", id.kind.name()), ("subject", &subject), ("level", level)], 1.0);
+        }
+    }
+}
 
 /// Returns the checks of the last run, and that of the connectors, which is evaluated from their latest poll.
 fn checks(view: &View<'_>) -> Vec<Check> {
     let connectors = view.cluster.connectors_check();
     let is_other = |check: &&Check| connectors.as_ref().is_none_or(|connectors| connectors.check != check.check);
-    last_run(view).iter().filter(is_other).chain(&connectors).cloned().collect()
+    // `logbus_group_verdict` has the groups. As a check, they would also trigger the critical alert for failed checks.
+    let is_exported = |check: &&Check| is_other(check) && check.id() != Some(CheckId::Groups);
+    last_run(view).iter().filter(is_exported).chain(&connectors).cloned().collect()
 }
 
 fn last_run<'a>(view: &'a View<'_>) -> &'a [Check] {

@@ -5,10 +5,10 @@ use super::view::View;
 use super::{Family, OWN_LABELS, gauge, like};
 use crate::metrics::broker_names as names;
 use crate::metrics::prometheus::Samples;
+use logbus_findings::Condition;
+use logbus_ops::groups::Unavailable;
 use logbus_watch::parts::Part;
-use logbus_watch::rows;
 use logbus_watch::samples::{GroupOffset, GroupSample};
-use logbus_watch::verdict::{GroupStatus, Verdict};
 
 pub(super) const FAMILIES: &[Family] = &[
     like(names::GROUP_LAG, "Lag of a group in records, by topic.", GroupTopic(OWN_LABELS, lag)),
@@ -21,11 +21,6 @@ pub(super) const FAMILIES: &[Family] = &[
     gauge("logbus_group_members", "Members of a group.", Group(OWN_LABELS, members)),
     gauge("logbus_group_verdict", "Always 1, with a group's verdict and its level as labels.", Cluster(verdicts)),
 ];
-
-/// The words with which the text of a verdict can start. The rest of the text has numbers and names, which would make
-/// a new series at every scrape.
-const VERDICTS: [&str; 9] =
-    ["ok", "catching up", "no commits", "stopped", "stalled", "falling behind", "rebalancing", "held back", "rewound"];
 
 pub(super) fn members(group: &GroupSample) -> Option<f64> {
     Some(group.members as f64)
@@ -68,26 +63,16 @@ fn unknown(view: &View<'_>) -> Option<f64> {
         return (!groups.is_empty()).then_some(groups.len() as f64);
     }
     // An offset in a deleted topic has no lag, rather than an unknown one.
-    let is_unknown = |offset: &GroupOffset| offset.untold.as_deref().is_some_and(|why| why != "deleted");
+    let is_unknown = |offset: &GroupOffset| {
+        offset.untold.as_deref().is_some_and(|why| Unavailable::parse(why) != Some(Unavailable::Deleted))
+    };
     Some(groups.iter().filter(|group| group.untold.is_some() || group.offsets.iter().any(is_unknown)).count() as f64)
 }
 
 fn verdicts(view: &View<'_>, out: &mut Samples<'_>) {
-    for row in rows::groups(view.cluster) {
-        let (verdict, level) = view.if_current(Part::Groups, &row.verdict).map_or(("unknown", "unknown"), classify);
-        out.add(&[("group", &row.id), ("verdict", verdict), ("level", level)], 1.0);
-    }
-}
-
-/// Returns the verdict as one of a few words, and its level in the terms of `logbus health`.
-pub(super) fn classify(verdict: &Verdict) -> (&'static str, &'static str) {
-    let word = VERDICTS.into_iter().find(|word| verdict.text.starts_with(word));
-    match verdict.doing {
-        GroupStatus::Ok | GroupStatus::CatchingUp => (word.unwrap_or("ok"), "ok"),
-        GroupStatus::NotKnown if verdict.text.starts_with("no offset") => ("no commits", "unknown"),
-        GroupStatus::NotKnown => (word.unwrap_or("unknown"), "unknown"),
-        GroupStatus::Stopped => ("stopped", "warn"),
-        GroupStatus::Broken if verdict.text.contains("past the log end") => ("past the log end", "fail"),
-        GroupStatus::Broken => (word.unwrap_or("broken"), "fail"),
+    for verdict in view.cluster.group_verdicts() {
+        let condition = view.if_current(Part::Groups, verdict.condition).unwrap_or(Condition::Unknown);
+        let level = super::checks::name(condition.level());
+        out.add(&[("group", &verdict.group), ("verdict", condition.label()), ("level", level)], 1.0);
     }
 }

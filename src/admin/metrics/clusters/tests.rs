@@ -3,11 +3,9 @@ use std::collections::{BTreeSet, HashMap};
 use super::*;
 use crate::metrics::probe::Probe;
 use logbus_connect::{Connector, State, Task};
-use logbus_ops::lag;
 use logbus_watch::ClusterSnapshot;
 use logbus_watch::parts::{Brokers, Groups, Node, PartData, PollResult};
 use logbus_watch::samples::{BrokerStatus, Since};
-use logbus_watch::verdict::{GroupStatus, Verdict};
 
 fn apply(cluster: &mut ClusterSnapshot, part: Part, answer: Result<PartData, String>) {
     cluster.take(PollResult { part, begun: cluster.now + 1, at: cluster.now + 2, answer });
@@ -143,23 +141,4 @@ fn a_failed_task_is_reported_with_its_cause_until_connect_stops_responding() {
     assert_eq!(samples(&cluster, "connect_up"), ["0"]);
     assert_eq!(samples(&cluster, "task_state"), [""; 0]);
     assert!(samples(&cluster, "check_level").contains(&r#"{check="failed connectors",level="unknown"} 1"#.into()));
-}
-
-#[test]
-fn every_failing_verdict_has_a_word_of_its_own() {
-    let word = |verdict: lag::Verdict| {
-        groups::classify(&Verdict { doing: GroupStatus::Broken, text: verdict.to_string(), short: String::new() }).0
-    };
-    let verdicts = [
-        lag::Verdict::Stalled,
-        lag::Verdict::FallingBehind { percent: 36 },
-        lag::Verdict::Rebalancing { rejoins: 3, seconds: 9 },
-        lag::Verdict::HeldBack { whose: "transaction t".into() },
-        lag::Verdict::Rewound { records: 5 },
-        lag::Verdict::PastEnd { committed: 9, end: 1 },
-    ];
-    assert_eq!(
-        verdicts.map(word),
-        ["stalled", "falling behind", "rebalancing", "held back", "rewound", "past the log end"]
-    );
 }

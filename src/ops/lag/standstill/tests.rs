@@ -103,6 +103,8 @@ fn a_group_is_stopped_as_soon_as_its_last_member_has_left() {
     let mut history = regular(5, 3, 100);
     history.leave(-2_000, "m");
     assert_eq!(verdict(&empty(), &history, 3), Verdict::Stopped);
+    history.commit(("t".into(), 0), -1_500, 100_000);
+    assert_eq!(verdict(&empty(), &history, 3), Verdict::Stopped, "one commit is an offset reset");
     history.commit(("t".into(), 0), -1_000, 100_000);
     assert_eq!(verdict(&empty(), &history, 3), Verdict::Ok, "a consumer with assign() has taken over");
 }
@@ -110,6 +112,16 @@ fn a_group_is_stopped_as_soon_as_its_last_member_has_left() {
 #[test]
 fn a_consumer_that_repeats_its_offset_is_stalled_and_not_stopped() {
     assert_eq!(verdict(&standalone(), &history((0..20).rev().map(|n| (n * 5, 100_000))), 100), Verdict::Stalled);
+}
+
+#[test]
+fn a_group_whose_members_left_long_ago_stays_stopped_after_a_reset() {
+    assert_eq!(verdict(&empty(), &history([(3, 100_000)]), HOUR), Verdict::Stopped);
+}
+
+#[test]
+fn a_burst_does_not_make_a_stalled_group_ok() {
+    assert_eq!(verdict_at_average(&group(1), &regular(5, 60, 100), 60, Some(5_000.0)), Verdict::Stalled);
 }
 
 fn with_rejoins(mut history: GroupHistory, seconds_ago: &[i64]) -> GroupHistory {

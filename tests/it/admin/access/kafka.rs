@@ -5,6 +5,7 @@ use serde_json::json;
 use super::{CONSOLE, HungBroker, Setup, basic, basic_with};
 use crate::security::secured_node::{ADMIN, ALICE, SecuredNode};
 use crate::support::harness::wait_until;
+use crate::support::mock_connect::MockConnect;
 
 fn cluster(name: &str, bootstrap: &str) -> String {
     format!(
@@ -68,6 +69,28 @@ fn acls_decide_and_each_cluster_judges_the_credentials_itself() {
 
     // A user of the password file acts as the daemon.
     assert!(setup.client(&basic("viewer")).get("/v3/clusters/prod/topics").body.contains("payroll"));
+}
+
+#[test]
+fn a_failed_connector_is_in_the_verdict_of_users_who_may_see_connectors() {
+    let (node, connect) = (SecuredNode::start(&[], &[]), MockConnect::start());
+    connect.add_sink("payroll", &[]);
+    connect.fail_task("payroll");
+    let setup = Setup::with(&format!(
+        "clusters:\n{}      logbus.connect.url: {}\naccess: {{kafka: {{}}, default: {{role: admin}}}}",
+        cluster("prod", &format!("127.0.0.1:{}", node.sasl)),
+        connect.url(),
+    ));
+    let [admin, alice] = [ADMIN, ALICE].map(|(name, password)| setup.client(CONSOLE).sign_in(name, password));
+    let status = || admin.get("/api/clusters/prod/status").json();
+    assert!(wait_until(|| status()["connectors_failed"] == 1 && status()["level"] == "fail"), "{}", status());
+    alice.wait_for_cluster();
+    for path in ["/api/clusters", "/api/clusters/prod/status", "/v3/clusters/prod/health", "/v3/clusters/prod/picture"]
+    {
+        assert!(admin.get(path).body.contains("connector-failed:payroll"), "{path}");
+        let hidden = alice.get(path);
+        assert!(hidden.status == 200 && !hidden.body.contains("payroll"), "{path}: {}", hidden.body);
+    }
 }
 
 #[test]

@@ -26,6 +26,7 @@ export interface History {
 }
 
 export interface Problem {
+  id: string | null;
   level: Level;
   cause: string;
   effects: string[];
@@ -241,9 +242,9 @@ export interface Reassignment {
 
 export interface Transaction {
   level: Level;
-  id: string;
+  id: string | null;
   state: string;
-  coordinator: number;
+  coordinator: number | null;
   producer_id: number;
   partitions: [string, number][];
   open_ms: number | null;

@@ -11,6 +11,12 @@ import { command } from "./parts.js";
 
 const MAX_PROBLEMS = 4;
 
+/**
+ * Counts the lines of the full verdict. Incomplete data, such as an unreachable Connect cluster, is one of them.
+ * @param {Status} status
+ */
+const count = ({ problems, missing }) => problems.length + (missing.length > 0 ? 1 : 0);
+
 /** @param {Problem} problem */
 export const sentence = ({ cause, effects }) => capitalized(cause) + (effects.length ? `: ${effects.join(", ")}` : "");
 
@@ -26,7 +32,7 @@ export function summary({ data, error, at }) {
   }
   if (!data) return { level: "not_known", text: "Checking the cluster…", label: "Checking" };
   const [first] = data.problems;
-  if (first) return { level: data.level, text: sentence(first), label: plural(data.problems.length, "problem") };
+  if (first) return { level: data.level, text: sentence(first), label: plural(count(data), "problem") };
   if (data.level === "ok" && data.is_partial) {
     return { level: "ok", text: "No problems in the part of the cluster that you may describe", label: "Partial view" };
   }
@@ -46,7 +52,7 @@ export function summary({ data, error, at }) {
 export function shortVerdict(context, source) {
   const { level, text } = summary(source);
   if (level === "ok" || !(source.data || source.error)) return null;
-  const more = source.error ? 0 : (source.data?.problems.length ?? 0) - 1;
+  const more = source.error || !source.data ? 0 : count(source.data) - 1;
   const link = h("a", { href: context.link() }, more > 0 ? `${plural(more, "more problem")}` : "Details");
   return h(
     "div.verdict",

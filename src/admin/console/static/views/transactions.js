@@ -16,25 +16,26 @@ export function transactionsView(context) {
   const source = context.get("transactions");
   const timeout = (/** @type {number | null} */ ms) =>
     ms !== null && ms < 0 ? `${duration(-ms)} overdue` : duration(ms);
+  const orNone = (/** @type {number | null} */ id) => String(id ?? NONE);
   const list = (/** @type {Transaction[]} */ rows) =>
     table(context, {
       label: "transactions",
       rows,
       columns: [
-        { title: "Transactional ID", cell: (row) => name(row.id), sort: (row) => row.id },
+        { title: "Transactional ID", cell: (row) => (row.id ? name(row.id) : NONE), sort: (row) => row.id ?? "" },
         { title: "State", cell: (row) => status(row.level, row.state) },
         { title: "Partitions", cell: (row) => partitionsByTopic(row.partitions).join("; ") || NONE, kind: "prose" },
         numbers("Producer ID", (row) => row.producer_id, String, true),
-        numbers("Coordinator", (row) => row.coordinator, String, true),
+        numbers("Coordinator", (row) => row.coordinator, orNone, true),
         numbers("Open for", (row) => row.open_ms, duration),
         numbers("Times out in", (row) => row.left_ms, timeout),
       ],
       sort: "-Open for",
-      text: (row) => `${row.id} ${partitionsByTopic(row.partitions).join(" ")}`,
+      text: (row) => `${row.id ?? row.state} ${partitionsByTopic(row.partitions).join(" ")}`,
       empty: empty(
         "No open transactions",
         [
-          "A hanging one is unknown to its coordinator. To search for those, run ",
+          "A hanging one appears here once the health checks have found it. To search now, run ",
           h("code", null, context.command("logbus transactions find-hanging")),
         ],
         "transactions",

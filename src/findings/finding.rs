@@ -1,0 +1,174 @@
+//! A finding and its evidence.
+
+use std::fmt;
+
+use serde::Serialize;
+
+use crate::{FindingId, Kind, Subject};
+use logbus_ops::health::{Level, Unit};
+
+/// The severity of a finding, worst first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Severity {
+    /// Clients or durability are affected.
+    Fail,
+    /// Needs attention.
+    Warn,
+}
+
+impl Severity {
+    /// Returns the severity of a check that fails or warns.
+    pub const fn of(level: Level) -> Option<Severity> {
+        match level {
+            Level::Fail => Some(Severity::Fail),
+            Level::Warn => Some(Severity::Warn),
+            Level::Ok | Level::Unknown => None,
+        }
+    }
+
+    /// Returns the same severity as the level of a health check.
+    pub const fn level(self) -> Level {
+        match self {
+            Severity::Fail => Level::Fail,
+            Severity::Warn => Level::Warn,
+        }
+    }
+}
+
+/// A problem: one cause with all its effects. Programs use the ID and the evidence; the text may change.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub struct Finding {
+    /// The stable ID.
+    pub id: FindingId,
+    /// The severity.
+    #[serde(rename = "level")]
+    pub severity: Severity,
+    /// The cause, and when it began if that is known.
+    pub cause: String,
+    /// The effects.
+    pub effects: Vec<String>,
+    /// The command that shows more detail.
+    pub next: String,
+    /// The measurements behind the text.
+    pub evidence: Evidence,
+}
+
+impl Finding {
+    /// Creates a finding without effects or evidence.
+    pub fn new(kind: Kind, subject: Subject, severity: Severity, cause: String, next: impl Into<String>) -> Finding {
+        let id = FindingId { kind, subject };
+        Finding { id, severity, cause, effects: Vec::new(), next: next.into(), evidence: Evidence::None }
+    }
+
+    /// Returns whether the problem makes other data unavailable.
+    pub const fn hides_data(&self) -> bool {
+        match &self.evidence {
+            Evidence::Broker { state, impact } => matches!(state, Outage::Unreachable) || impact.offline > 0,
+            Evidence::LogDirs { impact, .. } | Evidence::Partitions { impact } => impact.offline > 0,
+            _ => matches!(self.id.kind, Kind::ClusterUnreachable | Kind::NoController),
+        }
+    }
+}
+
+impl fmt::Display for Finding {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let colon = if self.effects.is_empty() { "" } else { ": " };
+        write!(f, "{}{colon}{}", self.cause, self.effects.join(", "))
+    }
+}
+
+/// The way in which a broker is down.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Outage {
+    /// The cluster lists it as live, but it does not respond.
+    Unreachable,
+    /// It is registered, but fenced.
+    Fenced,
+    /// Only the replica lists name it.
+    NotRegistered,
+}
+
+/// The effects of one cause on partitions and groups.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct Impact {
+    /// Replicas that are unavailable or out of sync.
+    pub replicas: usize,
+    /// Partitions without a reachable leader.
+    pub offline: usize,
+    /// Partitions that have a leader, but reject writes with `acks=all`.
+    pub under_min_isr: usize,
+    /// Groups that consume topics with offline partitions.
+    pub groups: usize,
+}
+
+/// The measurements behind a finding. In JSON it is an object with the variant's fields, or null.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+#[serde(untagged)]
+pub enum Evidence {
+    /// The ID says it all.
+    None,
+    /// A broker that is down.
+    Broker {
+        /// The way in which it is down.
+        state: Outage,
+        /// The effects.
+        impact: Impact,
+    },
+    /// A broker's offline log directories.
+    LogDirs {
+        /// Their number.
+        offline_dirs: usize,
+        /// The effects.
+        impact: Impact,
+    },
+    /// A broker's fullest disk.
+    Disk {
+        /// The usage.
+        used_percent: f64,
+        /// The effects.
+        impact: Impact,
+    },
+    /// Unhealthy partitions.
+    Partitions {
+        /// The effects.
+        impact: Impact,
+    },
+    /// A group's lag.
+    Group {
+        /// The unread records in the partitions that responded.
+        lag: u64,
+        /// The topic of the worst partition.
+        topic: String,
+        /// The worst partition.
+        partition: i32,
+        /// The number of partitions with this problem.
+        partitions: usize,
+    },
+    /// An open transaction.
+    Transaction {
+        /// Its producer.
+        producer_id: i64,
+        /// Its age.
+        open_ms: i64,
+        /// The number of partitions that it blocks.
+        partitions: usize,
+    },
+    /// A connector.
+    Connector {
+        /// The number of its tasks.
+        tasks: usize,
+        /// The IDs of the failed ones.
+        failed_tasks: Vec<u32>,
+    },
+    /// A value above its limit.
+    Limit {
+        /// The value, if it could be measured.
+        value: Option<f64>,
+        /// The limit.
+        limit: f64,
+        /// The unit of both.
+        unit: Unit,
+    },
+}

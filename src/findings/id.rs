@@ -1,0 +1,153 @@
+//! The stable IDs of findings. Alerts and scripts match on these names, so a released name never changes.
+
+use std::fmt;
+
+use serde::{Serialize, Serializer};
+
+macro_rules! kinds {
+    ($($(#[$doc:meta])* $variant:ident = $name:literal,)*) => {
+        /// A kind of problem.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+        pub enum Kind {
+            $($(#[$doc])* $variant,)*
+        }
+
+        impl Kind {
+            /// All kinds.
+            pub const ALL: &[Kind] = &[$(Kind::$variant,)*];
+
+            /// Returns the name in IDs, JSON and metrics.
+            pub const fn name(self) -> &'static str {
+                match self {
+                    $(Kind::$variant => $name,)*
+                }
+            }
+        }
+    };
+}
+
+kinds! {
+    /// No broker responds.
+    ClusterUnreachable = "cluster-unreachable",
+    /// No controller is active.
+    NoController = "no-controller",
+    /// A broker is unreachable, fenced or not registered.
+    BrokerDown = "broker-down",
+    /// A broker has an offline log directory.
+    LogDirOffline = "log-dir-offline",
+    /// A broker's disk usage is above the limit.
+    DiskFull = "disk-full",
+    /// A running broker has out-of-sync replicas.
+    ReplicasLagging = "replicas-lagging",
+    /// Partitions have no leader although their brokers are running.
+    PartitionsOffline = "partitions-offline",
+    /// Partitions have fewer replicas than `min.insync.replicas`.
+    UnderMinIsr = "under-min-isr",
+    /// A group has a lag and no consumer.
+    GroupStopped = "group-stopped",
+    /// A group consumes more slowly than records arrive.
+    GroupFallingBehind = "group-falling-behind",
+    /// A group has consumers and a lag, but does not advance.
+    GroupStalled = "group-stalled",
+    /// Rebalances keep a group from catching up.
+    GroupRebalancing = "group-rebalancing",
+    /// An open transaction blocks a group.
+    GroupHeldBack = "group-held-back",
+    /// A group's committed offset moved back.
+    GroupRewound = "group-rewound",
+    /// A group's committed offset is past the log end offset.
+    GroupPastEnd = "group-past-end",
+    /// A connector or one of its tasks has failed.
+    ConnectorFailed = "connector-failed",
+    /// A connector has no worker, no status or no tasks.
+    ConnectorNotRunning = "connector-not-running",
+    /// A group's lag is above the limit.
+    HighLag = "high-lag",
+    /// A transaction that no coordinator tracks blocks a partition.
+    HangingTransaction = "hanging-transaction",
+    /// A transaction has been open for longer than the limit.
+    LongTransaction = "long-transaction",
+    /// Voters do not follow the quorum's leader.
+    QuorumDegraded = "quorum-degraded",
+    /// A coordinator failed to load its state.
+    CoordinatorUnavailable = "coordinator-unavailable",
+    /// Partitions are being reassigned.
+    Reassigning = "reassigning",
+    /// Too many partitions are not led by their preferred leader.
+    LeaderImbalance = "leader-imbalance",
+    /// The log cleaner has given up on replicas.
+    CompactionFailed = "compaction-failed",
+    /// Request latency is above the limit.
+    SlowRequests = "slow-requests",
+    /// ISRs change too often.
+    IsrFlapping = "isr-flapping",
+    /// Network usage is above the limit.
+    NetworkSaturated = "network-saturated",
+    /// A broker's certificate is invalid or expires soon.
+    CertificateExpiring = "certificate-expiring",
+}
+
+/// The resource that a finding is about.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Subject {
+    /// The whole cluster.
+    Cluster,
+    /// A broker.
+    Broker(i32),
+    /// A consumer, share or streams group.
+    Group(String),
+    /// A topic and a partition index.
+    Partition(String, i32),
+    /// A transactional ID.
+    Transaction(String),
+    /// A connector.
+    Connector(String),
+}
+
+impl fmt::Display for Subject {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Subject::Cluster => Ok(()),
+            Subject::Broker(id) => write!(f, "{id}"),
+            Subject::Partition(topic, partition) => write!(f, "{topic}-{partition}"),
+            Subject::Group(name) | Subject::Transaction(name) | Subject::Connector(name) => f.write_str(name),
+        }
+    }
+}
+
+/// The identity of a finding, such as `broker-down:3`. It stays the same while the problem lasts.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct FindingId {
+    /// The kind of problem.
+    pub kind: Kind,
+    /// The affected resource.
+    pub subject: Subject,
+}
+
+impl fmt::Display for FindingId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.subject {
+            Subject::Cluster => f.write_str(self.kind.name()),
+            subject => write!(f, "{}:{subject}", self.kind.name()),
+        }
+    }
+}
+
+impl Serialize for FindingId {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_kind_is_documented() {
+        let page = include_str!("../../docs/findings.md");
+        for name in Kind::ALL.iter().map(|kind| kind.name()) {
+            assert!(page.contains(&format!("`{name}`")) || page.contains(&format!("`{name}:")), "{name}");
+        }
+    }
+}

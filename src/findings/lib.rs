@@ -1,0 +1,27 @@
+//! The verdicts on a cluster. `health`, `lag`, `top`, the console, REST, metrics and runbooks all get them here.
+//!
+//! `ops` measures, and this crate turns the measurements into [`Finding`]s: one for each cause, with a stable ID. The
+//! rules are pure. [`inspect`] feeds them from one sample, and `watch` from its polls.
+//!
+//! | Module | Rules for |
+//! |---|---|
+//! | [`cluster`] | The controller, brokers, disks and partitions |
+//! | [`group`] | Groups, from the verdicts of `ops::lag` on their partitions |
+//! | [`connectors`] | Kafka Connect |
+//! | [`sampled`] | What only the health checks measure, such as latency and transactions |
+
+pub mod cluster;
+pub mod connectors;
+mod finding;
+pub mod group;
+mod id;
+mod inspect;
+mod report;
+pub mod sampled;
+
+pub use finding::{Evidence, Finding, Impact, Outage, Severity};
+pub use group::{Condition, GroupVerdict};
+pub use id::{FindingId, Kind, Subject};
+pub use inspect::{GROUP_SAMPLE, Options, confirm_lags, inspect, inspect_group};
+pub use logbus_ops::health::CheckId;
+pub use report::{Report, Unknown};

@@ -1,0 +1,86 @@
+//! The result of one inspection of a cluster.
+
+use serde::Serialize;
+
+use crate::{Evidence, Finding, GroupVerdict, Kind, Outage, sampled};
+use logbus_connect::ConnectError;
+use logbus_ops::health::{Check, CheckId, Facts, Level};
+
+/// Something that could not be checked. Having no finding about it proves nothing.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Unknown {
+    /// The check.
+    pub check: CheckId,
+    /// The reason.
+    pub reason: String,
+}
+
+/// A cluster's findings, and the measurements behind them.
+#[derive(Debug)]
+pub struct Report {
+    /// The findings, worst first.
+    pub findings: Vec<Finding>,
+    /// The checks without a result.
+    pub unknown: Vec<Unknown>,
+    /// All checks, worst first.
+    pub checks: Vec<Check>,
+    /// The verdicts on the groups that have a lag or no commits.
+    pub groups: Vec<GroupVerdict>,
+    /// The measurements.
+    pub facts: Facts,
+    /// The reason why Kafka Connect did not return its connectors.
+    pub connect_error: Option<ConnectError>,
+}
+
+impl Report {
+    /// Returns the findings of one kind.
+    pub fn of_kind(&self, kind: Kind) -> impl Iterator<Item = &Finding> {
+        self.findings.iter().filter(move |finding| finding.id.kind == kind)
+    }
+
+    /// Returns the findings that are listed under a check. Each finding is under exactly one.
+    pub fn of_check(&self, check: &Check) -> impl Iterator<Item = &Finding> {
+        let id = check.id();
+        self.findings.iter().filter(move |finding| Some(check_of(finding)) == id)
+    }
+
+    /// Returns a check, if it applies to this cluster.
+    pub fn check(&self, id: CheckId) -> Option<&Check> {
+        self.checks.iter().find(|check| check.id() == Some(id))
+    }
+
+    /// Returns the reason why a check has no result.
+    pub fn unknown_about(&self, id: CheckId) -> Option<&Unknown> {
+        self.unknown.iter().find(|unknown| unknown.check == id)
+    }
+
+    /// Returns the level of the worst check. It is not `Ok` if ACLs or an outage of Connect may hide a problem.
+    pub fn level(&self) -> Level {
+        let worst = self.checks.iter().map(|check| check.level).min().unwrap_or(Level::Unknown);
+        let may_hide = [CheckId::Hidden, CheckId::Connectors].into_iter().any(|id| self.unknown_about(id).is_some());
+        if worst == Level::Ok && may_hide { Level::Unknown } else { worst }
+    }
+
+    /// Adds a check that the caller could not run.
+    pub fn add_unknown(&mut self, check: CheckId, reason: String) {
+        self.checks.push(Check::unknown(check, &reason));
+        self.unknown.push(Unknown { check, reason });
+    }
+}
+
+fn check_of(finding: &Finding) -> CheckId {
+    match (finding.id.kind, &finding.evidence) {
+        (Kind::NoController, _) => CheckId::Controller,
+        (_, Evidence::Broker { state: Outage::Unreachable, .. }) => CheckId::UnreachableBrokers,
+        (Kind::BrokerDown, _) => CheckId::FencedBrokers,
+        (Kind::LogDirOffline, _) => CheckId::OfflineDirs,
+        (Kind::DiskFull, _) => CheckId::Disk,
+        (Kind::ReplicasLagging, _) => CheckId::UnderReplicated,
+        (Kind::PartitionsOffline, _) => CheckId::Offline,
+        (Kind::UnderMinIsr, _) => CheckId::UnderMinIsr,
+        (Kind::HighLag, _) => CheckId::Lag,
+        (_, Evidence::Transaction { .. }) => CheckId::HeldBack,
+        (_, Evidence::Connector { .. }) => CheckId::Connectors,
+        (kind, _) => sampled::KINDS.iter().find(|(_, known)| *known == kind).map_or(CheckId::Groups, |(id, _)| *id),
+    }
+}

@@ -1,0 +1,69 @@
+//! The identities of the health checks.
+
+use serde::Serialize;
+
+use super::{Check, Unit, checks};
+
+macro_rules! check_ids {
+    ($($variant:ident = $title:literal,)*) => {
+        /// A health check.
+        #[doc(hidden)]
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+        #[serde(rename_all = "kebab-case")]
+        pub enum CheckId {
+            $($variant,)*
+        }
+
+        impl CheckId {
+            const ALL: &[CheckId] = &[$(CheckId::$variant,)*];
+
+            /// Returns the name in tables, JSON and metrics.
+            pub const fn title(self) -> &'static str {
+                match self {
+                    $(CheckId::$variant => $title,)*
+                }
+            }
+        }
+    };
+}
+
+check_ids! {
+    Controller = "missing active controller",
+    UnreachableBrokers = "brokers that do not answer",
+    FencedBrokers = "fenced brokers",
+    Offline = "offline partitions",
+    UnderReplicated = "under-replicated partitions",
+    UnderMinIsr = "partitions under min ISR",
+    Reassignments = "partitions being moved",
+    LeaderImbalance = "leader imbalance",
+    Quorum = "quorum voters not following",
+    OfflineDirs = "offline log directories",
+    Uncleanable = "replicas not compacted",
+    Tombstones = "compacted partitions missing a replica",
+    Disk = "disk",
+    Lag = "consumer lag",
+    Groups = "groups not keeping up",
+    RebalanceLoops = "groups in a rebalance loop",
+    HeldBack = "partitions held back",
+    Latency = "request p99",
+    IsrChanges = "ISR changes",
+    Network = "network",
+    Certificates = "certificates to replace",
+    Coordinators = "unavailable coordinators",
+    Connectors = "failed connectors",
+    Hidden = "hidden by ACLs",
+}
+
+impl Check {
+    /// Returns which check this is. The struct is released, so the ID cannot be a field.
+    #[doc(hidden)]
+    pub fn id(&self) -> Option<CheckId> {
+        CheckId::ALL.iter().copied().find(|id| id.title() == self.check)
+    }
+
+    /// Creates a counting check that has no result.
+    #[doc(hidden)]
+    pub fn unknown(id: CheckId, why: &str) -> Check {
+        checks::unknown(id.title(), 0.0, Unit::Count, why)
+    }
+}
